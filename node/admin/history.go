@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/customers"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/billing"
@@ -42,9 +43,9 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	unknownRule := a.checkRuleExists(ctx, &q.Query, now)
-	out, lookup := newHistoryWriter(w, now), customers(a.activePolicies())
+	out, lookup := newHistoryWriter(w, now), customers.Lookup(a.activePolicies())
 	if len(q.columns) > 0 {
-		out.columns = func(row *usagehistory.Row) map[string]string { return lookup.values(row.Key, row.Rule, q.columns) }
+		out.columns = func(row *usagehistory.Row) map[string]string { return lookup.Values(row.Key, row.Rule, q.columns) }
 	}
 	semaphore := a.historySem
 	if q.Rows == 0 && q.Key == "" && !q.ByRule {
@@ -61,13 +62,13 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	defer func() { <-semaphore }()
-	export := usagehistory.Export{Query: q.Query, IsFromExact: q.isFromExact, IsToExact: q.isToExact, Sink: out, MayCount: lookup.mayCount}
+	export := usagehistory.Export{Query: q.Query, IsFromExact: q.isFromExact, IsToExact: q.isToExact, Sink: out, MayCount: lookup.MayCount}
 	if q.To.Equal(now) {
 		export.To = time.Now() // it may have waited
 	}
 	if q.billing != "" {
-		export.BillingPeriod = lookup.billingPeriod(q, now)
-		export.LacksRow = lookup.lacksRow(now)
+		export.BillingPeriod = billingPeriod(lookup, q, now)
+		export.LacksRow, export.ReadsAttributes = lookup.LacksRow(now), len(q.columns) > 0 || q.timeZoneFrom != ""
 	}
 	result, err := a.ExportHistory(ctx, &export)
 	if unknownRule != nil {

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/customers"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/billing"
 )
 
 // The values of the parameter billing.
@@ -23,60 +23,22 @@ const (
 	currentBillingPeriod = "current"
 )
 
-// customers looks up the customers of one report in the policies that were active when it began.
-type customers []*policy.Policy
-
-func (c customers) policyOf(r usage.Rule) *policy.Policy {
-	if i := slices.IndexFunc(c, func(p *policy.Policy) bool { return p.Name == r.Policy }); i >= 0 {
-		return c[i]
-	}
-	return nil
-}
-
-func (c customers) values(key string, r usage.Rule, names []string) map[string]string {
-	if p := c.policyOf(r); p != nil && key != "" {
-		return billing.CustomerValues(p, key, names)
-	}
-	return nil
-}
-
-func (c customers) mayCount(key string, r usage.Rule) bool {
-	p := c.policyOf(r)
-	return p == nil || billing.MayCount(p, key, r.Rule)
-}
-
 // billingPeriod returns the billing periods that a request asks for.
-func (c customers) billingPeriod(q *historyRequest, now time.Time) usagehistory.BillingPeriod {
-	return func(key string, r usage.Rule) (from, to time.Time, err error) {
-		month := bucket.Limit{Window: bucket.Month, Algorithm: bucket.FixedWindow}
-		if p := c.policyOf(r); p != nil {
-			month, err = billing.Month(p, key, r.Rule, bucket.Instant(now.UnixMicro()))
-		}
+func billingPeriod(lookup customers.Lookup, q *historyRequest, now time.Time) usagehistory.BillingPeriod {
+	return func(key string, r usage.Rule, recorded usage.Calendar) (from, to time.Time, err error) {
+		month, err := lookup.Month(key, r, recorded, now)
 		if q.hasTimeZone {
 			month.TimeZone = q.TimeZone
 		}
 		if q.timeZoneFrom != "" && err == nil {
-			if name := c.values(key, r, []string{q.timeZoneFrom})[q.timeZoneFrom]; name != "" {
+			if name := lookup.Values(key, r, []string{q.timeZoneFrom})[q.timeZoneFrom]; name != "" {
 				if month.TimeZone, err = bucket.ParseTimeZone(name); err != nil {
 					err = fmt.Errorf("%s of %s: %w", q.timeZoneFrom, key, err)
 				}
 			}
 		}
-		from, to = usagehistory.WindowAround(now, month)
-		if q.billing == lastBillingPeriod {
-			from, to = usagehistory.WindowAround(from.Add(-time.Second), month)
-		}
+		from, to = customers.Period(month, q.billing == lastBillingPeriod, now)
 		return from, to, err
-	}
-}
-
-// lacksRow returns the function for usagehistory.Export.LacksRow.
-func (c customers) lacksRow(now time.Time) func(string, usage.Rule) (lacks, hadRow bool) {
-	return func(key string, r usage.Rule) (lacks, hadRow bool) {
-		if p := c.policyOf(r); p != nil {
-			return billing.LacksRow(p, key, r.Rule, bucket.Instant(now.UnixMicro()))
-		}
-		return false, false
 	}
 }
 

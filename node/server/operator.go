@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/operator/customers"
 	"github.com/stint-limiter/stint/node/internal/operator/enforce"
 	"github.com/stint-limiter/stint/node/internal/operator/eventqueue"
 	"github.com/stint-limiter/stint/node/internal/operator/historyservice"
@@ -140,6 +141,7 @@ func (s *Server) startChecker() {
 		Replicas:     replicas,
 		Data:         c.Data,
 		LivePeers:    s.manager.LivePeers,
+		Calendars:    s.calendars,
 		AcceptedGaps: s.manager.Table().AcceptedGaps,
 		Region:       c.Region,
 		OtherRegions: otherRegions,
@@ -149,6 +151,11 @@ func (s *Server) startChecker() {
 	if s.regions != nil {
 		s.regions.Start(s.history)
 	}
+}
+
+// calendars implements usagehistory.Config.Calendars.
+func (s *Server) calendars() usagehistory.CalendarFunc {
+	return customers.Lookup(s.policies.All()).Calendar
 }
 
 func (s *Server) newReporter() *status.Reporter {
@@ -221,14 +228,15 @@ func (s *Server) openPortal() {
 	}
 	s.portal = s.newPortalBackend()
 	s.doors.portal = portal.New(portal.Config{
-		Sealer:       s.auth,
-		Revocation:   s.directory.Revocation,
-		Epoch:        s.portal.Epoch,
-		Limits:       s.portal.Limits,
-		Labels:       s.portal.Labels,
-		History:      s.History,
-		BillingMonth: s.portal.BillingMonth,
-		Log:          s.logger("doors"),
+		Sealer:     s.auth,
+		Revocation: s.directory.Revocation,
+		Epoch:      s.portal.Epoch,
+		Limits:     s.portal.Limits,
+		Labels:     s.portal.Labels,
+		History:    s.History,
+		Customers:  func() customers.Lookup { return s.policies.All() },
+		Export:     s.history.Export,
+		Log:        s.logger("doors"),
 	})
 }
 

@@ -25,13 +25,13 @@ attributes:
 rules:
   all: { match: /v1/, key: [org, ip], limits: { from: quota, at_most: 1000/1h, else: 3/1h } }
 `
-	customers = "api_key,org,quota\nsk_one,acme,8\nsk_two,acme,8\nsk_three,initech,5\n"
+	customerRows = "api_key,org,quota\nsk_one,acme,8\nsk_two,acme,8\nsk_three,initech,5\n"
 )
 
 func hashed(secret string) string { return policy.HashSecret(nil, []byte(secret)) }
 
 func TestViewsReadTables(t *testing.T) {
-	x := newSite(t, byCustomer, customers)
+	x := newSite(t, byCustomer, customerRows)
 	x.passes(5, 5, "GET /v1/a", "X-Api-Key: sk_one")
 	for _, name := range []string{"org=acme", "acme", "api_key=sk_one", "sk_two", "api_key=" + hashed("sk_one")} {
 		x.explain(name, `"key":"org=acme"`, `"limit":"8/1h","allowed":true,"spent":5,"remaining":3`, "not sk_")
@@ -86,7 +86,7 @@ func TestViewsCountTheCostOfARequest(t *testing.T) {
 }
 
 func TestAnyAttributeCanBeBlocked(t *testing.T) {
-	x := newSite(t, byCustomer, customers)
+	x := newSite(t, byCustomer, customerRows)
 	for _, name := range []string{"sk_one", "api_key=sk_one", "api_key=" + hashed("sk_one")} {
 		x.order("PUT /v1/blocks", `{"key":"`+name+`"}`, `200 {"record":{"kind":"block","key":"api_key=`+hashed("sk_one"), "not sk_one")
 		for _, line := range []string{"GET /v1/a", "GET /healthz", "GET /unlimited"} {
@@ -171,7 +171,7 @@ rules:
   all: { key: [org], limits: { from: quota, at_most: 1000/1h, else: 3/1h } }
   writes: { when: 'request.method == "POST"', key: [org], limits: 2/1h }
   others: { when: 'org == "other" && request.path == "/a"', key: [org], limits: 2/1h }
-`, customers+"sk_zero,broke,0\n")
+`, customerRows+"sk_zero,broke,0\n")
 	page := func(more ...string) string { return x.request("GET /quota", more...).Body.String() }
 	x.passes(1, 1, "POST /", "X-Api-Key: sk_one")
 	x.has("the page", page("X-Api-Key: sk_one"), `"rule":"writes","conditional":true,"by":"2/1h","limit":2,"remaining":1`, "not others")
@@ -193,7 +193,7 @@ rules: { all: { key: [user, ip], limits: 9/1h } }
 }
 
 func TestAMiddlewareOverAClientEnforcesEveryBlock(t *testing.T) {
-	x := newSite(t, byCustomer, customers)
+	x := newSite(t, byCustomer, customerRows)
 	x.order("PUT /v1/blocks", `{"key":"sk_one"}`, "200 ")
 	x.order("PUT /v1/blocks", `{"key":"198.51.100.0/24"}`, "200 ")
 	remote, err := client.New(client.Config{Addrs: []string{hostPort(DefaultBind, x.s.c.Port)}})
@@ -219,7 +219,7 @@ func TestAMiddlewareOverAClientEnforcesEveryBlock(t *testing.T) {
 }
 
 func TestPlanningAllocatesNothingForBlocksOfOthers(t *testing.T) {
-	x := newSerialSite(t, byCustomer, customers)
+	x := newSerialSite(t, byCustomer, customerRows)
 	key := []string{"sk_two"}
 	r := policy.Request{Method: "GET", URI: "/v1/a", Peer: netip.MustParseAddr("192.0.2.1"), Header: func(string) []string { return key }}
 	p := x.s.Policies()[0]

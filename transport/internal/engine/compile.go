@@ -19,11 +19,12 @@ type compiled struct {
 	renderer       response.Renderer
 	applyOverrides func(*transport.Check) // set by SetOverrides, or nil
 	// needsAddress is set by SetAddresses. If it is nil, no check needs an address.
-	needsAddress func() bool
-	blocks       atomic.Pointer[Blocks]        // set by SetBlocks
-	senders      atomic.Pointer[SenderSampler] // set by SetSenderSampler
-	requestRules []*Rule                       // the rules that have limits and no descriptor
-	rulesPer     [subjects]ruleSet             // partitions requestRules
+	needsAddress     func() bool
+	blocks           atomic.Pointer[Blocks]        // set by SetBlocks
+	senders          atomic.Pointer[SenderSampler] // set by SetSenderSampler
+	requestRules     []*Rule                       // the rules that have limits and no descriptor
+	rulesPer         [subjects]ruleSet             // partitions requestRules
+	hasMonthlyLimits bool                          // one of requestRules has
 	// byName includes the pseudo-rule transport.Inline, for limits that come with a request whose
 	// descriptor matches no rule.
 	byName          map[string]*Rule
@@ -99,6 +100,7 @@ func (p *Policy) compile() {
 		} else if !r.Unlimited {
 			p.requestRules = append(p.requestRules, r)
 			p.rulesPer[r.Per].add(r)
+			p.hasMonthlyLimits = p.hasMonthlyLimits || slices.ContainsFunc(r.AllLimits(), func(l transport.Limit) bool { return l.IsMonthly() })
 		}
 		p.hasOtherwise = p.hasOtherwise || r.Otherwise
 		if free := (callers.Exemption{Patterns: r.Patterns, When: r.When, Rule: r.Name}); r.Unlimited && r.Otherwise {

@@ -119,6 +119,9 @@ func (plan *Plan) explainRenewal(r *Rule, m *pattern.Pattern) string {
 	return "renews on day 1, because " + shown
 }
 
+// HasMonthlyLimits reports whether a rule for requests has a monthly quota.
+func (p *Policy) HasMonthlyLimits() bool { return p.hasMonthlyLimits }
+
 // BillingMonth returns the caller's monthly quota under a rule, which may be nil, and the rule that
 // has this quota, or nil.
 func (plan *Plan) BillingMonth(own *Rule, now bucket.Instant) (month bucket.Limit, by *Rule) {

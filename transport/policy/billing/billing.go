@@ -37,6 +37,24 @@ func Month(public *policy.Policy, key, ruleName string, now bucket.Instant) (buc
 	return month, nil
 }
 
+// HasMonths reports whether a policy has a monthly quota.
+func HasMonths(p *policy.Policy) bool { return (*engine.Policy)(p).HasMonthlyLimits() }
+
+// HasRenewsOn reports whether a rule takes the billing day from an attribute.
+func HasRenewsOn(p *policy.Policy, ruleName string) bool {
+	r := (*engine.Policy)(p).RuleNamed(ruleName)
+	return r != nil && r.Renewal != nil
+}
+
+// TimeZone returns the zone of a policy's calendar months.
+func TimeZone(p *policy.Policy) bucket.TimeZone { return (*engine.Policy)(p).TimeZone() }
+
+// KnowsKey reports whether a policy has the attributes of a key.
+func KnowsKey(p *policy.Policy, key string) bool {
+	_, ok := (*engine.Policy)(p).Identity().ParseName(key)
+	return ok
+}
+
 // LacksRow reports whether the billing day of a key that has usage under a rule comes from a
 // table without a row for it. hadRow says that the rule no longer applies to the key, so the row was
 // removed. Otherwise the key may never have had one.

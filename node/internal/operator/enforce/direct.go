@@ -54,6 +54,7 @@ func (s *Checker) recordCorrection(c *transport.Check, correction usage.Decision
 	for k := range c.Limits {
 		if k == 0 || !sameRule(&c.Limits[k-1], &c.Limits[k]) {
 			correction.Rule, correction.IsRepeat = ruleOf(&c.Limits[k]), k > 0
+			correction.Calendar = calendarOf(firstRuleLimits(c.Limits[k:]))
 			s.usage.Add(&correction)
 		}
 	}

@@ -128,7 +128,7 @@ func isRequest(c *transport.Check, d *transport.Decision) bool {
 // setAllowed describes in a the usage of an allowed check under the rule that has Limits[from:to].
 func setAllowed(a *usage.Decision, c *transport.Check, d *transport.Decision, from, to int) {
 	a.Key = shownKey(c)
-	a.Rule = ruleOf(&c.Limits[from])
+	a.Rule, a.Calendar = ruleOf(&c.Limits[from]), calendarOf(c.Limits[from:to])
 	a.Allowed = true
 	if from <= d.By && d.By < to {
 		a.Limit, a.Remaining = d.Limit, d.Remaining
@@ -148,7 +148,12 @@ func (s *Checker) recordDenial(c *transport.Check, d *transport.Decision, by int
 	if s.denials != nil {
 		s.denials.denied(time.Now(), key, &c.Limits[by], d.Blocked)
 	}
-	return usage.Decision{Key: key, Rule: ruleOf(&c.Limits[by]), Limit: d.Limit, Remaining: d.Remaining}
+	first := by
+	for first > 0 && sameRule(&c.Limits[first-1], &c.Limits[by]) {
+		first--
+	}
+	calendar := calendarOf(firstRuleLimits(c.Limits[first:]))
+	return usage.Decision{Key: key, Rule: ruleOf(&c.Limits[by]), Calendar: calendar, Limit: d.Limit, Remaining: d.Remaining}
 }
 
 func (s *Checker) notifyBlocked(c *transport.Check, key []byte) {
@@ -175,5 +180,15 @@ func denyingLimit(c *transport.Check, d *transport.Decision) int {
 }
 
 func ruleOf(l *transport.Limit) usage.Rule { return usage.Rule{Policy: l.Policy, Rule: l.Rule} }
+
+// calendarOf returns the calendar of a rule's first monthly limit, or none.
+func calendarOf(ofRule []transport.Limit) usage.Calendar {
+	for i := range ofRule {
+		if l := &ofRule[i].Limit; l.IsMonthly() {
+			return usage.CalendarOf(l)
+		}
+	}
+	return 0
+}
 
 func sameRule(a, b *transport.Limit) bool { return a.Rule == b.Rule && a.Policy == b.Policy }

@@ -49,6 +49,8 @@ type Config struct {
 	Data     string // the data directory; if it is empty, the history is only in memory
 	// LivePeers returns the names of the other live members.
 	LivePeers func() []string
+	// Calendars is usagehistory.Config.Calendars.
+	Calendars func() usagehistory.CalendarFunc
 	// AcceptedGaps returns the IDs of the gaps that operators have accepted.
 	AcceptedGaps func() []string
 	// OtherRegions is nil unless the cluster is joined with others. Region is then its name.
@@ -83,11 +85,12 @@ func Start(c Config) *Service {
 	view := c.Node.Gossip().View()
 	self, _ := view.Get(view.Self)
 	config := usagehistory.Config{
-		Self:     usagehistory.RunID{Node: c.Name, Start: self.StartID},
-		Keys:     c.Keys,
-		Replicas: c.Replicas,
-		Recorder: c.Recorder,
-		Log:      c.Log,
+		Self:      usagehistory.RunID{Node: c.Name, Start: self.StartID},
+		Keys:      c.Keys,
+		Replicas:  c.Replicas,
+		Recorder:  c.Recorder,
+		Calendars: c.Calendars,
+		Log:       c.Log,
 	}
 	if c.Data != "" {
 		config.Path = usagehistory.Path(c.Data, c.Name)
@@ -227,6 +230,12 @@ func (h *Service) Stop(timeout time.Duration) error {
 func (h *Service) RecordUnidentified(since, until time.Time) {
 	h.history.RecordUnidentified(since, until)
 }
+
+// LeaveRunning notes that this node has saved running requests for its next start.
+func (h *Service) LeaveRunning() { h.history.LeaveRunning() }
+
+// Resume notes that this node has taken up the requests that an earlier start has saved.
+func (h *Service) Resume(startID uint64) { h.history.Resume(startID) }
 
 // SaveFailure returns why the latest save of the history has failed, or nil.
 func (h *Service) SaveFailure() error { return h.saver.Failure() }

@@ -13,7 +13,6 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/billing"
 )
 
 // A Backend issues links, and supplies a Door with the node's limits, labels and revocations.
@@ -41,16 +40,6 @@ func (s *Backend) Labels(policyName, key string) policy.Labels {
 		}
 	}
 	return policy.Labels{}
-}
-
-// BillingMonth implements Config.BillingMonth.
-func (s *Backend) BillingMonth(rule usage.Rule, key string, now time.Time) (bucket.Limit, error) {
-	for _, p := range s.Policies() {
-		if p.Name == rule.Policy {
-			return billing.Month(p, key, rule.Rule, bucket.Instant(now.UnixMicro()))
-		}
-	}
-	return bucket.Limit{Window: bucket.Month, Algorithm: bucket.FixedWindow}, nil
 }
 
 // Epoch implements Config.Epoch.

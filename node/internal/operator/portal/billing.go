@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/operator/customers"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
@@ -19,59 +20,67 @@ type BillingPeriod struct {
 	Complete bool `json:"complete"`
 }
 
-// longestBilling is how long ago the last billing period can have begun.
-const longestBilling = 63 * 24 * time.Hour
-
 // readBilling adds the billing periods of each rule. It also adds the rules that have counted the
 // customer only before the last 30 days.
 func (d *Door) readBilling(ctx context.Context, p *cachedUsage, key string, now time.Time) {
-	if d.BillingMonth == nil {
+	if d.Customers == nil {
 		return
 	}
-	results := map[[2]int64]*usagehistory.Result{} // most rules have the same periods
-	query := func(from, to time.Time) *usagehistory.Result {
-		id := [2]int64{from.Unix(), to.Unix()}
-		if results[id] == nil {
-			results[id] = new(d.History(ctx, &usagehistory.Query{From: from, To: to, Key: key}))
-		}
-		return results[id]
-	}
-	for _, period := range query(now.Add(-longestBilling).Truncate(usagehistory.Day.Length()), now).Periods {
+	lookup := d.Customers()
+	current, last := d.billingReport(ctx, lookup, key, false, now), d.billingReport(ctx, lookup, key, true, now)
+	for _, period := range slices.Concat(current.Periods, last.Periods) {
 		for _, e := range period.Entries {
 			p.rule(e.Rule)
 		}
 	}
 	for i := range p.rules {
 		r := &p.rules[i]
-		month, err := d.BillingMonth(r.ID, key, now)
-		if err != nil {
-			continue // only requests have the billing day
-		}
-		for _, isCurrent := range []bool{true, false} {
-			from, to := usagehistory.WindowAround(now, month)
-			if !isCurrent {
-				from, to = usagehistory.WindowAround(from.Add(-time.Second), month)
+		month, err := lookup.Month(key, r.ID, 0, now)
+		for _, report := range []*usagehistory.Result{&current, &last} {
+			periods := periodsIn(report, r.ID)
+			if len(periods) == 0 && err == nil { // otherwise only requests have the billing day
+				from, to := customers.Period(month, report == &last, now)
+				periods = []BillingPeriod{{From: from, To: to}}
 			}
-			zone := month.TimeZone.Location()
-			period := BillingPeriod{From: from.In(zone), To: to.In(zone), IsCurrent: isCurrent}
-			if period.fill(query(from, to), r.ID) {
-				r.Billing = append(r.Billing, period)
+			for _, period := range periods {
+				zone := month.TimeZone.Location()
+				period.From, period.To, period.IsCurrent = period.From.In(zone), period.To.In(zone), report == &current
+				if period.qualify(report, r.ID) {
+					r.Billing = append(r.Billing, period)
+				}
 			}
 		}
 	}
 }
 
-// fill takes the counts of a rule from a result. It returns false if the history cannot give the period,
-// or begins after it.
-func (b *BillingPeriod) fill(result *usagehistory.Result, rule usage.Rule) bool {
-	if result.Inexact {
-		return false
+// billingReport returns what `stint usage --billing` does for one key.
+func (d *Door) billingReport(ctx context.Context, lookup customers.Lookup, key string, isLast bool, now time.Time) usagehistory.Result {
+	e := usagehistory.Export{Query: usagehistory.Query{Key: key}, MayCount: lookup.MayCount}
+	e.BillingPeriod = func(_ string, r usage.Rule, recorded usage.Calendar) (from, to time.Time, err error) {
+		month, err := lookup.Month(key, r, recorded, now)
+		from, to = customers.Period(month, isLast, now)
+		return from, to, err
 	}
-	for _, period := range result.Periods {
+	return usagehistory.Collect(&e.Query, "", func(sink usagehistory.Sink) (usagehistory.Result, error) {
+		e.Sink = sink
+		return d.Export(ctx, &e)
+	})
+}
+
+// periodsIn returns the periods in which a rule has usage. They are several if the billing day has changed.
+func periodsIn(report *usagehistory.Result, rule usage.Rule) (periods []BillingPeriod) {
+	for _, period := range report.Periods {
 		if i := slices.IndexFunc(period.Entries, func(e usagehistory.Row) bool { return e.Rule == rule }); i >= 0 {
-			b.Counts = period.Entries[i].Counts
+			periods = append(periods, BillingPeriod{From: period.From, To: period.To, Counts: period.Entries[i].Counts})
 		}
 	}
-	b.Complete = !slices.ContainsFunc(result.Gaps, func(gap usagehistory.Gap) bool { return gap.Affects(rule) })
-	return result.Begins != nil && result.Begins.Before(b.To)
+	return periods
+}
+
+// qualify sets Complete. It returns false if the report has failed, or if the history begins after the period.
+func (b *BillingPeriod) qualify(report *usagehistory.Result, rule usage.Rule) bool {
+	b.Complete = !slices.ContainsFunc(report.Gaps, func(gap usagehistory.Gap) bool {
+		return gap.Affects(rule) && gap.From.Before(b.To) && gap.To.After(b.From)
+	})
+	return report.Begins != nil && report.Begins.Before(b.To)
 }

@@ -1,6 +1,7 @@
 package portal
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -8,13 +9,14 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
 
-// The counts of a longer range must not be shown as those of a billing period.
-func TestAnInexactResultFillsNoBillingPeriod(t *testing.T) {
+// A report that has failed must not be shown as a period without usage.
+func TestAFailedReportGivesNoBillingPeriod(t *testing.T) {
 	from := time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC)
-	for _, isInexact := range []bool{false, true} {
-		period := BillingPeriod{From: from, To: from.AddDate(0, 1, 0)}
-		if got := period.fill(&usagehistory.Result{Begins: &from, Inexact: isInexact}, usage.Rule{}); got == isInexact {
-			t.Errorf("fill() with Inexact %v = %v, want %v", isInexact, got, !isInexact)
-		}
+	period := BillingPeriod{From: from, To: from.AddDate(0, 1, 0)}
+	failed := usagehistory.Collect(&usagehistory.Query{}, "n0", func(usagehistory.Sink) (usagehistory.Result, error) {
+		return usagehistory.Result{Begins: &from}, errors.New("the usage has expired")
+	})
+	if period.qualify(&failed, usage.Rule{}) || !period.qualify(&usagehistory.Result{Begins: &from}, usage.Rule{}) {
+		t.Error("qualify() must be false for the failed report only")
 	}
 }

@@ -12,8 +12,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/customers"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -34,8 +33,9 @@ type Config struct {
 	Limits func(key string) (limits []Limit, blocked bool)
 	// Labels returns the names that a policy wants a customer to see.
 	Labels func(policy, key string) policy.Labels
-	// BillingMonth returns the quota whose windows are a key's billing periods. It may be nil.
-	BillingMonth func(rule usage.Rule, key string, now time.Time) (bucket.Limit, error)
+	// Customers and Export are for billing periods. Both may be nil.
+	Customers func() customers.Lookup
+	Export    func(context.Context, *usagehistory.Export) (usagehistory.Result, error)
 	// History queries the usage history of all nodes.
 	History func(context.Context, *usagehistory.Query) usagehistory.Result
 	Log     *slog.Logger

@@ -8,6 +8,7 @@
 //	Recorder   counts this node's decisions, in slices of five seconds
 //	Sums       are the counts of one slice, or of any other period
 //	Total      adds up the Sums of several periods or nodes; the errors add up too
+//	Calendar   says in which billing periods a part of the usage is
 //	Report     is the traffic of the last minute
 //	Live       has the rates of the last seconds, by rule, key and network
 package usage

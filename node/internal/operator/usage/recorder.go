@@ -29,9 +29,11 @@ const (
 
 // A Decision is the outcome of one check under one rule.
 type Decision struct {
-	Key     []byte
-	Rule    Rule
-	Allowed bool
+	Key  []byte
+	Rule Rule
+	// Calendar is that of the rule's monthly limit, if it has one.
+	Calendar Calendar
+	Allowed  bool
 	// WouldDeny says that a shadow rule would have denied the request.
 	WouldDeny bool
 	// IsRepeat says that another decision counts the same request under the same key.

@@ -61,7 +61,7 @@ type cell struct {
 	filter uint16
 }
 
-// A counter counts one key under one rule. It fills a cache line.
+// A counter counts one key under one rule and calendar. It fills a cache line.
 type counter struct {
 	id                    uint64
 	allowed, denied, hits int64
@@ -71,6 +71,7 @@ type counter struct {
 	limit, remaining      uint32 // from the last decision
 	wouldDeny             uint32 // as Entry.WouldDeny
 	next                  uint16 // the next counter of the cell, as in cell.first
+	calendar              Calendar
 }
 
 // counts returns the counts without Estimated.
@@ -101,7 +102,7 @@ func newSummary(seed maphash.Seed, size int) *summary {
 func (s *summary) add(hash uint64, a *Decision) {
 	rule := s.rule(&a.Rule)
 	total := &s.rules[rule]
-	id := hash ^ total.salt
+	id := hash ^ total.salt ^ uint64(a.Calendar) // its low bits do not select the cell
 	n := Counts{Denied: 1}
 	switch {
 	case a.Undone:
@@ -126,6 +127,7 @@ func (s *summary) add(hash uint64, a *Decision) {
 			return
 		}
 		i = s.insert(id, rule, a.Key)
+		s.counters[i].calendar = a.Calendar
 		s.repeats.reset(i)
 	}
 	c := &s.counters[i]
@@ -324,6 +326,7 @@ func (s *summary) sums(entries []Entry) Sums {
 		out.Entries = append(out.Entries, Entry{
 			Key:       string(s.keys[i]),
 			Rule:      s.rules[c.rule].Rule,
+			Calendar:  c.calendar,
 			Counts:    c.counts(),
 			Error:     int64(c.missed),
 			HitsError: c.missedHits,

@@ -57,6 +57,8 @@ type RuleTotal struct {
 type Entry struct {
 	Key string `json:"key"`
 	Rule
+	// Calendar is for billing. Sums may have several entries of a key and a rule that differ in it.
+	Calendar Calendar `json:"-"`
 	Counts
 	// Error and HitsError say how many more requests and hits there may have been than were counted.
 	Error     int64 `json:"error,omitempty"`

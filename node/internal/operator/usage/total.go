@@ -13,7 +13,7 @@ import (
 // A key without an entry in one of them may have had up to its Unseen requests there, so the key's
 // Error grows by that.
 type Total struct {
-	entries map[entryID]*addedEntry
+	entries map[addedID]*addedEntry
 	rules   map[Rule]Counts
 	// unseen is an upper bound for any key that is not in entries.
 	unseen [classes]Bound
@@ -24,6 +24,14 @@ type Total struct {
 	// sparesSmallRules keeps the customers of a rule that stays within its part of the capacity.
 	sparesSmallRules         bool
 	useMinRemaining, dropped bool
+	// byCalendar keeps the usage of different calendars apart. Otherwise the entries have none.
+	byCalendar bool
+	added      int // how many sums
+}
+
+type addedID struct {
+	entryID
+	calendar Calendar
 }
 
 type entryID struct {
@@ -51,13 +59,14 @@ func SameKey(counted, key string) bool { return counted == key || idOf(counted, 
 type addedEntry struct {
 	Entry
 	present Bound
+	addedBy int // the last sums that had it, as in Total.added
 }
 
 // NewTotal returns an empty total with the same capacity for both classes of keys. 0 is unlimited.
 // Of each class it keeps at least the heaviest entries that fit, and at most twice as many.
 func NewTotal(maxEntries int) *Total {
 	return &Total{
-		entries:      map[entryID]*addedEntry{},
+		entries:      map[addedID]*addedEntry{},
 		rules:        map[Rule]Counts{},
 		unseenByRule: map[Rule]Bound{},
 		capacity:     Capacity{maxEntries, maxEntries},
@@ -72,8 +81,15 @@ func NewTotalFor(capacity Capacity) *Total {
 	return t
 }
 
+// ByCalendar makes an empty total keep the usage of different calendars apart, and returns it.
+func (t *Total) ByCalendar() *Total {
+	t.byCalendar = true
+	return t
+}
+
 // Add adds sums. Call it in chronological order, so that the newest limit of a key is kept.
 func (t *Total) Add(s *Sums) {
+	t.added++
 	bounds := s.bounds()
 	for class := range classes {
 		t.unseen[class] = t.unseen[class].plus(bounds[class])
@@ -91,10 +107,13 @@ func (t *Total) Add(s *Sums) {
 	}
 	for i := range s.Entries {
 		e := &s.Entries[i]
-		id := idOf(e.Key, e.Rule)
+		id := addedID{entryID: idOf(e.Key, e.Rule)}
+		if t.byCalendar {
+			id.calendar = e.Calendar
+		}
 		a := t.entries[id]
 		if a == nil {
-			a = &addedEntry{Entry: Entry{Key: id.key, Rule: id.rule}}
+			a = &addedEntry{Entry: Entry{Key: id.key, Rule: id.rule, Calendar: id.calendar}}
 			t.entries[id] = a
 			t.sizes[classOf(id.key)]++
 		}
@@ -106,11 +125,14 @@ func (t *Total) Add(s *Sums) {
 		if a.Since == 0 || (e.Since != 0 && e.Since < a.Since) {
 			a.Since = e.Since
 		}
-		if classOf(id.key) == addresses {
+		switch {
+		case a.addedBy == t.added: // with another calendar
+		case classOf(id.key) == addresses:
 			a.present = a.present.plus(bounds[addresses])
-		} else {
+		default:
 			a.present = a.present.plus(inexact[id.rule])
 		}
+		a.addedBy = t.added
 		if e.Limit > 0 && (!t.useMinRemaining || a.Limit == 0 || e.Remaining < a.Remaining) {
 			a.Limit, a.Remaining = e.Limit, e.Remaining
 		}
@@ -167,7 +189,7 @@ func (t *Total) cut(class class, maxEntries int) {
 		if class == customers {
 			t.unseenByRule[e.Rule] = t.unseenByRule[e.Rule].max(e.bound())
 		}
-		delete(t.entries, entryID{e.Key, e.Rule})
+		delete(t.entries, addedID{entryID{e.Key, e.Rule}, e.Calendar})
 		t.sizes[class]--
 	}
 	for _, a := range all {
@@ -193,6 +215,11 @@ func (t *Total) smallRules(class class, all []*addedEntry) map[Rule]bool {
 		spared[r] = left >= 0 && sizes[r] <= 2*t.capacity.Customers/RulesPerCustomer
 	}
 	return spared
+}
+
+// Has reports whether a total that is not ByCalendar has an entry.
+func (t *Total) Has(key string, r Rule) bool {
+	return t.entries[addedID{entryID: entryID{key, r}}] != nil
 }
 
 // HasDropped reports whether more entries were added than the total keeps.

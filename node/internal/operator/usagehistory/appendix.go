@@ -33,7 +33,8 @@ func encodeAppendix(s *usage.Sums, ruleIndex map[usage.Rule]int64) []byte {
 			ofKeys = append(ofKeys, int64(i), hits)
 		}
 	}
-	if len(inexact)+len(ofRules)+len(ofKeys) == 0 {
+	hasCalendars := slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return e.Calendar != 0 })
+	if len(inexact)+len(ofRules)+len(ofKeys) == 0 && !hasCalendars {
 		return nil
 	}
 	var out bytes.Buffer // writes to it never fail
@@ -43,6 +44,9 @@ func encodeAppendix(s *usage.Sums, ruleIndex map[usage.Rule]int64) []byte {
 		for _, n := range list {
 			_ = e.EncodeInt(n)
 		}
+	}
+	if hasCalendars {
+		encodeCalendars(e, s.Entries)
 	}
 	return compress(out.Bytes())
 }
@@ -61,6 +65,9 @@ func decodeAppendix(compressed io.Reader, s *usage.Sums, positions []int) error 
 		if lists[i], err = decodeNumbers(d); err != nil {
 			return err
 		}
+	}
+	if err := decodeCalendars(d, s.Entries, positions); err != nil {
+		return err
 	}
 	if _, err := io.Copy(io.Discard, d.Buffered()); err != nil { // only the end has the checksum
 		return err

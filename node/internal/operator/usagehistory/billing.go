@@ -11,10 +11,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// A BillingPeriod returns the period for which a customer is reported under a rule. The period is
-// within the last billingRetention, and may end in the future. An empty key and rule stand for a
-// customer without a billing day.
-type BillingPeriod func(key string, r usage.Rule) (from, to time.Time, err error)
+// A BillingPeriod returns the period for which a customer's usage under a rule is reported, as far as it
+// has one recorded calendar or none. The period is within the last billingRetention, and may end in the
+// future. An empty key and rule stand for a customer without a billing day.
+type BillingPeriod func(key string, r usage.Rule, recorded usage.Calendar) (from, to time.Time, err error)
 
 // A window is a period in Unix seconds.
 type window struct{ from, to int64 }
@@ -23,17 +23,21 @@ func (w window) times() (from, to time.Time) {
 	return time.Unix(w.from, 0).UTC(), time.Unix(w.to, 0).UTC()
 }
 
-// A customerRule is what has a billing period.
-type customerRule struct {
-	key  string
-	rule usage.Rule
+// An account is what has a billing period. A customer whose billing day has changed has one for each day,
+// so every hit stays in the period in which it was booked.
+type account struct {
+	key      string
+	rule     usage.Rule
+	calendar usage.Calendar
 }
+
+func accountOf(e *usage.Entry) account { return account{e.Key, e.Rule, e.Calendar} }
 
 // reportBillingPeriods reports each customer for their own period, and leaves out addresses. For each
 // part of the keys it first lists the customers, and then reads the time between each two ends of
 // their periods once. A large report has several periods with the same range.
 func (g *reporter) reportBillingPeriods(ctx context.Context) ([]Span, error) {
-	from, to, err := g.BillingPeriod("", usage.Rule{})
+	from, to, err := g.BillingPeriod("", usage.Rule{}, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +56,7 @@ func (g *reporter) reportBillingPeriods(ctx context.Context) ([]Span, error) {
 		if err != nil {
 			return err
 		}
-		withoutRow.find(g.Export, windows)
+		withoutRow.find(g.Export, g.dependOnTables(windows, totals))
 		for _, w := range slices.SortedFunc(maps.Keys(totals), byTime) {
 			if tallies[w] == nil {
 				tallies[w] = g.newTally(w.times())
@@ -73,6 +77,18 @@ func (g *reporter) reportBillingPeriods(ctx context.Context) ([]Span, error) {
 	return nil, err
 }
 
+// dependOnTables returns the accounts for which a report reads today's tables: those without a recorded
+// calendar, and those with a row that gets columns.
+func (g *reporter) dependOnTables(windows map[account]window, totals map[window]*usage.Total) []account {
+	var list []account
+	for a, w := range windows {
+		if a.calendar == 0 || (g.ReadsAttributes && totals[w].Has(a.key, a.rule)) {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
 func byTime(a, b window) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to)) }
 
 // addAndEnd passes on some customers as a period of their own.
@@ -87,27 +103,27 @@ func (t *tally) addAndEnd(s *usage.Sums) error {
 }
 
 // findWindows returns the period of each customer that has had usage since a time.
-func (g *reporter) findWindows(ctx context.Context, keys part, since time.Time) (map[customerRule]window, error) {
+func (g *reporter) findWindows(ctx context.Context, keys part, since time.Time) (map[account]window, error) {
 	s, err := g.sum(ctx, window{since.Unix(), g.now.Unix() + 1}, keys)
 	if err != nil {
 		return nil, err
 	}
-	windows := map[customerRule]window{}
+	windows := map[account]window{}
 	for _, e := range s.Entries {
 		if usage.IsAddress(e.Key) {
 			continue
 		}
-		from, to, err := g.BillingPeriod(e.Key, e.Rule)
+		from, to, err := g.BillingPeriod(e.Key, e.Rule, e.Calendar)
 		if err != nil {
 			return nil, err
 		}
-		windows[customerRule{e.Key, e.Rule}] = window{from.Unix(), to.Unix()}
+		windows[accountOf(&e)] = window{from.Unix(), to.Unix()}
 	}
 	return windows, nil
 }
 
 // sumWindows adds up the usage of customers in their periods.
-func (g *reporter) sumWindows(ctx context.Context, keys part, windows map[customerRule]window) (map[window]*usage.Total, error) {
+func (g *reporter) sumWindows(ctx context.Context, keys part, windows map[account]window) (map[window]*usage.Total, error) {
 	totals := map[window]*usage.Total{}
 	var ends []int64
 	for _, w := range windows {
@@ -126,7 +142,7 @@ func (g *reporter) sumWindows(ctx context.Context, keys part, windows map[custom
 		s.Inexact = s.InexactRules()
 		entries := map[window][]usage.Entry{}
 		for _, e := range s.Entries {
-			w := windows[customerRule{e.Key, e.Rule}]
+			w := windows[accountOf(&e)]
 			entries[w] = append(entries[w], e)
 		}
 		for w, total := range totals {

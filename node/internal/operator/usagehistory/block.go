@@ -31,6 +31,11 @@ import (
 //	[index of a rule with inexact customers, …]   empty: all rules
 //	[estimated hits of each rule, …]
 //	[key index, estimated hits, …]
+//
+// It goes on if a key has a calendar. Releases before 0.6.0 skip these lists:
+//
+//	[day, time zone, …]                           the calendars
+//	[calendar index + 1 of each key, …]           0: it has none
 
 const (
 	blockFormat = 3

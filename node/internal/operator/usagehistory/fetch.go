@@ -125,6 +125,7 @@ func (f *fetching) querySpan(ctx context.Context, name string, source Source, s 
 		Rule:   f.Rule,
 		Runs:   f.plan.runsFor(name),
 	}
+	request.ByCalendar = f.BillingPeriod != nil
 	if f.Key == "" && !f.ByRule {
 		request.Part, request.Parts = f.keys.index, f.keys.count
 	}
@@ -167,6 +168,9 @@ func (f *fetching) merge(name string, a *Response, s Span) error {
 		f.mu.Lock()
 		if f.totals[start] == nil {
 			f.totals[start] = newPartTotal()
+			if f.BillingPeriod != nil {
+				f.totals[start].ByCalendar()
+			}
 		}
 		f.totals[start].Add(&sums)
 		f.mu.Unlock()

@@ -74,20 +74,22 @@ func (g *Gap) subject() string {
 
 // The reasons of gaps.
 const (
-	reasonStopped    = "the node failed or is unreachable, and its last requests were not replicated"
-	reasonLost       = "no node that responded has all of its usage"
-	reasonOlder      = "the node ran an earlier release, which keeps no replicas, and its usage is gone"
-	reasonDamaged    = "its usage file was damaged, and no other node knows what it had"
-	reasonClock      = "its clock was set back, so some usage has a later time; restart the node"
-	reasonSilent     = "the node did not respond"
-	reasonExpired    = "usage by the %s is no longer kept; use a longer unit or start earlier"
-	reasonIdle       = "the node failed while it had no requests"
-	reasonOverflow   = "there were more customers than --usage-keys allows, so the least active are missing or too low"
-	reasonUnsettled  = "the ends of some requests did not arrive, so rows with a hits_error may lack them or still have their estimates"
-	reasonDiskRead   = "its disk cannot be read: %s"
-	reasonNoRow      = "their rows were removed from the table, so they lack their billing days and columns: %s"
-	reasonRegionLost = "all nodes of region %s have lost their usage at once"
-	reasonNoKeys     = "the keys to verify some tokens were missing, so their requests were counted as anonymous"
+	reasonStopped     = "the node failed or is unreachable, and its last requests were not replicated"
+	reasonLost        = "no node that responded has all of its usage"
+	reasonOlder       = "the node ran an earlier release, which keeps no replicas, and its usage is gone"
+	reasonDamaged     = "its usage file was damaged, and no other node knows what it had"
+	reasonClock       = "its clock was set back, so some usage has a later time; restart the node"
+	reasonSilent      = "the node did not respond"
+	reasonExpired     = "usage by the %s is no longer kept; use a longer unit or start earlier"
+	reasonIdle        = "the node failed while it had no requests"
+	reasonUnwitnessed = "the node failed while it had no requests, or its --data is a backup from that time; no other node saw which"
+	reasonLeftRunning = "the node saved running requests when it stopped, and has not returned with its --data"
+	reasonOverflow    = "there were more customers than --usage-keys allows, so the least active are missing or too low"
+	reasonUnsettled   = "the ends of some requests did not arrive, so rows with a hits_error may lack them or still have their estimates"
+	reasonDiskRead    = "its disk cannot be read: %s"
+	reasonNoRow       = "their rows were removed from the table, so they lack their billing days and columns: %s"
+	reasonRegionLost  = "all nodes of region %s have lost their usage at once"
+	reasonNoKeys      = "the keys to verify some tokens were missing, so their requests were counted as anonymous"
 )
 
 // gaps returns what is known to be missing from the responses for some spans.
@@ -127,11 +129,16 @@ func (p *plan) findGapsAround(r *run, now int64, add addGap) {
 	case r.Silent && !isAnswering && !p.isOnDisk(r):
 		add(r.Began, end, reasonOlder, nil)
 	case r.Silent || r.Ended || isAnswering:
-	case r.isIdle() && r.GoneAt != 0: // while it is a member, it may serve behind a network partition
+	case r.hasGoneIdle(): // while it is a member, it may serve behind a network partition
 		add(r.Through, end, reasonIdle, nil)
+	case r.isIdle() && r.GoneAt != 0:
+		add(r.Through, end, reasonUnwitnessed, nil)
 	default:
 		slices := (min(end, p.to)-max(r.Through, p.from))/int64(usage.SliceTime/time.Second) + 1
 		add(r.Through, end, reasonStopped, r.sizeOf(slices, true))
+	}
+	if r.LeftRunning && !p.hasRun(func(later *run) bool { return slices.Contains(later.Resumed, r.Start) }) {
+		add(r.Through, r.Through+1, reasonLeftRunning, nil)
 	}
 	if r.Through > now+int64(maxRequestDelay/time.Second) {
 		add(r.Began, end, reasonClock, nil)

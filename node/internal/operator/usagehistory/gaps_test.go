@@ -2,7 +2,9 @@ package usagehistory
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -118,6 +120,61 @@ func TestAnIdleCrashIsNoGap(t *testing.T) {
 		if r.Complete == hasWoken || len(r.Gaps)+len(r.Accepted) != 1 {
 			t.Errorf("after a request: %v; the gaps are %+v and the accepted ones %+v, want one, open only after a request", hasWoken, r.Gaps, r.Accepted)
 		}
+	}
+}
+
+// A backup from a quiet moment is the same file as that of a node that crashed then.
+func TestAnIdleCrashThatNobodySawIsAGap(t *testing.T) {
+	path := Path(t.TempDir(), "n0")
+	now := monday
+	start := func(id uint64) *History {
+		h := New(Config{Self: RunID{"n0", id}, Path: path, Recorder: usage.NewRecorder(now, DayKeys), Log: slog.New(slog.DiscardHandler)}, now)
+		if err := h.Save(now); err != nil {
+			t.Fatal(err)
+		}
+		h.observe(nil, now)
+		return h
+	}
+	h := start(1)
+	h.Recorder.Add(&usage.Decision{Key: []byte("user=1"), Rule: search, Allowed: true, Hits: 10})
+	for range 2 {
+		now = now.Add(usage.SliceTime)
+		h.Rotate(now)
+	}
+	if err := errors.Join(h.Save(now), h.Close()); err != nil {
+		t.Fatal(err)
+	}
+	now = now.Add(time.Minute)
+	h = start(2)
+	defer h.Close()
+	r := runQuery(t, now, Query{From: monday, To: now}, h)
+	if r.Complete || len(r.Gaps) != 1 || r.Gaps[0].Reason != reasonUnwitnessed {
+		t.Errorf("the gaps are %+v and the accepted ones %+v, want one open gap", r.Gaps, r.Accepted)
+	}
+}
+
+func TestSavedRequestsAreAGapUntilTheyAreResumed(t *testing.T) {
+	c := newCluster(t, "a", "b")
+	c.serve(1)
+	a, b := c.nodes[0], c.nodes[1]
+	a.LeaveRunning()
+	a.End(c.now)
+	c.now = c.now.Add(time.Minute)
+	for _, want := range []bool{false, true} {
+		if r := runQuery(t, c.now, Query{From: monday.Add(-time.Hour), To: c.now}, a.History, b.History); r.Complete != want {
+			t.Errorf("the report is complete: %v, want %v; its gaps are %+v", r.Complete, want, r.Gaps)
+		}
+		b.Resume(a.Self.Start)
+	}
+}
+
+func TestAReportWarnsOfEstimates(t *testing.T) {
+	h := newHistory("", DayKeys)
+	h.Recorder.Add(&usage.Decision{Key: []byte("user=1"), Rule: search, Allowed: true, Hits: 70, Estimated: 50})
+	h.Rotate(monday.Add(usage.SliceTime))
+	r := runQuery(t, monday.Add(time.Hour), Query{From: monday, To: monday.Add(time.Hour)}, h)
+	if !r.Complete || len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "50 under "+ruleName(search)) {
+		t.Errorf("the report is complete: %v, with the warnings %q; want it complete, with a warning of 50 hits", r.Complete, r.Warnings)
 	}
 }
 
@@ -261,7 +318,9 @@ func TestARemovedRowIsAGapAndAnUnknownOneAWarning(t *testing.T) {
 	now := monday.Add(day + time.Hour)
 	hadRow := map[string]bool{"user=gone": true, "user=guest": false}
 	e := Export{
-		BillingPeriod: func(string, usage.Rule) (from, to time.Time, err error) { return monday, monday.Add(day), nil },
+		BillingPeriod: func(string, usage.Rule, usage.Calendar) (from, to time.Time, err error) {
+			return monday, monday.Add(day), nil
+		},
 		LacksRow: func(key string, _ usage.Rule) (lacks, had bool) {
 			had, lacks = hadRow[key]
 			return lacks, had

@@ -54,7 +54,9 @@ type Config struct {
 	// Replicas is the number of other nodes that keep each run.
 	Replicas int
 	Recorder *usage.Recorder
-	Log      *slog.Logger
+	// Calendars returns the function for one slice. It may be nil.
+	Calendars func() CalendarFunc
+	Log       *slog.Logger
 }
 
 // A History keeps the blocks of this node and replicas of others'. It is safe for concurrent use.
@@ -80,6 +82,7 @@ type History struct {
 	overflow            Overflow
 	incoming            map[blockID][]byte // blocks of which some chunks have arrived
 	saving              saveState
+	seenLive            map[RunID]bool // the runs that this one has had as live members, until they are gone
 }
 
 // New returns an empty history that begins now. It does not touch the disk yet.
@@ -91,6 +94,7 @@ func New(c Config, now time.Time) *History {
 		runs:     runSet{},
 		blocks:   map[blockID]*block{},
 		incoming: map[blockID][]byte{},
+		seenLive: map[RunID]bool{},
 	}
 	h.runs[c.Self] = &run{RunID: c.Self, Began: now.Unix(), Through: now.Unix()}
 	if c.Path != "" {
@@ -130,6 +134,21 @@ func (h *History) Wake() (wasIdle bool) {
 	return wasIdle
 }
 
+// LeaveRunning notes that this run has saved running requests. Reports have a gap until another calls Resume.
+func (h *History) LeaveRunning() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.runs[h.Self].LeftRunning, h.saving.dirty = true, true
+}
+
+// Resume notes that this run will record the requests that the run with a start has saved.
+func (h *History) Resume(start uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	self := h.runs[h.Self]
+	self.Resumed, h.saving.dirty = append(self.Resumed, start), true
+}
+
 // End is the last Rotate of a node that stops.
 func (h *History) End(now time.Time) {
 	h.mu.Lock()
@@ -144,7 +163,7 @@ func (h *History) addSlice(s *usage.Slice) {
 	wasIdle := self.isIdle()
 	if len(s.Rules) > 0 {
 		id := h.sliceID(s)
-		h.put(id, pack(new(withoutRuleNames(s)), 1))
+		h.put(id, pack(h.booked(s), 1))
 		h.noteOverflow(s.InexactRules(), s.Ends)
 		self.addRules(s.Rules)
 		self.addSlices(Day.startOf(id.Start), 1)
@@ -170,7 +189,7 @@ func withoutRuleNames(s *usage.Slice) usage.Sums {
 	if !slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return usage.HasRuleName(e.Key) }) {
 		return s.Sums
 	}
-	total := usage.NewTotal(0)
+	total := usage.NewTotal(0).ByCalendar()
 	total.Add(&s.Sums)
 	return total.All()
 }

@@ -223,7 +223,7 @@ func TestEachCustomerHasTheirOwnBillingPeriod(t *testing.T) {
 		"user=3": time.Date(2027, 3, 3, 0, 0, 0, 0, california),
 	}
 	r := Collect(&Query{}, "", func(sink Sink) (Result, error) {
-		export := Export{Sink: sink, BillingPeriod: func(key string, _ usage.Rule) (from, to time.Time, err error) {
+		export := Export{Sink: sink, BillingPeriod: func(key string, _ usage.Rule, _ usage.Calendar) (from, to time.Time, err error) {
 			return starts[key], starts[key].AddDate(0, 1, 0), nil
 		}}
 		return Cluster{Nodes: map[string]Source{"n0": sourceOf(h)}}.Report(t.Context(), &export, now)

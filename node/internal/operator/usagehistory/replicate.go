@@ -407,14 +407,25 @@ func (h *History) observe(members []Member, now time.Time) {
 	isMember := map[RunID]bool{h.Self: true}
 	for _, m := range members {
 		isMember[m.RunID] = true
+		if m.IsLive {
+			h.seenLive[m.RunID] = true
+		}
 		began := min(int64(m.Start/uint64(time.Second)), now.Unix()) // start IDs are times
 		if m.IsLive && h.runs.learn(&run{RunID: m.RunID, Began: began, Through: now.Unix(), Silent: true}) {
 			h.saving.dirty = true
 		}
 	}
 	for id, r := range h.runs {
-		if !isMember[id] && !r.Ended && r.GoneAt == 0 {
-			r.GoneAt, h.saving.dirty = now.Unix(), true
+		if isMember[id] {
+			continue
 		}
+		switch {
+		case r.Ended:
+		case h.seenLive[id]:
+			r.GoneAt, r.SeenToGoAt, h.saving.dirty = earlier(r.GoneAt, now.Unix()), now.Unix(), true
+		case r.GoneAt == 0:
+			r.GoneAt, r.WasFoundGone, h.saving.dirty = now.Unix(), true, true
+		}
+		delete(h.seenLive, id)
 	}
 }

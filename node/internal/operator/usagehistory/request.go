@@ -21,6 +21,8 @@ type Request struct {
 	To     int64 `msgpack:"To"`     // Unix seconds, exclusive
 	Each   bool  `msgpack:"Each"`   // one period per unit instead of one total
 	ByRule bool  `msgpack:"ByRule"` // only the totals of rules
+	// ByCalendar asks for an entry for each calendar of a key. Earlier releases ignore it, and send none.
+	ByCalendar bool `msgpack:"ByCalendar,omitempty"`
 	// Key, Policy and Rule filter the usage. An empty one matches everything.
 	Key    string `msgpack:"Key"`
 	Policy string `msgpack:"Policy"`
@@ -118,6 +120,7 @@ func (h *History) Handle(ctx context.Context, q Request, maxBytes int) (Response
 // selection returns the entries that the request selects.
 func (q *Request) selection() selection {
 	sel := selection{hasEntry: q.wantsKey, capacity: usage.Capacity{Addresses: maxKeysPerPeriod, Customers: maxKeysPerPeriod}}
+	sel.byCalendar = q.ByCalendar
 	switch {
 	case q.ByRule:
 		sel.hasEntry = nil
@@ -156,7 +159,7 @@ func (h *History) blocksFor(q *Request, hasRun func(RunID) bool, now time.Time) 
 	id := h.sliceID(&present)
 	if start := q.Unit.startOf(id.Start); len(present.Rules) > 0 && q.From <= start && start < q.To {
 		present.Entries = slices.DeleteFunc(present.Entries, func(e usage.Entry) bool { return q.ByRule || !q.wantsKey(e.Key, e.Rule) })
-		blocks = append(blocks, block{blockID: id, data: pack(new(withoutRuleNames(&present)), 1)})
+		blocks = append(blocks, block{blockID: id, data: pack(h.booked(&present), 1)})
 		begins = cmp.Or(begins, Minute.startOf(id.Start))
 	}
 	return blocks, begins

@@ -81,7 +81,12 @@ func (h *History) rollUp(finer, u Unit, now time.Time) (made int, isAll bool) {
 		}
 	}
 	h.mu.Unlock()
-	everything := selection{func(int) bool { return true }, func(string, usage.Rule) bool { return true }, Capacity(h.Keys)}
+	everything := selection{
+		hasShard:   func(int) bool { return true },
+		hasEntry:   func(string, usage.Rule) bool { return true },
+		capacity:   Capacity(h.Keys),
+		byCalendar: true,
+	}
 	for parent, blocks := range children {
 		h.mu.Lock()
 		mustWait := h.waitsForDisk() && h.saving.isLoaded

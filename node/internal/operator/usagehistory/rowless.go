@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A customer whose billing day comes from a table that lacks them is reported for the calendar month.
-// That is wrong if their row was removed, and right if they never had one.
+// A customer whose table lacks them has no columns, and their usage without a recorded calendar is reported
+// for the calendar month. That is wrong if their row was removed, and right if they never had one.
 
 // maxNamedKeys is how many keys a gap or a warning names.
 const maxNamedKeys = 10
@@ -41,12 +41,12 @@ func (s *keySummary) String() string {
 type rowless struct{ removed, unknown keySummary }
 
 // find adds the customers of one part of the keys.
-func (r *rowless) find(e *Export, customers map[customerRule]window) {
+func (r *rowless) find(e *Export, accounts []account) {
 	if e.LacksRow == nil {
 		return
 	}
 	wasRemoved := map[string]bool{}
-	for c := range customers {
+	for _, c := range accounts {
 		if lacks, hadRow := e.LacksRow(c.key, c.rule); lacks {
 			wasRemoved[c.key] = wasRemoved[c.key] || hadRow
 		}

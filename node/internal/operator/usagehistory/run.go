@@ -28,6 +28,14 @@ type run struct {
 	Ended bool `json:"ended,omitempty"`
 	// GoneAt is when a run that has not ended was found to be no longer a member.
 	GoneAt int64 `json:"gone_at,omitempty"`
+	// WasFoundGone is set if a node that has never had the run as a member has set GoneAt. SeenToGoAt is
+	// the latest GoneAt of the nodes that have.
+	WasFoundGone bool  `json:"found_gone,omitempty"`
+	SeenToGoAt   int64 `json:"seen_to_go_at,omitempty"`
+	// LeftRunning is set if the run has saved running requests for the next one to record. Resumed has the
+	// starts of the runs whose requests this one has taken up.
+	LeftRunning bool     `json:"left_running,omitempty"`
+	Resumed     []uint64 `json:"resumed,omitempty"`
 	// LostFile is set if the run found the node's file corrupt, and so lost its records of earlier
 	// runs.
 	LostFile bool `json:"lost_file,omitempty"`
@@ -52,6 +60,13 @@ const maxRunRules = 16
 
 // isIdle reports whether the run has announced that no request followed its last block.
 func (r *run) isIdle() bool { return r.IdleAt == r.Through && r.WokeAt < r.IdleAt }
+
+// hasGoneIdle reports whether a run is known to have had no request between its last block and its failure.
+// A file alone cannot tell, because it may be a backup from a quiet moment.
+func (r *run) hasGoneIdle() bool {
+	isWitnessed := !r.WasFoundGone || r.SeenToGoAt >= r.Through
+	return r.isIdle() && r.GoneAt != 0 && isWitnessed
+}
 
 func (r *run) addRules(totals []usage.RuleTotal) {
 	for _, total := range totals {
@@ -79,6 +94,7 @@ func (r *run) clone() run {
 	copied.Slices = maps.Clone(r.Slices)
 	copied.Unidentified = maps.Clone(r.Unidentified)
 	copied.Rules = slices.Clone(r.Rules)
+	copied.Resumed = slices.Clone(r.Resumed)
 	return copied
 }
 
@@ -99,6 +115,11 @@ func (r *run) merge(other *run) {
 	r.Began = earlier(r.Began, other.Began)
 	r.Ended = r.Ended || other.Ended
 	r.LostFile = r.LostFile || other.LostFile
+	r.WasFoundGone, r.SeenToGoAt = r.WasFoundGone || other.WasFoundGone, max(r.SeenToGoAt, other.SeenToGoAt)
+	r.LeftRunning = r.LeftRunning || other.LeftRunning
+	if len(other.Resumed) > len(r.Resumed) { // only the run itself appends to it
+		r.Resumed = slices.Clone(other.Resumed)
+	}
 	for from, to := range other.Unidentified {
 		r.extendUnidentified(from, to)
 	}
@@ -135,7 +156,7 @@ func (s runSet) learn(r *run) bool {
 	before := known.clone()
 	known.merge(r)
 	isSame := known.Ended == before.Ended && known.Silent == before.Silent && known.GoneAt == before.GoneAt
-	isSame = isSame && known.isIdle() == before.isIdle()
+	isSame = isSame && known.isIdle() == before.isIdle() && known.SeenToGoAt == before.SeenToGoAt && len(known.Resumed) == len(before.Resumed)
 	return !isSame || !maps.Equal(known.Slices, before.Slices) || !maps.Equal(known.Unidentified, before.Unidentified)
 }
 

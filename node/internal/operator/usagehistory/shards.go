@@ -117,8 +117,16 @@ func unpack(data []byte) (content, error) {
 type selection struct {
 	hasShard func(shard int) bool
 	// hasEntry is nil if only the totals of rules are wanted.
-	hasEntry func(key string, r usage.Rule) bool
-	capacity usage.Capacity
+	hasEntry   func(key string, r usage.Rule) bool
+	capacity   usage.Capacity
+	byCalendar bool
+}
+
+func (sel selection) newTotal(capacity usage.Capacity) *usage.Total {
+	if sel.byCalendar {
+		return usage.NewTotalFor(capacity).ByCalendar()
+	}
+	return usage.NewTotalFor(capacity)
 }
 
 // sum adds up blocks one shard at a time, which bounds the memory that it needs beyond its result.
@@ -133,7 +141,7 @@ func (sel selection) sum(blocks []content) (sums usage.Sums, dropped bool, err e
 		to.Add(&s)
 	}
 	var sharded []content
-	small := usage.NewTotalFor(sel.capacity)
+	small := sel.newTotal(sel.capacity)
 	for _, b := range blocks {
 		if len(b.shards) == 1 {
 			add(small, b.shards[0])
@@ -155,7 +163,7 @@ func (sel selection) sum(blocks []content) (sums usage.Sums, dropped bool, err e
 	smallShards := split(&sums)
 	sums = usage.Sums{}
 	for _, shard := range wanted {
-		total := usage.NewTotalFor(share)
+		total := sel.newTotal(share)
 		total.Add(&smallShards[shard])
 		for _, b := range sharded {
 			add(total, b.shards[shard])

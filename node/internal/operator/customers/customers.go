@@ -1,0 +1,103 @@
+// Package customers looks up what the policies know about the keys of the usage history: their billing
+// periods and the values of their attributes. Reports and the customer page share it.
+package customers
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
+	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/billing"
+)
+
+// A Lookup is the policies that were active at one moment.
+type Lookup []*policy.Policy
+
+func (l Lookup) named(name string) *policy.Policy {
+	if i := slices.IndexFunc(l, func(p *policy.Policy) bool { return p.Name == name }); i >= 0 {
+		return l[i]
+	}
+	return nil
+}
+
+// policyOf returns the policy that knows the customer of some usage, or nil. If the usage's own policy is
+// no longer active, it may have been renamed, so any that has the attributes of the key stands in for it.
+func (l Lookup) policyOf(key string, r usage.Rule) *policy.Policy {
+	if p := l.named(r.Policy); p != nil || r.Policy == "" {
+		return p
+	}
+	var first *policy.Policy
+	for _, p := range l {
+		switch {
+		case !billing.KnowsKey(p, key):
+		case billing.HasMonths(p):
+			return p
+		case first == nil:
+			first = p
+		}
+	}
+	return first
+}
+
+// Values returns the values that some attributes have now for a customer.
+func (l Lookup) Values(key string, r usage.Rule, names []string) map[string]string {
+	if p := l.policyOf(key, r); p != nil && key != "" {
+		return billing.CustomerValues(p, key, names)
+	}
+	return nil
+}
+
+// MayCount implements usagehistory.Export.MayCount.
+func (l Lookup) MayCount(key string, r usage.Rule) bool {
+	p := l.named(r.Policy)
+	return p == nil || billing.MayCount(p, key, r.Rule)
+}
+
+// Month returns the limit whose windows are the billing periods of some usage. Only usage without a
+// recorded calendar follows today's policy.
+func (l Lookup) Month(key string, r usage.Rule, recorded usage.Calendar, now time.Time) (bucket.Limit, error) {
+	if recorded != 0 {
+		return recorded.Month(), nil
+	}
+	if p := l.policyOf(key, r); p != nil {
+		return billing.Month(p, key, r.Rule, bucket.Instant(now.UnixMicro()))
+	}
+	return usage.NewCalendar(1, 0).Month(), nil
+}
+
+// Calendar is a usagehistory.CalendarFunc.
+func (l Lookup) Calendar(e *usage.Entry, now time.Time) usage.Calendar {
+	p := l.named(e.Policy)
+	// A limit renews on the first if the caller's headers are not trusted. Its customer still has a billing day.
+	mayLackDay := e.Calendar.Day() == 1 && p != nil && billing.HasRenewsOn(p, e.Rule.Rule)
+	switch {
+	case e.Calendar != 0 && !mayLackDay:
+		return e.Calendar
+	case p != nil && !billing.HasMonths(p): // most policies need no lookup
+		return usage.NewCalendar(1, billing.TimeZone(p))
+	}
+	month, _ := l.Month(e.Key, e.Rule, 0, now) // a billing day that comes with each request is in the request's own limit
+	return usage.CalendarOf(&month)
+}
+
+// LacksRow returns the function for usagehistory.Export.LacksRow.
+func (l Lookup) LacksRow(now time.Time) func(string, usage.Rule) (lacks, hadRow bool) {
+	return func(key string, r usage.Rule) (lacks, hadRow bool) {
+		if p := l.policyOf(key, r); p != nil {
+			return billing.LacksRow(p, key, r.Rule, bucket.Instant(now.UnixMicro()))
+		}
+		return false, false
+	}
+}
+
+// Period returns the current window of a monthly limit, or the last one that has ended.
+func Period(month bucket.Limit, isLast bool, now time.Time) (from, to time.Time) {
+	from, to = usagehistory.WindowAround(now, month)
+	if isLast {
+		return usagehistory.WindowAround(from.Add(-time.Second), month)
+	}
+	return from, to
+}

@@ -1,0 +1,51 @@
+package usagehistory
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+)
+
+// The customers are enough for a block with shards.
+func TestUsageKeepsTheCalendarOfItsBooking(t *testing.T) {
+	tokyo, _ := bucket.ParseTimeZone("Asia/Tokyo")
+	own, followed := usage.NewCalendar(15, tokyo), usage.NewCalendar(31, 0)
+	h := newHistory("", DayKeys)
+	h.Calendars = func() CalendarFunc {
+		return func(e *usage.Entry, _ time.Time) usage.Calendar { return cmp.Or(e.Calendar, followed) }
+	}
+	const customers = unshardedEntries + 1
+	for i := range customers {
+		key := fmt.Append(nil, "user=", i)
+		h.Recorder.Add(&usage.Decision{Key: key, Rule: search, Calendar: own, Allowed: true, Hits: 3})
+		h.Recorder.Add(&usage.Decision{Key: key, Rule: search, Allowed: true, Hits: 4})
+	}
+	h.Rotate(monday.Add(usage.SliceTime))
+	now := monday.Add(2 * day)
+	h.Rotate(now)
+	h.Maintain(now)
+	h.Calendars = nil
+
+	lengths := map[usage.Calendar]time.Duration{0: time.Hour, own: day, followed: 2 * day}
+	r := export(t, h, Export{BillingPeriod: func(_ string, _ usage.Rule, recorded usage.Calendar) (from, to time.Time, err error) {
+		return monday, monday.Add(lengths[recorded]), nil
+	}}, now)
+	got := map[time.Duration]int64{}
+	for _, p := range r.Periods {
+		for _, e := range p.Entries {
+			got[p.To.Sub(p.From)] += e.Hits
+		}
+	}
+	if want := (map[time.Duration]int64{day: 3 * customers, 2 * day: 4 * customers}); !maps.Equal(got, want) {
+		t.Errorf("the hits by the length of their period are %v, want %v", got, want)
+	}
+	plain := runQuery(t, now, Query{From: monday, To: now, Key: "user=7"}, h)
+	if rows := plain.Periods[0].Entries; len(rows) != 1 || rows[0].Hits != 7 {
+		t.Errorf("a report of a time range has %+v, want one row with 7 hits", rows)
+	}
+}
