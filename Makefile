@@ -60,7 +60,7 @@ conformance: ## compare POLICIES (default 20000) generated policies with the ref
 	$(GO) test -v -timeout 3h ./node/internal/conformance -policies $(or $(POLICIES),20000)
 
 ledger: ## audit SEEDS (default 2000) simulations of overlapping requests against the ledger of their clients and backend, and FAULT_SEEDS (300) for each class of fault (30 min)
-	$(GO) test -timeout 3h ./node/internal/ledger -seeds $(or $(SEEDS),2000) -fault-seeds $(or $(FAULT_SEEDS),300) -region-seeds 25 -cut 1h
+	$(GO) test -timeout 3h ./node/internal/ledger -seeds $(or $(SEEDS),2000) -fault-seeds $(or $(FAULT_SEEDS),300) -region-seeds 25 -cut 1h -deploy-every 1
 
 soak: ## real proxies in two joined regions under mixed load, restarts and pushes for SOAK (default 1h), audited against their backend's ledger
 	$(GO) test -count=1 -tags e2e,long -v -timeout 0 ./bench/e2e/soak -duration $(or $(SOAK),1h)

@@ -9,8 +9,9 @@
 //
 // The decisions, the settlement and the record are those of package admission. The node that admits
 // a request owns it, and keeps its admission.Call until the ticket is returned or expires. Any other
-// node relays reports to the owner. If the owner is gone, the costs stay as they were reserved, but
-// the ticket has enough for any node to renew and release the request's concurrency slots.
+// node relays reports to the owner. An owner that stops hands its requests over to an heir. If it crashes,
+// the costs stay as they were reserved, and usage reports have a gap. The ticket then has
+// enough for any node to renew and release the request's concurrency slots.
 //
 //	messages.go  the JSON of the routes
 //	door.go      the HTTP handlers
@@ -20,5 +21,7 @@
 //	running.go   requests that have yet to end
 //	table.go     the open tickets of a node
 //	ticket.go    the text of a ticket
-//	relay.go     brings reports to the owner
+//	report.go    brings a report to the node that has its request
+//	relay.go     the queries between nodes
+//	handover.go  moves running requests to a peer, or to the next start
 package ticket

@@ -34,6 +34,10 @@ type Config struct {
 	// Query sends a query to another node, which passes it to [Door.HandleQuery]. Its error wraps
 	// ErrGone if the node is no longer a member. It is nil without other nodes.
 	Query func(ctx context.Context, member string, query []byte) ([]byte, error)
+	// Peers returns the names of the other live members. It may be nil.
+	Peers func() []string
+	// Save stores the requests that no peer can take over, for [Door.Resume] of the next run. It may be nil.
+	Save func(requests []byte) error
 }
 
 // A Door is the handler for the routes. It is safe for concurrent use.
@@ -42,14 +46,20 @@ type Door struct {
 	self  owner
 	table table
 	relay relay
+	peers func() []string
+	save  func([]byte) error
+	// heirs has the node that each request has moved to, by its ticket. That is "" for a saved one.
+	heirs   sync.Map
+	started time.Time
 
-	stopping    chan struct{} // closed by Shutdown
-	warned      sync.Map      // the warnings that were logged
-	warnExpired rate.Sometimes
+	stopping                 chan struct{} // closed by Shutdown
+	warned                   sync.Map      // the warnings that were logged
+	warnExpired, warnRefused rate.Sometimes
 
-	reports map[State]*gate.Counter
-	expired gate.Counter
-	badEnds gate.Counter
+	reports             map[State]*gate.Counter
+	expired             gate.Counter
+	badEnds             gate.Counter
+	handedOver, adopted gate.Counter
 }
 
 // New returns a Door. It panics if c.Checker is nil.
@@ -58,8 +68,15 @@ func New(c Config) *Door {
 		self:        owner{c.Name, c.StartID},
 		relay:       relay{query: c.Query},
 		stopping:    make(chan struct{}),
+		peers:       c.Peers,
+		save:        c.Save,
+		started:     time.Now(),
 		warnExpired: rate.Sometimes{Interval: time.Minute},
+		warnRefused: rate.Sometimes{Interval: time.Minute},
 		reports:     map[State]*gate.Counter{Running: {}, Ended: {}, Unknown: {}, Orphaned: {}, Unavailable: {}},
+	}
+	if d.peers == nil {
+		d.peers = func() []string { return nil }
 	}
 	g := c.Filled()
 	g.Edge, g.Stopping = true, d.stopping
@@ -88,9 +105,10 @@ func (d *Door) HandleBelow(ctx *fasthttp.RequestCtx) {
 // Stats returns the counters of the verdicts.
 func (d *Door) Stats() door.Stats { return d.gate.Count.Stats() }
 
-// Reports counts the reports by their State. It also counts invalid calls and expired tickets.
+// Reports counts the reports by their State. It also counts invalid calls, and the tickets that have expired
+// or have moved between nodes.
 func (d *Door) Reports() map[string]uint64 {
-	all := map[string]uint64{"bad": d.badEnds.Load(), "expired": d.expired.Load()}
+	all := map[string]uint64{"bad": d.badEnds.Load(), "expired": d.expired.Load(), "handed_over": d.handedOver.Load(), "adopted": d.adopted.Load()}
 	for state, n := range d.reports {
 		all[string(state)] = n.Load()
 	}
@@ -98,7 +116,7 @@ func (d *Door) Reports() map[string]uint64 {
 }
 
 // Shutdown refuses new requests, and waits for the open ones to end. Those that remain when ctx is
-// done keep what they have reserved. Call it once.
+// done are handed over. Call it once.
 func (d *Door) Shutdown(ctx context.Context) {
 	close(d.stopping)
 	select {
@@ -106,9 +124,15 @@ func (d *Door) Shutdown(ctx context.Context) {
 		return
 	case <-ctx.Done():
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handOverTimeout)
+	defer cancel()
+	d.table.seal()
+	d.handOver(ctx)
+	if n := len(d.allRunning()); n > 0 {
+		d.gate.Log.Warn("stopping before requests in middleware have ended", "requests", n,
+			"hint", "no peer or --data has taken them over, so they cost what they have reserved, and usage reports have a gap")
+	}
 	open := d.table.all()
-	d.gate.Log.Warn("stopping before requests in middleware have ended", "requests", len(open),
-		"hint", "they cost what they have reserved; a longer --leave-timeout lets more of them end")
 	inParallel(len(open), func(i int) { open[i].stop() })
 }
 

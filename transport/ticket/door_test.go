@@ -57,6 +57,8 @@ type cluster struct {
 	running     int
 	doors       map[string]*Door
 	unreachable error // what all queries fail with
+	isClustered bool  // the doors know each other as peers
+	starts      uint64
 }
 
 func inCluster(t *testing.T, test func(c *cluster, d *Door)) {
@@ -80,7 +82,16 @@ func inCluster(t *testing.T, test func(c *cluster, d *Door)) {
 
 func (c *cluster) start(name string, config door.Config) *Door {
 	config.Checker, config.Policies, config.MaxBody = c, doortest.Policies(c.t, testPolicy), 200_000
-	d := New(Config{Config: config, Name: name, StartID: uint64(len(c.doors)) + 1, Query: c.query})
+	peers := func() (names []string) {
+		for other := range c.doors {
+			if other != name && c.isClustered {
+				names = append(names, other)
+			}
+		}
+		return names
+	}
+	c.starts++
+	d := New(Config{Config: config, Name: name, StartID: c.starts, Query: c.query, Peers: peers})
 	c.doors[name] = d
 	return d
 }
@@ -88,6 +99,9 @@ func (c *cluster) start(name string, config door.Config) *Door {
 func (c *cluster) query(_ context.Context, member string, query []byte) ([]byte, error) {
 	if c.unreachable != nil {
 		return nil, c.unreachable
+	}
+	if c.doors[member] == nil {
+		return nil, ErrGone
 	}
 	return c.doors[member].HandleQuery(query)
 }
@@ -102,6 +116,10 @@ func (c *cluster) Check(r *transport.Request) {
 func (c *cluster) Record(r *lifetime.Record) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if r.Scope == lifetime.Lost {
+		c.endings = append(c.endings, "lost")
+		return
+	}
 	hits := int64(0)
 	if r.Ending.WasAllowed() && len(r.Checks) > 0 {
 		hits = r.Hits(0)
@@ -222,6 +240,7 @@ func TestAChangedTicketDoesNothing(t *testing.T) {
 		guess := slotChecks(slots, bucket.Renew)
 		guess[0].Job++
 		c.unreachable = ErrGone
+		other.started = other.started.Add(-Lifetime)
 		c.expectState(other, Report{Ticket: newTicket(d.self, guess)}, Orphaned)
 		c.expectAllowed(d, "/slots", false)
 	})

@@ -29,6 +29,10 @@ const (
 	// pollEvery is how often /v1/wait asks another node for a verdict.
 	pollEvery = 20 * time.Millisecond
 
+	// offerTimeout is how long a peer may take to adopt all running requests, and handOverTimeout how long all may.
+	offerTimeout    = time.Second
+	handOverTimeout = 2 * offerTimeout
+
 	// relayEvery is the least time between two queries to one owner. Each query takes a connection,
 	// and the closed ones must not use up the ephemeral ports.
 	relayEvery = 5 * time.Millisecond

@@ -195,8 +195,9 @@ const (
 	Ended   State = "ended"
 	// Unknown: the ticket is forged, has expired, or was returned before.
 	Unknown State = "unknown"
-	// Orphaned: the owner has stopped. The slots were renewed or released, and the costs stay as reserved.
+	// Orphaned: the owner has stopped, and no node has taken the request over. The slots were renewed or released, and the costs stay as reserved.
 	Orphaned State = "orphaned"
-	// Unavailable: the owner did not respond in time. The report should be sent again.
+	// Unavailable: the node that has the request did not respond in time, or may be restarting.
+	// The report should be sent again.
 	Unavailable State = "unavailable"
 )

@@ -234,10 +234,10 @@ func (d *Door) awaitOne(ticket string, over <-chan struct{}, timeout time.Durati
 func (d *Door) askOwner(o owner, ticket string, timeout time.Duration) (answer, error) {
 	question := &relayed{Report: Report{Ticket: ticket}, Collects: true}
 	began := time.Now()
-	a, err := d.relay.send(o, question, timeout)
+	a, err := d.relay.send(o.name, question, timeout)
 	wasSilent := (time.Since(began) - timeout).Abs() < pollEvery
 	if err == nil || errors.Is(err, ErrGone) || wasSilent {
 		return a, err
 	}
-	return d.relay.send(o, question, timeout)
+	return d.relay.send(o.name, question, timeout)
 }

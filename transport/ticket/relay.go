@@ -1,67 +1,36 @@
 package ticket
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 )
 
-// ErrGone means that the owner of a ticket has left the cluster or has restarted.
-var ErrGone = errors.New("the node that issued the ticket has stopped")
-
-// report brings a report to the owner of its request. Without the owner, it tends the slots.
-func (d *Door) report(r *Report, timeout time.Duration) Result {
-	if open := d.table.find(r.Ticket); open != nil {
-		return open.report(r)
-	}
-	o, slots, ok := parseTicket(r.Ticket)
-	if !ok || (o == d.self && !d.isStopping()) {
-		return Result{State: Unknown}
-	}
-	result := Result{State: Orphaned}
-	if o.name != d.self.name {
-		// The other half of the time is for the slots.
-		answer, err := d.relay.send(o, &relayed{Report: *r, Bytes: bytes.Clone(r.bytes)}, timeout/2)
-		if err == nil && answer.State != Orphaned {
-			return answer.Result
-		}
-		if err != nil && !errors.Is(err, ErrGone) {
-			result.State = Unavailable
-		}
-	}
-	switch {
-	case r.Running:
-		result.SlotLost = d.sendSlotChecks(slotChecks(slots, bucket.Renew))
-	case result.State == Unavailable:
-		// Only the first settlement of a job counts, and the owner may still send the one with the cost.
-		d.sendSlotChecks(slotChecks(slots, bucket.Undo))
-	default:
-		d.sendSlotChecks(slotChecks(slots, bucket.Settle))
-	}
-	return result
-}
-
-// A relayed is one item of a query to an owner.
+// A relayed is one item of a query to another node.
 type relayed struct {
 	Report
 	// Bytes is the content of the report.
 	Bytes []byte `json:"bytes,omitempty"`
 	// Collects asks for the verdict of a queued request, instead of reporting.
 	Collects bool `json:"collects,omitempty"`
+	// Offers hands over a request, and Finds asks whether a node has it. Releases before 0.6.0 take either for
+	// the renewal of a ticket that they do not have.
+	Offers *savedRequest `json:"offers,omitempty"`
+	Finds  bool          `json:"finds,omitempty"`
 }
 
-// An answer is the owner's response to a relayed.
+// An answer is that node's response to a relayed.
 type answer struct {
 	Result
 	Verdict *Verdict `json:"verdict,omitempty"`
+	// HasAdopted answers Offers and Finds. IsStopping says why an offer is refused.
+	HasAdopted bool `json:"adopted,omitempty"`
+	IsStopping bool `json:"stopping,omitempty"`
 }
 
 // HandleQuery serves the query of another node's [Config.Query].
@@ -86,12 +55,20 @@ func (d *Door) answer(item []byte) answer {
 		return answer{Result: Result{State: Unknown}}
 	}
 	open := d.table.find(r.Ticket)
+	switch _, hasMoved := d.heirs.Load(r.Ticket); {
+	case r.Offers != nil:
+		return d.answerHandover(r.Offers)
+	case r.Finds:
+		return answer{HasAdopted: open != nil || hasMoved}
+	}
 	if w, ok := open.(*waiter); ok && r.Collects {
 		verdict := w.collect()
 		return answer{Verdict: &verdict}
 	}
-	if open != nil && !r.Collects {
-		return answer{Result: open.report(&r.Report)}
+	if !r.Collects {
+		if result, ok := d.reportHere(&r.Report, time.Now().Add(transport.DefaultTimeout/2)); ok {
+			return answer{Result: result}
+		}
 	}
 	if o, _, ok := parseTicket(r.Ticket); ok && (o != d.self || d.isStopping()) {
 		return answer{Result: Result{State: Orphaned}}
@@ -99,7 +76,7 @@ func (d *Door) answer(item []byte) answer {
 	return answer{Result: Result{State: Unknown}}
 }
 
-// A relay sends reports to their owners. It has one query in flight for each, and the reports that
+// A relay sends reports to other nodes. It has one query in flight for each, and the reports that
 // arrive meanwhile share the next.
 type relay struct {
 	query func(ctx context.Context, member string, query []byte) ([]byte, error)
@@ -117,7 +94,7 @@ type parcel struct {
 	err      error
 }
 
-func (l *relay) send(to owner, r *relayed, timeout time.Duration) (answer, error) {
+func (l *relay) send(member string, r *relayed, timeout time.Duration) (answer, error) {
 	if l.query == nil {
 		return answer{}, ErrGone
 	}
@@ -129,7 +106,7 @@ func (l *relay) send(to owner, r *relayed, timeout time.Duration) (answer, error
 		return answer{}, err
 	}
 	p := &parcel{text: text, deadline: time.Now().Add(timeout), done: make(chan struct{})}
-	l.add(to.name, p)
+	l.add(member, p)
 	late := time.NewTimer(timeout)
 	defer late.Stop()
 	select {

@@ -188,7 +188,8 @@ func (r *running) expire() {
 	if r.endUnreported(lifetime.Abandoned) {
 		d.expired.Add(1)
 		d.warnExpired.Do(func() {
-			d.gate.Log.Warn("ticket expired", "hint", "an application did not report the end of a request, which costs what it has reserved")
+			d.gate.Log.Warn("ticket expired", "hint", "an application did not report the end of a request, which costs what it has reserved; "+
+				"usage reports have a gap for it")
 		})
 	}
 }
@@ -206,6 +207,7 @@ func (r *running) endUnreported(how lifetime.Ending) bool {
 		r.call.Work.KeepSlots()
 	}
 	r.interrupt(how, 0)
+	r.call.LoseReport()
 	r.call.Work.Body().Sent = -1 // more may have been sent since the last report
 	r.end()
 	return true

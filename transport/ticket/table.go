@@ -26,13 +26,15 @@ type table struct {
 	requests map[string]openRequest
 	charged  int           // how many requests memory is charged for
 	emptied  chan struct{} // nil until close; closed when no request remains
+	isSealed bool
 }
 
-// add returns false if the budget is exhausted or the table is closed.
+// add returns false if the budget is exhausted, the table is closed, or it has the ticket.
 func (t *table) add(ticket string, r openRequest) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if (t.emptied != nil && len(t.requests) == 0) || !t.count.Take(1) {
+	isClosed := t.isSealed || (t.emptied != nil && len(t.requests) == 0)
+	if isClosed || t.requests[ticket] != nil || !t.count.Take(1) {
 		return false
 	}
 	if t.requests == nil {
@@ -82,4 +84,11 @@ func (t *table) close() <-chan struct{} {
 		close(t.emptied)
 	}
 	return t.emptied
+}
+
+// seal refuses further requests, although some remain.
+func (t *table) seal() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.isSealed = true
 }

@@ -43,6 +43,8 @@ type cluster struct {
 	clients []*goClient // one for each application of clientDoor
 	// hasFaults lets an operator's command fail.
 	hasFaults bool
+	// dataOf returns the data directory of a node. It is nil if they have none.
+	dataOf func(name string) string
 }
 
 type node struct {
@@ -87,13 +89,20 @@ func (c *cluster) startNode(index int) *node {
 		}
 		return host.Dial(ctx, address)
 	}
-	var err error
-	n.Server, err = server.Start(server.Config{
+	config := server.Config{
 		Name: fmt.Sprintf("n%d", index), Network: host, Bind: n.ip, AdminBind: n.ip, Join: c.seeds(index),
 		Secret: []byte("the secret of a simulated cluster"), MaxLines: 1 << 16, MaxBody: maxBody, Log: logOf(n.ip),
-		GRPC: true, Tracing: tracer{c.book},
+		GRPC:  true,
 		Proxy: &proxy.Config{Listen: n.address(ports[proxyDoor]), Backends: []string{backendAddress}, Dial: dial},
-	})
+	}
+	if c.book != nil {
+		config.Tracing = tracer{c.book}
+	}
+	if c.dataOf != nil {
+		config.Data = c.dataOf(config.Name)
+	}
+	var err error
+	n.Server, err = server.Start(config)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -104,7 +113,7 @@ func (c *cluster) startNode(index int) *node {
 // seeds returns whom a node joins: the first node, or the second if it is the first and restarts.
 func (c *cluster) seeds(index int) []string {
 	if index == 0 && len(c.nodes) > 1 {
-		return []string{c.nodes[1].ip}
+		return []string{"192.0.2.2"}
 	}
 	return []string{"192.0.2.1"}
 }

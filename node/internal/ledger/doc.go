@@ -26,6 +26,8 @@
 // slots_test.go follows the concurrency slots of streams that run for minutes, through handoffs and
 // failovers, the death of their node and a reset.
 //
+// quarter_test.go bills three months of streams, through deploys, plan changes and renames.
+//
 // Scenarios also run on three joined regions, whose links repeat blocks, lose responses and are cut, and
 // whose holders crash (regions_test.go). Each region must then have counted every request once.
 //

@@ -251,6 +251,9 @@ func (c *Call) performResults(effects machine.Effects) {
 	if effects.Has(machine.CountRunning) {
 		c.countRunning()
 	}
+	if effects.Has(machine.LetGo) {
+		c.letGo()
+	}
 	if effects.Has(machine.RollBack) {
 		c.rollBack()
 	}

@@ -24,6 +24,7 @@
 //	head.go        denies a call before its large body is read
 //	render.go      builds the response from the decisions
 //	running.go     settles an allowed call, and makes its record
+//	saved.go       moves a running call to another process
 //	round.go       decides groups of checks all-or-nothing
 //	staging.go     orders a group's checks, so that only final hits start a lockout
 //	rollback.go    takes back what a request has spent

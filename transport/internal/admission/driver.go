@@ -9,6 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/admission/machine"
 	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
 	"github.com/stint-limiter/stint/transport/lifetime"
 )
 
@@ -59,6 +60,7 @@ type Driver struct {
 	queues       waitQueues
 	keyWaiters   keyWaiters
 	settler      settler
+	meters       cost.Restorer
 	warnedOfSize atomic.Int64 // when, in Unix seconds
 }
 

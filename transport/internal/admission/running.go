@@ -22,10 +22,12 @@ type outcome struct {
 	// status is that of the response's start, or 0 while there is none.
 	status int
 	// response is what the integration has reported last.
-	response  work.Response
-	isRevised bool            // the response has changed the call's headers
-	runsAt    lifetime.Keeper // it knows that a record will follow; may be nil
-	id        uint64          // see lifetime.Record.ID
+	response     work.Response
+	isRevised    bool            // the response has changed the call's headers
+	hasResponse  bool            // Respond was called
+	isUnreported bool            // see Call.LoseReport
+	runsAt       lifetime.Keeper // it knows that a record will follow; may be nil
+	id           uint64          // see lifetime.Record.ID
 
 	// These are the fields of the same names in lifetime.Record.
 	costs       []int64
@@ -50,6 +52,9 @@ func (c *Call) Ending() lifetime.Ending { return c.life.machine.Ending() }
 // Interrupt names what ends a running request. The first cause stands.
 func (c *Call) Interrupt(how lifetime.Ending) { c.life.machine.Interrupted(how) }
 
+// LoseReport says that the request will be ended without word from its application, so that its cost is unknown.
+func (c *Call) LoseReport() { c.outcome.isUnreported = true }
+
 // Respond settles what depends only on the status, and records the request if its cost is then
 // final. Call it before the client sees the status, so that its next request does not run into this
 // one's reservation. Only the first call counts.
@@ -61,6 +66,7 @@ func (c *Call) Respond(status int, header func(name string) []string) (revised b
 	if effects == 0 {
 		return false
 	}
+	c.outcome.hasResponse = true
 	c.setResponse(status, header)
 	c.life.run(effects)
 	return c.outcome.isRevised
@@ -103,6 +109,7 @@ func (c *Call) settleStatus() (isFinal bool) {
 	}
 	o := &c.outcome
 	o.isRevised = c.Work.Revise(&o.response, c.round.Decisions)
+	o.isRevised = o.isRevised && len(c.parts) > 0 // a restored call has no policies to render
 	if o.isRevised {
 		c.renderHeaders()
 	}
@@ -155,6 +162,7 @@ func (c *Call) record() {
 	d, o, r := c.life.driver, &c.outcome, &c.round
 	if o.runsAt != nil {
 		defer o.runsAt.Running(-1)
+		o.runsAt = nil
 	}
 	if !c.Allowed {
 		o.status = c.Status
@@ -175,6 +183,23 @@ func (c *Call) record() {
 		r.record.Settlements, r.record.Settled = o.settlements, o.settled
 	}
 	r.passOn(d, &r.record)
+	if o.isUnreported && c.Work != nil {
+		c.recordLoss()
+	}
+}
+
+// recordLoss makes a gap in usage reports for the costs that the missing report could have changed.
+func (c *Call) recordLoss() {
+	lost := lifetime.Record{Scope: lifetime.Lost}
+	for _, r := range c.Work.Reservations() {
+		hasUnknownOutcome := c.life.machine.Price() != lifetime.Nothing && !c.outcome.hasResponse && r.Check.Refundable == bucket.RefundableAll
+		if r.IsEstimate || hasUnknownOutcome {
+			lost.Checks = append(lost.Checks, r.Check)
+		}
+	}
+	if len(lost.Checks) > 0 {
+		c.round.passOn(c.life.driver, &lost)
+	}
 }
 
 // Tally adds a recorded call to the statistics of its rules.

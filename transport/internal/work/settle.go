@@ -45,7 +45,7 @@ func (w *Work) End(a *Response) []transport.Check {
 	for i := range w.reservations {
 		r := &w.reservations[i]
 		switch {
-		case !r.hasCost:
+		case !r.HasCost:
 			r.setCost(a, w.body)
 			if limits := w.limitsToEnd(r); len(limits) > 0 {
 				checks = r.appendSettlement(checks, limits, a)
@@ -81,7 +81,7 @@ func (w *Work) Close() {
 // HasCosts reports whether the cost of every reservation is final.
 func (w *Work) HasCosts() bool {
 	for i := range w.reservations {
-		if !w.reservations[i].hasCost {
+		if !w.reservations[i].HasCost {
 			return false
 		}
 	}
@@ -92,27 +92,27 @@ func (w *Work) HasCosts() bool {
 func (w *Work) FillCosts(costs []int64, isEstimate []bool) {
 	for i := range w.reservations {
 		r := &w.reservations[i]
-		costs[r.Index], isEstimate[r.Index] = r.cost, r.isEstimate
+		costs[r.Index], isEstimate[r.Index] = r.Cost, r.IsEstimate
 	}
 }
 
 // setCost determines the final cost. A response that does not report all of it costs at least the
 // estimate.
 func (r *Reservation) setCost(a *Response, body Body) {
-	r.hasCost = true
+	r.HasCost = true
 	if !r.counts(a) {
 		return
 	}
-	r.cost = r.Estimate
+	r.Cost = r.Estimate
 	reported := true
 	if r.Meter != nil {
-		r.cost, reported = r.Meter.Measure(a.Status, a.Header, body)
+		r.Cost, reported = r.Meter.Measure(a.Status, a.Header, body)
 	}
 	if !reported {
-		r.cost, r.isEstimate = max(r.cost, r.Estimate), true
+		r.Cost, r.IsEstimate = max(r.Cost, r.Estimate), true
 	}
 	for _, stats := range r.Stats {
-		stats.Settled.Add(uint64(r.cost))
+		stats.Settled.Add(uint64(r.Cost))
 		if !reported {
 			stats.Estimated.Add(1)
 		}
@@ -123,11 +123,11 @@ func (r *Reservation) setCost(a *Response, body Body) {
 func (r *Reservation) appendSettlement(checks []transport.Check, limits []transport.Limit, a *Response) []transport.Check {
 	counts := r.counts(a)
 	c := r.Check
-	c.Op, c.Limits, c.Hits = bucket.Settle, limits, r.cost
+	c.Op, c.Limits, c.Hits = bucket.Settle, limits, r.Cost
 	if counts {
 		c.Refundable = bucket.RefundableHits // the request counts even if it cost nothing
 	}
-	if counts && r.cost == r.Check.Hits {
+	if counts && r.Cost == r.Check.Hits {
 		c.Hits = bucket.AsReserved
 	}
 	checks = append(checks, c)

@@ -38,9 +38,14 @@ type Reservation struct {
 	Meter    Meter    // nil if the cost does not depend on the response
 	Stats    []*Stats // of its rules
 
-	hasCost    bool  // only its concurrency slots remain to be settled
-	cost       int64 // the final hits, once hasCost is set
-	isEstimate bool  // the response has not reported them
+	Result
+}
+
+// A Result is what a reservation has come to.
+type Result struct {
+	HasCost    bool  `json:"has_cost,omitempty"` // only its concurrency slots remain to be settled
+	Cost       int64 `json:"cost,omitempty"`     // the final hits, once HasCost is set
+	IsEstimate bool  `json:"estimate,omitempty"` // the response has not reported them
 }
 
 // Outcomes selects the responses that count.
@@ -103,6 +108,9 @@ func (w *Work) Join(more *Work, offset int) *Work {
 	w.reservations = append(w.reservations, more.reservations...)
 	return w
 }
+
+// Reservations returns the reservations, which the caller must not change.
+func (w *Work) Reservations() []Reservation { return w.reservations }
 
 // Body returns the facts about the bodies, for the integration to fill in.
 func (w *Work) Body() *Body { return &w.body }

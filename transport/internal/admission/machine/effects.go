@@ -17,6 +17,8 @@ const (
 	Announce
 	// CountRunning tells the keeper of records that one is due, so that a crash leaves a gap in usage reports.
 	CountRunning
+	// LetGo forgets a request without a settlement or a record, because another process has it.
+	LetGo
 	// RollBack takes back all that the request has spent.
 	RollBack
 	// SettleRest settles what is still open, and releases the concurrency slots.

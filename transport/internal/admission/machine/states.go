@@ -38,13 +38,15 @@ const (
 	Ended
 	// Deferred: it has spent nothing and has no record, because its client will send it again.
 	Deferred
+	// Moved: it runs on in another process.
+	Moved
 )
 
 var stateNames = [...]string{
 	Arriving: "arriving", Planning: "planning", AwaitingKey: "awaiting key", Screening: "screening", Confirming: "confirming",
 	Previewing: "previewing", Trying: "trying", Offering: "offering", Asking: "asking", Queued: "queued",
 	Polling: "polling", Deciding: "deciding", Running: "running", Responding: "responding",
-	Recorded: "recorded", Ended: "ended", Deferred: "deferred",
+	Recorded: "recorded", Ended: "ended", Deferred: "deferred", Moved: "moved",
 }
 
 func (s State) String() string { return stateNames[s] }

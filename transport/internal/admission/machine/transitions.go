@@ -301,3 +301,28 @@ func (m *Machine) Finished() Effects {
 	}
 	return 0
 }
+
+// From one process to another.
+
+// Moved reports that another process has resumed the request.
+func (m *Machine) Moved() Effects {
+	if m.state != Running && m.state != Responding && m.state != Recorded {
+		return 0
+	}
+	return m.to(Moved, LetGo)
+}
+
+// Resumed starts a request where the machine of another process has left it.
+func (m *Machine) Resumed(p Progress) Effects {
+	if m.state != Arriving {
+		return 0
+	}
+	m.options, m.ending, m.price = Options{SeesResponse: true}, p.Ending, p.Price
+	switch {
+	case p.HasRecord:
+		return m.to(Recorded, 0)
+	case p.HasResponse:
+		return m.to(Responding, CountRunning)
+	}
+	return m.to(Running, CountRunning)
+}

@@ -59,6 +59,15 @@ func allEvents() (events []event) {
 	add(Sleep, "stopping", (*Machine).Stopping)
 	add(0, "forwarded", (*Machine).Forwarded)
 	add(0, "response started", (*Machine).ResponseStarted)
+	add(0, "handed over", func(m *Machine) Effects {
+		progress := m.Progress()
+		if m.Moved() != 0 {
+			heir := Machine{waited: m.waited}
+			heir.Resumed(progress)
+			*m = heir
+		}
+		return 0
+	})
 	add(0, "finished", (*Machine).Finished)
 	for _, how := range []lifetime.Ending{lifetime.NotForwarded, lifetime.Abandoned, lifetime.Cut} {
 		add(0, fmt.Sprint("interrupted ", how), func(m *Machine) Effects { m.Interrupted(how); return 0 })
