@@ -13,6 +13,10 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 )
 
+// readGrace is how long a backend may still read the messages that have passed, when their request is
+// canceled. They are counted, and a server drops those of a canceled call. It is shorter than abortGrace.
+const readGrace = 200 * time.Millisecond
+
 // A grpcCall ends with a status, between two messages of its response. The backend's call is then
 // canceled, because the end of the request's body would tell it that the client has sent everything.
 type grpcCall struct {
@@ -101,9 +105,10 @@ func (g *grpcCall) interrupt() {
 		g.cancel(context.Cause(g.request))
 		return
 	}
-	g.setEnd(why)
+	_ = g.setEnd(why)
 	if g.limits != nil {
 		g.limits.stop()
+		g.limits.awaitResponses(readGrace, g.ctx.Done())
 	}
 	g.endResponse(interruptTimeout)
 }
@@ -140,7 +145,7 @@ func (g grpcRequest) Read(p []byte) (int, error) {
 	}
 	go g.limits.backlog.Discard()
 	if isRefused && why.isRefusal() {
-		g.limits.awaitResponses(g.upload.Done())
+		g.limits.awaitResponses(responseGrace, g.upload.Done())
 		g.endResponse(closeTimeout)
 	}
 	<-g.upload.Done()

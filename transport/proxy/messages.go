@@ -258,12 +258,12 @@ func refusalOf(c *admission.Call) *streamEnd {
 }
 
 // awaitResponses gives the backend time to respond to the messages that have passed.
-func (m *messageLimits) awaitResponses(backendEnded <-chan struct{}) {
+func (m *messageLimits) awaitResponses(grace time.Duration, backendEnded <-chan struct{}) {
 	if m.passed.Load() == 0 {
 		return
 	}
 	select {
-	case <-time.After(responseGrace):
+	case <-time.After(grace):
 	case <-backendEnded:
 	}
 }

@@ -88,7 +88,7 @@ func (s *webSocket) copyToClient() {
 	}
 	// A backend that leaves a client's Close frame unanswered has not failed.
 	if !s.toClient.HasClose() && !s.hasClientEnded.Load() && !s.toBackend.HasClose() {
-		s.setEnd(endOfBackend)
+		_ = s.setEnd(endOfBackend)
 	}
 	if why := s.end.Load(); why != nil {
 		s.toClient.End(why.close.ToClient(), nil)
@@ -120,7 +120,7 @@ func (s *webSocket) copyToBackend(from io.Reader) {
 	}
 	why := s.end.Load()
 	if why != nil && why.isRefusal() {
-		s.limits.awaitResponses(s.backendEnded)
+		s.limits.awaitResponses(responseGrace, s.backendEnded)
 		s.toClient.End(why.close.ToClient(), s.closeClientWrite)
 	}
 	if why != nil {
