@@ -145,6 +145,7 @@ func (p *Policy) summaryRows(r *engine.Rule) [][4]string {
 		{len(r.Outcomes.Statuses) > 0, strings.TrimPrefix(r.Outcomes.Explained(), "; ")},
 		{r.Fair != nil, p.own().FairText(r.Fair)},
 		{r.Delay > 0, "queues for up to " + r.Delay.String()},
+		{r.OnDisconnect == engine.WaitOnDisconnect, engine.DisconnectText},
 		{r.Shadow, "shadow: never denies"},
 		{r.Shared, "shared"},
 		{r.Regions == engine.LocalRegion, "counts in each region apart"},

@@ -56,6 +56,9 @@ func (x *relay) send(r *http.Request) (*http.Response, error) {
 			x.upload.original = x.a.upload.ReadCloser
 		}
 	}
+	if x.a.call.Work.OutwaitsClient() {
+		return x.outwaitClient(out)
+	}
 	return x.proxy.roundTrip(out, &x.head)
 }
 

@@ -160,7 +160,7 @@ func TestAShutdownSplitsNoGRPCMessage(t *testing.T) {
 		stream := g.open(t, "/t/Flood", "ann", 1, 300_001)
 		synctest.Wait()
 		g.shutDownWithin(time.Second)
-		time.Sleep(time.Second + time.Millisecond)
+		time.Sleep(time.Second + readGrace + time.Millisecond)
 		if _, err := receive(stream, 1000); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "shutting down") {
 			t.Errorf("got %v, want UNAVAILABLE from the shutdown", err)
 		}

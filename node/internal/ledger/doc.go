@@ -6,7 +6,7 @@
 // pushes. The clients and the backend keep a ledger of what was sent, served and used. When everything has
 // ended, the audit compares Stint with that ledger:
 //
-//   - No concurrency slot is taken.
+//   - No concurrency slot is taken, and the backend never ran more requests than there are slots.
 //   - The usage report equals the ledger. Only a crashed node has a gap, and it has one if requests are missing.
 //   - Each counter equals the ledger, and no limit was exceeded.
 //   - Nobody is locked out who did not use up the limit.

@@ -105,6 +105,7 @@ func (g generator) rule(key string) rule {
 	case 2:
 		r.Concurrent, r.Count, r.Lockout = g.between(1, 3), 100, false
 		r.Renews, r.Delay = g.oneIn(2), pick[millis](g, 0, 0, 1000)
+		r.OutwaitsClient = r.Concurrent != 2
 	case 3:
 		r.Estimate, r.Count = 100, 100*g.between(3, 30)
 		r.Outcome = pick(g, 0, 200)

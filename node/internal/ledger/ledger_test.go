@@ -44,6 +44,9 @@ func run(t *testing.T, s *scenario) (findings []string) {
 		}
 		time.Sleep(time.Until(start) - warmUp)
 		b := newBook(s.Requests)
+		for _, e := range b.entries {
+			e.isStubborn = s.isStubborn(&e.request)
+		}
 		for _, one := range s.Sockets {
 			b.sockets = append(b.sockets, &socketEntry{socket: one})
 		}

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -48,6 +49,8 @@ type rule struct {
 	// Renews makes a slot last so briefly that a stream must renew it. Otherwise a leaked slot is still
 	// there for the audit.
 	Renews bool `json:"renews,omitempty"`
+	// OutwaitsClient stands for `on_disconnect: wait`. The backend then ignores that its client leaves the proxy.
+	OutwaitsClient bool `json:"outwaits_client,omitempty"`
 	// Item is set if the rule is in no policy. Its requests then go through gubernatorDoor.
 	Item *item `json:"item,omitempty"`
 }
@@ -88,6 +91,13 @@ func (s *scenario) rulesOf(path string) (rules []*rule) {
 		}
 	}
 	return rules
+}
+
+// isStubborn reports whether the backend finishes a request even if it is canceled. A stream is left out,
+// because a block cancels it, and an upload, because its client may leave before it is complete.
+func (s *scenario) isStubborn(q *request) bool {
+	keepsSlot := slices.ContainsFunc(s.rulesOf(q.Path), func(r *rule) bool { return r.OutwaitsClient && !r.Shadow })
+	return keepsSlot && q.Door == proxyDoor && q.ClientLeaves != "" && q.Stream == 0 && !q.Uploads
 }
 
 // A request is what one client sends, and how the client and the backend behave.
@@ -194,6 +204,7 @@ func (r *rule) fields(s *scenario) []string {
 	add(r.Estimate > 0, fmt.Sprintf("cost: { default: %d, answer: { header: X-Cost } }", r.Estimate))
 	add(r.BySize, "cost: { expr: request.size }")
 	add(r.Delay > 0, fmt.Sprintf("delay: %v", r.Delay.duration()))
+	add(r.OutwaitsClient, "on_disconnect: wait")
 	add(r.Shadow, "shadow: true")
 	add(s.FailClosed, "failure_mode: deny")
 	add(s.OnSplit != "", "on_split: "+s.OnSplit)

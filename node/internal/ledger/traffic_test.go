@@ -17,7 +17,8 @@ import (
 // the traffic.
 type entry struct {
 	request
-	arrived chan struct{} // closed when the backend has the request
+	arrived    chan struct{} // closed when the backend has the request
+	isStubborn bool          // see scenario.isStubborn
 
 	// The client writes these fields. It also changes Node, if that has crashed.
 	sent, ended time.Duration
@@ -154,7 +155,11 @@ func (b *book) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if e.ClientLeaves == beforeResponse {
 		think += time.Second // so that the client is gone for certain
 	}
-	if !work(r.Context(), think) {
+	thinking := r.Context()
+	if e.isStubborn {
+		thinking = context.Background()
+	}
+	if !work(thinking, think) {
 		b.note(func() { e.wasCanceled = true })
 		return
 	}

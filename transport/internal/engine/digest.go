@@ -119,6 +119,7 @@ func (m *canonicalWriter) rule(p *Policy, r *Rule) {
 	m.flag("  not reserved", r.Outcomes.NoReserve)
 	m.unlessDefault(" cleared", strings.Join(r.Outcomes.Clear, " "), "")
 	m.flag(" delay "+r.Delay.String(), r.Delay > 0)
+	m.flag(" on_disconnect: wait", r.OnDisconnect == WaitOnDisconnect)
 	for _, a := range r.Fair.Attributes() {
 		m.line(" fair", p.identity.Attributes[a].Name)
 	}

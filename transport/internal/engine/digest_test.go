@@ -132,6 +132,7 @@ func TestDigestHasEveryField(t *testing.T) {
 	}
 	changes["accept"] = [][2]string{}                               // TestAcceptCountsForTheDigest
 	changes["jwt"], changes["claim"] = [][2]string{}, [][2]string{} // TestJWTCountsForTheDigest
+	changes["on_disconnect"] = [][2]string{}                        // TestOnDisconnectCountsForTheDigest
 	was := mustParse(t, everything).Digest()
 	for field, list := range changes {
 		for _, c := range list {
@@ -146,6 +147,15 @@ func TestDigestHasEveryField(t *testing.T) {
 				t.Errorf("no case for %s: does canonicalText() have a line for it?", field)
 			}
 		}
+	}
+}
+
+func TestOnDisconnectCountsForTheDigest(t *testing.T) {
+	digestWith := func(more string) any {
+		return mustParse(t, replaced(t, "5000/1d fixed_window]", "2 concurrent max=5m]"+more)).Digest()
+	}
+	if plain := digestWith(""); digestWith(", on_disconnect: wait") == plain || digestWith(", on_disconnect: cancel") != plain {
+		t.Error("want on_disconnect: wait to change the digest, and its default not to")
 	}
 }
 

@@ -209,6 +209,7 @@ func (d *parser) lintIntegrations() {
 			d.At(yamlfile.Note, r.at.name, "", "rule %s needs an integration that sees the response, "+
 				"such as stint proxy or the middleware. At /v1/auth and /v1/check %s", rule, s)
 		}
+		d.lintOnDisconnect(r)
 	}
 }
 

@@ -50,6 +50,7 @@ var ruleFields = []yamlfile.Field[*parser, *Rule]{
 	}),
 	yamlfile.MapKey("outcomes", func(d *parser, r *Rule, key, val *yaml.Node) { r.Outcomes.Read(d.Reader, val) }),
 	yamlfile.MapKey("delay", readDelay),
+	yamlfile.WordKey[*parser]("on_disconnect", func(r *Rule) *OnDisconnect { return &r.OnDisconnect }, CancelOnDisconnect, WaitOnDisconnect),
 	yamlfile.MapKey("fair", readFair),
 	yamlfile.MapKey("overrides", readOverrides),
 	yamlfile.MapKey("denied", func(d *parser, r *Rule, key, val *yaml.Node) {
@@ -107,6 +108,7 @@ func readRules(d *parser, p *Policy, key, val *yaml.Node) {
 		r.applyOptions(r.Limits, p.countDenied)
 		d.checkFair(r, seen["fair"])
 		d.checkPer(r, seen)
+		d.checkOnDisconnect(r, seen["on_disconnect"])
 		p.rules = append(p.rules, r)
 	})
 	d.indexDescriptors()

@@ -89,6 +89,8 @@ type Rule struct {
 	Delay      time.Duration    // how long a request may be queued; 0 denies it immediately
 	Counters   ruleCounters
 
+	OnDisconnect OnDisconnect
+
 	// These are set by compile.
 	Alternatives    []callers.Alternative
 	sortedOverrides []*override          // most specific first

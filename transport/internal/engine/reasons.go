@@ -199,6 +199,9 @@ func (plan *Plan) describeLimits(c *contribution, m *pattern.Pattern) string {
 	if rule.Delay > 0 {
 		text += "; queues for up to " + rule.Delay.String()
 	}
+	if rule.OnDisconnect == WaitOnDisconnect {
+		text += "; " + DisconnectText
+	}
 	if !rule.Blocked {
 		text += rule.Cost.Explained(l, rule.Limits, m)
 	}

@@ -43,6 +43,9 @@ func (plan *Plan) reservation(check int, d *transport.Decision) work.Reservation
 		if j == 0 || c.Limits[j].Rule != c.Limits[j-1].Rule {
 			r.Stats = append(r.Stats, &plan.policy.byName[c.Limits[j].Rule].Counters.Work)
 		}
+		if l := &c.Limits[j]; l.Unit == bucket.Places && !l.Shadow && plan.policy.byName[l.Rule].OnDisconnect == WaitOnDisconnect {
+			r.OutwaitsClient = true
+		}
 	}
 	return r
 }

@@ -37,6 +37,8 @@ type Reservation struct {
 	Outcomes Outcomes
 	Meter    Meter    // nil if the cost does not depend on the response
 	Stats    []*Stats // of its rules
+	// OutwaitsClient means that it has a slot under an enforced rule with `on_disconnect: wait`.
+	OutwaitsClient bool
 
 	Result
 }
@@ -119,6 +121,12 @@ func (w *Work) Body() *Body { return &w.body }
 // with.
 func (w *Work) Decided() bool {
 	return slices.ContainsFunc(w.reservations, func(r Reservation) bool { return r.Decided })
+}
+
+// OutwaitsClient reports whether the request must go on until its response starts, even if its client
+// leaves. w may be nil.
+func (w *Work) OutwaitsClient() bool {
+	return w != nil && slices.ContainsFunc(w.reservations, func(r Reservation) bool { return r.OutwaitsClient })
 }
 
 // Needs says what an integration must observe of a response.

@@ -138,19 +138,21 @@ type Rule struct {
 	Unlimited bool
 	Blocked   bool
 
-	RenewsOn    string // the attribute with the billing day
-	Cost        *Cost
-	Lockout     []time.Duration
-	Outcomes    *Outcomes
-	Overrides   []Override
-	Delay       time.Duration
-	Fair        *Fair
-	Shadow      bool
-	Shared      bool // share counters with clients that send the same key and limit
-	FailureMode string
-	OnSplit     string
-	Regions     string `json:",omitempty"` // it has no effect within one cluster
-	Denied      *Denied
+	RenewsOn  string // the attribute with the billing day
+	Cost      *Cost
+	Lockout   []time.Duration
+	Outcomes  *Outcomes
+	Overrides []Override
+	Delay     time.Duration
+	// OnDisconnect changes no response to a client that stays. Package ledger has clients that leave.
+	OnDisconnect string
+	Fair         *Fair
+	Shadow       bool
+	Shared       bool // share counters with clients that send the same key and limit
+	FailureMode  string
+	OnSplit      string
+	Regions      string `json:",omitempty"` // it has no effect within one cluster
+	Denied       *Denied
 }
 
 // A DescriptorEntry matches an entry of an Envoy descriptor. An empty Value matches any.

@@ -197,6 +197,7 @@ func (r *Rule) yaml() string {
 	if r.Delay > 0 {
 		m.set("delay", durationName(r.Delay))
 	}
+	m.set("on_disconnect", r.OnDisconnect)
 	m.set("fair", r.Fair.yaml())
 	m.set("shadow", flag(r.Shadow))
 	m.set("shared", flag(r.Shared))

@@ -112,6 +112,9 @@ func (g *generator) addFeatures(r *model.Rule) {
 	if g.chance(20) {
 		r.Overrides = g.overrides(r)
 	}
+	if slices.ContainsFunc(r.Limits, func(l model.Limit) bool { return l.Unit == model.Concurrent }) {
+		r.OnDisconnect = pick(g, "", "cancel", "wait", "wait")
+	}
 	r.Shared = !r.Shadow && g.chance(1)
 }
 

@@ -1,0 +1,24 @@
+package policy
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestWhatCheckSaysOfOnDisconnect(t *testing.T) {
+	for rule, c := range map[string]struct {
+		says    string
+		isValid bool
+	}{
+		"limits: 2 concurrent max=5m, on_disconnect: wait":               {"applies only in stint proxy", true},
+		"limits: 2 concurrent max=5m, on_disconnect: wait, shadow: true": {"no effect while rule \"jobs\" is a shadow rule", true},
+		"limits: 2/1m, on_disconnect: wait":                              {"has no concurrency limit", false},
+		"limits: 2 concurrent max=5m, on_disconnect: keep":               {"cancel or wait", false},
+	} {
+		p, problems := Parse("api.yaml", []byte("name: api\nkey: [ip]\nrules: { jobs: { "+rule+" } }\n"))
+		if (p != nil) != c.isValid || !strings.Contains(fmt.Sprint(problems), c.says) {
+			t.Errorf("%s: valid: %v, with %v; want %v, with %q", rule, p != nil, problems, c.isValid, c.says)
+		}
+	}
+}
