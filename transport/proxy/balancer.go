@@ -24,13 +24,14 @@ import (
 
 // A backend is one address of the API.
 type backend struct {
-	name     string       // for logs and metrics: host and port, or unix: and a path
-	url      *url.URL     // has a placeholder host for a Unix socket
-	address  string       // the host and port of the URL
-	socket   string       // the path of its Unix socket, or ""
-	running  atomic.Int64 // requests in flight
-	connPool connPool
-	http1    atomic.Bool // it has TLS, but not HTTP/2
+	name      string       // for logs and metrics: host and port, or unix: and a path
+	url       *url.URL     // has a placeholder host for a Unix socket
+	address   string       // the host and port of the URL
+	socket    string       // the path of its Unix socket, or ""
+	running   atomic.Int64 // requests in flight
+	connPool  connPool
+	http1     atomic.Bool // it has TLS, but not HTTP/2
+	speaksTLS atomic.Bool // it has completed a handshake
 	health
 	stats counters
 }
@@ -48,6 +49,7 @@ type balancer struct {
 	ctx             context.Context // ends the health checks
 	cancel          context.CancelFunc
 	hasHealthPath   bool          // if set, only a health check marks a backend as up
+	connectTimeout  time.Duration // Config.ConnectTimeout
 	responseTimeout time.Duration // Config.AnswerTimeout
 	requests        *budget.Share // Shares.Requests
 }
@@ -77,8 +79,9 @@ const (
 
 func newBalancer(c *Config, log *slog.Logger) *balancer {
 	b := &balancer{log: log, responseTimeout: c.AnswerTimeout, hasHealthPath: c.HealthPath != "", requests: c.Shares.Requests}
+	b.connectTimeout = c.ConnectTimeout
 	b.ctx, b.cancel = context.WithCancel(context.Background())
-	b.dialer = dialer{timeout: c.ConnectTimeout, backends: map[string]*backend{}, cas: c.cas, dial: c.Dial}
+	b.dialer = dialer{handshakeTimeout: b.handshakeTimeout, backends: map[string]*backend{}, cas: c.cas, dial: c.Dial}
 	if c.Dial == nil {
 		b.dialer.dial = (&net.Dialer{Timeout: c.ConnectTimeout}).DialContext
 	}
@@ -122,6 +125,15 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 		b.monitor(x, c)
 	}
 	return b
+}
+
+// handshakeTimeout returns how long a backend may take for TLS. Its kernel has accepted the connection, so
+// one that is known to speak TLS is only slow. It gets as long as for a response, unless another can serve.
+func (b *balancer) handshakeTimeout(x *backend) time.Duration {
+	if x.speaksTLS.Load() && b.allDown([]*backend{x}) {
+		return max(b.responseTimeout, b.connectTimeout)
+	}
+	return b.connectTimeout
 }
 
 // pick returns the healthy backend with the fewest requests in flight, or an unhealthy one if no

@@ -15,11 +15,12 @@ import (
 // A dialer connects to backends over TCP, TLS and Unix sockets. It looks them up by address,
 // because http.Transport passes only a host and a port.
 type dialer struct {
-	timeout        time.Duration       // Config.ConnectTimeout, for the connection and for the TLS handshake
-	backends       map[string]*backend // by backend.address
-	cas            *caBundle
-	dial           dialFunc
-	freeDescriptor func() // frees a file descriptor if the budget has none
+	backends map[string]*backend // by backend.address
+	cas      *caBundle
+	dial     dialFunc
+	// handshakeTimeout returns how long a backend may take for TLS.
+	handshakeTimeout func(*backend) time.Duration
+	freeDescriptor   func() // frees a file descriptor if the budget has none
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -97,21 +98,22 @@ func (d *dialer) handshake(ctx context.Context, network, address string, protoco
 	if err != nil {
 		return nil, err
 	}
-	return d.secure(ctx, raw, address, protocols...)
+	return d.secure(ctx, raw, address, d.handshakeTimeout(d.backends[address]), protocols...)
 }
 
 // secure performs the TLS handshake, and verifies the backend's certificate.
-func (d *dialer) secure(ctx context.Context, raw net.Conn, address string, protocols ...string) (net.Conn, error) {
+func (d *dialer) secure(ctx context.Context, raw net.Conn, address string, timeout time.Duration, protocols ...string) (net.Conn, error) {
 	settings := d.cas.settings.Load().Clone()
 	settings.ServerName, _, _ = net.SplitHostPort(address)
 	settings.NextProtos = protocols
 	conn := tls.Client(raw, settings)
-	ctx, cancel := context.WithTimeout(ctx, d.timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()
-		return nil, &handshakeError{address, settings.ServerName, d.timeout, err}
+		return nil, &handshakeError{address, settings.ServerName, timeout, err}
 	}
+	d.backends[address].speaksTLS.Store(true)
 	return conn, nil
 }
 

@@ -186,7 +186,7 @@ func (b *balancer) probe(ctx context.Context, x *backend) error {
 	}
 	b.checks.Go(func() {
 		if x.url.Scheme == "https" {
-			_, _ = b.dialer.secure(b.ctx, c, x.address, "h2", "http/1.1")
+			_, _ = b.dialer.secure(b.ctx, c, x.address, b.connectTimeout, "h2", "http/1.1")
 		}
 		_ = c.Close()
 	})
