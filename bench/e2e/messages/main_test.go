@@ -73,6 +73,10 @@ type result struct {
 	Reason     string
 	Rank       int // in the order of ending
 	Compressed bool
+
+	// These are of a client that reconnects. The code of a close that was not clean is negative.
+	Sent   int
+	Closes []int
 }
 
 // A client is a real client of one protocol.

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -19,6 +20,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/transport/testing/websocket"
 )
 
 const (
@@ -45,7 +47,9 @@ func TestWebSocketClients(t *testing.T) {
 	t.Parallel()
 	server := startServer(t)
 	s := startSite(t, server, rules)
-	for name, run := range map[string]func(*testing.T, job) []result{"python": runPython, "node": runNode, "chromium": runChromium} {
+	for name, run := range map[string]func(*testing.T, job) []result{
+		"python": inPython("testdata/client.py"), "node": inNode("testdata/client.js"), "chromium": inChromium("testdata/client.js"),
+	} {
 		t.Run(name, func(t *testing.T) {
 			s.checkLimits(t, client{name: name, run: run, code: 1008, wait: `"retry_after_ms":3`}, func(user string) int {
 				_, body := kit.Fetch(t, http.DefaultClient, "http://"+server+"/count/"+user)
@@ -56,15 +60,21 @@ func TestWebSocketClients(t *testing.T) {
 	}
 }
 
-func runPython(t *testing.T, j job) []result {
-	return runScript(t, debianPython, "testdata/client.py", j)
+func inPython(script string) func(*testing.T, job) []result {
+	return func(t *testing.T, j job) []result { return runScript(t, debianPython, script, j) }
 }
 
-func runNode(t *testing.T, j job) []result {
-	if _, err := os.Stat(debianModules + "/ws"); err != nil {
-		prereq.Missing(t, "node-ws is not installed")
+func inNode(script string) func(*testing.T, job) []result {
+	return func(t *testing.T, j job) []result {
+		if _, err := os.Stat(debianModules + "/ws"); err != nil {
+			prereq.Missing(t, "node-ws is not installed")
+		}
+		return runScript(t, prereq.Program(t, "node"), script, j)
 	}
-	return runScript(t, prereq.Program(t, "node"), "testdata/client.js", j)
+}
+
+func inChromium(script string) func(*testing.T, job) []result {
+	return func(t *testing.T, j job) []result { return runChromium(t, script, j) }
 }
 
 func runScript(t *testing.T, program, script string, j job) []result {
@@ -77,12 +87,12 @@ func runScript(t *testing.T, program, script string, j job) []result {
 	if err != nil {
 		t.Fatalf("%s: %v", script, err)
 	}
-	return decode(t, out)
+	return decode(t, out, j)
 }
 
 // runChromium loads a page that runs the job and posts its results.
-func runChromium(t *testing.T, j job) []result {
-	script, err := os.ReadFile("testdata/client.js")
+func runChromium(t *testing.T, file string, j job) []result {
+	script, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,16 +117,54 @@ func runChromium(t *testing.T, j job) []result {
 	defer browser.Stop(10 * time.Second)
 	select {
 	case body := <-posted:
-		return decode(t, body)
+		return decode(t, body, j)
 	case <-time.After(clientTimeout):
 		t.Fatalf("the page has posted no results:\n%s", browser.Tail(20))
 		return nil
 	}
 }
 
-func decode(t *testing.T, text []byte) (results []result) {
-	if err := json.Unmarshal(text, &results); err != nil || len(results) != connections+1 {
+func decode(t *testing.T, text []byte, j job) (results []result) {
+	if err := json.Unmarshal(text, &results); err != nil || len(results) != len(j.URLs) {
 		t.Fatalf("the client printed %s: %v", text, err)
 	}
 	return results
+}
+
+func TestAClientLearnsThatItsBacklogIsTooLong(t *testing.T) {
+	t.Parallel()
+	const sent = 600
+	backend := pythonChat(t)
+	s := startSite(t, backend.address, rules)
+	r := inPython("testdata/burst.py")(t, job{URLs: []string{"ws://" + s.addresses[0] + "/slow/Talk?user=ann"}, Count: sent})[0]
+	if r.Code != 1008 {
+		t.Errorf("the WebSocket ended with %+v, want the code 1008", r)
+	}
+	kit.Within(t, 30*time.Second, func() error {
+		received, lost := backend.received("ann"), int(s.Sum(t.Context())["stint_proxy_messages_undelivered_total"])
+		t.Logf("%d %s: the backend got %d messages, and %d are reported as undelivered", r.Code, r.Reason, received, lost)
+		return kit.Unless(received+lost == sent, "want them to add up to %d", sent)
+	})
+}
+
+func TestABlockClosesAWebSocket(t *testing.T) {
+	t.Parallel()
+	backend := httptest.NewServer(http.HandlerFunc(websocket.Echo))
+	defer backend.Close()
+	s := startSite(t, backend.URL, "name: chat\nattributes: { user: { query: user } }\nkey: [user]\nrules: { all: { limits: 9/1m } }\n")
+	conn, err := net.Dial("tcp", s.addresses[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	conn.SetDeadline(time.Now().Add(time.Minute))
+	request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.addresses[0]+"/?user=ann", nil)
+	c, status, err := websocket.Open(conn, request)
+	if c == nil {
+		t.Fatal(status, err)
+	}
+	kit.Expect(t, kit.ExitOK, "", "block", "user=ann", "--for", "1m", "--admin", s.Nodes[1].Admin())
+	if _, err := c.ReadFrame(); err == nil || err.Error() != `closed with 1008 {"error":"the caller is blocked"}` {
+		t.Errorf("got %v, want the code 1008 for a block", err)
+	}
 }
