@@ -68,6 +68,7 @@ func commands() []command {
 		{"regions", "[flags]", "join three distant clusters, and measure what callers get and what it costs", regionsCommand},
 		{"refusals", "[flags]", "measure the cost of hostile request bodies from denied callers", refusalsCommand},
 		{"messages", "[--burst N] [flags]", "measure the cost of limits on the messages of WebSockets and gRPC streams", messagesCommand},
+		{"proxy", "[--only NAME,…] [flags]", "compare stint proxy with Caddy and nginx across network namespaces", proxyCommand},
 		{"streams", "[--streams N] [flags]", "measure the memory for an open stream, beside Caddy and nginx", streamsCommand},
 		{"middleware", "[flags]", "measure the latency that the Python and JavaScript middleware add", middlewareCommand},
 		{"embed", "[--keys N] [flags]", "compare embedded Stint with httprate, go-limiter and x/time/rate", embedCommand},
