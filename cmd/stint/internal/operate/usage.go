@@ -87,7 +87,7 @@ of day is taken exactly, or else the report covers a longer period and says so.`
 	f.BoolVar(&o.asCSV, "csv", false, "Print the report as CSV.")
 	f.BoolVar(&o.attributes, "attributes", false, "Add a column to the CSV for each attribute of the keys, with its plain value.")
 	f.BoolVar(&o.strict, "strict", false, "Exit with status 1 if the report is incomplete, is not exact for every customer, "+
-		"covers a longer period than you asked for, or is for an unknown rule.")
+		"covers a longer period than you asked for, or is for an unknown rule. Warn if it has estimated hits.")
 	nodeapi.JSONFlag(cmd, "")
 	cmd.MarkFlagsMutuallyExclusive("csv", "json")
 	cmd.MarkFlagsMutuallyExclusive("strict", "rows")
@@ -125,7 +125,7 @@ func (o *usageFlags) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return fmt.Errorf("--time-zone: %w", err)
 	}
-	u := usageTable{usageReport: new(usageReport), usageFlags: o, byRule: o.by == "rule", zone: zone.Location()}
+	u := usageTable{usageReport: new(usageReport), usageFlags: o, byRule: o.by == "rule", zone: zone.Location(), estimated: map[string]int64{}}
 	defer u.spool.close()
 	if err := u.download("/v1/usage?"+o.query(cmd).Encode(), cmd.ErrOrStderr(), u.noteColumns); err != nil {
 		return err
@@ -141,6 +141,9 @@ func (o *usageFlags) run(cmd *cobra.Command, _ []string) error {
 		err = u.writeCSV(cmd.OutOrStdout())
 	default:
 		err = u.write(cmd.OutOrStdout())
+	}
+	if err == nil && o.strict {
+		u.writeEstimates(cmd.ErrOrStderr())
 	}
 	if err == nil && o.strict && !u.Complete {
 		return exit.Failed.With(errors.New("the report is incomplete, or comes from a node whose release cannot tell"))
@@ -159,7 +162,8 @@ type usageTable struct {
 	zone   *time.Location
 	// keyAttributes has the names of the attributes in keys, with --attributes.
 	keyAttributes map[string]bool
-	hasEstimates  bool
+	// estimated adds up the estimated hits of the rows, by the name of their rule.
+	estimated map[string]int64
 }
 
 func (u *usageTable) minute(t time.Time) string { return t.In(u.zone).Format(show.MinuteLayout) }
@@ -168,7 +172,7 @@ func (u *usageTable) write(w io.Writer) error {
 	fmt.Fprintf(w, "%s to %s %s, %s\n\n", u.minute(u.From), u.minute(u.To), u.zone, show.Plural(uint64(u.Nodes), "node"))
 	isBilling := u.billing != ""
 	t := show.NewTable(cmp.Or(strings.ToUpper(u.Per), show.If(isBilling, "FROM")), show.If(isBilling, "TO"),
-		show.If(!u.byRule, "KEY"), "RULE", "ALLOWED", "DENIED", "HITS", show.If(u.hasEstimates, "ESTIMATED"),
+		show.If(!u.byRule, "KEY"), "RULE", "ALLOWED", "DENIED", "HITS", show.If(len(u.estimated) > 0, "ESTIMATED"),
 		show.If(!u.byRule, "ERROR"), show.If(u.denied, "WOULD DENY"), show.If(u.denied, "SINCE"))
 	err := u.eachRow(func(period int, e *usageRow) error {
 		errorBound := "0"
@@ -232,6 +236,21 @@ func (u *usageTable) writeNotes(w io.Writer) {
 func (u *usageTable) writeWarnings(w io.Writer) {
 	for _, warning := range u.Warnings {
 		fmt.Fprintf(w, "warning: %s\n", show.Plain(warning))
+	}
+}
+
+// writeEstimates keeps an estimate from being billed unnoticed. It is no gap, because nothing better exists:
+// the response has not reported its cost, as when its client cancels a stream.
+func (u *usageTable) writeEstimates(w io.Writer) {
+	var amounts []string
+	for _, rule := range slices.Sorted(maps.Keys(u.estimated)) {
+		if hits := u.estimated[rule]; hits > 0 {
+			amounts = append(amounts, fmt.Sprintf("%d under %s", hits, rule))
+		}
+	}
+	if len(amounts) > 0 {
+		fmt.Fprintf(w, "warning: some hits are estimates, because no response or settlement has reported their cost: %s. "+
+			"Each row has them as estimated_hits\n", show.Plain(abbreviate(amounts)))
 	}
 }
 

@@ -133,7 +133,9 @@ func describeGap(gap admin.HistoryGap) string {
 
 // noteColumns finds out which columns a row needs.
 func (u *usageTable) noteColumns(e *usageRow) {
-	u.hasEstimates = u.hasEstimates || e.Estimated != 0
+	if e.Estimated != 0 {
+		u.estimated[ruleName(e.Policy, e.Rule.Rule)] += e.Estimated
+	}
 	if !u.attributes {
 		return
 	}

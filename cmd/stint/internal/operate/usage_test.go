@@ -25,3 +25,17 @@ func TestTheGapOfANodeCanAffectAnyRule(t *testing.T) {
 		}
 	}
 }
+
+func TestStrictNamesEstimates(t *testing.T) {
+	u := usageTable{usageFlags: new(usageFlags), estimated: map[string]int64{}}
+	for _, estimated := range []int64{20, 0, 30} {
+		var row usageRow
+		row.Policy, row.Rule.Rule, row.Estimated = "ai", "tokens", estimated
+		u.noteColumns(&row)
+	}
+	var out strings.Builder
+	u.writeEstimates(&out)
+	if !strings.Contains(out.String(), ": 50 under ai/tokens.") {
+		t.Errorf("the warning is %q, want it to name 50 hits under ai/tokens", &out)
+	}
+}

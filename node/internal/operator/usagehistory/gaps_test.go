@@ -168,16 +168,6 @@ func TestSavedRequestsAreAGapUntilTheyAreResumed(t *testing.T) {
 	}
 }
 
-func TestAReportWarnsOfEstimates(t *testing.T) {
-	h := newHistory("", DayKeys)
-	h.Recorder.Add(&usage.Decision{Key: []byte("user=1"), Rule: search, Allowed: true, Hits: 70, Estimated: 50})
-	h.Rotate(monday.Add(usage.SliceTime))
-	r := runQuery(t, monday.Add(time.Hour), Query{From: monday, To: monday.Add(time.Hour)}, h)
-	if !r.Complete || len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "50 under "+ruleName(search)) {
-		t.Errorf("the report is complete: %v, with the warnings %q; want it complete, with a warning of 50 hits", r.Complete, r.Warnings)
-	}
-}
-
 func TestAGapHasASizeAndCanBeAccepted(t *testing.T) {
 	c := newCluster(t, "a", "b")
 	c.serve(30)

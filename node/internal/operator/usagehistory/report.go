@@ -60,8 +60,6 @@ type reporter struct {
 	plan    *plan
 	nodes   map[string]Source // a node that has failed is not queried again
 	absent  map[string]string // the states of the members that do not respond
-	// estimated adds up the estimated hits of the rows, by rule.
-	estimated map[usage.Rule]int64
 
 	mu     sync.Mutex // protects result while nodes are queried in parallel
 	result Result
@@ -74,7 +72,7 @@ const noResponse = "no response"
 // the error comes before the sink is called.
 func (c Cluster) Report(ctx context.Context, e *Export, now time.Time) (Result, error) {
 	g := &reporter{Export: new(*e), now: now, nodes: maps.Clone(c.Nodes), absent: map[string]string{}}
-	g.result.Failed, g.estimated = map[string]string{}, map[usage.Rule]int64{}
+	g.result.Failed = map[string]string{}
 	for _, member := range c.Absent {
 		name, state, _ := strings.Cut(strings.TrimSuffix(member, ")"), " (")
 		g.absent[name] = state
@@ -89,7 +87,6 @@ func (c Cluster) Report(ctx context.Context, e *Export, now time.Time) (Result, 
 	}
 	g.result.Gaps = append(g.result.Gaps, g.plan.lostRegions(c.JoinedAt)...)
 	g.nameGaps(spans, c.AcceptedGaps)
-	g.warnOfEstimates()
 	r := &g.result
 	r.Nodes = len(g.nodes)
 	if len(r.Failed) == 0 {
@@ -170,21 +167,6 @@ func (g *reporter) reportBatch(ctx context.Context, in interval) error {
 		}
 	}
 	return nil
-}
-
-// warnOfEstimates keeps an estimate from being billed unnoticed. It is no gap, because nothing better exists:
-// the response has not reported its cost, as when its client cancels a stream.
-func (g *reporter) warnOfEstimates() {
-	var amounts []string
-	for _, rule := range slices.SortedFunc(maps.Keys(g.estimated), usage.Rule.Compare) {
-		if hits := g.estimated[rule]; hits > 0 && len(amounts) < maxRunRules {
-			amounts = append(amounts, fmt.Sprintf("%d under %s", hits, ruleName(rule)))
-		}
-	}
-	if len(amounts) > 0 {
-		g.result.Warnings = append(g.result.Warnings, "some hits are estimates, because no response or settlement has reported their cost: "+
-			strings.Join(amounts, ", ")+"; each row has them as estimated_hits")
-	}
 }
 
 // nameGaps records what the result lacks. A member that cannot be queried is missing only where no

@@ -58,7 +58,6 @@ func (t *tally) flush() error {
 	rows := make([]Row, 0, len(t.rest.Entries))
 	for _, e := range t.rest.Entries {
 		rows = append(rows, Row{e.Key, e.Rule, e.Counts, e.Error, e.HitsError, e.WouldDeny, e.Since})
-		t.estimated[e.Rule] += e.Estimated
 		sum := t.listed[e.Rule]
 		sum.Add(&e.Counts)
 		t.listed[e.Rule] = sum
