@@ -111,7 +111,11 @@ func (r *Reservation) setCost(a *Response, body Body) {
 	if !reported {
 		r.Cost, r.IsEstimate = max(r.Cost, r.Estimate), true
 	}
+	isSuccess := a.Status/100 == 2 && !a.isUnknown() && !body.Interrupted
 	for _, stats := range r.Stats {
+		if !reported && isSuccess && r.Meter.CountsTokens() {
+			stats.UnknownUsage.add(r.Meter.Shortfall())
+		}
 		stats.Settled.Add(uint64(r.Cost))
 		if !reported {
 			stats.Estimated.Add(1)

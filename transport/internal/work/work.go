@@ -65,6 +65,8 @@ type Meter interface {
 	CountsTokens() bool
 	CountsSize() bool
 	CountsReceived() bool
+	// Shortfall says why a meter that CountsTokens has no reported cost, in a clause about the response.
+	Shortfall() string
 	Write(part []byte)
 	// Measure returns the cost. Unless the response has reported all of it, that is a lower bound.
 	Measure(status int, header func(name string) []string, body Body) (hits int64, reported bool)
@@ -81,6 +83,7 @@ type Body struct {
 type Stats struct {
 	Running                      atomic.Int64
 	Reserved, Settled, Estimated atomic.Uint64
+	UnknownUsage                 UnknownUsage
 }
 
 // Add adds a reservation. w may be nil, and the result is not.

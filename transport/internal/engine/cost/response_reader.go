@@ -26,9 +26,9 @@ type Reader struct {
 	usage  *usageReader // nil: the cost is not about AI tokens
 }
 
-// usageEnvelopes are the objects that hold `usage` in the streams of Anthropic and of OpenAI's
-// Responses API.
-var usageEnvelopes = []string{"message.", "response."}
+// usageEnvelopes are the objects that hold `usage` in the streams of Anthropic, of OpenAI's
+// Responses and of Gemini's Interactions.
+var usageEnvelopes = []string{"message.", "response.", "interaction."}
 
 func NewReader(of *responseCost) *Reader {
 	a := &Reader{cost: of, body: work.Body{Sent: -1}, values: make([][]byte, len(of.Fields)+len(of.Expr.Of))}
@@ -69,6 +69,11 @@ func (a *Reader) ReadsBody() bool { return a != nil && (len(a.slots) > 0 || a.us
 
 // CountsTokens reports whether the cost depends on the token counts of an AI response.
 func (a *Reader) CountsTokens() bool { return a != nil && a.usage != nil }
+
+// Shortfall says why the response has not reported its tokens, in a clause about it.
+func (a *Reader) Shortfall() string {
+	return cmp.Or(a.usage.shortfall(), "lacks a value that the rule's cost reads")
+}
 
 // Write consumes the next part of the body.
 func (a *Reader) Write(part []byte) {
@@ -188,7 +193,7 @@ func (in *responseInputs) Value(i int) any {
 			return expr.PrunedJSON(in.values[i])
 		}
 	default:
-		in.estimated = !in.usage.final || in.body.Interrupted
+		in.estimated = !in.usage.isComplete() || in.body.Interrupted
 		// The model has not run for a request that the API refused.
 		refused := in.status >= 400 && !in.body.Interrupted
 		return in.usage.count(strings.TrimPrefix(input.Var, expr.Tokens), in.estimated && !refused, in.body.Received)

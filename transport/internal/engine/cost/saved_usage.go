@@ -6,7 +6,13 @@ import "github.com/stint-limiter/stint/transport/internal/engine/request"
 type savedUsage struct {
 	JSON request.JSONProgress `json:"json,omitzero"`
 	// Reported is by tokenKind, so a new kind must come last.
-	Reported    []int64   `json:"reported"`
+	Reported []int64 `json:"reported"`
+	// Apart is by place and then by tokenKind, so a new place must come last too.
+	Apart       [][]int64 `json:"apart,omitempty"`
+	Embedding   bool      `json:"embedding,omitempty"`
+	Running     bool      `json:"running,omitempty"`
+	HasUsage    bool      `json:"has_usage,omitempty"`
+	Unknown     string    `json:"unknown,omitempty"`
 	Preliminary bool      `json:"preliminary,omitempty"`
 	Final       bool      `json:"final,omitempty"`
 	Text        savedText `json:"text,omitzero"`
@@ -25,14 +31,25 @@ type savedText struct {
 
 func (u *usageReader) save() *savedUsage {
 	m := &u.text
-	return &savedUsage{
-		JSON: u.json.Progress(), Reported: u.reported[:], Preliminary: u.preliminary, Final: u.final,
+	s := &savedUsage{
+		JSON: u.json.Progress(), Reported: u.model[:], Preliminary: u.preliminary, Final: u.final,
+		Embedding: u.isEmbedding, Running: u.isRunning, HasUsage: u.hasUsage, Unknown: u.unknown,
 		Text: savedText{m.bytes, m.pieces, m.inString, m.escaped, m.generated, uint(m.length), m.start[:min(m.length, len(m.start))]},
 	}
+	if u.apart != [numPlaces]tokenCounts{} {
+		for i := range u.apart {
+			s.Apart = append(s.Apart, u.apart[i][:])
+		}
+	}
+	return s
 }
 
 func (u *usageReader) restore(s *savedUsage) error {
-	copy(u.reported[:], s.Reported)
+	copy(u.model[:], s.Reported)
+	for i := range min(len(u.apart), len(s.Apart)) {
+		copy(u.apart[i][:], s.Apart[i])
+	}
+	u.isEmbedding, u.isRunning, u.hasUsage, u.unknown = s.Embedding, s.Running, s.HasUsage, s.Unknown
 	u.preliminary, u.final = s.Preliminary, s.Final
 	t := &s.Text
 	u.text = textMeter{bytes: t.Bytes, pieces: t.Pieces, inString: t.InString, escaped: t.Escaped, generated: t.Generated}

@@ -1,80 +1,166 @@
 package cost
 
 import (
-	"slices"
+	"fmt"
+	"regexp"
 	"strings"
 
+	"github.com/valyala/fastjson"
+
+	"github.com/stint-limiter/stint/transport/internal/engine/expr"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
 
-// This file reads the token counts of OpenAI's Chat Completions and Responses, Anthropic's Messages
-// and Gemini, streamed or not. The field names do not conflict, so no format has to be configured.
+// This file reads the token counts of OpenAI, Anthropic and Gemini, streamed or not. The field names
+// do not conflict, so no format has to be configured. The providers keep adding fields, so a usage
+// object is read whole: a count that has no place here makes the cost an estimate.
 
 // A tokenKind is one of the token counts that providers report.
 type tokenKind int
 
 const (
 	inputTokens     tokenKind = iota
-	outputTokens              // with reasoning
-	totalTokens               // Gemini's, which includes thoughts
+	outputTokens              // with reasoning, except at Gemini
+	totalTokens               // of the same object
 	cachedTokens              // a part of inputTokens
 	cacheReadTokens           // Anthropic reports these two in addition to inputTokens
 	cacheWriteTokens
 	toolInputTokens // Gemini reports them in addition to inputTokens
+	thoughtTokens   // and these in addition to outputTokens
 	numTokenKinds
 )
 
-// usageFields lists the JSON paths of all token counts. final marks a field that a stream sends
-// only once the output is known, or that grows with it.
-var usageFields = []struct {
-	path      string
-	tokenKind tokenKind
-	final     bool
+// countFields has the counts of a usage object. final marks a field that a stream sends only once the
+// output is known, or that grows with it.
+var countFields = map[string]struct {
+	kind  tokenKind
+	final bool
 }{
-	// Chat Completions. Embeddings have only the first two.
-	{"usage.prompt_tokens", inputTokens, false},
-	{"usage.total_tokens", totalTokens, true},
-	{"usage.completion_tokens", outputTokens, true},
-	{"usage.prompt_tokens_details.cached_tokens", cachedTokens, false},
-	// Responses and Messages, and the message_delta event of the latter.
-	{"usage.input_tokens", inputTokens, false},
-	{"usage.output_tokens", outputTokens, true},
-	{"usage.input_tokens_details.cached_tokens", cachedTokens, false},
-	{"usage.cache_read_input_tokens", cacheReadTokens, false},
-	{"usage.cache_creation_input_tokens", cacheWriteTokens, false},
+	// OpenAI's Chat Completions and Completions. Embeddings have only the first two.
+	"prompt_tokens":     {inputTokens, false},
+	"total_tokens":      {totalTokens, true},
+	"completion_tokens": {outputTokens, true},
+	// OpenAI's other APIs, and Anthropic's Messages.
+	"input_tokens":                {inputTokens, false},
+	"output_tokens":               {outputTokens, true},
+	"cache_read_input_tokens":     {cacheReadTokens, false},
+	"cache_creation_input_tokens": {cacheWriteTokens, false},
+	// Gemini's generateContent and embedContent.
+	"promptTokenCount":        {inputTokens, false},
+	"toolUsePromptTokenCount": {toolInputTokens, false},
+	"candidatesTokenCount":    {outputTokens, false},
+	"thoughtsTokenCount":      {thoughtTokens, false},
+	"cachedContentTokenCount": {cachedTokens, false},
+	"totalTokenCount":         {totalTokens, true},
+	// Gemini's Interactions, which also have total_tokens.
+	"total_input_tokens":    {inputTokens, false},
+	"total_tool_use_tokens": {toolInputTokens, false},
+	"total_output_tokens":   {outputTokens, true},
+	"total_thought_tokens":  {thoughtTokens, false},
+	"total_cached_tokens":   {cachedTokens, false},
+}
+
+// isBreakdown reports whether a field of a usage object only divides up its counts.
+func isBreakdown(name string) bool {
+	return strings.HasSuffix(name, "_details") || strings.HasSuffix(name, "Details") || strings.HasSuffix(name, "_by_modality") ||
+		name == "cache_creation" || name == "initial_input_tokens"
+}
+
+// A place says what a value in a response is.
+type place uint8
+
+const (
+	usage            place = iota
+	preliminaryUsage       // it is sent before the output is complete
+	// OpenAI reports the next three apart from the model's usage.
+	toolUsage
+	svgUsage
+	outputItems
+	embeddings // the response has no output tokens
+	jobStatus
+	numPlaces
+)
+
+var (
+	whole   = &expr.Shape{All: true}
+	svgOnly = &expr.Shape{Item: &expr.Shape{Fields: []expr.Field{{Name: "svg_usage", Shape: whole}}}}
+)
+
+var usagePlaces = []struct {
+	path  string
+	shape *expr.Shape
+	place place
+}{
+	{"usage", whole, usage},
+	{"tool_usage", whole, toolUsage},
+	{"svg_usage", whole, svgUsage},
+	{"output", svgOnly, outputItems},
+	{"status", nil, jobStatus},
 	// The last event of a Responses stream.
-	{"response.usage.input_tokens", inputTokens, false},
-	{"response.usage.output_tokens", outputTokens, true},
-	{"response.usage.input_tokens_details.cached_tokens", cachedTokens, false},
+	{"response.usage", whole, usage},
+	{"response.tool_usage", whole, toolUsage},
+	{"response.output", svgOnly, outputItems},
 	// The message_start event of a Messages stream.
-	{"message.usage.input_tokens", inputTokens, false},
-	{"message.usage.output_tokens", outputTokens, false},
-	{"message.usage.cache_read_input_tokens", cacheReadTokens, false},
-	{"message.usage.cache_creation_input_tokens", cacheWriteTokens, false},
+	{"message.usage", whole, preliminaryUsage},
 	// Gemini.
-	{"usageMetadata.promptTokenCount", inputTokens, false},
-	{"usageMetadata.toolUsePromptTokenCount", toolInputTokens, false},
-	{"usageMetadata.candidatesTokenCount", outputTokens, false},
-	{"usageMetadata.cachedContentTokenCount", cachedTokens, false},
-	{"usageMetadata.totalTokenCount", totalTokens, true},
+	{"usageMetadata", whole, usage},
+	{"embedding", nil, embeddings},
+	{"embeddings", nil, embeddings},
+	// The last event of an Interactions stream, and its step.delta events.
+	{"interaction.usage", whole, usage},
+	{"metadata.total_usage", whole, preliminaryUsage},
 }
 
 // bytesPerToken is the providers' rule of thumb for English text.
 const bytesPerToken = 4
 
+// tokenCounts has a count of each kind.
+type tokenCounts [numTokenKinds]int64
+
+// raise keeps the larger counts, because those of a stream are cumulative and some gateways repeat
+// them as 0.
+func (c *tokenCounts) raise(other tokenCounts) {
+	for kind := range c {
+		c[kind] = max(c[kind], other[kind])
+	}
+}
+
+func (c *tokenCounts) add(other tokenCounts) {
+	for kind := range c {
+		c[kind] += other[kind]
+	}
+}
+
+func (c *tokenCounts) input() int64 {
+	return c[inputTokens] + c[cacheReadTokens] + c[cacheWriteTokens] + c[toolInputTokens]
+}
+
+func (c *tokenCounts) output() int64 {
+	return max(c[outputTokens]+c[thoughtTokens], c[totalTokens]-c.input())
+}
+
 // A usageReader finds the token counts in a response body.
 type usageReader struct {
-	json        request.JSONReader
-	text        textMeter
-	reported    [numTokenKinds]int64
-	preliminary bool // message_start reported counts before there was any output
+	json   request.JSONReader
+	parser fastjson.Parser
+	text   textMeter
+
+	model tokenCounts
+	// apart has the counts that model leaves out, by where they were found.
+	apart [numPlaces]tokenCounts
+
+	preliminary bool // counts were reported before the output was complete
 	final       bool // a count covers the output
+	isEmbedding bool
+	isRunning   bool   // the last status is that of a job that goes on in the background
+	hasUsage    bool   // there was a usage object, whatever was in it
+	unknown     string // the first field that may have tokens which are not counted
 }
 
 func newUsageReader() *usageReader {
 	u := &usageReader{json: request.JSONReader{Many: true}}
-	for _, f := range usageFields {
-		u.json.Fields = append(u.json.Fields, request.WantedField{Path: f.path})
+	for _, p := range usagePlaces {
+		u.json.Fields = append(u.json.Fields, request.WantedField{Path: p.path, Shape: p.shape})
 	}
 	u.json.Sink = u
 	return u
@@ -85,29 +171,172 @@ func (u *usageReader) write(part []byte) {
 	u.text.write(part)
 }
 
-// Field keeps the largest value, because counts are cumulative and some gateways repeat them as 0.
+// Field is called by the JSON reader.
 func (u *usageReader) Field(path int, value []byte, exact bool) {
-	n, ok := ParseHits(value)
-	if !ok || !exact {
+	at := &usagePlaces[path]
+	if !exact || string(value) == "null" {
 		return
 	}
-	f := &usageFields[path]
-	u.reported[f.tokenKind] = max(u.reported[f.tokenKind], int64(n))
-	u.preliminary = u.preliminary || strings.HasPrefix(f.path, "message.")
-	u.final = u.final || f.final
+	switch at.place {
+	case embeddings:
+		u.isEmbedding = true
+		return
+	case jobStatus:
+		u.isRunning = string(value) == `"queued"` || string(value) == `"in_progress"`
+		return
+	}
+	parsed, err := u.parser.ParseBytes(value)
+	switch {
+	case at.place == outputItems:
+		u.readOutputItems(parsed.GetArray())
+	case err != nil || parsed.Type() != fastjson.TypeObject:
+		u.noteUnknown(at.path)
+	case at.place == toolUsage:
+		u.readToolUsage(parsed.GetObject())
+	case at.place == svgUsage:
+		counts, _ := u.readCounts(parsed)
+		u.apart[svgUsage].raise(counts)
+	default:
+		u.readUsage(parsed, at.place)
+	}
+}
+
+func (u *usageReader) readUsage(object *fastjson.Value, at place) {
+	counts, isFinal := u.readCounts(object)
+	u.model.raise(counts)
+	u.hasUsage = true
+	u.preliminary = u.preliminary || at == preliminaryUsage
+	u.final = u.final || (isFinal && at == usage)
+
+	// Anthropic lists each inference of a request. The object's own counts have only the model's turns.
+	var turns, others tokenCounts
+	for _, iteration := range object.GetArray("iterations") {
+		counts, _ := u.readCounts(iteration)
+		if kind := string(iteration.GetStringBytes("type")); kind == "message" || kind == "fallback_message" {
+			turns.add(counts)
+		} else {
+			others.add(counts)
+		}
+	}
+	u.model.raise(turns)
+	u.apart[usage].raise(others)
+}
+
+func (u *usageReader) readToolUsage(tools *fastjson.Object) {
+	var sum tokenCounts
+	tools.Visit(func(_ []byte, tool *fastjson.Value) {
+		counts, _ := u.readCounts(tool)
+		sum.add(counts)
+	})
+	u.apart[toolUsage].raise(sum)
+}
+
+func (u *usageReader) readOutputItems(items []*fastjson.Value) {
+	var sum tokenCounts
+	for _, item := range items {
+		counts, _ := u.readCounts(item.Get("svg_usage"))
+		sum.add(counts)
+	}
+	u.apart[outputItems].raise(sum)
+}
+
+// readCounts reads a usage object, which may be nil, except for its iterations. It notes any other count
+// of tokens, unless the object has a total that can include it.
+func (u *usageReader) readCounts(object *fastjson.Value) (counts tokenCounts, isFinal bool) {
+	var otherName string
+	var otherTokens int64
+	object.GetObject().Visit(func(key []byte, value *fastjson.Value) {
+		name := string(key)
+		field, isCount := countFields[name]
+		n, isNumber := countOf(value)
+		switch {
+		case value.Type() == fastjson.TypeNull:
+		case isCount && isNumber:
+			counts[field.kind] = max(counts[field.kind], n)
+			isFinal = isFinal || field.final
+		case isCount:
+			u.noteUnknown(name)
+		case isBreakdown(name):
+			cached, _ := countOf(value.Get("cached_tokens"))
+			counts[cachedTokens] = max(counts[cachedTokens], cached)
+		case name == "iterations" && value.Type() == fastjson.TypeArray:
+		default:
+			if n := mostTokensIn(name, value); n > otherTokens {
+				otherName, otherTokens = name, n
+			}
+		}
+	})
+	if otherTokens > counts[totalTokens] {
+		u.noteUnknown(otherName)
+	}
+	return counts, isFinal
+}
+
+// countOf reads a number that is not negative. value may be nil.
+func countOf(value *fastjson.Value) (n int64, ok bool) {
+	if value == nil || value.Type() != fastjson.TypeNumber {
+		return 0, false
+	}
+	hits, ok := ParseHits(value.MarshalTo(nil))
+	return int64(hits), ok
+}
+
+// tokenCountName matches the name of a count, but not that of a rate such as tokens_per_second.
+var tokenCountName = regexp.MustCompile(`(?i)(tokens|token_?count)$`)
+
+// mostTokensIn returns the largest count of tokens in a field, at any depth.
+func mostTokensIn(name string, value *fastjson.Value) (most int64) {
+	if tokenCountName.MatchString(name) {
+		most, _ = countOf(value)
+	}
+	for _, item := range value.GetArray() {
+		most = max(most, mostTokensIn(name, item))
+	}
+	value.GetObject().Visit(func(key []byte, field *fastjson.Value) { most = max(most, mostTokensIn(string(key), field)) })
+	return most
+}
+
+func (u *usageReader) noteUnknown(field string) {
+	if u.unknown == "" {
+		u.unknown = field
+	}
+}
+
+// isComplete reports whether the counts are all that the request has used.
+func (u *usageReader) isComplete() bool { return u.shortfall() == "" }
+
+// shortfall says why the counts may not be all that the request has used, in a clause about the
+// response, or returns "".
+func (u *usageReader) shortfall() string {
+	switch hasInput := u.model.input() > 0; {
+	case u.unknown != "":
+		return fmt.Sprintf("has the field %.64q, which Stint does not understand", u.unknown)
+	case u.isRunning && !hasInput:
+		return "is that of a job that runs in the background"
+	case u.final, u.isEmbedding && hasInput:
+		return ""
+	case u.hasUsage:
+		return "has usage without a final count of tokens"
+	}
+	return "has no usage"
 }
 
 // count returns a variable of response.tokens. With estimate, it fills in what was not reported
 // from the size of the request body and from the generated text.
 func (u *usageReader) count(name string, estimate bool, requestBytes int64) int64 {
-	r := &u.reported
-	input := r[inputTokens] + r[cacheReadTokens] + r[cacheWriteTokens] + r[toolInputTokens]
-	output := max(r[outputTokens], r[totalTokens]-input)
+	input, output := u.model.input(), u.model.output()
+	cached := u.model[cachedTokens] + u.model[cacheReadTokens]
 	if estimate {
 		output = max(output, u.text.pieces, u.text.bytes/bytesPerToken)
 		if input == 0 {
 			input = requestBytes / bytesPerToken
 		}
+	}
+	for i := range u.apart {
+		counts := &u.apart[i]
+		input += counts.input()
+		output += counts.output()
+		cached += counts[cachedTokens] + counts[cacheReadTokens]
 	}
 	switch name {
 	case "input":
@@ -115,61 +344,7 @@ func (u *usageReader) count(name string, estimate bool, requestBytes int64) int6
 	case "output":
 		return output
 	case "cached":
-		return r[cachedTokens] + r[cacheReadTokens]
+		return cached
 	}
 	return input + output
-}
-
-// generatedFields are the names under which providers send generated text.
-var generatedFields = []string{"content", "text", "delta", "arguments", "partial_json", "thinking", "reasoning", "reasoning_content", "refusal"}
-
-// A textMeter measures the generated text in JSON or in a stream of JSON events, at any depth.
-type textMeter struct {
-	bytes  int64
-	pieces int64 // each piece of a stream has at least one token
-
-	inString  bool
-	escaped   bool
-	generated bool // the current or next string is the value of a generated field
-	length    int  // of the current string
-	start     [24]byte
-}
-
-func (m *textMeter) write(part []byte) {
-	for _, c := range part {
-		switch {
-		case c == '\n': // no JSON string has one, so a quote in a comment of the stream ends here
-			m.inString, m.escaped = false, false
-		case m.inString:
-			m.readString(c)
-		case c == '"':
-			m.inString, m.length = true, 0
-		case c == ':':
-			m.generated = slices.Contains(generatedFields, string(m.start[:min(m.length, len(m.start))]))
-		case c == ',' || c == '{' || c == '[':
-			m.generated, m.length = false, 0
-		}
-	}
-}
-
-func (m *textMeter) readString(c byte) {
-	switch {
-	case c == '\\' && !m.escaped:
-		m.escaped = true
-		return
-	case c == '"' && !m.escaped:
-		m.inString = false
-		if m.generated && m.length > 0 {
-			m.pieces++
-		}
-		return
-	}
-	m.escaped = false
-	if m.length < len(m.start) {
-		m.start[m.length] = c
-	}
-	m.length++
-	if m.generated {
-		m.bytes++
-	}
 }
