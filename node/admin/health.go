@@ -10,6 +10,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 	"github.com/stint-limiter/stint/transport/policy/tokens"
 )
 
@@ -70,6 +71,9 @@ func (a *api) writeWarnings(w io.Writer) {
 	}
 	for _, text := range RejectionWarnings(a.activePolicies()) {
 		fmt.Fprintf(w, "jwt-rejected: %s\n", text)
+	}
+	for _, text := range UsageWarnings(a.activePolicies(), time.Now()) {
+		fmt.Fprintf(w, "ai-usage: %s\n", text)
 	}
 	if a.RefusalFaults != nil {
 		for _, fault := range a.RefusalFaults() {
@@ -163,4 +167,23 @@ func rejectionAdvice(r *tokens.Rejections) string {
 			"that this node lacks: check that its key set or secret_file has that key.", r.Have)
 	}
 	return fmt.Sprintf("They have %s. The policy expects %s. Check its jwt section.", r.Have, r.Expected)
+}
+
+// usageWarningTime is how long health reports a response whose tokens are unknown. It outlasts the
+// pause between two daily billing jobs.
+const usageWarningTime = 25 * time.Hour
+
+// UsageWarnings returns a warning for each rule that has recently estimated the tokens of a successful response.
+func UsageWarnings(policies []*policy.Policy, now time.Time) []string {
+	var warnings []string
+	for _, p := range policies {
+		for _, u := range inspect.UnknownUsageOf(p) {
+			if age := now.Sub(u.LastAt); u.Responses > 0 && age < usageWarningTime {
+				warnings = append(warnings, fmt.Sprintf("Rule %s/%s has charged an estimate for successful responses whose tokens it "+
+					"could not count (%d so far). The last one, %v ago, %s. Exempt routes that run no model, deny requests whose "+
+					"responses have no count, or name the fields in cost.answer.", p.Name, u.Rule, u.Responses, age.Round(time.Second), u.LastReason))
+			}
+		}
+	}
+	return warnings
 }

@@ -1,5 +1,7 @@
 package admin
 
+import "github.com/stint-limiter/stint/transport/policy/inspect"
+
 // collectPolicies reports which policies the node applies, and the activity of their rules and
 // webhooks.
 func (a *api) collectPolicies(to scrape) {
@@ -30,6 +32,13 @@ func (a *api) collectPolicies(to scrape) {
 				"Hits of requests that had a concurrency slot or a reservation. "+
 					"kind is reserved (before the request ran) or settled (after the response).",
 				map[string]uint64{"reserved": r.Reserved, "settled": r.Settled}, "policy", "rule", "kind")
+		}
+	}
+	for _, p := range a.activePolicies() {
+		for _, u := range inspect.UnknownUsageOf(p) {
+			to.withLabels(p.Name, u.Rule).metric("rule_unknown_usage_total",
+				"Successful and complete AI responses that had no usage, or usage that Stint does not understand. "+
+					"They were charged an estimate.", u.Responses, "policy", "rule")
 		}
 	}
 	results, waiting := a.Webhooks.Counts()

@@ -52,6 +52,9 @@ func (s *Reporter) condition() *admin.Condition {
 	for _, text := range admin.RejectionWarnings(s.Policies()) {
 		faults = append(faults, admin.Fault{Cause: "jwt-rejected", Now: true, Count: 1, Text: text})
 	}
+	for _, text := range admin.UsageWarnings(s.Policies(), time.Now()) {
+		faults = append(faults, admin.Fault{Cause: "ai-usage", Now: true, Count: 1, Text: text})
+	}
 	if overflow := s.HistoryOverflow(); overflow.Warning(time.Now()) != "" {
 		faults = append(faults, admin.Fault{Cause: "usage-keys", Now: true, Count: overflow.Count, Text: overflow.Warning(time.Now())})
 	}

@@ -1,0 +1,24 @@
+package inspect
+
+import (
+	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/work"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// UnknownUsage counts the successful AI responses under a rule whose tokens could not be counted.
+type UnknownUsage struct {
+	Rule string
+	work.UnknownUsageStats
+}
+
+// UnknownUsageOf returns the counts of the rules that have reserved a cost, since the policy was loaded.
+func UnknownUsageOf(p *policy.Policy) (all []UnknownUsage) {
+	for _, r := range (*engine.Policy)(p).Rules() {
+		stats := &r.Counters.Work
+		if unknown := stats.UnknownUsage.Stats(); unknown.Responses > 0 || stats.Reserved.Load() > 0 {
+			all = append(all, UnknownUsage{r.Name, unknown})
+		}
+	}
+	return all
+}
