@@ -53,6 +53,12 @@ var aiResponses = []aiResponse{
 		usage: event(`{"usageMetadata":{"promptTokenCount":50000,"candidatesTokenCount":3000,"thoughtsTokenCount":1000,"totalTokenCount":54000}}`),
 		whole: `[{"usageMetadata":{"promptTokenCount":50000}},{"usageMetadata":{"promptTokenCount":50000,"totalTokenCount":54000}}]`,
 	},
+	{
+		name: "gemini-interactions", path: "/v1beta/interactions",
+		text:  deltas(`{"event_type":"step.delta","delta":{"type":"text","text":"`, `"}}`),
+		usage: event(`{"event_type":"interaction.completed","interaction":{"usage":{"total_input_tokens":50000,"total_tokens":54000}}}`),
+		whole: `{"usage":{"total_input_tokens":50000,"total_output_tokens":3000,"total_thought_tokens":1000,"total_tokens":54000}}`,
+	},
 }
 
 // aiRequest asks for as little as it can, and has 200,000 bytes.
@@ -204,15 +210,20 @@ func TestAIUsageFieldsAreFoundInEvents(t *testing.T) {
 
 func TestAIRequestsWithoutUsageCanBeDenied(t *testing.T) {
 	blocks := aiBlocks(t)
-	for body, wantAllowed := range map[string]bool{
-		`{"messages":[]}`:               true,
-		`{"messages":[],"stream":true}`: false,
-		`{"messages":[],"stream":true,"stream_options":{"include_usage":true}}`: true,
-		`{"background":true}`: false,
+	for request, wantAllowed := range map[string]bool{
+		`/v1/chat/completions {"messages":[]}`:                                                       true,
+		`/v1/chat/completions {"messages":[],"stream":true}`:                                         false,
+		`/v1/chat/completions {"messages":[],"stream":true,"stream_options":{"include_usage":true}}`: true,
+		`/v1/completions {"stream":true}`:                                                            false,
+		`/v1/responses {"stream":true}`:                                                              true,
+		`/v1/responses {"background":true}`:                                                          false,
+		`/v1beta/interactions {"background":true}`:                                                   false,
+		`/v1/messages/batches {}`:                                                                    false,
 	} {
-		call := aiCall{policy: blocks[0] + blocks[1], path: aiResponses[0].path, body: body, api: writing("{}")}
+		path, body, _ := strings.Cut(request, " ")
+		call := aiCall{policy: blocks[0] + blocks[1], path: path, body: body, api: writing("{}")}
 		if status, _, _ := call.charge(t); (status == http.StatusOK) != wantAllowed {
-			t.Errorf("%s: status %d; want it allowed: %v", body, status, wantAllowed)
+			t.Errorf("%s: status %d; want it allowed: %v", request, status, wantAllowed)
 		}
 	}
 }
