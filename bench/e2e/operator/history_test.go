@@ -5,14 +5,12 @@ package operator
 import (
 	"bufio"
 	"encoding/csv"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -22,7 +20,6 @@ import (
 	_ "time/tzdata"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -192,6 +189,7 @@ func TestAGapCanBeAcceptedOnAllNodes(t *testing.T) {
 
 const billingPolicy = `
 name: shop
+client_ip: { trusted_proxies: [private] }
 time_zone: Asia/Kolkata
 tables: { customers: customers.csv }
 attributes:
@@ -260,6 +258,7 @@ func TestEachCustomerIsBilledForTheirOwnPeriod(t *testing.T) {
 	}
 	kit.Expect(t, kit.ExitUse, "is not an attribute", "usage", "--column", "iban", "--admin="+n.Admin())
 
+	kit.Expect(t, kit.ExitOK, "stint usage --column subscription", "policy", "check", "--strict", policy)
 	t.Run("the manual's recipe for Lago", func(t *testing.T) { runLagoRecipe(t, n, wantEvents) })
 }
 
@@ -300,45 +299,4 @@ func TestAnInexactReportSaysSo(t *testing.T) {
 		kit.Expect(t, kit.ExitOK, want, append(usage(expired...), format)...)
 	}
 	kit.Expect(t, kit.ExitOK, "user=ann", usage("--since", from, "--until", to, "--strict")...)
-}
-
-// runLagoRecipe runs the recipe twice against a server that takes events as Lago's reference describes
-// POST /api/v1/events.
-func runLagoRecipe(t *testing.T, n *proc.Node, want map[string]string) {
-	prereq.Program(t, "jq")
-	events := make(chan [2]string, 2*len(want)+1)
-	lago := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var body struct {
-			Event struct {
-				ID           string `json:"transaction_id"`
-				Subscription string `json:"external_subscription_id"`
-				Code         string
-				Timestamp    int64
-				Properties   struct{ Hits int64 }
-			}
-		}
-		err := json.NewDecoder(r.Body).Decode(&body)
-		if e := body.Event; err != nil || r.URL.Path != "/api/v1/events" || r.Header.Get("Authorization") != "Bearer key" || e.Code == "" {
-			w.WriteHeader(http.StatusBadRequest)
-		} else {
-			events <- [2]string{e.ID, fmt.Sprint(e.Subscription, " ", e.Timestamp, " ", e.Properties.Hits)}
-		}
-	}))
-	defer lago.Close()
-	for range 2 {
-		job := exec.Command("sh", "-e", "-c", `stint() { "$BINARY" "$@" --admin="$ADMIN"; }`+"\n"+kit.RecipeBlock(t, "billing.md", "sh", 0))
-		job.Dir = t.TempDir()
-		job.Env = append(job.Environ(), "BINARY="+kit.Binary, "ADMIN="+n.Admin(), "LAGO_URL="+lago.URL, "LAGO_API_KEY=key")
-		if out, err := job.CombinedOutput(); err != nil {
-			t.Fatalf("the recipe: %v: %s", err, out)
-		}
-	}
-	got := map[string]string{}
-	for len(events) > 0 {
-		e := <-events
-		got[e[0]] = e[1]
-	}
-	if !maps.Equal(got, want) {
-		t.Errorf("the events are %v, want %v", got, want)
-	}
 }
