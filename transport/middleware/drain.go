@@ -3,9 +3,7 @@ package middleware
 import (
 	"context"
 	"errors"
-	"io"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/transport/internal/admission"
@@ -61,16 +59,4 @@ func hideDisconnect(err error) error {
 		}
 	}
 	return nil
-}
-
-// A countedBody counts the bytes of a request body, which need not declare its length.
-type countedBody struct {
-	io.ReadCloser
-	bytes atomic.Int64 // an http.Transport reads on its own goroutine
-}
-
-func (b *countedBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
-	b.bytes.Add(int64(n))
-	return n, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sleep"
 	"github.com/stint-limiter/stint/transport/internal/work"
 	"github.com/stint-limiter/stint/transport/lifetime"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // ErrPlaceLost is the cause (see [context.Cause]) with which a request's context is canceled when
@@ -32,7 +33,7 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 		defer stop()
 	}
 	received := &countedBody{ReadCloser: r.Body}
-	if needs.Received && r.Body != nil && r.Body != http.NoBody {
+	if (needs.Received || r.ContentLength > policy.SmallBody) && r.Body != nil && r.Body != http.NoBody {
 		own = own.WithContext(own.Context()) // a copy
 		own.Body = received
 	}
@@ -57,6 +58,7 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 		}
 		stopRenewing() // it cancels the handler's context
 		c.Work.Body().Received = received.bytes.Load()
+		received.noteBreak(r, c)
 		if needs.Size && status != http.StatusSwitchingProtocols {
 			c.Work.Body().Sent = a.deliveredBytes(r)
 		}

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 
 	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/transport/door/doortest"
@@ -169,6 +170,48 @@ func TestUploadThatClaimsToBeGRPC(t *testing.T) {
 		New(newNode(), parsed(t, "{ up: { limits: 1000/1h, cost: { expr: request.size } } }"))(api).ServeHTTP(httptest.NewRecorder(), r)
 		if status != c.status {
 			t.Errorf("%s over HTTP/%d: %d, want %d", c.method, c.http, status, c.status)
+		}
+	}
+}
+
+func TestBrokenUploadCostsWhatArrived(t *testing.T) {
+	const declared, arrived = 60_000_000, 100_000
+	reads := func(w http.ResponseWriter, r *http.Request) {
+		if _, err := io.Copy(io.Discard, r.Body); err != nil {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	}
+	fails := func(_ http.ResponseWriter, r *http.Request) {
+		io.CopyN(io.Discard, r.Body, arrived/2)
+		panic(http.ErrAbortHandler)
+	}
+	for name, c := range map[string]struct {
+		rule            string
+		api             http.HandlerFunc
+		hits, estimated uint64
+	}{
+		"bytes":                 {`cost: { expr: request.size }`, reads, arrived, 0},
+		"a formula":             {`cost: { expr: "request.size / 1000 + 5" }`, reads, 105, 0},
+		"an absent operand":     {`cost: { expr: "request.size / 1000 + int(request.query.n)", default: 500 }`, reads, 500, 0},
+		"a maximum":             {`cost: { expr: request.size, max: 70000 }`, reads, 70_000, 0},
+		"cheaper when large":    {`cost: { expr: "request.size > 1000000 ? 3 : 9" }`, reads, 3, 0},
+		"no reservation":        {`cost: { expr: request.size }, outcomes: { count: 4xx, reserve: false }`, reads, arrived, 0},
+		"a status that is free": {`cost: { expr: request.size }, outcomes: 2xx`, reads, 0, 0},
+		"only the estimate":     {`cost: { expr: request.size, answer: { header: X-Stored } }`, reads, arrived, 1},
+		"only the final cost":   {`cost: { answer: { expr: request.size } }`, reads, arrived, 0},
+		"the API fails":         {`cost: { expr: request.size }`, fails, arrived / 2, 0},
+		"the API does not read": {`cost: { expr: request.size }`, func(http.ResponseWriter, *http.Request) {}, declared, 0},
+	} {
+		p := parsed(t, "{ up: { limits: 100000000/1h, "+c.rule+" } }")
+		body := io.MultiReader(bytes.NewReader(make([]byte, arrived)), iotest.ErrReader(io.ErrUnexpectedEOF))
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPut, "/", body)
+		r.ContentLength = declared
+		func() {
+			defer func() { _ = recover() }()
+			New(newNode(), p)(c.api).ServeHTTP(httptest.NewRecorder(), r)
+		}()
+		if got := p.RuleStats()[0]; got.Settled != c.hits || got.Estimated != c.estimated || got.Running != 0 {
+			t.Errorf("%s: the rule has %+v, want %d hits and %d estimates settled", name, got, c.hits, c.estimated)
 		}
 	}
 }

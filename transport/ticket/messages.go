@@ -172,7 +172,8 @@ type Report struct {
 	// Content is the part of the response's body that starts at Offset.
 	Content
 	Offset int64 `json:"offset,omitempty"`
-	// Sent and Received are the sizes of the response's and the request's bodies so far.
+	// Sent and Received are the sizes of the response's and the request's bodies so far. If the last report
+	// has a Received that is positive and below Request.Size, the upload has broken off.
 	Sent     *int64 `json:"sent,omitempty"`
 	Received int64  `json:"received,omitempty"`
 }

@@ -140,6 +140,9 @@ func (r *running) respond(in *Report) {
 // observeBodies takes the sizes and the new part of the body from a report, which may be a repeat.
 func (r *running) observeBodies(in *Report) {
 	body := r.call.Work.Body()
+	if !in.Running && 0 < in.Received && in.Received < body.Received { // that starts as the declared size
+		body.BrokeOff, body.Arrived = true, in.Received
+	}
 	body.Received = max(body.Received, in.Received)
 	end := in.Offset + int64(len(in.bytes))
 	switch {

@@ -14,6 +14,8 @@ import (
 	"hash/crc32"
 	"io"
 	"maps"
+	"math"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -117,7 +119,10 @@ func scenarios() []scenario {
 			long.URL.RawQuery += "&repeat=20000"
 			c.note(long)
 			c.note(chat("{}"))
-		}, []string{"200 9000", "- -", "200 8950", "200 8750"}},
+			c.note(chat(`{"usage":{"input_tokens":9,"output_tokens":1,"iterations":[{"type":"compaction","input_tokens":80,"output_tokens":10}]}}`))
+			c.note(chat(`{"usage":{"input_tokens":9,"output_tokens":1,"video_tokens":5}}`)) // the estimate stays
+			c.notes = append(c.notes, fmt.Sprint(c.remaining("chat")))
+		}, []string{"200 9000", "- -", "200 8950", "200 8750", "200 7750", "200 7650", "7650"}},
 		{"a client that leaves pays for all tokens", func(c *caller) {
 			path, release := c.heldPath("/chat?" + url.Values{"part": {"data: {}\n\n", "\n\ndata: " + usage(3000) + "\n\n"}}.Encode())
 			before := c.remaining("chat")
@@ -156,6 +161,19 @@ func scenarios() []scenario {
 			compressed.Header.Set("Content-Encoding", "gzip")
 			c.note(compressed)
 		}, []string{"200 89995000", "200 87995000", "200 87895000"}},
+		{"a broken upload costs what arrived", func(c *caller) {
+			want := 100_000
+			if c.user == apps.ClassASGI.Name || c.user == apps.Dependency.Name { // they read the whole body before they ask
+				want = 0
+			}
+			c = &caller{t: c.t, user: "broken-" + c.user, url: c.url, ip: c.ip} // so its usage is not compared
+			before := c.remaining("upload")
+			c.breakUpload("/upload", 30_000_000, 100_000)
+			kit.Within(c.t, 20*time.Second, func() error {
+				cost := before - c.remaining("upload")
+				return kit.Unless(cost == want, "the upload of %s has cost %d, want %d", c.user, cost, want)
+			})
+		}, nil},
 		{"an application's error is free", func(c *caller) {
 			c.noteStatus(c.get("/errors?fail=1"))
 			c.note(c.get("/errors"))
@@ -222,6 +240,16 @@ func TestMiddlewareEqualsTheProxy(t *testing.T) {
 		if !slices.Equal(c.denials, callers[0].denials) {
 			t.Errorf("%s denies with\n%q\nwant, as the proxy,\n%q", c.user, c.denials, callers[0].denials)
 		}
+	}
+	unknown := 0.0
+	for _, n := range cluster.Nodes {
+		if count := kit.Metric(t, n, `stint_rule_unknown_usage_total{policy="api",rule="chat"}`); count > 0 && !math.IsInf(count, 1) {
+			kit.Expect(t, kit.ExitOK, "ai-usage: Rule api/chat has charged an estimate", "health", "--admin", n.Admin())
+			unknown += count
+		}
+	}
+	if want := float64(2 * len(callers)); unknown != want {
+		t.Errorf("stint_rule_unknown_usage_total is %v, want %v: two for each integration", unknown, want)
 	}
 	kit.Within(t, 20*time.Second, func() error {
 		usage := usageByCaller(t, first, callers)
@@ -352,6 +380,21 @@ func (c *caller) note(r *http.Request) http.Header {
 
 func (c *caller) noteStatus(r *http.Request) {
 	c.notes = append(c.notes, fmt.Sprint(kit.Status(c.t, r)))
+}
+
+// breakUpload declares a body, sends a part of it, and waits for the server to give up.
+func (c *caller) breakUpload(path string, declared, sent int) {
+	c.t.Helper()
+	conn, err := new(net.Dialer).DialContext(c.t.Context(), "tcp", strings.TrimPrefix(c.url, "http://"))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: api\r\nX-User-Id: %s\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s",
+		path, c.user, declared, strings.Repeat("x", sent))
+	time.Sleep(time.Second) // so that the application has it
+	conn.(*net.TCPConn).CloseWrite()
+	io.Copy(io.Discard, conn)
 }
 
 // heldPath makes the response to a path last until release is called.

@@ -6,6 +6,7 @@
 function incomingRequest(req, res, { path, peer, parsed }) {
   const size = declaredSize(req)
   const encoded = () => (req.readableEnded ? encodeParsed(parsed(), req.headers["content-type"]) : {})
+  const isCountable = size < 0 || (size > 0 && !req.readableDidRead && !hasReceivedEnd(req))
   return {
     method: req.method,
     path,
@@ -13,7 +14,7 @@ function incomingRequest(req, res, { path, peer, parsed }) {
     peer,
     size,
     readAhead: async (wanted) => (req.readableEnded || req.readableFlowing ? encoded() : readAhead(req, wanted)),
-    received: size >= 0 ? () => size : countBody(req, encoded().bytes?.length ?? req.readableLength),
+    received: isCountable ? countBody(req, encoded().bytes?.length ?? req.readableLength) : () => size,
     hasClientLeft: () => Boolean(res.destroyed || req.socket.destroyed),
     isAnswered: () => res.headersSent,
   }

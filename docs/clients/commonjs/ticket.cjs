@@ -85,7 +85,7 @@ class Ticket {
     this.#offset = this.#written
     this.isEndReported = Boolean(ending)
     if (ending) for (const timer of this.#timers) clearTimeout(timer)
-    const report = { status: this.#status, headers: this.#headers, sent: this.#sent, received: this.#incoming.received() }
+    const report = { status: this.#status, headers: this.#headers, sent: this.#sent, received: this.#bodySize() }
     const revised = {}
     for (let at = 0; at === 0 || at < body.length; at += PART_BYTES) {
       const state = ending && at + PART_BYTES >= body.length ? { ending } : { running: true }
@@ -93,6 +93,12 @@ class Ticket {
       Object.assign(revised, (await this.#send({ ...report, ...state, offset: offset + at }, part)).headers)
     }
     return revised
+  }
+
+  #bodySize() {
+    const { size, received, hasClientLeft } = this.#incoming
+    const isInterrupted = this.ending && (this.ending !== "answered" || hasClientLeft())
+    return Math.max(received(), isInterrupted ? Math.min(size, 1) : size)
   }
 
   async #send(report, attached, until = performance.now() + REPEAT_FOR) {

@@ -23,7 +23,7 @@ import { Ticket } from "./ticket.mjs"
  * @property {number} size the declared size of the body, or -1 if it has a body of undeclared size
  * @property {(wanted: number) => Promise<Body | undefined>} readAhead reads at least `wanted` bytes of the body, or all
  *   of it, and leaves them for the application. It returns nothing if the client leaves first.
- * @property {() => number} received returns how many bytes the body has had so far
+ * @property {() => number} received returns how many bytes the body has had so far, or else its declared size
  * @property {() => boolean} hasClientLeft
  * @property {() => boolean} isAnswered whether something else has responded, such as a timeout middleware
  */

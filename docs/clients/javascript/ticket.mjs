@@ -130,7 +130,7 @@ export class Ticket {
     this.#offset = this.#written
     this.isEndReported = Boolean(ending)
     if (ending) for (const timer of this.#timers) clearTimeout(timer)
-    const report = { status: this.#status, headers: this.#headers, sent: this.#sent, received: this.#incoming.received() }
+    const report = { status: this.#status, headers: this.#headers, sent: this.#sent, received: this.#bodySize() }
     /** @type {Record<string, string>} */
     const revised = {}
     for (let at = 0; at === 0 || at < body.length; at += PART_BYTES) {
@@ -139,6 +139,13 @@ export class Ticket {
       Object.assign(revised, (await this.#send({ ...report, ...state, offset: offset + at }, part)).headers)
     }
     return revised
+  }
+
+  /** Returns less than the declared size only if the upload has broken off. The node takes 0 for no report. */
+  #bodySize() {
+    const { size, received, hasClientLeft } = this.#incoming
+    const isInterrupted = this.ending && (this.ending !== "answered" || hasClientLeft())
+    return Math.max(received(), isInterrupted ? Math.min(size, 1) : size)
   }
 
   /**

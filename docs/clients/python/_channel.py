@@ -100,7 +100,7 @@ class Channel:
             hidden = ("http.response.pathsend", "http.response.zerocopysend")
             scope["extensions"] = {name: value for name, value in (scope["extensions"] or {}).items() if name not in hidden}
         ticket = Ticket(verdict, request["method"])
-        ticket.received = max(request["size"], 0)
+        ticket.size = max(request["size"], 0)
         self._watch(scope, request)
         exchange = _Exchange(client, ticket, self._incoming, self._receive, self._send, is_websocket=scope["type"] == "websocket")
         self._exchanges.append(exchange)
@@ -210,7 +210,8 @@ class _Exchange:
             return
         self._ended.set_result(None)
         self._renewal.cancel()
-        self._ticket.received = max(self._ticket.received, self._incoming.size)
+        self._ticket.received = self._incoming.size
+        self._ticket.has_body_failed = self._incoming.has_client_left and not self._incoming.is_body_complete
         reports = list(self._ticket.reports(ending))
         # A task of its own, so that canceling the request does not leak its slots.
         await asyncio.shield(_start(self._client._settlements, self._send_reports(reports)))

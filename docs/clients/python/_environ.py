@@ -83,9 +83,24 @@ class Input(io.RawIOBase):
     def readinto(self, buffer: Any) -> int:
         part = self._start.read(len(buffer))
         if not part and self._left:
-            part = self._rest.read(min(len(buffer), self._left))
+            part = self._read_rest(min(len(buffer), self._left))
             self._left -= len(part)
         buffer[:len(part)] = part
         if self._ticket:
-            self._ticket.received += len(part)
+            self._ticket.received = (self._ticket.received or 0) + len(part)
         return len(part)
+
+    def _read_rest(self, size: int) -> bytes:
+        part = b""
+        try:
+            part = bytes(self._rest.read(size))
+            return part
+        finally:
+            if self._ticket and size and not part:
+                self._ticket.has_body_failed = True
+
+
+def counted(body: Any, ticket: Ticket) -> io.BufferedIOBase:
+    """Returns a body that the application has not begun to read, and that tells the ticket how much of it arrives."""
+    ticket.received = 0
+    return io.BufferedReader(Input(b"", body, ticket, left=ticket.size or sys.maxsize))

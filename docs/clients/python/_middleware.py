@@ -131,7 +131,9 @@ class Ticket:
         self.drains = bool(verdict.get("drain"))
         self.status = 0
         self.length: int | None = None  # the response's Content-Length
-        self.received = 0  # bytes of the request body
+        self.size = 0  # of the request body, if it is declared
+        self.received: int | None = None  # bytes of the request body, if they are counted
+        self.has_body_failed = False  # it has ended before its declared size
         self.has_client_left = False
         self.has_ended = False
         self._has_body = method != "HEAD"
@@ -169,7 +171,7 @@ class Ticket:
             ending = "abandoned"
         body, self._unreported = self._unreported, bytearray()
         report: dict[str, Any] = {"ticket": self.verdict["ticket"], "status": self.status, "headers": self._headers}
-        report.update(sent=self._sent, received=self.received)
+        report.update(sent=self._sent, received=self._body_size(ending))
         for at in range(0, len(body) or 1, _PART_BYTES):
             is_last = ending is not None and at + _PART_BYTES >= len(body)
             fields: dict[str, Any] = {**report, "ending": ending} if is_last else {**report, "running": True}
@@ -177,6 +179,14 @@ class Ticket:
                 yield _Item.of({**fields, "offset": self._written - len(body) + at}, bytes(body[at:at + _PART_BYTES]))
             else:
                 yield _Item.of(fields)
+
+    def _body_size(self, ending: str | None) -> int:
+        """Returns less than the declared size only if the upload has broken off. The node takes 0 for no report."""
+        if self.received is None:
+            return self.size
+        if self.has_body_failed or ending not in (None, "answered"):
+            return max(self.received, min(self.size, 1))
+        return max(self.received, self.size)
 
     def renewal(self) -> _Item:
         return _Item.of({"ticket": self.verdict["ticket"], "running": True})

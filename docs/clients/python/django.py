@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import io
 from collections.abc import Callable
 from typing import Any
 
@@ -148,9 +147,10 @@ class _Exchange:
         vars(request).pop("headers", None)  # it is a cached copy of META
         if "ticket" in verdict:
             self.ticket = Ticket(verdict, request.method)
-            self.ticket.received = max(self._size, 0)
-            if self._size < 0 and self._is_asgi and not request._read_started:
-                request._stream = io.BufferedReader(_environ.Input(b"", request._stream, self.ticket))
+            self.ticket.size = max(self._size, 0)
+            # Under ASGI the whole body has arrived by now. Under WSGI, Django reads only one of a declared size.
+            if (self._size < 0 if self._is_asgi else self._size > 0) and not request._read_started:
+                request._stream = _environ.counted(request._stream, self.ticket)
             self._reporter.keep(self.ticket)
         return None
 

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import http.client
-import io
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Optional
 
 from stint import Client
 from stint._blocking import Reporter, decide
-from stint._environ import Input, change_headers, describe_environ, has_client_left, read_ahead
+from stint._environ import change_headers, counted, describe_environ, has_client_left, read_ahead
 from stint._middleware import MAX_DRAIN_SECONDS, Admission, Headers, Supplied, Ticket, denial, with_policy_headers
 
 __all__ = ["RateLimitMiddleware"]
@@ -85,10 +84,9 @@ class _Response:
     def run(self, app: _Application, size: int) -> _Response:
         environ = self._environ
         self._reporter.keep(self._ticket)
-        if size < 0 and environ.get("wsgi.input_terminated"):
-            environ["wsgi.input"] = io.BufferedReader(Input(b"", environ["wsgi.input"], self._ticket))
-        else:
-            self._ticket.received = max(size, 0)
+        self._ticket.size = max(size, 0)
+        if size > 0 or (size < 0 and environ.get("wsgi.input_terminated")):
+            environ["wsgi.input"] = counted(environ["wsgi.input"], self._ticket)
         with self._failure_ends_it():
             self._result = app(environ, self._start)
             self._parts = iter(self._result)

@@ -193,7 +193,8 @@ func (c *Call) recordLoss() {
 	lost := lifetime.Record{Scope: lifetime.Lost}
 	for _, r := range c.Work.Reservations() {
 		hasUnknownOutcome := c.life.machine.Price() != lifetime.Nothing && !c.outcome.hasResponse && r.Check.Refundable == bucket.RefundableAll
-		if r.IsEstimate || hasUnknownOutcome {
+		mayHaveBroken := r.Upload != nil && r.Cost > 0
+		if r.IsEstimate || hasUnknownOutcome || mayHaveBroken {
 			lost.Checks = append(lost.Checks, r.Check)
 		}
 	}

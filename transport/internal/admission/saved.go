@@ -63,6 +63,7 @@ type savedReservation struct {
 	Shadowed uint64            `json:"shadowed,omitempty"`
 	Outcomes *cost.Outcomes    `json:"outcomes"`
 	Meter    *cost.SavedReader `json:"meter,omitempty"`
+	Upload   *cost.SavedUpload `json:"upload,omitempty"`
 	Result   work.Result       `json:"result,omitzero"`
 }
 
@@ -81,6 +82,9 @@ func (c *Call) Save() *SavedCall {
 		saved.Outcomes = r.Outcomes.(*cost.Outcomes)
 		if r.Meter != nil {
 			saved.Meter = r.Meter.(*cost.Reader).Save()
+		}
+		if r.Upload != nil {
+			saved.Upload = r.Upload.(*cost.Upload).Save()
 		}
 		s.Reservations = append(s.Reservations, saved)
 	}
@@ -166,6 +170,9 @@ func (d *Driver) restoreReservation(s *savedReservation, checks []transport.Chec
 	}
 	if s.Meter != nil {
 		r.Meter, err = d.meters.Restore(s.Meter)
+	}
+	if s.Upload != nil && err == nil {
+		r.Upload, err = d.meters.RestoreUpload(s.Upload)
 	}
 	return r, err
 }

@@ -39,6 +39,9 @@ func (plan *Plan) reservation(check int, d *transport.Decision) work.Reservation
 	if settling.Cost.Known() {
 		r.Meter = cost.NewReader(&settling.Cost)
 	}
+	if settling.Upload != nil {
+		r.Upload = settling.Upload
+	}
 	for j := range c.Limits {
 		if j == 0 || c.Limits[j].Rule != c.Limits[j-1].Rule {
 			r.Stats = append(r.Stats, &plan.policy.byName[c.Limits[j].Rule].Counters.Work)

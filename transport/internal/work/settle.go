@@ -28,7 +28,7 @@ func (r *Reservation) counts(a *Response) bool {
 func (w *Work) Respond(a *Response) (checks []transport.Check) {
 	for i := range w.reservations {
 		r := &w.reservations[i]
-		if r.Meter != nil && r.counts(a) {
+		if (r.Meter != nil || r.Upload != nil) && r.counts(a) {
 			continue
 		}
 		r.setCost(a, w.body)
@@ -103,13 +103,17 @@ func (r *Reservation) setCost(a *Response, body Body) {
 	if !r.counts(a) {
 		return
 	}
-	r.Cost = r.Estimate
+	estimate := r.Estimate
+	if r.Upload != nil && body.BrokeOff {
+		estimate = min(estimate, r.Upload.HitsOf(body.Arrived))
+	}
+	r.Cost = estimate
 	reported := true
 	if r.Meter != nil {
 		r.Cost, reported = r.Meter.Measure(a.Status, a.Header, body)
 	}
 	if !reported {
-		r.Cost, r.IsEstimate = max(r.Cost, r.Estimate), true
+		r.Cost, r.IsEstimate = max(r.Cost, estimate), true
 	}
 	isSuccess := a.Status/100 == 2 && !a.isUnknown() && !body.Interrupted
 	for _, stats := range r.Stats {

@@ -36,6 +36,7 @@ type Reservation struct {
 	Shadowed uint64
 	Outcomes Outcomes
 	Meter    Meter    // nil if the cost does not depend on the response
+	Upload   Upload   // nil unless Estimate relies on the declared length of the request's body
 	Stats    []*Stats // of its rules
 	// OutwaitsClient means that it has a slot under an enforced rule with `on_disconnect: wait`.
 	OutwaitsClient bool
@@ -72,11 +73,19 @@ type Meter interface {
 	Measure(status int, header func(name string) []string, body Body) (hits int64, reported bool)
 }
 
+// An Upload computes an estimate from the size of the request's body.
+type Upload interface {
+	HitsOf(size int64) int64
+}
+
 // A Body is what the integration has seen of the bodies.
 type Body struct {
 	Sent        int64 // bytes of the response body; -1: not known
 	Received    int64 // bytes of the request body
 	Interrupted bool  // the response body ended early
+	// BrokeOff means that the request has ended after only Arrived bytes of its body, which declared more.
+	BrokeOff bool
+	Arrived  int64
 }
 
 // Stats count the reservations of one rule. See policy.RuleStats.
@@ -169,6 +178,7 @@ func (n *Needs) add(m Meter) {
 func (w *Work) NeedsStart() bool {
 	return slices.ContainsFunc(w.reservations, func(r Reservation) bool {
 		isLate := r.Meter != nil && (r.Meter.ReadsBody() || r.Meter.CountsSize() || r.Meter.CountsReceived())
+		isLate = isLate || (r.Meter == nil && r.Upload != nil)
 		return !isLate || r.Check.Refundable == bucket.RefundableAll
 	})
 }

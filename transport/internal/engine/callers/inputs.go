@@ -37,6 +37,12 @@ func (l *Lookup) AwaitsSize(s *request.Source) bool {
 	return l.SeesEnd && l.scope == wholeRequest && s.Expr.Reads(expr.Size) && l.Size().Certainty == request.AtLeast
 }
 
+// ReliesOnDeclaredSize reports whether a source reads a size that is lower if the upload breaks, in an
+// integration that would see that.
+func (l *Lookup) ReliesOnDeclaredSize(s *request.Source) bool {
+	return l.SeesEnd && l.scope == wholeRequest && s.Expr.Reads(expr.Size) && l.MayArriveShort()
+}
+
 // CaptureInputs returns the values that an expression reads from the request, by input, for an
 // evaluation after the request is gone. The inputs from the response are nil.
 func (l *Lookup) CaptureInputs(s *request.Source, m *pattern.Pattern) []any {

@@ -56,11 +56,12 @@ type responseCost struct {
 	Size   string   // the unit in which the body's size is counted
 	Expr   request.Source
 
-	minHits       uint32             // the default cost, charged if the response reports none
-	requestInputs *callers.Attribute // what Expr reads from the request; nil: nothing
-	captured      [][]any            // those values, as sent and without untrusted headers (see Cost.Settlement)
-	awaitsSize    bool               // the captured request.size is only that of the body's start
-	maxHits       uint32             // 0: no bound
+	minHits        uint32             // the default cost, charged if the response reports none
+	requestInputs  *callers.Attribute // what Expr reads from the request; nil: nothing
+	captured       [][]any            // those values, as sent and without untrusted headers (see Cost.Settlement)
+	awaitsSize     bool               // the captured request.size is only that of the body's start
+	isSizeDeclared bool               // the captured request.size is too high if the upload breaks
+	maxHits        uint32             // 0: no bound
 }
 
 func (c *responseCost) Known() bool {
@@ -103,6 +104,7 @@ func (c *responseCost) text() string {
 type SettlementRule struct {
 	Outcomes Outcomes
 	Cost     responseCost
+	Upload   *Upload // nil unless the estimate of one request relies on its declared length
 }
 
 // Refundable returns what a settlement may refund.
@@ -110,7 +112,7 @@ func (s *SettlementRule) Refundable() bucket.Refundable {
 	switch {
 	case len(s.Outcomes.Statuses) > 0:
 		return bucket.RefundableAll
-	case s.Cost.Known():
+	case s.Cost.Known() || s.Upload != nil:
 		return bucket.RefundableHits
 	}
 	return bucket.RefundableNothing

@@ -180,6 +180,8 @@ func (in *responseInputs) Value(i int) any {
 	case input.Var == expr.Size && in.cost.awaitsSize:
 		start, _ := in.captured[i].(int64)
 		return max(start, in.body.Received)
+	case input.Var == expr.Size && in.cost.isSizeDeclared && in.body.BrokeOff:
+		return in.body.Arrived
 	case !input.OfResponse():
 		return in.captured[i]
 	case input.Var == "response.code":
@@ -204,6 +206,17 @@ func (in *responseInputs) Value(i int) any {
 // Settlement returns how the current request is settled under a rule whose settlement is s, which
 // may be nil. It returns s itself unless the final cost depends on values of the request.
 func (c *Cost) Settlement(s *SettlementRule, l *callers.Lookup, m *pattern.Pattern) *SettlementRule {
+	s = c.responseSettlement(s, l, m)
+	if !l.ReliesOnDeclaredSize(&c.From) {
+		return s
+	}
+	own := *cmp.Or(s, new(SettlementRule))
+	own.Upload = c.upload(l, m)
+	return &own
+}
+
+// responseSettlement is Settlement without regard to an upload that breaks.
+func (c *Cost) responseSettlement(s *SettlementRule, l *callers.Lookup, m *pattern.Pattern) *SettlementRule {
 	var own SettlementRule
 	switch {
 	case s != nil && s.Cost.requestInputs != nil:
@@ -222,13 +235,20 @@ func (c *Cost) Settlement(s *SettlementRule, l *callers.Lookup, m *pattern.Patte
 // withInputs returns s with the values that its expression reads from the current request.
 func (s SettlementRule) withInputs(l *callers.Lookup, m *pattern.Pattern) *SettlementRule {
 	c := &s.Cost
-	c.awaitsSize = l.AwaitsSize(&c.Expr)
-	capture := func() { c.captured = append(c.captured, l.CaptureInputs(&c.Expr, m)) }
-	capture()
-	if l.IsUntrusted(c.requestInputs) {
-		l.WithoutUntrusted(c.requestInputs, capture)
-	}
+	c.awaitsSize, c.isSizeDeclared = l.AwaitsSize(&c.Expr), l.ReliesOnDeclaredSize(&c.Expr)
+	c.captured = captureInputs(l, &c.Expr, c.requestInputs, m)
 	return &s
+}
+
+// captureInputs returns what an expression reads from the request. If a header among its inputs is
+// untrusted, it also returns that without such headers.
+func captureInputs(l *callers.Lookup, s *request.Source, inputs *callers.Attribute, m *pattern.Pattern) (captured [][]any) {
+	capture := func() { captured = append(captured, l.CaptureInputs(s, m)) }
+	capture()
+	if l.IsUntrusted(inputs) {
+		l.WithoutUntrusted(inputs, capture)
+	}
+	return captured
 }
 
 // requestPart returns the inputs that an expression reads from the request as one attribute, or nil

@@ -14,13 +14,14 @@ import (
 // A SavedReader is a Reader for another process. It needs no policy, because that may have changed there.
 // Nodes send and store it, so its names are fixed.
 type SavedReader struct {
-	Header     string     `json:"header,omitempty"`
-	Fields     []string   `json:"fields,omitempty"`
-	Size       string     `json:"size,omitempty"`
-	Expr       *savedExpr `json:"expr,omitempty"`
-	MinHits    uint32     `json:"min_hits,omitempty"`
-	MaxHits    uint32     `json:"max_hits,omitempty"`
-	AwaitsSize bool       `json:"awaits_size,omitempty"`
+	Header       string     `json:"header,omitempty"`
+	Fields       []string   `json:"fields,omitempty"`
+	Size         string     `json:"size,omitempty"`
+	Expr         *savedExpr `json:"expr,omitempty"`
+	MinHits      uint32     `json:"min_hits,omitempty"`
+	MaxHits      uint32     `json:"max_hits,omitempty"`
+	AwaitsSize   bool       `json:"awaits_size,omitempty"`
+	SizeDeclared bool       `json:"size_declared,omitempty"`
 	// Captured has what the expression reads from the request.
 	Captured [][]savedValue `json:"captured,omitempty"`
 
@@ -56,22 +57,52 @@ func (a *Reader) Save() *SavedReader {
 	c := a.cost
 	s := &SavedReader{
 		Header: c.Header, Fields: c.Fields, Size: c.Size, MinHits: c.minHits, MaxHits: c.maxHits, AwaitsSize: c.awaitsSize,
-		JSON: a.json.Progress(), Values: a.values,
+		SizeDeclared: c.isSizeDeclared, Captured: saveCaptured(c.captured), JSON: a.json.Progress(), Values: a.values,
 	}
 	if c.Expr.Expr != nil {
 		s.Expr = saveExpr(&c.Expr)
-	}
-	for _, values := range c.captured {
-		saved := make([]savedValue, len(values))
-		for i, v := range values {
-			saved[i] = saveValue(v)
-		}
-		s.Captured = append(s.Captured, saved)
 	}
 	if a.usage != nil {
 		s.Usage = a.usage.save()
 	}
 	return s
+}
+
+// A SavedUpload is an Upload for another process. Its names are fixed too.
+type SavedUpload struct {
+	Expr        savedExpr      `json:"expr"`
+	DefaultHits uint32         `json:"default_hits"`
+	Captured    [][]savedValue `json:"captured"`
+}
+
+// Save returns the upload's state.
+func (u *Upload) Save() *SavedUpload {
+	return &SavedUpload{Expr: *saveExpr(&u.from), DefaultHits: u.defaultHits, Captured: saveCaptured(u.captured)}
+}
+
+func saveCaptured(captured [][]any) (all [][]savedValue) {
+	for _, values := range captured {
+		saved := make([]savedValue, len(values))
+		for i, v := range values {
+			saved[i] = saveValue(v)
+		}
+		all = append(all, saved)
+	}
+	return all
+}
+
+func restoreCaptured(all [][]savedValue, of *request.Source) (captured [][]any, err error) {
+	for _, saved := range all {
+		if len(saved) != len(of.Of) {
+			return nil, errSavedReader
+		}
+		values := make([]any, len(saved))
+		for i := range saved {
+			values[i] = saved[i].value()
+		}
+		captured = append(captured, values)
+	}
+	return captured, nil
 }
 
 func saveExpr(s *request.Source) *savedExpr {
@@ -151,26 +182,31 @@ func (r *Restorer) Restore(s *SavedReader) (*Reader, error) {
 			return nil, err
 		}
 	}
-	for _, saved := range s.Captured {
-		if len(saved) != len(c.Expr.Of) {
-			return nil, errSavedReader
-		}
-		values := make([]any, len(saved))
-		for i := range saved {
-			values[i] = saved[i].value()
-		}
-		c.captured = append(c.captured, values)
+	captured, err := restoreCaptured(s.Captured, &c.Expr)
+	if err != nil {
+		return nil, err
 	}
+	c.captured, c.isSizeDeclared = captured, s.SizeDeclared
 	a := NewReader(c)
 	if len(s.Values) != len(a.values) {
 		return nil, errSavedReader
 	}
 	a.values = s.Values
-	err := a.json.Continue(&s.JSON)
+	err = a.json.Continue(&s.JSON)
 	if err == nil && a.usage != nil && s.Usage != nil {
 		err = a.usage.restore(s.Usage)
 	}
 	return a, err
+}
+
+// RestoreUpload returns the upload that was saved.
+func (r *Restorer) RestoreUpload(s *SavedUpload) (*Upload, error) {
+	from, err := r.compile(&s.Expr)
+	if err != nil {
+		return nil, err
+	}
+	captured, err := restoreCaptured(s.Captured, &from)
+	return &Upload{from: from, defaultHits: s.DefaultHits, captured: captured}, err
 }
 
 func (r *Restorer) compile(e *savedExpr) (request.Source, error) {

@@ -47,6 +47,15 @@ func (q *Reader) Size() Size {
 	return q.size
 }
 
+// MayArriveShort reports whether the size is the declared length of a large body that has yet to arrive.
+// A small one is not worth a reservation, which would double the work for every request.
+func (q *Reader) MayArriveShort() bool {
+	r := q.Request
+	_, hasArrived := r.Stream.(WholeBody)
+	_, isGiven := r.Given(expr.Size)
+	return r.Stream != nil && !hasArrived && !isGiven && r.ContentLength > SmallBody && len(r.contentCodings()) == 0
+}
+
 func (q *Reader) measure() Size {
 	r := q.Request
 	length, isReported := r.declaredLength()
