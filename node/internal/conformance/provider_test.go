@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -47,9 +48,9 @@ func TestKeysOfAProviderAgreeWithModel(t *testing.T) {
 			defer time.Sleep(time.Minute) // goroutines that sleep must end before the bubble does
 			defer r.start([]string{"allow", "deny"}[seed%2], seed%3 == 2)()
 			// Whether or not the provider is up at first, these restart a node in an outage.
-			events := []providerEvent{outage, restart, rotation, outage, restart}
+			events := []providerEvent{outage, restart, rotation, outage, restart, newKey}
 			for range 6 {
-				events = append(events, []providerEvent{rotation, rotation, outage, reload, restart, restart}[r.random.IntN(6)])
+				events = append(events, []providerEvent{rotation, rotation, newKey, outage, reload, restart, restart}[r.random.IntN(7)])
 			}
 			for step, event := range events {
 				r.apply(event)
@@ -154,6 +155,7 @@ type providerEvent string
 
 const (
 	rotation providerEvent = "a rotation"
+	newKey   providerEvent = "a key that signs at once"
 	outage   providerEvent = "the start or end of an outage"
 	reload   providerEvent = "a reload"
 	restart  providerEvent = "a restart"
@@ -165,6 +167,12 @@ func (r *providerRun) apply(event providerEvent) {
 	case rotation:
 		provider.Published = [][]string{{"a"}, {"a", "b"}, {"b"}, {"b", "c"}, {"c"}}[r.random.IntN(5)]
 		r.applyProvider(model.KeyRefresh)
+	case newKey:
+		jwt := r.policy.JWT
+		id := fmt.Sprint("new", len(jwt.Tokens))
+		provider.Published = append(slices.Clone(provider.Published), id)
+		jwt.Tokens = slices.Insert(jwt.Tokens, 0, model.Token{KeyID: id, User: "dan", Plan: "pro"}.Signed())
+		r.applyProvider(0)
 	case outage:
 		provider.IsDown = !provider.IsDown
 		r.applyProvider(model.KeyRefresh)
@@ -190,8 +198,13 @@ func (r *providerRun) sendAll() error {
 			sent.RemoteAddr, sent.RequestURI = "203.0.113.5:1", "/"
 			sleepToWholeMillisecond()
 			now := time.Now()
-			decision := r.model.Decide(request, model.Middleware, now)
 			handler.ServeHTTP(got, sent)
+			if took := time.Since(now); took > model.KeyWait {
+				return fmt.Errorf("n%d, the token of %s with key %s: the response took %v", i, token.User, token.KeyID, took)
+			} else if took > time.Second/10 { // it has waited for a fetch, and was decided after that
+				now = time.Now()
+			}
+			decision := r.model.Decide(request, model.Middleware, now)
 			r.seen[got.Code]++
 			response := model.Response{Status: got.Code, Headers: got.Header(), Body: got.Body.String()}
 			if err := r.policy.Verify(request, model.Middleware, decision, now, response); err != nil || r.model.Undetermined != "" {

@@ -11,6 +11,9 @@ import (
 // KeyRefresh is the time within which every node learns what a provider publishes.
 const KeyRefresh = 5*time.Minute + 30*time.Second
 
+// KeyWait is the longest that a request waits for the key of its token.
+const KeyWait = 7 * time.Second
+
 // A Provider is an identity provider that rotates its keys and has outages. A cluster knows the keys
 // that were published when the provider was last up. Restarts and reloads do not change that.
 type Provider struct {
@@ -21,7 +24,8 @@ type Provider struct {
 	known []string
 }
 
-// Settle tells the model that [KeyRefresh] has passed since the last change.
+// Settle tells the model that [KeyRefresh] has passed since the last change, or that tokens will
+// ask for all the keys that were added.
 func (p *Provider) Settle() {
 	if !p.IsDown {
 		p.known = p.Published
