@@ -103,7 +103,7 @@ func TestLateLeaseGoesBack(t *testing.T) {
 	})
 }
 
-// After a stall, and while members are missing, a node does not decide from leases.
+// After a stall, a node does not decide from leases.
 func TestPauseDropsLeases(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "100000/1h")

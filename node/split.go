@@ -214,7 +214,4 @@ func (lp *loop) updateSplit() {
 			"hint", "this may be a network partition; each rule's on_split applies")
 	}
 	lp.split.Store(s)
-	if was == nil {
-		lp.leases.Drop()
-	}
 }

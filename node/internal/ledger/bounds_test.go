@@ -139,7 +139,7 @@ func (a *audit) withLeases(n span, w route, e *entry) span {
 	if a.mayBeUnreplicated(w) {
 		n.low = 0
 	}
-	if at, ok := a.crashOf(e.Node); a.meetsLoss(w) || (ok && at <= w.until+messageTime) || a.mayMissMember(w) {
+	if at, ok := a.crashOf(e.Node); a.meetsLoss(w) || (ok && at <= w.until+messageTime) {
 		n.high += leaseShare
 	}
 	return n

@@ -1,15 +1,7 @@
 package ledger
 
-import "slices"
-
 // This file has the known faults of Stint, for which the manual has no exception. Each function
 // takes one case out of the audit. Remove it with the fix.
-
-// mayMissMember reports whether a route's node may have found a member missing. It then drops all its leases,
-// also those from holders that it reaches, and their hits stay spent.
-func (a *audit) mayMissMember(w route) bool {
-	return a.movesHolders() && slices.ContainsFunc(a.Faults, func(f fault) bool { return w.overlaps(&f, checkTimeout) })
-}
 
 // mayRemoveLaterHits reports whether a reset reached one of two sides. The merge then also removes the hits
 // that the other has admitted since.

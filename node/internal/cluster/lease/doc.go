@@ -48,8 +48,7 @@
 //   - If the holder crashes, the leases granted since its last replication are part of what the
 //     crash may cost.
 //   - If the borrower crashes, its unused hits stay spent.
-//   - A node that stalled or that misses members drops its Cache, because it does not know what
-//     happened meanwhile.
+//   - A node that stalled drops its Cache, because it does not know what happened meanwhile.
 //
 // # How long a denial is valid
 //

@@ -218,7 +218,7 @@ func (c *Cache) Close() {
 }
 
 // Drop discards everything and returns no hits, so leased hits stay spent. It is for a node that
-// stalled or that misses members, because it does not know what has happened meanwhile.
+// stalled, because it does not know what has happened meanwhile.
 func (c *Cache) Drop() {
 	c.dropCount.Add(1)
 	c.eachEntry(func(e *entry) {
