@@ -106,6 +106,21 @@ func TestSnapshotOutlivesAStop(t *testing.T) {
 	})
 }
 
+// Short windows are not replicated, so they change no version. The final snapshot has them all the same.
+func TestShortWindowOutlivesAQuickRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		dir, l := t.TempDir(), limit(t, "5/4900ms")
+		n := startAlone(t, dir)
+		eventually(t, "a periodic snapshot", func() bool { return n.Stats().Snapshot.Saves > 0 })
+		began := time.Now()
+		askNode(n, "k", 3, l)
+		leaveNow(t, n)
+		if d := askNode(startAlone(t, dir), "k", 0, l); d.Remaining != 2 {
+			t.Errorf("Remaining = %d after a restart of %v, want 2", d.Remaining, time.Since(began))
+		}
+	})
+}
+
 // A node starts with a damaged snapshot, too. It restores what is intact, and keeps the file aside.
 func TestDamagedSnapshot(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 
 // MinReplicatedWindow is the shortest window that is replicated. A shorter one is nearly over
 // before a crash is detected, and changes so often that it would dominate the traffic. A handoff
-// still transfers it.
+// and the final snapshot still transfer it.
 const MinReplicatedWindow = 5 * time.Second
 
 // This does not compile if a permit can be too short to be replicated.
@@ -28,6 +28,21 @@ const _ = uint64(bucket.MinPlaceWindow - bucket.Window(MinReplicatedWindow/time.
 const minReplicatedID = uint64(MinReplicatedWindow/time.Millisecond) << hashBits
 
 func (id ID) short() bool { return id.Entry < minReplicatedID }
+
+// HasShortWindows reports whether hits count in a window below MinReplicatedWindow. It scans the
+// whole partition.
+func (p *Partition) HasShortWindows(now bucket.Instant) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for gen := range p.generations {
+		for i := range gen.size() {
+			if e := gen.at(i); !e.empty() && e.id.short() && e.kind() != attempts && !p.expired(e, clamp(now)) {
+				return true
+			}
+		}
+	}
+	return false
+}
 
 // keepChangedFor is how long an expired entry is kept if its last change has not been replicated.
 // It is longer than the retransmission of unacknowledged changes takes.

@@ -26,9 +26,9 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 		log.Info("no snapshot found")
 		return
 	}
-	now := s.cfg.Now()
+	wall, now := s.cfg.Wall(), s.cfg.Now() // in this order, so that no hit becomes older than it is
 	full, before := 0, s.cfg.Table.Stats()
-	info, err := Read(path, s.cfg.Cluster, s.cfg.Wall(), func(p *Partition, age time.Duration) error {
+	info, err := Read(path, s.cfg.Cluster, wall, func(p *Partition, age time.Duration) error {
 		err := s.restore(p, now, age)
 		switch {
 		case errors.Is(err, table.ErrFull):

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
@@ -39,14 +40,14 @@ func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 		return 0, nil
 	}
 	err := s.prepareReplace(begun)
-	if err == nil && slices.Equal(versions, s.saved) {
+	if err == nil && slices.Equal(versions, s.saved) && (!last || !s.holdsShortWindows()) {
 		s.count(func(c *Stats) { c.Saved, c.Failure = begun, nil })
 		return 0, nil
 	}
 	var size int64
 	var entries int
 	if err == nil {
-		size, entries, err = s.write(timeUp, begun, all)
+		size, entries, err = s.write(timeUp, begun, all, last)
 	}
 	took := s.cfg.Wall().Sub(begun)
 	if err != nil {
@@ -71,6 +72,23 @@ func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 		s.cfg.Log.Info("snapshot saved", "lines", entries, "bytes", size, "took", took.Round(time.Millisecond).String())
 	}
 	return took, nil
+}
+
+// hasShortWindows reports whether this node holds the partition, and it has windows that are too short
+// to be replicated. They change no version, but a quick restart needs them in the final snapshot.
+func hasShortWindows(part *table.Partition, now bucket.Instant) bool {
+	_, access := part.State()
+	return access != table.Closed && part.HasShortWindows(now)
+}
+
+func (s *Saver) holdsShortWindows() bool {
+	now := s.cfg.Now()
+	for i := range s.cfg.Cluster.Partitions {
+		if hasShortWindows(s.cfg.Table.Partition(i), now) {
+			return true
+		}
+	}
+	return false
 }
 
 // reportFailure counts each failure, and logs the first of several in a row.
@@ -112,7 +130,7 @@ func (s *Saver) prepareReplace(now time.Time) error {
 
 // write writes partitions to disk, one after the other. It locks a partition while it copies it, but
 // not while it writes.
-func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (size int64, entries int, err error) {
+func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition, last bool) (size int64, entries int, err error) {
 	cluster := s.cluster.Load()
 	exportEntries := func(p *Partition) error {
 		if timeUp() {
@@ -120,10 +138,15 @@ func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (siz
 		}
 		part := s.cfg.Table.Partition(p.Index)
 		_, access := part.State()
+		now := s.cfg.Now() // before the wall clock, so that no hit is restored as older than it is
 		p.After = max(s.cfg.Wall().Sub(begun), 0)
-		ls := part.Snapshot(s.cfg.Now(), false)
+		withShort := last && hasShortWindows(part, now)
+		ls := part.Snapshot(now, withShort)
 		if access != table.Closed {
 			p.Version.Seq = ls.Seq
+		}
+		if withShort {
+			p.Version.Seq++ // the replicas lack them, so this copy must be the newest
 		}
 		entries += ls.Len()
 		s.buf = table.AppendExport(s.buf[:0], ls)
