@@ -94,6 +94,7 @@ func (lp *loop) handleReplicas(it *control.Delivery, m *hold.ReplicaBatch) {
 		return // the message is from before a stall
 	}
 	packed, now := control.PackedIn(m), lp.clock.Now()
+	lp.table.ObservePeerClock(packed.At(), now)
 	for k := range m.List {
 		c := &m.List[k]
 		var pr *table.Prepared

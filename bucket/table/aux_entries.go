@@ -45,7 +45,8 @@ const (
 	// ticketVoid is the index in data of a flag: a reset has removed the hits of this ticket.
 	ticketVoid = 3
 	// auxEpoch is the index in data of the epoch under which an auxiliary entry was written, in the bits
-	// of auxEpochMask. Those are not exported. A ticket has ticketWindowLeft in the bits above.
+	// of auxEpochMask. Those are not exported. The bits above have its original instant (entry_original.go),
+	// or ticketWindowLeft in a ticket of an aligned window.
 	auxEpoch     = 4
 	auxEpochBits = 28
 	auxEpochMask = 1<<auxEpochBits - 1
@@ -79,13 +80,20 @@ func permitID(job bucket.JobID, req *LimitRequest) ID {
 func (e *entry) auxActive(now bucket.Instant) bool { return now < e.fixedEnd() }
 
 // auxWrittenAt returns when an auxiliary entry was written, in order to refund the hits that were
-// spent with it. After a transfer between nodes those hits may appear slightly older. It then
-// returns an earlier time, because refunding older hits is safe: newer ones count for longer.
-func (p *Partition) auxWrittenAt(e *entry) (at bucket.Instant, transferred bool) {
+// spent with it. After a transfer between nodes it returns the earliest instant that those hits may
+// have now, because refunding older hits is safe: newer ones count for longer.
+func (p *Partition) auxWrittenAt(e *entry, req *LimitRequest) (at bucket.Instant, transferred bool) {
 	if e.data[auxEpoch]&auxEpochMask == p.epochOfAux() {
 		return e.fixedStart(), false
 	}
-	return max(e.fixedStart()-maxTransferSkew, 0), true
+	at = max(e.fixedStart()-maxTransferSkew, 0)
+	original, isKnown := e.original()
+	if !isKnown || req.Limit.Algorithm == bucket.FixedWindow {
+		return at, true
+	}
+	// If the entry has moved backward, the clocks differ, and its hits may have moved further.
+	movedBack := max(original-e.fixedStart(), 0)
+	return max(at, p.table.earliestHere(original, req)-2*movedBack), true
 }
 
 // epochOfAux returns what auxEpoch stores for the current epoch. It is never 0.
@@ -95,11 +103,10 @@ func (e *entry) isTicket() bool {
 	return e.kind() == fixed && e.id.Window() == ticketWindow && e.param() == 0
 }
 
-// ticketWindowLeft returns how much of its fixed window was left when a ticket was written. That tells
-// the window from the next one on any node. It is unknown for tickets of earlier releases.
-func (e *entry) ticketWindowLeft() (left bucket.Instant, isKnown bool) {
-	ms := e.data[auxEpoch] >> auxEpochBits // plus one
-	return bucket.Instant(ms-1) * 1000, ms != 0
+// ticketWindowLeft returns how much of its aligned window was left when a ticket was written. That tells
+// the window from the next one on any node. It is 0 if unknown.
+func (e *entry) ticketWindowLeft() bucket.Instant {
+	return bucket.Instant(e.data[auxEpoch]>>auxEpochBits) * 1000
 }
 
 // writeAux writes an auxiliary entry to the own generation, and drops it from the others. The
@@ -203,10 +210,12 @@ func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucke
 		p.ensurePending().addReserved(now, req.ID, amount)
 	}
 	var left uint64 // see ticketWindowLeft
-	if familyOf(req.Limit.Algorithm) == fixedFamily {
+	if req.Limit.Algorithm == bucket.FixedWindow {
+		_, end := req.Bounds(now)
 		if e := p.own.find(req.ID, fixedFamily); e != nil && now < e.fixedEnd() {
-			left = uint64(e.fixedEnd()-now)/1000 + 1
+			end = e.fixedEnd()
 		}
+		left = uint64(end-now)/1000 + 1
 	}
 	ticket, added := p.writeAux(now, ticketID(job, req.ID), ticketWindow, amount)
 	ticket.data[auxEpoch] |= left << auxEpochBits

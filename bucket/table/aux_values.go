@@ -14,7 +14,7 @@ import (
 // subtracts its source, and the value is dropped at 0. That works in any order, and on any node.
 //
 // To also restore when a value ends, the holder remembers its recent checks (pending_values.go).
-// That memory does not move with the partition. The next holder keeps the later end.
+// That memory moves with a handoff or a restart. After a failover, the next holder keeps the later end.
 
 // noJob is the source of a check without a job.
 const noJob = 2
@@ -26,16 +26,18 @@ func (p *Partition) writeValue(now bucket.Instant, req *LimitRequest, ev *evalua
 	if ev.used > maxKeyEntries {
 		return false // only charges get this far, and the limit denies even without this value
 	}
-	s := sighting{value: permitID(bucket.JobID(req.Value), req), job: job.ID, at: now, isOpen: req.hasTicket(job.Op)}
+	recent := p.recentSightings(now)
+	s := sighting{value: permitID(bucket.JobID(req.Value), req), job: job.ID, at: now, checkedAt: now, isOpen: req.hasTicket(job.Op)}
 	sources, entries := sourceOf(job.ID), 0
+	var lastCheck bucket.Instant
 	p.eachAux(now, s.value, func(_ *generation, e *entry) {
 		entries++
 		sources += e.data[fixedHits]
 		s.endBefore = max(s.endBefore, e.fixedEnd())
+		lastCheck, _ = e.original()
 	})
-	recent := &p.ensurePending().sightings
 	// After a merge or a reset, the entry is not as the previous sighting left it.
-	if i := recent.latest(s.value); i >= 0 && (entries != 1 || s.endBefore != (*recent)[i].at+req.Limit.Window.Micros()) {
+	if i := recent.latest(s.value); i >= 0 && (entries != 1 || lastCheck != (*recent)[i].checkedAt) {
 		recent.keep(i)
 	}
 	recent.add(s)
@@ -58,7 +60,7 @@ func (p *Partition) markValuesDenying(req *LimitRequest) {
 	}
 }
 
-// refundValue undoes the check of a job, or else the check that was made at `at`. The value then
+// refundValue undoes the check of a job, or else the check whose receipt has `at`. The value then
 // counts as if that check had not been made. If at is -1, a refund without a job drops the value
 // regardless of its checks.
 func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job bucket.JobID) {
@@ -70,23 +72,26 @@ func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job b
 	if job != 0 {
 		p.recordValueRefund(now, id, req, job)
 	}
-	recent := &p.ensurePending().sightings
+	recent := p.recentSightings(now)
 	i := recent.find(id, job, at)
 	var s sighting
 	var wasLatest bool
 	if i >= 0 {
 		s, wasLatest = recent.undo(i)
 	}
+	own := p.own.find(id, fixedFamily)
+	isInOwn := own != nil && own.auxActive(now)
 	p.eachAux(now, id, func(gen *generation, e *entry) {
-		isOnlyCheck := e.data[fixedHits] == noJob && e.fixedStart() == at
+		lastCheck, _ := e.original()
+		isOnlyCheck := e.data[fixedHits] == noJob && lastCheck == at
 		if job == 0 && i < 0 && !isOnlyCheck {
 			return // all checks without a job have the same source, so this one may not be in the sum
 		}
-		if i >= 0 && gen != &p.own {
-			return // a sighting is of the own generation
+		if i >= 0 && isInOwn && gen != &p.own {
+			return // a merge has added this entry, and the sighting is of the other
 		}
 		e.data[fixedHits] -= sourceOf(job)
-		restores := wasLatest && e.fixedStart() == s.at // otherwise it was reset since
+		restores := wasLatest && lastCheck == s.checkedAt // otherwise it was reset since
 		if e.data[fixedHits] == 0 || (restores && s.endBefore <= now) {
 			p.dropEntry(now, gen, e)
 			return
@@ -94,17 +99,18 @@ func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job b
 		if restores {
 			e.data[fixedBegan], e.data[fixedEnds] = uint64(max(s.endBefore-req.Limit.Window.Micros(), 0)), uint64(s.endBefore)
 			e.setExpiry(s.endBefore)
+			e.setOriginal(e.fixedStart())
+			if k := recent.latest(id); k >= 0 {
+				e.setOriginal((*recent)[k].checkedAt)
+			}
 		}
 		p.recordChange(e)
 	})
 }
 
 // keepValue makes the check of a job final.
-func (p *Partition) keepValue(req *LimitRequest, job bucket.JobID) {
-	if p.pending == nil {
-		return
-	}
-	recent := &p.pending.sightings
+func (p *Partition) keepValue(now bucket.Instant, req *LimitRequest, job bucket.JobID) {
+	recent := p.recentSightings(now)
 	if i := recent.find(permitID(bucket.JobID(req.Value), req), job, 0); i >= 0 {
 		recent.keep(i)
 	}
@@ -112,16 +118,14 @@ func (p *Partition) keepValue(req *LimitRequest, job bucket.JobID) {
 
 // reservedValues returns how many values count only because of open reservations. A ticket does not
 // say which value it has, nor whether another check has made that value final. So it stands for a
-// value only if its sighting may be missing: after a handoff, or while the list is full.
+// value only if its sighting may be missing: after a failover, or while the list is full.
 func (p *Partition) reservedValues(now bucket.Instant, req *LimitRequest) uint64 {
-	var recent sightings
-	if p.pending != nil {
-		recent = p.pending.sightings
-	}
+	recent := *p.recentSightings(now)
 	var own, moved uint64
 	p.eachTicket(now, req, func(e *entry) {
-		at, transferred := p.auxWrittenAt(e)
+		at, transferred := p.auxWrittenAt(e, req)
 		switch window := req.Limit.Window.Micros(); {
+		case transferred && recent.hasJob(bucket.JobID(e.id.Key)):
 		case transferred && now < at+2*maxTransferSkew+window:
 			moved++ // even if its value was not new: the check that added it may have been refunded
 		case !transferred && now < at+window:

@@ -104,12 +104,11 @@
 //   - A token bucket's counter expires according to the COUNT under which it was last written, even
 //     if COUNT was lowered since. A decision must not depend on whether Expire has already removed
 //     the counter.
-//   - A receipt carries 12 bits of the epoch. Under another epoch its instant is by another clock, so it
-//     refunds the oldest hits within a second of it (refund_origin.go). In a first-hit window, a receipt
-//     from the last second of the previous window can then refund hits of the current one.
+//   - A receipt carries 12 bits of the epoch. Under another epoch its instant is by another clock, and its
+//     hits have moved by the time of a transfer (entry_original.go). The refund is as precise as those two.
 //   - A counter that has expired or was fully refunded stays for up to 5 s, until that change is
 //     replicated (export_changes.go).
-//   - Windows shorter than 5 s are not replicated, but a handoff transfers them.
+//   - Windows shorter than 5 s are not replicated, but a handoff and the final snapshot transfer them.
 //   - A key has at most 4096 counters, because they are adjacent in the table and more would slow
 //     down lookups of neighboring keys.
 package table

@@ -270,8 +270,7 @@ func (m *endMerge) ticketsOf(n note) (tickets []part) {
 // no generation has the counter.
 func (m *endMerge) replaceTicket(a *account, gen *generation, req *LimitRequest, resetAt bucket.Instant, sh *shares) {
 	ticket := gen.find(a.template.ticketID(), fixedFamily)
-	at, _ := m.p.auxWrittenAt(ticket)
-	reserved, o := ticket.data[fixedHits], origin{at: at}
+	reserved, o := ticket.data[fixedHits], origin{at: max(ticket.fixedStart()-maxTransferSkew, 0)}
 	if req != nil {
 		o = m.p.originOfAux(ticket, req)
 		m.p.pending.removeReserved(o.at, req.ID, reserved)

@@ -72,6 +72,7 @@ func (e *entry) fixedBegin(now, end bucket.Instant, param, hits uint64) {
 	e.data[fixedHits] = hits
 	e.data[fixedEnds] = uint64(end)
 	e.data[fixedBegan] = uint64(now)
+	e.data[auxEpoch] = 0 // see entry.original
 	e.setExpiry(end)
 	e.setParam(param)
 }

@@ -22,7 +22,8 @@ type Record struct {
 	//     last hit within its slot, in 256ths, rounded down. During a lease, the last hit is up to
 	//     a slot after the export.
 	//   - fixed: the hits; µs until the window ends (negative if it has ended); µs since it started.
-	//     param is firstHit, inZone or 0. A ticket and an end record also have their last two words.
+	//     param is firstHit, inZone or 0. A ticket, an end record and a saved sighting also have their
+	//     last two words. Others may have an original instant in the last (entry_original.go).
 	//   - token: whole missing tokens; the fraction; µs since the bucket was full. The refill up to the
 	//     export is already subtracted, at the COUNT of the entry's last write. Then what a refund
 	//     needs, or 0 (exportHistory).
@@ -83,9 +84,11 @@ func (e *entry) record(now bucket.Instant) Record {
 		param = e.param()
 		r.Data = [5]uint64{e.data[fixedHits], uint64(e.clampToTwoWindows(e.fixedEnd() - now)), uint64(e.clampToTwoWindows(now - e.fixedStart()))}
 		switch {
-		case e.isTicket():
-			r.Data[ticketVoid], r.Data[auxEpoch] = e.data[ticketVoid], e.data[auxEpoch]&^auxEpochMask
-		case e.isEnd() && noteFlags(e.data[noteChange])&isAccounted != 0:
+		case e.isTicket(), e.isSighting():
+			r.Data[3], r.Data[auxEpoch] = e.data[3], e.exportOriginal()
+		case !e.isEnd():
+			r.Data[auxEpoch] = e.exportOriginal()
+		case noteFlags(e.data[noteChange])&isAccounted != 0:
 			r.Data[noteChange], r.Data[noteOrigin] = e.data[noteChange], e.data[noteOrigin]
 		}
 	}
@@ -252,6 +255,9 @@ func (e *entry) fixedFromRecord(now bucket.Instant, param uint64) {
 	switch start, next := e.id.Window().Bounds(end); {
 	case param == firstHit:
 		e.setParam(param)
+		if e.data[auxEpoch] == 0 && !e.isEnd() { // release 0.5.0 does not say how far it has moved
+			e.setOriginal(e.localWindowStart() - toleranceOf(e.id))
+		}
 	case param == inZone: // the boundary is not known here, but the two clocks do not differ by an hour
 		e.setParam(param)
 		expiry = end.Add(time.Hour)

@@ -141,7 +141,12 @@ func (e *entry) compactFixed(o *entry) {
 	}
 	if later.fixedStart() < earlier.fixedEnd() {
 		later.data[fixedHits] = addSat(earlier.data[fixedHits], later.data[fixedHits])
+		first, isKnown := earlier.original()
+		second, _ := later.original()
 		later.data[fixedBegan] = uint64(min(earlier.fixedStart(), later.fixedStart()))
+		if isKnown && later.param() == firstHit {
+			later.setOriginal(min(first, second))
+		}
 	}
 	later.setExpiry(max(earlier.expiry(), later.expiry()))
 	*e = later

@@ -75,12 +75,15 @@ func (ev *evaluation) spendWithOthers(req *LimitRequest, now bucket.Instant) {
 		}
 	case bucket.FirstHitWindow:
 		// A window that another generation started continues in the own entry, with the same end.
-		end := now
+		end, start := now, now
 		for _, e := range ev.all[:ev.generations] {
-			end = max(end, e.fixedEnd())
+			if now < e.fixedEnd() {
+				end, start = max(end, e.fixedEnd()), min(start, e.windowStart())
+			}
 		}
 		if ev.own.fixedEnd() <= now && now < end {
 			ev.own.fixedBegin(now, end, firstHit, ev.amount)
+			ev.own.setOriginal(start)
 			return
 		}
 	}

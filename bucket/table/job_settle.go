@@ -32,7 +32,7 @@ func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.J
 			if cost == 0 && !repeat {
 				p.refundValue(now, p.countedAt(now, job), req, job)
 			} else {
-				p.keepValue(req, job)
+				p.keepValue(now, req, job)
 			}
 		case req.Limit.Unit == bucket.Requests:
 			requests := int64(bucket.AsReserved)
@@ -94,7 +94,7 @@ func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job buck
 		if e == nil || !e.auxActive(now) {
 			return 0, false
 		}
-		if at, transferred := p.auxWrittenAt(e); !transferred {
+		if at, transferred := p.auxWrittenAt(e, req); !transferred {
 			return p.settleOwnTicket(now, at, req, e, cost), true
 		}
 	}
@@ -247,7 +247,7 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, req *LimitRequest, ev *e
 	// ends in a lockout.
 	reserved = 0
 	p.eachTicket(now, req, func(e *entry) {
-		at, transferred := p.auxWrittenAt(e)
+		at, transferred := p.auxWrittenAt(e, req)
 		if transferred {
 			at += 2 * maxTransferSkew
 		}

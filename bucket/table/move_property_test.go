@@ -18,13 +18,12 @@ import (
 
 // A movedPair has the partition that stays, and the one that moves.
 type movedPair struct {
-	t     *testing.T
-	r     *rand.Rand
-	now   bucket.Instant
-	req   LimitRequest
-	p     [2]*Partition
-	epoch uint64
-	log   []string
+	t   *testing.T
+	r   *rand.Rand
+	now bucket.Instant
+	req LimitRequest
+	p   [2]*Partition
+	log []string
 
 	receipts     [][2]bucket.Receipt // each of two hits
 	reservations []bucket.Instant    // each of two hits; the instant is also the job
@@ -39,16 +38,25 @@ func (m *movedPair) logf(format string, args ...any) {
 // move hands the second partition off or restarts it. The transfer takes a moment, by which every
 // instant in it is later afterward.
 func (m *movedPair) move() {
-	m.epoch++
-	q := openPartition(1000)
-	q.Replace(prepare(m.t, q, m.now+m.transit(), m.p[1].Snapshot(m.now, true)))
-	q.SetState(Open, m.epoch)
 	restarts := m.r.IntN(2) == 0
-	if restarts {
-		q.SetGeneration(GenerationName{m.epoch, m.epoch})
-	}
-	m.p[1] = q
+	m.p[1] = moved(m.t, m.p[1], m.now, m.transit(), restarts)
 	m.logf("move, restart: %v", restarts)
+}
+
+// moved returns the partition after a handoff or a restart. shift is the time in transit, plus how far the
+// next holder's clock is ahead.
+func moved(t *testing.T, p *Partition, now, shift bucket.Instant, restarts bool) *Partition {
+	t.Helper()
+	epoch, _ := p.State()
+	p.SetState(Frozen, epoch)
+	q := openPartition(1000)
+	q.table.ObservePeerClock(now, now+shift)
+	q.Replace(prepare(t, q, now+shift, p.Snapshot(now, true)))
+	q.SetState(Open, epoch+1)
+	if restarts {
+		q.SetGeneration(GenerationName{epoch + 1, epoch + 1})
+	}
+	return q
 }
 
 func (m *movedPair) transit() bucket.Instant { return bucket.Instant(1 + m.r.IntN(2000)) }
@@ -118,18 +126,23 @@ func (m *movedPair) agrees(stayed, moved uint64) bool {
 }
 
 func TestPlannedChangesChangeNoEnd(t *testing.T) {
-	// All operations are a multiple of 7 s apart, so none is within a slot of the end of a window.
-	const step, window = 7 * second, 73500 * time.Millisecond
+	t.Run("7 s apart", func(t *testing.T) { compareMoved(t, 7*second, 1000) })
+	t.Run("0.7 s apart", func(t *testing.T) { compareMoved(t, 7*second/10, 1000) })
+}
+
+func compareMoved(t *testing.T, step bucket.Instant, runs int) {
+	// All operations are a multiple of a step apart, so none is within a slot of the end of a window.
+	window := time.Duration(step*21/2) * time.Microsecond
 	for _, l := range []bucket.Limit{
 		sliding(10, window),
 		sliding(200, window),
-		withAlgorithm(sliding(200, time.Minute), bucket.FixedWindow, 0),
+		withAlgorithm(sliding(200, time.Duration(step*60/7)*time.Microsecond), bucket.FixedWindow, 0),
 		withAlgorithm(sliding(200, window), bucket.FirstHitWindow, 0),
 		withAlgorithm(sliding(1, window), bucket.TokenBucket, 12),
 	} {
 		t.Run(l.String(), func(t *testing.T) {
-			for seed := range seeds(2000) {
-				m := &movedPair{t: t, r: rand.New(rand.NewPCG(uint64(seed), 5)), now: noon + second/10, req: scoped(l, "k"), epoch: 1}
+			for seed := range seeds(runs) {
+				m := &movedPair{t: t, r: rand.New(rand.NewPCG(uint64(seed), 5)), now: noon + step/10, req: scoped(l, "k")}
 				m.spent = map[bucket.Instant]int64{}
 				m.p = [2]*Partition{openPartition(1000), openPartition(1000)}
 				m.p[1].SetGeneration(GenerationName{1, 1})
@@ -157,6 +170,137 @@ func TestReceiptAfterAMoveAtTheEndOfItsWindow(t *testing.T) {
 			allowed(t, q, noon+after, 1, req)
 			if got := refund(t, q, noon+after, 4, r, req).Current; got != 1 {
 				t.Errorf("%v: %d hits count after a refund %d µs later, want 1", l, got, after)
+			}
+		}
+	}
+}
+
+// The shifts of a move between clocks that agree, and to a clock that is ahead or behind.
+var shifts = []bucket.Instant{0, 300, 20_000, -20_000}
+
+func eachMove(t *testing.T, test func(t *testing.T, move func(p *Partition, now bucket.Instant) *Partition)) {
+	for _, shift := range shifts {
+		for _, restarts := range []bool{false, true} {
+			t.Run(fmt.Sprintf("shift %d, restart %v", shift, restarts), func(t *testing.T) {
+				test(t, func(p *Partition, now bucket.Instant) *Partition { return moved(t, p, now, shift, restarts) })
+			})
+		}
+	}
+}
+
+// The hits are 100 ms apart. The time until the limit resets tells which one is left.
+func TestAnEndAfterAMoveRemovesItsOwnHit(t *testing.T) {
+	eachMove(t, func(t *testing.T, move func(*Partition, bucket.Instant) *Partition) {
+		for _, op := range []bucket.Op{bucket.Ask, bucket.Once, bucket.Reserve} {
+			for ended := range 2 {
+				p, req, job := openPartition(100), scoped(sliding(2, time.Minute), "k"), Job{Op: op}
+				var r bucket.Receipt
+				for i := range 2 {
+					at := noon + bucket.Instant(i)*second/10
+					if i != ended || op == bucket.Ask {
+						if out := allowed(t, p, at, 1, req); i == ended {
+							r = out.Receipt
+						}
+						continue
+					}
+					job.ID = jobNumber(1)
+					do(t, p, at, job, 1, req)
+				}
+				p = move(p, noon+second)
+				var out bucket.Outcome
+				switch op {
+				case bucket.Ask:
+					out = refund(t, p, noon+2*second, 1, r, req)
+				case bucket.Once:
+					out = do(t, p, noon+2*second, Job{bucket.Undo, job.ID}, 1, req)
+				default:
+					out = do(t, p, noon+2*second, Job{bucket.Settle, job.ID}, 0, req)
+				}
+				want := 58*time.Second + time.Duration(1-ended)*100*time.Millisecond
+				if out.Current != 1 || (out.Reset-want).Abs() > 25*time.Millisecond {
+					t.Errorf("%v: the end of hit %d leaves %d hits for %v, want 1 for %v", op, ended, out.Current, out.Reset, want)
+				}
+			}
+		}
+	})
+}
+
+func TestAReceiptAfterAMoveNamesItsFirstHitWindow(t *testing.T) {
+	eachMove(t, func(t *testing.T, move func(*Partition, bucket.Instant) *Partition) {
+		p, req := openPartition(100), scoped(withAlgorithm(sliding(10, time.Minute), bucket.FirstHitWindow, 0), "k")
+		allowed(t, p, noon, 1, req)
+		expired := allowed(t, p, noon+minute-second/10, 4, req).Receipt
+		first := allowed(t, p, noon+minute, 2, req).Receipt
+		p = move(p, noon+minute+second)
+		allowed(t, p, noon+minute+2*second, 5, req)
+		p = move(p, noon+minute+3*second)
+		if got := refund(t, p, noon+minute+4*second, 4, expired, req).Current; got != 7 {
+			t.Errorf("%d hits count after a refund for the previous window, want 7", got)
+		}
+		if got := refund(t, p, noon+minute+4*second, 2, first, req).Current; got != 5 {
+			t.Errorf("%d hits count after a refund of the first hits, want 5", got)
+		}
+	})
+}
+
+// The bucket refills 100 tokens a second, and has been nearly full until the reservation.
+func TestASettlementAfterAMoveRefundsAllMissingTokens(t *testing.T) {
+	eachMove(t, func(t *testing.T, move func(*Partition, bucket.Instant) *Partition) {
+		p, req := openPartition(100), scoped(withAlgorithm(sliding(1000, 10*time.Second), bucket.TokenBucket, 1000), "k")
+		do(t, p, noon, Job{bucket.Reserve, 1}, 500, req)
+		allowed(t, p, noon+second/2, 400, req)
+		p = move(p, noon+second)
+		if got := do(t, p, noon+2*second, Job{bucket.Settle, 1}, 0, req).Current; got < 248 || got > 256 {
+			t.Errorf("%d tokens are missing, want 250", got)
+		}
+	})
+}
+
+// Checks of two values are made, undone and settled in any order, with and without jobs.
+func TestPlannedChangesChangeNoDistinctValue(t *testing.T) {
+	type check struct {
+		req      LimitRequest
+		job      Job
+		at       bucket.Instant
+		receipts [2]bucket.Receipt
+	}
+	for seed := range seeds(2000) {
+		m := &movedPair{t: t, r: rand.New(rand.NewPCG(uint64(seed), 9)), now: noon, req: scoped(mustParse(t, "5/21s distinct"), "k")}
+		m.p = [2]*Partition{openPartition(1000), openPartition(1000)}
+		m.p[1].SetGeneration(GenerationName{1, 1})
+		var open []check
+		for step := range 28 { // less than the minute of a rollback
+			switch op := m.r.IntN(8); {
+			case op < 3:
+				m.req.Value = 1 + m.r.Uint32N(2)
+				c := check{req: m.req, job: Job{Op: bucket.Charge}, at: m.now}
+				if op > 0 {
+					c.job = Job{[]bucket.Op{bucket.Once, bucket.Reserve}[op-1], jobNumber(1 + step)}
+				}
+				m.logf("value %d", m.req.Value)
+				c.receipts = m.do(c.job, 1)
+				open = append(open, c)
+			case op < 6 && len(open) > 0:
+				c := pick(m.r, &open)
+				m.req = c.req
+				switch c.job.Op {
+				case bucket.Reserve:
+					m.do(Job{bucket.Settle, c.job.ID}, m.r.Int64N(4)/3)
+				case bucket.Once:
+					m.do(Job{bucket.Undo, c.job.ID}, 1)
+				default:
+					m.logf("refund the check of %.3fs", float64(c.at-noon)/1e6)
+					refund(t, m.p[0], m.now, 1, c.receipts[0], m.req)
+					refund(t, m.p[1], m.now, 1, c.receipts[1], m.req)
+				}
+			case op >= 6:
+				m.move()
+			}
+			m.now, m.req.Value = m.now+2*second, 0
+			stayed, moved := take(t, m.p[0], m.now, 0, m.req), take(t, m.p[1], m.now, 0, m.req)
+			if stayed.Current != moved.Current || (stayed.Reset-moved.Reset).Abs() > 100*time.Millisecond {
+				t.Fatalf("seed %d:\n%s\n%d values count for %v, want %d for %v as without the moves",
+					seed, strings.Join(m.log, "\n"), moved.Current, moved.Reset, stayed.Current, stayed.Reset)
 			}
 		}
 	}

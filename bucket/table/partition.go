@@ -75,6 +75,9 @@ type Partition struct {
 func (p *Partition) SetState(g AccessState, epoch uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.access == Open && g == Frozen {
+		p.saveSightings()
+	}
 	if epoch != p.epoch {
 		// Unused hits of these leases are returned under the old epoch, or not at all.
 		p.expireWaiters(maxExpiry)

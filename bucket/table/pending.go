@@ -46,9 +46,12 @@ type pendingRefunds struct {
 	reserved []pendingHits // of unsettled jobs, oldest first; `ends` is the time of the reservation
 	paused   []pendingHits // entries that grant no lease until `ends`, because a denied check is waiting
 
-	sightings sightings     // of distinct values
-	queues    map[ID]*queue // of the counters that have waiters
-	peek      *waiterPeek   // scratch memory of peekFor; not nil once there are queues
+	sightings sightings // of distinct values; use recentSightings
+	// hasLoadedSightings means that the partition has no saved sightings (pending_values_move.go).
+	hasLoadedSightings bool
+
+	queues map[ID]*queue // of the counters that have waiters
+	peek   *waiterPeek   // scratch memory of peekFor; not nil once there are queues
 }
 
 // ensurePending returns the partition's pendingRefunds, and allocates them on first use.

@@ -29,6 +29,8 @@ type sighting struct {
 	value ID
 	job   bucket.JobID // 0: the check is known by its instant
 	at    bucket.Instant
+	// checkedAt is `at` as the check's own holder saw it. It is in the receipt, and no transfer moves it.
+	checkedAt bucket.Instant
 	// endBefore is when the value would end without this check and later ones. 0: it is new.
 	endBefore bucket.Instant
 	isOpen    bool // it is a reservation, which its settlement may refund
@@ -53,11 +55,15 @@ func (l *sightings) add(s sighting) {
 // latest one at the instant.
 func (l sightings) find(value ID, job bucket.JobID, at bucket.Instant) int {
 	for i := len(l) - 1; i >= 0; i-- {
-		if s := &l[i]; s.value == value && s.job == job && (job != 0 || s.at == at) {
+		if s := &l[i]; s.value == value && s.job == job && (job != 0 || s.checkedAt == at) {
 			return i
 		}
 	}
 	return -1
+}
+
+func (l sightings) hasJob(job bucket.JobID) bool {
+	return slices.ContainsFunc(l, func(s sighting) bool { return s.job == job })
 }
 
 // latest returns the index of the latest sighting of a value, or -1.

@@ -332,7 +332,7 @@ func clone(p *Partition) *Partition {
 	}
 	if p.pending != nil {
 		q.pending = &pendingRefunds{leased: slices.Clone(p.pending.leased), reserved: slices.Clone(p.pending.reserved), paused: slices.Clone(p.pending.paused)}
-		q.pending.sightings = slices.Clone(p.pending.sightings)
+		q.pending.sightings, q.pending.hasLoadedSightings = slices.Clone(p.pending.sightings), p.pending.hasLoadedSightings
 	}
 	t.entries.Store(p.table.entries.Load())
 	t.bytes.Store(p.table.bytes.Load())

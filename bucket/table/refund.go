@@ -60,7 +60,10 @@ func (p *Partition) refundAndReport(
 
 // refundAll refunds hits under every limit.
 func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, job bucket.JobID) {
-	at := receiptInstant(r, p.epoch)
+	at := bucket.Instant(-1)
+	if r != 0 {
+		at = SpentAt(r)
+	}
 	for i := range reqs {
 		switch req := &reqs[i]; {
 		case hits == bucket.MaxHits && r == 0:
@@ -68,8 +71,6 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 		case hits == 0 || isDuplicate(reqs, i):
 		case req.Limit.Unit == bucket.Places:
 			p.releasePermits(now, req, int(hits))
-			// The receipt is from another epoch, so another check may have sent the value too.
-		case req.Limit.Unit == bucket.Values && r != 0 && at < 0:
 		case req.Limit.Unit == bucket.Values:
 			p.refundValue(now, at, req, 0)
 		default:

@@ -38,16 +38,8 @@ func alignedWindowEnding(end bucket.Instant, req *LimitRequest) bucket.Instant {
 	return end - req.ID.Window().Micros()/2
 }
 
-// windowStart returns when a fixed window began, assuming that it has its maximum length.
-func (e *entry) windowStart() bucket.Instant {
-	if e.param() == firstHit {
-		return min(e.fixedStart(), e.fixedEnd()-e.span())
-	}
-	return e.fixedEnd() - e.span()
-}
-
 // originOfReceipt returns the origin of a receipt's hits. A receipt thereby names its aligned window
-// on every node. The other algorithms compare its instant with this node's clock.
+// on every node. So it does a first-hit window, by the original instant of that (entry_original.go).
 func (p *Partition) originOfReceipt(r bucket.Receipt, req *LimitRequest) origin {
 	if r == 0 {
 		return oldestHits
@@ -56,41 +48,39 @@ func (p *Partition) originOfReceipt(r bucket.Receipt, req *LimitRequest) origin 
 	if receiptInstant(r, p.epoch) >= 0 {
 		return o
 	}
-	o.slack = req.tolerance()
-	switch req.Limit.Algorithm {
-	case bucket.FirstHitWindow:
-		o.window += o.slack
-	case bucket.SlidingWindow:
-		o.at, o.slack = max(o.at-o.slack, 0), 2*o.slack
-	}
+	tolerance := toleranceOf(req.ID)
+	o.at = max(p.table.earliestHere(o.at, req), o.at-tolerance)
+	o.slack = o.likely - o.at + tolerance
 	return o
 }
 
-// tolerance returns by how much two holders may disagree on the instant of a hit.
-func (req *LimitRequest) tolerance() bucket.Instant {
-	return min(maxTransferSkew, req.ID.Window().Micros()/16)
+// toleranceOf returns by how much two holders may disagree on the instant of a counter's hit.
+func toleranceOf(counter ID) bucket.Instant {
+	return min(maxTransferSkew, counter.Window().Micros()/16)
 }
 
 // originOfAux returns the origin of the hits that were spent with a ticket or a job record.
 func (p *Partition) originOfAux(e *entry, req *LimitRequest) origin {
-	at, transferred := p.auxWrittenAt(e)
+	at, transferred := p.auxWrittenAt(e, req)
 	o := originAt(at, req)
 	if transferred {
 		o.slack, o.likely = 2*maxTransferSkew, e.fixedStart()
 	}
-	left, isKnown := e.ticketWindowLeft()
+	original, isKnown := e.original()
 	switch algorithm := req.Limit.Algorithm; {
-	case algorithm == bucket.FixedWindow && isKnown:
-		o.window = alignedWindowEnding(e.fixedStart()+left, req)
+	case algorithm == bucket.FixedWindow && e.isTicket() && e.ticketWindowLeft() > 0:
+		o.window = alignedWindowEnding(e.fixedStart()+e.ticketWindowLeft(), req)
+	case algorithm == bucket.FixedWindow && isKnown && max(original-e.fixedStart(), e.fixedStart()-original) <= maxTransferSkew:
+		o.window = originAt(original, req).window
 	case algorithm == bucket.FixedWindow && transferred:
 		// The entry's window may have been aligned by another clock, so only its length is known.
 		start, end := req.Bounds(at)
 		o.window = at + end - start - req.ID.Window().Micros()
 	case algorithm != bucket.FirstHitWindow || !transferred:
 	case isKnown:
-		o.window = e.fixedStart() + min(left/2, maxTransferSkew)
+		o.window = min(max(original, e.fixedStart()-maxTransferSkew), e.fixedStart()+toleranceOf(req.ID))
 	default:
-		o.window = e.fixedStart() + req.tolerance()
+		o.window = e.fixedStart() + toleranceOf(req.ID)
 	}
 	return o
 }

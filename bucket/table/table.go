@@ -24,7 +24,8 @@ type Table struct {
 	tenantsRefused         atomic.Uint64
 	waitersRefused, wakes  atomic.Uint64
 
-	expectsMerges atomic.Bool // see ExpectMerges
+	expectsMerges atomic.Bool  // see ExpectMerges
+	peerLead      atomic.Int64 // in µs; see ObservePeerClock
 
 	// expireCursor counts the partitions that Expire has visited, so the next call resumes there.
 	expireCursor atomic.Uint64

@@ -115,7 +115,7 @@ func (r *rule) settles() bool { return (r.Outcome != 0 && !r.NoReserve) || r.Est
 func (a *audit) counted(r *rule, e *entry) span {
 	n, w := a.cost(r, e), a.spending(r, e)
 	reserved, hasID := exactly(r.reserved()), r.settles() || r.Concurrent > 0
-	if r.Distinct && (a.meetsFailover(w) || a.meetsHandoff(w)) && a.sharesValue(r, e) {
+	if r.Distinct && a.meetsFailover(w) && a.sharesValue(r, e) {
 		return span{0, 1} // only the holder that has seen several checks of a value can undo them
 	}
 	if a.mayLoseEnd(r, e) || (a.meetsLoss(w) && !e.wasServed && !hasID) { // a refund without an ID is not retried
