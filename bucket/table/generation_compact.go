@@ -115,11 +115,24 @@ func (e *entry) compactSliding(o *entry) {
 		e.setExpiry(last + span)
 		return
 	}
-	aux := uint64(0)
-	if newer.kind() == k { // keep the newer entry's phase, so that its hits do not move
-		aux = newer.param()
+	var phase uint64
+	switch {
+	case k == exact:
+	case e.kind() == o.kind():
+		phase = laterPhase(e.param(), o.param())
+	case newer.kind() == k: // so that its hits do not move
+		phase = newer.param()
 	}
-	e.setHits(max(k, slots1), aux, last, h)
+	e.setHits(max(k, slots1), phase, last, h)
+}
+
+// laterPhase returns the phase whose slots end less than half a slot after those of the other. Each
+// transfer delays a phase slightly, so the other one would extend hits by nearly a slot at each restart.
+func laterPhase(a, b uint64) uint64 {
+	if (a-b)&paramMask <= paramMask/2 {
+		return a
+	}
+	return b
 }
 
 func (e *entry) compactFixed(o *entry) {

@@ -233,8 +233,8 @@ func TestMergingManyGenerationsCompacts(t *testing.T) {
 	}
 }
 
-// The hits of the newer entry expire at the same times as before, because its phase is kept.
-func TestCompactionKeepsTheNewerPhase(t *testing.T) {
+// The older entry has moved by less than half a slot, so its phase extends the hits of the other least.
+func TestCompactionKeepsTheLaterPhase(t *testing.T) {
 	w := request(sliding(200, time.Minute), "k")
 	p := openPartition(10)
 	for n, at := range []bucket.Instant{noon + 20*second, noon} {
@@ -243,13 +243,13 @@ func TestCompactionKeepsTheNewerPhase(t *testing.T) {
 		allowed(t, s, at, 30, w)
 		merge(t, p, noon+30*second+7*bucket.Instant(n)*100000, exportGeneration(t, s, noon+30*second, GenerationName{Epoch: uint64(n) + 1}))
 	}
-	newer := p.others[0].find(w.ID, slidingFamily).param()
-	if newer == p.others[1].find(w.ID, slidingFamily).param() {
+	later := p.others[1].find(w.ID, slidingFamily).param()
+	if later == p.others[0].find(w.ID, slidingFamily).param() {
 		t.Fatal("the fixture needs two different phases")
 	}
 	p.compactOldest()
-	if aux := p.others[0].find(w.ID, slidingFamily).param(); aux != newer {
-		t.Errorf("phase = %d, want %d", aux, newer)
+	if aux := p.others[0].find(w.ID, slidingFamily).param(); aux != later {
+		t.Errorf("phase = %d, want %d", aux, later)
 	}
 }
 

@@ -305,3 +305,16 @@ func TestPlannedChangesChangeNoDistinctValue(t *testing.T) {
 		}
 	}
 }
+
+// A node without peers restarts at each deploy, and compacts its oldest generations each time.
+func TestRestartsExtendNoHitByASlot(t *testing.T) {
+	p, req := openPartition(100), scoped(sliding(200, 39*time.Hour), "k")
+	p.SetGeneration(GenerationName{1, 1})
+	for i := range bucket.Instant(12) {
+		allowed(t, p, noon+i*hour, 1, req)
+		p = moved(t, p, noon+i*hour+minute, 300, true)
+	}
+	if got := take(t, p, noon+40*hour+hour/2, 0, req).Current; got > 11 {
+		t.Errorf("%d hits count 1.5 slots after the window of the first, want at most 11", got)
+	}
+}
