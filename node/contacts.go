@@ -39,7 +39,8 @@ type contact struct {
 	heardAt              time.Duration // when its last packet arrived
 	excusedUntil         time.Duration // it is new in the roster, and not missing before then: see roster.go
 	seenByOthersAt       time.Time     // when it last responded to a member that this node asked: see links.go
-	relayRoute           relayRoute    // for control messages, while it does not respond: see relay.go
+	clock                peerClock
+	relayRoute           relayRoute // for control messages, while it does not respond: see relay.go
 }
 
 // A peerLink is the client and the outbox for one run of a member.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
@@ -121,6 +122,9 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 // them.
 func (lp *loop) stageAndDeliver(r hold.Received) {
 	if entries := control.EntriesIn(r.Message); entries != nil {
+		if m, isReturn := r.Message.(*hold.Return); isReturn {
+			entries.Age = lp.contacts.get(r.From).clock.transit(r.StartID, bucket.Instant(m.SentAt), lp.clock.Now())
+		}
 		pr := new(table.Prepared)
 		err := lp.prepare(pr, r.From, r.Message.Partition(), entries)
 		r.EntriesFit = err == nil

@@ -95,6 +95,7 @@ func (lp *loop) handleReplicas(it *control.Delivery, m *hold.ReplicaBatch) {
 	}
 	packed, now := control.PackedIn(m), lp.clock.Now()
 	lp.table.ObservePeerClock(packed.At(), now)
+	lp.contacts.get(it.From).clock.observe(it.StartID, packed.At(), now)
 	for k := range m.List {
 		c := &m.List[k]
 		var pr *table.Prepared

@@ -1,6 +1,9 @@
 package node
 
-import "github.com/stint-limiter/stint/node/internal/cluster/hold"
+import (
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/transport/peer"
+)
 
 // This file attaches entries to the state machine's messages, and sends them. replication.go
 // handles replication messages.
@@ -42,8 +45,12 @@ func (lp *loop) sendHandoff(to string, f *hold.Handoff) {
 // sendReturn sends a partition's entries to its new holder, unless the hold has changed again.
 func (lp *loop) sendReturn(to string, m *hold.Return) {
 	if h, state := lp.machine.Hold(m.Partition()); state == hold.StateReturning && h == m.Hold {
-		entries := lp.table.Partition(m.Partition()).ExportAll(lp.clock.Now(), true)
+		now := lp.clock.Now()
+		entries := lp.table.Partition(m.Partition()).ExportAll(now, true)
 		m.Entries = entries
+		if member, _ := lp.view.Get(to); peer.KnowsReturnTimes(member.Wire) {
+			m.SentAt = uint64(now)
+		}
 		lp.loopStats.EntriesSent += uint64(entries.Len())
 		lp.postByAnyRoute(to, m)
 	}

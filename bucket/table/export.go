@@ -24,6 +24,8 @@ type Export struct {
 	Generations []GenerationExport
 	// Retired are generations that the partition no longer has.
 	Retired []RetiredGeneration
+	// Age is how long before its import the export was made, as far as the importer knows. It is not encoded.
+	Age time.Duration
 
 	at bucket.Instant // the time of the export on the exporting node's clock; not encoded
 }

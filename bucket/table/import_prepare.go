@@ -66,7 +66,7 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, wh
 		}
 		x := pr.add(c)
 		var err error
-		x.entries, err = c.appendEntries(x.entries, now, export.Full)
+		x.entries, err = c.appendEntries(x.entries, clamp(now.Add(-export.Age)), export.Full)
 		if err != nil {
 			return err
 		}

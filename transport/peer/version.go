@@ -12,7 +12,8 @@ import "fmt"
 //	10       also waiters, the headroom of a fair limit, and jobs in a series (table.InSeries)
 //	11       also the control messages with which a node catches up after a network partition
 //	12       also control messages that are relayed through a third member, the roster of members, who
-//	         renews a concurrency slot (bucket.Renewer), and the control message that wakes a waiter
+//	         renews a concurrency slot (bucket.Renewer), the control message that wakes a waiter, and when
+//	         a return was sent
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -27,15 +28,16 @@ const (
 
 // The first versions with a feature.
 const (
-	versionOfTenants  = 8
-	versionOfCheckIDs = 9
-	versionOfSeek     = 9
-	versionOfWaiters  = 10
-	versionOfCatchUp  = 11
-	versionOfRelay    = 12
-	versionOfRenewers = 12
-	versionOfRoster   = 12
-	versionOfWakes    = 12
+	versionOfTenants     = 8
+	versionOfCheckIDs    = 9
+	versionOfSeek        = 9
+	versionOfWaiters     = 10
+	versionOfCatchUp     = 11
+	versionOfRelay       = 12
+	versionOfRenewers    = 12
+	versionOfRoster      = 12
+	versionOfWakes       = 12
+	versionOfReturnTimes = 12
 )
 
 // KnowsSeek reports whether a member with these WireVersions can be asked whether it hears another.
@@ -56,6 +58,12 @@ func KnowsCatchUp(versions uint8) bool {
 func KnowsRelay(versions uint8) bool {
 	_, newest := versionRange(versions)
 	return newest >= versionOfRelay
+}
+
+// KnowsReturnTimes reports whether a member with these WireVersions can read when a return was sent.
+func KnowsReturnTimes(versions uint8) bool {
+	_, newest := versionRange(versions)
+	return newest >= versionOfReturnTimes
 }
 
 // KnowsRoster reports whether a member with these WireVersions keeps a roster of the members.

@@ -30,7 +30,7 @@ var handoffMessages = []testMessage{
 	{KindReturn, map[string]hold.Message{
 		"return": &hold.Return{PartitionID: 7, Hold: holdOf2, Number: 8, Entries: releasedExport()},
 	}, func(r random, p hold.PartitionID) hold.Message {
-		m := &hold.Return{PartitionID: p, Hold: r.hold(), Number: r.Uint64()}
+		m := &hold.Return{PartitionID: p, Hold: r.hold(), Number: r.Uint64(), SentAt: r.Uint64() * r.Uint64N(2)}
 		if l := r.lines(); l != nil {
 			m.Entries = l
 		}

@@ -163,7 +163,11 @@ var codecs = [KindCount]codec{
 		f.partition(&x.PartitionID)
 		f.hold(&x.Hold)
 		f.fixed(&x.Number)
-		f.export(&x.Entries, nil)
+		hasTime := x.SentAt != 0
+		f.export(&x.Entries, &hasTime)
+		if hasTime {
+			f.number(&x.SentAt)
+		}
 	}),
 	KindReturnReply: newCodec("returned", func(f *visitor, x *hold.ReturnReply) {
 		f.partition(&x.PartitionID)

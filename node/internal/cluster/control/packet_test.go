@@ -100,7 +100,7 @@ func TestImpossibleFieldsAreRefused(t *testing.T) {
 		{"a name that ends outside", join(KindHolderInfo, part, h[:9], []byte{newName, 60}, []byte("ab")), errShort},
 		{"forgetting nobody", join(KindForget, []byte{0}, v[:8]), errName},
 		{"a flag that is no 1", join(KindReturnReply, part, v[:8], []byte{2}, h), errFlag},
-		{"flags of a return", join(KindReturn, part, h, v[:8], []byte{2}), errFlag},
+		{"flags of a return", join(KindReturn, part, h, v[:8], []byte{4}), errFlag},
 		{"flags of a flip", join(KindHandoff, part, h, h, v[:9], v, u(1), u(1), []byte{4}), errFlag},
 		{"a doubt before the world began", join(KindHandoff, part, h, h, v[:9], v, u(1), u(1<<63), []byte{0}), errNumber},
 		{"no verdict", join(KindClaimReply, part, v[:8], []byte{0}, h, u(1), v, []byte{0, 0}), errCode},
