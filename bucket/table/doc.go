@@ -66,7 +66,7 @@
 //   - Generations with different names add up, each counted once. A partition has at most four; beyond
 //     that, the oldest are compacted into one (generation_compact.go).
 //   - A release, a settlement, a refund or a reset applies once, in any order of merges (end_merge.go).
-//     A handoff or a restart does not change its result.
+//     A handoff or a restart does not change its result. A reset spares later hits (end_timeline.go).
 //   - A full export plus all later changes decides checks as the original does.
 //   - Replication never shortens the time for which a hit counts. It may extend it by 3/256 of a
 //     slot, or by one unit of an exact timestamp.

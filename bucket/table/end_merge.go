@@ -52,11 +52,13 @@ type endMerge struct {
 	kept, taken     []*generation // the generations that come from the partition, and from the import
 	// resets has when each counter was last reset.
 	resets map[ID]bucket.Instant
+	// hasLaterHits has the resets whose counter has a timeline with later hits, by the ID of their record.
+	hasLaterHits map[ID]bool
 }
 
 // newEndMerge notes the end records of both sides, before their generations are merged.
 func (p *Partition) newEndMerge(pr *Prepared) *endMerge {
-	m := &endMerge{p: p, now: pr.asOf, local: endSet{}, imported: endSet{}, resets: map[ID]bucket.Instant{}}
+	m := &endMerge{p: p, now: pr.asOf, local: endSet{}, imported: endSet{}, resets: map[ID]bucket.Instant{}, hasLaterHits: map[ID]bool{}}
 	for gen := range p.generations {
 		m.local.addFrom(m.now, gen.Items)
 	}
@@ -133,7 +135,13 @@ func (m *endMerge) remove(n note) {
 		switch n.kind {
 		case endVoid, endVoidKey, endRelease:
 			for _, target := range targets {
-				m.p.void(m.now, before, gen, gen.find(target.id, target.family()))
+				e := gen.find(target.id, target.family())
+				if later := gen.stepsAfter(m.now, target.id, n.written); len(later) > 0 {
+					m.p.voidExcept(m.now, n, later, gen, e)
+					m.hasLaterHits[n.id] = true
+				} else {
+					m.p.void(m.now, before, gen, e)
+				}
 			}
 		case endValue:
 			if len(targets) == 1 && uint32(targets[0].data[fixedHits]) == n.hits {
@@ -147,7 +155,11 @@ func (m *endMerge) remove(n note) {
 func (m *endMerge) voidTickets(records []note, known endSet, side []*generation) {
 	resets := map[uint64]bucket.Instant{} // by the ID.Entry of the tickets
 	for _, n := range records {
-		if n.kind == endVoid && !known.has(n.id, 0) {
+		switch {
+		case n.kind != endVoid || known.has(n.id, 0):
+		case m.hasLaterHits[n.id]:
+			resets[n.ticketID().Entry] = n.written
+		default:
 			resets[n.ticketID().Entry] = n.written + n.kind.grace()
 		}
 	}
@@ -387,7 +399,7 @@ func (gen *generation) eachWithPrefix(prefix uint32, f func(*entry)) {
 }
 
 // void removes what an entry has recorded before an instant. Where the entry cannot tell earlier hits
-// from later ones, as in a fixed window or within a slot, it removes both.
+// from later ones, as in a fixed window or within a slot, it removes both. See voidExcept.
 func (p *Partition) void(now, before bucket.Instant, gen *generation, e *entry) {
 	switch {
 	case p.expired(e, now):

@@ -87,6 +87,9 @@ func endOf(value uint64) end {
 // isEnd reports whether the entry is an end record.
 func (e *entry) isEnd() bool { return e.kind() == fixed && e.id.Window() == endWindow }
 
+// isSpare reports whether the entry only makes an end more exact, and is therefore evicted before counters.
+func (e *entry) isSpare() bool { return e.isEnd() || e.isSighting() || e.isStep() }
+
 func (n GenerationName) hash() uint64 { return permitKey(ID{n.StartID, n.Epoch}) }
 
 // targetHash returns the hash by which an end of this kind names its target. For a counter it equals
@@ -112,8 +115,19 @@ func (p *Partition) uniqueKey() uint64 {
 }
 
 // ExpectMerges tells the table whether other nodes may have entries of its partitions that they will
-// return.
-func (t *Table) ExpectMerges(on bool) { t.expectsMerges.Store(on) }
+// return. It must not be called concurrently.
+func (t *Table) ExpectMerges(on bool) {
+	if t.expectsMerges.Swap(on) == on {
+		return
+	}
+	for i := range t.partitions {
+		p := &t.partitions[i]
+		p.mu.Lock()
+		p.keepsTimelines = on
+		p.dropTimelines(true)
+		p.mu.Unlock()
+	}
+}
 
 // ExpectsMerges returns what ExpectMerges has set.
 func (t *Table) ExpectsMerges() bool { return t.expectsMerges.Load() }

@@ -41,12 +41,12 @@ func (s *sides) eachHealing(verify func(t *testing.T, p *Partition)) {
 	s.now += 2 * minute
 	clone := func(of *Partition) *Partition {
 		p := openPartition(1000)
-		p.Replace(prepare(s.t, p, s.now, of.Snapshot(s.now, true)))
+		p.Replace(prepare(s.t, p, s.now, returnOf(of, s.now)))
 		p.SetState(Open, 5)
 		return p
 	}
 	mergeInto := func(p, from *Partition) *Partition {
-		p.Merge(prepare(s.t, p, s.now, from.Snapshot(s.now, true)))
+		p.Merge(prepare(s.t, p, s.now, returnOf(from, s.now)))
 		return p
 	}
 	// goOn makes a newer copy of a side's generation.
@@ -234,6 +234,21 @@ func TestLateReturnRepeatsNoRefund(t *testing.T) {
 	}
 }
 
+// A return with the reset is in transit for seconds. The hits that were spent meanwhile are still later.
+func TestLateReturnOfAResetSparesLaterHits(t *testing.T) {
+	s, hits := newSides(t), scoped(endLimits[1], "k")
+	s.cut()
+	allowed(t, s.claimer, s.now, 5, hits)
+	refund(t, s.old, s.now+second, bucket.MaxHits, 0, hits)
+	export := returnOf(s.old, s.now+2*second)
+	allowed(t, s.claimer, s.now+3*second, 2, hits)
+	export.Age = 4 * time.Second
+	s.claimer.Merge(prepare(t, s.claimer, s.now+6*second, export))
+	if got := take(t, s.claimer, s.now+6*second, 0, hits).Current; got != 2 {
+		t.Errorf("Current = %d after the merge, want 2", got)
+	}
+}
+
 func TestResetSurvivesMerges(t *testing.T) {
 	for _, l := range append([]bucket.Limit{sliding(10, time.Hour)}, endLimits...) {
 		t.Run(l.String(), func(t *testing.T) {
@@ -248,15 +263,71 @@ func TestResetSurvivesMerges(t *testing.T) {
 	}
 }
 
+// The other side spends before and after the reset, within one slot or window. It also refunds hits
+// of either time, and settles a reservation of either time.
 func TestResetSparesLaterHitsOfTheOtherSide(t *testing.T) {
-	for _, l := range []bucket.Limit{sliding(10, time.Hour), sliding(200, time.Hour)} {
-		s, hits := newSides(t), scoped(l, "k")
-		allowed(t, s.old, s.now, 5, hits)
-		s.cut()
-		refund(t, s.claimer, s.now, bucket.MaxHits, 0, hits)
-		s.now += 5 * minute
-		allowed(t, s.old, s.now, 2, hits)
-		s.wantUsed(hits, 2)
+	for _, l := range historyLimits[1:] {
+		for _, isAtOld := range []bool{false, true} {
+			t.Run(fmt.Sprint(l, "/at old: ", isAtOld), func(t *testing.T) {
+				s, hits := newSides(t), scoped(l, "k")
+				resets, spends := s.claimer, s.old
+				if isAtOld {
+					resets, spends = spends, resets
+				}
+				next := func() bucket.Instant { s.now += second / 10; return s.now }
+				allowed(t, s.old, s.now, 50, hits)
+				s.cut()
+				earlier := allowed(t, spends, next(), 20, hits).Receipt
+				do(t, spends, next(), Job{bucket.Reserve, 1}, 30, hits)
+				refund(t, resets, next(), bucket.MaxHits, 0, hits)
+				allowed(t, spends, next(), 7, hits)
+				later := allowed(t, spends, next(), 40, hits).Receipt
+				do(t, spends, next(), Job{bucket.Reserve, 2}, 100, hits)
+				refund(t, spends, next(), 20, earlier, hits)
+				refund(t, spends, next(), 40, later, hits)
+				do(t, spends, next(), Job{bucket.Settle, 1}, 5, hits)
+				s.eachHealing(func(t *testing.T, p *Partition) {
+					if got := do(t, p, s.now, Job{bucket.Settle, 2}, 10, hits).Current; !countsAbout(hits, got, 17) {
+						t.Errorf("%d hits count after the merge and a settlement, want 17", got)
+					}
+				})
+			})
+		}
+	}
+}
+
+// A long timeline gets coarser. It then spares some hits from before the reset, and still all later ones.
+func TestResetSparesLaterHitsOfABusyCounter(t *testing.T) {
+	s, hits := newSides(t), scoped(endLimits[1], "k")
+	s.cut()
+	for i := range 800 {
+		if s.now += second; i == 300 {
+			refund(t, s.claimer, s.now-1, bucket.MaxHits, 0, hits)
+		}
+		allowed(t, s.old, s.now, 1, hits)
+	}
+	s.eachHealing(func(t *testing.T, p *Partition) {
+		if got := take(t, p, s.now, 0, hits).Current; got < 500 || got > 500+800/16 {
+			t.Errorf("%d hits count after the merge, want 500 to 550", got)
+		}
+	})
+}
+
+func TestTimelinesAreBoundedAndEndWithTheMerges(t *testing.T) {
+	p := openPartition(4 * maxTimelines)
+	p.table.ExpectMerges(true)
+	for k := range maxTimelines + 10 {
+		allowed(t, p, noon, 1, request(endLimits[1], fmt.Sprint(k)))
+	}
+	if got := p.table.timelines.Load(); got != maxTimelines {
+		t.Errorf("%d timelines, want %d", got, maxTimelines)
+	}
+	returnOf(p, noon)
+	allowed(t, p, noon, 1, request(endLimits[1], "0"))
+	p.table.ExpectMerges(false)
+	p.table.Expire(noon+second, 1)
+	if got := p.table.timelines.Load(); got != 0 || p.Len() != maxTimelines+10 {
+		t.Errorf("%d timelines and %d entries are left, want only the %d counters", got, p.Len(), maxTimelines+10)
 	}
 }
 

@@ -236,7 +236,7 @@ func (e *entry) evictBefore(m *entry) bool {
 	if a, b := e.kind() == attempts, m.kind() == attempts; a != b {
 		return a
 	}
-	if a, b := e.isEnd() || e.isSighting(), m.isEnd() || m.isSighting(); a != b {
+	if a, b := e.isSpare(), m.isSpare(); a != b {
 		return a
 	}
 	return e.expiry() < m.expiry()

@@ -28,6 +28,7 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 		dropped += p.expireIn(gen, now)
 	}
 	p.dropEmptyGenerations()
+	p.dropTimelines(false)
 	p.expireTenants(now)
 	p.expireWaiters(now)
 	p.release(dropped)
@@ -38,7 +39,7 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 // expireIn keeps expired entries whose last change has not been replicated yet.
 func (p *Partition) expireIn(gen *generation, now bucket.Instant) int {
 	dropped := gen.removeIf(func(e *entry) bool {
-		if e.isEnd() && p.outlivedRetries(now, gen, e) {
+		if e.kind() == fixed && p.isObsolete(now, gen, e) {
 			e.end(now)
 			p.recordChange(e)
 		}
@@ -46,6 +47,14 @@ func (p *Partition) expireIn(gen *generation, now bucket.Instant) int {
 	})
 	p.shrink(&gen.entryTable, 1)
 	return dropped
+}
+
+// isObsolete reports whether an auxiliary entry was kept for a merge that can no longer come.
+func (p *Partition) isObsolete(now bucket.Instant, gen *generation, e *entry) bool {
+	if e.isStep() {
+		return e.auxActive(now) && p.access == Open && !p.keepsTimelines
+	}
+	return e.isEnd() && p.outlivedRetries(now, gen, e)
 }
 
 // SetMaxEntries changes how many entries the table may have. If it has more, they stay until Trim drops

@@ -49,6 +49,7 @@ func (p *Partition) SetGeneration(name GenerationName) {
 	if p.own.name == name {
 		return
 	}
+	p.saveTimelines()
 	was := p.own
 	p.own = generation{name: name, seq: was.seq}
 	if i := slices.IndexFunc(p.others, func(gen *generation) bool { return gen.name == name }); i >= 0 {

@@ -108,6 +108,7 @@ func (p *Partition) Merge(pr *Prepared) {
 		p.finishPrepared(pr, 0)
 		return
 	}
+	p.saveTimelines()
 	ends := p.newEndMerge(pr)
 	overlap := p.overlapWith(pr)
 	var taken []*generation

@@ -27,8 +27,8 @@ var historyLimits = []bucket.Limit{
 // A holder is one side of a history.
 type holder struct {
 	p *Partition
-	// resets is how many resets it knows of. One that has missed a reset decides nothing, because a
-	// counter cannot tell its later hits from the earlier ones.
+	// resets is how many resets it knows of. One that has missed a reset only spends, because its
+	// refunds would take hits that the one counter no longer has.
 	resets int
 }
 
@@ -55,7 +55,8 @@ type history struct {
 
 	// claimsApart counts the generations begun while there were several holders. A partition has room
 	// for only so many whose writer may still return.
-	claimsApart int
+	claimsApart   int
+	staysTwoSides bool // until they have merged
 
 	// The one counter.
 	used, resets         int
@@ -79,7 +80,7 @@ func (h *history) decider() (int, *Partition) {
 
 // copyOf moves a partition through its encoding, as a handoff, a replica and a snapshot do.
 func (h *history) copyOf(p *Partition) *Partition {
-	export, _, err := ReadExport(AppendExport(nil, p.Snapshot(h.now, true)))
+	export, _, err := ReadExport(AppendExport(nil, returnOf(p, h.now)))
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -92,6 +93,14 @@ func (h *history) copyOf(p *Partition) *Partition {
 	q.SetState(Open, h.epoch)
 	q.table.ExpectMerges(len(h.holders) > 1)
 	return q
+}
+
+// returnOf exports a partition as a holder does that steps down. The partition then goes on.
+func returnOf(p *Partition, now bucket.Instant) *Export {
+	epoch, access := p.State()
+	p.SetState(Closed, epoch)
+	defer p.SetState(access, epoch)
+	return p.Snapshot(now, true)
 }
 
 func dropLastWords(export *Export) {
@@ -111,7 +120,7 @@ func (h *history) claim(p *Partition) *Partition {
 }
 
 func (h *history) merge(into, from *Partition) {
-	into.Merge(prepare(h.t, into, h.now, from.Snapshot(h.now, true)))
+	into.Merge(prepare(h.t, into, h.now, returnOf(from, h.now)))
 }
 
 func pick[T any](r *rand.Rand, list *[]T) T {
@@ -154,7 +163,7 @@ func (h *history) endAt(i int, p *Partition, job Job, hits int64, reqs ...LimitR
 }
 
 func (h *history) maySplit() bool {
-	return h.claimsApart == 0 || h.claimsApart < maxGenerations-2 && !h.meetsRelease050
+	return h.claimsApart == 0 || (h.claimsApart < maxGenerations-2 && !h.meetsRelease050 && !h.staysTwoSides)
 }
 
 func (h *history) addHolder(from int, p *Partition) {
@@ -170,6 +179,13 @@ func (h *history) operate() {
 	n := 1 + h.r.Uint32N(4)
 	fits := h.used+int(n) <= 200
 	switch op := h.r.IntN(22); {
+	case op == 0 && fits && !h.meetsRelease050 && h.claimsApart == 1 && len(h.late) == 0:
+		// If a third side is merged first, a refund whose own hits are missing may take these.
+		h.staysTwoSides = true
+		i := h.r.IntN(len(h.holders))
+		h.logf("%d: spend %d for good", i, n)
+		do(h.t, h.holders[i].p, h.now, Job{Op: bucket.Charge}, int64(n), h.hits)
+		h.used += int(n)
 	case op < 5 && fits:
 		i, p := h.decider()
 		h.logf("%d: spend %d", i, n)
@@ -302,7 +318,7 @@ func (h *history) move() {
 			if slices.ContainsFunc(x.p.others, func(gen *generation) bool { return gen.name.compare(x.p.own.name) > 0 }) {
 				x.p = h.claim(x.p)
 			}
-			h.claimsApart = 0
+			h.claimsApart, h.staysTwoSides = 0, false
 			x.p.table.ExpectMerges(false)
 		}
 	}

@@ -49,6 +49,8 @@ type Partition struct {
 	hasReplica bool
 	// mayHaveQueues is set while pending has a queue. It spares other checks the cache miss on pending.
 	mayHaveQueues bool
+	// keepsTimelines is Table.ExpectsMerges, in a cache line that a check loads anyway.
+	keepsTimelines bool
 	generationSet
 	epoch uint64 // of this node's hold; receipts carry its low bits
 	// nothingToEvictUntil is the instant until which all entries are denying, or 0 if unknown. Code
@@ -77,6 +79,9 @@ func (p *Partition) SetState(g AccessState, epoch uint64) {
 	defer p.mu.Unlock()
 	if p.access == Open && g == Frozen {
 		p.saveSightings()
+	}
+	if g != Open || epoch != p.epoch {
+		p.saveTimelines()
 	}
 	if epoch != p.epoch {
 		// Unused hits of these leases are returned under the old epoch, or not at all.
@@ -126,6 +131,7 @@ func (p *Partition) clearLocked() int {
 	p.exportAllNext = false
 	p.hasReplica = false
 	p.expireWaiters(maxExpiry)
+	p.dropTimelines(true)
 	p.pending = nil
 	p.clearEvictHint()
 	p.expireTenants(maxExpiry)

@@ -49,6 +49,7 @@ type pendingRefunds struct {
 	sightings sightings // of distinct values; use recentSightings
 	// hasLoadedSightings means that the partition has no saved sightings (pending_values_move.go).
 	hasLoadedSightings bool
+	timelines          map[ID]*counterTimeline // of counters, while merges are expected (end_timeline.go)
 
 	queues map[ID]*queue // of the counters that have waiters
 	peek   *waiterPeek   // scratch memory of peekFor; not nil once there are queues

@@ -62,6 +62,9 @@ func (p *Partition) refundOwn(now bucket.Instant, req *LimitRequest, at bucket.I
 func (p *Partition) takeBack(now bucket.Instant, req *LimitRequest, o origin, hits uint64, first *generation, sh *shares) (expired uint64) {
 	var buf [maxGenerations]part
 	parts := p.partsOf(now, req, first, buf[:0])
+	if l := p.timelineOf(req.ID); l != nil {
+		l.refund(o, hits)
+	}
 	switch {
 	case hits == 0:
 		return 0
@@ -218,6 +221,8 @@ func (p *Partition) putBack(now, at bucket.Instant, req *LimitRequest, hits uint
 	case !slices.ContainsFunc(parts, hadBegun):
 		return
 	case x.e.kind() == fixed:
+		// A reset that is yet to be merged removes nothing from an entry that began after it.
+		x = slices.MinFunc(parts, func(a, b part) int { return cmp.Compare(a.e.fixedStart(), b.e.fixedStart()) })
 		x.e.data[fixedHits] = addSat(x.e.data[fixedHits], hits)
 	default:
 		x = slices.MaxFunc(parts, func(a, b part) int { return cmp.Compare(a.e.writtenAt(), b.e.writtenAt()) })

@@ -25,6 +25,7 @@ type Table struct {
 	waitersRefused, wakes  atomic.Uint64
 
 	expectsMerges atomic.Bool  // see ExpectMerges
+	timelines     atomic.Int64 // in all partitions; see maxTimelines
 	peerLead      atomic.Int64 // in µs; see ObservePeerClock
 
 	// expireCursor counts the partitions that Expire has visited, so the next call resumes there.

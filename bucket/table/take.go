@@ -167,6 +167,9 @@ func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, 
 			ev.slots.valid = false
 			continue
 		}
+		if p.keepsTimelines {
+			p.addToTimeline(max(now, leasedUntil), req, ev.amount)
+		}
 		if leasedUntil > 0 {
 			ev.spendLeased(now, leasedUntil, req)
 			p.afterSpend(req, ev)

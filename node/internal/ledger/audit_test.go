@@ -161,7 +161,7 @@ func (a *audit) costAfterResets(c *account, e *entry) span {
 		switch at := reset.At.duration(); {
 		case e.lastMoment()+messageTime < at && a.resetIsCertain(c.rule, e, reset):
 			return exactly(0)
-		case e.sent < a.appliedBy(reset), a.mayRemoveLaterHits(reset, c.rule, e):
+		case e.sent < a.appliedBy(reset):
 			cost.low = 0
 		}
 	}

@@ -21,8 +21,6 @@
 // it could replicate it, or a cut came between its node and its holder. For that request it then allows what
 // docs/guarantees.md does (bounds_test.go). With -v, each run says how many counters would pass at zero.
 //
-// The files known*_test.go have the cases in which Stint still falls short of that.
-//
 // slots_test.go follows the concurrency slots of streams that run for minutes, through handoffs and
 // failovers, the death of their node and a reset.
 //
