@@ -211,9 +211,12 @@ func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucke
 	}
 	var left uint64 // see ticketWindowLeft
 	if req.Limit.Algorithm == bucket.FixedWindow {
-		_, end := req.Bounds(now)
-		if e := p.own.find(req.ID, fixedFamily); e != nil && now < e.fixedEnd() {
+		var end bucket.Instant
+		if e := p.own.find(req.ID, fixedFamily); e != nil {
 			end = e.fixedEnd()
+		}
+		if end <= now { // the reservation has spent nothing
+			_, end = req.Bounds(now)
 		}
 		left = uint64(end-now)/1000 + 1
 	}

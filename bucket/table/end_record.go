@@ -88,7 +88,10 @@ func endOf(value uint64) end {
 func (e *entry) isEnd() bool { return e.kind() == fixed && e.id.Window() == endWindow }
 
 // isSpare reports whether the entry only makes an end more exact, and is therefore evicted before counters.
-func (e *entry) isSpare() bool { return e.isEnd() || e.isSighting() || e.isStep() }
+func (e *entry) isSpare() bool {
+	w := e.id.Window()
+	return (w == endWindow || w == sightingWindow || w == stepWindow) && e.kind() == fixed
+}
 
 func (n GenerationName) hash() uint64 { return permitKey(ID{n.StartID, n.Epoch}) }
 

@@ -307,8 +307,8 @@ func TestResetSparesLaterHitsOfABusyCounter(t *testing.T) {
 		allowed(t, s.old, s.now, 1, hits)
 	}
 	s.eachHealing(func(t *testing.T, p *Partition) {
-		if got := take(t, p, s.now, 0, hits).Current; got < 500 || got > 500+800/16 {
-			t.Errorf("%d hits count after the merge, want 500 to 550", got)
+		if got := take(t, p, s.now, 0, hits).Current; got < 500 || got > 500+800/15 {
+			t.Errorf("%d hits count after the merge, want 500 to 553", got)
 		}
 	})
 }

@@ -19,10 +19,10 @@ const (
 	// maxTimelines bounds the timelines of a table, to about 10 MB. A reset removes all hits of a counter
 	// without one, except what its entry shows to be later.
 	maxTimelines = 1 << 14
-	// maxSteps bounds a timeline. Beyond it, two steps are joined, so that hits appear later than they were.
+	// maxSteps bounds a timeline. Beyond it, steps are joined, so that hits appear later than they were.
 	maxSteps = 32
-	// stepShift is log2 of the µs within which hits share a step: 16 ms.
-	stepShift = 14
+	// firstShift makes the steps of a new timeline 16 ms long.
+	firstShift = 14
 
 	stepWindow = bucket.MaxWindow - 4
 )
@@ -30,6 +30,7 @@ const (
 // A counterTimeline says when a counter has spent its hits in the own generation.
 type counterTimeline struct {
 	family family
+	shift  uint8          // log2 of the µs within which hits share a step
 	since  bucket.Instant // it lacks earlier hits
 	steps  []timedHits    // oldest first; each has the hits since the one before
 }
@@ -42,29 +43,34 @@ func (l *counterTimeline) indexFrom(at bucket.Instant) int {
 
 func (l *counterTimeline) add(at bucket.Instant, hits uint64) {
 	l.since = min(l.since, at)
-	i := l.indexFrom(at >> stepShift << stepShift)
-	if i < len(l.steps) && l.steps[i].at>>stepShift == at>>stepShift {
-		l.steps[i] = timedHits{max(l.steps[i].at, at), addSat(l.steps[i].count, hits)}
+	i := len(l.steps)
+	for i > 0 && l.steps[i-1].at>>l.shift > at>>l.shift { // a lease is spent as of its end
+		i--
+	}
+	if i > 0 && l.steps[i-1].at>>l.shift == at>>l.shift {
+		l.steps[i-1].join(timedHits{at, hits})
 		return
 	}
-	if len(l.steps) == maxSteps {
-		l.joinClosest()
-		i = l.indexFrom(at)
-	}
 	l.steps = slices.Insert(l.steps, i, timedHits{at, hits})
+	for len(l.steps) >= maxSteps {
+		l.coarsen()
+	}
 }
 
-// joinClosest joins the two neighbors that together cover the least time.
-func (l *counterTimeline) joinClosest() {
-	best, least, from := 0, maxExpiry, l.since
-	for i := range len(l.steps) - 1 {
-		if covered := l.steps[i+1].at - from; covered < least {
-			best, least = i, covered
+func (h *timedHits) join(o timedHits) { *h = timedHits{max(h.at, o.at), addSat(h.count, o.count)} }
+
+// coarsen doubles the time that a step covers.
+func (l *counterTimeline) coarsen() {
+	l.shift++
+	joined := l.steps[:1]
+	for _, s := range l.steps[1:] {
+		if last := &joined[len(joined)-1]; last.at>>l.shift == s.at>>l.shift {
+			last.join(s)
+		} else {
+			joined = append(joined, s)
 		}
-		from = l.steps[i].at
 	}
-	l.steps[best+1].count = addSat(l.steps[best+1].count, l.steps[best].count)
-	l.steps = slices.Delete(l.steps, best, best+1)
+	l.steps = joined
 }
 
 // refund removes hits at their origin. A refund that names none takes the latest, because after a
@@ -93,7 +99,7 @@ func (p *Partition) addToTimeline(at bucket.Instant, req *LimitRequest, hits uin
 		if pending.timelines == nil {
 			pending.timelines = map[ID]*counterTimeline{}
 		}
-		l = &counterTimeline{family: familyOf(req.Limit.Algorithm), since: at}
+		l = &counterTimeline{family: familyOf(req.Limit.Algorithm), shift: firstShift, since: at}
 		pending.timelines[req.ID] = l
 		p.table.timelines.Add(1)
 	}

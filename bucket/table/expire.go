@@ -39,7 +39,7 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 // expireIn keeps expired entries whose last change has not been replicated yet.
 func (p *Partition) expireIn(gen *generation, now bucket.Instant) int {
 	dropped := gen.removeIf(func(e *entry) bool {
-		if e.kind() == fixed && p.isObsolete(now, gen, e) {
+		if e.isSpare() && p.isObsolete(now, gen, e) {
 			e.end(now)
 			p.recordChange(e)
 		}

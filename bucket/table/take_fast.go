@@ -11,14 +11,14 @@ func (p *Partition) takeFast(now bucket.Instant, req *LimitRequest, n uint64, ou
 	if n == 0 || req.Limit.Unit != bucket.Hits || req.Limit.LocksOut() || req.Shadow || req.CountDenied || len(p.others) > 0 || len(out.Each) == 1 {
 		return false
 	}
-	if req.Waiter.ID != 0 || p.keepsTimelines || p.isContended(req) {
+	if req.Waiter.ID != 0 || p.isContended(req) {
 		return false
 	}
 	e := p.own.find(req.ID, familyOf(req.Limit.Algorithm))
 	if e == nil {
 		return false
 	}
-	if k := e.kind(); p.pending == nil && k >= slots1 && k <= slots4 && p.takeSlots(now, req, e, n, out) {
+	if k := e.kind(); p.pending == nil && !p.keepsTimelines && k >= slots1 && k <= slots4 && p.takeSlots(now, req, e, n, out) {
 		return true
 	}
 	ev := evaluation{own: e, amount: n}
@@ -29,6 +29,9 @@ func (p *Partition) takeFast(now bucket.Instant, req *LimitRequest, n uint64, ou
 	out.By = 0
 	if ev.fits {
 		p.spendEvaluated(now, req, &ev)
+		if p.keepsTimelines {
+			p.addToTimeline(now, req, n)
+		}
 		out.Receipt = receipt(now, p.epoch)
 	} else {
 		p.markDenying(e)
