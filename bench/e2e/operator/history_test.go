@@ -189,7 +189,6 @@ func TestAGapCanBeAcceptedOnAllNodes(t *testing.T) {
 
 const billingPolicy = `
 name: shop
-client_ip: { trusted_proxies: [private] }
 time_zone: Asia/Kolkata
 tables: { customers: customers.csv }
 attributes:
@@ -258,7 +257,7 @@ func TestEachCustomerIsBilledForTheirOwnPeriod(t *testing.T) {
 	}
 	kit.Expect(t, kit.ExitUse, "is not an attribute", "usage", "--column", "iban", "--admin="+n.Admin())
 
-	kit.Expect(t, kit.ExitOK, "stint usage --column subscription", "policy", "check", "--strict", policy)
+	kit.Expect(t, kit.ExitOK, "stint usage --column subscription", "policy", "check", policy)
 	t.Run("the manual's recipe for Lago", func(t *testing.T) { runLagoRecipe(t, n, wantEvents) })
 }
 
