@@ -138,7 +138,7 @@ func TestMessagesShape(t *testing.T) {
 		{"a field twice", "name: a\nname: b\n" + top[8:] + "rules:\n" + rest, []string{`2:1+4 duplicate "name"; first defined on line 1`}},
 		{"unknown fields", top + "rules:\n" + rest + "  x: { limits: 5/1m, zebra: 1 }\ndry_run: true\nendpoints: x\n",
 			[]string{
-				`7:22+5 unknown field "zebra" | known: match, per, descriptor, replaces, envoy_name, when, exempt, key, shadow, shared, regions, failure_mode, on_split, limits, renews_on, lockout, cost, outcomes, delay, fair, overrides, denied`,
+				`7:22+5 unknown field "zebra" | known: match, per, descriptor, replaces, envoy_name, when, exempt, key, shadow, shared, regions, failure_mode, on_split, limits, renews_on, lockout, cost, outcomes, delay, on_disconnect, fair, overrides, denied`,
 				`8:1+7 unknown field "dry_run" | known: name, domain, method_override, ignore_case, count_denied, time_zone, failure_mode, on_split, client_ip, tables, jwt, attributes, key, headers, denied, exempt, rules, notify, quota_page, customer_page`,
 				`9:1+9 unknown field "endpoints" | did you mean "rules"?`}},
 		{"foreign words", top + "rules:\n" + rest + "  x: { rate: 5/1m, route: /a, dry_run: true, requests_per_unit: 3 }\n",
@@ -162,7 +162,7 @@ func TestMessagesShape(t *testing.T) {
 			[]string{`5:15+1 failure_mode must be a string, not a list`}},
 		{"a rule that is text", top + "rules:\n  x: 5/1m\n  y: all\n" + rest,
 			[]string{`6:6+4 rule "x" must be a map with a limits field | x: { limits: 5/1m }`,
-				`7:6+3 rule "y" must be a map with the fields: match, per, descriptor, replaces, envoy_name, when, exempt, key, shadow, shared, regions, failure_mode, on_split, limits, renews_on, lockout, cost, outcomes, delay, fair, overrides, denied`}},
+				`7:6+3 rule "y" must be a map with the fields: match, per, descriptor, replaces, envoy_name, when, exempt, key, shadow, shared, regions, failure_mode, on_split, limits, renews_on, lockout, cost, outcomes, delay, on_disconnect, fair, overrides, denied`}},
 		{"methods with a comma in { }", top + "rules:\n  x: { match: PUT, PATCH /a, limits: 5/1m }\n" + rest,
 			[]string{`6:20+8 inside { }, a comma ends the value of match | match: "PUT,PATCH /a"`}},
 		{"patterns with a comma in { }", top + "rules:\n  x: { match: GET /a, POST /b, limits: 5/1m }\n" + rest,

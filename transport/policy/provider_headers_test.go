@@ -25,7 +25,7 @@ func TestMessagesPublished(t *testing.T) {
 			[]string{`7:31+5 cost "1,000": must be an integer from 1 to 4294967295 | 1000`}},
 		{"two limits without a blank", begin + "  x: { limits: [100/1m,200/1h] }\n", nil},
 		{"a real field behind the comma", begin + "  x: { limits: 5/1m,000: 1 }\n",
-			[]string{`7:21+3 unknown field "000" | known: match, per, descriptor, replaces, envoy_name, when, exempt, key, shadow, shared, regions, failure_mode, on_split, limits, renews_on, lockout, cost, outcomes, delay, fair, overrides, denied`}},
+			[]string{`7:21+3 unknown field "000" | known: match, per, descriptor, replaces, envoy_name, when, exempt, key, shadow, shared, regions, failure_mode, on_split, limits, renews_on, lockout, cost, outcomes, delay, on_disconnect, fair, overrides, denied`}},
 		{"the name of a resource", begin + "  code_search: { limits: 10/1m }\n",
 			[]string{`7:3+11 rule "code_search": must contain only lowercase letters, digits and -, at most 32 characters | code-search`}},
 		{"a wildcard with a point", strings.Replace(begin, "attributes: {", "attributes: { channel: { path: channel.id },", 1) + "  x: { key: [channel], limits: 10/1m, match: \"/channels/{channel_id}\" }\n",
