@@ -121,24 +121,8 @@ type limiter struct {
 // begin applies the policies to a request. If it is allowed, begin sets the policies' response
 // headers. Otherwise it writes the whole response.
 func (l *limiter) begin(w http.ResponseWriter, r *http.Request, body *body, c *admission.Call) {
-	c.Request = requestOf(r)
-	c.Request.UntrustedPeer = hasUntrustedPeer(w)
-	if body != nil {
-		c.Request.Stream = body
-		c.Request.BodyLimit = body.limit
-		c.Unread = body
-		body.request = &c.Request
-	}
 	policies := l.Policies()
-	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
-		c.OnWait = func() <-chan struct{} { return prepareToQueue(r, body) }
-	}
-	if slices.ContainsFunc(policies, tokens.AreVerified) {
-		c.OnKeyWait = func() <-chan struct{} { return clientGone(r) }
-	}
-	if l.Tracer != nil {
-		c.Span = gate.StartSpan(r.Context(), r.Header.Get)
-	}
+	l.describe(w, r, body, c, policies)
 	l.Begin(c, policies...)
 	delete(r.Header, WouldDeny)
 	if len(c.WouldDeny) > 0 {
@@ -149,6 +133,33 @@ func (l *limiter) begin(w http.ResponseWriter, r *http.Request, body *body, c *a
 			w.Header().Set(h.Name, h.Value)
 		}
 	}
+	respondUnlessAllowed(w, r, body, c)
+}
+
+// describe fills in the call of a request. It and respondUnlessAllowed keep their large values out of the
+// frame of begin, which lies below the deepest calls of a request. An open stream keeps the stack that
+// those have needed.
+func (l *limiter) describe(w http.ResponseWriter, r *http.Request, body *body, c *admission.Call, policies []*policy.Policy) {
+	c.Request = requestOf(r)
+	c.Request.UntrustedPeer = hasUntrustedPeer(w)
+	if body != nil {
+		c.Request.Stream = body
+		c.Request.BodyLimit = body.limit
+		c.Unread = body
+		body.request = &c.Request
+	}
+	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
+		c.OnWait = func() <-chan struct{} { return prepareToQueue(r, body) }
+	}
+	if slices.ContainsFunc(policies, tokens.AreVerified) {
+		c.OnKeyWait = func() <-chan struct{} { return clientGone(r) }
+	}
+	if l.Tracer != nil {
+		c.Span = gate.StartSpan(r.Context(), r.Header.Get)
+	}
+}
+
+func respondUnlessAllowed(w http.ResponseWriter, r *http.Request, body *body, c *admission.Call) {
 	switch {
 	case c.Problem != nil:
 		if body.isRead() && body.err != nil && r.ProtoMajor == 1 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // WaitedWords names the outcomes of a request queued by a rule with `delay`: it passed, it was
@@ -46,28 +47,31 @@ func clientGone(r *http.Request) <-chan struct{} {
 // It spends nothing.
 func (l *limiter) serveQuotaPage(w http.ResponseWriter, r *http.Request) bool {
 	for _, p := range l.Policies() {
-		request := requestOf(r)
-		if !p.ShowsQuota(&request) {
-			continue
-		}
-		request.Edge = l.Edge
-		request.UntrustedPeer = hasUntrustedPeer(w)
-		if own, ok := w.(frontend); ok {
-			own.SetQuotaPage()
-		}
-		page := p.ReadQuota(l.Checker, &request, l.Clock.Now(), time.Now().Add(transport.DefaultTimeout))
-		if page == nil {
-			(&transport.Problem{
-				Status: http.StatusServiceUnavailable,
-				Detail: "quota information is temporarily unavailable",
-				Check:  -1,
-			}).Respond(w)
+		if p.ShowsQuota(new(requestOf(r))) {
+			l.writeQuotaPage(w, r, p)
 			return true
 		}
-		w.Header().Set("Content-Type", "application/json")
-		w.Header().Set("Cache-Control", "no-store")
-		_, _ = w.Write(page)
-		return true
 	}
 	return false
+}
+
+func (l *limiter) writeQuotaPage(w http.ResponseWriter, r *http.Request, p *policy.Policy) {
+	request := requestOf(r)
+	request.Edge = l.Edge
+	request.UntrustedPeer = hasUntrustedPeer(w)
+	if own, ok := w.(frontend); ok {
+		own.SetQuotaPage()
+	}
+	page := p.ReadQuota(l.Checker, &request, l.Clock.Now(), time.Now().Add(transport.DefaultTimeout))
+	if page == nil {
+		(&transport.Problem{
+			Status: http.StatusServiceUnavailable,
+			Detail: "quota information is temporarily unavailable",
+			Check:  -1,
+		}).Respond(w)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	_, _ = w.Write(page)
 }

@@ -96,9 +96,14 @@ func (l *limiter) serveStream(next http.Handler, w http.ResponseWriter, r *http.
 
 // Watch begins to watch for blocks.
 func (s *stream) Watch() {
-	if s.unwatch == nil {
-		s.unwatch = s.limiter.WatchBlocks(s.call, s.header.Clone().Values, s.block)
+	if s.unwatch != nil {
+		return
 	}
+	header := s.header
+	if frontendOf(s.w) == nil { // a handler may change it; the proxy forwards a copy
+		header = header.Clone()
+	}
+	s.unwatch = s.limiter.WatchBlocks(s.call, header.Values, s.block)
 }
 
 func (s *stream) block() {

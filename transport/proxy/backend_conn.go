@@ -101,6 +101,7 @@ func (l *backendConn) roundTrip(r *http.Request, wait time.Duration) (*http.Resp
 	var upload *uploader
 	var sent error
 	if isLong {
+		l.head.hasOtherReader = true
 		upload = l.startUpload(r, long, wait)
 	} else {
 		sent = l.write(r)
@@ -226,17 +227,25 @@ func (l *backendConn) await() error {
 	if l.waiting == nil {
 		l.waiting, l.carrier = make([]byte, usualEventSize), new(bufio.Reader)
 	}
+	l.giveUpBuffer()
+	n, err := l.Conn.Read(l.waiting)
+	l.early = l.waiting[:n]
+	l.takeBuffer()
+	_, _ = l.in.Peek(n) // it takes l.early, and cannot fail
+	return err
+}
+
+func (l *backendConn) giveUpBuffer() {
 	*l.carrier, *l.in = *l.in, bufio.Reader{}
 	l.carrier.Reset(nil)
 	responseReaders.Put(l.carrier)
 	l.carrier = nil
-	n, err := l.Conn.Read(l.waiting)
-	l.early = l.waiting[:n]
+}
+
+func (l *backendConn) takeBuffer() {
 	l.carrier = responseReaders.Get().(*bufio.Reader)
 	*l.in, *l.carrier = *l.carrier, bufio.Reader{}
 	l.in.Reset(l)
-	_, _ = l.in.Peek(n) // it takes l.early, and cannot fail
-	return err
 }
 
 // Read is called by l.in.

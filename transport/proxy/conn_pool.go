@@ -62,7 +62,7 @@ func (s *connPool) get(r *http.Request) (*backendConn, error) {
 		}
 		_ = l.Close()
 	}
-	c, err := s.dial(r.Context())
+	c, err := s.dialAside(r.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -73,6 +73,15 @@ func (s *connPool) get(r *http.Request) (*backendConn, error) {
 	l.in = responseReaders.Get().(*bufio.Reader)
 	l.in.Reset(l)
 	return l, nil
+}
+
+// dialAside dials on another goroutine. The deep calls of package net would double the stack of the
+// request's own, which an open stream keeps.
+func (s *connPool) dialAside(ctx context.Context) (c net.Conn, err error) {
+	var dialing sync.WaitGroup
+	dialing.Go(func() { c, err = s.dial(ctx) })
+	dialing.Wait()
+	return c, err
 }
 
 // maxIdleFor returns how long the connection for a request may have been idle.

@@ -6,18 +6,19 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"sync"
 )
 
 // outgoing builds the backend request from the sanitized one, without its body, and adds the forwarding
 // headers. It shares the map of the trailers, whose values arrive at the end of the body.
 func (p *Proxy) outgoing(in *http.Request) *http.Request {
-	const addedHeaders = 6
-	out := new(*in)
-	out.URL, out.Body, out.Close = new(*in.URL), nil, false
-	out.Header = make(http.Header, len(in.Header)+addedHeaders)
+	out := new(outgoingRequest)
+	out.Request, out.url = *in, *in.URL
+	out.URL, out.Body, out.Close = &out.url, nil, false
+	out.Header = outgoingHeaders.Get().(http.Header)
 	maps.Copy(out.Header, in.Header)
 	if out.Header["User-Agent"] == nil {
-		out.Header["User-Agent"] = []string{""} // otherwise net/http sends its own
+		out.set("User-Agent", "") // otherwise net/http sends its own
 	}
 	sendAsIs(in.RequestURI, out.URL)
 	peer, scheme := "", "http"
@@ -31,24 +32,47 @@ func (p *Proxy) outgoing(in *http.Request) *http.Request {
 	// other, so starting the second list here would hide the client.
 	list, elements := in.Header["X-Forwarded-For"], in.Header["Forwarded"]
 	if len(elements) > 0 || len(list) == 0 {
-		out.Header["Forwarded"] = appended(elements, forwarded(peer, scheme, in.Host))
+		out.set("Forwarded", appended(elements, forwarded(peer, scheme, in.Host)))
 	}
 	if len(list) > 0 || len(elements) == 0 {
-		out.Header["X-Forwarded-For"] = appended(list, peer)
+		out.set("X-Forwarded-For", appended(list, peer))
 	}
-	keepOrSet(out.Header, in.Header, "X-Forwarded-Host", in.Host)
-	keepOrSet(out.Header, in.Header, "X-Forwarded-Proto", scheme)
-	out.Header["Via"] = appended(in.Header["Via"], strings.TrimPrefix(in.Proto, "HTTP/")+" "+p.via)
+	if len(in.Header["X-Forwarded-Host"]) == 0 {
+		out.set("X-Forwarded-Host", in.Host)
+	}
+	if len(in.Header["X-Forwarded-Proto"]) == 0 {
+		out.set("X-Forwarded-Proto", scheme)
+	}
+	out.set("Via", appended(in.Header["Via"], strings.TrimPrefix(in.Proto, "HTTP/")+" "+p.via))
 	if p.tracer != nil {
 		p.tracer.Inject(in.Context(), out.Header)
 	}
-	return out
+	return &out.Request
 }
 
-func keepOrSet(out, in http.Header, name, value string) {
-	out[name] = in[name]
-	if len(in[name]) == 0 {
-		out[name] = []string{value}
+// An outgoingRequest has room for the parts of a request, so that they take one allocation.
+type outgoingRequest struct {
+	http.Request
+	url    url.URL
+	values [6]string // of the headers that the proxy sets
+	used   int
+}
+
+func (o *outgoingRequest) set(name, value string) {
+	o.values[o.used] = value
+	o.Header[name] = o.values[o.used : o.used+1 : o.used+1]
+	o.used++
+}
+
+// outgoingHeaders has empty maps. The forwarding headers make nearly every one outgrow its first size.
+var outgoingHeaders = sync.Pool{New: func() any { return http.Header{} }}
+
+// freeHeader takes back the header of an outgoing request that nobody reads any longer.
+func freeHeader(h http.Header) {
+	const maxKept = 64 // a map does not shrink
+	if len(h) <= maxKept {
+		clear(h)
+		outgoingHeaders.Put(h)
 	}
 }
 
@@ -66,8 +90,11 @@ func sendAsIs(uri string, u *url.URL) {
 }
 
 // appended returns a list with one more element.
-func appended(list []string, element string) []string {
-	return []string{strings.Join(append(list[:len(list):len(list)], element), ", ")}
+func appended(list []string, element string) string {
+	if len(list) == 0 {
+		return element
+	}
+	return strings.Join(list, ", ") + ", " + element
 }
 
 // forwarded returns an element of the header Forwarded (RFC 7239).
@@ -75,9 +102,8 @@ func forwarded(peer, scheme, host string) string {
 	if strings.Contains(peer, ":") {
 		peer = `"[` + peer + `]"`
 	}
-	element := "for=" + peer + ";proto=" + scheme
-	if host != "" && !strings.ContainsAny(host, `"\`) {
-		element += `;host="` + host + `"`
+	if host == "" || strings.ContainsAny(host, `"\`) {
+		return "for=" + peer + ";proto=" + scheme
 	}
-	return element
+	return "for=" + peer + ";proto=" + scheme + `;host="` + host + `"`
 }

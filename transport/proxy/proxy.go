@@ -122,8 +122,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, logged *loggedWrit
 	if held.isDownload {
 		r = asDownload(r)
 	}
-	a := &responseWriter{ResponseWriter: w, proxy: p, logged: logged, interim: acceptsInterim(r)}
-	a.untrustedPeer = p.hasUntrustedPeer(r)
+	a := p.newResponseWriter(w, r, logged)
 	r = a.watchStalls(r, held.upload)
 	defer a.stopWatchingStalls(r)
 	if why := p.clean(r); why != nil {

@@ -59,7 +59,11 @@ func (x *relay) send(r *http.Request) (*http.Response, error) {
 	if x.a.call.Work.OutwaitsClient() {
 		return x.outwaitClient(out)
 	}
-	return x.proxy.roundTrip(out, &x.head)
+	resp, err := x.proxy.roundTrip(out, &x.head)
+	if err == nil && !x.head.hasOtherReader {
+		freeHeader(out.Header)
+	}
+	return resp, err
 }
 
 // end is called when the handler returns.
@@ -70,33 +74,39 @@ func (x *relay) end(r *http.Request) {
 
 // respond passes a response to the client. If the client fails, the error is a writeError.
 func (x *relay) respond(resp *http.Response) error {
-	h := x.w.Header()
-	removeHopByHop(resp.Header, nil)
-	addHeaders(h, resp.Header)
-	announced := len(resp.Trailer)
-	if announced > 0 {
-		h["Trailer"] = []string{strings.Join(slices.Collect(maps.Keys(resp.Trailer)), ", ")}
-	}
-	isEvents := isStream(resp.Header)
-	resp.Header = nil // a stream may last for hours
+	announced, isEvents := len(resp.Trailer), isStream(resp.Header)
+	x.takeHeaders(resp)
 	x.w.WriteHeader(resp.StatusCode)
 	if err := x.copyBody(resp.Body, resp.ContentLength < 0 || isEvents, isEvents); err != nil {
 		x.proxy.log.Debug("response was interrupted", "error", err)
 		return err
 	}
 	_ = resp.Body.Close() // it frees the connection, and completes the trailers
-	if len(resp.Trailer) == 0 {
-		return nil
-	}
-	_ = x.flush() // otherwise the server would give a short body a length, which leaves no room for trailers
-	prefix := ""
-	if len(resp.Trailer) != announced {
-		prefix = http.TrailerPrefix
-	}
-	for name, values := range resp.Trailer {
-		h[prefix+name] = append(h[prefix+name], values...)
+	if len(resp.Trailer) > 0 {
+		x.setTrailers(resp.Trailer, len(resp.Trailer) == announced)
 	}
 	return nil
+}
+
+func (x *relay) takeHeaders(resp *http.Response) {
+	h := x.w.Header()
+	removeHopByHop(resp.Header, nil)
+	addHeaders(h, resp.Header)
+	if len(resp.Trailer) > 0 {
+		h["Trailer"] = []string{strings.Join(slices.Collect(maps.Keys(resp.Trailer)), ", ")}
+	}
+	resp.Header, resp.Request = nil, nil // a stream may last for hours
+}
+
+func (x *relay) setTrailers(trailers http.Header, areAnnounced bool) {
+	_ = x.flush() // otherwise the server would give a short body a length, which leaves no room for trailers
+	h, prefix := x.w.Header(), ""
+	if !areAnnounced {
+		prefix = http.TrailerPrefix
+	}
+	for name, values := range trailers {
+		h[prefix+name] = append(h[prefix+name], values...)
+	}
 }
 
 func (x *relay) flush() error { return http.NewResponseController(x.w).Flush() }

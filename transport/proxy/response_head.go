@@ -19,8 +19,10 @@ var errNoHeadMemory = errors.New("no memory for the response headers")
 // until the client has them. Over HTTP/2 they are charged once they are complete, because a connection
 // receives only one header at a time.
 type responseHead struct {
-	share  *budget.Share
-	client http.ResponseWriter // gets the 1xx responses; may be nil
+	share *budget.Share
+	// hasOtherReader says that another goroutine has got the request, and may read it at any time.
+	hasOtherReader bool
+	client         http.ResponseWriter // gets the 1xx responses; may be nil
 
 	text, fields int // of what has arrived
 	charged      int64
@@ -39,6 +41,7 @@ func (h *responseHead) forwardInterim(status int, header http.Header) {
 
 // traceInterim makes an http.Transport forward the 1xx responses of a request, until stop is called.
 func (h *responseHead) traceInterim(r *http.Request) (traced *http.Request, stop func()) {
+	h.hasOtherReader = true
 	var mu sync.Mutex // the transport reads on a goroutine of its own
 	isStopped := false
 	trace := &httptrace.ClientTrace{Got1xxResponse: func(status int, header textproto.MIMEHeader) error {

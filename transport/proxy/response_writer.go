@@ -11,7 +11,6 @@ import (
 
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/admission/machine"
-	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // A responseWriter adds the policy's headers to the response. They replace backend headers of the
@@ -20,11 +19,11 @@ import (
 type responseWriter struct {
 	http.ResponseWriter
 	proxy         *Proxy
-	interim       bool                     // the client may receive a backend's 1xx responses
-	forwarded     bool                     // the request was passed to a backend
-	quota         bool                     // the request is for the policy's quota_page
-	policyHeaders map[string]policy.Header // by canonical name
-	left          int64                    // the body bytes still to be written, if the length is known
+	interim       bool // the client may receive a backend's 1xx responses
+	forwarded     bool // the request was passed to a backend
+	quota         bool // the request is for the policy's quota_page
+	policyHeaders []policyHeader
+	left          int64 // the body bytes still to be written, if the length is known
 
 	call   *admission.Call      // from Decided until Ended
 	logged *loggedWriter        // nil without an access log and a tracer
@@ -35,6 +34,10 @@ type responseWriter struct {
 	writeStall *stallTimer // times blocked writes over HTTP/2; nil over HTTP/1, where giveUpAfter suffices
 
 	untrustedPeer bool // see policy.Request.UntrustedPeer
+}
+
+func (p *Proxy) newResponseWriter(w http.ResponseWriter, r *http.Request, logged *loggedWriter) *responseWriter {
+	return &responseWriter{ResponseWriter: w, proxy: p, logged: logged, interim: acceptsInterim(r), untrustedPeer: p.hasUntrustedPeer(r)}
 }
 
 // UntrustedPeer tells the middleware that no policy may treat the peer as a trusted proxy.
@@ -67,10 +70,29 @@ func (a *responseWriter) Decided(c *admission.Call) {
 
 // HeadersRevised is called by the middleware. A header replaces an earlier one of the same name.
 func (a *responseWriter) HeadersRevised() {
-	a.policyHeaders = make(map[string]policy.Header, len(a.call.Headers))
-	for _, h := range a.call.Headers {
-		a.policyHeaders[http.CanonicalHeaderKey(h.Name)] = h
+	a.policyHeaders = make([]policyHeader, len(a.call.Headers))
+	for i, h := range a.call.Headers {
+		a.policyHeaders[i] = policyHeader{h.Name, canonicalName(h.Name), [1]string{h.Value}}
 	}
+}
+
+// A policyHeader is a header in the forms that a response needs.
+type policyHeader struct {
+	name, canonical string
+	values          [1]string
+}
+
+// canonicalName is http.CanonicalHeaderKey, which would allocate for the default headers of a policy.
+func canonicalName(name string) string {
+	switch name {
+	case "X-RateLimit-Limit":
+		return "X-Ratelimit-Limit"
+	case "X-RateLimit-Remaining":
+		return "X-Ratelimit-Remaining"
+	case "X-RateLimit-Reset":
+		return "X-Ratelimit-Reset"
+	}
+	return http.CanonicalHeaderKey(name)
 }
 
 // Recorded does nothing. The access log and the span wait for the end of a stream.
@@ -104,20 +126,26 @@ func (a *responseWriter) SetQuotaPage() { a.quota = true }
 // finish copies the policy's headers into the response. They keep the policy's spelling, because
 // users search for X-RateLimit-Limit as the API's documentation writes it.
 func (a *responseWriter) finish() {
-	for canonical, own := range a.policyHeaders {
-		delete(a.Header(), canonical)
-		if canonical == "Content-Type" { // net/http looks it up by its canonical name
-			own.Name = canonical
+	h := a.Header()
+	for i := range a.policyHeaders {
+		own := &a.policyHeaders[i]
+		isReplaced := slices.ContainsFunc(a.policyHeaders[i+1:], func(later policyHeader) bool { return later.canonical == own.canonical })
+		switch {
+		case isReplaced:
+		case own.canonical == "Content-Type": // net/http looks it up by its canonical name
+			h[own.canonical] = own.values[:]
+		default:
+			delete(h, own.canonical)
+			h[own.name] = own.values[:]
 		}
-		a.Header()[own.Name] = []string{own.Value}
 	}
 }
 
 // finishTrailer removes backend trailers that have the name of a policy header.
 func (a *responseWriter) finishTrailer() {
-	for name := range a.policyHeaders {
-		delete(a.Header(), name)
-		delete(a.Header(), http.TrailerPrefix+name)
+	for _, own := range a.policyHeaders {
+		delete(a.Header(), own.canonical)
+		delete(a.Header(), http.TrailerPrefix+own.canonical)
 	}
 }
 

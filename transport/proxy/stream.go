@@ -117,7 +117,7 @@ func (s *stream) open(a *responseWriter, r *http.Request) {
 	if carriesMessages(r) && s.proxy.messageGate.LimitsMessages(a.call) {
 		s.waitsEnded = make(chan struct{})
 		s.limits = &messageLimits{stream: s}
-		s.limits.messages = s.proxy.messageGate.OpenMessages(a.call, r.Header.Clone().Values, s.limits.startWaiting)
+		s.limits.messages = s.proxy.messageGate.OpenMessages(a.call, r.Header.Values, s.limits.startWaiting)
 	}
 }
 

@@ -175,7 +175,7 @@ func (s *webSocket) abort() {
 // cleanUpgradeResponse removes hop-by-hop headers and duplicates of the policy's headers from a 101 response.
 func (a *responseWriter) cleanUpgradeResponse(h http.Header) {
 	keepEndToEnd(h, nil)
-	for name := range a.policyHeaders {
-		delete(h, name)
+	for _, own := range a.policyHeaders {
+		delete(h, own.canonical)
 	}
 }

@@ -27,7 +27,9 @@ func (d *Driver) WatchBlocks(c *Call, header func(name string) []string, blocked
 	admittedAt := d.decisionTime(c)
 	claims := map[string][][]byte{} // by the name of the policy, which may be replaced
 	for _, p := range d.config.Policies() {
-		claims[p.Name] = p.ValidClaims(&request, admittedAt)
+		if valid := p.ValidClaims(&request, admittedAt); len(valid) > 0 { // an empty map takes little memory
+			claims[p.Name] = valid
+		}
 	}
 	return watcher.WatchBlocks(func() {
 		// A block may name an attribute that no rule counts by. Only planning again finds such a block.
