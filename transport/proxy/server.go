@@ -95,11 +95,9 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.conns.CloseListeners()
 	p.stopQueues()
 	p.awaitListeners(ctx)
-	err := p.conns.wait(ctx, (*conn).busy)
+	_, hasDeadline := ctx.Deadline()
+	err := p.conns.wait(ctx, func(c *conn) bool { return c.busy() || (hasDeadline && c.isWebSocket()) })
 	left := p.conns.count((*conn).busy)
-	if _, hasDeadline := ctx.Deadline(); hasDeadline {
-		_ = p.conns.wait(ctx, (*conn).isWebSocket)
-	}
 	p.end(errStopping)
 	closing, stop := context.WithTimeout(context.Background(), interruptTimeout)
 	defer stop()
@@ -112,7 +110,7 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	_ = p.conns.wait(closing, (*conn).isWebSocket)
 	p.awaitHandlers()
 	p.Close()
-	if err != nil {
+	if err != nil && left > 0 {
 		return fmt.Errorf("wait for proxied requests: %d were aborted: %w", left, err)
 	}
 	return nil

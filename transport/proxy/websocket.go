@@ -63,8 +63,14 @@ func (p *Proxy) relayWebSocket(w http.ResponseWriter, r *http.Request, resp *htt
 		defer close(clientDone)
 		s.copyToBackend(from)
 	}()
-	s.copyToClient()
+	_, writeErr := p.buffers.copy(s.toClient, s.backend)
+	close(s.backendEnded)
 	defer time.AfterFunc(closeTimeout, s.abort).Stop()
+	if writeErr != nil {
+		s.abort()
+	} else {
+		s.passOnBackendEnd()
+	}
 	<-clientDone
 }
 
@@ -76,13 +82,8 @@ func withBuffered(conn net.Conn, read *bufio.Reader) io.Reader {
 	return conn
 }
 
-func (s *webSocket) copyToClient() {
-	_, writeErr := s.proxy.buffers.copy(s.toClient, s.backend)
-	close(s.backendEnded)
-	if writeErr != nil {
-		s.abort()
-		return
-	}
+// passOnBackendEnd tells the client that the backend sends no more.
+func (s *webSocket) passOnBackendEnd() {
 	if s.limits != nil {
 		s.limits.stop()
 	}
