@@ -205,3 +205,17 @@ func TestTheGuideOnMessages(t *testing.T) {
 		t.Errorf("Try returned %v and printed what the guide does not have:\n%s", err, &out)
 	}
 }
+
+func TestTryShowsTheEndOfABacklog(t *testing.T) {
+	p, problems := Parse("chat.yaml", []byte("name: chat\nkey: [ip]\nrules: { messages: { per: message, limits: 20/1s, delay: 2s } }\n"))
+	if p == nil {
+		t.Fatal(problems)
+	}
+	var out strings.Builder
+	err := Try(p, TryOptions{URL: "/ws", N: 200, Messages: true, MessageSize: 100}, &out)
+	for _, want := range []string{"# message 141, after 6s: the first denied", "backlog is too long", "199 allowed"} {
+		if err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("Try() wrote\n%s\nwith %v, want %q", &out, err, want)
+		}
+	}
+}
