@@ -31,7 +31,6 @@ func withBody(line, body string) string {
 }
 
 func TestClientsShareBackendConnections(t *testing.T) {
-	const requests = 300
 	long := `{"text":"` + strings.Repeat("x", 10_000) + `"}`
 	constant := func(request string) func(int) string { return func(int) string { return request } }
 	for name, c := range map[string]struct {
@@ -50,6 +49,7 @@ func TestClientsShareBackendConnections(t *testing.T) {
 		"names":        {func(i int) string { return withBody("PUT /"+strings.Repeat("a", i), long) }, 200, kindsToTrust + 1},
 	} {
 		t.Run(name, func(t *testing.T) {
+			requests := int(c.most) + 30
 			sockettest.Simulate(t, func(t *testing.T) {
 				var conns atomic.Int32
 				backend := unstartedBackend(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

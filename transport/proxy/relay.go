@@ -75,9 +75,10 @@ func (x *relay) end(r *http.Request) {
 // respond passes a response to the client. If the client fails, the error is a writeError.
 func (x *relay) respond(resp *http.Response) error {
 	announced, isEvents := len(resp.Trailer), isStream(resp.Header)
+	isUrgent := (resp.ContentLength < 0 || isEvents) && !forbidsBody(resp.Request, resp.StatusCode)
 	x.takeHeaders(resp)
 	x.w.WriteHeader(resp.StatusCode)
-	if err := x.copyBody(resp.Body, resp.ContentLength < 0 || isEvents, isEvents); err != nil {
+	if err := x.copyBody(resp.Body, isUrgent, isEvents); err != nil {
 		x.proxy.log.Debug("response was interrupted", "error", err)
 		return err
 	}
@@ -112,7 +113,7 @@ func (x *relay) setTrailers(trailers http.Header, areAnnounced bool) {
 func (x *relay) flush() error { return http.NewResponseController(x.w).Flush() }
 
 // copyBody copies until the body ends. With isUrgent, the headers and each part are flushed at once.
-func (x *relay) copyBody(body io.Reader, isUrgent, isEvents bool) error {
+func (x *relay) copyBody(body io.ReadCloser, isUrgent, isEvents bool) error {
 	if isUrgent {
 		_ = x.flush() // the next write fails too
 	}
@@ -136,7 +137,7 @@ func (x *relay) copyBody(body io.Reader, isUrgent, isEvents bool) error {
 	}
 }
 
-func (x *relay) copyPart(body io.Reader, isSmall, isUrgent bool) (int, error) {
+func (x *relay) copyPart(body io.ReadCloser, isSmall, isUrgent bool) (int, error) {
 	buffers := &x.proxy.buffers
 	var buffer []byte
 	if isSmall {
@@ -146,6 +147,9 @@ func (x *relay) copyPart(body io.Reader, isSmall, isUrgent bool) (int, error) {
 	}
 	defer buffers.put(buffer)
 	n, err := body.Read(buffer)
+	if err == io.EOF {
+		_ = body.Close() // a client that leaves as soon as it has the last part would cancel the connection
+	}
 	if n == 0 {
 		return 0, err
 	}
