@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -30,8 +31,10 @@ func proxyCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	other := f.String("other", "", "a second `binary` of stint to compare")
 	only := f.String("only", "", "the `names` of the workloads to run, separated by commas")
 	alone := f.Bool("alone", false, "leave out Caddy and nginx")
-	rounds := f.Int("rounds", 5, "how many `turns` each proxy gets")
+	rounds := f.Int("rounds", 3, "how many `turns` each proxy gets")
 	turn := f.Duration("turn", 2*time.Second, "the `duration` of a turn")
+	// A node returns its heap to the system while the others have their turns, and must fault it in again.
+	warmUp := f.Int("warm-up", 300, "how many `requests` each client sends before a turn")
 	parse(f, args, 0)
 	usageErrorIf(*rounds < 1 || *turn <= 0, "--rounds and --turn must be positive")
 	workloads := selectWorkloads(*only)
@@ -71,7 +74,7 @@ func proxyCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 		for round := range *rounds {
 			for i := range compared {
 				fmt.Fprintf(os.Stderr, "%s, round %d of %d\r", w.Name, round+1, *rounds)
-				compared[i].takeTurn(ctx, site, &w, *turn)
+				compared[i].takeTurn(ctx, site, &w, *warmUp, *turn)
 			}
 		}
 		for i := range compared {
@@ -96,19 +99,21 @@ func selectWorkloads(only string) (selected []proxies.Workload) {
 	return selected
 }
 
-func (p *comparedProxy) takeTurn(ctx context.Context, site *proxies.Site, w *proxies.Workload, turn time.Duration) {
+func (p *comparedProxy) takeTurn(ctx context.Context, site *proxies.Site, w *proxies.Workload, warmUp int, turn time.Duration) {
+	connections := site.Connections.Load()
+	warm := w.Send(ctx, p.Address, warmUp)
 	sending, cancel := context.WithTimeout(ctx, turn)
 	defer cancel()
-	cpu, connections, began := try.Get(p.CPU()), site.Connections.Load(), time.Now()
+	cpu, began := try.Get(p.CPU()), time.Now()
 	result := w.Send(sending, p.Address, math.MaxInt)
 	try.To(ctx.Err())
 	p.cpu = append(p.cpu, float64((try.Get(p.CPU())-cpu).Microseconds())/float64(result.OK+result.Failed))
 	p.rate = append(p.rate, float64(result.OK)/time.Since(began).Seconds())
-	if result.Failed > 0 && p.failures == 0 {
-		fmt.Fprintf(os.Stderr, "the first error of %s under %s: %v\n", p.name, w.Name, result.FirstError)
+	if err := cmp.Or(warm.FirstError, result.FirstError); err != nil && p.failures == 0 {
+		fmt.Fprintf(os.Stderr, "the first error of %s under %s: %v\n", p.name, w.Name, err)
 	}
-	p.requests += result.OK + result.Failed
-	p.failures += result.Failed
+	p.requests += warm.OK + warm.Failed + result.OK + result.Failed
+	p.failures += warm.Failed + result.Failed
 	p.connections += site.Connections.Load() - connections
 }
 
