@@ -214,19 +214,23 @@ func TestTokensAreRefundedAfterACrash(t *testing.T) {
 // The cluster restarts more often than a partition remembers the names of its generations.
 func TestAnOldSnapshotUndoesNoResetOrRelease(t *testing.T) {
 	t.Parallel()
-	c := kit.StartCluster(t, 2, "--data", t.TempDir(), "--join-wait", "100ms")
-	stays, away := c.Nodes[0], c.Nodes[1]
+	c := kit.StartCluster(t, 3, "--data", t.TempDir(), "--join-wait", "1s")
+	stays, away := c.Nodes[0], c.Nodes[2]
 	quota, slots := &batch{t: t, name: "quota", limit: "10/1d"}, &batch{t: t, name: "slots", limit: "1 concurrent max=1h"}
 	quota.spend(stays, 10)
 	slots.send(stays, 1, slots.reserving)
 	stop(t, away)
+	time.Sleep(3 * time.Second) // until the nodes expect no merge, so that the reset leaves no record
 	quota.send(stays, -(1<<32 - 1), nil)
 	slots.send(stays, 0, slots.settling)
 	for range 10 {
-		stop(t, stays)
-		restart(t, c, stays)
+		if err := c.Stop(); err != nil {
+			t.Fatal(err)
+		}
+		restart(t, c, c.Nodes[:2]...)
 	}
 	restart(t, c, away)
+	time.Sleep(3 * time.Second) // for the merge of its snapshot
 	quota.want(away, 0)
 	slots.want(away, 0)
 }
