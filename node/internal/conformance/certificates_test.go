@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"log/slog"
-	"net"
 	"net/http"
 	"testing"
 	"time"
@@ -27,7 +26,7 @@ func (n *node) startMutualTLSProxy(t *testing.T, self simnet.Host, log *slog.Log
 	t.Helper()
 	config := proxy.Config{
 		Backends: []string{apiAddress}, AnswerTimeout: time.Hour,
-		Dial: func(ctx context.Context, _, address string) (net.Conn, error) { return self.Dial(ctx, address) },
+		Dial: dialSockets(self),
 	}
 	if err := config.Fill(); err != nil {
 		t.Fatal(err)

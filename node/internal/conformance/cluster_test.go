@@ -22,6 +22,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/simnet"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport/middleware"
+	"github.com/stint-limiter/stint/transport/peer/peernet"
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
@@ -94,7 +95,7 @@ func (c *cluster) startNode(t *testing.T, index int) *node {
 		Patience: patience, MaxLines: 1 << 16, GRPC: true, Log: log,
 		Proxy: &proxy.Config{
 			Listen: n.address(proxyPort), Backends: []string{apiAddress}, AnswerTimeout: time.Hour,
-			Dial: func(ctx context.Context, _, address string) (net.Conn, error) { return self.Dial(ctx, address) },
+			Dial: dialSockets(self),
 		},
 	})
 	if err != nil {
@@ -231,4 +232,15 @@ func (n *node) run(command model.Command) error {
 	}
 	route := routes[command.Verb]
 	return n.callAdmin(route[0], route[1], body, nil)
+}
+
+// dialSockets gives a proxy connections that it can poll, without which it reuses none.
+func dialSockets(from simnet.Host) func(ctx context.Context, network, address string) (net.Conn, error) {
+	return func(ctx context.Context, _, address string) (net.Conn, error) {
+		c, err := from.Dial(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		return peernet.AsSocket(c), nil
+	}
 }
