@@ -76,7 +76,7 @@ func fieldsOf(of reflect.Type, optional bool) (list []field) {
 		f := of.Field(i)
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
-		case !f.IsExported() && !f.Anonymous: // it is not in the JSON
+		case name == "-", !f.IsExported() && !f.Anonymous: // it is not in the JSON
 		case name != "":
 			list = append(list, field{name, f.Type, optional || options != ""})
 		case f.Type.Kind() == reflect.Pointer:
