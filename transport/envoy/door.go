@@ -3,7 +3,6 @@ package envoy
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"strings"
 	"time"
 
@@ -77,24 +76,12 @@ func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckRes
 	}
 	c.Timeout = decisionTimeout(ctx)
 	if d.gate.Tracer != nil {
-		c.Span = gate.StartSpan(ctx, traceHeaders(ctx, c.Request.Header))
+		c.Span = gate.StartSpan(ctx, grpcmeta.EnvoyTraceHeaders(ctx, c.Request.Header))
 	}
 	if err := d.gate.DecideByName(c, name, d.Missing); err != nil {
 		return nil, d.refuse(ctx, err)
 	}
 	return checkResponse(c), nil
-}
-
-// traceHeaders returns the headers with the trace context. If Envoy traces requests, the call's
-// metadata names its span. Otherwise the client's own headers may name one.
-func traceHeaders(ctx context.Context, ofClient func(name string) []string) func(name string) string {
-	ofCall := grpcmeta.Header(ctx)
-	return func(name string) string {
-		if value := ofCall(name); value != "" {
-			return value
-		}
-		return strings.Join(ofClient(http.CanonicalHeaderKey(name)), ",")
-	}
 }
 
 // refuse counts an invalid call and returns its error. Nothing was spent.

@@ -116,7 +116,7 @@ func (h headers) values(name string) (values []string) {
 		values = gate.SplitJoined(values, joined)
 	}
 	if name == "X-Forwarded-For" {
-		return h.withoutPeer(values)
+		return gate.WithoutPeer(values, h.peer)
 	}
 	return values
 }
@@ -124,21 +124,4 @@ func (h headers) values(name string) (values []string) {
 // length returns Content-Length, or else Transfer-Encoding, for [gate.DeclaredLength].
 func (h headers) length() string {
 	return strings.Join(append(h.values("Content-Length"), h.values("Transfer-Encoding")...), ",")
-}
-
-// withoutPeer removes the last address of X-Forwarded-For if it is the peer's. Envoy appends it
-// before the call (use_remote_address), and a hop must not count twice.
-func (h headers) withoutPeer(values []string) []string {
-	if len(values) == 0 {
-		return nil
-	}
-	last := &values[len(values)-1]
-	comma := strings.LastIndexByte(*last, ',')
-	if ip, err := netip.ParseAddr(strings.TrimSpace((*last)[comma+1:])); err == nil && ip.Unmap() == h.peer {
-		if comma < 0 {
-			return values[:len(values)-1]
-		}
-		*last = (*last)[:comma]
-	}
-	return values
 }

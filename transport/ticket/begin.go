@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/netip"
@@ -217,44 +216,13 @@ func (d *Door) setBody(b *beginning, r *Request) {
 	case r.isGiven(): // a form that the application has parsed comes without its files
 		request.Stream, request.ContentLength = policy.WholeBody(r.bytes), max(int64(len(r.bytes)), r.Size)
 	case r.TooLong || r.Size > d.gate.MaxBody:
-		request.Stream, b.received = longBody{}, d.gate.MaxBody+1
+		request.Stream, b.received = gate.LongBody{}, d.gate.MaxBody+1
 		request.ContentLength = cmp.Or(r.Size, -1)
 	case r.Size != 0:
-		body := &unsentBody{size: r.Size}
+		body := &gate.UnsentBody{Size: r.Size}
 		request.Stream, b.call.Unread = body, body
 	}
 	b.received = max(b.received, request.ContentLength)
-}
-
-// A longBody stands for a body that is too long to send. It has no end, and is in no format that
-// policies read. So its fields are unreadable, and its size is settled afterwards.
-type longBody struct{}
-
-func (longBody) Open() io.Reader { return longBody{} }
-
-func (longBody) Read(p []byte) (int, error) {
-	clear(p)
-	return len(p), nil
-}
-
-// An unsentBody is a body that the application still has. It notes whether a policy wants it.
-type unsentBody struct {
-	size     int64
-	isWanted bool
-}
-
-func (b *unsentBody) Length() int64 { return b.size }
-
-func (b *unsentBody) Open() io.Reader {
-	b.isWanted = true
-	return policy.CutBody.Open()
-}
-
-func (b *unsentBody) Unread() *transport.Problem {
-	if b.isWanted {
-		return &admission.BodyRequired
-	}
-	return nil
 }
 
 func (d *Door) decide(b *beginning, policies []*policy.Policy) {

@@ -22,6 +22,9 @@ type Message struct {
 	into proto.Message // if set, the bytes are decoded into this message and not kept
 }
 
+// Into returns a Message that decodes into another, and accepts strings that are not UTF-8.
+func Into(m proto.Message) *Message { return &Message{into: m} }
+
 // ProtoReflect implements proto.Message.
 func (m *Message) ProtoReflect() protoreflect.Message { return m }
 

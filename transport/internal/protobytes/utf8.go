@@ -16,7 +16,7 @@ func AllowInvalidUTF8(s grpc.ServiceDesc) *grpc.ServiceDesc {
 	for i := range s.Methods {
 		handle := s.Methods[i].Handler
 		s.Methods[i].Handler = func(srv any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
-			return handle(srv, ctx, func(into any) error { return decode(&Message{into: into.(proto.Message)}) }, intercept)
+			return handle(srv, ctx, func(into any) error { return decode(Into(into.(proto.Message))) }, intercept)
 		}
 	}
 	return &s
