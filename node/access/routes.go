@@ -38,6 +38,7 @@ var Routes = map[string]Route{
 
 	// Port P+4, for gRPC: a service has one role for all of its methods.
 	"/envoy.service.ratelimit.v3.RateLimitService": {Needs: Check},
+	"/envoy.service.ext_proc.v3.ExternalProcessor": {Needs: Check},
 	"/envoy.service.auth.v3.Authorization":         {Needs: Check},
 	"/pb.gubernator.V1":                            {Needs: Check},
 	"/grpc.health.v1.Health":                       {Open: true},

@@ -13,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/envoy"
 	"github.com/stint-limiter/stint/transport/envoyrls"
+	"github.com/stint-limiter/stint/transport/extproc"
 	"github.com/stint-limiter/stint/transport/forwardauth"
 	"github.com/stint-limiter/stint/transport/gubernator"
 	"github.com/stint-limiter/stint/transport/native"
@@ -34,6 +35,7 @@ type doorSet struct {
 	rls   *envoyrls.Door   // nil without Config.GRPC
 	guber *gubernator.Door // nil without Config.GRPC
 	envoy *envoy.Door      // nil without Config.GRPC
+	proc  *extproc.Door    // nil without Config.GRPC
 
 	portal *portal.Door // nil without Config.CustomerPages
 }
@@ -73,8 +75,12 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 }
 
 // openGRPC creates the doors that need Config.GRPC. The gubernator door also serves HTTP on the
-// check port.
-func (d *doorSet) openGRPC(health func() gubernator.Health) {
+// check port. calls is the budget of the gRPC port.
+func (d *doorSet) openGRPC(health func() gubernator.Health, calls *budget.Share) {
+	processing := d.instrument("ext-proc", d.Config)
+	processing.Requests = calls
+	d.proc = extproc.New(processing)
+	d.proc.Missing = d.check.Missing
 	d.envoy = envoy.New(d.instrument("ext-authz", d.Config))
 	d.envoy.Missing = d.check.Missing
 	d.rls = envoyrls.New(d.instrument("envoy-rls", d.Config))
@@ -119,6 +125,7 @@ func (s *Server) doorStats() []admin.DoorStats {
 			batchStats("gubernator", d.guber.Stats()),
 			requestStats("envoy-rls", d.rls.Stats()),
 			requestStats("ext-authz", d.envoy.Stats()),
+			requestStats("ext-proc", d.proc.Stats()),
 		)
 	}
 	if d.portal != nil {

@@ -2,9 +2,11 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"path"
 	"strconv"
+	"time"
 
 	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
@@ -16,7 +18,7 @@ import (
 // openGRPC serves the gRPC port. Like the check port, it waits until the node can decide.
 func (s *Server) openGRPC(l net.Listener) {
 	c := grpcserver.Config{
-		Services:     []grpcserver.Service{s.doors.envoy, s.doors.rls, s.doors.guber},
+		Services:     []grpcserver.Service{s.doors.envoy, s.doors.proc, s.doors.rls, s.doors.guber},
 		Ready:        s.node.Ready,
 		IdleTimeout:  s.c.IdleTimeout,
 		Log:          s.logger("doors"),
@@ -40,6 +42,18 @@ func (s *Server) openGRPC(l net.Listener) {
 		return s.grpc.Serve(acceptqueue.Listen(l))
 	})
 }
+
+// stopGRPC finishes the calls in flight. Envoy's streams that outlast the time are closed just before its end,
+// which lets their requests go on.
+func (s *Server) stopGRPC(ctx context.Context) error {
+	deadline, _ := ctx.Deadline()
+	left := time.Until(deadline)
+	defer time.AfterFunc(left-min(left/2, closeStreamsTime), s.doors.proc.CloseStreams).Stop()
+	return s.grpc.Shutdown(ctx)
+}
+
+// closeStreamsTime is enough to settle the requests of the streams, and for Envoy to learn that they are closed.
+const closeStreamsTime = time.Second
 
 // healthForGubernator returns the response to gubernator's health check.
 func (s *Server) healthForGubernator() gubernator.Health {

@@ -20,6 +20,7 @@ var doorOfRoute = map[string]string{
 
 	"/pb.gubernator.V1/GetRateLimits":                              "gubernator",
 	"/envoy.service.auth.v3.Authorization/Check":                   "ext-authz",
+	"/envoy.service.ext_proc.v3.ExternalProcessor/Process":         "ext-proc",
 	"/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit": "envoy-rls",
 }
 

@@ -189,7 +189,7 @@ func Start(c Config) (_ *Server, err error) {
 	}, s.node.Missing, s.budgets.Of(resources.Checks, resources.Connections), s.telemetry)
 	s.openTickets()
 	if c.GRPC {
-		s.doors.openGRPC(s.healthForGubernator)
+		s.doors.openGRPC(s.healthForGubernator, s.budgets.Of(resources.GRPC, resources.Requests))
 	}
 	s.status = s.newReporter()
 	watch.Follow(s.node, func() int { return s.node.Gossip().View().CountLive() }, s.running.Done())
@@ -426,7 +426,11 @@ func (s *Server) budgetStats() []budget.Stats {
 
 // budgetFaults returns a fault for each budget that has refused something.
 func (s *Server) budgetFaults() (faults []admin.Fault) {
-	for _, r := range s.watch.Refusals(time.Now(), s.doors.begin.Tickets()) {
+	derived := []*budget.Share{s.doors.begin.Tickets()}
+	if s.doors.proc != nil {
+		derived = append(derived, s.doors.proc.Streams())
+	}
+	for _, r := range s.watch.Refusals(time.Now(), derived...) {
 		faults = append(faults, admin.Fault{Cause: "budget", Count: r.Count, Text: r.Text, Now: r.IsRecent})
 	}
 	return faults

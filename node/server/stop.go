@@ -102,10 +102,10 @@ func (s *Server) finishDoors(ctx context.Context, drain time.Duration, keep func
 	var others sync.WaitGroup
 	others.Go(func() { keep(s.stopProxy(ctx, drain)) })
 	s.drainDoors(ctx, drain)
-	s.stopTickets(ctx)
 	if s.grpc != nil {
-		others.Go(func() { keep(s.grpc.Shutdown(ctx)) })
+		others.Go(func() { keep(s.stopGRPC(ctx)) })
 	}
+	s.stopTickets(ctx)
 	if s.resp != nil {
 		others.Go(func() { keep(s.resp.Shutdown(ctx)) })
 	}

@@ -36,6 +36,8 @@ const (
 	// readWait is how long a call waits for memory. Most messages arrive with their headers, so
 	// memory is freed quickly.
 	readWait = 20 * time.Millisecond
+	// streamReadWait is the same for a StreamService, whose request would lose its cost.
+	streamReadWait = 500 * time.Millisecond
 	// maxClientStreams bounds client-streaming calls. Only reflection uses them, interactively.
 	maxClientStreams = 4
 )
@@ -56,8 +58,13 @@ func (s *Server) checkBudget(taken bool) error {
 		return nil
 	}
 	s.listener.Load().EvictLongestIdle()
-	return status.Error(codes.ResourceExhausted, "too many concurrent gRPC calls; retry shortly, or use another node")
+	return errBusy
 }
+
+var (
+	errBusy     = status.Error(codes.ResourceExhausted, "too many concurrent gRPC calls; retry shortly, or use another node")
+	errNoLength = status.Error(codes.Internal, "this version of grpc-go does not expose the message length")
+)
 
 // checkFits returns an error if a message needs more memory than all of Config.Messages.
 func (s *Server) checkFits(length, size int64) error {
@@ -95,7 +102,9 @@ type call struct {
 var evicted = status.New(codes.ResourceExhausted, "the server is busy and stopped waiting for the message; retry shortly")
 
 // begin reserves the call's slot in Config.Requests. end releases it.
-func (c *call) begin(ctx context.Context) error {
+func (c *call) begin(ctx context.Context) error { return c.server.checkBudget(c.tryBegin(ctx)) }
+
+func (c *call) tryBegin(ctx context.Context) bool {
 	var from netip.Addr
 	if p, ok := peer.FromContext(ctx); ok {
 		if tcp, ok := p.Addr.(*net.TCPAddr); ok {
@@ -105,7 +114,7 @@ func (c *call) begin(ctx context.Context) error {
 	c.ctx = ctx
 	c.slot.Begin(c.server.Requests, from, c.evict)
 	c.memory.Begin(c.server.Messages, from, c.evict)
-	return c.server.checkBudget(c.slot.Take(1))
+	return c.slot.Take(1)
 }
 
 func (c *call) end() {
@@ -152,7 +161,7 @@ var protoCodec = encoding.GetCodecV2(proto.Name)
 func (c *call) readMessage(message any) error {
 	in, ok := grpc.ServerTransportStreamFromContext(c.ctx).(transportStream)
 	if !ok {
-		return status.Error(codes.Internal, "this version of grpc-go does not expose the message length")
+		return errNoLength
 	}
 	c.slot.Await()
 	if err := in.ReadMessageHeader(c.head[:]); err != nil {

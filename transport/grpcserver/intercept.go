@@ -32,10 +32,14 @@ func (s *Server) interceptUnary(
 }
 
 // interceptStream adds authorization, budgets and panic recovery to streaming calls: the health
-// service's Watch, and reflection.
+// service's Watch, reflection, and those of a StreamService.
 func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	if err := s.guard(stream.Context(), info.FullMethod, ""); err != nil {
 		return err
+	}
+	defer s.recover(info.FullMethod, &err)
+	if service, ok := srv.(StreamService); ok {
+		return s.serveStream(service, stream)
 	}
 	if err := s.checkBudget(s.Requests.Take(1)); err != nil {
 		return err
@@ -47,7 +51,6 @@ func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.S
 			return status.Error(codes.ResourceExhausted, "too many concurrent reflection streams; retry shortly")
 		}
 	}
-	defer s.recover(info.FullMethod, &err)
 	return handler(srv, budgetedStream{stream, s})
 }
 

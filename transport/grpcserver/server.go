@@ -38,6 +38,9 @@ const (
 	// large enough, whereas a new one grows several times per call. If all workers are busy, a call
 	// gets a new goroutine.
 	workers = 128
+	// keepaliveTime is how long a connection may be silent before it is pinged. The concurrency slots of a
+	// proxy whose machine is lost are free once that has failed.
+	keepaliveTime = 30 * time.Second
 )
 
 // A Service is a gRPC integration.
@@ -86,7 +89,7 @@ type Server struct {
 	Config
 	grpc *grpc.Server
 
-	calls, clientStreams atomic.Int64  // in flight; calls counts unary calls
+	calls, clientStreams atomic.Int64  // in flight; calls counts unary calls and the streams of a StreamService
 	panics               atomic.Uint64 // see Stats
 
 	listener atomic.Pointer[budget.Listener] // nil until Serve is called
@@ -112,7 +115,7 @@ func New(c Config) *Server {
 		grpc.UnaryInterceptor(s.interceptUnary), grpc.StreamInterceptor(s.interceptStream),
 		grpc.MaxRecvMsgSize(transport.MaxRequest), grpc.MaxHeaderListSize(MaxHeader), grpc.MaxConcurrentStreams(maxStreams),
 		grpc.ConnectionTimeout(10 * time.Second),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: c.IdleTimeout, Time: 5 * time.Minute}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: c.IdleTimeout, Time: keepaliveTime}),
 		// Operators configure how often Envoy and other clients ping idle connections. By default
 		// gRPC would close a connection that pings often.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),

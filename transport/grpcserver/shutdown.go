@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// shutdownQuietPeriod is how long no unary call must be in flight before Shutdown closes the
+// shutdownQuietPeriod is how long no call must be in flight before Shutdown closes the
 // remaining connections.
 const shutdownQuietPeriod = 500 * time.Millisecond
 

@@ -221,7 +221,7 @@ func TestMessagesApplication(t *testing.T) {
 	policy := func(source string) string {
 		return "name: a\nclient_ip: { trusted_proxies: [] }\nattributes: { user: " + source + " }\nrules: { x: { key: [user, ip], limits: 5/1m } }\n"
 	}
-	const note = "3:15+4 note: user comes from the middleware's attributes or from a check; at stint proxy and /v1/auth it is absent"
+	const note = "3:15+4 note: user comes from the middleware's attributes or from a check; at stint proxy, /v1/auth and ext_proc it is absent"
 	const notTrue = ` attribute "user": application must be true; the application supplies the value under the attribute's name | user: { application: true }`
 	runMessages(t, []messageCase{
 		{"declared", policy("{ application: true }"), []string{note}},

@@ -71,7 +71,7 @@ func (d *parser) lintApplication() {
 	for i := range d.p.identity.Attributes {
 		if a := &d.p.identity.Attributes[i]; a.ComesFromApplication() {
 			d.At(yamlfile.Note, d.Reader.NameAt[i], "", "%s comes from the middleware's attributes or from a check; "+
-				"at stint proxy and /v1/auth it is absent", a.Name)
+				"at stint proxy, /v1/auth and ext_proc it is absent", a.Name)
 		}
 	}
 }

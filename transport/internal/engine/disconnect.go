@@ -37,6 +37,6 @@ func (d *parser) lintOnDisconnect(r *Rule) {
 		d.At(yamlfile.Note, r.at.name, "", "on_disconnect: wait has no effect while rule %s is a shadow rule, which must not change what the backend sees", name)
 	default:
 		d.At(yamlfile.Note, r.at.name, "", "on_disconnect: wait applies only in stint proxy: a middleware frees the slots of rule %s "+
-			"when its application ends the request, and no other integration holds any", name)
+			"when its application ends the request, and ext_proc when the client leaves", name)
 	}
 }

@@ -32,6 +32,7 @@ func (d *parser) lint() {
 	d.lintExemptsAll()
 	d.lintKeyCount()
 	d.lintIntegrations()
+	d.lintTokens()
 	d.lintCertificates()
 	d.lintApplication()
 	d.lintRedundantLimits()

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
 	"github.com/stint-limiter/stint/transport/internal/engine/expr"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
@@ -207,9 +208,20 @@ func (d *parser) lintIntegrations() {
 		}
 		if s := r.WithoutResponses(); s != "" {
 			d.At(yamlfile.Note, r.at.name, "", "rule %s needs an integration that sees the response, "+
-				"such as stint proxy or the middleware. At /v1/auth and /v1/check %s", rule, s)
+				"such as stint proxy, ext_proc or the middleware. At /v1/auth and /v1/check %s", rule, s)
 		}
 		d.lintOnDisconnect(r)
+	}
+}
+
+// lintTokens notes the first rule that counts the tokens of AI responses.
+func (d *parser) lintTokens() {
+	for _, r := range d.p.rules {
+		if r.Cost.Response.Known() && cost.NewReader(&r.Cost.Response).CountsTokens() {
+			d.At(yamlfile.Note, r.at.name, "", "behind ext_proc, Envoy cancels a request whose client leaves, so rule %s then charges an estimate",
+				yamlfile.Quote(r.Name))
+			return
+		}
 	}
 }
 

@@ -80,7 +80,7 @@ func (d *parser) lintMessageRule(r *Rule) {
 	name := yamlfile.Quote(r.Name)
 	if r == d.p.rules[slices.IndexFunc(d.p.rules, (*Rule).CountsMessages)] { // once for all such rules
 		d.At(yamlfile.Note, r.at.name, "", "only stint proxy sees messages: rules with per: message do not apply in any middleware, "+
-			"behind another proxy's check, at /v1/check or to gRPC-Web")
+			"behind another proxy's check or ext_proc, at /v1/check or to gRPC-Web")
 	}
 	if r.Denied != nil {
 		d.At(yamlfile.Note, r.at.name, "", "of denied, only the grpc- headers apply under rule %s: a WebSocket always gets close code 1008", name)

@@ -71,7 +71,7 @@ func (plan *Plan) Estimate(check int) int64 {
 // ErrPlaces means that a rule has a concurrency limit that the integration cannot enforce, because
 // it cannot tell when the request ends.
 var ErrPlaces = errors.New("policy: a rule has a concurrency limit, but this integration cannot tell when a request ends; " +
-	"use stint proxy or the middleware")
+	"use stint proxy, ext_proc or the middleware")
 
 // errConcurrencyDeny is ErrPlaces for a rule with `failure_mode: deny`.
 var errConcurrencyDeny = fmt.Errorf("%w", ErrPlaces)

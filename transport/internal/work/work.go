@@ -66,6 +66,7 @@ type Meter interface {
 	CountsTokens() bool
 	CountsSize() bool
 	CountsReceived() bool
+	CountsUpload() bool
 	// Shortfall says why a meter that CountsTokens has no reported cost, in a clause about the response.
 	Shortfall() string
 	Write(part []byte)
@@ -83,6 +84,8 @@ type Body struct {
 	Sent        int64 // bytes of the response body; -1: not known
 	Received    int64 // bytes of the request body
 	Interrupted bool  // the response body ended early
+	// MayBeLonger means that the integration has seen only the first Received bytes of the request's body.
+	MayBeLonger bool
 	// BrokeOff means that the request has ended after only Arrived bytes of its body, which declared more.
 	BrokeOff bool
 	Arrived  int64
@@ -139,6 +142,11 @@ func (w *Work) Decided() bool {
 // leaves. w may be nil.
 func (w *Work) OutwaitsClient() bool {
 	return w != nil && slices.ContainsFunc(w.reservations, func(r Reservation) bool { return r.OutwaitsClient })
+}
+
+// CountsUpload reports whether a cost is lower if the request's body breaks off.
+func (w *Work) CountsUpload() bool {
+	return slices.ContainsFunc(w.reservations, func(r Reservation) bool { return r.Upload != nil || (r.Meter != nil && r.Meter.CountsUpload()) })
 }
 
 // Needs says what an integration must observe of a response.

@@ -187,7 +187,7 @@ func (s *Set) use(policies []*policy.Policy, push int64) {
 		}
 		if texts := p.WithoutAnswers(); len(texts) > 0 && !s.seesResponses {
 			s.log.Info("rules depend on API responses", "policy", p.Name, "rules", strings.Join(texts, ". "),
-				"hint", "they need an integration that sees responses, such as stint proxy or the middleware; the rules attribute says what /v1/auth and /v1/check do instead")
+				"hint", "they need an integration that sees responses, such as stint proxy, ext_proc or the middleware; the rules attribute says what /v1/auth and /v1/check do instead")
 		}
 	}
 	if s.onChange != nil {

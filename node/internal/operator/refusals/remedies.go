@@ -9,6 +9,7 @@ var doorNames = map[string]string{
 	"check":      "/v1/check",
 	"envoy-rls":  "Envoy's rate limit service",
 	"ext-authz":  "Envoy's ext_authz",
+	"ext-proc":   "Envoy's ext_proc",
 	"gubernator": "gubernator's API",
 	"resp":       "the Redis port",
 }
@@ -20,6 +21,7 @@ var tokenPlaces = map[string]string{
 	"check":      "in the header Stint-Token, or as the token of the client library",
 	"envoy-rls":  "as stint-token in the initial_metadata of grpc_service",
 	"ext-authz":  "as stint-token in the context extensions, or in the initial_metadata of grpc_service",
+	"ext-proc":   "as stint-token in the initial_metadata of grpc_service",
 	"gubernator": "in the header or the metadata Stint-Token",
 	"resp":       "as the password of AUTH",
 }
@@ -31,6 +33,7 @@ var policyPlaces = map[string]string{
 	"check":     "the check's policy",
 	"envoy-rls": "the filter's domain",
 	"ext-authz": "the context extension policy",
+	"ext-proc":  "the gRPC metadata stint-policy",
 }
 
 func remedy(door string, cause refusal.Cause) string {

@@ -194,17 +194,30 @@ func TestCapacityIsDocumented(t *testing.T) {
 	proxy := Config{Open: func(port string) bool { return port != RESP && port != GRPC }, MaxBody: grpcProxy.MaxBody}
 	withTLS := proxy
 	withTLS.TLS = true
-	table := "| memory limit | counters | open requests | with TLS | with an HTTP/2 backend | gRPC streams | open requests beside a full table |\n" +
-		"|---|---|---|---|---|---|---|\n"
+	table := "| memory limit | counters | open requests | with TLS | with an HTTP/2 backend | gRPC streams | open requests beside a full table " +
+		"| streams of `ext_proc` |\n|---|---|---|---|---|---|---|---|\n"
 	for _, mib := range []int64{256, 512, 1024, 2048, 4096} {
 		counters := int64(planFor(mib<<20, 0, &proxy).maxEntries)
 		streams := func(c Config, entries, messages int64) string {
 			return roundedDown(newTestNode(c, mib<<20, 0, entries).openStreams(messages))
 		}
-		table += fmt.Sprintf("| %d MiB | %s | %s | %s | %s | %s | %s |\n", mib, roundedDown(counters), streams(proxy, 0, 0), streams(withTLS, 0, 0),
-			streams(proxy, 0, backendWindow), streams(proxy, 0, backendWindow+http2Window), streams(proxy, counters, 0))
+		table += fmt.Sprintf("| %d MiB | %s | %s | %s | %s | %s | %s | %s |\n", mib, roundedDown(counters), streams(proxy, 0, 0), streams(withTLS, 0, 0),
+			streams(proxy, 0, backendWindow), streams(proxy, 0, backendWindow+http2Window), streams(proxy, counters, 0),
+			roundedDown(extProcStreams(mib<<20)))
 	}
 	checkTable(t, "capacity", table)
+}
+
+// extProcStreams returns how many streams `stint serve --grpc` can hold, as package extproc counts them.
+func extProcStreams(memory int64) (streams int64) {
+	const reservedCalls, callsPerStream = 64, 2
+	serve := Config{Open: func(port string) bool { return port != RESP && port != API }, MaxBody: grpcProxy.MaxBody}
+	shares := newTestNode(serve, memory, 0, 0).Shares
+	shares.Of(Checks, Connections).Take(1) // so that it lends nothing
+	for calls := shares.Of(GRPC, Requests); calls.Has(reservedCalls+callsPerStream) && calls.Take(callsPerStream); {
+		streams++
+	}
+	return streams
 }
 
 // roundedDown returns two significant digits of n, with commas.

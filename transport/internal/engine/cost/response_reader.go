@@ -102,6 +102,9 @@ func (a *Reader) CountsSize() bool { return a.cost.Size != "" }
 // CountsReceived reports whether the cost depends on how much of the request's body has arrived.
 func (a *Reader) CountsReceived() bool { return a.cost.awaitsSize || a.CountsTokens() }
 
+// CountsUpload reports whether the cost depends on a declared size, which is too high if the body breaks off.
+func (a *Reader) CountsUpload() bool { return a.cost.isSizeDeclared }
+
 // Measure is Hits, with what the integration has seen of the bodies. It implements work.Meter.
 func (a *Reader) Measure(status int, header func(name string) []string, body work.Body) (hits int64, reported bool) {
 	a.body = body
@@ -171,7 +174,7 @@ type responseInputs struct {
 	status    int
 	header    func(name string) []string
 	captured  []any
-	estimated bool // a token count was not final
+	estimated bool // a token count or a size was not final
 }
 
 func (in *responseInputs) Value(i int) any {
@@ -179,6 +182,7 @@ func (in *responseInputs) Value(i int) any {
 	switch {
 	case input.Var == expr.Size && in.cost.awaitsSize:
 		start, _ := in.captured[i].(int64)
+		in.estimated = in.estimated || in.body.MayBeLonger
 		return max(start, in.body.Received)
 	case input.Var == expr.Size && in.cost.isSizeDeclared && in.body.BrokeOff:
 		return in.body.Arrived
@@ -195,10 +199,11 @@ func (in *responseInputs) Value(i int) any {
 			return expr.PrunedJSON(in.values[i])
 		}
 	default:
-		in.estimated = !in.usage.isComplete() || in.body.Interrupted
+		isIncomplete := !in.usage.isComplete() || in.body.Interrupted
+		in.estimated = in.estimated || isIncomplete
 		// The model has not run for a request that the API refused.
 		refused := in.status >= 400 && !in.body.Interrupted
-		return in.usage.count(strings.TrimPrefix(input.Var, expr.Tokens), in.estimated && !refused, in.body.Received)
+		return in.usage.count(strings.TrimPrefix(input.Var, expr.Tokens), isIncomplete && !refused, in.body.Received)
 	}
 	return expr.Absent
 }

@@ -1,0 +1,196 @@
+package extproc
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	proc "github.com/envoyproxy/go-control-plane/envoy/service/ext_proc/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/stint-limiter/stint/transport/grpcserver"
+	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
+	"github.com/stint-limiter/stint/transport/internal/protobytes"
+	"github.com/stint-limiter/stint/transport/internal/work"
+	"github.com/stint-limiter/stint/transport/lifetime"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// A phase is what a stream waits for.
+type phase uint8
+
+const (
+	awaitingRequest phase = iota
+	// awaitingBody: nothing is decided, because the policy reads the request's body.
+	awaitingBody
+	// awaitingHeaders: the request has ended for Stint, and only its response lacks the policy's headers.
+	awaitingHeaders
+	// running: the request has reservations, and its response has not started.
+	running
+	// responding: its response has started.
+	responding
+	// done: Stint needs nothing more, and closes the stream.
+	done
+)
+
+// An exchange is one stream.
+type exchange struct {
+	door    *Door
+	stream  *grpcserver.Stream
+	wasHeld bool // see Door.hold
+
+	// mu protects the remaining fields, and is held while a message is handled. Timers and the node's shutdown
+	// take it too.
+	mu      sync.Mutex
+	phase   phase
+	request policy.Request
+	call    *admission.Call // not nil while running or responding
+	headers []policy.Header // for the response, while awaitingHeaders
+
+	// These are valid while running or responding.
+
+	received     int64 // bytes of the request's body
+	countsUpload bool  // Envoy sends that body in parts, and its last one is to come
+	status       int   // of the response, or 0
+	response     http.Header
+	awaitsCode   bool // it is a gRPC response, whose status comes in its trailers
+	streamsBody  bool // Envoy was asked for its body
+	decompressor *work.Decompressor
+	timer        *time.Timer // renews the slots, and starts the watch for blocks
+	unwatch      func()
+}
+
+// serve handles messages until either side needs no more.
+func (x *exchange) serve() error {
+	for {
+		var in proc.ProcessingRequest
+		err := x.stream.Receive(protobytes.Into(&in))
+		isSkipped := errors.Is(err, grpcserver.ErrTooLong) || errors.Is(err, grpcserver.ErrNoMemory)
+		switch {
+		case errors.Is(err, grpcserver.ErrMalformed):
+			return x.refuse(err)
+		case err != nil && !isSkipped:
+			return nil // Envoy has ended the stream, as it does at the end of every request
+		}
+		if isDone, err := x.handle(&in, err); isDone || err != nil {
+			return err
+		}
+	}
+}
+
+// handle answers one message. skipped says why it could not be read, or is nil.
+func (x *exchange) handle(in *proc.ProcessingRequest, skipped error) (isDone bool, err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	switch {
+	case x.phase == done:
+	case skipped != nil:
+		x.onSkipped(skipped)
+	case in.ObservabilityMode:
+		err = errors.New("the filter has observability_mode, in which Envoy ignores every verdict")
+	case x.phase == awaitingRequest && in.GetRequestHeaders() != nil:
+		err = x.onRequestHeaders(in)
+	case x.phase == awaitingBody && in.GetRequestBody() != nil:
+		err = x.onWholeBody(in.GetRequestBody())
+	case x.phase == awaitingBody && in.GetRequestTrailers() != nil: // the body is empty
+		x.request.Stream, x.request.ContentLength = nil, 0
+		err = x.decide(trailersOfRequest)
+	case x.phase == awaitingBody && in.GetResponseHeaders() != nil:
+		err = errors.New("a request has passed without a verdict, because Envoy did not send its body: set allow_mode_override: true")
+	case x.phase == awaitingRequest || x.phase == awaitingBody:
+		err = fmt.Errorf("the stream has %s before a verdict: the filter must send request headers", nameOf(in))
+	default:
+		err = x.follow(in)
+	}
+	if err != nil {
+		return true, x.refuse(err)
+	}
+	return x.phase == done, nil
+}
+
+// follow handles a message of an allowed request. Envoy's own configuration may send more than was asked for.
+func (x *exchange) follow(in *proc.ProcessingRequest) error {
+	switch {
+	case in.GetRequestBody() != nil:
+		x.onUpload(in.GetRequestBody())
+	case in.GetRequestTrailers() != nil:
+		x.countsUpload = false
+		x.send(trailersOfRequest.answer(nil))
+	case in.GetResponseHeaders() != nil && x.phase == awaitingHeaders:
+		x.send(responseHeadersAnswer(x.headers))
+		x.phase = done
+	case in.GetResponseHeaders() != nil && x.phase == running:
+		return x.onResponseHeaders(in)
+	case in.GetResponseBody() != nil && x.phase == responding:
+		x.onResponseBody(in.GetResponseBody())
+	case in.GetResponseTrailers() != nil && x.phase == responding:
+		x.onResponseTrailers(in.GetResponseTrailers())
+	default:
+		return fmt.Errorf("the stream has %s out of order", nameOf(in))
+	}
+	return nil
+}
+
+// onSkipped handles a message that was too large to read. An error would make Envoy fail open, so a
+// request without a verdict gets one.
+func (x *exchange) onSkipped(why error) {
+	switch {
+	case x.phase == awaitingBody && errors.Is(why, grpcserver.ErrTooLong):
+		x.setLongBody(x.door.gate.MaxBody + 1)
+		if x.decide(bodyOfRequest) != nil {
+			x.deny(&overloaded)
+		}
+	case x.phase == awaitingRequest || x.phase == awaitingBody:
+		x.door.gate.Count.Unavailable.Add(1)
+		x.deny(&overloaded)
+	default:
+		x.abandon(lifetime.Stopped)
+	}
+}
+
+// send ignores errors, because the next Receive gets them too.
+func (x *exchange) send(out *proc.ProcessingResponse) { _ = x.stream.SendMsg(out) }
+
+// refuse counts an invalid stream, and returns the error that ends it.
+func (x *exchange) refuse(err error) error {
+	g := x.door.gate
+	g.Count.Bad.Add(1)
+	g.Refused.Report(grpcmeta.Peer(x.stream.Context()), err)
+	return status.Error(codes.InvalidArgument, err.Error())
+}
+
+// stop ends the stream because the node shuts down.
+func (x *exchange) stop() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.phase == awaitingBody {
+		x.applyFailureMode()
+	}
+	x.abandon(lifetime.Stopped)
+	x.stream.Close()
+}
+
+// finish ends the request of a stream that has ended, in whatever way.
+func (x *exchange) finish() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.wasHeld {
+		defer x.door.letGo(x)
+	}
+	if x.call != nil {
+		x.onClosed()
+	}
+	x.phase = done
+}
+
+func nameOf(in *proc.ProcessingRequest) string {
+	m := in.ProtoReflect()
+	if field := m.WhichOneof(m.Descriptor().Oneofs().ByName("request")); field != nil {
+		return string(field.Name())
+	}
+	return "an empty message"
+}

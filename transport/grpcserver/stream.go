@@ -1,0 +1,114 @@
+package grpcserver
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+)
+
+// A StreamService is a [LongService] whose streams each stand for one request. They count as calls in flight,
+// and their messages draw on the budgets one at a time.
+//
+// Unstable: exported for Stint's own packages.
+type StreamService interface {
+	LongService
+	// ServeStream takes the place of the handlers of its streaming methods.
+	ServeStream(*Stream) error
+}
+
+// The errors of [Stream.Receive] after which the stream is still open.
+//
+// Unstable: exported for Stint's own packages.
+var (
+	ErrTooLong   = errors.New("the message is longer than this node reads")
+	ErrNoMemory  = errors.New("the memory for messages is exhausted")
+	ErrMalformed = errors.New("the message is malformed")
+)
+
+// A Stream is a call of a [StreamService]. Use Receive in place of RecvMsg.
+//
+// Unstable: exported for Stint's own packages.
+type Stream struct {
+	grpc.ServerStream
+	in       transportStream
+	call     call
+	hasBegun bool // the first message has arrived
+}
+
+func (s *Server) serveStream(service StreamService, stream grpc.ServerStream) error {
+	in, ok := grpc.ServerTransportStreamFromContext(stream.Context()).(transportStream)
+	if !ok {
+		return errNoLength
+	}
+	own := &Stream{ServerStream: stream, in: in, call: call{server: s, maxLength: service.MaxMessage()}}
+	c := &own.call
+	c.evict = c.interrupt
+	defer c.end()
+	// No connection is evicted to make room, because its streams would lose the costs of their requests.
+	if !c.tryBegin(stream.Context()) {
+		return errBusy
+	}
+	s.calls.Add(1)
+	defer s.calls.Add(-1)
+	return service.ServeStream(own)
+}
+
+// Receive reads the next message, and returns the memory of the last one.
+func (s *Stream) Receive(message any) error {
+	c := &s.call
+	c.memory.Give(math.MaxInt64)
+	if !s.hasBegun {
+		c.slot.Await() // later, a stream is silent for as long as its request runs
+	}
+	if err := s.in.ReadMessageHeader(c.head[:]); err != nil {
+		return err
+	}
+	s.hasBegun = true
+	defer c.slot.Pause()
+	length := int64(binary.BigEndian.Uint32(c.head[1:]))
+	size := MessageMemory(length)
+	switch {
+	case c.head[0] != 0:
+		return fmt.Errorf("%w: it is compressed", ErrMalformed)
+	case length > c.maxLength || c.server.checkFits(length, size) != nil:
+		return s.skip(length, ErrTooLong)
+	case !c.memory.TakeSoon(size, streamReadWait):
+		return s.skip(length, ErrNoMemory)
+	}
+	c.memory.Await()
+	defer c.memory.Pause()
+	data, err := c.readChunks(s.in, int(length))
+	if err != nil {
+		return err
+	}
+	whole := data.MaterializeToBuffer(mem.DefaultBufferPool())
+	data.Free()
+	defer whole.Free()
+	if err := protoCodec.Unmarshal(mem.BufferSlice{whole}, message); err != nil {
+		return fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	return nil
+}
+
+// skip discards a message in pieces that need no budget, and returns why.
+func (s *Stream) skip(length int64, why error) error {
+	s.call.slot.Await()
+	for ; length > 0; length -= smallMessage {
+		data, err := s.in.Read(int(min(length, smallMessage)))
+		if err != nil {
+			return err
+		}
+		data.Free()
+		s.call.slot.Received(smallMessage)
+	}
+	return why
+}
+
+// Close ends the stream with the status OK, and makes Receive fail. It may be called on any goroutine.
+func (s *Stream) Close() { _ = s.in.WriteStatus(status.New(codes.OK, "")) }
