@@ -47,7 +47,7 @@ func (a *audit) mayLoseSlot(e *entry) bool {
 			return a.meetsFailover(w) && a.Faults[len(a.Faults)-1].end()-a.Faults[0].At.duration()+renewsEvery+2*checkTimeout >= r.slotTime()
 		case !a.meetsFailover(w) && !a.mayLoseReport(e) && !(e.Door == ticketDoor && a.meetsFailover(route{reportsTo(e.Node), w.holder, false, w.from, w.until})):
 			return false
-		case e.Door == proxyDoor || e.Door == embeddedDoor: // a node takes a free slot if its own is gone
+		case e.Door == proxyDoor || e.Door == embeddedDoor || e.Door == envoyDoor: // a node takes a free slot if its own is gone
 			return a.rivals(r, e) >= r.Concurrent
 		}
 		return true

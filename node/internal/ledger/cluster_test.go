@@ -31,10 +31,11 @@ const (
 
 // A cluster is a set of complete nodes, and the backend behind them.
 type cluster struct {
-	t       *testing.T
-	network *simnet.Network
-	nodes   []*node
-	servers []*http.Server
+	t           *testing.T
+	network     *simnet.Network
+	nodes       []*node
+	servers     []*http.Server
+	connections []io.Closer // of envoyDoor
 	// outages counts the backendDown events in progress. Meanwhile proxies cannot connect.
 	outages atomic.Int32
 	links   links
@@ -149,6 +150,9 @@ func (c *cluster) serve(address string, handler http.Handler) {
 func (c *cluster) stop() {
 	for _, s := range c.servers {
 		s.Close()
+	}
+	for _, conn := range c.connections {
+		conn.Close()
 	}
 	for _, one := range c.clients {
 		one.Close()

@@ -1,7 +1,8 @@
 // Package ledger tests the lifetime of requests. It has only tests.
 //
 // Whole nodes serve many requests at once in simulated time, through each door (doors_test.go): the proxy;
-// the Go middleware on a node, on a wrapped node and on the Go client; /v1/begin and /v1/end; checks with
+// the Go middleware on a node, on a wrapped node and on the Go client; /v1/begin and /v1/end; Envoy's ext_proc; checks with
+//
 // wait_ms; and gubernator's API. Clients leave, the backend fails, and an operator resets, blocks and
 // pushes. The clients and the backend keep a ledger of what was sent, served and used. When everything has
 // ended, the audit compares Stint with that ledger:

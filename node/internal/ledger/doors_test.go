@@ -18,6 +18,7 @@ import (
 
 var ports = map[door]int{
 	proxyDoor: 8080, embeddedDoor: 8081, wrappedDoor: 8082, clientDoor: 8083, ticketDoor: 8084, checkDoor: 8085, gubernatorDoor: 8086,
+	envoyDoor: 8087,
 }
 
 // addressOf returns where clients reach a door.
@@ -48,6 +49,7 @@ func (c *cluster) startApplications(s *scenario, index int) {
 		wrappedDoor:  limited(wrapper{n.Server}, n.Policies),
 		clientDoor:   limited(c.newClient(s, index), func() []*policy.Policy { return []*policy.Policy{own} }),
 		ticketDoor:   c.ticketed(index),
+		envoyDoor:    c.processed(n),
 		checkDoor:    c.asking(n, c.check),
 		gubernatorDoor: c.asking(n, func(ctx context.Context, n *node, e *entry) (verdict, error) {
 			return c.getRateLimit(ctx, n, s.rulesOf(e.Path)[0], e)

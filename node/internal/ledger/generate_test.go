@@ -28,7 +28,7 @@ func generate(seed uint64) *scenario {
 
 // scenarioWithAllDoors draws a scenario in which some paths have the doors that a whole path must use.
 func (g generator) scenarioWithAllDoors() *scenario {
-	s := g.scenario(proxyDoor, proxyDoor, proxyDoor, embeddedDoor, ticketDoor)
+	s := g.scenario(proxyDoor, proxyDoor, proxyDoor, embeddedDoor, ticketDoor, envoyDoor)
 	doors := map[string]door{}
 	for i := range s.Requests {
 		q := &s.Requests[i]

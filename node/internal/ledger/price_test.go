@@ -77,7 +77,7 @@ func (r *rule) answered(status, cost int) int {
 // cost returns the final cost of a request under a rule.
 func (a *audit) cost(r *rule, e *entry) span {
 	abandoned := exactly(r.reserved())
-	if r.BySize && e.wasServed && e.ClientLeaves == beforeResponse {
+	if r.BySize && e.wasServed && e.ClientLeaves == beforeResponse && e.Door != envoyDoor { // Envoy gives the size only with a response
 		abandoned = exactly(uploadSize) // the backend has read it
 	} else if r.BySize {
 		abandoned.high = uploadSize
@@ -119,11 +119,13 @@ func (a *audit) cost(r *rule, e *entry) span {
 
 // estimated returns how many of an account's hits no response has reported.
 func (a *audit) estimated(c *account) (hits span) {
-	if c.Estimate == 0 {
-		return exactly(0)
-	}
 	for _, e := range c.entries {
 		switch cost := a.cost(c.rule, e); {
+		case c.BySize && e.Door == envoyDoor && e.ClientLeaves == beforeResponse:
+			hits = hits.plus(cost)
+		case c.BySize && e.Door == envoyDoor && !e.complete:
+			hits = hits.plus(exactly(0).or(cost))
+		case c.Estimate == 0:
 		case a.mayBeUnreported(e):
 			hits = hits.plus(exactly(0).or(cost))
 		case e.Cost == 0:

@@ -74,6 +74,7 @@ const (
 	// use it, or none.
 	clientDoor     door = "client"
 	ticketDoor     door = "ticket"     // middleware that calls /v1/begin and /v1/end
+	envoyDoor      door = "envoy"      // Envoy's ext_proc filter
 	checkDoor      door = "check"      // an application that calls /v1/check with wait_ms, and cannot settle
 	gubernatorDoor door = "gubernator" // an application that calls GetRateLimits
 )

@@ -38,7 +38,7 @@ func withStreams(t *testing.T, s *scenario, node int, test func(*testing.T, *slo
 	var requests []request
 	for i := range 36 {
 		requests = append(requests, request{
-			Node: node, Door: []door{proxyDoor, embeddedDoor, ticketDoor}[i%3],
+			Node: node, Door: []door{proxyDoor, embeddedDoor, ticketDoor, envoyDoor}[i%4],
 			Path: "/stream", IP: "198.51.100.1", User: fmt.Sprint("u", i), Status: http.StatusOK, Stream: streamTime,
 		})
 	}
