@@ -96,7 +96,7 @@ func (s *setup) envoyBootstrap() envoyConfig {
 	return parseEnvoy(s.t, s.withPods(text))
 }
 
-var envoyTimeouts = regexp.MustCompile(`"((connect_)?timeout)":"[0-9.]+s"`)
+var envoyTimeouts = regexp.MustCompile(`"((connect_|message_)?timeout)":"[0-9.]+s"`)
 
 func (s *setup) runEnvoy(c envoyConfig) proc.Spec {
 	s.t.Helper()

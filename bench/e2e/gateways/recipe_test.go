@@ -41,6 +41,9 @@ var checkRecipes = []recipe{
 	{name: "Envoy Gateway", page: "envoy.md", program: "envoy", configure: envoyGateway, redirectsEscapedSlashes: true},
 	{name: "Istio", page: "envoy.md", program: "envoy", configure: istio},
 	{name: "Contour", page: "envoy.md", program: "envoy", configure: contour},
+	{name: "Envoy's ext_proc", page: "envoy-ext-proc.md", program: "envoy", configure: envoyExtProc},
+	{name: "Envoy Gateway with ext_proc", page: "envoy-ext-proc.md", program: "envoy", configure: envoyGatewayExtProc},
+	{name: "Istio with ext_proc", page: "envoy-ext-proc.md", program: "envoy", configure: istioExtProc},
 	{name: "Traefik", page: "traefik.md", program: "traefik", configure: traefik()},
 	// Clients have the addresses of a load balancer that passes all their headers on.
 	{name: "Traefik behind a load balancer", row: "Traefik", page: "traefik.md", program: "traefik",

@@ -28,7 +28,7 @@ const (
 // An API is a mock that keeps a ledger. The request's model says how it behaves:
 //
 //	held        the stream stops after its first text, until Release
-//	broken      the connection closes after the first text
+//	broken      the stream stops after its first text, and its connection closes at GET /break
 //	compacting  a message has a compaction
 type API struct {
 	URL string
@@ -93,6 +93,10 @@ type request struct {
 }
 
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/break" { // Envoy would respond with 502 to a stream that breaks before it has passed on the headers
+		a.Release(r.Header.Get(CallerHeader) + r.URL.Path)
+		return
+	}
 	var in request
 	respond, isKnown := routes[r.URL.Path]
 	if body, err := io.ReadAll(r.Body); err != nil || json.Unmarshal(body, &in) != nil || !isKnown {
@@ -111,6 +115,10 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	writeEvents(w, out.start)
 	switch in.Model {
 	case "broken":
+		select {
+		case <-a.releaseOf(caller + "/break"):
+		case <-r.Context().Done():
+		}
 		panic(http.ErrAbortHandler)
 	case "held":
 		select {

@@ -31,6 +31,7 @@ func Policy(t *testing.T) string {
 	return strings.NewReplacer(
 		"trusted_proxies: []", "trusted_proxies: [127.0.0.1]",
 		"key: [ip]", "attributes: { caller: { header: "+CallerHeader+" } }\nkey: [caller]",
+		"limits: 1000000/1h", fmt.Sprintf("limits: 1000000/1h\n    overrides: [{ key: { caller: parallel }, limits: %d/1h }]", parallelBudget),
 	).Replace(kit.RecipeBlock(t, "ai-tokens.md", "yaml", 0)) + `  paced:
     when: { caller: [openai-retry, anthropic-retry] }
     limits: 1/2s
@@ -81,9 +82,17 @@ var scenarios = map[string]scenario{
 	"anthropic-spent": {"RateLimitError", "200 200 429", 2 * totalTokens, false},
 }
 
+// Cancellation says what an integration does with a stream whose client leaves.
+type Cancellation bool
+
+const (
+	ReadsOn Cancellation = false // so that the tokens are known
+	Cancels Cancellation = true
+)
+
 // RunSDKs runs all scenarios against url, where an integration of the node passes requests on to the API.
 // It compares what the SDKs see, the API's ledger and the node's usage report. python must have the SDKs.
-func RunSDKs(t *testing.T, python, url string, api *API, node *proc.Node) {
+func RunSDKs(t *testing.T, python, url string, api *API, node *proc.Node, onLeave Cancellation) {
 	t.Helper()
 	names := slices.Sorted(maps.Keys(scenarios))
 	var stderr strings.Builder
@@ -104,6 +113,12 @@ func RunSDKs(t *testing.T, python, url string, api *API, node *proc.Node) {
 		more, s := max(len(seen[name].Statuses)-3, 0), due[name]
 		s.statuses, s.hits = strings.Repeat("200 ", more)+s.statuses, s.hits+more*totalTokens
 		due[name] = s
+	}
+	for name, s := range due {
+		if onLeave == Cancels && strings.HasSuffix(name, "-cancel") {
+			s.hits, s.isEstimate = leastReserved, true
+			due[name] = s
+		}
 	}
 	for _, name := range names {
 		api.Release(name) // the process has ended, so the clients that canceled are gone for certain

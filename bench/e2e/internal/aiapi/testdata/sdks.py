@@ -8,6 +8,7 @@ Each scenario is a caller of its own. The output is a JSON object with what each
 import functools
 import json
 import sys
+import urllib.request
 
 import anthropic
 import openai
@@ -71,8 +72,10 @@ def cancel(stream):
     return first
 
 
-def until_error(stream):
-    text = ""
+def until_error(c, stream):
+    """Reads the first text, and has the API break the stream."""
+    text = next(stream)
+    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(urllib.request.Request(c.url + "/break", headers={"X-Caller": c.name}))
     try:
         for part in stream:
             text += part
@@ -101,7 +104,7 @@ SCENARIOS = {
     "openai-chat-stream": lambda c: "".join(chat_stream(c)),
     "openai-chat-stream-without-usage": lambda c: "".join(chat_stream(c, stream_options=openai.omit)),
     "openai-chat-cancel": lambda c: cancel(chat_stream(c, "held")),
-    "openai-chat-broken": lambda c: until_error(chat_stream(c, "broken")),
+    "openai-chat-broken": lambda c: until_error(c, chat_stream(c, "broken")),
     "openai-response": lambda c: c.openai().responses.create(model="m", input="Say hello").output_text,
     "openai-response-stream": lambda c: "".join(response_stream(c)),
     "openai-response-cancel": lambda c: cancel(response_stream(c, "held")),
@@ -112,7 +115,7 @@ SCENARIOS = {
     "anthropic-message": message,
     "anthropic-stream": lambda c: "".join(message_stream(c)),
     "anthropic-cancel": lambda c: cancel(message_stream(c, "held")),
-    "anthropic-broken": lambda c: until_error(message_stream(c, "broken")),
+    "anthropic-broken": lambda c: until_error(c, message_stream(c, "broken")),
     "anthropic-compaction": compacting_stream,
     "anthropic-count": lambda c: str(c.anthropic().messages.count_tokens(model="m", messages=PROMPT).input_tokens),
     "anthropic-retry": lambda c: until_retried(message, c),
