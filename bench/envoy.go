@@ -18,7 +18,7 @@ import (
 
 // envoyServers are the same Envoy in front of the same API, with different limiters. The CPU time of
 // a row is that of its limiter alone.
-const envoyServers = "backend,envoy,envoy-ratelimit,stint-envoy-rls,stint-envoy-ext-authz"
+const envoyServers = "backend,envoy,envoy-ratelimit,stint-envoy-rls,stint-envoy-ext-authz,stint-envoy-ext-proc"
 
 // envoyCommand compares what Stint and envoyproxy/ratelimit add to a request through Envoy.
 func envoyCommand(ctx context.Context, f *flag.FlagSet, args []string) {
@@ -45,6 +45,17 @@ const (
   "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz,
   transport_api_version: V3, encode_raw_headers: true, status_on_error: { code: InternalServerError },
   grpc_service: { envoy_grpc: { cluster_name: limiter }, timeout: 1s } } },`
+
+	// extProcFilters are those of the manual.
+	extProcFilters = `{ name: envoy.filters.http.ext_proc, typed_config: {
+  "@type": type.googleapis.com/envoy.extensions.filters.http.ext_proc.v3.ExternalProcessor,
+  grpc_service: { envoy_grpc: { cluster_name: limiter }, initial_metadata: [{ key: stint-headers, value: metadata }] },
+  allow_mode_override: true, message_timeout: 3s, request_attributes: [source.address],
+  metadata_options: { receiving_namespaces: { untyped: [stint] } } } },
+{ name: lua, typed_config: { "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua, default_source_code: { inline_string: "
+  function envoy_on_response(handle)
+    for name, value in pairs(handle:streamInfo():dynamicMetadata():get('stint') or {}) do handle:headers():replace(name, value) end
+  end" } } },`
 )
 
 // envoyConfig takes the listener's address, a filter, and the endpoints of the API and of the limiter.
@@ -108,7 +119,7 @@ func (l *testbed) envoyWithRatelimit() *server {
 	return s
 }
 
-// envoyWithStint calls all nodes in turn. Both filters share one cluster, so that no idle one takes CPU time.
+// envoyWithStint calls all nodes in turn. All filters share one cluster, so that no idle one takes CPU time.
 func (l *testbed) envoyWithStint(name, filter string) *server {
 	var s server
 	if i := slices.IndexFunc(l.servers, func(s *server) bool { return strings.HasPrefix(s.name, "stint-envoy-") }); i >= 0 {

@@ -39,7 +39,7 @@ func (o *options) flags(f *flag.FlagSet) {
 			"Stint's other integrations: stint-auth, stint-resp, stint-gubernator, stint-rls, stint-ext-authz; "+
 			"proxies: backend (no proxy), reverseproxy, caddy, stint-proxy, "+
 			"stint-proxy-header and stint-proxy-jwt (both with tokens), stint-nginx, stint-nginx-keepalive; "+
-			"behind Envoy: envoy (no limiter), envoy-ratelimit, stint-envoy-rls, stint-envoy-ext-authz; "+
+			"behind Envoy: envoy (no limiter), envoy-ratelimit, stint-envoy-rls, stint-envoy-ext-authz, stint-envoy-ext-proc; "+
 			"with tracing or the access log: stint-traced, stint-unsampled, stint-proxy-traced, stint-proxy-logged")
 	f.IntVar(&o.callers, "callers", 64, "number of concurrent callers")
 	f.IntVar(&o.port, "port", 0, "`port` of the first node; each further node adds 10 (0: any free ports)")
