@@ -272,6 +272,9 @@ func (l *backendConn) Read(b []byte) (int, error) {
 
 // isQuiet reports whether the connection is open, and has nothing to read.
 func (l *backendConn) isQuiet() bool {
+	if !socket.CanPoll(l.raw) {
+		return false
+	}
 	isEmpty := socket.Quiet(l.raw)
 	if _, isSecure := l.Conn.(*tls.Conn); isEmpty && !isSecure {
 		return true
