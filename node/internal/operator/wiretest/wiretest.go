@@ -115,7 +115,7 @@ func (f *filler) fill(v reflect.Value) {
 		}
 	case kind == reflect.Struct:
 		for i := range v.NumField() {
-			if v.Type().Field(i).IsExported() {
+			if field := v.Type().Field(i); field.IsExported() && field.Tag.Get("json") != "-" {
 				f.fill(v.Field(i))
 			}
 		}
