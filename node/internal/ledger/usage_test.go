@@ -96,11 +96,25 @@ func (a *audit) checkDeniedUsage(accounts []*account, rows []server.HistoryRow) 
 	}
 	for _, e := range a.entries {
 		allowed := a.allowed(e)
-		want[e.Path] = want[e.Path].plus(a.reported(e, span{1 - allowed.high, (1 - allowed.low) * len(a.rulesOf(e.Path))}))
+		denied := a.reported(e, span{1 - allowed.high, (1 - allowed.low) * len(a.rulesOf(e.Path))})
+		if a.mayBeCachedDenial(e) {
+			denied.low = 0
+		}
+		want[e.Path] = want[e.Path].plus(denied)
 	}
 	for path, want := range want {
 		if !want.has(got[path]) {
 			a.report("usage: the rules of %s have %d denied, want %v", path, got[path], want)
 		}
 	}
+}
+
+// mayBeCachedDenial reports whether the Go client may have repeated an earlier denial. The manual says that it
+// does so for a second, and that reports omit those.
+func (a *audit) mayBeCachedDenial(e *entry) bool {
+	first := slices.IndexFunc(a.entries, func(other *entry) bool {
+		isSameClient := other.Door == clientDoor && other.Node == e.Node && other.Path == e.Path
+		return isSameClient && !other.wasServed && other.sent <= e.lastMoment() && e.sent <= other.lastMoment()+time.Second
+	})
+	return e.Door == clientDoor && first >= 0 && a.entries[first] != e
 }
