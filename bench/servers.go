@@ -86,7 +86,7 @@ func (l *testbed) start(name string) *server {
 		"envoy-ratelimit":       l.envoyWithRatelimit,
 		"stint-envoy-rls":       func() *server { return l.envoyWithStint(name, ratelimitFilter) },
 		"stint-envoy-ext-authz": func() *server { return l.envoyWithStint(name, extAuthzFilter) },
-		"stint-envoy-ext-proc": func() *server { return l.envoyWithStint(name, extProcFilters) },
+		"stint-envoy-ext-proc":  func() *server { return l.envoyWithStint(name, extProcFilters) },
 	}
 	usageErrorIf(starts[name] == nil, "no server is called %q; run -h lists them", name)
 	s := starts[name]()

@@ -38,7 +38,7 @@ type streamingAPI struct {
 	*httptest.Server
 	release  chan struct{}
 	fail     chan struct{} // breaks the response at /broken
-	attempts atomic.Int32 // at /flaky
+	attempts atomic.Int32  // at /flaky
 }
 
 func newStreamingAPI(t *testing.T) *streamingAPI {

@@ -17,8 +17,8 @@ client = openai.OpenAI(base_url=url + "/v1", api_key="none", default_headers={"X
 
 def start(_):
     try:
-        stream = client.chat.completions.create(model="held", messages=[{"role": "user", "content": "Say hello"}], max_tokens=max_tokens,
-                                                stream=True, stream_options={"include_usage": True})
+        stream = client.chat.completions.create(model="held", messages=[{"role": "user", "content": "Say hello"}],
+                                                max_tokens=max_tokens, stream=True, stream_options={"include_usage": True})
     except openai.RateLimitError:
         return None
     texts = (chunk.choices[0].delta.content for chunk in stream if chunk.choices)

@@ -75,7 +75,8 @@ def cancel(stream):
 def until_error(c, stream):
     """Reads the first text, and has the API break the stream."""
     text = next(stream)
-    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(urllib.request.Request(c.url + "/break", headers={"X-Caller": c.name}))
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    direct.open(urllib.request.Request(c.url + "/break", headers={"X-Caller": c.name}))
     try:
         for part in stream:
             text += part
