@@ -102,8 +102,8 @@ func (a *Reader) CountsSize() bool { return a.cost.Size != "" }
 // CountsReceived reports whether the cost depends on how much of the request's body has arrived.
 func (a *Reader) CountsReceived() bool { return a.cost.awaitsSize || a.CountsTokens() }
 
-// CountsUpload reports whether the cost depends on a declared size, which is too high if the body breaks off.
-func (a *Reader) CountsUpload() bool { return a.cost.isSizeDeclared }
+// CountsUpload reports whether the cost depends on the size of a request body that had not arrived.
+func (a *Reader) CountsUpload() bool { return a.cost.isSizeDeclared || a.cost.awaitsSize }
 
 // Measure is Hits, with what the integration has seen of the bodies. It implements work.Meter.
 func (a *Reader) Measure(status int, header func(name string) []string, body work.Body) (hits int64, reported bool) {
@@ -141,7 +141,12 @@ func (a *Reader) isTruncated() bool {
 	if a.usage != nil && a.usage.preliminary && !a.usage.final {
 		return true
 	}
-	return a.body.Interrupted && a.ReadsBody()
+	return a.isInterrupted() && a.ReadsBody()
+}
+
+// isInterrupted reports whether the body has ended before its last event.
+func (a *Reader) isInterrupted() bool {
+	return a.body.Interrupted && (a.usage == nil || !a.usage.hasEnded)
 }
 
 // evaluate returns the highest cost for the request's inputs, with and without untrusted headers.
@@ -199,7 +204,7 @@ func (in *responseInputs) Value(i int) any {
 			return expr.PrunedJSON(in.values[i])
 		}
 	default:
-		isIncomplete := !in.usage.isComplete() || in.body.Interrupted
+		isIncomplete := !in.usage.isComplete() || in.isInterrupted()
 		in.estimated = in.estimated || isIncomplete
 		// The model has not run for a request that the API refused.
 		refused := in.status >= 400 && !in.body.Interrupted

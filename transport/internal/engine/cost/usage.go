@@ -1,8 +1,10 @@
 package cost
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/valyala/fastjson"
@@ -78,12 +80,15 @@ const (
 	outputItems
 	embeddings // the response has no output tokens
 	jobStatus
+	eventType
+	candidates
 	numPlaces
 )
 
 var (
 	whole   = &expr.Shape{All: true}
 	svgOnly = &expr.Shape{Item: &expr.Shape{Fields: []expr.Field{{Name: "svg_usage", Shape: whole}}}}
+	endOnly = &expr.Shape{Item: &expr.Shape{Fields: []expr.Field{{Name: "finishReason", Shape: whole}}}}
 )
 
 var usagePlaces = []struct {
@@ -96,6 +101,8 @@ var usagePlaces = []struct {
 	{"svg_usage", whole, svgUsage},
 	{"output", svgOnly, outputItems},
 	{"status", nil, jobStatus},
+	{"type", nil, eventType},
+	{"event_type", nil, eventType},
 	// The last event of a Responses stream.
 	{"response.usage", whole, usage},
 	{"response.tool_usage", whole, toolUsage},
@@ -104,12 +111,19 @@ var usagePlaces = []struct {
 	{"message.usage", whole, preliminaryUsage},
 	// Gemini.
 	{"usageMetadata", whole, usage},
+	{"candidates", endOnly, candidates},
 	{"embedding", nil, embeddings},
 	{"embeddings", nil, embeddings},
 	// The last event of an Interactions stream, and its step.delta events.
 	{"interaction.usage", whole, usage},
 	{"metadata.total_usage", whole, preliminaryUsage},
 }
+
+// lastEvents are the types with which streams end, as JSON.
+var lastEvents = []string{`"message_stop"`, `"response.completed"`, `"response.incomplete"`, `"response.failed"`, `"interaction.completed"`}
+
+// doneLine ends a stream of Chat Completions. No JSON string can contain it.
+const doneLine = "\ndata: [DONE]"
 
 // bytesPerToken is the providers' rule of thumb for English text.
 const bytesPerToken = 4
@@ -152,9 +166,13 @@ type usageReader struct {
 	preliminary bool // counts were reported before the output was complete
 	final       bool // a count covers the output
 	isEmbedding bool
-	isRunning   bool   // the last status is that of a job that goes on in the background
-	hasUsage    bool   // there was a usage object, whatever was in it
-	unknown     string // the first field that may have tokens which are not counted
+	// hasEnded says that the stream has marked its end. An SDK may then close the connection, and nothing is lost.
+	hasEnded  bool
+	mustEnd   bool   // each event has a total, so only that mark tells the last one
+	doneSoFar int    // how much of doneLine the body ends with
+	isRunning bool   // the last status is that of a job that goes on in the background
+	hasUsage  bool   // there was a usage object, whatever was in it
+	unknown   string // the first field that may have tokens which are not counted
 }
 
 func newUsageReader() *usageReader {
@@ -169,6 +187,23 @@ func newUsageReader() *usageReader {
 func (u *usageReader) write(part []byte) {
 	u.json.Write(part)
 	u.text.write(part)
+	if u.final {
+		u.findDoneLine(part)
+	}
+}
+
+func (u *usageReader) findDoneLine(part []byte) {
+	for i := 0; i < len(part) && !u.hasEnded; i++ {
+		switch {
+		case part[i] == doneLine[u.doneSoFar]:
+			u.doneSoFar++
+			u.hasEnded = u.doneSoFar == len(doneLine)
+		case part[i] == doneLine[0]:
+			u.doneSoFar = 1
+		default:
+			u.doneSoFar = 0
+		}
+	}
 }
 
 // Field is called by the JSON reader.
@@ -183,6 +218,13 @@ func (u *usageReader) Field(path int, value []byte, exact bool) {
 		return
 	case jobStatus:
 		u.isRunning = string(value) == `"queued"` || string(value) == `"in_progress"`
+		return
+	case eventType:
+		u.hasEnded = u.hasEnded || slices.Contains(lastEvents, string(value))
+		return
+	case candidates:
+		u.mustEnd = true
+		u.hasEnded = u.hasEnded || bytes.Contains(value, []byte(`"finishReason"`))
 		return
 	}
 	parsed, err := u.parser.ParseBytes(value)
@@ -218,7 +260,10 @@ func (u *usageReader) readUsage(object *fastjson.Value, at place) {
 			others.add(counts)
 		}
 	}
-	u.model.raise(turns)
+	if turns != (tokenCounts{}) { // message_start may have had the input of another inference
+		u.model = counts
+		u.model.raise(turns)
+	}
 	u.apart[usage].raise(others)
 }
 
@@ -313,6 +358,8 @@ func (u *usageReader) shortfall() string {
 		return fmt.Sprintf("has the field %.64q, which Stint does not understand", u.unknown)
 	case u.isRunning && !hasInput:
 		return "is that of a job that runs in the background"
+	case u.hasUsage && u.mustEnd && !u.hasEnded:
+		return "has no finishReason"
 	case u.final, u.isEmbedding && hasInput:
 		return ""
 	case u.hasUsage:

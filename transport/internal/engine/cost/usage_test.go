@@ -3,6 +3,8 @@ package cost
 import (
 	"strings"
 	"testing"
+
+	"github.com/stint-limiter/stint/transport/internal/work"
 )
 
 func events(data ...string) string { return "data: " + strings.Join(data, "\n\ndata: ") + "\n\n" }
@@ -38,6 +40,8 @@ func TestUsage(t *testing.T) {
 		"compaction": {`{"usage":{"input_tokens":4000,"output_tokens":500,` + compaction + `}}`, 154000, 3500, 0, ""},
 		"compaction, streamed": {events(`{"message":{"usage":{"input_tokens":4000,"output_tokens":1}}}`,
 			`{"usage":{"output_tokens":400,`+compaction+`}}`, `{"usage":{"output_tokens":500,`+compaction+`}}`), 154000, 3500, 0, ""},
+		"compaction, whose input starts the stream": {events(`{"message":{"usage":{"input_tokens":50,"cache_read_input_tokens":149950,"output_tokens":7}}}`,
+			`{"usage":{"input_tokens":4000,"cache_read_input_tokens":0,"output_tokens":500,`+compaction+`}}`), 154000, 3500, 0, ""},
 		"an advisor, and no listed turn": {`{"usage":{"input_tokens":10,"output_tokens":5,
 			"iterations":[{"type":"advisor_message","input_tokens":100,"cache_read_input_tokens":30,"output_tokens":50}]}}`, 140, 55, 30, ""},
 		"a fallback": {`{"usage":{"input_tokens":12,"output_tokens":7,"iterations":[{"type":"message","input_tokens":10,"output_tokens":1},
@@ -60,6 +64,8 @@ func TestUsage(t *testing.T) {
 		"a list as usage":          {`{"usage":[{"input_tokens":9}]}`, 0, 0, 0, `"usage"`},
 		"usage twice as large as is kept": {`{"usage":{"output_tokens":1,"iterations":[` + strings.Repeat(`{"input_tokens":1},`, 7000) + `{}]}}`,
 			0, 0, 0, `"usage"`},
+		"a stream that Gemini aborts": {events(`{"candidates":[{"content":{"parts":[{"text":"\"finishReason\""}]}}],
+			"usageMetadata":{"promptTokenCount":9,"totalTokenCount":9}}`, `{"error":{"code":503}}`), 9, 0, 0, "finishReason"},
 		"seconds":             {`{"text":"hello","usage":{"type":"duration","seconds":12}}`, 0, 0, 0, "without a final count"},
 		"only the first part": {events(`{"metadata":{"total_usage":{"total_input_tokens":48,"total_tokens":50}}}`), 48, 2, 0, "without a final count"},
 		"a background job":    {`{"status":"queued","usage":{"input_tokens":0,"output_tokens":0,"total_tokens":0}}`, 0, 0, 0, "background"},
@@ -77,6 +83,28 @@ func TestUsage(t *testing.T) {
 			}
 			if got := u.shortfall(); !strings.Contains(got, c.shortfall) || (got == "") != (c.shortfall == "") {
 				t.Errorf("%s: shortfall() = %q, want %q", name, got, c.shortfall)
+			}
+		}
+	}
+}
+
+// An SDK closes its connection at the last event, which may be before the API ends the response.
+func TestAStreamMarksItsEnd(t *testing.T) {
+	const usage = `"usage":{"input_tokens":9,"output_tokens":1}`
+	for _, stream := range [][2]string{
+		{`{"choices":[{"delta":{"content":"\ndata: [DONE]"}}],` + usage + `}`, "[DONE]"},
+		{`{"type":"message_delta",` + usage + `}`, `{"type":"message_stop"}`},
+		{`{"type":"response.created"}`, `{"type":"response.completed","response":{` + usage + `}}`},
+		{`{"event_type":"step.delta"}`, `{"event_type":"interaction.completed","interaction":{` + usage + `}}`},
+		{`{"candidates":[{}]}`, `{"candidates":[{"finishReason":"STOP"}],"usageMetadata":{"totalTokenCount":9}}`},
+	} {
+		a := &Reader{usage: newUsageReader(), body: work.Body{Interrupted: true}}
+		for i, event := range stream {
+			for _, b := range []byte(events(event)) {
+				a.Write([]byte{b})
+			}
+			if got, want := a.isTruncated(), i == 0; got != want {
+				t.Errorf("after %s, the count is incomplete: %v, want %v", event, got, want)
 			}
 		}
 	}
