@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
@@ -276,6 +277,34 @@ func TestABrokenUploadCostsWhatArrived(t *testing.T) {
 		x.exchange(requestBody(strings.Repeat("x", 100_000), false))
 		x.cancel()
 		s.expectRecords("abandoned 100000")
+	})
+}
+
+func TestAnUploadGoesOnAfterTheResponseStarts(t *testing.T) {
+	withSite(t, transport.Allow, func(s *site) {
+		part := strings.Repeat("x", 10_000)
+		call := s.open()
+		call.exchange(request("/upload", "content-type", "application/grpc"))
+		call.exchange(requestBody(part, false))
+		call.exchange(response("200"))
+		call.exchange(requestBody(part, true))
+		call.cancel()
+		s.expectRecords("abandoned 20000")
+
+		for want, rest := range map[string]string{"abandoned 500000": "", "abandoned about 510000": part} {
+			chunked, head := s.open(), response("200")
+			chunked.exchange(request("/upload", "transfer-encoding", "chunked"))
+			chunked.exchange(requestBody(part, false))
+			head.Attributes = map[string]*structpb.Struct{filterName: {Fields: map[string]*structpb.Value{"request.size": structpb.NewNumberValue(500_000)}}}
+			if out, _ := chunked.exchange(head); out.GetModeOverride().GetRequestBodyMode() != modes.ProcessingMode_STREAMED {
+				t.Fatalf("the answer is %v, want the rest of the body streamed", out)
+			}
+			if rest != "" {
+				chunked.exchange(requestBody(rest, true))
+			}
+			chunked.cancel()
+			s.expectRecords(want)
+		}
 	})
 }
 

@@ -55,6 +55,7 @@ type exchange struct {
 
 	received     int64 // bytes of the request's body
 	countsUpload bool  // Envoy sends that body in parts, and its last one is to come
+	missesUpload bool  // it has no declared length, and Envoy has not sent all of it
 	status       int   // of the response, or 0
 	response     http.Header
 	awaitsCode   bool // it is a gRPC response, whose status comes in its trailers

@@ -36,8 +36,9 @@ var (
 func (x *exchange) run(c *admission.Call, at part) {
 	x.call, x.phase = c, running
 	c.Run()
-	c.Work.Body().MayBeLonger = x.request.ContentLength < 0
 	x.countsUpload = at == headersOfRequest && x.request.ContentLength != 0 && c.Work.CountsUpload()
+	x.missesUpload = x.request.ContentLength < 0 && !x.countsUpload
+	c.Work.Body().MayBeLonger = x.missesUpload
 	out := at.answer(x.requestChanges(c))
 	out.ModeOverride = x.mode(modes.ProcessingMode_NONE)
 	x.send(out)
@@ -53,6 +54,9 @@ func (x *exchange) mode(responseBody modes.ProcessingMode_BodySendMode) *modes.P
 }
 
 func (x *exchange) onUpload(in *proc.HttpBody) {
+	if x.call != nil && x.missesUpload { // more may have passed while Envoy waited for the new mode
+		x.call.Work.Body().MayBeLonger = true
+	}
 	x.received += int64(len(in.Body))
 	x.countsUpload = x.countsUpload && !in.EndOfStream
 	x.send(bodyOfRequest.answer(nil))
@@ -94,16 +98,19 @@ func (x *exchange) onResponseHeaders(in *proc.ProcessingRequest) (err error) {
 			x.decompressor = work.NewDecompressor(x.response.Get("Content-Encoding"), c.Work)
 		}
 		out.ModeOverride = x.mode(modes.ProcessingMode_STREAMED)
+	case x.countsUpload:
+		out.ModeOverride = x.mode(modes.ProcessingMode_NONE)
 	}
 	x.send(out)
 	return nil
 }
 
-// readSize notes how much of a body without a declared length Envoy has received, if it says so.
+// readSize catches up with a body that Envoy has not sent. It says how much has arrived, and can send the rest.
 func (x *exchange) readSize(in *proc.ProcessingRequest) {
-	if size := attribute(in, "request.size"); size != nil && x.request.ContentLength < 0 {
+	if size := attribute(in, "request.size"); size != nil && x.missesUpload {
 		x.received = max(x.received, int64(min(max(size.GetNumberValue(), 0), 1<<53)))
 		x.call.Work.Body().MayBeLonger = false
+		x.countsUpload = x.call.Work.CountsUpload()
 	}
 }
 

@@ -144,7 +144,7 @@ func (w *Work) OutwaitsClient() bool {
 	return w != nil && slices.ContainsFunc(w.reservations, func(r Reservation) bool { return r.OutwaitsClient })
 }
 
-// CountsUpload reports whether a cost is lower if the request's body breaks off.
+// CountsUpload reports whether a cost depends on how much of the request's body is yet to arrive.
 func (w *Work) CountsUpload() bool {
 	return slices.ContainsFunc(w.reservations, func(r Reservation) bool { return r.Upload != nil || (r.Meter != nil && r.Meter.CountsUpload()) })
 }
