@@ -119,7 +119,25 @@ func (g *reporter) findWindows(ctx context.Context, keys part, since time.Time) 
 		}
 		windows[accountOf(&e)] = window{from.Unix(), to.Unix()}
 	}
+	inheritCalendars(windows)
 	return windows, nil
+}
+
+// inheritCalendars moves usage that has no recorded calendar, because an earlier release has booked it, to the
+// calendar of its customer's later usage. One that differs from today's is the older one.
+func inheritCalendars(windows map[account]window) {
+	inherited := map[account]account{}
+	for a, w := range windows {
+		unrecorded := account{a.key, a.rule, 0}
+		if today, hasAny := windows[unrecorded]; hasAny && w != today {
+			if other, hasOther := inherited[unrecorded]; !hasOther || a.calendar < other.calendar { // so that all reports agree
+				inherited[unrecorded] = a
+			}
+		}
+	}
+	for unrecorded, a := range inherited {
+		windows[unrecorded] = windows[a]
+	}
 }
 
 // sumWindows adds up the usage of customers in their periods.

@@ -49,3 +49,15 @@ func TestUsageKeepsTheCalendarOfItsBooking(t *testing.T) {
 		t.Errorf("a report of a time range has %+v, want one row with 7 hits", rows)
 	}
 }
+
+func TestEarlierUsageTakesTheOlderCalendar(t *testing.T) {
+	old, changed := usage.NewCalendar(15, 0), usage.NewCalendar(1, 0)
+	closed, today := window{10, 20}, window{15, 25}
+	windows := map[account]window{
+		{"user=ann", search, 0}: today, {"user=ann", search, old}: closed, {"user=ann", search, changed}: today, {"user=idle", search, 0}: today,
+	}
+	inheritCalendars(windows)
+	if ann, idle := windows[account{"user=ann", search, 0}], windows[account{"user=idle", search, 0}]; ann != closed || idle != today {
+		t.Errorf("usage without a calendar has the periods %v and %v, want %v, and %v for a customer with no other", ann, idle, closed, today)
+	}
+}
