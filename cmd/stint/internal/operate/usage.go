@@ -146,7 +146,7 @@ func (o *usageFlags) run(cmd *cobra.Command, _ []string) error {
 		u.writeEstimates(cmd.ErrOrStderr())
 	}
 	if err == nil && o.strict && !u.Complete {
-		return exit.Failed.With(errors.New("the report is incomplete, or comes from a node whose release cannot tell"))
+		return exit.Failed.With(u.incompleteError())
 	}
 	if err == nil && o.strict && u.Inexact {
 		return exit.Failed.With(errors.New("the report is not exactly the one that you asked for: see the warning"))
@@ -282,4 +282,12 @@ func abbreviate(names []string) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNames], ", "), len(names)-maxNames)
 	}
 	return strings.Join(names, ", ")
+}
+
+// incompleteError names the first gap, because a job's output may have gone to a file.
+func (u *usageTable) incompleteError() error {
+	if len(u.Gaps) == 0 {
+		return errors.New("the report is incomplete, or comes from a node whose release cannot tell")
+	}
+	return fmt.Errorf("the report is incomplete: its first gap is %s: %s", show.Plain(u.Gaps[0].ID), show.Plain(u.Gaps[0].Reason))
 }
