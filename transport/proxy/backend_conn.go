@@ -46,6 +46,7 @@ type exchange struct {
 	kind             exchangeKind
 	forbidsBody      bool // of the response
 	looksLikeRequest bool // of the request's body
+	isUnpredictable  bool // see leavesBodiesToHandlers
 }
 
 const (
@@ -128,6 +129,7 @@ func (l *backendConn) roundTrip(r *http.Request, wait time.Duration) (*http.Resp
 		return resp, nil
 	}
 	l.last.kind, l.last.forbidsBody = kindOf(r, resp.StatusCode), forbidsBody(r, resp.StatusCode)
+	l.last.isUnpredictable = l.last.kind != (exchangeKind{}) && leavesBodiesToHandlers(resp.Header)
 	resp.Body = &pooledBody{
 		ReadCloser: resp.Body, backendConn: l, stop: stop, upload: upload,
 		last:        sent != nil || resp.Close || resp.StatusCode < 200 || r.Header["Upgrade"] != nil,
@@ -331,7 +333,7 @@ func (b *pooledBody) Close() error {
 	switch isCanceled := !b.stop(); {
 	case isCanceled || !b.ended || !isSent:
 		return l.Close()
-	case b.last:
+	case b.last, b.upload != nil && b.upload.read > bufferedByBackend: // Gunicorn closes after a long unread body, and does not say so
 		l.from.discard(l)
 	case l.in.Buffered() > 0:
 		l.from.foundLeftovers()

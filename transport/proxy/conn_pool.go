@@ -128,7 +128,7 @@ func (s *connPool) take(client *conn, maxIdle time.Duration) *backendConn {
 // put returns a connection to the pool after a complete exchange.
 func (s *connPool) put(l *backendConn) {
 	l.detectDeadHost(true)
-	isClean := s.record.isClean(l.last.kind)
+	isClean := !l.last.isUnpredictable && s.record.isClean(l.last.kind)
 	l.isPinned = l.isPinned || !isClean || l.last.looksLikeRequest
 	l.isQuarantined = !isClean && l.last.forbidsBody
 	s.mu.Lock()

@@ -20,7 +20,8 @@ import (
 // request responds to it. Any other just closes.
 //
 // A body that looks like a request always pins its connection, because a client can choose it to
-// exploit a fault that ordinary requests do not show.
+// exploit a fault that ordinary requests do not show. So does any exchange with a server that leaves
+// bodies to its handlers, because one clean request says nothing about the next.
 
 const (
 	// kindsToTrust is after how many clean kinds of successful exchanges all kinds count as clean. Paths
@@ -62,6 +63,13 @@ func kindOf(r *http.Request, status int) exchangeKind {
 // forbidsBody reports whether HTTP allows no body in a response.
 func forbidsBody(r *http.Request, status int) bool {
 	return r.Method == http.MethodHead || status == http.StatusNoContent || status == http.StatusNotModified
+}
+
+// leavesBodiesToHandlers recognizes Python's http.server, and the servers that build on it. They put their
+// interpreter after their own name.
+func leavesBodiesToHandlers(response http.Header) bool {
+	server := response["Server"]
+	return len(server) > 0 && strings.Index(server[0], "Python/") > 0
 }
 
 // A trackRecord is what the proxy has seen one backend leave on its connections.

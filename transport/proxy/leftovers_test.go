@@ -79,7 +79,7 @@ func TestClientsShareBackendConnections(t *testing.T) {
 
 // carelessBackend responds with the request line, and reads a body only at /reads and without the query
 // ?skip. Like Python's http.server, it parses an unread body as the next request.
-func carelessBackend(t *testing.T) string {
+func carelessBackend(t *testing.T, server string) string {
 	l := sockettest.Listen(t)
 	serve := func(c net.Conn) {
 		defer c.Close()
@@ -95,7 +95,7 @@ func carelessBackend(t *testing.T) string {
 			if strings.HasPrefix(line, "POST /reads ") {
 				in.Discard(length)
 			}
-			fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(line), line)
+			fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nServer: %s\r\nContent-Length: %d\r\n\r\n%s", server, len(line), line)
 		}
 	}
 	go func() {
@@ -111,16 +111,18 @@ func TestAnUnreadBodyReachesNoOtherClient(t *testing.T) {
 	for name, c := range map[string]struct {
 		request string
 		isSeen  bool
+		server  string
 	}{
-		"on a route that ignores bodies":    {withBody("POST /ignores", `{"secret":1}`), true},
-		"a long one":                        {withBody("POST /ignores", padding), true},
-		"the start of a request":            {withBody("POST /reads?skip", "GET /mine HTTP/1.1\r\nX: "), false},
-		"the start of a long request":       {withBody("POST /reads?skip", "{ /mine HTTP/1.1\r\nX: "+padding), false},
-		"the start of a request's own line": {withBody("POST /reads?skip", "GET /mine?"), false},
+		"on a route that ignores bodies":    {withBody("POST /ignores", `{"secret":1}`), true, "a"},
+		"sometimes, under http.server":      {withBody("POST /reads?skip", `{"secret":1}`), false, "BaseHTTP/0.6 Python/3.11.7"},
+		"a long one":                        {withBody("POST /ignores", padding), true, "a"},
+		"the start of a request":            {withBody("POST /reads?skip", "GET /mine HTTP/1.1\r\nX: "), false, "a"},
+		"the start of a long request":       {withBody("POST /reads?skip", "{ /mine HTTP/1.1\r\nX: "+padding), false, "a"},
+		"the start of a request's own line": {withBody("POST /reads?skip", "GET /mine?"), false, "a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sockettest.Simulate(t, func(t *testing.T) {
-				s := newSite(t, plenty, carelessBackend(t))
+				s := newSite(t, plenty, carelessBackend(t, c.server))
 				for range 3 {
 					s.sendAndLeave(t, withBody("POST /reads", "{}"))
 				}
@@ -136,6 +138,22 @@ func TestAnUnreadBodyReachesNoOtherClient(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Gunicorn lets such a connection linger, and then closes it.
+func TestALongUploadEndsItsConnection(t *testing.T) {
+	sockettest.Simulate(t, func(t *testing.T) {
+		s := newSite(t, plenty, func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			io.WriteString(w, r.RemoteAddr)
+		})
+		for range 3 {
+			upload := s.sendAndLeave(t, withBody("POST /", strings.Repeat("x", 70_000)))
+			if next := s.sendAndLeave(t, withBody("GET /", "")); next == upload {
+				t.Fatalf("the next request came on the upload's connection, %s", next)
+			}
+		}
+	})
 }
 
 func TestALateBodyAfterA204ReachesNobody(t *testing.T) {
