@@ -130,6 +130,13 @@ func (s *stream) block() {
 	_ = client.SetWriteDeadline(time.Now().Add(cancelGrace))
 }
 
+// IsBlocked tells the proxy why a stream has ended whose context has no cause.
+func (s *stream) IsBlocked() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.blocked
+}
+
 func (s *stream) end() {
 	if s.cancel != nil {
 		s.cancel(nil)

@@ -62,6 +62,8 @@ func (p *Proxy) relayGRPC(w http.ResponseWriter, r *http.Request, a *responseWri
 	resp, err := x.send(r)
 	if err == nil {
 		defer resp.Body.Close()
+		// An http.Transport notices no cancellation while it waits for the client's next message.
+		defer context.AfterFunc(g.ctx, func() { _ = x.upload.Close() })()
 	}
 	why := g.end.Load()
 	hasBody := err == nil && resp.Header[grpcstatus.Header] == nil

@@ -41,8 +41,16 @@ func (p *Proxy) relay(w http.ResponseWriter, r *http.Request, a *responseWriter)
 		p.relayWebSocket(w, r, resp)
 		return
 	}
+	if x.respond(resp) == nil {
+		return
+	}
+	if why := endOfCanceled(r.Context()); why != nil {
+		why.record(a)
+	} else if watched, ok := a.stream.(interface{ IsBlocked() bool }); ok && watched.IsBlocked() {
+		endOfBlocked.record(a)
+	}
 	// The client must not take a part of the response for the whole. Only a server recovers from the panic.
-	if x.respond(resp) != nil && r.Context().Value(http.ServerContextKey) != nil {
+	if r.Context().Value(http.ServerContextKey) != nil {
 		panic(http.ErrAbortHandler)
 	}
 }

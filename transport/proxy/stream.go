@@ -143,12 +143,15 @@ func (s *stream) record(a *responseWriter) {
 		s.endWaits()
 		s.limits.record(a)
 	}
-	why := s.end.Load()
-	if why == nil {
-		return
+	if why := s.end.Load(); why != nil {
+		why.record(a)
 	}
-	a.call.Interrupt(endCauses[why.cause].ending)
+}
+
+// record puts the cause into the request's record, and into its line of the access log.
+func (e *streamEnd) record(a *responseWriter) {
+	a.call.Interrupt(endCauses[e.cause].ending)
 	if a.logged != nil {
-		a.logged.line.EndCause, a.logged.line.EndRule = endCauses[why.cause].word, why.rule
+		a.logged.line.EndCause, a.logged.line.EndRule = endCauses[e.cause].word, e.rule
 	}
 }

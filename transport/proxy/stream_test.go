@@ -131,13 +131,33 @@ func TestAGRPCCallEndsAsUnavailable(t *testing.T) {
 					stream := g.open(t, method, "ann", 2, 100)
 					synctest.Wait()
 					end(g)
-					if _, err := receive(stream, 3); status.Code(err) != codes.Unavailable {
-						t.Errorf("got %v, want UNAVAILABLE", err)
+					_, err := receive(stream, 3)
+					// A client also reports a closed connection as UNAVAILABLE.
+					if isTold := cause == "backend" || strings.Contains(err.Error(), "shutting down"); status.Code(err) != codes.Unavailable || !isTold {
+						t.Errorf("got %v, want UNAVAILABLE from the proxy", err)
 					}
 				})
 			})
 		}
 	}
+}
+
+func TestAShutdownIsTheCauseOfAnEventStreamsEnd(t *testing.T) {
+	sockettest.Simulate(t, func(t *testing.T) {
+		log := new(lines)
+		s := newSite(t, plenty, Config{AccessLog: log}, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "text/event-stream")
+			http.NewResponseController(w).Flush()
+			<-r.Context().Done()
+		})
+		s.raw(t, withBody("GET /", ""))
+		synctest.Wait()
+		<-s.shutDownWithin(time.Second)
+		synctest.Wait()
+		if !strings.Contains(log.String(), `"end_cause":"shutdown"`) {
+			t.Errorf("the access log has %s, want the cause shutdown", log)
+		}
+	})
 }
 
 func TestABackendDiesWhileAGRPCMessageWaits(t *testing.T) {

@@ -50,7 +50,7 @@ var aiResponses = []aiResponse{
 	{
 		name: "gemini", path: "/v1beta/models/g:streamGenerateContent",
 		text:  deltas(`{"candidates":[{"content":{"parts":[{"text":"`, `"}]}}],"usageMetadata":{"promptTokenCount":50000,"totalTokenCount":50000}}`),
-		usage: event(`{"usageMetadata":{"promptTokenCount":50000,"candidatesTokenCount":3000,"thoughtsTokenCount":1000,"totalTokenCount":54000}}`),
+		usage: event(`{"candidates":[{"finishReason":"STOP"}],"usageMetadata":{"promptTokenCount":50000,"candidatesTokenCount":3000,"thoughtsTokenCount":1000,"totalTokenCount":54000}}`),
 		whole: `[{"usageMetadata":{"promptTokenCount":50000}},{"usageMetadata":{"promptTokenCount":50000,"totalTokenCount":54000}}]`,
 	},
 	{
