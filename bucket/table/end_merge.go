@@ -50,6 +50,9 @@ type endMerge struct {
 	now             bucket.Instant
 	local, imported endSet        // before the merge
 	kept, taken     []*generation // the generations that come from the partition, and from the import
+	debts           map[ID]debt   // by the ID of a refund's notes
+	// These are by note.target. See noteRivals for the first two.
+	onlyLocal, onlyImported, hasPutBack map[ID]bool
 	// resets has when each counter was last reset.
 	resets map[ID]bucket.Instant
 	// hasLaterHits has the resets whose counter has a timeline with later hits, by the ID of their record.
@@ -59,12 +62,18 @@ type endMerge struct {
 // newEndMerge notes the end records of both sides, before their generations are merged.
 func (p *Partition) newEndMerge(pr *Prepared) *endMerge {
 	m := &endMerge{p: p, now: pr.asOf, local: endSet{}, imported: endSet{}, resets: map[ID]bucket.Instant{}, hasLaterHits: map[ID]bool{}}
+	var local, imported [][]entry
 	for gen := range p.generations {
 		m.local.addFrom(m.now, gen.Items)
+		local = append(local, gen.Items)
 	}
 	for i := range pr.generations {
 		m.imported.addFrom(m.now, pr.generations[i].entries)
+		imported = append(imported, pr.generations[i].entries)
 	}
+	m.debts, m.hasPutBack = map[ID]debt{}, map[ID]bool{}
+	addDebts(m.debts, m.now, local)
+	addDebts(m.debts, m.now, imported)
 	return m
 }
 
@@ -77,6 +86,7 @@ func (m *endMerge) finish(taken []*generation) {
 		}
 	}
 	records := m.latestRecords()
+	m.noteRivals(records)
 	for _, n := range records {
 		if !n.kind.hasAccount() {
 			m.remove(n)
@@ -86,6 +96,11 @@ func (m *endMerge) finish(taken []*generation) {
 	m.voidTickets(records, m.imported, m.taken)
 	for _, n := range records {
 		if n.kind.hasAccount() {
+			m.balance(n)
+		}
+	}
+	for _, n := range records {
+		if n.kind == endRefund && m.hasPutBack[n.target()] { // those hits may be the ones that it lacks
 			m.balance(n)
 		}
 	}
@@ -332,9 +347,10 @@ func (m *endMerge) correct(a *account, req *LimitRequest, sh *shares) {
 		return
 	case surplus < 0:
 		m.p.putBack(m.now, t.written, req, uint64(-surplus), sh)
+		m.hasPutBack[t.target()] = true
 		return
 	case t.kind == endRefund:
-		m.p.takeBack(m.now, req, t.originOf(req), uint64(surplus), nil, sh)
+		m.completeRefund(t, req, surplus, sh)
 		return
 	}
 	// The surplus is in a reservation that was just added, or else in a cost that was charged twice.

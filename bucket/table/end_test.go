@@ -139,6 +139,20 @@ func TestSettlementSurvivesMerges(t *testing.T) {
 	}
 }
 
+// The refund is larger than all that was spent, so no merge can bring the rest.
+func TestARefundOfTooMuchSparesLaterHits(t *testing.T) {
+	for _, l := range endLimits {
+		t.Run(fmt.Sprint(l.Algorithm), func(t *testing.T) {
+			s, hits := newSides(t), scoped(l, "k")
+			allowed(t, s.old, s.now, 10, hits)
+			s.cut()
+			do(t, s.claimer, s.now, Job{bucket.Once, jobNumber(1)}, -70, hits)
+			allowed(t, s.claimer, s.now+1000, 100, hits)
+			s.wantUsed(hits, 100)
+		})
+	}
+}
+
 // The claimer's copy of the ticket is edited, and the counter has hits in two generations.
 func TestSettlementRefundsTokensOfAnotherGeneration(t *testing.T) {
 	s, hits := newSides(t), scoped(endLimits[2], "k")

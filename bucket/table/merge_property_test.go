@@ -358,7 +358,7 @@ func TestMergesWithRelease050RefundNothingTwice(t *testing.T) { runHistories(t, 
 func runHistories(t *testing.T, n int, meetsRelease050 bool) {
 	for _, l := range historyLimits {
 		t.Run(l.String(), func(t *testing.T) {
-			for seed := range seeds(n) {
+			for seed := range seeds(n, 3334, 4417) {
 				h := &history{t: t, r: rand.New(rand.NewPCG(uint64(seed), 7)), now: noon, epoch: 3, meetsRelease050: meetsRelease050}
 				h.hits, h.slot = scoped(l, "k"), scoped(concurrencyLimit(100, 2*time.Hour), "k")
 				h.holders = []*holder{{p: h.claim(openPartition(1))}}

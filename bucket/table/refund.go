@@ -120,7 +120,8 @@ func (p *Partition) refundHits(now bucket.Instant, req *LimitRequest, o origin, 
 	if !expectsMerges {
 		hits = taken // no other holder has the rest
 	}
-	isNeeded := sh.hasOtherThan(&p.own) || taken < hits
+	mayBeRival := expectsMerges && (o.isOldest() || !o.isExact()) && !req.ID.short() // see end_debt.go
+	isNeeded := sh.hasOtherThan(&p.own) || taken < hits || mayBeRival
 	if hits == 0 || until <= now || (!isNeeded && !mayRepeat) {
 		return
 	}

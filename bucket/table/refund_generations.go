@@ -61,10 +61,22 @@ func (p *Partition) refundOwn(now bucket.Instant, req *LimitRequest, at bucket.I
 // shares. It returns how many of them had already expired or been refilled.
 func (p *Partition) takeBack(now bucket.Instant, req *LimitRequest, o origin, hits uint64, first *generation, sh *shares) (expired uint64) {
 	var buf [maxGenerations]part
-	parts := p.partsOf(now, req, first, buf[:0])
 	if l := p.timelineOf(req.ID); l != nil {
 		l.refund(o, hits)
 	}
+	return p.takeBackParts(now, req, o, hits, p.partsOf(now, req, first, buf[:0]), sh)
+}
+
+// takeBackFrom is takeBack for some generations only.
+func (p *Partition) takeBackFrom(now bucket.Instant, req *LimitRequest, o origin, hits uint64, only []*generation, sh *shares) {
+	parts := slices.DeleteFunc(p.partsOf(now, req, nil, nil), func(x part) bool { return !slices.Contains(only, x.gen) })
+	if l := p.timelineOf(req.ID); l != nil && slices.Contains(only, &p.own) {
+		l.refund(o, hits)
+	}
+	p.takeBackParts(now, req, o, hits, parts, sh)
+}
+
+func (p *Partition) takeBackParts(now bucket.Instant, req *LimitRequest, o origin, hits uint64, parts []part, sh *shares) (expired uint64) {
 	switch {
 	case hits == 0:
 		return 0
