@@ -37,13 +37,6 @@ func awaitLimit(t *testing.T, when string, nodes []*proc.Node, user string, want
 func overrideWhileMembersChange(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	c.Nodes[2].Kill()
-	late, err := c.Add()
-	if err != nil {
-		t.Fatal(err)
-	}
-	kit.Expect(t, kit.ExitOK, "user=50 has 6/1h", "override", "set", "user=50", "6/1h", "--rule=search", "--for=1h", "--admin="+c.Nodes[0].Admin())
-	awaitLimit(t, "while one node is dead", c.Nodes[:2], "50", 6)
-	kit.BecomesReady(t, late)
 	state := func() string {
 		v, err := c.Nodes[0].View(t.Context())
 		if err != nil {
@@ -62,6 +55,14 @@ func overrideWhileMembersChange(t *testing.T, c *proc.Cluster) {
 	})
 	kit.Expect(t, kit.ExitOK, "not yet active on "+c.Nodes[2].Name+": no response", "override", "set", "user=52", "6/1h", "--rule=search", "--admin="+c.Nodes[0].Admin())
 	kit.Expect(t, kit.ExitOK, "user=52 has the policy's limits again", "override", "remove", "user=52", "--rule=search", "--admin="+c.Nodes[0].Admin())
+	// Only now, because a new node replaces a dead one.
+	late, err := c.Add()
+	if err != nil {
+		t.Fatal(err)
+	}
+	kit.Expect(t, kit.ExitOK, "user=50 has 6/1h", "override", "set", "user=50", "6/1h", "--rule=search", "--for=1h", "--admin="+c.Nodes[0].Admin())
+	awaitLimit(t, "while one node is dead", c.Nodes[:2], "50", 6)
+	kit.BecomesReady(t, late)
 	if kit.CheckAsUser(t, late, "7", "/search").Allowed || kit.CheckAsUser(t, late, "50", "/search").Limit != 6 {
 		t.Error("a new node is ready without the overrides and blocks")
 	}
