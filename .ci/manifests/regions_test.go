@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -44,6 +45,16 @@ func TestRegions(t *testing.T) {
 		r.values = strings.Join(slices.Delete(slices.Clone(lines), i, i+1), "\n")
 		if _, _, err := r.render(); err == nil || !strings.Contains(err.Error(), "regions."+value) {
 			t.Errorf("without regions.%s: %v, want an error that names it", value, err)
+		}
+	}
+}
+
+func TestTheHashKeyDoesNotDependOnOtherRegions(t *testing.T) {
+	const named = "regions: { name: eu, secretName: external-regions, tokenHashes: [sha256:%s], %s }"
+	for values, hasKey := range map[string]bool{"others: {}": true, `hashKey: false, others: { us: "https://us.example.com:7070" }`: false} {
+		m := mustRender(t, release{values: fmt.Sprintf(named, strings.Repeat("a", 64), values)})
+		if got := m.flag("hash-key-file"); (got != "") != hasKey || !strings.Contains(m.text, "mountPath: /run/secrets/regions") {
+			t.Errorf("with %s, --hash-key-file is %q; want one: %v, and the Secret mounted", values, got, hasKey)
 		}
 	}
 }

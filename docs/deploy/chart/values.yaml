@@ -177,6 +177,8 @@ regions:
   others: {}
   # A Secret with the keys `token` and `hash-key`, which are the same in all regions.
   secretName: ""
+  # Use the key `hash-key` of that Secret, even if `others` is empty. It cannot change in a running release.
+  hashKey: true
   # Verify the other regions with the key `ca.crt` of that Secret, instead of the image's CAs.
   privateCA: false
   # The tokens that other regions may send, each as sha256:…. With auth.existingSecret, list them there.

@@ -1,4 +1,9 @@
-{{/* The parts of other objects for joined regions. Each is empty without regions.others. */}}
+{{/* The parts of other objects for joined regions. Each is empty without regions.others, except for the hash key. */}}
+
+{{/* A release that has lost its last other region must keep its hash key. */}}
+{{- define "stint.hasHashKey" -}}
+{{- if and (.Values.regions).name .Values.regions.secretName (ne (toString .Values.regions.hashKey) "false") }}true{{ end }}
+{{- end }}
 
 {{- define "stint.regionArgs" -}}
 {{- if (.Values.regions).others }}
@@ -13,10 +18,12 @@
 - {{ printf "--regions=%s=%s" $name $url | quote }}
 {{- end }}
 - --region-token-file=/run/secrets/regions/token
-- --hash-key-file=/run/secrets/regions/hash-key
 {{- if .Values.regions.privateCA }}
 - --region-ca=/run/secrets/regions/ca.crt
 {{- end }}
+{{- end }}
+{{- if include "stint.hasHashKey" . }}
+- --hash-key-file=/run/secrets/regions/hash-key
 {{- end }}
 {{- end }}
 
@@ -25,13 +32,13 @@
 {{- end }}
 
 {{- define "stint.regionMount" -}}
-{{- if (.Values.regions).others }}
+{{- if or (.Values.regions).others (include "stint.hasHashKey" .) }}
             - { name: regions, mountPath: /run/secrets/regions, readOnly: true }
 {{- end }}
 {{- end }}
 
 {{- define "stint.regionVolume" -}}
-{{- if (.Values.regions).others }}
+{{- if or (.Values.regions).others (include "stint.hasHashKey" .) }}
         - name: regions
           secret:
             secretName: {{ quote .Values.regions.secretName }}
