@@ -71,8 +71,14 @@ var Routes = map[string]Route{
 	"DELETE /v1/policies":   {Needs: Steer},
 	"PUT /v1/usage/gaps":    {Needs: Steer},
 	"DELETE /v1/usage/gaps": {Needs: Steer},
-	"POST /v1/notify/test":  {Needs: Steer}, // it sends messages to other servers
-	"POST /v1/forget":       {Needs: Admin},
+
+	"GET /v1/regions/differences": {Needs: Read},
+	"PUT /v1/regions/joined":      {Needs: Steer},
+	"PUT /v1/regions/retired":     {Needs: Steer},
+	"DELETE /v1/regions/retired":  {Needs: Steer},
+
+	"POST /v1/notify/test": {Needs: Steer}, // it sends messages to other servers
+	"POST /v1/forget":      {Needs: Admin},
 
 	// Profiles reveal the internals of the process, and recording one slows it down.
 	"GET /debug/pprof/{$}":       {Needs: Admin},

@@ -39,6 +39,10 @@ type Config struct {
 	Proxy func() *proxy.Stats
 	// Regions returns the state of the links to other regions. It may be nil, and may return nil.
 	Regions func() *Regions
+	// CompareRegions says what differs in each of them. It is required if Regions returns any.
+	CompareRegions func(context.Context) []RegionComparison
+	// Memberships returns when each region has served. It may be nil.
+	Memberships func() map[string]overrides.Membership
 	// Rules returns the counters of the policies' rules, for metrics.
 	Rules func() []policy.RuleStats
 	// Policies returns the active policies. It may be nil.
@@ -182,6 +186,11 @@ func (a *api) routes() map[string]http.Handler {
 		"GET /v1/policies":      http.HandlerFunc(a.pushedPolicies),
 		"PUT /v1/policies":      a.push(false),
 		"DELETE /v1/policies":   a.push(true),
+
+		"GET /v1/regions/differences": jsonHandler(a.compareRegions),
+		"PUT /v1/regions/joined":      jsonHandler(a.admitRegion),
+		"PUT /v1/regions/retired":     a.retireRegion(false),
+		"DELETE /v1/regions/retired":  a.retireRegion(true),
 
 		"GET /debug/pprof/{$}":       http.HandlerFunc(listProfiles),
 		"GET /debug/pprof/{profile}": http.HandlerFunc(serveProfile),

@@ -48,7 +48,8 @@ func TestOpenAPIHasEachField(t *testing.T) {
 	openapitest.Compare(t, "NoticeTests.tests", schemas["NoticeTests"].Value.Properties["tests"].Value.Items.Value, reflect.TypeFor[WebhookTest]())
 	for route, of := range map[[2]string]reflect.Type{ // their schemas have no name
 		{"PUT", "/v1/reset"}: reflect.TypeFor[Reset](), {"POST", "/v1/forget"}: reflect.TypeFor[Forgotten](),
-		{"PUT", "/v1/links"}: reflect.TypeFor[PortalLink](), {"DELETE", "/v1/links"}: reflect.TypeFor[Revoked](),
+		{"GET", "/v1/regions/differences"}: reflect.TypeFor[RegionComparisons](),
+		{"PUT", "/v1/links"}:               reflect.TypeFor[PortalLink](), {"DELETE", "/v1/links"}: reflect.TypeFor[Revoked](),
 	} {
 		response := doc.Paths.Find(route[1]).GetOperation(route[0]).Responses.Status(200).Value
 		openapitest.Compare(t, of.Name(), response.Content.Get("application/json").Schema.Value, of)

@@ -37,6 +37,8 @@ type Region struct {
 	LongestDropped string `json:"longest_dropped,omitempty"`
 	// Received counts the region's charges by their result.
 	Received map[string]uint64 `json:"received"`
+	// DifferingRules describes the rules that only one of both regions shares, or that have other limits there.
+	DifferingRules []string `json:"differing_rules,omitempty"`
 }
 
 // The states of a Region.
@@ -77,6 +79,11 @@ func (r *Regions) Faults() (faults []Fault) {
 			text += " Until it has caught up, callers can get their limit in both regions."
 			faults = append(faults, Fault{Cause: "region", Now: true, Count: 1, Text: text})
 		}
+		if n := len(other.DifferingRules); n > 0 {
+			text := fmt.Sprintf("Region %s has other policies: %s. Callers can get such a limit in both regions. See stint region compare.",
+				other.Name, strings.Join(other.DifferingRules[:min(n, 3)], "; "))
+			faults = append(faults, Fault{Cause: "region-policies", Now: true, Count: uint64(n), Text: text})
+		}
 		if other.Dropped > 0 {
 			faults = append(faults, Fault{Cause: "region-dropped", Count: other.Dropped, Text: other.droppedText()})
 		}
@@ -99,6 +106,17 @@ func (a *api) regions() *Regions {
 		return nil
 	}
 	return a.Regions()
+}
+
+// link returns that to another region, or nil. r may be nil.
+func (r *Regions) link(name string) *Region {
+	if r == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(r.Others, func(other Region) bool { return other.Name == name }); i >= 0 {
+		return &r.Others[i]
+	}
+	return nil
 }
 
 // region returns the name of this region, or "" unless the cluster is joined with others.

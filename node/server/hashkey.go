@@ -1,12 +1,15 @@
 package server
 
 import (
+	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 )
 
 // initialHashKey returns the hash key with which the node starts.
@@ -32,6 +35,37 @@ func (c *Config) initialHashKey(startID uint64) *hashkey.Agreement {
 		return hashkey.FromPublic(startID)
 	}
 	return hashkey.FromSecret(c.Secret, startID)
+}
+
+// checkStoredHashes returns an error if the stored records would match nobody, because Config.HashKey has changed.
+func (s *Server) checkStoredHashes() error {
+	records, isPushed := s.manager.Table().WithHashes(time.Now())
+	if (records == 0 && !isPushed) || !s.hasHashKeyChanged() {
+		return nil
+	}
+	var stored []string
+	if records > 0 {
+		stored = append(stored, fmt.Sprintf("%d of the overrides and blocks", records))
+	}
+	if isPushed {
+		stored = append(stored, "the pushed tables")
+	}
+	return configError("hash-key-file: in %s, %s have secrets that were hashed with another key, and would match nobody. "+
+		"Start with the previous file, or without one if there was none. To change the key, first remove them, and add them again afterward. "+
+		"Regions can join without the file if they have the same --secret-file", overrides.Path(s.c.Data, s.c.Name), strings.Join(stored, " and "))
+}
+
+func (s *Server) hasHashKeyChanged() bool {
+	if name := s.manager.Table().LoadedHashKeyName(); name != "" {
+		return name != s.directory.HashKeyName()
+	}
+	// An earlier release has written the records, and only its snapshot tells.
+	h, err := snapshot.ReadHeader(snapshot.Path(s.c.Data, s.c.Name), time.Now())
+	hasher := h.Key.Hasher()
+	if len(s.c.HashKey) > 0 {
+		hasher = table.NewHasher(s.c.HashKey)
+	}
+	return err == nil && h.HashKey != hasher.Fingerprint()
 }
 
 // logPublicHashKey logs the risk of a public hash key, if other hosts can reach the check port.

@@ -78,14 +78,18 @@ func (s *Server) History(ctx context.Context, q *HistoryQuery) HistoryResult {
 func (s *Server) loadOperatorState(startID uint64) (err error) {
 	c := &s.c
 	s.manager, err = manage.New(manage.Config{
-		Name:      c.Name,
-		StartID:   startID,
-		Data:      c.Data,
-		Directory: s.directory,
-		Policies:  s.policies,
-		Changed:   s.blockWatchers.Notify,
-		Log:       s.logger("steering"),
+		Name:        c.Name,
+		StartID:     startID,
+		Data:        c.Data,
+		Directory:   s.directory,
+		HashKeyName: s.directory.HashKeyName(),
+		Policies:    s.policies,
+		Changed:     s.blockWatchers.Notify,
+		Log:         s.logger("steering"),
 	})
+	if err == nil {
+		err = s.checkStoredHashes()
+	}
 	if err != nil {
 		return err
 	}
@@ -145,7 +149,7 @@ func (s *Server) startChecker() {
 		AcceptedGaps: s.manager.Table().AcceptedGaps,
 		Region:       c.Region,
 		OtherRegions: otherRegions,
-		JoinedAt:     s.manager.Table().JoinedAt,
+		Memberships:  s.manager.Table().Memberships,
 		Log:          s.logger("usage"),
 	})
 	if s.regions != nil {

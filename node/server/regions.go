@@ -64,6 +64,7 @@ func (s *Server) joinRegions(settings *regions.Config) {
 	c.Node, c.Manager, c.Log = s.node, s.manager, s.logger("regions")
 	c.Certificate, c.FreeBytes = s.cert.ForClient, s.stateBudget.Free
 	c.IsLocal = (&localRules{policies: s.policies.All}).has
+	c.SharedRules = func() map[string]string { return inspect.SharedRules(s.policies.All()) }
 	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}

@@ -326,6 +326,8 @@ func (s *Server) open(ports listeners) {
 		Doors:           s.doorStats,
 		Proxy:           s.proxyStats,
 		Regions:         s.regionStatus,
+		CompareRegions:  func(ctx context.Context) []admin.RegionComparison { return s.regions.Compare(ctx) },
+		Memberships:     s.manager.Table().Memberships,
 		Rules:           s.doors.rules,
 		Policies:        s.policies.All,
 		TokenCacheBytes: s.tokens.Cache.Bytes,

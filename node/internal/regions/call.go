@@ -23,6 +23,8 @@ import (
 // maxResponse fits the largest record, which has pushed policies.
 const maxResponse = 16 << 20
 
+var errUnknownRoute = errors.New("it runs an earlier release: upgrade that region")
+
 func (s *Service) newTransport() *http.Transport {
 	return &http.Transport{DialTLSContext: s.dial, DisableCompression: true, MaxIdleConnsPerHost: 8, MaxResponseHeaderBytes: 16 << 10}
 }
@@ -79,6 +81,8 @@ func (l *link) call(ctx context.Context, via *http.Transport, route string, mess
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", base, explain(err, timeout))
+	case response.StatusCode == http.StatusBadRequest && bytes.Contains(text, []byte(unknownRoute)):
+		return nil, fmt.Errorf("%s: %w", base, errUnknownRoute)
 	case response.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("%s: %s", base, describeRefusal(response.StatusCode, text))
 	}

@@ -7,6 +7,8 @@
 //	every 100 ms     a block of what this node has admitted (package charges), or a heartbeat each second
 //	at once          an operator's change, as a record of package overrides (operator.go)
 //	if they differ   a comparison of both tables of records
+//	when it connects a check that a first join changes no running region (joining.go)
+//	every 10 s       a comparison of the shared rules (compare.go)
 //	on demand        the trial of a policy push, and the queries of a usage report
 //
 // A link sends several blocks at once, each in a stream with its own connection, so that a lost

@@ -25,6 +25,7 @@ const (
 	chargesRoute = "/charges" // a charges.Block → blockResponse
 	recordsRoute = "/records" // overrides.Request → overrides.Response
 	trialRoute   = "/trial"   // trial → trialResponse
+	profileRoute = "/profile" // profileRequest → profile
 	membersRoute = "/members" // nothing → historyservice.Members
 	usageRoute   = "/usage"   // ?node=NAME, and a query of package usagehistory → its response
 )
@@ -32,6 +33,9 @@ const (
 // regionsHeader has the sender's region, the region that it means to reach, the fingerprint of its
 // hash key, and its run.
 const regionsHeader = "Stint-Regions"
+
+// unknownRoute starts the refusal of a route that a later release has added.
+const unknownRoute = "this release does not know the message"
 
 type blockResponse struct {
 	charges.Result
@@ -57,12 +61,14 @@ func (s *Service) Handle(ctx *fasthttp.RequestCtx) {
 		})
 	case trialRoute:
 		response, err = handleJSON(message, s.handleTrial)
+	case profileRoute:
+		response, err = handleJSON(message, func(q *profileRequest) (profile, error) { return s.profileFor(from.Name, q) })
 	case membersRoute:
 		response, err = json.Marshal(s.history.Members())
 	case usageRoute:
 		response, err = s.history.Relay(context.Background(), string(ctx.QueryArgs().Peek("node")), message)
 	default:
-		err = fmt.Errorf("this release does not know the message %.40q: upgrade this region", route)
+		err = fmt.Errorf(unknownRoute+" %.40q: upgrade this region", route)
 	}
 	if err != nil {
 		door.Refuse(ctx, problem(fasthttp.StatusBadRequest, "%v", err))
@@ -89,7 +95,7 @@ func (s *Service) identify(ctx *fasthttp.RequestCtx) (*link, *transport.Problem)
 		return nil, problem(fasthttp.StatusServiceUnavailable, "the node is starting")
 	case fingerprint != s.fingerprint():
 		return nil, problem(fasthttp.StatusConflict,
-			"regions %s and %s have different hash keys: give all their nodes the same --hash-key-file", from.Name, self)
+			"regions %s and %s have different hash keys: start the newer one with the --hash-key-file of the other, or with its secret", from.Name, self)
 	}
 	return from, nil
 }

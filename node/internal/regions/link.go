@@ -26,6 +26,7 @@ type link struct {
 
 	queued   atomic.Int64 // queue.Len
 	hasTried atomic.Bool  // the first comparison of records has ended
+	mayMerge atomic.Bool  // see checkJoin
 	traffic  traffic
 
 	mu        sync.Mutex // protects the following fields, and those of the streams
@@ -49,7 +50,8 @@ type link struct {
 	recordsDiffer, isSyncing bool
 	syncAt                   bucket.Instant // the earliest time for the next comparison
 
-	logged logState
+	differingRules []string // see watchRules
+	logged         logState
 }
 
 // streamsPerLink keeps a block leaving every 100 ms at a round trip of 300 ms, with some packet loss.
@@ -212,7 +214,14 @@ func (l *link) fail(now bucket.Instant, err error) {
 
 // sync makes the tables of records equal, which brings the link up.
 func (l *link) sync() {
-	isStuck, err := l.service.config.Manager.SyncWithRegion(l.Name, l.callRecords)
+	var isStuck bool
+	var err error
+	if !l.isConnected() { // the region may have been rebuilt meanwhile
+		err = l.checkJoin()
+	}
+	if err == nil {
+		isStuck, err = l.service.config.Manager.SyncWithRegion(l.Name, l.callRecords)
+	}
 	defer l.hasTried.Store(true)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -253,6 +262,12 @@ func (l *link) hasUnsent() bool {
 	defer l.mu.Unlock()
 	hasBlock := slices.ContainsFunc(l.streams, func(s *stream) bool { return len(s.block.Charges) > 0 })
 	return (hasBlock || l.queue.Len() > 0) && l.lag(l.now()) < maxLag
+}
+
+func (l *link) isConnected() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.isUp
 }
 
 // isCut reports whether the region has stopped responding, so that nobody should wait for it.

@@ -36,7 +36,7 @@ func (s *Service) eachLink(f func(*link) string) []string {
 func (s *Service) Push(raw []byte) (missed []string) {
 	timeout := min(callTimeout/2+time.Duration(len(raw))*time.Microsecond, largeCallTimeout) // a megabyte a second
 	return s.eachLink(func(l *link) string {
-		if l.isCut() || l.callJSON(s.running, recordsRoute, overrides.Push(raw), new(overrides.Response), timeout) != nil {
+		if l.isCut() || !l.mayMerge.Load() || l.callJSON(s.running, recordsRoute, overrides.Push(raw), new(overrides.Response), timeout) != nil {
 			return "region " + l.Name
 		}
 		return ""
@@ -65,22 +65,6 @@ func (s *Service) Try(ctx context.Context, files overrides.Files) (rejections []
 
 func (s *Service) handleTrial(q *trial) (trialResponse, error) {
 	return trialResponse{s.config.Manager.TryInRegion(s.running, q.Files)}, nil
-}
-
-// recordJoin tells all regions that this one has a usage history from now on, unless they know.
-func (s *Service) recordJoin() {
-	if !wait.Until(s.running, sendInterval, s.hasStarted) {
-		return
-	}
-	region := s.config.Region
-	if _, isKnown := s.config.Manager.Table().JoinedAt()[region]; isKnown {
-		return
-	}
-	// The key is new, because a region that has lost everything must not replace its first record.
-	record := overrides.Record{Kind: overrides.RegionJoined, Key: region + "/" + s.ownRun(), Region: region}
-	if _, err := s.config.Manager.Put(record); err != nil {
-		s.config.Log.Error("cannot record that the region has joined", "error", err)
-	}
 }
 
 // Usage returns the other regions as sources of a usage report.

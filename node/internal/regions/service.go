@@ -30,6 +30,8 @@ type Config struct {
 	Manager *manage.Manager
 	// IsLocal reports whether a rule has `regions: local`.
 	IsLocal func(policy, rule string) bool
+	// SharedRules returns the limits that regions count together, by POLICY/RULE.
+	SharedRules func() map[string]string
 	// FreeBytes returns the unused part of the budget that [Service.Bytes] counts toward.
 	FreeBytes func() int64
 	Data      string // the data directory; if it is empty, a node that stops drops its queues
@@ -81,7 +83,10 @@ func (s *Service) SetCredentials(c *Credentials) { s.credentials.Store(c) }
 func (s *Service) Start(history *historyservice.Service) {
 	s.history = history
 	s.working.Go(s.watchMembers)
-	s.working.Go(s.recordJoin)
+	s.working.Go(s.recordJoins)
+	for _, l := range s.links {
+		s.working.Go(l.watchRules)
+	}
 	s.working.Go(func() {
 		tick := time.NewTicker(sendInterval)
 		defer tick.Stop()

@@ -36,14 +36,15 @@ func (l *link) status() admin.Region {
 	defer l.mu.Unlock()
 	lag, t := l.lag(l.now()), &l.traffic
 	r := admin.Region{
-		Name:      l.Name,
-		State:     admin.RegionConnected,
-		LagMS:     lag.Milliseconds(),
-		Queued:    l.queue.Len(),
-		Sent:      t.sent.Load(),
-		SentBytes: t.bytes.Load(),
-		Expired:   l.queue.Expired,
-		Dropped:   l.dropped(),
+		Name:           l.Name,
+		State:          admin.RegionConnected,
+		LagMS:          lag.Milliseconds(),
+		Queued:         l.queue.Len(),
+		Sent:           t.sent.Load(),
+		SentBytes:      t.bytes.Load(),
+		Expired:        l.queue.Expired,
+		Dropped:        l.dropped(),
+		DifferingRules: l.differingRules,
 		Received: map[string]uint64{
 			"applied": t.applied.Load(), "repeated": t.repeated.Load(), "expired": t.expired.Load(), "full": t.full.Load(),
 			"unreadable": t.unreadable.Load(),

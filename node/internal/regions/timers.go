@@ -24,6 +24,8 @@ const (
 	catchUpTime = 3 * time.Second
 	// expireInterval is how often a queue that waits is searched for expired sums.
 	expireInterval = 10 * time.Second
+	// compareInterval is how often a node compares its rules with those of another region.
+	compareInterval = 10 * time.Second
 	// firstSyncTimeout is how long a starting node stays unready for regions that do not respond.
 	firstSyncTimeout = 2 * time.Second
 	// maxLag is the lag from which a region is reported as behind.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -52,4 +53,16 @@ func (r *Rule) alwaysLocal() (parts []string) {
 		}
 	}
 	return parts
+}
+
+// SharedLimits returns the rule's own limits that regions count together, in order and in their canonical form.
+func (r *Rule) SharedLimits() (texts []string) {
+	for _, l := range r.Limits {
+		isFair := r.Fair != nil && l.CanBeFair()
+		if (l.Unit == bucket.Hits || l.Unit == bucket.Requests) && !isFair && r.Regions != LocalRegion {
+			texts = append(texts, l.Limit.String())
+		}
+	}
+	slices.Sort(texts)
+	return texts
 }

@@ -4,6 +4,8 @@
 package inspect
 
 import (
+	"strings"
+
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -26,6 +28,19 @@ func LocalRules(p *policy.Policy) (names []string) {
 		}
 	}
 	return names
+}
+
+// SharedRules returns the limits that joined regions count together, by POLICY/RULE.
+func SharedRules(policies []*policy.Policy) map[string]string {
+	rules := map[string]string{}
+	for _, p := range policies {
+		for _, r := range (*engine.Policy)(p).Rules() {
+			if texts := r.SharedLimits(); len(texts) > 0 {
+				rules[p.Name+"/"+r.Name] = strings.Join(texts, " and ")
+			}
+		}
+	}
+	return rules
 }
 
 // ApplicationAttributes returns the names of the attributes that have `application: true`.

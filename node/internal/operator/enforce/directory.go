@@ -58,6 +58,9 @@ func (d *Directory) forProbe(attribute []byte) *overrides.Match {
 // Hash returns the key under which a record is stored for a text that may be a secret.
 func (d *Directory) Hash(text string) string { return policy.HashSecret(d.HashKey, []byte(text)) }
 
+// HashKeyName returns a text that is equal for equal hash keys, and does not reveal a strong one.
+func (d *Directory) HashKeyName() string { return d.Hash("the name of the hash key") }
+
 // Revocation returns the stamp of the newest revocation of a key's links, or 0.
 func (d *Directory) Revocation(key string) int64 {
 	beforeHashKey := policy.HashSecret(nil, []byte(key))

@@ -55,6 +55,8 @@ func (h *Service) Export(ctx context.Context, e *usagehistory.Export) (usagehist
 	cluster := usagehistory.Cluster{Nodes: nodes, Absent: all.Absent, AcceptedGaps: h.config.AcceptedGaps}
 	if h.config.OtherRegions != nil {
 		cluster = h.withRegions(ctx, cluster, e.ThisRegionOnly)
+	} else if !e.ThisRegionOnly {
+		cluster.Lacking = lackingRegions(h.config.Memberships(), []string{h.ownRegion()})
 	}
 	return cluster.Report(ctx, e, time.Now())
 }

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -50,7 +52,10 @@ func (h *Service) Relay(ctx context.Context, node string, request []byte) ([]byt
 
 // withRegions returns a cluster that has the nodes of this region and of all others unless isLocal.
 func (h *Service) withRegions(ctx context.Context, here usagehistory.Cluster, isLocal bool) usagehistory.Cluster {
-	all := usagehistory.Cluster{Nodes: map[string]usagehistory.Source{}, JoinedAt: h.config.JoinedAt()}
+	all, known := usagehistory.Cluster{Nodes: map[string]usagehistory.Source{}, JoinedAt: map[string]time.Time{}}, h.config.Memberships()
+	for name, m := range known {
+		all.JoinedAt[name] = m.Joined
+	}
 	all.AddRegion(h.config.Region, here.Nodes, here.Absent)
 	names := []string{h.config.Region}
 	var others []Region
@@ -58,6 +63,9 @@ func (h *Service) withRegions(ctx context.Context, here usagehistory.Cluster, is
 		others = h.config.OtherRegions(ctx)
 	}
 	for _, r := range others {
+		if len(r.Members.Live) == 0 && !known[r.Name].Retired.IsZero() {
+			continue
+		}
 		nodes := map[string]usagehistory.Source{}
 		for _, node := range r.Members.Live {
 			nodes[node] = usagehistory.RemoteSource(func(ctx context.Context, request []byte) ([]byte, error) {
@@ -67,9 +75,39 @@ func (h *Service) withRegions(ctx context.Context, here usagehistory.Cluster, is
 		all.AddRegion(r.Name, nodes, r.Members.Absent)
 		names = append(names, r.Name)
 	}
+	if !isLocal {
+		all.Lacking = lackingRegions(known, names)
+	}
 	all.AcceptedGaps = func() []string { return withRegionNames(here.AcceptedGaps(), names) }
 	return all
 }
+
+// lackingRegions returns the regions that have served, and that a report does not ask.
+func lackingRegions(known map[string]overrides.Membership, asked []string) (lacking []usagehistory.LackingRegion) {
+	for name, m := range known {
+		if !slices.Contains(asked, name) {
+			lacking = append(lacking, usagehistory.LackingRegion{Name: name, Joined: m.Joined, Retired: m.Retired})
+		}
+	}
+	return lacking
+}
+
+// ownRegion returns the name of this cluster. One that has dropped --region is the last that is not retired.
+func (h *Service) ownRegion() string {
+	var serving []string
+	for name, m := range h.config.Memberships() {
+		if m.Retired.IsZero() {
+			serving = append(serving, name)
+		}
+	}
+	if h.config.Region == "" && len(serving) == 1 {
+		return serving[0]
+	}
+	return h.config.Region
+}
+
+// Since returns when the cluster's history begins, in Unix seconds. It is not known while that is loading.
+func (h *Service) Since() (since int64, isKnown bool) { return h.history.Since() }
 
 // withRegionNames keeps the gaps accepted that were accepted before the regions were joined.
 func withRegionNames(ids, regions []string) []string {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
@@ -56,9 +57,9 @@ type Config struct {
 	// OtherRegions is nil unless the cluster is joined with others. Region is then its name.
 	OtherRegions func(context.Context) []Region
 	Region       string
-	// JoinedAt returns when each region was first joined.
-	JoinedAt func() map[string]time.Time
-	Log      *slog.Logger
+	// Memberships returns when each region has served.
+	Memberships func() map[string]overrides.Membership
+	Log         *slog.Logger
 }
 
 // A signal wakes a goroutine. Sending never blocks.

@@ -75,6 +75,8 @@ type Config struct {
 	Data      string // the data directory; if it is empty, the table is not saved
 	Directory *enforce.Directory
 	Policies  *policyset.Set
+	// HashKeyName is stored with the table. See enforce.Directory.HashKeyName.
+	HashKeyName string
 	// Changed is called after each change of the table. It must not block.
 	Changed func()
 	Log     *slog.Logger
@@ -87,6 +89,7 @@ func New(c Config) (*Manager, error) {
 		s.unsaved.Store(true)
 		c.Changed()
 	})
+	s.table.SetHashKeyName(c.HashKeyName)
 	if c.Data == "" {
 		return s, nil
 	}
@@ -170,6 +173,9 @@ func (s *Manager) logRecord(r *overrides.Record, more ...any) {
 	}
 	if r.Kind == overrides.RegionJoined {
 		what, args = "region joined", []any{"region", r.Region}
+	}
+	if r.Kind == overrides.RegionAdmitted || r.Kind == overrides.RegionRetired {
+		what, args = strings.ReplaceAll(r.Kind, "-", " "), []any{"region", r.Key}
 	}
 	if r.Removed {
 		what += " removed"

@@ -21,9 +21,10 @@ import (
 
 // A fileHeader is the first line.
 type fileHeader struct {
-	Format  int   `json:"stint_steering"` // 1
-	SavedMS int64 `json:"saved_ms"`
-	Records int   `json:"records"`
+	Format  int    `json:"stint_steering"` // 1
+	SavedMS int64  `json:"saved_ms"`
+	Records int    `json:"records"`
+	HashKey string `json:"hash_key,omitempty"` // see hashkey.go
 }
 
 // Path returns the name of a node's file in a directory.
@@ -60,7 +61,7 @@ func (t *Table) Save(path string, now time.Time) error {
 	}
 	t.mu.Unlock()
 	err := datafile.Replace(path, func(w io.Writer) error {
-		if err := json.NewEncoder(w).Encode(fileHeader{1, now.UnixMilli(), len(records)}); err != nil {
+		if err := json.NewEncoder(w).Encode(fileHeader{1, now.UnixMilli(), len(records), t.hashKeyName}); err != nil {
 			return err
 		}
 		return writeLines(w, records)
@@ -142,6 +143,7 @@ func (t *Table) Load(path string, now time.Time) (n int, old []json.RawMessage, 
 	if err := d.Decode(&head); err != nil || head.Format != 1 {
 		return 0, nil, fmt.Errorf("read overrides and blocks from %s: unrecognized format, possibly from a newer release (%v)", path, err)
 	}
+	t.loadedHashKeyName = head.HashKey
 	var records []json.RawMessage
 	for range head.Records {
 		var raw json.RawMessage

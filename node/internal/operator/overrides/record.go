@@ -32,8 +32,12 @@ const (
 	AcceptedGap = "accepted-gap"
 	// Reset takes an operator's reset to other regions (package regions).
 	Reset = "reset"
-	// RegionJoined says that a region had a usage history at the record's stamp (gaps.go).
+	// RegionJoined says that a region had a usage history at the record's stamp (regions.go).
 	RegionJoined = "region-joined"
+	// RegionAdmitted is an operator's consent to the first join with the region that is its key.
+	RegionAdmitted = "region-admitted"
+	// RegionRetired says that the region that is its key has served nothing since the record's stamp.
+	RegionRetired = "region-retired"
 )
 
 // A Record is one change by an operator. Its identity is Kind, Key, Policy and Rule. A later record
@@ -140,7 +144,7 @@ func (r *Record) Valid() error {
 		return err
 	}
 	switch {
-	case !r.isCounted() && !slices.Contains([]string{Policies, LinkEpoch, AcceptedGap, Reset, RegionJoined}, r.Kind):
+	case !r.isCounted() && !slices.Contains([]string{Policies, LinkEpoch, AcceptedGap, Reset, RegionJoined, RegionAdmitted, RegionRetired}, r.Kind):
 		return fmt.Errorf("kind %.20q: want override, block, revocation or policies", r.Kind)
 	case len(r.Reason) > maxReason:
 		return fmt.Errorf("reason: %d bytes; the maximum is %d", len(r.Reason), maxReason)

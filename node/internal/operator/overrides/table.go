@@ -28,6 +28,8 @@ type Table struct {
 	freeBytes func() int64            // see SetFreeBytes; may be nil
 	bytes     atomic.Int64            // written under mu
 
+	hashKeyName, loadedHashKeyName string // see hashkey.go
+
 	mu            sync.Mutex            // protects the following fields
 	all           map[uint64]*entry     // by id
 	byIndexKey    map[string][]*entry   // the same entries by index key

@@ -89,6 +89,8 @@ const (
 	reasonDiskRead    = "its disk cannot be read: %s"
 	reasonNoRow       = "their rows were removed from the table, so they lack their billing days and columns: %s"
 	reasonRegionLost  = "all nodes of region %s have lost their usage at once"
+	reasonUnlisted    = "region %[1]s is not in the --regions of this node; add it, or run stint region retire %[1]s if it is gone"
+	reasonRetired     = "region %s was retired, and its usage is gone"
 	reasonNoKeys      = "the keys to verify some tokens were missing, so their requests were counted as anonymous"
 )
 

@@ -24,6 +24,23 @@ func (c *Cluster) AddRegion(region string, nodes map[string]Source, absent []str
 	}
 }
 
+// A LackingRegion is one that a report does not ask.
+type LackingRegion struct {
+	Name            string
+	Joined, Retired time.Time // Retired is zero if it may still serve
+}
+
+func (r *LackingRegion) gap(now time.Time) Gap {
+	to, reason := r.Retired, reasonRetired
+	if to.IsZero() {
+		to, reason = now, reasonUnlisted
+	}
+	return Gap{
+		Node: r.Name + "/" + everyNode, Reason: fmt.Sprintf(reason, r.Name),
+		From: r.Joined.Truncate(time.Second).UTC(), To: to.Truncate(time.Second).Add(time.Second).UTC(),
+	}
+}
+
 // lostRegions returns a gap for each region whose nodes know no run from the time when it was joined.
 func (p *plan) lostRegions(joinedAt map[string]time.Time) (gaps []Gap) {
 	for region, joined := range joinedAt {

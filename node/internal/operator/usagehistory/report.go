@@ -23,6 +23,8 @@ type Cluster struct {
 	AcceptedGaps func() []string
 	// JoinedAt says since when each region should have a history. It is nil without regions.
 	JoinedAt map[string]time.Time
+	// Lacking has the regions that have served, and of which Nodes and Absent have nothing.
+	Lacking []LackingRegion
 }
 
 // An Export is a query whose rows are streamed.
@@ -86,6 +88,9 @@ func (c Cluster) Report(ctx context.Context, e *Export, now time.Time) (Result, 
 		return Result{}, err
 	}
 	g.result.Gaps = append(g.result.Gaps, g.plan.lostRegions(c.JoinedAt)...)
+	for _, region := range c.Lacking {
+		g.result.Gaps = append(g.result.Gaps, region.gap(now))
+	}
 	g.nameGaps(spans, c.AcceptedGaps)
 	r := &g.result
 	r.Nodes = len(g.nodes)

@@ -1,0 +1,104 @@
+package admin
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+)
+
+// RegionComparisons is the response of /v1/regions/differences.
+type RegionComparisons struct {
+	Regions []RegionComparison `json:"regions"`
+}
+
+// A RegionComparison says what differs between this region and another.
+type RegionComparison struct {
+	Name string `json:"name"`
+	// Error is why they cannot be compared, such as another hash key.
+	Error string `json:"error,omitempty"`
+	// NeedsConsent says that their first join waits for an operator.
+	NeedsConsent bool     `json:"needs_consent"`
+	Differences  []string `json:"differences"`
+}
+
+func (a *api) compareRegions(r *http.Request) (any, error) {
+	all := RegionComparisons{Regions: []RegionComparison{}}
+	if a.regions() != nil {
+		all.Regions = a.CompareRegions(r.Context())
+	}
+	return all, nil
+}
+
+// consentLife is short, so that the consent does not cover a later cluster of the same name.
+const consentLife = 10 * time.Minute
+
+// admitRegion consents to the first join with the region that is the request's key.
+func (a *api) admitRegion(r *http.Request) (any, error) {
+	o, err := readChangeRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	if a.regions().link(o.Key) == nil {
+		return nil, problem(http.StatusConflict, fmt.Sprintf("%.64q is not another region in the --regions of this node", o.Key))
+	}
+	expires := time.Now().Add(consentLife).UnixMilli()
+	result, err := a.Store.Put(overrides.Record{Kind: overrides.RegionAdmitted, Key: o.Key, Reason: o.Reason, Author: o.Author, Expires: expires})
+	return Revoked{Key: o.Key, Missed: withoutRegion(result.Missed, o.Key)}, err
+}
+
+// retireRegion returns the handler that retires the region that is the request's key, or takes that back.
+func (a *api) retireRegion(undo bool) jsonHandler {
+	return func(r *http.Request) (any, error) {
+		o, err := readChangeRequest(r)
+		if err == nil && !undo {
+			err = a.checkRetirement(o.Key)
+		}
+		if err != nil {
+			return nil, err
+		}
+		result, err := a.Store.Put(overrides.Record{Kind: overrides.RegionRetired, Key: o.Key, Reason: o.Reason, Author: o.Author, Removed: undo})
+		if errors.Is(err, overrides.ErrNone) {
+			err = problem(http.StatusConflict, fmt.Sprintf("region %.64q is not retired", o.Key))
+		}
+		response := Revoked{Key: o.Key, Missed: withoutRegion(result.Missed, o.Key)}
+		if !undo && a.regions().link(o.Key) != nil {
+			response.Note = "remove it from --regions on all nodes, which still queue their hits for it"
+		}
+		return response, err
+	}
+}
+
+func (a *api) checkRetirement(name string) error {
+	var known map[string]overrides.Membership
+	if a.Memberships != nil {
+		known = a.Memberships()
+	}
+	why := ""
+	m, isKnown := known[name]
+	switch link := a.regions().link(name); {
+	case len(known) == 0:
+		why = "this cluster has never been joined with other regions"
+	case !isKnown:
+		why = "the regions are " + strings.Join(slices.Sorted(maps.Keys(known)), ", ")
+	case name == a.region():
+		why = "it is the region of this node; use a node of another one"
+	case !m.Retired.IsZero():
+		why = "it has been retired since " + m.Retired.UTC().Format(time.RFC3339)
+	case link != nil && link.State != RegionUnreachable:
+		why = "it still responds; report its usage, and then stop it or remove it from --regions"
+	default:
+		return nil
+	}
+	return problem(http.StatusConflict, fmt.Sprintf("cannot retire region %.64q: %s", name, why))
+}
+
+// withoutRegion leaves out a region that the change is about, and that nobody expects it to reach.
+func withoutRegion(missed []string, region string) []string {
+	return slices.DeleteFunc(append([]string{}, missed...), func(name string) bool { return name == "region "+region })
+}

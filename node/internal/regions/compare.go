@@ -1,0 +1,114 @@
+package regions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
+)
+
+// Compare says what differs between this region and each other one.
+func (s *Service) Compare(ctx context.Context) []admin.RegionComparison {
+	list := make([]admin.RegionComparison, len(s.links))
+	wait.All(len(s.links), len(s.links), func(i int) {
+		l := s.links[i]
+		here, there, err := l.profiles(ctx, &profileRequest{Changes: maxListedChanges})
+		list[i] = admin.RegionComparison{Name: l.Name, Differences: []string{}}
+		if err != nil {
+			list[i].Error = err.Error()
+			return
+		}
+		list[i].NeedsConsent = needsConsent(&here, &there)
+		list[i].Differences = slices.Concat(list[i].Differences,
+			compareRules(s.config.Region, l.Name, here.Rules, there.Rules),
+			newerChanges(l.Name, s.config.Region, &there.Outline, &here.Outline),
+			newerChanges(s.config.Region, l.Name, &here.Outline, &there.Outline))
+	})
+	return list
+}
+
+// compareRules describes the rules that two regions do not count together, or count against other limits.
+func compareRules(self, other string, here, there map[string]string) (differences []string) {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(here)), maps.Keys(there))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		own, isHere := here[name]
+		switch theirs, isThere := there[name]; {
+		case !isThere:
+			differences = append(differences, fmt.Sprintf("only %s shares the rule %s", self, name))
+		case !isHere:
+			differences = append(differences, fmt.Sprintf("only %s shares the rule %s", other, name))
+		case own != theirs:
+			differences = append(differences, fmt.Sprintf("the rule %s has %s in %s, and %s in %s", name, own, self, theirs, other))
+		}
+	}
+	return differences
+}
+
+// newerChanges describes the records that one region would get from another.
+func newerChanges(from, to string, source, target *overrides.Outline) (differences []string) {
+	identity := func(c overrides.Change) overrides.Change {
+		c.Stamp, c.Removed = 0, false
+		return c
+	}
+	stamps := map[overrides.Change]int64{}
+	for _, c := range target.Changes {
+		stamps[identity(c)] = c.Stamp
+	}
+	for _, c := range source.Changes {
+		if c.Stamp > stamps[identity(c)] {
+			differences = append(differences, fmt.Sprintf("%s gets from %s: %s", to, from, describeChange(&c)))
+		}
+	}
+	if unlisted := source.Count - len(source.Changes); unlisted > 0 {
+		differences = append(differences, fmt.Sprintf("%s has %d more records, which were not compared", from, unlisted))
+	}
+	return differences
+}
+
+func describeChange(c *overrides.Change) string {
+	what := strings.TrimSpace(fmt.Sprintf("the %s of %s %s", c.Kind, c.Key, strings.Trim(c.Policy+"/"+c.Rule, "/")))
+	switch c.Kind {
+	case overrides.Policies:
+		what = "the pushed policies"
+	case overrides.Reset:
+		what = "a reset"
+	}
+	if c.Removed {
+		what = "the removal of " + what
+	}
+	return what + " from " + time.UnixMilli(c.Stamp).UTC().Format("2006-01-02 15:04 MST")
+}
+
+// watchRules keeps l.differingRules up to date until the service stops. A difference counts once it has been
+// seen twice, because a reload reaches the regions one after the other.
+func (l *link) watchRules() {
+	var last []string
+	wait.Until(l.service.running, compareInterval, func() bool {
+		if !l.isConnected() {
+			return false
+		}
+		here, there, err := l.profiles(l.service.running, &profileRequest{RulesOnly: true})
+		if err != nil && !errors.Is(err, errUnknownRoute) {
+			return false
+		}
+		found := compareRules(l.service.config.Region, l.Name, here.Rules, there.Rules)
+		lasting := slices.DeleteFunc(slices.Clone(found), func(text string) bool { return !slices.Contains(last, text) })
+		last = found
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if len(lasting) > 0 && !slices.Equal(lasting, l.differingRules) {
+			l.service.config.Log.Warn("region has other rules", "region", l.Name, "differences", len(lasting), "first", lasting[0],
+				"hint", "give all regions the same policies, or mark a rule with regions: local")
+		}
+		l.differingRules = lasting
+		return false
+	})
+}
