@@ -85,13 +85,13 @@ func (a *api) checkRetirement(name string) error {
 	case len(known) == 0:
 		why = "this cluster has never been joined with other regions"
 	case !isKnown:
-		why = "the regions are " + strings.Join(slices.Sorted(maps.Keys(known)), ", ")
+		why = "the regions that have joined are " + strings.Join(slices.Sorted(maps.Keys(known)), ", ")
 	case name == a.region():
 		why = "it is the region of this node; use a node of another one"
 	case !m.Retired.IsZero():
 		why = "it has been retired since " + m.Retired.UTC().Format(time.RFC3339)
 	case link != nil && link.State != RegionUnreachable:
-		why = "it still responds; report its usage, and then stop it or remove it from --regions"
+		why = "it still responds; report its usage, and then stop it"
 	default:
 		return nil
 	}

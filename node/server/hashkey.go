@@ -40,7 +40,15 @@ func (c *Config) initialHashKey(startID uint64) *hashkey.Agreement {
 // checkStoredHashes returns an error if the stored records would match nobody, because Config.HashKey has changed.
 func (s *Server) checkStoredHashes() error {
 	records, isPushed := s.manager.Table().WithHashes(time.Now())
-	if (records == 0 && !isPushed) || !s.hasHashKeyChanged() {
+	if records == 0 && !isPushed {
+		return nil
+	}
+	switch hasChanged, isKnown := s.hasHashKeyChanged(); {
+	case !isKnown:
+		s.log.Warn("cannot tell with which key the stored secrets were hashed", "records", records, "pushed_tables", isPushed,
+			"hint", "an earlier release has stored them, and there is no snapshot; if --hash-key-file has changed, add them again")
+		return nil
+	case !hasChanged:
 		return nil
 	}
 	var stored []string
@@ -50,14 +58,14 @@ func (s *Server) checkStoredHashes() error {
 	if isPushed {
 		stored = append(stored, "the pushed tables")
 	}
-	return configError("hash-key-file: in %s, %s have secrets that were hashed with another key, and would match nobody. "+
-		"Start with the previous file, or without one if there was none. To change the key, first remove them, and add them again afterward. "+
+	return configError("hash-key-file: in %s, %s have secrets that were hashed with another key, and may match nobody. "+
+		"Start with the previous file, or without one if there was none. To change the key, first remove them, and add them again from the plain secrets. "+
 		"Regions can join without the file if they have the same --secret-file", overrides.Path(s.c.Data, s.c.Name), strings.Join(stored, " and "))
 }
 
-func (s *Server) hasHashKeyChanged() bool {
+func (s *Server) hasHashKeyChanged() (hasChanged, isKnown bool) {
 	if name := s.manager.Table().LoadedHashKeyName(); name != "" {
-		return name != s.directory.HashKeyName()
+		return name != s.directory.HashKeyName(), true
 	}
 	// An earlier release has written the records, and only its snapshot tells.
 	h, err := snapshot.ReadHeader(snapshot.Path(s.c.Data, s.c.Name), time.Now())
@@ -65,7 +73,7 @@ func (s *Server) hasHashKeyChanged() bool {
 	if len(s.c.HashKey) > 0 {
 		hasher = table.NewHasher(s.c.HashKey)
 	}
-	return err == nil && h.HashKey != hasher.Fingerprint()
+	return h.HashKey != hasher.Fingerprint(), err == nil
 }
 
 // logPublicHashKey logs the risk of a public hash key, if other hosts can reach the check port.

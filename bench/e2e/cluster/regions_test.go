@@ -60,11 +60,15 @@ func TestRegions(t *testing.T) {
 	await("of the traffic in region us", "block", "k", "--dry-run", "--admin", us.Admin())
 	await("seen in region eu in the last minute", "block", "k", "--admin", eu.Admin())
 	await("ends lockouts only in region us", "unblock", "k", "--limit", "5/1h", "--admin", us.Admin())
+	await("us has the same hash key, rules", "region", "compare", "--admin", eu.Admin())
+	await("region us may join", "region", "join", "us", "--admin", eu.Admin())
 
 	us.Kill()
 	await("Region us is unreachable", "health", "--admin", eu.Admin())
 	await("not yet active in region us", "block", "ip=203.0.113.9", "--admin", eu.Admin())
 	await("region us did not respond", "usage", "--admin", eu.Admin())
+	await("region us is retired\nnote: remove it from --regions", "region", "retire", "us", "--admin", eu.Admin())
+	await("region us was retired", "usage", "--admin", eu.Admin())
 	if lag := kit.Metric(t, eu, `stint_region_lag_seconds{peer_region="us"}`); lag <= 0 {
 		t.Errorf("stint_region_lag_seconds = %v, want more than 0", lag)
 	}

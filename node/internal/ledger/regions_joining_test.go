@@ -82,6 +82,25 @@ func TestAFirstJoinChangesNoRunningRegion(t *testing.T) {
 	})
 }
 
+func TestANewNodeKnowsThatItsRegionIsRunning(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		w := startWorld(t, 2, 2, regionPolicy, http.NotFoundHandler(), "")
+		defer w.stop()
+		const eu, us, secondOfEU, secondOfUS = 0, 1, 2, 3
+		w.isCut.Store(true)
+		w.crash(w.nodes[secondOfUS])
+		w.restart(us)
+		w.operate(us, http.MethodPut, "/v1/blocks", fields{"key": "user=test"}, nil)
+		w.isCut.Store(false)
+		w.restart(secondOfEU)
+		time.Sleep(healTime)
+		if !w.check(eu, "user=test", "5/1h", nil).Allowed || !w.differences(secondOfEU).NeedsConsent {
+			t.Errorf("the comparison is %+v, want the new region's block to wait for consent", w.differences(secondOfEU))
+		}
+	})
+}
+
 func TestHealthNamesTheRulesThatRegionsDoNotShare(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -90,7 +109,8 @@ func TestHealthNamesTheRulesThatRegionsDoNotShare(t *testing.T) {
 		const eu, us = 0, 1
 		for policy, want := range map[string]string{
 			strings.Replace(regionPolicy, "plan:", "quota:", 1):                        "only eu shares the rule api/plan; only us shares the rule api/quota",
-			strings.Replace(regionPolicy, "100/1d", "200/24h", 1):                      "the rule api/plan has 100/1d in eu, and 200/1d in us",
+			strings.Replace(regionPolicy, "100/1d", "200/24h", 1):                      "the rule api/plan has 100/1d by user in eu, and 200/1d by user in us",
+			strings.Replace(regionPolicy, "X-User", "X-User, secret: true", 1):         "the rule api/plan has 100/1d by user in eu, and 100/1d by user (user is secret) in us",
 			regionPolicy + "  size: { key: everyone, limits: 5/1s, regions: local }\n": "",
 		} {
 			path := filepath.Join(t.TempDir(), "policy.yaml")
@@ -152,7 +172,13 @@ func TestAReportLacksARegionUntilItIsRetired(t *testing.T) {
 		w.restart(eu)
 		wantGaps("while it is still listed", time.Now().Add(-time.Second))
 
+		w.operate(us, http.MethodPut, "/v1/blocks", fields{"key": "user=meanwhile"}, nil)
 		w.isCut.Store(false)
+		time.Sleep(healTime)
+		if !w.differences(eu).NeedsConsent {
+			t.Error("a retired region has brought a block without consent")
+		}
+		w.operate(eu, http.MethodPut, "/v1/regions/joined", fields{"key": "us"}, nil)
 		time.Sleep(healTime + time.Minute)
 		wantGaps("once it is back", began)
 		w.config.Regions = nil

@@ -18,12 +18,14 @@ import (
 // A profile is what another region must know of this one.
 type profile struct {
 	overrides.Outline
-	// Since is when the region began to serve, in Unix seconds.
-	Since int64 `json:"since"`
+	// Since is when the region began to serve, in Unix seconds, if that was asked for.
+	Since int64 `json:"since,omitempty"`
 	// Rules has the limits of each rule that regions count together, by POLICY/RULE.
 	Rules map[string]string `json:"rules,omitempty"`
 	// Admits says that an operator has consented to a first join with the region that asks.
 	Admits bool `json:"admits,omitempty"`
+	// HasRetired says that the region that asks is retired here, so that its return is a first join.
+	HasRetired bool `json:"has_retired,omitempty"`
 }
 
 type profileRequest struct {
@@ -31,6 +33,8 @@ type profileRequest struct {
 	Changes int `json:"changes,omitempty"`
 	// RulesOnly leaves out the rest, which takes a pass over all records.
 	RulesOnly bool `json:"rules_only,omitempty"`
+	// Since asks for profile.Since, which takes a query to all nodes.
+	Since bool `json:"since,omitempty"`
 }
 
 // maxListedChanges bounds the records that a comparison shows.
@@ -44,10 +48,15 @@ func (s *Service) profileFor(region string, q *profileRequest) (profile, error) 
 	}
 	p.Outline = table.Outline(min(max(q.Changes, 0), maxListedChanges))
 	p.Admits = table.IsAdmitted(region, time.Now())
-	var isKnown bool
-	if p.Since, isKnown = s.history.Since(); !isKnown && len(p.Joins) < 2 { // a region that has been joined need not wait
-		return p, errors.New("the node is loading its usage history")
+	p.HasRetired = !table.Memberships()[region].Retired.IsZero()
+	if !q.Since {
+		return p, nil
 	}
+	since, isKnown := s.history.Since(s.running)
+	if !isKnown {
+		return p, fmt.Errorf("the age of region %s is not known until all its nodes respond with their usage history", s.config.Region)
+	}
+	p.Since = since
 	return p, nil
 }
 
@@ -57,14 +66,18 @@ func (l *link) profiles(ctx context.Context, q *profileRequest) (here, there pro
 		return here, there, err
 	}
 	here, err = l.service.profileFor(l.Name, q)
+	if err == nil && !q.Since && needsConsent(&here, &there) { // their ages may say otherwise
+		return l.profiles(ctx, &profileRequest{Changes: q.Changes, Since: true})
+	}
 	return here, there, err
 }
 
 // needsConsent reports whether a merge is the first one, and would bring records into the older region.
 func needsConsent(a, b *profile) bool {
 	wereMerged := slices.ContainsFunc(a.Joins, func(key string) bool { return slices.Contains(b.Joins, key) })
+	isReturn := a.HasRetired || b.HasRetired
 	changes := func(from, to *profile) bool { return from.Count > 0 && to.Since <= from.Since }
-	return !wereMerged && !a.Admits && !b.Admits && (changes(a, b) || changes(b, a))
+	return (!wereMerged || isReturn) && !a.Admits && !b.Admits && (changes(a, b) || changes(b, a))
 }
 
 // checkJoin returns an error unless the tables of both regions may be merged.

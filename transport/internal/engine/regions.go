@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
@@ -65,4 +67,23 @@ func (r *Rule) SharedLimits() (texts []string) {
 	}
 	slices.Sort(texts)
 	return texts
+}
+
+// DescribeKeys returns the rule's keys, with all that makes one caller's key differ between regions.
+func (p *Policy) DescribeKeys(r *Rule) string {
+	var keys []string
+	for _, k := range r.Keys {
+		text := p.identity.KeyText(k)
+		for _, a := range k {
+			sources := p.identity.Attributes[a].Sources
+			if slices.ContainsFunc(sources, func(s request.Source) bool { return s.Secret }) {
+				text += " (" + p.identity.Attributes[a].Name + " is secret)"
+			}
+			if slices.ContainsFunc(sources, func(s request.Source) bool { return s.Lower }) {
+				text += " (" + p.identity.Attributes[a].Name + " in lower case)"
+			}
+		}
+		keys = append(keys, text)
+	}
+	return cmp.Or(strings.Join(keys, " or "), "its descriptor")
 }

@@ -30,13 +30,13 @@ func LocalRules(p *policy.Policy) (names []string) {
 	return names
 }
 
-// SharedRules returns the limits that joined regions count together, by POLICY/RULE.
+// SharedRules returns the limits that joined regions count together and their keys, by POLICY/RULE.
 func SharedRules(policies []*policy.Policy) map[string]string {
 	rules := map[string]string{}
 	for _, p := range policies {
 		for _, r := range (*engine.Policy)(p).Rules() {
 			if texts := r.SharedLimits(); len(texts) > 0 {
-				rules[p.Name+"/"+r.Name] = strings.Join(texts, " and ")
+				rules[p.Name+"/"+r.Name] = strings.Join(texts, " and ") + " by " + (*engine.Policy)(p).DescribeKeys(r)
 			}
 		}
 	}

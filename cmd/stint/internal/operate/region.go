@@ -27,7 +27,7 @@ func newRegion() *cobra.Command {
 }
 
 func newRegionCompare() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "compare",
 		Short: "Show what differs between this region and the others",
 		Long: `Compare the hash key, the rules, the pushed policies, the overrides and the blocks with those of
@@ -62,6 +62,9 @@ Exit status:
 			return nil
 		},
 	}
+	nodeapi.AdminFlags(cmd)
+	nodeapi.JSONFlag(cmd, "")
+	return cmd
 }
 
 func writeComparisons(w io.Writer, regions []admin.RegionComparison) {

@@ -41,6 +41,17 @@ func (h *Service) Query(ctx context.Context, q *usagehistory.Query) usagehistory
 // Export streams a report of all members. Each of its requests has a timeout, and the whole has none.
 func (h *Service) Export(ctx context.Context, e *usagehistory.Export) (usagehistory.Result, error) {
 	e.DayKeys = h.config.Keys
+	cluster := h.cluster()
+	if h.config.OtherRegions != nil {
+		cluster = h.withRegions(ctx, cluster, e.ThisRegionOnly)
+	} else if !e.ThisRegionOnly {
+		cluster.Lacking = lackingRegions(h.config.Memberships(), []string{h.ownRegion()})
+	}
+	return cluster.Report(ctx, e, time.Now())
+}
+
+// cluster returns the members as the sources of a report.
+func (h *Service) cluster() usagehistory.Cluster {
 	nodes := map[string]usagehistory.Source{h.config.Name: func(ctx context.Context, q usagehistory.Request) (usagehistory.Response, error) {
 		ctx, cancel := context.WithTimeout(ctx, localTimeout)
 		defer cancel()
@@ -52,13 +63,7 @@ func (h *Service) Export(ctx context.Context, e *usagehistory.Export) (usagehist
 			nodes[name] = h.source(name)
 		}
 	}
-	cluster := usagehistory.Cluster{Nodes: nodes, Absent: all.Absent, AcceptedGaps: h.config.AcceptedGaps}
-	if h.config.OtherRegions != nil {
-		cluster = h.withRegions(ctx, cluster, e.ThisRegionOnly)
-	} else if !e.ThisRegionOnly {
-		cluster.Lacking = lackingRegions(h.config.Memberships(), []string{h.ownRegion()})
-	}
-	return cluster.Report(ctx, e, time.Now())
+	return usagehistory.Cluster{Nodes: nodes, Absent: all.Absent, AcceptedGaps: h.config.AcceptedGaps}
 }
 
 func (h *Service) source(member string) usagehistory.Source {

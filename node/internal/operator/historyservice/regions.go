@@ -106,8 +106,10 @@ func (h *Service) ownRegion() string {
 	return h.config.Region
 }
 
-// Since returns when the cluster's history begins, in Unix seconds. It is not known while that is loading.
-func (h *Service) Since() (since int64, isKnown bool) { return h.history.Since() }
+// Since returns when the cluster's history begins, in Unix seconds. A new node does not know, so it asks all.
+func (h *Service) Since(ctx context.Context) (since int64, isKnown bool) {
+	return h.cluster().Since(ctx, time.Now())
+}
 
 // withRegionNames keeps the gaps accepted that were accepted before the regions were joined.
 func withRegionNames(ids, regions []string) []string {

@@ -32,7 +32,10 @@ func (h *History) catalog(from, to int64) (Response, error) {
 	from = Day.startOf(from)
 	h.mu.Lock()
 	c := catalog{Self: h.Self, Runs: h.runsSince(from), HasQuarters: true}
-	c.Since, c.IsLoading = h.sinceLocked()
+	for _, r := range h.runs {
+		c.Since = earlier(c.Since, r.Began)
+	}
+	c.IsLoading = h.disk != nil && !h.saving.isLoaded
 	c.Held = h.holdings(from, Day.startOf(to)+secondsPerDay)
 	h.mu.Unlock()
 	for _, r := range c.Runs {
@@ -40,21 +43,6 @@ func (h *History) catalog(from, to int64) (Response, error) {
 	}
 	encoded, err := json.Marshal(&c)
 	return Response{Catalog: encoded}, err
-}
-
-// Since returns when the first run began that the node knows. It is not known while the history is loading.
-func (h *History) Since() (since int64, isKnown bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	since, isLoading := h.sinceLocked()
-	return since, !isLoading
-}
-
-func (h *History) sinceLocked() (since int64, isLoading bool) {
-	for _, r := range h.runs {
-		since = earlier(since, r.Began)
-	}
-	return since, h.disk != nil && !h.saving.isLoaded
 }
 
 const secondsPerDay = int64(day / time.Second)

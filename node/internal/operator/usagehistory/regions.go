@@ -66,6 +66,18 @@ func (p *plan) historySince(region string) (since int64) {
 	return since
 }
 
+// Since returns when the first run began that any node knows. It is not known while one is silent or loading.
+func (c Cluster) Since(ctx context.Context, now time.Time) (since int64, isKnown bool) {
+	p, silent := makePlan(ctx, c.Nodes, Day.begin(now), now)
+	for _, c := range p.catalogs {
+		if c.IsLoading {
+			return 0, false
+		}
+		since = earlier(since, c.Since)
+	}
+	return since, len(silent) == 0
+}
+
 // everyNode stands for all nodes of a region.
 const everyNode = "*"
 
