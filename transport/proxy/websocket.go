@@ -132,7 +132,8 @@ func (s *webSocket) copyToBackend(from io.Reader) {
 		return // the other direction finds out that the backend has failed
 	}
 	s.hasClientEnded.Store(true)
-	if isBroken := readErr != nil && !hasMore && why == nil; isBroken || closeWrite(s.backend) != nil {
+	isBroken := readErr != nil && !hasMore && why == nil
+	if isBroken || closeWrite(s.backend) != nil {
 		s.abort()
 	}
 }
