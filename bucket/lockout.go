@@ -8,8 +8,12 @@ import (
 // A Lockout is how long a caller that exceeds a limit is locked out: one duration such as 1h, or
 // durations that escalate with each violation, such as 2m/1h/3d. The zero value means no lockout.
 //
+// With the suffix +reset, as in 15m+reset, a violation also resets the counter. The caller then has
+// the whole limit when the lockout ends.
+//
 // It packs up to four durations into 12 bits each, 2 for the unit and 10 for the number, so that it
-// does not make a Limit larger.
+// does not make a Limit larger. No bit is left for +reset, so that reverses the four positions.
+// Durations increase, which makes the order unambiguous.
 type Lockout [maxLockouts * 12 / 8]byte
 
 const (
@@ -30,13 +34,43 @@ func (l Lockout) bits() (b uint64) {
 	return b
 }
 
-// at returns duration i, counted from 0, or 0 if there is none.
+func lockoutOfBits(b uint64) (l Lockout) {
+	for i := range l {
+		l[i] = byte(b >> (8 * i))
+	}
+	return l
+}
+
+// at returns the duration at position i, counted from 0, or 0 if there is none.
 func (l Lockout) at(i int) Window {
 	x := l.bits() >> (12 * i)
 	return Window(x&maxLockoutUnits) * lockoutUnits[x>>10&3]
 }
 
-// len returns the number of durations.
+// Resets reports whether a violation also resets the counter.
+func (l Lockout) Resets() bool {
+	last, before := l.at(maxLockouts-1), l.at(maxLockouts-2)
+	return last > 0 && (before == 0 || before > last)
+}
+
+// WithoutReset returns a lockout with the same durations that leaves the counter as it is.
+func (l Lockout) WithoutReset() Lockout {
+	if l.Resets() {
+		return l.reversed()
+	}
+	return l
+}
+
+func (l Lockout) reversed() Lockout {
+	from, to := l.bits(), uint64(0)
+	for range maxLockouts {
+		to = to<<12 | from&(1<<12-1)
+		from >>= 12
+	}
+	return lockoutOfBits(to)
+}
+
+// len returns the number of durations of a lockout without +reset.
 func (l Lockout) len() (n int) {
 	for n < maxLockouts && l.at(n) > 0 {
 		n++
@@ -47,6 +81,7 @@ func (l Lockout) len() (n int) {
 // After returns the duration of the lockout after a number of violations. The last duration applies
 // to all further violations.
 func (l Lockout) After(violations uint64) Window {
+	l = l.WithoutReset()
 	if n := min(uint64(l.len()), violations); n > 0 {
 		return l.at(int(n - 1))
 	}
@@ -56,6 +91,7 @@ func (l Lockout) After(violations uint64) Window {
 // Memory returns how long violations are remembered after a lockout ends, which is the longest
 // duration. It is 0 if there is only one duration, because nothing escalates.
 func (l Lockout) Memory() Window {
+	l = l.WithoutReset()
 	if n := l.len(); n > 1 {
 		return l.at(n - 1)
 	}
@@ -64,6 +100,7 @@ func (l Lockout) Memory() Window {
 
 // valid reports whether the durations increase, and none follows an empty position.
 func (l Lockout) valid() bool {
+	l = l.WithoutReset()
 	n := l.len()
 	for i := range n {
 		if l.at(i) > MaxLockout || (i > 0 && l.at(i) <= l.at(i-1)) {
@@ -79,11 +116,7 @@ func (l Lockout) add(w Window) (Lockout, bool) {
 	n := l.len()
 	for unit := len(lockoutUnits) - 1; unit >= 0 && n < maxLockouts; unit-- {
 		if count := w / lockoutUnits[unit]; count*lockoutUnits[unit] == w && 0 < count && count <= maxLockoutUnits {
-			b := l.bits() | uint64(unit<<10|int(count))<<(12*n)
-			for i := range l {
-				l[i] = byte(b >> (8 * i))
-			}
-			return l, true
+			return lockoutOfBits(l.bits() | uint64(unit<<10|int(count))<<(12*n)), true
 		}
 	}
 	return l, false
@@ -91,30 +124,36 @@ func (l Lockout) add(w Window) (Lockout, bool) {
 
 // Durations returns the durations in the order in which they apply.
 func (l Lockout) Durations() (list []Window) {
+	l = l.WithoutReset()
 	for i := range l.len() {
 		list = append(list, l.at(i))
 	}
 	return list
 }
 
-// String formats the durations as Parse reads them, such as 2m/1h/3d.
+// String formats the durations as Parse reads them, such as 2m/1h/3d or 15m+reset.
 func (l Lockout) String() string {
 	var texts []string
-	for i := range l.len() {
-		texts = append(texts, l.at(i).String())
+	for _, duration := range l.Durations() {
+		texts = append(texts, duration.String())
+	}
+	if l.Resets() {
+		return strings.Join(texts, "/") + resetSuffix
 	}
 	return strings.Join(texts, "/")
 }
 
 const (
 	lockoutPrefix = "lockout="
+	resetSuffix   = "+reset"
 	lockoutHint   = "lockout=1h, or up to four escalating durations: lockout=2m/1h/3d"
 )
 
-// lockout reads `lockout=TIME` or `lockout=TIME/TIME/…`.
+// lockout reads `lockout=TIME` or `lockout=TIME/TIME/…`, with or without +reset.
 func (p *parser) lockout(w word) (l Lockout) {
 	at := w.at + len(lockoutPrefix)
-	for i, text := range strings.Split(w.s[len(lockoutPrefix):], "/") {
+	durations, resets := strings.CutSuffix(w.s[len(lockoutPrefix):], resetSuffix)
+	for i, text := range strings.Split(durations, "/") {
 		part := word{text, at}
 		at += len(text) + 1
 		switch {
@@ -149,6 +188,9 @@ func (p *parser) lockout(w word) (l Lockout) {
 			p.fail(part.at, len(text), "each lockout duration must be longer than the previous one", lockoutHint)
 			return l
 		}
+	}
+	if resets {
+		return l.reversed()
 	}
 	return l
 }

@@ -21,6 +21,9 @@ import (
 // The entry records what the caller did, not when the lockout ends, so a changed Lockout also
 // applies to callers that are already locked out.
 //
+// If the Lockout resets, the violation resets the counter at once. Nothing is spent during a lockout,
+// so the whole limit is available when it ends, however it ends.
+//
 // It cannot be evicted during the lockout, but it can afterward. An entry imported from another
 // node lacks the end of the lockout, so it stays until it expires.
 
@@ -109,6 +112,10 @@ func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ev
 		ev.lockoutEnd = now + lasts.Micros()
 		e.data[lockoutEnds] = uint64(ev.lockoutEnd)
 		p.recordExceeded(now, req, lasts)
+		if req.Limit.Lockout.Resets() {
+			p.resetHits(now, req)
+			p.evaluate(now, req, 0, ev)
+		}
 	}
 	for i := range reqs {
 		p.findEntries(&reqs[i], &evs[i]) // evicting and inserting has moved entries

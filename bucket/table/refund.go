@@ -83,6 +83,12 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 
 // reset removes a limit's hits and violations from all generations.
 func (p *Partition) reset(now bucket.Instant, req *LimitRequest) {
+	p.resetHits(now, req)
+	p.resetViolations(now, req)
+}
+
+// resetHits removes a limit's hits from all generations.
+func (p *Partition) resetHits(now bucket.Instant, req *LimitRequest) {
 	p.recordReset(now, req)
 	switch {
 	case req.Limit.Unit >= bucket.Places:
@@ -101,7 +107,6 @@ func (p *Partition) reset(now bucket.Instant, req *LimitRequest) {
 		}
 	}
 	p.voidTickets(now, req)
-	p.resetViolations(now, req)
 	p.dropTenants(req.ID)
 }
 

@@ -76,7 +76,8 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 }
 
 // forVersion downgrades a check for a member of an older protocol version. It does not modify check.
-// Version 11 keeps every concurrency slot for its max.
+// Version 12 never resets a counter on a lockout.
+// Version 11 also keeps every concurrency slot for its max.
 // Version 9 also keeps no queues, has only the default headroom, and records each job of a series by itself.
 // Version 8 also takes a retry for a new check. Version 7 also treats every reservation as an estimated
 // cost, and enforces a fair limit as a plain one.
@@ -108,6 +109,9 @@ func forVersion(version int32, check *Check) *Check {
 }
 
 func limitForVersion(version int32, w table.LimitRequest) table.LimitRequest {
+	if version < versionOfLockoutResets {
+		w.Limit.Lockout = w.Limit.Lockout.WithoutReset()
+	}
 	if version < versionOfRenewers {
 		w.Renewer = bucket.RenewedByCaller
 	}

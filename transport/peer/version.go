@@ -14,6 +14,7 @@ import "fmt"
 //	12       also control messages that are relayed through a third member, the roster of members, who
 //	         renews a concurrency slot (bucket.Renewer), the control message that wakes a waiter, and when
 //	         a return was sent
+//	13       also lockouts that reset the counter
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -23,21 +24,22 @@ import "fmt"
 // support nothing newer can then not join a cluster with this build.
 const (
 	oldestWire = 7
-	newestWire = 12
+	newestWire = 13
 )
 
 // The first versions with a feature.
 const (
-	versionOfTenants     = 8
-	versionOfCheckIDs    = 9
-	versionOfSeek        = 9
-	versionOfWaiters     = 10
-	versionOfCatchUp     = 11
-	versionOfRelay       = 12
-	versionOfRenewers    = 12
-	versionOfRoster      = 12
-	versionOfWakes       = 12
-	versionOfReturnTimes = 12
+	versionOfTenants       = 8
+	versionOfCheckIDs      = 9
+	versionOfSeek          = 9
+	versionOfWaiters       = 10
+	versionOfCatchUp       = 11
+	versionOfRelay         = 12
+	versionOfRenewers      = 12
+	versionOfRoster        = 12
+	versionOfWakes         = 12
+	versionOfReturnTimes   = 12
+	versionOfLockoutResets = 13
 )
 
 // KnowsSeek reports whether a member with these WireVersions can be asked whether it hears another.

@@ -105,3 +105,22 @@ func TestAMemberOfVersion11GetsNoRenewer(t *testing.T) {
 		}
 	}
 }
+
+func TestAMemberOfVersion12GetsALockoutWithoutItsReset(t *testing.T) {
+	c := GetCall(1)
+	defer c.Release()
+	limit, err := bucket.Parse("10/1m lockout=2m/1h+reset")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := perMinute(3, 10)
+	w.Limit.Lockout = limit.Lockout
+	check := fill(c, 0, 3, 1, w)
+	for version, want := range map[int32]string{13: "2m/1h+reset", 12: "2m/1h"} {
+		var e Entry
+		_, err := frame.ReadEntry(frame.AppendEntry(nil, &forVersion(version, check).Request, 1), &e, new([bucket.MaxWants]table.LimitRequest))
+		if got := e.Limits[0].Limit.Lockout.String(); err != nil || got != want {
+			t.Errorf("a member of version %d reads the lockout %s and error %v, want %s", version, got, err, want)
+		}
+	}
+}

@@ -282,19 +282,33 @@ func (p *Policy) describeLimits(r *engine.Rule) string {
 
 // describeLockouts returns a suffix for a rule's limits that describes its lockouts, or "".
 func describeLockouts(r *engine.Rule) (text string) {
-	first := r.Limits[0].Lockout
-	same := yamlfile.Every(r.Limits, func(l *transport.Limit) bool { return l.Lockout == first })
+	first := lockoutWords(r.Limits[0].Limit)
+	same := yamlfile.Every(r.Limits, func(l *transport.Limit) bool { return lockoutWords(l.Limit) == first })
 	for _, l := range r.Limits {
 		switch {
 		case !l.LocksOut():
 		case same:
-			text = "; exceeding this locks you out for " + describe.Lockout(l.Lockout)
+			text = "; exceeding this " + first
 		default:
-			text += "; exceeding " + LimitWords(l.Limit) + " locks you out for " + describe.Lockout(l.Lockout)
+			text += "; exceeding " + LimitWords(l.Limit) + " " + lockoutWords(l.Limit)
 		}
 	}
-	if r.Quota != nil && r.Quota.AtMost.LocksOut() && r.Quota.AtMost.Lockout != first {
-		text += "; exceeding your agreed quota locks you out for " + describe.Lockout(r.Quota.AtMost.Lockout)
+	if r.Quota != nil && r.Quota.AtMost.LocksOut() && lockoutWords(r.Quota.AtMost.Limit) != first {
+		text += "; exceeding your agreed quota " + lockoutWords(r.Quota.AtMost.Limit)
+	}
+	return text
+}
+
+// lockoutWords says how long a caller that exceeds a limit is denied, or returns "" without a lockout.
+func lockoutWords(l bucket.Limit) string {
+	text := "locks you out for " + describe.Lockout(l.Lockout)
+	switch {
+	case !l.LocksOut():
+		return ""
+	case l.Lockout.Resets():
+		return text + ", after which the count starts at zero"
+	case engine.OutlastsLockout(l):
+		return text + ", or until the limit allows requests again if that is later"
 	}
 	return text
 }

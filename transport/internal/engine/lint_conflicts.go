@@ -18,6 +18,7 @@ func (d *parser) lintConflicts() {
 		d.lintShadowEffects(r)
 		d.lintGlobalLockout(r)
 		d.lintLockoutWithDelay(r)
+		d.lintShortLockout(r)
 		d.lintGlobalClear(r)
 		d.lintUnreservedUnits(r)
 	}

@@ -132,24 +132,6 @@ func (r *Rule) AllLimits() []transport.Limit {
 	return all
 }
 
-func readLockout(d *parser, r *Rule, key, val *yaml.Node) {
-	const hint = "lockout: 1h, or lockout: [2m, 1h, 3d]"
-	var times []string
-	for _, s := range d.Texts(val, "lockout", hint) {
-		times = append(times, s)
-	}
-	l, err := bucket.Parse("1/1s lockout=" + strings.Join(times, "/"))
-	switch bad := new(bucket.ParseError); {
-	case len(times) == 0:
-	case errors.As(err, &bad):
-		d.Errorf(val, hint, "lockout: %s", bad.Msg)
-	case r.Unlimited || r.Blocked || yamlfile.Every(r.Limits, func(l *transport.Limit) bool { return cost.IsConcurrencyLimit(*l) }):
-		d.Errorf(key, "", "lockout has no effect: rule %s has no rate limit that a caller can exceed", yamlfile.Quote(r.Name))
-	default:
-		r.lockout = l.Lockout
-	}
-}
-
 // distinctWord precedes the attribute whose distinct values a limit counts.
 const distinctWord = "distinct"
 

@@ -101,6 +101,7 @@ type Rule struct {
 // rulePositions holds the YAML nodes of a rule's fields, for messages. It is released after parsing.
 type rulePositions struct {
 	name, descriptor              *yaml.Node
+	lockoutReset                  *yaml.Node   // nil unless the lockout says whether it resets
 	match, replaces, keys, limits []*yaml.Node // parallel to the rule's lists; nil if the field is absent
 }
 

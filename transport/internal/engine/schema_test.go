@@ -50,15 +50,16 @@ func TestSchemaIsTheDecoder(t *testing.T) {
 		"/definitions/rule":                 names(ruleFields),
 		"/definitions/rule/properties/fair": names(fairFields),
 
-		"/definitions/override":    names(overrideFields),
-		"/definitions/denied":      names(response.DeniedFields),
-		"/definitions/alternative": names(response.AlternativeFields),
-		"/definitions/not":         names(callers.NotFields),
-		"/definitions/quota":       names(quotaFields),
-		"/definitions/together":    names(callers.TogetherFields),
-		"/definitions/cost":        names(cost.CostFields),
-		"/definitions/answerCost":  names(cost.ResponseCostFields),
-		"/definitions/outcomeMap":  names(cost.OutcomeFields),
+		"/definitions/override":                        names(overrideFields),
+		"/definitions/rule/properties/lockout/anyOf/1": names(lockoutFields),
+		"/definitions/denied":                          names(response.DeniedFields),
+		"/definitions/alternative":                     names(response.AlternativeFields),
+		"/definitions/not":                             names(callers.NotFields),
+		"/definitions/quota":                           names(quotaFields),
+		"/definitions/together":                        names(callers.TogetherFields),
+		"/definitions/cost":                            names(cost.CostFields),
+		"/definitions/answerCost":                      names(cost.ResponseCostFields),
+		"/definitions/outcomeMap":                      names(cost.OutcomeFields),
 	}
 	var walk func(path string, v any)
 	walk = func(path string, v any) {

@@ -272,6 +272,10 @@ func (m *Model) recordDenial(limitRequests []limitRequest, now time.Time) bool {
 		isLockedOut := d.counter.lockout(d.limit, d.rule.Lockout, now) > 0
 		if !isLockedOut && !wasLowered && !d.canNeverPass() && !d.isHeldByReservations(now) {
 			d.counter.lockOut(d.limit, d.rule.Lockout, now)
+			if d.rule.LockoutResets {
+				m.checkReset(d.counter)
+				d.counter.spends, d.counter.exhaustedSize = nil, 0
+			}
 			if d.counter.mayBeCached(now) {
 				m.Undetermined = "a cached denial may hide a violation"
 			}

@@ -138,12 +138,14 @@ type Rule struct {
 	Unlimited bool
 	Blocked   bool
 
-	RenewsOn  string // the attribute with the billing day
-	Cost      *Cost
-	Lockout   []time.Duration
-	Outcomes  *Outcomes
-	Overrides []Override
-	Delay     time.Duration
+	RenewsOn string // the attribute with the billing day
+	Cost     *Cost
+	Lockout  []time.Duration
+	// LockoutResets returns the whole limit when a lockout ends.
+	LockoutResets bool `json:",omitempty"`
+	Outcomes      *Outcomes
+	Overrides     []Override
+	Delay         time.Duration
 	// OnDisconnect changes no response to a client that stays. Package ledger has clients that leave.
 	OnDisconnect string
 	Fair         *Fair

@@ -191,7 +191,11 @@ func (r *Rule) yaml() string {
 	m.set("limits", r.limitsYAML())
 	m.set("renews_on", r.RenewsOn)
 	m.set("cost", r.Cost.yaml())
-	m.set("lockout", sequence(r.Lockout, durationName))
+	if r.LockoutResets && len(r.Lockout) > 0 {
+		m.set("lockout", "{ for: "+sequence(r.Lockout, durationName)+", reset: true }")
+	} else {
+		m.set("lockout", sequence(r.Lockout, durationName))
+	}
 	m.set("outcomes", r.Outcomes.yaml())
 	m.set("overrides", sequence(r.Overrides, Override.yaml))
 	if r.Delay > 0 {

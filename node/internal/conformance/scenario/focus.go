@@ -94,6 +94,7 @@ func (g *generator) focusOnOverriddenLockout() func() Step {
 		replacement = g.rateOf(replacement.Count, 1, 10)
 	}
 	rule := model.Rule{Name: "locking", Limits: []model.Limit{own}, Lockout: pick(g, seconds(20), seconds(7, 30))}
+	rule.LockoutResets = g.chance(40)
 	if g.chance(40) {
 		rule.Overrides = []model.Override{{Attribute: "ip", Value: pick(g, focusedClient, "203.0.113.0/24"), Limits: []model.Limit{replacement}}}
 	} else {

@@ -106,6 +106,7 @@ func (g *generator) addFeatures(r *model.Rule) {
 	switch {
 	case hasWindow && g.chance(25):
 		r.Lockout = pick(g, seconds(3), seconds(20), seconds(2, 6), seconds(1, 4, 3600))
+		r.LockoutResets = g.chance(40)
 	case !r.Shadow && g.chance(20):
 		r.Delay = pick(g, 500*time.Millisecond, 2*time.Second, 6*time.Second)
 	}
