@@ -125,7 +125,7 @@ func (p *Policy) HasMonthlyLimits() bool { return p.hasMonthlyLimits }
 // BillingMonth returns the caller's monthly quota under a rule, which may be nil, and the rule that
 // has this quota, or nil.
 func (plan *Plan) BillingMonth(own *Rule, now bucket.Instant) (month bucket.Limit, by *Rule) {
-	if own != nil {
+	if own != nil && own.Name != transport.Inline { // which reports blocks, and has no limits
 		if month, ok := plan.monthOf(own, now); ok {
 			return month, own
 		}

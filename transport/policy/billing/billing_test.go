@@ -80,3 +80,11 @@ func TestARuleCountsOnlyKeysWithItsAttributes(t *testing.T) {
 		}
 	}
 }
+
+// A blocked request that no rule counts is booked under the rule "inline".
+func TestTheDenialsOfABlockFollowTheCustomersMonth(t *testing.T) {
+	month, err := billing.Month(parseCustomers(t, "ann,15,pro\n"), "user=ann", "inline", 0)
+	if err != nil || month.RenewsOn != 15 {
+		t.Errorf("Month = %v, %v; want one that renews on the 15th", month, err)
+	}
+}
