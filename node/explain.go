@@ -128,6 +128,9 @@ func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
 	return e
 }
 
+// isUnlimited reports whether a limit stands for none. Under an operator's override it has a count.
+func isUnlimited(l *transport.Limit) bool { return l.Count == 0 || l.Text == "unlimited" }
+
 // appendLimitStates peeks at some limits, and appends their states.
 func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []transport.Check) []LimitState {
 	var checks []transport.Check
@@ -138,7 +141,7 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 		if c.Limits[0].Text == transport.Blocked {
 			c.Hits = 0
 		}
-		if c.Limits[0].Count > 0 {
+		if !isUnlimited(&c.Limits[0]) {
 			checks = append(checks, c)
 		}
 	}
@@ -152,9 +155,11 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 		if l.Unit == bucket.Hits && l.Text != transport.Blocked && peeks[i].Hits > 1 {
 			x.Cost = peeks[i].Hits
 		}
-		if l.Count == 0 {
-			x.Allowed, x.Remaining = true, math.MaxUint32
-			list = append(list, x)
+		if isUnlimited(l) {
+			x.Allowed, x.Remaining, x.Shadow = true, math.MaxUint32, l.Shadow && l.Count == 0
+			if !slices.ContainsFunc(list, func(o LimitState) bool { return o.Policy == x.Policy && o.Rule == x.Rule && o.Key == x.Key }) {
+				list = append(list, x)
+			}
 			continue
 		}
 		d := &decisions[0]

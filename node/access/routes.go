@@ -64,6 +64,8 @@ var Routes = map[string]Route{
 	"DELETE /v1/overrides":  {Needs: Steer},
 	"PUT /v1/blocks":        {Needs: Steer},
 	"DELETE /v1/blocks":     {Needs: Steer},
+	"PUT /v1/shadows":       {Needs: Steer},
+	"DELETE /v1/shadows":    {Needs: Steer},
 	"PUT /v1/reset":         {Needs: Steer},
 	"PUT /v1/links":         {Needs: Steer}, // it lets somebody without a token read counts
 	"DELETE /v1/links":      {Needs: Steer},

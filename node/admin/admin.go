@@ -86,6 +86,8 @@ type Config struct {
 	BudgetFaults func() []Fault
 	// SaveFaults names the files under --data that cannot be saved now. It may be nil.
 	SaveFaults func() []Fault
+	// PolicyFaults says why policies do not apply as they are written. It may be nil.
+	PolicyFaults func() []Fault
 	// RefusalFaults describes the checks that are being refused, and RefusedChecks counts them. Both may be nil.
 	RefusalFaults func() []Fault
 	RefusedChecks func() []RefusedChecks
@@ -180,6 +182,8 @@ func (a *api) routes() map[string]http.Handler {
 		"DELETE /v1/overrides":  a.recordHandler(overrides.Override, true),
 		"PUT /v1/blocks":        a.recordHandler(overrides.Block, false),
 		"DELETE /v1/blocks":     a.recordHandler(overrides.Block, true),
+		"PUT /v1/shadows":       jsonHandler(a.startShadow),
+		"DELETE /v1/shadows":    jsonHandler(a.stopShadow),
 		"PUT /v1/reset":         a.withSubject(a.reset),
 		"PUT /v1/links":         a.withSubject(a.createPortalLink),
 		"DELETE /v1/links":      a.withSubject(a.revoke),

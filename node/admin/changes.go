@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
@@ -148,10 +149,13 @@ func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
 	}
 	var raised []transport.Check
 	if kind == overrides.Override {
+		if err := s.checkChangesALimit(o); err != nil {
+			return nil, err
+		}
 		notOwn := func(c transport.Check) bool {
 			return slices.ContainsFunc(s.Derived, func(d transport.Check) bool { return bytes.Equal(d.Key, c.Key) })
 		}
-		raised = raisedBy(o.Limits, slices.DeleteFunc(a.limitsOf(s, o), notOwn))
+		raised = raisedBy(&records[0], slices.DeleteFunc(a.limitsOf(s, o), notOwn))
 	}
 	response, err := a.put(records, o, s)
 	if err != nil {
@@ -250,6 +254,8 @@ func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*Ch
 		response.Note = a.note(&records[0], s)
 		response.addNote(s.lifted(&records[0]))
 		response.addNote(s.newCounts(&records[0]))
+		response.addNote(s.keptMax(&records[0]))
+		response.addNote(a.shadowNote(&records[0], s))
 	}
 	return response, nil
 }
@@ -257,7 +263,7 @@ func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*Ch
 // needsRevision reports whether older releases do not apply a record. See overrides.Revision.
 func (s *subject) needsRevision(r *overrides.Record) bool {
 	byOtherAttribute := s.isUncounted() && !strings.HasPrefix(r.Key, "ip=")
-	return r.KeepOthers || byOtherAttribute || len(s.PlainKeys) > 0 || s.unconfirmed != ""
+	return r.NeededRevision() > 1 || r.KeepOthers || byOtherAttribute || len(s.PlainKeys) > 0 || s.unconfirmed != ""
 }
 
 // findActive returns the active records that an operator wants to remove. They may have other keys
@@ -306,6 +312,32 @@ func (s *subject) checkHasEffect(kind string, o *ChangeRequest) error {
 		return nil // a block also denies callers that are exempt
 	}
 	return errors.New(s.noRule(o.Policy, o.Rule))
+}
+
+// checkChangesALimit returns an error if an override has a kind of limit that none of its rules has.
+func (s *subject) checkChangesALimit(o *ChangeRequest) error {
+	r := overrides.Record{Kind: overrides.Override, Policy: o.Policy, Rule: o.Rule, Limits: o.Limits}
+	limits, err := r.ParseLimits()
+	if err != nil {
+		return err
+	}
+	var own []transport.Limit
+	for _, rule := range s.overriddenRules(&r) {
+		own = append(own, rule.own...)
+	}
+	for i, l := range limits {
+		if len(own) == 0 || hasKindOf(own, l) {
+			continue
+		}
+		kind := "rate limit"
+		if l.Unit == bucket.Places {
+			kind = "concurrency limit"
+		}
+		has := firstDistinct(own, func(of transport.Limit) string { return fmt.Sprintf("rule %q has %s", of.Rule, of.Text) })
+		return fmt.Errorf("%s would have no effect, because there is no %s to replace: %s. Override that, or change the policy",
+			o.Limits[i], kind, strings.Join(has, ", "))
+	}
+	return nil
 }
 
 // isUncounted reports whether the subject is an attribute by which no rule counts. A block of it

@@ -90,6 +90,7 @@ func (a *api) explain(r *http.Request) (any, error) {
 		}
 	}
 	a.denyBlocked(response.Limits, key, s.BlockedBy)
+	a.markShadows(&response)
 	if q.Get("usage") != "false" {
 		response.CutBack = a.cutBackUnder(r.Context(), &response.Explanation)
 	}

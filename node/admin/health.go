@@ -75,6 +75,11 @@ func (a *api) writeWarnings(w io.Writer) {
 	for _, text := range UsageWarnings(a.activePolicies(), time.Now()) {
 		fmt.Fprintf(w, "ai-usage: %s\n", text)
 	}
+	if a.PolicyFaults != nil {
+		for _, fault := range a.PolicyFaults() {
+			fmt.Fprintf(w, "%s: %s\n", fault.Cause, fault.Text)
+		}
+	}
 	if a.RefusalFaults != nil {
 		for _, fault := range a.RefusalFaults() {
 			fmt.Fprintf(w, "%s: %s\n", fault.Cause, fault.Text)

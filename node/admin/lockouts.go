@@ -74,14 +74,14 @@ func (a *api) peekForLockouts(peeks []transport.Check) []transport.Decision {
 
 // raisedBy returns the peeks whose limit an override raises. What was a violation under
 // the old limit is none under the new one.
-func raisedBy(limits []string, peeks []transport.Check) []transport.Check {
+func raisedBy(override *Record, peeks []transport.Check) []transport.Check {
+	if override.IsUnlimited() {
+		return peeks
+	}
+	limits, _ := override.ParseLimits() // the store rejects an invalid override
 	return slices.DeleteFunc(peeks, func(c transport.Check) bool {
 		old := &c.Limits[0]
-		return !slices.ContainsFunc(limits, func(text string) bool {
-			l, err := bucket.Parse(text)
-			if err != nil {
-				return false
-			}
+		return !slices.ContainsFunc(limits, func(l bucket.Limit) bool {
 			l = policy.Override(c.Limits, l)
 			return l.Window == old.Window && l.Algorithm == old.Algorithm && l.Unit == old.Unit && l.Most() > old.Most()
 		})

@@ -33,7 +33,15 @@ func (a *api) note(r *overrides.Record, s *subject) string {
 	if text := s.patternHint(); text != "" {
 		return text
 	}
-	rules := firstDistinct(s.Own, func(c transport.Check) string { return strconv.Quote(c.Limits[0].Rule) })
+	var rules []string
+	for _, rule := range s.overriddenRules(r) {
+		name := strconv.Quote(rule.own[0].Rule)
+		isOwn := slices.ContainsFunc(s.Own, func(c transport.Check) bool { return c.Limits[0].Rule == rule.own[0].Rule })
+		if isOwn && rule.isAffected {
+			rules = append(rules, name)
+		}
+	}
+	rules = firstDistinct(rules, func(name string) string { return name })
 	if r.Kind == overrides.Override && r.Rule == "" && !r.KeepOthers && len(rules) > 1 {
 		return "this override replaces the limits of the rules " + strings.Join(rules, ", ") +
 			". Specify one rule to leave the others unchanged"
@@ -62,6 +70,8 @@ type overriddenRule struct {
 	own    []transport.Limit // without any operator's override
 	limits []transport.Limit // under the override
 	lifted []transport.Limit // those of own that stop counting
+	// isAffected is false if the rule has no limit of the kinds that the override has.
+	isAffected bool
 }
 
 // overriddenRules returns the rules to which a record applies, if it sets an override.
@@ -69,11 +79,7 @@ func (s *subject) overriddenRules(r *overrides.Record) (list []overriddenRule) {
 	if r.Kind != overrides.Override || r.Removed {
 		return nil
 	}
-	var override []bucket.Limit
-	for _, text := range r.Limits {
-		l, _ := bucket.Parse(text) // the record was accepted
-		override = append(override, l)
-	}
+	override, _ := r.ParseLimits() // the record was accepted
 	rules := make([][]transport.Limit, 0, len(s.Own))
 	for i := range s.Own {
 		rules = append(rules, s.Terms.Of(&s.Own[i]).Limits)
@@ -87,10 +93,16 @@ func (s *subject) overriddenRules(r *overrides.Record) (list []overriddenRule) {
 	for _, own := range rules {
 		if len(own) > 0 && scope.matchesRule(own[0].Policy, own[0].Rule) {
 			limits, lifted := policy.Overridden(own, override, r.KeepOthers)
-			list = append(list, overriddenRule{own, limits, lifted})
+			isAffected := r.IsUnlimited() || slices.ContainsFunc(override, func(l bucket.Limit) bool { return hasKindOf(own, l) })
+			list = append(list, overriddenRule{own, limits, lifted, isAffected})
 		}
 	}
 	return list
+}
+
+// hasKindOf reports whether one of the limits is of the same kind as l: a rate or a concurrency limit.
+func hasKindOf(limits []transport.Limit, l bucket.Limit) bool {
+	return slices.ContainsFunc(limits, func(of transport.Limit) bool { return (of.Unit == bucket.Places) == (l.Unit == bucket.Places) })
 }
 
 // lifted names the limits that stop counting under an override, or returns "".
@@ -112,6 +124,9 @@ func (s *subject) lifted(r *overrides.Record) string {
 // newCounts names the limits of an override that do not continue a counter of the subject, or
 // returns "". s.Own has the limits that applied until now, which may be those of an earlier override.
 func (s *subject) newCounts(r *overrides.Record) string {
+	if r.IsUnlimited() {
+		return ""
+	}
 	var texts []string
 	for _, rule := range s.overriddenRules(r) {
 		if rule.own[0].Text == policy.Blocked {
@@ -128,6 +143,24 @@ func (s *subject) newCounts(r *overrides.Record) string {
 		}
 	}
 	return strings.Join(firstDistinct(texts, func(text string) string { return text }), "; ")
+}
+
+// keptMax names the max that stays although an override states another, or returns "".
+func (s *subject) keptMax(r *overrides.Record) string {
+	for _, text := range r.Limits {
+		stated, err := bucket.Parse(text)
+		if err != nil || stated.Unit != bucket.Places {
+			continue
+		}
+		for _, rule := range s.overriddenRules(r) {
+			for _, l := range rule.own {
+				if l.Unit == bucket.Places && l.Window != stated.Window {
+					return fmt.Sprintf("rule %q keeps max=%s: an override changes only the number of slots", l.Rule, l.Window)
+				}
+			}
+		}
+	}
+	return ""
 }
 
 // describeNewCount says why a limit shares no counter with the limits before it. It returns "" if
@@ -211,6 +244,8 @@ func describe(r *overrides.Record) string {
 		what = fmt.Sprintf("push %d", r.Push)
 	case r.Removed:
 		what = "the removal"
+	case r.Kind == overrides.Shadow:
+		what = "shadow mode"
 	case r.Kind == overrides.Override:
 		what = strings.Join(r.Limits, ", ")
 	}

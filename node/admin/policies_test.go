@@ -189,3 +189,5 @@ notify:
 		}
 	}
 }
+
+func (fakeStore) OfKey(string) []Record { return nil }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // maxReset bounds the callers of a group that are reset at once.
@@ -100,7 +101,23 @@ func (s *subject) sharedCountersNote(o *ChangeRequest) string {
 
 // limitsOf returns peeks at the limits that count a subject and that the request applies to.
 func (a *api) limitsOf(s *subject, o *ChangeRequest) []transport.Check {
-	return slices.DeleteFunc(a.peeks(s, maxReset), func(c transport.Check) bool { return !o.matchesLimit(&c.Limits[0]) })
+	peeks := a.peeks(s, maxReset)
+	for _, c := range peeks {
+		if l := &c.Limits[0]; l.Text == policy.Unlimited && l.Count > 0 && l.Unit != bucket.Places {
+			peeks = append(peeks, liftedPeeks(c, s.Terms.Of(&c).Limits)...)
+		}
+	}
+	return slices.DeleteFunc(peeks, func(c transport.Check) bool { return !o.matchesLimit(&c.Limits[0]) })
+}
+
+// liftedPeeks returns peeks at the rate limits that apply again when an unlimited override ends.
+func liftedPeeks(unlimited transport.Check, own []transport.Limit) (peeks []transport.Check) {
+	for i := range own {
+		if own[i].Unit != bucket.Places {
+			peeks = append(peeks, transport.Check{Key: unlimited.Key, Limits: own[i : i+1]})
+		}
+	}
+	return peeks
 }
 
 // inlinePeeks returns peeks at the inline limits that the request names.

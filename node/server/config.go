@@ -131,6 +131,8 @@ type Config struct {
 	Proxy *proxy.Config
 	// Policies lists the paths of policy files. See [Server.Reload].
 	Policies []string
+	// InlinePolicies are policy files that exist only in memory. They apply together with Policies.
+	InlinePolicies []policy.File
 	// NoPolicyWait lets a starting node become ready although it lacks a policy of other members,
 	// like --wait-for-policies=false.
 	NoPolicyWait bool

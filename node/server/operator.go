@@ -181,6 +181,7 @@ func (s *Server) newReporter() *status.Reporter {
 		IsHistoryReplicated: s.history.IsReplicated,
 		BudgetFaults:        s.budgetFaults,
 		SaveFaults:          s.saveFaults,
+		PolicyFaults:        s.policyFaults,
 		RefusalFaults:       s.refusalFaults,
 		ProxyStats:          s.proxyStats,
 		Regions:             s.regionStatus,
@@ -188,6 +189,15 @@ func (s *Server) newReporter() *status.Reporter {
 		FailedReloads:       s.failedReloads,
 		LogDropped:          s.c.LogDropped,
 	}
+}
+
+// policyFaults returns the operators' changes that keep the policy files from applying as written.
+func (s *Server) policyFaults() []admin.Fault {
+	faults := admin.ShadowFaults(s.manager)
+	if text := s.policies.IgnoredEdit(); text != "" {
+		faults = append(faults, admin.Fault{Cause: "pushed", Now: true, Count: 1, Text: text})
+	}
+	return faults
 }
 
 func (s *Server) failedReloads() map[string]bool {

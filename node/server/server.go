@@ -115,7 +115,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.running, s.end = context.WithCancel(context.Background())
 	override := func(c *transport.Check) { s.checker.Override(c) }
 	s.directory = &enforce.Directory{HashKey: c.HashKey} // loadOperatorState completes it
-	s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.directory, c.Proxy != nil, c.Log)
+	s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.directory, c.Proxy != nil, c.Log, c.InlinePolicies...)
 	if err != nil {
 		return nil, err
 	}
@@ -354,6 +354,7 @@ func (s *Server) open(ports listeners) {
 		Shares:          s.budgetStats,
 		BudgetFaults:    s.budgetFaults,
 		SaveFaults:      s.saveFaults,
+		PolicyFaults:    s.policyFaults,
 		RefusalFaults:   s.refusalFaults,
 		RefusedChecks:   s.refusedChecks,
 	})

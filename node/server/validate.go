@@ -29,6 +29,6 @@ func Validate(c Config) error {
 		return configError("%w", err)
 	}
 	noOverride := func(*transport.Check) {}
-	_, err := policyset.New(c.Policies, c.HashKey, noOverride, nil, c.Proxy != nil, c.Log)
+	_, err := policyset.New(c.Policies, c.HashKey, noOverride, nil, c.Proxy != nil, c.Log, c.InlinePolicies...)
 	return err
 }

@@ -23,12 +23,19 @@ func Override(rule []transport.Limit, l bucket.Limit) bucket.Limit { return engi
 
 // Overridden returns the limits of one rule under an operator's override, and those that the
 // override lifts: they stop counting, and no new limit has their window and unit. Concurrency
-// limits always stay. With keepOthers, nothing is lifted. It does not modify its arguments.
+// limits stay, with the override's number of slots if it has one. With keepOthers, nothing is lifted.
+// Without any limit in the override, the result never denies. It does not modify its arguments.
 //
 // Unstable: exported for Stint's own packages. See "Stability" in the package documentation.
 func Overridden(rule []transport.Limit, override []bucket.Limit, keepOthers bool) (limits, lifted []transport.Limit) {
 	return engine.Overridden(rule, override, keepOthers)
 }
+
+// Shadow makes the limits of a check for which inShadow holds shadow limits. It does not modify the
+// slice that the check had.
+//
+// Unstable: exported for Stint's own packages. See "Stability" in the package documentation.
+func Shadow(c *transport.Check, inShadow func(*transport.Limit) bool) { engine.Shadow(c, inShadow) }
 
 // Parse validates and compiles one policy file. It returns all errors, warnings and notes in file
 // order. If there is an error, the policy is nil. file is used only to label problems. Parse does

@@ -49,6 +49,12 @@ func (p *Policy) AttributeNames() []string { return p.own().AttributeNames() }
 // the policy is first used.
 func (p *Policy) SetHashKey(hashKey []byte) { p.own().SetHashKey(hashKey) }
 
+// SetShadows sets a function that reports whether an operator has put a limit into shadow mode. It
+// must be safe for concurrent use, and be set before the policy is first used.
+//
+// Unstable: exported for Stint's own packages. See "Stability" in the package documentation.
+func (p *Policy) SetShadows(inShadow func(*transport.Limit) bool) { p.own().SetShadows(inShadow) }
+
 // SetOverrides sets a function that [Policy.Plan] calls for each check. The function may replace
 // the check's limits with an operator's override for its key, but must not modify them in place. It
 // must be safe for concurrent use. SetOverrides must be called before the policy is first used.

@@ -60,7 +60,8 @@ func (p *Policy) quota(r *Request, now bucket.Instant) (checks []transport.Check
 	plan.Lookup().Now = now
 	plan.Lookup().KeepCallerOnly()
 	for _, v := range plan.Views(now) {
-		if v.Rule.Shadow || len(v.Check.Limits) == 0 || len(checks) == maxQuotaRules {
+		isUnlimited := len(v.Check.Limits) == 0 || v.Check.Limits[0].Text == Unlimited
+		if v.Rule.Shadow || isUnlimited || len(checks) == maxQuotaRules {
 			continue
 		}
 		peek := v.Check

@@ -94,6 +94,13 @@ var differences = []*difference{
 			return m.step.isUsage() && strings.Contains(m.step.String(), "=nosuch") && m.isNoLongerRefused(field)
 		},
 	},
+	{
+		after:  "add7aed7",
+		reason: "An override can be unlimited, instead of being refused.",
+		accepts: func(m *mismatch, field string) bool {
+			return slices.Contains(m.step.command, "override") && slices.Contains(m.step.command, "unlimited") && m.changes(field, "2", "0")
+		},
+	},
 }
 
 // isNoLongerRefused reports whether the newer side gives an inexact report, which fails only --strict.

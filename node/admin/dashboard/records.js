@@ -7,11 +7,12 @@ const pageCursors = []; // of the pages after the first, up to the one that is s
 
 function limitsOfRecord(record) {
   if (record.kind === "block") return "blocked";
+  if (record.kind === "shadow") return "shadow mode";
   return record.limits.join(", ") + (record.keep_others ? " (others kept)" : "");
 }
 
 const recordsTable = new Table("records", [
-  { ...textColumn("Key", record => record.key, "key"), cell: record => keyLink(record.key) },
+  { ...textColumn("Key", record => record.key, "key"), cell: record => record.kind === "shadow" ? span("", "all callers") : keyLink(record.key) },
   {
     ...textColumn("Limits", limitsOfRecord),
     cell: record => span(record.kind === "block" ? "denied" : "", limitsOfRecord(record)),
@@ -48,14 +49,16 @@ function drawRecords(page) {
 }
 
 async function removeRecord({ kind, key, policy, rule }) {
-  const question = `Remove the ${kind} of ${key}?`;
+  const isShadow = kind === "shadow";
+  const what = isShadow ? "shadow mode" : `the ${kind} of ${key}`;
+  const question = `Remove ${what}?`;
   if (!await confirmed({ question, consequence: "The usual limits apply again at once.", action: "Remove" })) return;
   let message;
   try {
-    message = caveatsOf(await send("DELETE", `/v1/${kind}s`, { key, policy, rule }));
+    message = caveatsOf(await send("DELETE", `/v1/${kind}s`, isShadow ? { policy, rule } : { key, policy, rule }));
     quickBlocks.delete(key);
   } catch (error) {
-    message = `Cannot remove the ${kind} of ${key}: ${error.message}`;
+    message = `Cannot remove ${what}: ${error.message}`;
   }
   $("records-error").textContent = message;
   $("records-error").hidden = !message;

@@ -209,8 +209,13 @@ func (n *node) run(command model.Command) error {
 		model.Block:          {http.MethodPut, "/v1/blocks"},
 		model.Unblock:        {http.MethodDelete, "/v1/blocks"},
 		model.Reset:          {http.MethodPut, "/v1/reset"},
+		model.StartShadow:    {http.MethodPut, "/v1/shadows"},
+		model.StopShadow:     {http.MethodDelete, "/v1/shadows"},
 	}
-	body := map[string]any{"key": model.Caller{command.Key}.String()}
+	body := map[string]any{}
+	if command.Key.Name != "" {
+		body["key"] = model.Caller{command.Key}.String()
+	}
 	if command.Rule != "" {
 		body["rule"] = command.Rule
 	}
@@ -226,6 +231,9 @@ func (n *node) run(command model.Command) error {
 	var limits []string
 	for _, limit := range command.Limits {
 		limits = append(limits, limit.String())
+	}
+	if command.Verb == model.SetOverride && len(limits) == 0 {
+		limits = []string{"unlimited"}
 	}
 	if len(limits) > 0 {
 		body["limits"] = limits

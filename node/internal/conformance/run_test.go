@@ -87,7 +87,7 @@ func (r *run) cleanUp() {
 	for len(r.inFlight) > 0 {
 		_ = r.finishOldest()
 	}
-	undo := map[model.Verb]model.Verb{model.SetOverride: model.RemoveOverride, model.Block: model.Unblock}
+	undo := map[model.Verb]model.Verb{model.SetOverride: model.RemoveOverride, model.Block: model.Unblock, model.StartShadow: model.StopShadow}
 	for _, command := range r.commands {
 		for _, c := range r.clusters {
 			if verb, ok := undo[command.Verb]; ok {

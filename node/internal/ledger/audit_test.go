@@ -71,7 +71,9 @@ func (a *audit) run() []string {
 	for _, c := range accounts {
 		a.checkCounters(c)
 		a.checkConcurrency(c)
-		a.checkWaiting(c)
+		if !slices.ContainsFunc(c.entries, func(e *entry) bool { return a.mayBeSuspended(c.rule, e) }) {
+			a.checkWaiting(c)
+		}
 	}
 	for _, e := range a.entries {
 		a.checkDenial(e, accounts)
@@ -183,7 +185,7 @@ func (a *audit) checkConcurrency(c *account) {
 	if c.Concurrent == 0 || c.Shadow {
 		return
 	}
-	certain := slices.DeleteFunc(slices.Clone(c.entries), func(e *entry) bool { return !a.hasSlotAtHolder(c.rule, e) })
+	certain := slices.DeleteFunc(slices.Clone(c.entries), func(e *entry) bool { return !a.hasSlotAtHolder(c.rule, e) || a.mayBeSuspended(c.rule, e) })
 	for _, e := range certain {
 		running := 0
 		for _, o := range certain {
@@ -224,7 +226,7 @@ func (a *audit) checkDenial(e *entry, accounts []*account) {
 		return
 	}
 	for _, c := range accounts {
-		if !c.Shadow && slices.Contains(c.entries, e) && a.mayDeny(c, e) {
+		if !c.Shadow && slices.Contains(c.entries, e) && !a.isSuspended(c.rule, e) && a.mayDeny(c, e) {
 			return
 		}
 	}

@@ -111,8 +111,8 @@ func (a *audit) lostEnds(c *account) (n int) {
 // settles reports whether the rule's hits are reserved and then settled.
 func (r *rule) settles() bool { return (r.Outcome != 0 && !r.NoReserve) || r.Estimate > 0 || r.BySize }
 
-// counted returns what a request has left in the counter of a rule. Without faults, that is its cost.
-func (a *audit) counted(r *rule, e *entry) span {
+// countedIfEnforced returns what a request has left in the counter of a rule. Without faults, that is its cost.
+func (a *audit) countedIfEnforced(r *rule, e *entry) span {
 	n, w := a.cost(r, e), a.spending(r, e)
 	reserved, hasID := exactly(r.reserved()), r.settles() || r.Concurrent > 0
 	if r.Distinct && a.meetsFailover(w) && a.sharesValue(r, e) {

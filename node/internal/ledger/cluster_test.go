@@ -174,6 +174,10 @@ func (c *cluster) apply(s *scenario, e event, version int) {
 		c.book.noteCommand(e, c.put(n, "/v1/reset", fields{"key": key, "slots": e.Slots}))
 	case block:
 		c.book.noteCommand(e, c.put(n, "/v1/blocks", fields{"key": key, "for_ms": time.Second.Milliseconds() + int64(e.For)}))
+	case shadow:
+		c.book.noteCommand(e, c.put(n, "/v1/shadows", fields{"for_ms": e.For}))
+	case unlimited:
+		c.book.noteCommand(e, c.put(n, "/v1/overrides", fields{"key": key, "limits": []string{"unlimited"}, "for_ms": e.For}))
 	case push:
 		c.push(s.policy(version))
 	case backendDown:

@@ -3,8 +3,9 @@
 // Whole nodes serve many requests at once in simulated time, through each door (doors_test.go): the proxy;
 // the Go middleware on a node, on a wrapped node and on the Go client; /v1/begin and /v1/end; Envoy's ext_proc; checks with
 //
-// wait_ms; and gubernator's API. Clients leave, the backend fails, and an operator resets, blocks and
-// pushes. The clients and the backend keep a ledger of what was sent, served and used. When everything has
+// wait_ms; and gubernator's API. Clients leave, the backend fails, and an operator resets, blocks,
+// pushes and suspends limits (suspension_test.go).
+// The clients and the backend keep a ledger of what was sent, served and used. When everything has
 // ended, the audit compares Stint with that ledger:
 //
 //   - No concurrency slot is taken, and the backend never ran more requests than there are slots.

@@ -23,6 +23,9 @@ func generate(seed uint64) *scenario {
 	g := generator{rand.New(rand.NewPCG(seed, 0))}
 	s := g.scenarioWithAllDoors()
 	s.letApplicationsWait()
+	if g.oneIn(3) {
+		g.suspendLimits(s)
+	}
 	return s
 }
 

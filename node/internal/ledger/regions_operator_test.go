@@ -136,3 +136,28 @@ func TestRegionsCatchUp(t *testing.T) {
 		w.wantRemaining("a restart after the reset", "forgiven", quota, 997)
 	})
 }
+
+func TestShadowModeAppliesInAllRegionsUntilItEnds(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		w := startWorld(t, 2, 1, strings.Replace(regionPolicy, "100/1d", "1/1d", 1), http.NotFoundHandler(), t.TempDir())
+		defer w.stop()
+		const eu, us = 0, 1
+		wantAllowed := func(when string, want bool) {
+			t.Helper()
+			var response struct{ Decisions []decision }
+			w.call(w.nodes[us], 0, http.MethodPost, "/v1/check", fields{"checks": []fields{{"attributes": fields{"user": "a"}}}}, &response)
+			if got := response.Decisions[0].Allowed; got != want {
+				t.Errorf("%s, a request in the other region is allowed: %v, want %v", when, got, want)
+			}
+		}
+		wantAllowed("at first", true)
+		wantAllowed("over the limit", false)
+		w.operate(eu, http.MethodPut, "/v1/shadows", fields{"for_ms": time.Minute.Milliseconds()}, nil)
+		wantAllowed("in shadow mode", true)
+		w.restart(us)
+		wantAllowed("after a restart", true)
+		time.Sleep(time.Minute)
+		wantAllowed("after its end", false)
+	})
+}

@@ -154,6 +154,8 @@ const (
 	block       verb = "block"
 	push        verb = "push" // a new version of the policy, with the same rules
 	backendDown verb = "backend down"
+	shadow      verb = "shadow"    // of the whole policy
+	unlimited   verb = "unlimited" // an override of one user
 )
 
 // keyOf returns the key by which the rule counts a request.

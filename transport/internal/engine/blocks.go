@@ -69,7 +69,7 @@ func (plan *Plan) dropShadowChecks() {
 }
 
 func (plan *Plan) isShadow(c transport.Check) bool {
-	return !slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !plan.policy.byName[l.Rule].Shadow })
+	return !slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow && !plan.policy.byName[l.Rule].Shadow })
 }
 
 func (plan *Plan) addBlockedCheck(key []byte) {

@@ -17,7 +17,8 @@ import (
 // is in use.
 type compiled struct {
 	renderer       response.Renderer
-	applyOverrides func(*transport.Check) // set by SetOverrides, or nil
+	applyOverrides func(*transport.Check)      // set by SetOverrides, or nil
+	inShadow       func(*transport.Limit) bool // set by SetShadows, or nil
 	// needsAddress is set by SetAddresses. If it is nil, no check needs an address.
 	needsAddress     func() bool
 	blocks           atomic.Pointer[Blocks]        // set by SetBlocks

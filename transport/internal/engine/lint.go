@@ -24,6 +24,7 @@ import (
 func (d *parser) lint() {
 	d.lintAttributes()
 	d.lintMissingProxies()
+	d.lintKeysAfterAddress()
 	d.lintSpoofableKeys()
 	d.lintSpoofableExemptions()
 	d.lintPlanHeaders()

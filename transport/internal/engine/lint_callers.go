@@ -39,6 +39,29 @@ func (d *parser) lintMissingProxies() {
 	}
 }
 
+// lintKeysAfterAddress warns about a list such as [ip, user], whose author probably means both. A
+// descriptor may lack an address, and so may a check, for which `everyone` is a plausible fallback.
+func (d *parser) lintKeysAfterAddress() {
+	var reported []*yaml.Node
+	for _, r := range d.p.rules {
+		i := slices.IndexFunc(r.Keys, func(k callers.Key) bool { return slices.Equal(k, callers.Key{callers.IPAttribute}) })
+		if i < 0 || i+1 == len(r.Keys) || len(r.Descriptor) > 0 {
+			continue
+		}
+		next, at := r.Keys[i+1], d.defaultKeyAt
+		if r.at.keys != nil {
+			at = r.at.keys
+		}
+		if len(next) == 0 || slices.Contains(next, callers.IPAttribute) || slices.Contains(reported, at[i+1]) {
+			continue // Reader.Keys warns about a key that includes an earlier one
+		}
+		reported = append(reported, at[i+1])
+		name := d.Callers.KeyText(next)
+		d.At(yamlfile.Warning, at[i+1], fmt.Sprintf("to count each pair, write key: [ip+%s]; to count by %[1]s and else by address, write key: [%[1]s, ip]", name),
+			"key %s is never used: a rule counts by the first key that a request has, and every request has an ip", yamlfile.Quote(name))
+	}
+}
+
 // lintPlanHeaders reports headers that select a caller's limits. Unless a gateway sets them,
 // callers choose their own limits. It is a warning if the file says that there is no trusted proxy.
 func (d *parser) lintPlanHeaders() {

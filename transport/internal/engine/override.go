@@ -60,8 +60,67 @@ func counterpart(rates []transport.Limit, l bucket.Limit) transport.Limit {
 }
 
 // Overridden returns the limits of one rule under an operator's override, and those that the
-// override lifts: they stop counting, and no new limit has their window and unit.
+// override lifts: they stop counting, and no new limit has their window and unit. An override
+// without limits makes the caller unlimited.
 func Overridden(rule []transport.Limit, override []bucket.Limit, keepOthers bool) (limits, lifted []transport.Limit) {
+	if len(override) == 0 {
+		return unlimitedInPlaceOf(rule), nil
+	}
+	var rates []bucket.Limit
+	for _, l := range override {
+		if l.Unit == bucket.Places {
+			rule = withSlots(rule, l.Count)
+		} else {
+			rates = append(rates, l)
+		}
+	}
+	if len(rates) == 0 {
+		return rule, nil
+	}
+	return withRates(rule, rates, keepOthers)
+}
+
+// withSlots changes the number of slots of a rule's concurrency limits. Their max stays, because it
+// is part of the counter's identity: running requests must still count, and find their slots.
+func withSlots(rule []transport.Limit, slots uint32) []transport.Limit {
+	limits := slices.Clone(rule)
+	for i := range limits {
+		if l := &limits[i]; cost.IsConcurrencyLimit(*l) {
+			l.Count = slots
+			l.Text = l.Limit.String()
+		}
+	}
+	return limits
+}
+
+// unlimitedInPlaceOf returns limits that never deny and are in no header. The check remains, so
+// that its usage has the rule's costs, a block applies, and running requests keep their slots.
+func unlimitedInPlaceOf(rule []transport.Limit) []transport.Limit {
+	rate := bucket.Limit{Count: bucket.MaxHits, Window: bucket.Window(time.Second / time.Millisecond)}
+	if i := slices.IndexFunc(rule, func(l transport.Limit) bool { return l.IsMonthly() }); i >= 0 {
+		rate = rule[i].Limit // usage takes the billing month from it
+		rate.Count, rate.Unit, rate.Lockout = bucket.MaxHits, bucket.Hits, bucket.Lockout{}
+	}
+	var limits []transport.Limit
+	if !yamlfile.Every(rule, func(l *transport.Limit) bool { return cost.IsConcurrencyLimit(*l) }) {
+		like := &rule[0]
+		// The rule's own counters must not be spent, so the scope is one that no rule can have.
+		limits = append(limits, transport.Limit{Limit: rate, Policy: like.Policy, Rule: like.Rule, Scope: rate.Scope(like.Policy, like.Rule+" "+Unlimited)})
+	}
+	for _, l := range rule {
+		if cost.IsConcurrencyLimit(l) {
+			l.Count = bucket.MaxPlaces
+			limits = append(limits, l)
+		}
+	}
+	for i := range limits {
+		limits[i].Text, limits[i].Shadow = Unlimited, true
+	}
+	return limits
+}
+
+// withRates replaces the rate limits of a rule, if it has any.
+func withRates(rule []transport.Limit, override []bucket.Limit, keepOthers bool) (limits, lifted []transport.Limit) {
 	first := slices.IndexFunc(rule, func(l transport.Limit) bool { return !cost.IsConcurrencyLimit(l) })
 	if first < 0 {
 		return rule, nil

@@ -142,7 +142,9 @@ func (plan *Plan) match(r *request.Request, now bucket.Instant) error {
 
 // finishChecks builds the checks, and returns the error of the plan.
 func (plan *Plan) finishChecks() error {
-	return moreSevere(moreSevere(plan.buildChecks(), plan.concurrencyErr), plan.tokenErr)
+	err := plan.buildChecks()
+	plan.applyShadows()
+	return moreSevere(moreSevere(err, plan.concurrencyErr), plan.tokenErr)
 }
 
 // applyRules applies those of the rules that match the request.
@@ -277,7 +279,9 @@ func (plan *Plan) apply(rule *Rule, m *pattern.Pattern, now bucket.Instant) {
 
 // add adds a contribution, unless an override has removed its limits.
 func (plan *Plan) add(c contribution, m *pattern.Pattern) {
-	plan.concurrencyErr = moreSevere(plan.concurrencyErr, c.concurrencyErr)
+	if c.concurrencyErr != nil && !plan.policy.isInShadow(c.rule) {
+		plan.concurrencyErr = moreSevere(plan.concurrencyErr, c.concurrencyErr)
+	}
 	if len(c.limits) == 0 {
 		if isUnlimited := c.override >= 0 && len(c.rule.sortedOverrides[c.override].limits) == 0; isUnlimited && !c.rule.Shadow {
 			plan.meter(c.rule.Name, plan.keys[c.key].text)

@@ -99,10 +99,16 @@ func mergeCombinations(of []contribution) *combination {
 		capacityLeft := bucket.MaxWants - len(all.limits)
 		all.truncated = all.truncated || len(c.limits) > capacityLeft
 		all.limits = append(all.limits, c.limits[:min(len(c.limits), capacityLeft)]...)
-		if c.mode == transport.Deny || all.mode == transport.Allow { // the default may be deny
-			all.mode = c.mode
-		}
+		all.mode = stricterMode(all.mode, c.mode)
 		all.onSplit = max(all.onSplit, c.onSplit) // the values rise with strictness: default, full, share, deny
 	}
 	return all
+}
+
+// stricterMode ranks the default between allow and deny, because it may be either.
+func stricterMode(a, b transport.Mode) transport.Mode {
+	if b == transport.Deny || a == transport.Allow {
+		return b
+	}
+	return a
 }

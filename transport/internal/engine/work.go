@@ -45,6 +45,7 @@ func (plan *Plan) reservation(check int, d *transport.Decision) work.Reservation
 	for j := range c.Limits {
 		if j == 0 || c.Limits[j].Rule != c.Limits[j-1].Rule {
 			r.Stats = append(r.Stats, &plan.policy.byName[c.Limits[j].Rule].Counters.Work)
+			r.IsBilled = r.IsBilled || !plan.policy.byName[c.Limits[j].Rule].Shadow
 		}
 		if l := &c.Limits[j]; l.Unit == bucket.Places && !l.Shadow && plan.policy.byName[l.Rule].OnDisconnect == WaitOnDisconnect {
 			r.OutwaitsClient = true

@@ -14,7 +14,9 @@ func (w *Work) Revise(a *Response, decisions []transport.Decision) (changed bool
 		if r.Meter == nil || r.Meter.ReadsBody() || r.Meter.CountsSize() || r.Meter.CountsReceived() || !r.counts(a) {
 			continue
 		}
-		hits, reported := r.Meter.Measure(a.Status, a.Header, w.body)
+		body := w.body
+		body.IsUnanswered = a.isUnknown()
+		hits, reported := r.Meter.Measure(a.Status, a.Header, body)
 		if d := &decisions[r.Index]; reported && hits != r.Check.Hits && d.By >= 0 {
 			addHits(d, r.Check.Limits, hits-r.Check.Hits)
 			changed = true

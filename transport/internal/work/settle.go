@@ -110,6 +110,7 @@ func (r *Reservation) setCost(a *Response, body Body) {
 	r.Cost = estimate
 	reported := true
 	if r.Meter != nil {
+		body.IsUnanswered = a.isUnknown()
 		r.Cost, reported = r.Meter.Measure(a.Status, a.Header, body)
 	}
 	if !reported {

@@ -40,6 +40,9 @@ type Reservation struct {
 	Stats    []*Stats // of its rules
 	// OutwaitsClient means that it has a slot under an enforced rule with `on_disconnect: wait`.
 	OutwaitsClient bool
+	// IsBilled means that one of its rules is no shadow rule in the policy. Its cost must then be exact,
+	// also while an operator keeps the limits from denying.
+	IsBilled bool
 
 	Result
 }
@@ -84,6 +87,8 @@ type Body struct {
 	Sent        int64 // bytes of the response body; -1: not known
 	Received    int64 // bytes of the request body
 	Interrupted bool  // the response body ended early
+	// IsUnanswered means that the request was interrupted before its response. Only settlement sets it.
+	IsUnanswered bool `json:"-"`
 	// MayBeLonger means that the integration has seen only the first Received bytes of the request's body.
 	MayBeLonger bool
 	// BrokeOff means that the request has ended after only Arrived bytes of its body, which declared more.
@@ -167,7 +172,7 @@ func (w *Work) Needs() (all, enforced Needs) {
 			continue
 		}
 		all.add(r.Meter)
-		if slices.ContainsFunc(r.Check.Limits, func(l transport.Limit) bool { return !l.Shadow }) {
+		if r.IsBilled || slices.ContainsFunc(r.Check.Limits, func(l transport.Limit) bool { return !l.Shadow }) {
 			enforced.add(r.Meter)
 		}
 	}

@@ -22,6 +22,7 @@ var formats = []format{
 	{"envoy", (*parser).readEnvoy},
 	{"haproxy", (*parser).readHAProxy},
 	{"alb", (*parser).readALB},
+	{"nginx-proxy-manager", (*parser).readNPM},
 }
 
 // Formats returns the names of the built-in formats.
@@ -111,6 +112,9 @@ func (p *parser) read(line string, e *Entry) error {
 		if best == errUnknown {
 			best = err
 		}
+	}
+	if best == errUnknown && lacksW3CHeader(line) {
+		return errNoFields
 	}
 	return best
 }

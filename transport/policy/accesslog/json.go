@@ -2,6 +2,7 @@ package accesslog
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/valyala/fastjson"
@@ -14,7 +15,7 @@ var (
 
 // readJSON parses a JSON line from Caddy, Traefik, Envoy, nginx or an application.
 func (p *parser) readJSON(line string, e *Entry) error {
-	if line == "[" || strings.HasPrefix(line, "[{") {
+	if line[0] != '{' && isPartOfJSON(line) {
 		return errJSON
 	}
 	if line[0] != '{' {
@@ -36,6 +37,17 @@ func (p *parser) readJSON(line string, e *Entry) error {
 	}
 	return p.readNamed(e, func(of *part) string { return jsonText(findPart(o, of)) })
 }
+
+// isPartOfJSON reports whether a line starts a list, or is from the middle of indented JSON.
+func isPartOfJSON(line string) bool {
+	if rest, ok := strings.CutPrefix(line, "["); ok {
+		rest = strings.TrimSpace(rest)
+		return rest == "" || rest[0] == '{' || rest == "]"
+	}
+	return line[0] == '}' || line[0] == ']' || jsonMember.MatchString(line)
+}
+
+var jsonMember = regexp.MustCompile(`^"[^"]*" ?:`)
 
 // readConsole parses Caddy's console format, which it uses on a terminal.
 //

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 )
 
@@ -15,6 +16,16 @@ import (
 type w3c struct{ names []string }
 
 var errFields = errors.New("the number of fields does not match the #Fields: line")
+
+var errNoFields = errors.New("the line is in the W3C format of CloudFront or IIS, but no #Fields: line names its fields; " +
+	"keep that line of the original file, or pass it with --format '#Fields: date time …'")
+
+// w3cStart matches the date and the time, with which CloudFront and IIS start a line, and ten more fields.
+var w3cStart = regexp.MustCompile(`^\d{4}-\d\d-\d\d[\t ]\d\d:\d\d:\d\d([\t ][^\t ]+){10}`)
+
+// lacksW3CHeader reports whether a line of no known format looks like a W3C line. Operators choose
+// the fields and their order, so they are not guessed.
+func lacksW3CHeader(line string) bool { return w3cStart.MatchString(line) }
 
 // newW3C returns the format that a #Fields: directive declares. ok is false for any other line.
 func newW3C(line string) (f format, ok bool) {

@@ -9,9 +9,9 @@ func TrafficCommands() []*cobra.Command {
 	return []*cobra.Command{newCheck(), newTop(), newExplain(), newUsage()}
 }
 
-// CallerCommands returns the commands that change how one caller is treated.
+// CallerCommands returns the commands that change how callers are treated.
 func CallerCommands() []*cobra.Command {
-	return []*cobra.Command{newOverride(), newBlock(), newUnblock(), newReset(), newCustomer()}
+	return []*cobra.Command{newOverride(), newBlock(), newUnblock(), newReset(), newShadow(), newCustomer()}
 }
 
 // ClusterCommands returns the commands that inspect and administer the cluster itself.

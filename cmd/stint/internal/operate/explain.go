@@ -81,6 +81,9 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 		if o.Kind == "block" {
 			what, blocked = "is blocked", true
 		}
+		if o.Kind == "shadow" {
+			o.Key, what = "shadow mode", "is on"
+		}
 		rules := strings.Trim(o.Policy+"/"+o.Rule, "/")
 		what += show.If(rules != "", " for "+rules)
 		what += show.If(o.Expires > 0, " until "+show.Timestamp(o.Expires))

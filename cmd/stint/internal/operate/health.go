@@ -31,12 +31,8 @@ func newHealth() *cobra.Command {
 		Use:   "health",
 		Short: "Check whether a node is ready, for probes and deploy scripts",
 		Long: `Check whether a node is ready for traffic, and print the reasons if it is not. A
-ready node gets a warning if it refuses the checks of a gateway or a client, if it has not reached
-any of its --join members, if its certificate has expired, if it cannot load JWT keys or rejects
-most tokens, if a member is farther away than --patience covers, if gossip over UDP is blocked, if
-partitions have no holder, if members are dead or behind a network partition, if a link between two
-members has failed, if a resource budget has refused requests in the last five minutes, if it
-cannot save a file under --data, or if another region is unreachable or behind.
+ready node gets a warning for each ongoing fault, such as refused checks, an unreachable member or
+region, a file that it cannot save, or rules in shadow mode.
 
 With --settled, check whether every partition has a holder and every counter is replicated, so that
 killing any one node loses only the most recent hits. A graceful shutdown hands counters off and

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,9 +54,29 @@ func (o *change) command(cmd *cobra.Command, method, path, done string) *cobra.C
 
 // withRuleFlags adds the flags that restrict a change to some rules.
 func (o *change) withRuleFlags(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().StringVar(&o.Policy, "policy", "", "`NAME` Apply only to the rules of this policy.")
-	cmd.Flags().StringVar(&o.Rule, "rule", "", "`NAME` Apply only to this rule.")
+	ruleFlags(cmd, &o.Policy, &o.Rule)
 	return cmd
+}
+
+func ruleFlags(cmd *cobra.Command, policy, rule *string) {
+	cmd.Flags().StringVar(policy, "policy", "", "`NAME` Apply only to the rules of this policy.")
+	cmd.Flags().StringVar(rule, "rule", "", "`NAME` Apply only to this rule.")
+	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
+		// Beside a node, STINT_POLICY or the settings file names the node's policy file.
+		isFile := strings.Contains(*policy, "/") || slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(*policy))
+		if isFile && cli.OriginOf(cmd.Flag("policy")).Source != cli.FromCommandLine {
+			*policy = ""
+		}
+	}
+}
+
+// parseFor returns the value of --for in milliseconds.
+func parseFor(text string) (ms int64, err error) {
+	d, err := admin.ParseDuration(text)
+	if err != nil || d < time.Millisecond || d > admin.MaxFor {
+		return 0, fmt.Errorf("--for %q: want a duration such as 30m, 24h or 7d, at most 3650d", text)
+	}
+	return d.Milliseconds(), nil
 }
 
 // withExpiryFlag adds --for.
@@ -92,18 +114,20 @@ func newOverrideSet() *cobra.Command {
 	cmd := o.withExpiryFlag(o.withRuleFlags(o.command(&cobra.Command{
 		Use:   "set KEY LIMIT...",
 		Short: "Override the limits of a key",
-		Long: `Override the limits of a key. The new limits replace all rate limits of a rule,
-unless you add --keep-others. Without --rule, the override applies to every rule that counts by the
-key. What the key has spent stays counted under a limit with the same window and algorithm. Any other
-limit starts a new count.` + keyHelp,
+		Long: `Override the limits of a key. LIMIT is a rate, a number of concurrency slots, or "unlimited".
+Rates replace all rate limits of a rule, unless you add --keep-others. Without --rule, the override
+applies to every rule that counts by the key.` + keyHelp,
 		Example: `  # Raise a limit for one day
   stint override set user=42 10000/1h --for 24h --reason "launch day"
 
   # Change the limit per minute, and keep the monthly quota
   stint override set user=42 9000/1m --keep-others
 
-  # Set two limits for one rule, with no expiry
-  stint override set user=42 50/1m 1000/1h --rule search`,
+  # Lift all limits for an hour
+  stint override set user=42 unlimited --for 1h
+
+  # Change the concurrency limit of one rule, with no expiry
+  stint override set everyone "50 concurrent" --rule running`,
 	}, http.MethodPut, "/v1/overrides", "%s has ")))
 	cmd.Flags().BoolVar(&o.KeepOthers, "keep-others", false, "Replace only the limits with the same window, and keep the others.")
 	return o.withReach(cmd, false)
@@ -185,6 +209,9 @@ func writeRecords(list *admin.Records, w io.Writer) error {
 		if r.Kind == "block" {
 			limits = "blocked"
 		}
+		if r.Kind == "shadow" {
+			limits = "shadow mode"
+		}
 		if r.Expires > 0 {
 			until = show.Timestamp(r.Expires)
 		}
@@ -253,11 +280,11 @@ Concurrency slots stay taken unless you add --slots.` + keyHelp,
 // call sends the change and decodes the node's response.
 func (o *change) call(method, path string, response any) error {
 	if o.duration != "" {
-		d, err := admin.ParseDuration(o.duration)
-		if err != nil || d < time.Millisecond || d > admin.MaxFor {
-			return fmt.Errorf("--for %q: want a duration such as 30m, 24h or 7d, at most 3650d", o.duration)
+		ms, err := parseFor(o.duration)
+		if err != nil {
+			return err
 		}
-		o.ForMS = d.Milliseconds()
+		o.ForMS = ms
 	}
 	o.Author, o.Groups = nodeapi.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
 	_, err := nodeapi.JSON(nodeapi.LongWait, method, path, &o.ChangeRequest, response)
@@ -267,6 +294,10 @@ func (o *change) call(method, path string, response any) error {
 	}
 	if err != nil && o.KeepOthers && strings.Contains(err.Error(), `unknown field "keep_others"`) {
 		return exit.Usage.With(errors.New("this node's release does not support --keep-others; " +
+			"point --admin at a newer node, or upgrade this one"))
+	}
+	if err != nil && slices.Equal(o.Limits, []string{"unlimited"}) && strings.Contains(err.Error(), "between count and window") {
+		return exit.Usage.With(errors.New("this node's release does not support unlimited overrides; " +
 			"point --admin at a newer node, or upgrade this one"))
 	}
 	if err != nil && o.Slots && strings.Contains(err.Error(), `unknown field "slots"`) {

@@ -186,14 +186,24 @@ func newPolicyExample() *cobra.Command {
 }
 
 func newPolicyInit() *cobra.Command {
-	return &cobra.Command{
+	var limits []string
+	cmd := &cobra.Command{
 		Use:     "init",
 		Short:   "Print a small, commented starter policy",
 		Example: `  stint policy init > api.yaml`,
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := cmd.OutOrStdout().Write(policy.Init())
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			text := policy.Init()
+			if len(limits) > 0 {
+				text, err = cli.LimitPolicy(limits)
+			}
+			if err != nil {
+				return err
+			}
+			_, err = cmd.OutOrStdout().Write(text)
 			return err
 		},
 	}
+	cmd.Flags().StringSliceVar(&limits, "limit", nil, "`LIMIT` Print the policy that \"stint proxy --limit\" enforces. Repeatable.")
+	return cmd
 }

@@ -22,6 +22,7 @@ type serveFlags struct {
 	aliases                      aliasFlags
 	leases                       bool
 	validate                     bool
+	limits                       []string // of stint proxy --limit
 	waitForPolicies              bool
 	drain                        time.Duration
 	standalone                   bool // see resolveBind

@@ -2,12 +2,15 @@ package serve
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/node/server"
+	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
@@ -26,8 +29,8 @@ goes to a healthy one.
 
 The --listen port opens once the node can decide checks. After SIGTERM the proxy keeps serving for
 --drain, and requests and streams in flight have until --leave-timeout to finish.`,
-		Example: `  # Limit an API that listens on port 3000
-  stint proxy http://127.0.0.1:3000 --policy api.yaml --listen :8080
+		Example: `  # Allow each client address 100 requests a minute to an API on port 3000
+  stint proxy http://127.0.0.1:3000 --limit 100/1m --listen :8080
 
   # Terminate TLS and balance across two backends
   stint proxy http://10.0.0.5:3000 http://10.0.0.6:3000 \
@@ -41,11 +44,15 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
 			}
 			if len(p.Backends) == 0 {
 				return errors.New("missing the backend URL; for example: " +
-					"stint proxy http://127.0.0.1:3000 --policy api.yaml --listen :8080")
+					"stint proxy http://127.0.0.1:3000 --limit 100/1m")
+			}
+			if err := f.resolveLimits(cmd.Flags()); err != nil {
+				return err
 			}
 			// With --join or --data, the node may get pushed policies instead.
-			if len(f.Policies) == 0 && len(f.Join) == 0 && f.Data == "" {
-				return errors.New("missing --policy, so nothing would be limited; create a policy with: stint policy init > api.yaml")
+			if len(f.Policies)+len(f.limits) == 0 && len(f.Join) == 0 && f.Data == "" {
+				return errors.New("missing --policy or --limit, so nothing would be limited; " +
+					"add --limit 100/1m, or create a policy with: stint policy init > api.yaml")
 			}
 			if err := requirePositive(cmd.Flags(), "connect-timeout", "answer-timeout", "client-timeout"); err != nil {
 				return err
@@ -55,6 +62,8 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
 		},
 	}
 	cli.AddFlags(cmd.Flags(), "Proxy", func(fl *pflag.FlagSet) {
+		fl.StringSliceVar(&f.limits, "limit", nil,
+			"`LIMIT` Limit each client IP address, such as 100/1m, without a policy file. X-Forwarded-For is ignored. Repeatable.")
 		proxyFlags(fl, &p)
 		f.clientCertFlags(fl)
 		fl.StringVar(&f.AccessLog, "access-log", "",
@@ -63,6 +72,36 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
 	})
 	f.register(cmd.Flags())
 	return cmd
+}
+
+// resolveLimits turns --limit into a policy.
+func (f *serveFlags) resolveLimits(fl *pflag.FlagSet) error {
+	if len(f.limits) == 0 {
+		return nil
+	}
+	if len(f.Policies) > 0 && cli.OriginOf(fl.Lookup("limit")).Source != cli.FromCommandLine {
+		f.limits = nil // STINT_LIMIT may be meant for another command
+		return nil
+	}
+	if len(f.Policies) > 0 {
+		return fmt.Errorf("--limit cannot be combined with %s: add the limit to the policy as a rule", cli.OriginOf(fl.Lookup("policy")).Text)
+	}
+	text, err := cli.LimitPolicy(f.limits)
+	f.InlinePolicies = []policy.File{{Name: "--limit", Src: text}}
+	return err
+}
+
+// logLimits says how to continue from --limit.
+func (f *serveFlags) logLimits() {
+	flags := ""
+	for _, limit := range f.limits {
+		if strings.Contains(limit, " ") {
+			limit = "'" + limit + "'"
+		}
+		flags += " --limit " + limit
+	}
+	f.Log.Info("limiting each client address", "limits", strings.Join(f.limits, ", "),
+		"hint", "for more rules, or behind a load balancer, run stint policy init"+flags+" > api.yaml, and use --policy api.yaml instead")
 }
 
 func (f *serveFlags) clientCertFlags(fl *pflag.FlagSet) {

@@ -40,6 +40,9 @@ func (f *serveFlags) logStart(s *server.Server) {
 	if hint := f.dashboardHint(detectContainer(os.Getenv, fileExists)); hint != "" {
 		f.Log.Info("dashboard is not reachable from outside the container", "admin", admin, "hint", hint)
 	}
+	if len(f.limits) > 0 {
+		f.logLimits()
+	}
 	if f.Proxy != nil {
 		return // the node logs the proxy's address once it listens
 	}

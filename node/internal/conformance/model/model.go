@@ -11,6 +11,7 @@ type Model struct {
 	counters  map[counterID]*counter
 	overrides []Command
 	blocks    []Command
+	shadows   []Command
 	usage     map[string]*Usage // by rule
 	denied    int64
 	// mayBeCut has the running requests whose slots were freed, and from when each may be cut.
@@ -68,6 +69,7 @@ func (m *Model) limitRequests(request Request, via Integration, now time.Time) [
 			continue
 		}
 		c = m.applyOverride(c, now)
+		c.inShadow = m.isInShadow(c, now)
 		hasQuotaLockout := c.rule.Quota != nil && len(c.rule.Lockout) > 0
 		if c.blocked && hasQuotaLockout && len(m.counterOf(c.rule, c.caller, c.rule.Quota.Else).spends) > 0 {
 			m.Undetermined = "a quota of 0 may use up the first denial after COUNT was lowered"
@@ -87,7 +89,10 @@ func (m *Model) limitRequests(request Request, via Integration, now time.Time) [
 		if reason := d.counter.ambiguity(d.limit, now); reason != "" {
 			m.Undetermined = reason
 		}
-		limitRequests[i].mayCutBack = d.hasOtherTenants(now) && !d.canNeverPass() && !d.isProtected()
+		if reason := d.shadowAmbiguity(now); reason != "" {
+			m.Undetermined = reason
+		}
+		limitRequests[i].mayCutBack = d.isEnforced() && d.hasOtherTenants(now) && !d.canNeverPass() && !d.isProtected()
 		m.trackMonth(d, now)
 	}
 	return limitRequests
@@ -146,7 +151,11 @@ func (d Decision) PromisesToPass() bool {
 // Decide decides a request, and spends its hits if it is allowed.
 func (m *Model) Decide(request Request, via Integration, now time.Time) Decision {
 	limitRequests := m.limitRequests(request, via, now)
-	if m.deniesForMissingKey(request, via, now) || (!via.SeesResponse() && slices.ContainsFunc(limitRequests, m.failsClosed)) {
+	lacksKey := m.deniesForMissingKey(request, via, now)
+	if lacksKey && len(m.shadows) > 0 {
+		m.Undetermined = "the rules that need a missing key may be in shadow mode"
+	}
+	if lacksKey || (!via.SeesResponse() && slices.ContainsFunc(limitRequests, m.failsClosed)) {
 		return Decision{FailsClosed: true}
 	}
 	if !via.SeesResponse() {
@@ -193,6 +202,9 @@ func (m *Model) decide(limitRequests []limitRequest, via Integration, now time.T
 		}
 	}
 	for _, d := range limitRequests {
+		if !d.isEnforced() {
+			continue
+		}
 		if !decision.Allowed {
 			d.counter = d.others()
 		}
@@ -206,7 +218,7 @@ func (m *Model) failsClosed(d limitRequest) bool {
 	if mode == "" {
 		mode = m.policy.FailureMode
 	}
-	return d.limit.Unit == Concurrent && mode == "deny"
+	return d.limit.Unit == Concurrent && mode == "deny" && !d.inShadow
 }
 
 func (d limitRequest) fits(now time.Time) bool {
@@ -222,7 +234,7 @@ func (d limitRequest) others() *counter {
 }
 
 func (d limitRequest) passes(now time.Time) bool {
-	return d.fits(now) && d.counter.lockout(d.limit, d.rule.Lockout, now) == 0
+	return !d.isEnforced() || (d.fits(now) && d.counter.lockout(d.limit, d.rule.Lockout, now) == 0)
 }
 
 // canNeverPass reports whether the request is denied however long it waits.
@@ -239,6 +251,9 @@ func (m *Model) spend(limitRequests []limitRequest, via Integration, now time.Ti
 	m.recordAllowed(limitRequests)
 	job := &Job{}
 	for _, d := range limitRequests {
+		if !d.isEnforced() && !d.fits(now) {
+			continue // it would have denied
+		}
 		s := spend{hits: d.upFront(), at: now, value: d.value, tenant: d.tenant}
 		if via.SeesResponse() && d.needsResponse() {
 			s.job = job
@@ -257,7 +272,7 @@ func (m *Model) spend(limitRequests []limitRequest, via Integration, now time.Ti
 func (m *Model) recordDenial(limitRequests []limitRequest, now time.Time) bool {
 	changed := false
 	for _, d := range limitRequests {
-		if len(d.rule.Lockout) == 0 || d.limit.Unit == Concurrent {
+		if len(d.rule.Lockout) == 0 || d.limit.Unit == Concurrent || !d.isEnforced() {
 			continue
 		}
 		if d.fits(now) {

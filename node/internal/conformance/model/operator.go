@@ -15,14 +15,18 @@ const (
 	Block          Verb = "block"
 	Unblock        Verb = "unblock"
 	Reset          Verb = "reset"
+	StartShadow    Verb = "shadow start"
+	StopShadow     Verb = "shadow stop"
 )
 
-// A Command is an operator's action on the callers that have one value of an attribute.
+// A Command is an operator's action on the callers that have one value of an attribute. Shadow mode
+// has no Key.
 type Command struct {
 	Verb Verb
 	Key  Field
-	// Rule restricts an override or a reset to one rule.
-	Rule   string
+	// Rule restricts an override, a reset or shadow mode to one rule.
+	Rule string
+	// Limits are those of an override. Without any, it is unlimited.
 	Limits []Limit
 	// KeepOthers keeps the limits with other windows active.
 	KeepOthers bool
@@ -82,6 +86,10 @@ func (m *Model) Run(c Command, now time.Time) {
 	case Unblock:
 		m.blocks = slices.DeleteFunc(m.blocks, isSame)
 		m.endLockouts(c)
+	case StartShadow:
+		m.shadows = append(slices.DeleteFunc(m.shadows, isSame), c)
+	case StopShadow:
+		m.shadows = slices.DeleteFunc(m.shadows, func(earlier Command) bool { return c.Rule == "" || isSame(earlier) })
 	case Reset:
 		m.reset(c)
 	}
@@ -145,7 +153,7 @@ func (m *Model) endLockoutsOfRaised(c Command) {
 		isRaised := slices.ContainsFunc(c.Limits, func(l Limit) bool {
 			return l.Window == id.window && l.Algorithm == id.algorithm && l.Size() > counter.lockedSize
 		})
-		if isRaised && c.targets(counter.rule, counter.caller) {
+		if (isRaised || len(c.Limits) == 0) && c.targets(counter.rule, counter.caller) {
 			counter.endLockout()
 		}
 	}
@@ -161,20 +169,28 @@ func (m *Model) applyOverride(c charge, now time.Time) charge {
 			best = o
 		}
 	}
-	hasRate := slices.ContainsFunc(c.limits, func(l Limit) bool { return l.Unit != Concurrent })
-	if best != nil && (hasRate || c.blocked) {
+	if best == nil {
+		return c
+	}
+	if len(best.Limits) == 0 {
+		return c.asUnlimited()
+	}
+	c.limits = withSlots(c.limits, best.Limits)
+	rates := withoutConcurrency(best.Limits)
+	hasRate := len(withoutConcurrency(c.limits)) > 0
+	if len(rates) > 0 && (hasRate || c.blocked) {
 		if c.blocked {
-			c.limits = slices.DeleteFunc(slices.Clone(c.rule.ownLimits()), func(l Limit) bool { return l.Unit == Concurrent })
+			c.limits = withoutConcurrency(c.rule.ownLimits())
 		}
-		c.limits, c.blocked = overridden(c.limits, best.Limits, best.KeepOthers), false
+		c.limits, c.blocked = overridden(c.limits, rates, best.KeepOthers), false
 	}
 	return c
 }
 
-// LimitsChanged reports whether an override has expired after from, and no later than to.
+// LimitsChanged reports whether an override or shadow mode has expired after from, and no later than to.
 func (m *Model) LimitsChanged(from, to time.Time) bool {
 	var ends []time.Time
-	for _, o := range m.overrides {
+	for _, o := range slices.Concat(m.overrides, m.shadows) {
 		ends = append(ends, o.expires)
 	}
 	for _, rule := range m.policy.Rules {
@@ -213,10 +229,16 @@ func blockedDecision(limitRequests []limitRequest, wait Span) Decision {
 	decision := Decision{Blocked: true}
 	// The manual does not say which of the rules reports a block.
 	for _, d := range append(limitRequests, limitRequest{charge: charge{rule: &Rule{Name: "inline"}}}) {
-		decision.States = append(decision.States, State{
-			Rule: d.rule, Caller: d.caller, Limit: d.limit,
-			Denies: true, IsHint: true, Wait: wait, Reset: Span{0, wait.Max},
-		})
+		limits := d.lifted
+		if limits == nil {
+			limits = []Limit{d.limit}
+		}
+		for _, limit := range limits {
+			decision.States = append(decision.States, State{
+				Rule: d.rule, Caller: d.caller, Limit: limit,
+				Denies: true, IsHint: true, Wait: wait, Reset: Span{0, wait.Max},
+			})
+		}
 	}
 	return decision
 }

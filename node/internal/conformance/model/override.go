@@ -32,3 +32,20 @@ func inherit(limit Limit, rates []Limit) Limit {
 	limit.Unit, limit.Of = like.Unit, like.Of
 	return limit
 }
+
+func withoutConcurrency(limits []Limit) []Limit {
+	return slices.DeleteFunc(slices.Clone(limits), func(l Limit) bool { return l.Unit == Concurrent })
+}
+
+// withSlots gives the concurrency limits of a rule the number of slots that an override has, if any.
+func withSlots(own, replacements []Limit) []Limit {
+	limits := slices.Clone(own)
+	for _, replacement := range replacements {
+		for i := range limits {
+			if replacement.Unit == Concurrent && limits[i].Unit == Concurrent {
+				limits[i].Count = replacement.Count
+			}
+		}
+	}
+	return limits
+}

@@ -177,6 +177,8 @@ type Cost struct {
 
 	From         *Source
 	Default, Max int64
+	// IsFreeIfSilent stands for `default: 0`, which requires a header as the Answer.
+	IsFreeIfSilent bool `json:",omitempty"`
 	// Answer says how the cost is read from the response. It is the field of `answer`: "header",
 	// "json", "size" or "expr".
 	Answer string

@@ -70,7 +70,7 @@ func (m *Model) Burst(request Request, via Integration, now time.Time, copies in
 		if d.limit.Algorithm == TokenBucket && d.limit.Window.Microseconds()%d.limit.Count != 0 {
 			return true // rounding decides a turn at the very end of the delay
 		}
-		isPlain := d.limit.Unit != Distinct && !d.needsResponse() && !d.canNeverPass()
+		isPlain := d.isEnforced() && d.limit.Unit != Distinct && !d.needsResponse() && !d.canNeverPass()
 		return !isExact || !isPlain || d.isFair()
 	}
 	_, isBlocked := m.blockOf(request, via, now)

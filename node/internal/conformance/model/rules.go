@@ -17,7 +17,11 @@ type charge struct {
 	blocked bool
 	// unlimited is set if the rule only reports the request. The charge then has no limits.
 	unlimited bool
-	cost      int64
+	// inShadow is set while an operator has the rule in shadow mode.
+	inShadow bool
+	// lifted has the rule's limits while an operator has made the caller unlimited.
+	lifted []Limit
+	cost   int64
 	// value is what a distinct limit counts.
 	value string
 	// billingDay is the day on which monthly limits start.

@@ -63,10 +63,17 @@ func (d limitRequest) actualCost(response APIResponse) int64 {
 		return d.estimate()
 	case cost.Answer == "size":
 		return (response.Size + 999) / 1000
+	case response.isFree(cost):
+		return 0
 	case response.Used == 0:
 		return max(d.cost, cost.Default)
 	}
 	return response.Used
+}
+
+// isFree reports whether a response costs nothing because it reports no cost.
+func (r APIResponse) isFree(cost *Cost) bool {
+	return cost.IsFreeIfSilent && r.Used == 0 && r.Status != ClientLeft
 }
 
 // ClientLeft is the status of a request whose client has left before the response.
@@ -95,13 +102,16 @@ func hasStatus(list []string, status int) bool {
 // Responded returns the decision as the headers of an allowed request report it: with the actual cost
 // in place of the estimate, if a header of the API's response has it.
 func (d Decision) Responded(response APIResponse) Decision {
-	if d.Job == nil || response.Used == 0 {
+	if d.Job == nil {
 		return d
 	}
 	d.States = slices.Clone(d.States)
 	for _, reserved := range d.Job.limitRequests {
 		rule := reserved.rule
 		if reserved.limit.Unit != Hits || rule.Cost == nil || rule.Cost.Answer != "header" || !rule.Outcomes.count(response.Status) {
+			continue
+		}
+		if response.Used == 0 && !response.isFree(rule.Cost) {
 			continue
 		}
 		for i := range d.States {

@@ -104,7 +104,10 @@ func (d limitRequest) span(wait, lockout time.Duration) Span {
 // blocked it. It spends nothing. A state has Denies set if the request would not pass that limit.
 func (m *Model) Peek(request Request, via Integration, now time.Time) (states []State, isBlocked bool) {
 	for _, d := range m.limitRequests(request, via, now) {
-		states = append(states, d.state(now, false))
+		d.inShadow = false // views show the limits as they will apply again
+		if d.lifted == nil {
+			states = append(states, d.state(now, false))
+		}
 	}
 	_, isBlocked = m.blockOf(request, via, now)
 	return states, isBlocked

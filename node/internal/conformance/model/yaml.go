@@ -250,6 +250,9 @@ func (c *Cost) yaml() string {
 		m.set(entry.Pattern.yaml(), number(entry.Hits))
 	}
 	m.set("default", number(c.Default))
+	if c.IsFreeIfSilent {
+		m.set("default", "0")
+	}
 	m.set("max", number(c.Max))
 	answers := map[string]string{"header": CostHeader, "json": CostField, "size": "KB", "expr": "response.json." + CostField}
 	if c.Answer != "" {

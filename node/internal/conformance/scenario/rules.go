@@ -205,6 +205,7 @@ func (g *generator) cost() *model.Cost {
 	if cost.Answer != "" && g.chance(30) {
 		cost.From, cost.Max = nil, 0
 	}
+	cost.IsFreeIfSilent = cost.Answer == "header" && cost.Default == 0 && g.chance(60)
 	return cost
 }
 

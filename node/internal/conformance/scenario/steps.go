@@ -24,6 +24,8 @@ func (g *generator) generateSteps() {
 			step.Finish = true
 		case g.chance(8):
 			step.Command = g.command()
+		case g.chance(3):
+			step.Command = g.shadowCommand()
 		case g.chance(12):
 			step.Send = g.send(g.request())
 		default:
@@ -175,6 +177,13 @@ func (g *generator) command() *model.Command {
 	c.Slots = c.Verb == model.Reset && len(g.Steps)%2 == 0
 	if c.Verb == model.SetOverride {
 		c.Limits, c.KeepOthers = g.replacementFor(&rule), g.chance(25)
+		if i := slices.IndexFunc(rule.Limits, func(l model.Limit) bool { return l.Unit == model.Concurrent }); i >= 0 && g.chance(60) {
+			slots := rule.Limits[i]
+			slots.Count = int64(g.between(1, 3))
+			c.Limits = append(c.Limits[:g.between(0, 1)], slots)
+		} else if g.chance(25) {
+			c.Limits, c.KeepOthers = nil, false
+		}
 	}
 	if c.Verb == model.SetOverride || c.Verb == model.Block {
 		c.For = sometimes(g, 50, seconds(2, 5)...)
@@ -190,6 +199,15 @@ func (g *generator) command() *model.Command {
 		}
 	}
 	return c
+}
+
+func (g *generator) shadowCommand() *model.Command {
+	for _, step := range g.Steps {
+		if earlier := step.Command; earlier != nil && earlier.Verb == model.StartShadow && g.chance(50) {
+			return &model.Command{Verb: model.StopShadow, Rule: sometimes(g, 50, earlier.Rule)}
+		}
+	}
+	return &model.Command{Verb: model.StartShadow, Rule: sometimes(g, 50, pick(g, g.Policy.Rules...).Name), For: pick(g, seconds(2, 5, 60)...)}
 }
 
 func (g *generator) isInBody(attribute string) bool {

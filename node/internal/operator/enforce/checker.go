@@ -181,12 +181,31 @@ func (s *Checker) blockedKey(c *transport.Check) []byte {
 	return shownKey(c)
 }
 
-// overrideClientChecks applies overrides to the checks of clients that evaluate a policy
-// themselves. This node's own policies apply them while planning (policy.Policy.SetOverrides).
+// overrideClientChecks applies overrides and shadow mode to the checks of clients that evaluate a
+// policy themselves. This node's own policies apply them while planning (policy.Policy.SetOverrides).
 func (s *Checker) overrideClientChecks(checks []transport.Check) {
 	for i := range checks {
 		if c := &checks[i]; c.Caller > 0 && c.Limits[0].Policy != "" {
 			s.Override(c)
+			if s.Table.HasShadows() {
+				policy.Shadow(c, s.Table.InShadow)
+				grantAllSlots(c)
+			}
+		}
+	}
+}
+
+// grantAllSlots gives a client's request a slot even beyond a concurrency limit in shadow mode. The
+// client does not know of shadow mode, so it would end the request at a renewal that finds no slot.
+func grantAllSlots(c *transport.Check) {
+	isInShadow := func(l transport.Limit) bool { return l.Shadow && l.Unit == bucket.Places }
+	if !slices.ContainsFunc(c.Limits, isInShadow) {
+		return
+	}
+	c.Limits = slices.Clone(c.Limits)
+	for i := range c.Limits {
+		if isInShadow(c.Limits[i]) {
+			c.Limits[i].Count = bucket.MaxPlaces
 		}
 	}
 }
@@ -228,24 +247,25 @@ func (s *Checker) Override(c *transport.Check) {
 		return
 	}
 	match, now := s.match(c), time.Now()
+	isBlocked := s.blockOf(c, match, now) != nil
 	if match != nil {
-		applyOverrides(c, match, now)
+		applyOverrides(c, match, isBlocked, now)
 	}
-	if s.blockOf(c, match, now) != nil && !slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow }) {
+	if isBlocked && !slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow }) {
 		c.Limits = slices.Clone(c.Limits)
 		c.Limits[0].Shadow = false
 	}
 }
 
 // applyOverrides replaces the limits of each rule that has an override. The most specific matching
-// override wins.
-func applyOverrides(c *transport.Check, match *overrides.Match, now time.Time) {
+// override wins. A blocked caller is not made unlimited, because its denial reports a limit.
+func applyOverrides(c *transport.Check, match *overrides.Match, isBlocked bool, now time.Time) {
 	var limits []transport.Limit
 	replaced := false
 	for rest := c.Limits; len(rest) > 0; {
 		rule := firstRuleLimits(rest)
 		rest = rest[len(rule):]
-		if o := overrideOf(&rule[0], match, now); o != nil {
+		if o := overrideOf(&rule[0], match, now); o != nil && (!isBlocked || !o.IsUnlimited()) {
 			rule, _ = policy.Overridden(rule, o.Limits, o.KeepOthers)
 			replaced = true
 		}
@@ -253,6 +273,9 @@ func applyOverrides(c *transport.Check, match *overrides.Match, now time.Time) {
 	}
 	if replaced && len(limits) <= bucket.MaxWants {
 		c.Limits = transport.FoldLimits(limits)
+		if !slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return !l.Shadow }) {
+			c.Unavailable = transport.Allow // an unlimited caller does not depend on a holder
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -73,3 +74,6 @@ func (d *Directory) Blocked(key []byte) bool {
 	match := d.forPolicyKey(key)
 	return match != nil && match.BlockAt(time.Now()) != nil
 }
+
+// InShadow reports whether an operator has put a limit into shadow mode.
+func (d *Directory) InShadow(l *transport.Limit) bool { return d.Table.InShadow(l) }

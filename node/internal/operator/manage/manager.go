@@ -234,7 +234,7 @@ func (s *Manager) Put(r overrides.Record) (result overrides.PutResult, err error
 		if !replies[i].Groups {
 			result.NoGroups = append(result.NoGroups, others[i])
 		}
-		if replies[i].Revision < overrides.Revision {
+		if replies[i].Revision < r.NeededRevision() {
 			result.Outdated = append(result.Outdated, others[i])
 		}
 		accepted, err := s.table.Merge(time.Now(), replies[i].Records)
@@ -244,7 +244,8 @@ func (s *Manager) Put(r overrides.Record) (result overrides.PutResult, err error
 		s.applyAccepted(accepted, others[i])
 	}
 	if s.regions != nil {
-		result.Missed = append(result.Missed, s.regions.Push(raw)...)
+		missed, outdated := s.regions.Push(raw, r.NeededRevision())
+		result.Missed, result.Outdated = append(result.Missed, missed...), append(result.Outdated, outdated...)
 	}
 	result.Newer = s.table.Newer(raw)
 	return result, nil

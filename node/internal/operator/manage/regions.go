@@ -20,8 +20,9 @@ import (
 type Regions interface {
 	// Settings describes --region and --regions. All members should have the same.
 	Settings() string
-	// Push sends an encoded record to each region, and returns those that did not respond.
-	Push(raw []byte) (missed []string)
+	// Push sends an encoded record to each region, and returns those that did not respond, and those
+	// that lack a revision.
+	Push(raw []byte, revision int) (missed, outdated []string)
 	// Try returns why regions cannot load some files. One that does not respond rejects nothing.
 	Try(ctx context.Context, files overrides.Files) (rejections []string)
 	// Resets returns the records that reset counters in the other regions.

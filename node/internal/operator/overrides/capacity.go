@@ -76,13 +76,13 @@ func (t *Table) exceeded(old, e *entry) error {
 	}
 	isNew := old == nil || old.inactive
 	switch {
-	case isNew && t.active >= MaxRecords:
+	case isNew && t.active >= MaxRecords && e.Kind != Shadow:
 		return ErrFull
 	case old == nil && len(t.all) >= 2*MaxRecords:
 		return errTooManyRetained
 	case isWildcard(e.indexKey) && len(t.index.Load().groups) >= maxWildcards && t.match(e.indexKey) == nil:
 		return errWildcards
-	case t.admit == nil || !e.isListed(): // a link can be revoked however little memory is left
+	case t.admit == nil || !e.isListed() || e.Kind == Shadow: // these must work however little memory is left
 		return nil
 	case !isNew && growth <= smallGrowth:
 		return nil

@@ -1,5 +1,5 @@
-// Package overrides is the replicated table of operators' changes: overrides, blocks, revocations
-// of portal links, and pushed policies. Every member has the whole table.
+// Package overrides is the replicated table of operators' changes: overrides, blocks, shadow mode,
+// revocations of portal links, and pushed policies. Every member has the whole table.
 //
 // Records are versioned, and the last writer wins on every member alike. A removal is a record too,
 // a tombstone. So members converge even if records arrive late, twice or out of order:

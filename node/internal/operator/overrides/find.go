@@ -36,6 +36,7 @@ type index struct {
 	hashedKeys bool                  // see Table.HasHashedKeys
 	addresses  bool                  // the tree has an address or a network
 	groups     []groupMatch          // the wildcard groups, the most specific first
+	shadows    []*Record             // see shadows.go
 }
 
 type groupMatch struct {
@@ -50,7 +51,7 @@ type Match struct {
 	Wider     *Match   // of the next wider group; nil: there is none
 }
 
-// Limits is an override with its parsed limits.
+// Limits is an override with its parsed limits. An unlimited one has none.
 type Limits struct {
 	*Record
 	Limits []bucket.Limit
@@ -192,6 +193,9 @@ func (t *Table) publish() {
 	if names {
 		t.indexNames(&next)
 	}
+	if slices.Contains(t.touched, ShadowKey) {
+		next.shadows = t.shadowRecords()
+	}
 	t.touched = nil
 	next.tree = tree.Commit()
 	next.addresses = false
@@ -220,7 +224,7 @@ func (t *Table) match(indexKey string) *Match {
 		case e.Kind == Block:
 			s.Block = &e.Record
 		case e.Kind == Override:
-			if limits, err := e.parseLimits(); err == nil { // a later release may have other kinds of limits
+			if limits, err := e.ParseLimits(); err == nil { // a later release may have other kinds of limits
 				s.Overrides = append(s.Overrides, Limits{&e.Record, limits})
 			}
 		}

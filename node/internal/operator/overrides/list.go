@@ -22,7 +22,7 @@ type Page struct {
 var errCursor = errors.New("after: not a cursor; use the field next of the previous page")
 
 // isListed reports whether a record is of a kind that lists show.
-func (r *Record) isListed() bool { return r.Kind == Override || r.Kind == Block }
+func (r *Record) isListed() bool { return r.Kind == Override || r.Kind == Block || r.Kind == Shadow }
 
 func listedBefore(a, b *entry) bool {
 	if a.Key != b.Key {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -20,6 +21,8 @@ const (
 	Override = "override"
 	// Block denies every request of a key.
 	Block = "block"
+	// Shadow keeps the limits of a policy or a rule from denying, until it expires (shadows.go).
+	Shadow = "shadow"
 	// Revocation invalidates all earlier links to a customer's page.
 	Revocation = "revocation"
 	// Policies replaces the local policy files of all members (policies.go).
@@ -105,7 +108,7 @@ type PutResult struct {
 	Missed []string // members that did not respond
 	// NoGroups are members of a release that does not know groups of callers.
 	NoGroups []string
-	// Outdated are members that do not know everything of this Revision.
+	// Outdated are members and regions that lack the Revision that the record needs.
 	Outdated []string
 	// Refused describes the checks that the new policies reject. It is empty if there are none.
 	Refused string
@@ -158,29 +161,60 @@ func (r *Record) Valid() error {
 		return errors.New("an override needs at least one limit, such as 1000/1m")
 	case r.Kind == Block && (len(r.Limits) > 0 || r.KeepOthers || r.Policy != "" || r.Rule != ""):
 		return errors.New("a block applies to all rules and takes no limits")
+	case r.Kind == Shadow && r.Expires == 0 && !r.Removed:
+		return errors.New("shadow mode needs a duration, so that it cannot be forgotten")
+	case r.KeepOthers && r.IsUnlimited():
+		return errors.New("unlimited lifts all limits of a rule, so it keeps no others; select a rule instead")
 	case r.Kind == Policies:
 		return r.validPolicies()
 	}
-	_, err := r.parseLimits()
+	_, err := r.ParseLimits()
 	return err
 }
 
-func (r *Record) parseLimits() ([]bucket.Limit, error) {
-	limits := make([]bucket.Limit, len(r.Limits))
-	for i, text := range r.Limits {
-		var err error
-		limits[i], err = bucket.Parse(text)
-		if err != nil {
+// unlimited is the only limit of an override that lifts all limits. Older releases cannot parse it,
+// so they ignore the override.
+const unlimited = "unlimited"
+
+// IsUnlimited reports whether the record is an override that lifts all limits.
+func (r *Record) IsUnlimited() bool { return len(r.Limits) == 1 && r.Limits[0] == unlimited }
+
+// ParseLimits returns the limits of an override. An unlimited one has none. A concurrency limit keeps
+// the rule's max, so it needs none.
+func (r *Record) ParseLimits() (limits []bucket.Limit, err error) {
+	if r.IsUnlimited() {
+		return nil, nil
+	}
+	for _, text := range r.Limits {
+		if strings.HasSuffix(text, " concurrent") {
+			text += " max=1m"
+		}
+		l, err := bucket.Parse(text)
+		switch {
+		case text == unlimited:
+			return nil, errors.New("unlimited cannot be combined with other limits")
+		case err != nil:
 			return nil, err
-		}
-		if limits[i].Unit == bucket.Places {
-			return nil, fmt.Errorf("limit %q: an override cannot set a concurrency limit; set it in the policy", text)
-		}
-		if limits[i].RenewsOn != 0 {
+		case l.Unit == bucket.Places && slices.ContainsFunc(limits, isConcurrencyLimit):
+			return nil, fmt.Errorf("limit %q: an override has at most one concurrency limit", text)
+		case l.RenewsOn != 0:
 			return nil, fmt.Errorf("limit %q: an override keeps the rule's renewal day; omit renews_on", text)
 		}
+		limits = append(limits, l)
 	}
 	return limits, nil
+}
+
+func isConcurrencyLimit(l bucket.Limit) bool { return l.Unit == bucket.Places }
+
+// NeededRevision returns the first Revision that applies everything in the record, and at least 1.
+func (r *Record) NeededRevision() int {
+	limits, _ := r.ParseLimits() // an invalid record is never sent
+	resets := func(l bucket.Limit) bool { return l.Lockout.Resets() }
+	if r.Kind == Shadow || r.IsUnlimited() || slices.ContainsFunc(limits, isConcurrencyLimit) || slices.ContainsFunc(limits, resets) {
+		return 2
+	}
+	return 1
 }
 
 // An entry is a record in the table.

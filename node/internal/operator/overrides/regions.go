@@ -62,7 +62,7 @@ type Change struct {
 }
 
 // changeKinds are the records that change what another region does, those that change most first.
-var changeKinds = []string{Policies, Block, Override, Reset, Revocation, AcceptedGap}
+var changeKinds = []string{Policies, Shadow, Block, Override, Reset, Revocation, AcceptedGap}
 
 // An Outline is what another region must know of a table before it merges that for the first time.
 type Outline struct {

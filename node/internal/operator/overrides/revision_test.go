@@ -19,7 +19,7 @@ func TestOlderReleasesIgnoreAnOverrideThatKeepsOthers(t *testing.T) {
 	if err := json.Unmarshal(raw, &older); err != nil {
 		t.Fatal(err)
 	}
-	if limits, err := older.parseLimits(); err == nil {
+	if limits, err := older.ParseLimits(); err == nil {
 		t.Errorf("an older release reads %s as %v, want an error", raw, limits)
 	}
 	peer := NewTable(2, func() {})

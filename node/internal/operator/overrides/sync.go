@@ -59,7 +59,8 @@ type Response struct {
 
 // Revision rises when records get a meaning that older releases do not apply. Revision 1 has
 // Record.KeepOthers, blocks of attributes by which no rule counts, and blocks of hashed keys.
-const Revision = 1
+// Revision 2 has shadow mode, and overrides that are unlimited, set slots, or have a lockout that resets.
+const Revision = 2
 
 // Push returns a request that makes a peer merge records.
 func Push(raws ...json.RawMessage) Request { return Request{Records: raws} }

@@ -156,7 +156,9 @@ func TestPutRefuses(t *testing.T) {
 		{Kind: Block, Key: "k", Limits: []string{"1/1m"}},
 		{Kind: Override, Key: "k"},
 		{Kind: Override, Key: "k", Limits: []string{"1/fortnight"}},
-		{Kind: Override, Key: "k", Limits: []string{"20 concurrent max=5m"}},
+		{Kind: Override, Key: "k", Limits: []string{"20 concurrent max=5m", "5 concurrent"}},
+		{Kind: Override, Key: "k", Limits: []string{"unlimited"}, KeepOthers: true},
+		{Kind: Shadow, Key: ShadowKey}, // it has no end
 		{Kind: Block, Key: "k", Reason: strings.Repeat("r", 300)},
 		{Kind: Block, Key: "k", Removed: true}, // there is none
 	} {

@@ -20,18 +20,20 @@ import (
 // read them once per request, and a change replaces them atomically.
 type Set struct {
 	paths   []string
+	inline  []policy.File // count as local files
 	hashKey []byte
 	log     *slog.Logger
 	// override applies a key's overrides to a check.
 	override func(*transport.Check)
-	// blocks has the callers that operators have blocked. It may be nil.
-	blocks policy.Blocks
+	// operator may be nil.
+	operator Operator
 	// seesResponses says that the node has a door that sees the API's responses.
 	seesResponses bool
 
 	active                atomic.Pointer[[]*policy.Policy]
 	failed                atomic.Bool
 	ownBytes, pushedBytes atomic.Int64
+	editIgnoredBy         atomic.Int64 // the push that was active when the local files changed, or 0
 	state                 atomic.Pointer[overrides.Running]
 
 	mu       sync.Mutex                // protects the following fields, and writes to active and state
@@ -39,8 +41,15 @@ type Set struct {
 	budget   Budget                    // nil: memory is not limited
 	own      []*policy.Policy          // from the local files
 	pushed   *overrides.Record         // nil if the local files apply
+	ownSum   filesSum                  // of the local files that were last loaded
 	onChange func([]peer.PolicyDigest) // nil until Subscribe
 	senders  policy.SenderSampler      // nil until SampleSenders
+}
+
+// An Operator knows the callers that are blocked, and the limits that are in shadow mode.
+type Operator interface {
+	policy.Blocks
+	InShadow(*transport.Limit) bool
 }
 
 // A PolicyError reports invalid policy files.
@@ -61,8 +70,10 @@ func (e *PolicyError) Error() string {
 }
 
 // New loads the local policy files. It returns a *PolicyError if any is invalid, and logs warnings.
-func New(paths []string, hashKey []byte, override func(*transport.Check), blocks policy.Blocks, seesResponses bool, log *slog.Logger) (*Set, error) {
-	s := &Set{paths: paths, hashKey: hashKey, override: override, blocks: blocks, seesResponses: seesResponses, log: log}
+func New(
+	paths []string, hashKey []byte, override func(*transport.Check), operator Operator, seesResponses bool, log *slog.Logger, inline ...policy.File,
+) (*Set, error) {
+	s := &Set{paths: paths, inline: inline, hashKey: hashKey, override: override, operator: operator, seesResponses: seesResponses, log: log}
 	policies, problems := s.load()
 	if problems.Err() {
 		return nil, &PolicyError{problems.Of(policy.Error)}
@@ -75,12 +86,16 @@ func New(paths []string, hashKey []byte, override func(*transport.Check), blocks
 // load reads the local files.
 func (s *Set) load() ([]*policy.Policy, policy.Problems) {
 	files, unread := policy.ReadFiles(s.paths...)
+	files = append(files, s.inline...)
 	policies, problems := s.read(files, 0)
 	problems = append(unread, problems...)
 	if !problems.Err() {
 		if err := s.admit(bytesOf(policies) - bytesOf(s.own)); err != nil {
 			problems = append(problems, policy.Problem{File: files[0].Name, Message: err.Error()})
 		}
+	}
+	if !problems.Err() {
+		s.noteEdit(files)
 	}
 	for _, p := range problems.Of(policy.Warning) {
 		s.log.Warn("policy", "file", p.File, "line", p.Line, "warning", p.Message, "hint", p.Hint)
@@ -141,6 +156,7 @@ func (s *Set) Follow(latest func() *overrides.Record) {
 		return
 	}
 	s.pushed = r
+	s.editIgnoredBy.Store(0)
 	s.apply()
 }
 

@@ -66,8 +66,9 @@ func (s *Set) read(files []policy.File, reserved int64) ([]*policy.Policy, polic
 	for _, p := range policies {
 		p.SetHashKey(s.hashKey)
 		p.SetOverrides(s.override)
-		if s.blocks != nil {
-			p.SetBlocks(s.blocks)
+		if s.operator != nil {
+			p.SetBlocks(s.operator)
+			p.SetShadows(s.operator.InShadow)
 		}
 	}
 	return policies, problems

@@ -89,6 +89,7 @@ func (s *Backend) customerLimits(n *policy.Named) (limits []Limit) {
 		l := &c.Limits[0]
 		rule := usage.Rule{Policy: l.Policy, Rule: l.Rule}
 		switch terms := n.Terms.Of(&c); {
+		case l.Text == policy.Unlimited:
 		case l.Shadow:
 			limits = append(limits, Limit{Rule: rule, Shadow: true})
 		case l.Text == transport.Blocked:

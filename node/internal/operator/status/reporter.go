@@ -43,6 +43,8 @@ type Reporter struct {
 	BudgetFaults func() []admin.Fault
 	// SaveFaults names the files under --data that cannot be saved now.
 	SaveFaults func() []admin.Fault
+	// PolicyFaults says why policies do not apply as they are written.
+	PolicyFaults func() []admin.Fault
 	// RefusalFaults describes the checks that are being refused.
 	RefusalFaults func() []admin.Fault
 	// ProxyStats returns nil without a proxy.

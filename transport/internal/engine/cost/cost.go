@@ -135,8 +135,9 @@ func (c *Cost) worstCase(limits []transport.Limit) uint32 {
 
 type costNodes struct {
 	*Cost
-	kind       expr.Kind  // of an expression
-	from, hits *yaml.Node // the nodes of the source and of the default, for error positions
+	kind           expr.Kind  // of an expression
+	from, hits     *yaml.Node // the nodes of the source and of the default, for error positions
+	hasZeroDefault bool
 }
 
 // CostFields is the map form of `cost`. It omits bearer and cookie, which are secret.
@@ -147,7 +148,10 @@ var CostFields = []yamlfile.Field[*callers.Reader, *costNodes]{
 	costSource(request.FromForm),
 	costSource(request.FromExpr),
 	yamlfile.MapKey("default", func(d *callers.Reader, c *costNodes, key, val *yaml.Node) {
-		c.Cost.Hits, c.hits = readHits(d, val, "default"), val
+		c.hits, c.hasZeroDefault = val, val.Kind == yaml.ScalarNode && val.Value == "0"
+		if !c.hasZeroDefault {
+			c.Cost.Hits = readHits(d, val, "default")
+		}
 	}),
 	yamlfile.MapKey("max", func(d *callers.Reader, c *costNodes, key, val *yaml.Node) { c.Max = readHits(d, val, "max") }),
 	yamlfile.MapKey("answer", readResponseCost),
@@ -168,6 +172,11 @@ func (cost *Cost) Read(d *callers.Reader, kind expr.Kind, limits []transport.Lim
 		yamlfile.Fields(d, val, "cost", CostFields, c)
 		if c.Response.Known() {
 			c.Response.minHits = c.Cost.Hits
+		}
+		c.Response.isFreeIfAbsent = c.hasZeroDefault
+		// A caller can keep a body from being read, for example by asking for another encoding.
+		if c.hasZeroDefault && c.Response.Header == "" {
+			d.Errorf(c.hits, "use exempt for requests that cost nothing", "default 0 requires a cost from a response header, such as answer: { header: X-Cost }")
 		}
 		if c.from == nil && !c.Response.Known() && !d.Problems.Err() {
 			d.Errorf(key, "cost: { header: X-Cost }", "cost is missing a source")
@@ -259,6 +268,9 @@ func (c *Cost) Public() string {
 			what = "the value of " + a.Fields[0] + " in its response"
 		} else if len(a.Fields) > 1 {
 			what = "the sum of " + strings.Join(a.Fields, " and ") + " in its response"
+		}
+		if a.isFreeIfAbsent {
+			what += ", or nothing if it reports none"
 		}
 		if estimate, ok := strings.CutPrefix(c.publicEstimate(), "; a request costs "); ok {
 			what += ", initially estimated as " + estimate

@@ -57,6 +57,7 @@ type responseCost struct {
 	Expr   request.Source
 
 	minHits        uint32             // the default cost, charged if the response reports none
+	isFreeIfAbsent bool               // a response without Header costs nothing, because the default is 0
 	requestInputs  *callers.Attribute // what Expr reads from the request; nil: nothing
 	captured       [][]any            // those values, as sent and without untrusted headers (see Cost.Settlement)
 	awaitsSize     bool               // the captured request.size is only that of the body's start
@@ -89,6 +90,8 @@ func (c *responseCost) HitsOf(bytes int64) int64 {
 
 func (c *responseCost) text() string {
 	switch {
+	case c.isFreeIfAbsent:
+		return "header " + yamlfile.Printable(c.Header) + ", or 0 without it"
 	case c.Header != "":
 		return "header " + yamlfile.Printable(c.Header)
 	case c.Size != "":

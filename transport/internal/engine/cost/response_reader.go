@@ -120,6 +120,8 @@ func (a *Reader) Hits(status int, header func(name string) []string) (hits int64
 	case a.cost.Expr.Expr != nil:
 		hits, reported = a.evaluate(status, header)
 		hits = min(hits, int64(cmp.Or(a.cost.maxHits, transport.MaxHits)))
+	case a.cost.isFreeIfAbsent && !a.body.IsUnanswered && len(header(a.cost.Header)) == 0:
+		return 0, true
 	case a.cost.Header != "":
 		n, ok := ParseHits([]byte(strings.Trim(last(header(a.cost.Header)), `"`)))
 		hits, reported = int64(n), ok

@@ -18,6 +18,7 @@ type SavedReader struct {
 	Fields       []string   `json:"fields,omitempty"`
 	Size         string     `json:"size,omitempty"`
 	Expr         *savedExpr `json:"expr,omitempty"`
+	FreeIfAbsent bool       `json:"free_if_absent,omitempty"`
 	MinHits      uint32     `json:"min_hits,omitempty"`
 	MaxHits      uint32     `json:"max_hits,omitempty"`
 	AwaitsSize   bool       `json:"awaits_size,omitempty"`
@@ -56,7 +57,8 @@ type savedValue struct {
 func (a *Reader) Save() *SavedReader {
 	c := a.cost
 	s := &SavedReader{
-		Header: c.Header, Fields: c.Fields, Size: c.Size, MinHits: c.minHits, MaxHits: c.maxHits, AwaitsSize: c.awaitsSize,
+		FreeIfAbsent: c.isFreeIfAbsent,
+		Header:       c.Header, Fields: c.Fields, Size: c.Size, MinHits: c.minHits, MaxHits: c.maxHits, AwaitsSize: c.awaitsSize,
 		SizeDeclared: c.isSizeDeclared, Captured: saveCaptured(c.captured), JSON: a.json.Progress(), Values: a.values,
 	}
 	if c.Expr.Expr != nil {
@@ -173,6 +175,7 @@ var errSavedReader = errors.New("the saved cost is inconsistent")
 // Restore returns a reader that goes on where the saved one has stopped.
 func (r *Restorer) Restore(s *SavedReader) (*Reader, error) {
 	c := &responseCost{Header: s.Header, Fields: s.Fields, Size: s.Size, minHits: s.MinHits, maxHits: s.MaxHits, awaitsSize: s.AwaitsSize}
+	c.isFreeIfAbsent = s.FreeIfAbsent
 	if s.Size != "" && sizes[s.Size] == 0 {
 		return nil, errSavedReader
 	}

@@ -124,7 +124,8 @@ func SelectDecisions(checks []transport.Check, decisions []transport.Decision) s
 	for i := range decisions[:min(len(decisions), len(checks))] {
 		d := &decisions[i]
 		preferRateLimit(&checks[i], d)
-		known := d.Via != transport.ViaUnavailable && d.By >= 0 && d.By < len(checks[i].Limits) && !checks[i].Limits[d.By].Shadow
+		known := d.Via != transport.ViaUnavailable && d.By >= 0 && d.By < len(checks[i].Limits)
+		known = known && (d.Blocked || !checks[i].Limits[d.By].Shadow) // a block also holds in shadow mode
 		switch {
 		case !known:
 			if !d.Allowed && s.Undecided < 0 {

@@ -1,0 +1,39 @@
+package overrides
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/transport"
+)
+
+// ShadowKey is the key of every Shadow record, because shadow mode applies to all callers. Policy and
+// Rule tell the records apart.
+const ShadowKey = "*"
+
+// shadowRecords returns the Shadow records for the next index.
+func (t *Table) shadowRecords() (list []*Record) {
+	for _, e := range t.byIndexKey[ShadowKey] {
+		if e.Kind == Shadow && !e.inactive {
+			list = append(list, &e.Record)
+		}
+	}
+	return list
+}
+
+// HasShadows reports whether any rule may be in shadow mode.
+func (t *Table) HasShadows() bool { return len(t.index.Load().shadows) > 0 }
+
+// InShadow reports whether a limit is in shadow mode now. It takes no lock.
+func (t *Table) InShadow(l *transport.Limit) bool {
+	return slices.ContainsFunc(t.index.Load().shadows, func(r *Record) bool { return r.Shadows(l) && r.IsActive(time.Now()) })
+}
+
+// Shadows reports whether the record puts a limit into shadow mode. A limit that a check carries itself
+// belongs to no policy. `limits: blocked` is a block, so it holds unless the record names its rule.
+func (r *Record) Shadows(l *transport.Limit) bool {
+	if r.Kind != Shadow || l.Policy == "" || (r.Policy != "" && r.Policy != l.Policy) {
+		return false
+	}
+	return r.Rule == l.Rule || (r.Rule == "" && l.Text != transport.Blocked)
+}

@@ -1,0 +1,72 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/stint-limiter/stint/transport"
+)
+
+// This file applies the shadow mode that an operator starts. Unlike `shadow: true`, it changes
+// nothing about which rules match or what they count. It only keeps their limits from denying.
+
+// SetShadows sets a function that reports whether an operator has put a limit into shadow mode.
+func (p *Policy) SetShadows(inShadow func(*transport.Limit) bool) { p.inShadow = inShadow }
+
+// Shadow makes the limits of a check that are in shadow mode shadow limits, and reports whether there
+// were any. A check that can no longer deny fails open.
+func Shadow(c *transport.Check, inShadow func(*transport.Limit) bool) (changed bool) {
+	canDeny := false
+	for i := range c.Limits {
+		switch l := &c.Limits[i]; {
+		case l.Shadow:
+		case !inShadow(l):
+			canDeny = true
+		case changed:
+			l.Shadow = true
+		default:
+			c.Limits, changed = slices.Clone(c.Limits), true // other checks share them
+			c.Limits[i].Shadow = true
+		}
+	}
+	if !canDeny {
+		c.Unavailable = transport.Allow
+	}
+	return changed
+}
+
+// applyShadows puts the plan's checks into shadow mode.
+func (plan *Plan) applyShadows() {
+	p := plan.policy
+	if p.inShadow == nil {
+		return
+	}
+	for i := range plan.Checks {
+		if c := &plan.Checks[i]; Shadow(c, p.inShadow) {
+			c.Unavailable = p.failureModeOf(c.Limits)
+		}
+	}
+}
+
+// failureModeOf returns the strictest failure mode of the rules that can deny.
+func (p *Policy) failureModeOf(limits []transport.Limit) transport.Mode {
+	mode := transport.Allow
+	for i := range limits {
+		if l := &limits[i]; !l.Shadow {
+			mode = stricterMode(mode, p.byName[l.Rule].Mode)
+		}
+	}
+	return mode
+}
+
+// isInShadow reports whether an operator has put a rule into shadow mode.
+func (p *Policy) isInShadow(r *Rule) bool {
+	return p.inShadow != nil && len(r.Limits) > 0 && p.inShadow(&r.Limits[0])
+}
+
+// currentMode returns the failure mode of a rule, which fails open in shadow mode.
+func (p *Policy) currentMode(r *Rule) transport.Mode {
+	if p.isInShadow(r) {
+		return transport.Allow
+	}
+	return r.Mode
+}
