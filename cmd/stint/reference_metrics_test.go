@@ -43,6 +43,9 @@ var metricGroups = []metricGroup{
 	{"Tokens, secrets and TLS", []string{"requests_refused_total", "token_*", "secret*", "tls_*"}},
 }
 
+// diagnosticGroups are about the inside of a cluster. The page only names their metrics.
+var diagnosticGroups = []string{"Partitions and replication", "Traffic between nodes", "Leases and cached denials"}
+
 func (g metricGroup) has(metric string) bool {
 	return slices.ContainsFunc(g.names, func(pattern string) bool {
 		matched, _ := path.Match("stint_"+pattern, metric) // a bad pattern leaves its metrics without a group
@@ -79,6 +82,9 @@ func metricsTable(t *testing.T) string {
 			labels = "`" + strings.Join(m.Labels, "`, `") + "`"
 		}
 		row := fmt.Sprintf("| `%s` | %s | %s | %s |", m.Name, kind, labels, links(inCell(m.Help)))
+		if slices.Contains(diagnosticGroups, headings[0]) {
+			row = "`" + m.Name + "`"
+		}
 		rows[headings[0]] = append(rows[headings[0]], row)
 	}
 
@@ -88,6 +94,9 @@ func metricsTable(t *testing.T) string {
 			t.Errorf("the group %q has no metrics: remove it from metricGroups", g.heading)
 		}
 		table := manualTable("metric | type | labels | description", rows[g.heading])
+		if slices.Contains(diagnosticGroups, g.heading) {
+			table = strings.Join(rows[g.heading], ", ") + "\n"
+		}
 		sections = append(sections, "### "+g.heading+"\n\n"+table)
 	}
 	return strings.Join(sections, "\n")
@@ -139,7 +148,7 @@ func alertsTable(t *testing.T) string {
 		Groups []struct {
 			Rules []struct {
 				Alert       string
-				Annotations struct{ Summary, Description string }
+				Annotations struct{ Summary string }
 			}
 		}
 	}
@@ -158,11 +167,10 @@ func alertsTable(t *testing.T) string {
 		if !tested {
 			t.Errorf("no fault is known for %s", rule.Alert)
 		}
-		labels := strings.NewReplacer("{{ $labels.instance }}", "a node", "{{ $labels.issuer }}", "an issuer",
-			"policy {{ $labels.policy }}", "a policy", "{{ $labels.have }}", "one issuer and audience", "{{ $labels.expected }}", "others")
+		labels := strings.NewReplacer("{{ $labels.instance }}", "a node", "{{ $labels.issuer }}", "an issuer", "policy {{ $labels.policy }}", "a policy",
+			"{{ $labels.door }}", "an integration", "their {{ $labels.cause }}", "their token or their form")
 		summary := labels.Replace(rule.Annotations.Summary)
-		rows = append(rows, fmt.Sprintf("| `%s` | %s%s. %s |", rule.Alert,
-			strings.ToUpper(summary[:1]), summary[1:], links(labels.Replace(rule.Annotations.Description))))
+		rows = append(rows, fmt.Sprintf("| `%s` | %s%s. |", rule.Alert, strings.ToUpper(summary[:1]), summary[1:]))
 	}
-	return manualTable("alert | meaning and action", rows)
+	return manualTable("alert | meaning", rows)
 }

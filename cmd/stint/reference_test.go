@@ -1,8 +1,6 @@
 package main
 
 import (
-	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
@@ -67,7 +65,7 @@ func referenceTables(t *testing.T) map[string]string {
 	node := serve.Command("")
 	tables := map[string]string{
 		"settings": settingsTable(node, nil), "proxy": settingsTable(serve.ProxyCommand(""), node.Flags()),
-		"metrics": metricsTable(t), "routes": routesTable(t), "alerts": alertsTable(t), "commands": commandsReference(),
+		"metrics": metricsTable(t), "routes": routesTable(), "alerts": alertsTable(t), "commands": commandsReference(),
 	}
 	for _, schema := range []struct {
 		text   []byte
@@ -85,7 +83,6 @@ func referenceTables(t *testing.T) map[string]string {
 			"begin":           "components/schemas/BeginRequest", "verdict": "components/schemas/Verdict",
 			"report": "components/schemas/Report", "result": "components/schemas/Result",
 		}},
-		{openapi.Admin, map[string]string{"explanation": "components/schemas/Explanation"}},
 	} {
 		var doc yaml.Node // YAML, because that keeps the order of the fields
 		if err := yaml.Unmarshal(schema.text, &doc); err != nil {
@@ -93,10 +90,25 @@ func referenceTables(t *testing.T) map[string]string {
 		}
 		fields := fieldTable{doc.Content[0]}
 		for name, path := range schema.tables {
-			tables[name] = manualTable("field | meaning", fields.rows(fields.at(path), ""))
+			tables[name] = manualTable("field | meaning", joinAlike(fields.rows(fields.at(path), "")))
 		}
 	}
 	return tables
+}
+
+// joinAlike joins consecutive rows of two cells if their second cells are equal.
+func joinAlike(rows []string) (joined []string) {
+	var names, meaning string
+	for _, row := range rows {
+		name, text, _ := strings.Cut(strings.TrimPrefix(row, "| "), " | ")
+		if text == meaning {
+			names, joined = names+", "+name, joined[:len(joined)-1]
+		} else {
+			names, meaning = name, text
+		}
+		joined = append(joined, "| "+names+" | "+meaning)
+	}
+	return joined
 }
 
 func manualTable(head string, rows []string) string {
@@ -117,40 +129,21 @@ func links(s string) string {
 	})
 }
 
-func routesTable(t *testing.T) string {
-	summaries := map[string]string{}
-	for _, text := range [][]byte{openapi.Checks, openapi.Admin} {
-		var doc struct {
-			Paths map[string]map[string]struct{ Summary string }
-		}
-		if err := json.Unmarshal(text, &doc); err != nil {
-			t.Fatal(err)
-		}
-		for path, methods := range doc.Paths {
-			for method, operation := range methods {
-				summaries[strings.ToUpper(method)+" "+path] = operation.Summary
-				summaries[path] = operation.Summary
-			}
-		}
-	}
-	summaries["GET /{$}"] = "Get the dashboard's page, which loads its data from other routes"
-	summaries["/v1/region"] = "Messages from other regions, at paths below it. Only a node with `--regions` has it"
-	var rows []string
+// routesTable lists the routes by role. The OpenAPI documents say what each does.
+func routesTable() string {
+	routes := map[string][]string{}
 	for _, route := range slices.Sorted(maps.Keys(access.Routes)) {
-		r := access.Routes[route]
 		role := "none"
-		does := cmp.Or(summaries[route], summaries[strings.TrimSuffix(route, "{$}")])
-		if !r.Open {
+		if r := access.Routes[route]; !r.Open {
 			role = "`" + r.Needs.String() + "`"
 		}
-		if does == "" && strings.Contains(route, ".") {
-			does = "gRPC service"
-		} else if does == "" {
-			does = "HTTP API for gubernator clients"
-		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s |", strings.Replace(route, "{$}", "", 1), role, does))
+		routes[role] = append(routes[role], "`"+strings.Replace(route, "{$}", "", 1)+"`")
 	}
-	return manualTable("route | role | purpose", rows)
+	var rows []string
+	for _, role := range slices.Sorted(maps.Keys(routes)) {
+		rows = append(rows, fmt.Sprintf("| %s | %s |", role, strings.Join(routes[role], ", ")))
+	}
+	return manualTable("role | routes", rows)
 }
 
 // A fieldTable makes tables from a JSON schema.

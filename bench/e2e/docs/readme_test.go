@@ -20,61 +20,90 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The README's first command puts its policy in front of an API, whose clients get the headers
-// shown. The node responds to the README's request as shown.
-func TestReadmeFirstScreen(t *testing.T) {
-	t.Parallel()
-	readme := manual.Page(t, "README.md")
-	find := func(what, pattern string) string {
-		t.Helper()
-		m := regexp.MustCompile(pattern).FindStringSubmatch(readme)
-		if m == nil {
-			t.Fatalf("the README has no %s", what)
-		}
-		return m[1]
+// findInReadme returns the first group of a pattern.
+func findInReadme(t *testing.T, what, pattern string) string {
+	t.Helper()
+	m := regexp.MustCompile(pattern).FindStringSubmatch(manual.Page(t, "README.md"))
+	if m == nil {
+		t.Fatalf("the README has no %s", what)
 	}
-	file := filepath.Join(t.TempDir(), "api.yaml")
-	if err := os.WriteFile(file, []byte(find("policy", "(?s)```yaml\n(.*?)```")), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	return m[1]
+}
+
+// startReadmeProxy runs the README's first command on free ports, with limitFlags in place of its --limit.
+func startReadmeProxy(t *testing.T, limitFlags string) (node *proc.Process, checks, clients string) {
+	t.Helper()
 	api := httptest.NewServer(http.FileServer(http.Dir(t.TempDir())))
 	t.Cleanup(api.Close)
-	command := find("command", `bin/stint (proxy .*)`)
-	headers := find("headers", `(?s)curl -I localhost:8080\nHTTP/1.1 200 OK\n(.*?)\n`+"```")
-	request, want := find("request", `/v1/check -d '(.*)'`), find("answer", `(?m)^(\{"decisions":.*)$`)
-
-	ports, err := proc.FreePorts(2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	port, clients := ports[0], kit.Loopback(ports[1])
-	for old, with := range map[string]string{"api.yaml": file, "http://127.0.0.1:3000": api.URL, ":8080": clients} {
+	ports := kit.FreePorts(t, 2)
+	clients = kit.Loopback(ports[1])
+	command := findInReadme(t, "command", `bin/stint (proxy .*)`)
+	for old, with := range map[string]string{"--limit 100/1m": limitFlags, "http://127.0.0.1:3000": api.URL, " :8080": " " + clients} {
 		if strings.Count(command, old) != 1 {
 			t.Fatalf("the command has %q %d times, want once", old, strings.Count(command, old))
 		}
 		command = strings.Replace(command, old, with, 1)
 	}
-	node, err := kit.NewGroup(t).Start(proc.Spec{Name: "readme", Path: kit.Binary, Args: append(strings.Fields(command), "--port", strconv.Itoa(port))})
+	args := append(strings.Fields(command), "--port", strconv.Itoa(ports[0]))
+	node, err := kit.NewGroup(t).Start(proc.Spec{Name: "readme", Path: kit.Binary, Args: args})
 	if err != nil {
 		t.Fatal(err)
 	}
-	kit.BecomesHealthy(t, kit.Loopback(port+server.AdminOffset), node)
+	kit.BecomesHealthy(t, kit.Loopback(ports[0]+server.AdminOffset), node)
 	if err := node.Listening(t.Context(), clients); err != nil {
 		t.Fatal(err, node.Tail(20))
 	}
-	answer, err := http.Head("http://" + clients)
-	if err != nil {
-		t.Fatal(err)
+	return node, kit.Loopback(ports[0]), clients
+}
+
+// The README's first command limits each address without a file, whatever address a client claims. Its
+// log names the command that prints the same policy.
+func TestReadmeFirstScreen(t *testing.T) {
+	t.Parallel()
+	node, _, clients := startReadmeProxy(t, "--limit 100/1m")
+	send := func(claimed int) *http.Response {
+		t.Helper()
+		request, _ := http.NewRequest(http.MethodHead, "http://"+clients, nil)
+		request.Header.Set("X-Forwarded-For", "203.0.113."+strconv.Itoa(claimed))
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		return response
 	}
-	answer.Body.Close()
-	for _, line := range strings.Split(headers, "\n") {
-		if name, value, _ := strings.Cut(line, ": "); answer.StatusCode != 200 || answer.Header.Get(name) != value {
-			t.Errorf("the response is %v, want %s", answer, line)
+	first := send(1)
+	for line := range strings.SplitSeq(findInReadme(t, "headers", `(?s)curl -I localhost:8080\nHTTP/1.1 200 OK\n(.*?)\n`+"```"), "\n") {
+		if name, value, _ := strings.Cut(line, ": "); first.StatusCode != http.StatusOK || first.Header.Get(name) != value {
+			t.Errorf("the response is %v, want %s", first, line)
 		}
 	}
+	for i := 2; i <= 100; i++ {
+		if got := send(i).StatusCode; got != http.StatusOK {
+			t.Fatalf("request %d has the status %d, want 200", i, got)
+		}
+	}
+	if got := send(101); got.StatusCode != http.StatusTooManyRequests || got.Header.Get("Retry-After") == "" {
+		t.Errorf("the 101st response is %v, want 429 with Retry-After", got)
+	}
+
+	const hint = "stint policy init --limit 100/1m"
+	kit.WaitFor(t, "the hint "+hint, func() bool { return strings.Contains(node.Tail(50), hint) })
+	text, _ := kit.Stint(t, strings.Fields(hint)[1:]...)
+	out, code := kit.Stint(t, "policy", "check", "--strict", kit.TempFile(t, "api.yaml", text))
+	if code != kit.ExitOK || !strings.Contains(out, "100/1m") {
+		t.Errorf("the check of what %s prints exited with %d: %s", hint, code, out)
+	}
+}
+
+// With the README's policy, the node responds to the README's check as shown.
+func TestReadmePolicy(t *testing.T) {
+	t.Parallel()
+	_, checks, _ := startReadmeProxy(t, "--policy "+kit.TempFile(t, "api.yaml", findInReadme(t, "policy", "(?s)```yaml\n(.*?)```")))
+	request, want := findInReadme(t, "request", `/v1/check -d '(.*)'`), findInReadme(t, "response", `(?m)^(\{"decisions":.*)$`)
 	ask := func() string {
 		t.Helper()
-		answer, err := http.Post("http://"+kit.Loopback(port)+"/v1/check", "", strings.NewReader(request))
+		answer, err := http.Post("http://"+checks+"/v1/check", "", strings.NewReader(request))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,122 @@
+package policy
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// The table after a guide's policy has what its author thought of. These tests have what a reader who
+// copies it would assume. Each file in testdata/guides is for `stint policy test`, and is named after
+// its page, or after the page and a later policy.
+
+var policyName = regexp.MustCompile(`^name: ([a-z-]+)\s`)
+
+// policiesOfGuide returns the complete policies of a page, in order.
+func policiesOfGuide(t *testing.T, page string) (policies []*Policy) {
+	t.Helper()
+	src := string(read(t, page))
+	for _, at := range yamlBlock.FindAllStringSubmatchIndex(src, -1) {
+		text := src[at[2]:at[3]]
+		if !policyName.MatchString(text) || !strings.Contains(text, "\nrules:") {
+			continue // the configuration of another program
+		}
+		files := []File{{Name: "policy.yaml", Src: []byte(text)}}
+		for _, name := range csvName.FindAllString(text, -1) {
+			files = append(files, File{Name: name, Src: tableOfGuide(t, src[:at[0]], page, name)})
+		}
+		parsed, problems := ParseAll(testDay, files)
+		if parsed == nil {
+			t.Fatalf("%s: a policy has the errors %v", page, problems)
+		}
+		policies = append(policies, parsed[0])
+	}
+	return policies
+}
+
+// tableOfGuide returns the table that stands before a policy, or else the one in testdata.
+func tableOfGuide(t *testing.T, before, page, name string) []byte {
+	if tables := csvBlock.FindAllStringSubmatch(before, -1); len(tables) > 0 {
+		return []byte(tables[len(tables)-1][1])
+	}
+	return read(t, "testdata/guides/"+guideName(page)+"."+name)
+}
+
+func guideName(page string) string { return strings.TrimSuffix(filepath.Base(page), ".md") }
+
+func TestGuidesDoWhatAReaderAssumes(t *testing.T) {
+	pages, _ := filepath.Glob("../../docs/guides/*.md")
+	unused, _ := filepath.Glob("testdata/guides/*.yaml")
+	ran := 0
+	for _, page := range pages {
+		for i, p := range policiesOfGuide(t, page) {
+			file := "testdata/guides/" + guideName(page) + ".yaml"
+			if i > 0 {
+				file = "testdata/guides/" + guideName(page) + "." + p.Name + ".yaml"
+			}
+			src, err := os.ReadFile(file)
+			if err != nil && i == 0 {
+				t.Errorf("the first policy of %s needs tests of what a reader would assume: %v", page, err)
+			}
+			if err != nil {
+				continue
+			}
+			ran++
+			tests, problems := ParseTests(p, File{Name: file, Src: src})
+			if tests == nil {
+				t.Fatalf("%s: %v", file, problems)
+			}
+			var out bytes.Buffer
+			if failed, err := tests.Run(&out); failed > 0 || err != nil {
+				t.Errorf("%s: %d tests failed, error %v:\n%s", file, failed, err, &out)
+			}
+		}
+	}
+	if ran != len(unused) || ran == 0 {
+		t.Errorf("%d files of tests were run, want all %d: is a policy renamed?", ran, len(unused))
+	}
+}
+
+// `stint policy test` trusts headers as a gateway's, so this test sends them as a client of stint proxy.
+func TestForgedHeadersGainNothingInTheGuides(t *testing.T) {
+	forged := func(n int) []string {
+		headers := []string{fmt.Sprintf("X-Forwarded-For: 203.0.%d.%d", n/250, n%250), "X-Plan: pro", "X-Weight: 1000"}
+		if n%2 == 0 {
+			headers[1] = "X-Plan: enterprise"
+		}
+		for _, name := range []string{"X-Customer", "X-User-Id", "X-Tenant", "X-Consumer-ID"} {
+			headers = append(headers, fmt.Sprintf("%s: %d", name, n))
+		}
+		return headers
+	}
+	for guide, line := range map[string]string{
+		"plans": "GET /", "logins": "POST /login", "concurrency": "POST /exports", "overload": "GET /", "messages": "GET /ws",
+		"ai-tokens": "POST /v1/messages", "identity": "GET /", "fair-share": "GET /", "policy-examples": "GET /",
+		"proxy": "POST /login", "migrating": "GET /api/items", "go": "POST /login", "python": "GET /", "javascript": "GET /",
+	} {
+		p := policiesOfGuide(t, "../../docs/guides/"+guide+".md")[0]
+		allowed := func(headers func(int) []string) int {
+			const most = 2000
+			trial := newTrial(p, t0)
+			for n := range most {
+				r := newRequest(t, line, headers(n)...)
+				r.Edge = true
+				if err := trial.evaluate(r, true); err != nil {
+					t.Fatal(err)
+				}
+				if !trial.Answer.Allowed {
+					return n
+				}
+			}
+			return most
+		}
+		honest, forging := allowed(func(int) []string { return nil }), allowed(forged)
+		if honest == 0 || honest == 2000 || forging > honest {
+			t.Errorf("%s: %s is allowed %d times with forged headers, and %d times without; want a limit that they do not raise", guide, line, forging, honest)
+		}
+	}
+}

@@ -1,0 +1,9 @@
+tests:
+  a user has one volume from all addresses:
+    - { request: GET /ws, headers: { X-User-Id: 7 }, message: { size: 10000000 }, times: 5, expect: { allowed: 5 } }
+    - { request: GET /ws, headers: { X-User-Id: 7 }, from: 203.0.113.9, message: hello, expect: { denied: 1, rule: volume } }
+    - { request: GET /ws, headers: { X-User-Id: 8 }, message: hello, expect: { allowed: 1 } }
+  a burst of messages waits:
+    - { request: GET /ws, message: hello, times: 100, expect: { denied: 0 } }
+  a sixth socket is refused:
+    - { request: GET /ws, times: 6, response: pending, expect: { allowed: 5, rule: sockets } }

@@ -1,0 +1,5 @@
+tests:
+  a burst that exceeds the capacity does not use up the quota:
+    - { request: GET /, headers: { X-Customer: a }, times: 5100, expect: { allowed: 5000, rule: capacity, headers: { Retry-After: 1 } } }
+    - { request: GET /, headers: { X-Customer: b }, expect: { status: 429 } }
+    - { after: 2s, request: GET /, headers: { X-Customer: a }, expect: { status: 200 } }
