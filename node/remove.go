@@ -60,18 +60,30 @@ func (lp *loop) removeDeadMembers() {
 // Forget removes a dead member from the whole cluster. Its partitions can be claimed, and it no
 // longer counts as missing. Forget fails if the member is live or unknown.
 func (n *Node) Forget(name string) error {
+	_, _, err := n.Remove(name)
+	return err
+}
+
+// Remove is Forget. It also returns how many of the whole cluster's members this node reached until
+// then.
+func (n *Node) Remove(name string) (visible, whole int, err error) {
 	m, ok := n.cfg.Gossip.View().Get(name)
 	isMissing := func(missing MissingMember) bool { return missing.Name == name }
 	switch {
 	case !ok && slices.ContainsFunc(n.Stats().Missing, isMissing):
 		m.StartID = unknownRun
 	case !ok:
-		return fmt.Errorf("forget %q: unknown member; see /v1/members", name)
+		return 0, 0, fmt.Errorf("forget %q: unknown member; see /v1/members", name)
 	case m.Live() || name == n.cfg.Name:
-		return fmt.Errorf("forget %q: it is %s; stop it first", name, m.State)
+		return 0, 0, fmt.Errorf("forget %q: it is %s; stop it first", name, m.State)
 	}
+	n.queue.runInLoop(func(lp *loop) { // gossip may have declared it dead since the loop last counted
+		lp.updateView()
+		lp.updateSplit()
+	})
+	s := n.Stats()
 	n.queue.runInLoop(func(lp *loop) { lp.removeEverywhere(name, m.StartID, byOperator) })
-	return nil
+	return s.Visible, s.Whole, nil
 }
 
 // removeEverywhere removes a run of a member, and notifies all other members.

@@ -98,13 +98,14 @@ func (a *api) forget(r *http.Request) (any, error) {
 	if name == "" {
 		return nil, errors.New("missing member name: use POST /v1/forget?name=NAME")
 	}
-	result := Forgotten{Name: name}
-	if s := a.Node.Stats(); 2*s.Visible <= s.Whole {
-		result.Warning = fmt.Sprintf("this node reached only %d of %d members. If %s is deciding behind a network partition, "+
-			"both sides may now count as the majority, and each admits the whole limit", s.Visible, s.Whole, name)
-	}
-	if err := a.Node.Forget(name); err != nil {
+	visible, whole, err := a.Node.Remove(name)
+	if err != nil {
 		return nil, problem(http.StatusConflict, err.Error())
+	}
+	result := Forgotten{Name: name}
+	if 2*visible <= whole {
+		result.Warning = fmt.Sprintf("this node reached only %d of %d members. If %s is deciding behind a network partition, "+
+			"both sides may now count as the majority, and each admits the whole limit", visible, whole, name)
 	}
 	return result, nil
 }
