@@ -136,7 +136,7 @@ func (n *Node) prefetchNext(w *workspace, checks []transport.Check) {
 // jobOf returns the job of a check, as its holder knows it.
 func (w *workspace) jobOf(c *transport.Check, key table.KeyHash) table.Job {
 	if c.Job != 0 && w.isHashed {
-		return table.Job{Op: table.InSeries, ID: c.Job}
+		return table.Job{Op: max(c.Op, table.InSeries), ID: c.Job}
 	}
 	return table.Job{Op: c.Op, ID: key.Job(c.Job)}
 }

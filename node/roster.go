@@ -250,12 +250,15 @@ type MissingMember struct {
 	RemovedInMS *int64 `json:"removed_in_ms,omitempty"`
 	// Replacement is the new member that will take its place then.
 	Replacement string `json:"replacement,omitempty"`
+	// HasExited means that its process has certainly ended, so that it is behind no network partition.
+	HasExited bool `json:"-"`
 }
 
 func (lp *loop) missingMembers() (list []MissingMember) {
 	for _, r := range lp.roster.Removals(lp.roster.members, lp.side.Missing) {
-		m := MissingMember{Name: r.Name, Replacement: r.Replacement}
-		if c := lp.contacts.get(r.Name); c.exitedRun != 0 && c.goneAt != 0 && r.Replacement == "" {
+		c := lp.contacts.get(r.Name)
+		m := MissingMember{Name: r.Name, Replacement: r.Replacement, HasExited: c.exitedRun != 0}
+		if c.exitedRun != 0 && c.goneAt != 0 && r.Replacement == "" {
 			left := max(removeAfter-(lp.lastTick-c.goneAt), 0)
 			if !r.IsPlanned || left < r.In {
 				r.IsPlanned, r.In = true, left

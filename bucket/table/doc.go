@@ -27,6 +27,7 @@
 //	job*.go              idempotent checks, reservations and settlement
 //	fair*.go             sharing a limit fairly among tenants
 //	queue.go             the waiters of a counter; forecast.go predicts their turns
+//	region_*.go          other regions: their late hits, their totals, and races with them
 //	lease.go, refund*.go leases and refunds; pending*.go tracks what may be refunded
 //	entry*.go            the layout of an entry, the algorithms, and the hash table
 //	aux_*.go             auxiliary entries

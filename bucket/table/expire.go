@@ -31,6 +31,7 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 	p.dropTimelines(false)
 	p.expireTenants(now)
 	p.expireWaiters(now)
+	p.expireRaces(now)
 	p.release(dropped)
 	p.table.expired.Add(uint64(dropped))
 	return dropped

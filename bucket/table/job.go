@@ -19,14 +19,14 @@ var ErrBadJob = errors.New("bucket: invalid job: the operation needs a job ID or
 // Op.
 func (j Job) Valid(hits int64) bool {
 	minHits := int64(0)
-	switch j.Op {
-	case bucket.Once, InSeries:
+	switch {
+	case j.Op == bucket.Once || j.IsInSeries():
 		minHits = -bucket.MaxHits
-	case bucket.Settle:
+	case j.Op == bucket.Settle:
 		minHits = bucket.AsReserved
 	}
 	hasID, needsID := j.ID != 0, j.Op != bucket.Ask
-	isKnown := j.Op.Known() || j.Op == InSeries
+	isKnown := j.Op.Known() || j.IsInSeries()
 	return isKnown && minHits <= hits && hits <= bucket.MaxHits && (hasID == needsID || j.Op == bucket.Charge)
 }
 
@@ -63,10 +63,11 @@ func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id
 	if p.mayHaveQueues && (hits < 0 || job.Op == bucket.Settle || job.Op == bucket.Undo) {
 		defer p.wakeAfterRefund(now, reqs)
 	}
-	switch job.Op {
-	case InSeries:
-		p.spendInSeries(now, reqs, job.ID, hits, out)
+	if job.IsInSeries() {
+		p.spendInSeries(now, reqs, job, hits, out)
 		return nil
+	}
+	switch job.Op {
 	case bucket.Settle:
 		p.settle(now, reqs, job.ID, hits, out)
 	case bucket.Renew:

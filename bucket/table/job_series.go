@@ -24,7 +24,8 @@ const (
 )
 
 // InSeries is the operation of a job in a series: a charge, or a refund if its hits are negative. No
-// caller can ask for it, so package bucket does not know it.
+// caller can ask for it, so package bucket does not know it. All higher values are late charges
+// (region_late.go).
 const InSeries bucket.Op = 128
 
 // JobInSeries returns the ID of a job for InSeries. The low 47 bits of series must differ among all
@@ -67,11 +68,11 @@ func (m mark) union(other mark) mark {
 }
 
 // spendInSeries is spendOnce for a job of a series.
-func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, hits int64, out *bucket.Outcome) {
-	id := markID(job)
+func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) {
+	id := markID(job.ID)
 	var known mark
 	p.eachAux(now, id, func(_ *generation, e *entry) { known = known.union(mark(e.data[fixedHits])) })
-	if known.has(job) {
+	if known.has(job.ID) {
 		p.reportWithoutSpending(now, reqs, -1, out)
 		out.Repeat = true
 		return
@@ -80,18 +81,25 @@ func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job b
 		p.reportFull(out)
 		return
 	}
-	p.writeAux(now, id, markWindow, uint64(known.union(markOf(job))))
-	if hits < 0 {
-		p.refundAndReport(now, reqs, uint64(-hits), 0, job, out)
+	p.writeAux(now, id, markWindow, uint64(known.union(markOf(job.ID))))
+	switch {
+	case hits < 0:
+		p.refundAndReport(now, reqs, uint64(-hits), 0, job.ID, out)
 		return
+	case job.Op > InSeries && hits > 0 && len(reqs) == 1 && reqs[0].Limit.Unit == bucket.Hits:
+		p.chargeLate(now, reqs, job, uint64(hits), out)
+	default:
+		p.decide(now, reqs, Job{Op: bucket.Charge}, uint64(hits), out, p.evaluations(len(reqs)))
 	}
-	p.decide(now, reqs, Job{Op: bucket.Charge}, uint64(hits), out, p.evaluations(len(reqs)))
+	if out.Allowed && hits > 0 {
+		p.noteForeignHits(now, &reqs[0], &p.evaluationBuf[0], uint64(hits))
+	}
 }
 
 // WithoutSeries returns the job for a member of an earlier release, which keeps a record of it.
 func (j Job) WithoutSeries(hits int64) Job {
 	switch {
-	case j.Op != InSeries:
+	case !j.IsInSeries():
 	case hits < 0:
 		j.Op = bucket.Once
 	default:

@@ -46,7 +46,8 @@ const (
 // the hits are charged to.
 //
 // granted is 0, and nothing is spent, if
-//   - nothing remains, a denied check is waiting for leased hits (pending.go), or the counter has waiters;
+//   - nothing remains, a denied check is waiting for leased hits (pending.go), the counter has waiters, or
+//     regions race for it;
 //   - a limit is a shadow, counts denied attempts or anything but hits, has a lockout, or has a COUNT
 //     below LeaseMinCount;
 //   - an entry has exact timestamps, or another generation has an entry of the limit;
@@ -92,7 +93,8 @@ func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, evs []eval
 		}
 		req := &reqs[i]
 		countsOnlyHits := req.Limit.Unit == bucket.Hits && !req.Shadow && !req.CountDenied && !req.Limit.LocksOut()
-		if !countsOnlyHits || req.Limit.Count < LeaseMinCount || p.pending.leasingPaused(now, req.ID) || p.queueOf(req.ID) != nil {
+		isContended := p.pending.leasingPaused(now, req.ID) || p.queueOf(req.ID) != nil || p.raceOf(req.ID) != nil
+		if !countsOnlyHits || req.Limit.Count < LeaseMinCount || isContended {
 			return 0, 0
 		}
 		term = min(term, evs[i].longestTerm(now, req))

@@ -49,6 +49,8 @@ type Partition struct {
 	hasReplica bool
 	// mayHaveQueues is set while pending has a queue. It spares other checks the cache miss on pending.
 	mayHaveQueues bool
+	// mayHaveRaces is the same for races. It is set only while pending is not nil.
+	mayHaveRaces bool
 	// keepsTimelines is Table.ExpectsMerges, in a cache line that a check loads anyway.
 	keepsTimelines bool
 	generationSet
@@ -86,6 +88,7 @@ func (p *Partition) SetState(g AccessState, epoch uint64) {
 	if epoch != p.epoch {
 		// Unused hits of these leases are returned under the old epoch, or not at all.
 		p.expireWaiters(maxExpiry)
+		p.expireRaces(maxExpiry)
 		p.pending = nil
 		p.expireTenants(maxExpiry)
 	}
@@ -131,6 +134,7 @@ func (p *Partition) clearLocked() int {
 	p.exportAllNext = false
 	p.hasReplica = false
 	p.expireWaiters(maxExpiry)
+	p.expireRaces(maxExpiry)
 	p.dropTimelines(true)
 	p.pending = nil
 	p.clearEvictHint()

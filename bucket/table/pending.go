@@ -52,6 +52,7 @@ type pendingRefunds struct {
 	timelines          map[ID]*counterTimeline // of counters, while merges are expected (end_timeline.go)
 
 	queues map[ID]*queue // of the counters that have waiters
+	races  map[ID]*race  // of the counters that several regions exhaust; nil if there are none
 	peek   *waiterPeek   // scratch memory of peekFor; not nil once there are queues
 }
 

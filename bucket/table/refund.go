@@ -90,6 +90,7 @@ func (p *Partition) reset(now bucket.Instant, req *LimitRequest) {
 // resetHits removes a limit's hits from all generations.
 func (p *Partition) resetHits(now bucket.Instant, req *LimitRequest) {
 	p.recordReset(now, req)
+	p.rememberReset(now, req)
 	switch {
 	case req.Limit.Unit >= bucket.Places:
 		p.releasePermits(now, req, MaxPartitionEntries)

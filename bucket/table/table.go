@@ -17,7 +17,9 @@ type Table struct {
 	entries, bytes atomic.Int64
 	tenantEntries  atomic.Int64 // the part of entries that tenant tables have reserved
 	waiters        atomic.Int64 // in all queues
+	races          atomic.Int64 // in all partitions
 	// These only increase; see Stats.
+	raceDenials            atomic.Uint64
 	expired, evicted, full atomic.Uint64
 	compacted, jobsEvicted atomic.Uint64
 	skipped                atomic.Uint64
@@ -33,7 +35,8 @@ type Table struct {
 	trimCursor   atomic.Uint64 // the same for Trim
 	evict        evictState
 
-	recall atomic.Pointer[func(entries int64) bool] // see SetRecall; may be nil
+	regions atomic.Pointer[Regions]                  // nil unless the cluster is joined with others
+	recall  atomic.Pointer[func(entries int64) bool] // see SetRecall; may be nil
 
 	// Sleepers has the waiters of this node, whichever node has their queue.
 	Sleepers   sleepers.Set
@@ -89,6 +92,7 @@ type Stats struct {
 	Waiters        int64  // checks that have a place in a queue, once for each limit
 	WaitersRefused uint64 // checks that found a queue full
 	Wakes          uint64 // waiters that were woken because their turn had come early
+	RaceDenials    uint64 // checks that were denied to leave room for other regions
 	Compacted      uint64 // compactions of two generations into one
 }
 
@@ -107,6 +111,7 @@ func (t *Table) Stats() Stats {
 		Waiters:        t.waiters.Load(),
 		WaitersRefused: t.waitersRefused.Load(),
 		Wakes:          t.wakes.Load(),
+		RaceDenials:    t.raceDenials.Load(),
 		TenantsRefused: t.tenantsRefused.Load(),
 	}
 }

@@ -82,6 +82,9 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 		return
 	default:
 		p.spend(now, 0, reqs, evs)
+		if p.mayHaveRaces && job.Op != bucket.Charge {
+			p.noteOwnHits(now, reqs, evs)
+		}
 		if hits == 0 {
 			p.afterEmptyReservation(reqs, evs)
 		}

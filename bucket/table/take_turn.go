@@ -6,8 +6,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// What remains of a limit may be due to others: to waiters (queue.go), or to other tenants (fair.go).
-// This file applies both to the evaluation of a check.
+// What remains of a limit may be due to others: to waiters (queue.go), to other tenants (fair.go), or to
+// other regions (region_race.go). This file applies that to the evaluation of a check.
 
 // A turn is where a check stands among those that compete for a limit.
 type turn struct {
@@ -32,7 +32,7 @@ type turn struct {
 
 // isContended reports whether others may have a claim on what remains of a limit.
 func (p *Partition) isContended(req *LimitRequest) bool {
-	return req.Tenant.ID != 0 || req.Waiter.Left > 0 || p.queueOf(req.ID) != nil
+	return req.Tenant.ID != 0 || req.Waiter.Left > 0 || p.queueOf(req.ID) != nil || p.raceOf(req.ID) != nil
 }
 
 // takeTurn denies a check whose turn has not come. hits is 0 for a peek.
@@ -64,13 +64,16 @@ func (p *Partition) takeTurn(now bucket.Instant, req *LimitRequest, ev *evaluati
 		return
 	case req.Tenant.ID != 0 && (req.Tenant.Headroom != 0 || tenants.hasOthers(now, req.Tenant.ID)):
 		shareFairly(now, tenants, q, shared, t)
-	case q == nil && req.Waiter.Left == 0 && ev.fits:
+	case q == nil && req.Waiter.Left == 0 && ev.fits && p.raceOf(req.ID) == nil:
 		return
 	default:
 		ahead := q.ahead(&t.place, t.position, true)
 		t.wait, t.room = shared.wait(now, &ahead, cost), shared.room(&ahead)
 		if t.room == cost && ahead.total > 0 {
 			t.nextRoom = shared.wait(now, &ahead, cost+1)
+		}
+		if wait := p.raceWait(now, req, ev, ahead.total, cost, hits > 0 || req.Waiter.ID != 0); wait > 0 {
+			t.wait, t.room = wait, 0
 		}
 	}
 	t.wait = max(t.wait, time.Duration(req.Waiter.Hold)*time.Microsecond)

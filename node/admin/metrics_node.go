@@ -172,6 +172,8 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("waiters", "Requests that wait in the queues of the keys that this node holds, once for each limit.", s.Table.Waiters)
 	to.metric("waiters_woken_total", "Waiters that this node has woken, because a release, a refund or a departure made room.", s.Table.Wakes)
 	to.metric("waiters_refused_total", "Requests that could not wait, because a port or a holder had too many waiters.", s.Table.WaitersRefused)
+	to.metric("region_race_denials_total", "Checks that had to wait briefly, because other regions compete for what remains of their limit.",
+		s.Table.RaceDenials)
 	to.metric("histories_folded_total",
 		"Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Compacted)
 	to.metric("backup_pending",

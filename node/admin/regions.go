@@ -12,6 +12,8 @@ import (
 type Regions struct {
 	Self   string   `json:"self"`
 	Others []Region `json:"others"`
+	// TotalsWait says why regions have not been able to compare their quotas for some time.
+	TotalsWait string `json:"totals_wait,omitempty"`
 	// Differing has the members with another --region or --regions, and what they have instead.
 	Differing map[string]string `json:"differing,omitempty"`
 }
@@ -88,6 +90,10 @@ func (r *Regions) Faults() (faults []Fault) {
 			faults = append(faults, Fault{Cause: "region-dropped", Count: other.Dropped, Text: other.droppedText()})
 		}
 	}
+	if r.TotalsWait != "" && !slices.ContainsFunc(faults, func(f Fault) bool { return f.Cause == "region" }) {
+		text := "Regions cannot compare their quotas (" + r.TotalsWait + "). Hits that a region has missed do not count there until then."
+		faults = append(faults, Fault{Cause: "region-totals", Now: true, Count: 1, Text: text})
+	}
 	return faults
 }
 
@@ -96,7 +102,7 @@ func (r *Region) droppedText() string {
 	if r.LongestDropped != "" {
 		windows = " The longest of their windows is " + r.LongestDropped + "."
 	}
-	return fmt.Sprintf("The queue for region %s was full and dropped %d charges, so that region does not count their hits.%s "+
+	return fmt.Sprintf("The queue for region %s was full and dropped %d charges, so that region may not count their hits.%s "+
 		"Give the node more memory.", r.Name, r.Dropped, windows)
 }
 
@@ -170,7 +176,7 @@ func (a *api) collectRegions(to scrape) {
 			map[string]uint64{"sent": r.Sent, "expired": r.Expired, "dropped": r.Dropped}, "peer_region", "result")
 		to.metric("region_received_charges_total",
 			"Charges from another region. result is applied, repeated (a retry, not counted again), expired, "+
-				"full (the counter table was) or unreadable (its limit needs a later release).",
+				"full (the counter table was), unreadable (its limit needs a later release) or raised (a total, by which a counter has caught up).",
 			r.Received, "peer_region", "result")
 		to.metric("region_sent_bytes_total", "Bytes of the messages to another region, without HTTP and TLS.", r.SentBytes, "peer_region")
 	}

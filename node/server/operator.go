@@ -218,6 +218,9 @@ func (s *Server) handlePeerQueries() {
 	s.keys.HandleQueries(s.peers)
 	s.status.HandleQueries(s.peers)
 	s.history.HandleQueries(s.peers)
+	if s.regions != nil {
+		s.regions.HandleQueries(s.peers)
+	}
 	s.peers.HandleQuery(peer.QueryTickets, func(_ peer.Member, query []byte) ([]byte, error) { return s.doors.begin.HandleQuery(query) })
 	s.peers.HandleQuery(peer.QueryEvents, peerjson.Handler(eventqueue.MaxValues, s.notifier.HandleRequest))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/regions"
+	"github.com/stint-limiter/stint/node/internal/regions/charges"
 	"github.com/stint-limiter/stint/transport/httpserver"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
@@ -65,6 +66,7 @@ func (s *Server) joinRegions(settings *regions.Config) {
 	c.Certificate, c.FreeBytes = s.cert.ForClient, s.stateBudget.Free
 	c.IsLocal = (&localRules{policies: s.policies.All}).has
 	c.SharedRules = func() map[string]string { return inspect.SharedRules(s.policies.All()) }
+	c.Unshared = s.unsharedClasses
 	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
@@ -123,6 +125,20 @@ func (s *Server) reloadRegions() {
 		return
 	}
 	s.regions.SetCredentials(credentials)
+}
+
+// unsharedClasses implements regions.Config.Unshared.
+func (s *Server) unsharedClasses() (classes []charges.Class) {
+	for _, p := range s.policies.All() {
+		for l, onlyKey := range inspect.UnsharedLimits(p) {
+			c := charges.Class{Window: l.Window, Algorithm: l.Algorithm}
+			if onlyKey != "" {
+				c.Key = s.node.HashKey([]byte(onlyKey)).Key
+			}
+			classes = append(classes, c)
+		}
+	}
+	return classes
 }
 
 // localRules knows the rules with `regions: local`. It goes by their names, so it also finds the rules

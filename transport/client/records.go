@@ -9,6 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 	"github.com/stint-limiter/stint/transport/lifetime"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 // A request of the middleware may take several checks: one for each rule, stages, retries, a rollback, a
@@ -80,6 +81,12 @@ func appendRecord(b []byte, r *lifetime.Record) []byte {
 	return b
 }
 
+// asAnnounced returns an encoded record with lifetime.Record.WasAnnounced. Only the sender knows whether a node
+// has taken the announcement.
+func asAnnounced(record []byte) []byte {
+	return append(appendField(slices.Clone(record), 0, "\xa9announced"), 0xc3) // true
+}
+
 func appendRecordedPart(b []byte, r *lifetime.Record, i int, part uint64) []byte {
 	check, d := &r.Checks[i], &r.Decisions[i]
 	start, limits := len(b), limitsOfPart(check, part)
@@ -96,6 +103,9 @@ func appendRecordedPart(b []byte, r *lifetime.Record, i int, part uint64) []byte
 		flag("\xa8refunded", r.Costs[i] == 0 && !r.CountsAsRequest(i))
 	}
 	flag("\xa7reserve", check.Op == bucket.Reserve)
+	if check.Op == bucket.Reserve && check.Refundable != bucket.RefundableHits {
+		b = msgpack.AppendString(appendField(b, start, "\xaarefundable"), wire.RefundableNames[check.Refundable])
+	}
 	if check.Tenant != nil {
 		b = msgpack.AppendString(appendField(b, start, "\xa6tenant"), check.Tenant.Name)
 	}

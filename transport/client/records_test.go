@@ -30,6 +30,8 @@ type books struct {
 
 	mu      sync.Mutex
 	records []string
+	// announcements has the scope and WasAnnounced of each record of a request.
+	announcements []string
 }
 
 func (b *books) Running(int) {}
@@ -37,7 +39,10 @@ func (b *books) Running(int) {}
 func (b *books) Record(r *lifetime.Record) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(r.Checks) > 0 && (r.Scope != lifetime.Batch || r.Hits(0) != 0) {
+	if r.Scope == lifetime.Running || r.Scope == lifetime.OneRequest {
+		b.announcements = append(b.announcements, fmt.Sprint(r.Scope, " ", r.WasAnnounced))
+	}
+	if len(r.Checks) > 0 && r.Scope != lifetime.Running && (r.Scope != lifetime.Batch || r.Hits(0) != 0) {
 		b.records = append(b.records, fmt.Sprintf("%v of %d", r.Scope, r.Hits(0)))
 	}
 }
@@ -83,6 +88,29 @@ func TestALongRequestIsNotLost(t *testing.T) {
 		serve(10 * time.Minute)
 		time.Sleep(11 * time.Minute)
 		b.want("request of 3")
+	})
+}
+
+// Other regions get the known cost of a request from its first record, whichever node takes that.
+func TestRecordsSayThatARequestWasAnnounced(t *testing.T) {
+	withBooks(t, func(b *books, _ *Client, serve func(time.Duration)) {
+		serve(time.Minute)
+		time.Sleep(time.Second / 2)
+		var once sync.Once
+		for _, f := range b.nodes {
+			f.set(func(f *fakeNode) {
+				f.after = func(int) (hangUp bool) {
+					once.Do(func() { hangUp = true })
+					return hangUp
+				}
+			})
+		}
+		time.Sleep(5 * time.Minute)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if got, want := slices.Compact(b.announcements), []string{"running false", "running true", "request true"}; !slices.Equal(got, want) {
+			t.Errorf("the records are %q, want %q", got, want)
+		}
 	})
 }
 

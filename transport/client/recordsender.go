@@ -41,13 +41,22 @@ type recordSender struct {
 
 	mu        sync.Mutex // protects the following fields
 	isStarted bool
-	queue     [][]byte          // the final records that no node has yet, oldest first
+	queue     []queuedRecord    // the final records that no node has yet, oldest first
 	bytes     int               // of queue
 	running   map[uint64][]byte // the records of running requests, by ID
 	unsent    []uint64          // the IDs in running that the session's node may not know
 	flushed   []chan struct{}   // are closed when the queue is empty
+	// announced has the IDs whose record with the scope Running a node has taken, until one takes the final
+	// record. announcing has those of the latest batch.
+	announced  map[uint64]bool
+	announcing []uint64
 
 	session *recordSession // only the sender's goroutine uses it; nil until it needs one
+}
+
+type queuedRecord struct {
+	id      uint64
+	encoded []byte
 }
 
 // add queues an encoded record.
@@ -59,8 +68,9 @@ func (s *recordSender) add(id uint64, isRunning bool, encoded []byte) {
 		s.running[id], s.unsent = encoded, append(s.unsent, id)
 	case s.bytes+len(encoded) > maxQueuedRecordBytes:
 		s.c.stats.lostRecords.Add(1)
+		delete(s.announced, id)
 	default:
-		s.queue, s.bytes = append(s.queue, encoded), s.bytes+len(encoded)
+		s.queue, s.bytes = append(s.queue, queuedRecord{id, encoded}), s.bytes+len(encoded)
 	}
 	if !s.isStarted {
 		s.isStarted = s.c.goUntilClose(s.run)
@@ -210,13 +220,21 @@ func (s *recordSender) nextBatch() (records [][]byte, finals, running int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	size := 0
+	s.announcing = s.announcing[:0]
+	add := func(id uint64, record []byte) {
+		if s.announced[id] {
+			record = asAnnounced(record)
+		}
+		records, size = append(records, record), size+len(record)
+	}
 	hasRoom := func() bool { return len(records) < transport.MaxChecks && size < maxRecordBatchBytes }
 	for ; finals < len(s.queue) && hasRoom(); finals++ {
-		records, size = append(records, s.queue[finals]), size+len(s.queue[finals])
+		add(s.queue[finals].id, s.queue[finals].encoded)
 	}
 	for ; running < len(s.unsent) && hasRoom(); running++ {
-		if r := s.running[s.unsent[running]]; r != nil {
-			records, size = append(records, r), size+len(r)
+		if id := s.unsent[running]; s.running[id] != nil {
+			add(id, s.running[id])
+			s.announcing = append(s.announcing, id)
 		}
 	}
 	return records, finals, running
@@ -227,7 +245,14 @@ func (s *recordSender) remove(finals, running int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, record := range s.queue[:finals] {
-		s.bytes -= len(record)
+		s.bytes -= len(record.encoded)
+		delete(s.announced, record.id)
+	}
+	if s.announced == nil {
+		s.announced = map[uint64]bool{}
+	}
+	for _, id := range s.announcing {
+		s.announced[id] = true
 	}
 	s.queue, s.unsent = slices.Delete(s.queue, 0, finals), slices.Delete(s.unsent, 0, running)
 	if len(s.queue) == 0 {

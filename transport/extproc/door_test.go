@@ -96,6 +96,9 @@ func (s *site) Check(r *transport.Request) {
 }
 
 func (s *site) Record(r *lifetime.Record) {
+	if r.Scope == lifetime.Running {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	text := r.Ending.String()

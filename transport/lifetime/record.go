@@ -15,6 +15,8 @@ type Record struct {
 	Scope Scope
 	// ID connects a record with the scope Running to the final one. It is 0 if there is none, and below 1<<63.
 	ID uint64
+	// WasAnnounced means that a keeper has had a record of this request with the scope Running.
+	WasAnnounced bool
 	// Ending is how the request stood when its cost became final. A stream whose cost is known
 	// from its status is recorded as Answered when it starts, so that it shows while it runs.
 	Ending Ending
@@ -35,6 +37,9 @@ type Record struct {
 	Costs []int64
 	// IsEstimate says for each of Costs whether the response has failed to report it.
 	IsEstimate []bool
+	// IsRefunded is the reverse of CountsAsRequest for each of Costs, in the record of a client. That has no
+	// settlements.
+	IsRefunded []bool
 	// Unlimited has the rules that let an allowed request pass without a check.
 	Unlimited []Unlimited
 
@@ -76,7 +81,8 @@ const (
 	// CountersOnly means that the checks have spent hits that are no usage, such as what remained of a
 	// limit that a denial drains. Other regions and webhooks must still learn of them.
 	CountersOnly
-	// Running announces an allowed request whose record will follow, and counts nothing.
+	// Running announces an allowed request whose record will follow. It is no usage, but other regions get the
+	// costs that are known already.
 	Running
 	// Lost means that the record of such a request has not followed. It has only the checks, and makes a gap
 	// in usage reports.
@@ -110,6 +116,9 @@ func (r *Record) Hits(check int) int64 {
 func (r *Record) CountsAsRequest(check int) bool {
 	if r.Ending.Price() == Nothing {
 		return false
+	}
+	if len(r.IsRefunded) > 0 {
+		return !r.IsRefunded[check]
 	}
 	c := &r.Checks[check]
 	return c.Refundable != bucket.RefundableAll || slices.ContainsFunc(r.Settlements, func(s transport.Check) bool {

@@ -163,13 +163,13 @@ var _ lifetime.Node = (*recordingNode)(nil)
 func (*recordingNode) Denied(*transport.Request) bool   { return false }
 func (*recordingNode) Blocks([]transport.Check) bool    { return false }
 func (*recordingNode) WatchBlocks(func()) (stop func()) { return func() {} }
-func (n *recordingNode) Record(*lifetime.Record)        { n.events = append(n.events, "record") }
+func (n *recordingNode) Record(r *lifetime.Record)      { n.events = append(n.events, r.Scope.String()) }
 func (n *recordingNode) Running(delta int)              { n.events = append(n.events, strconv.Itoa(delta)) }
 
 func TestTheNodeKnowsOfRequestsWithoutARecord(t *testing.T) {
 	for rule, want := range map[string][]string{
-		"{ limits: 1000/1m }": {"record", "handler"},
-		"{ limits: 1000/1m, cost: { default: 100, answer: { json: tokens } } }": {"1", "handler", "record", "-1"},
+		"{ limits: 1000/1m }": {"request", "handler"},
+		"{ limits: 1000/1m, cost: { default: 100, answer: { json: tokens } } }": {"1", "running", "handler", "request", "-1"},
 	} {
 		n := &recordingNode{Checker: newNode()}
 		New(n, parsed(t, "{ r: "+rule+" }"))(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

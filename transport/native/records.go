@@ -182,6 +182,8 @@ func (c *call) readRecord(s source, r *lifetime.Record, mostChecks int) error {
 		case "ending":
 			i, err = readName(s, lifetime.Endings, func(i int) string { return lifetime.Ending(i).String() })
 			r.Ending = lifetime.Ending(i)
+		case "announced":
+			r.WasAnnounced, err = s.boolean()
 		case "status":
 			n, err = readCount(s, 999)
 			r.Status = int(n)
@@ -225,6 +227,10 @@ func (c *call) readRecordedCheck(s source, r *lifetime.Record) error {
 			isRefunded, err = s.boolean()
 		case "reserve":
 			reserves, err = s.boolean()
+		case "refundable":
+			var i int
+			i, err = readName(s, len(wire.RefundableNames), func(i int) string { return wire.RefundableNames[i] })
+			check.Refundable = bucket.Refundable(i)
 		case "would_deny":
 			wouldDeny, err = s.boolean()
 		case "denied":
@@ -265,13 +271,10 @@ func (c *call) readRecordedCheck(s source, r *lifetime.Record) error {
 	if reserves {
 		check.Op = bucket.Reserve
 	}
-	if isRefunded {
-		check.Refundable = bucket.RefundableAll
-	}
 	if cost < 0 {
 		cost = check.Hits
 	}
-	r.Checks, r.Decisions = append(r.Checks, check), append(r.Decisions, d)
+	r.Checks, r.Decisions, r.IsRefunded = append(r.Checks, check), append(r.Decisions, d), append(r.IsRefunded, isRefunded)
 	r.Costs, r.IsEstimate = append(r.Costs, cost), append(r.IsEstimate, isEstimate)
 	return nil
 }

@@ -20,6 +20,9 @@ type hitsKeeper struct {
 func (k *hitsKeeper) Running(int) {}
 
 func (k *hitsKeeper) Record(r *lifetime.Record) {
+	if r.Scope == lifetime.Running {
+		return
+	}
 	for i := range r.Checks {
 		k.hits += r.Hits(i)
 	}

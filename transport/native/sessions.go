@@ -60,8 +60,8 @@ type runningRequest struct {
 func (all *sessions) book(b *recordBatch) bool {
 	isNew, ok := all.accept(b)
 	for i := range b.records {
-		if r := &b.records[i]; isNew && r.Scope != lifetime.Running {
-			all.record(r)
+		if isNew {
+			all.record(&b.records[i])
 		}
 	}
 	return ok

@@ -76,7 +76,7 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 }
 
 // forVersion downgrades a check for a member of an older protocol version. It does not modify check.
-// Version 12 never resets a counter on a lockout.
+// Version 12 never resets a counter on a lockout, and counts the late hits of another region from now.
 // Version 11 also keeps every concurrency slot for its max.
 // Version 9 also keeps no queues, has only the default headroom, and records each job of a series by itself.
 // Version 8 also takes a retry for a new check. Version 7 also treats every reservation as an estimated
@@ -87,14 +87,13 @@ func forVersion(version int32, check *Check) *Check {
 	}
 	isNewer := func(w table.LimitRequest) bool { return limitForVersion(version, w) != w }
 	limitsFit := !slices.ContainsFunc(check.Limits, isNewer)
-	jobFits := version >= versionOfWaiters || check.Job.Op != table.InSeries
+	job := jobForVersion(version, check)
+	jobFits := job == check.Job
 	if limitsFit && jobFits && (version >= versionOfCheckIDs || check.ID.Batch == 0) {
 		return check
 	}
 	older := &Check{Request: check.Request, Relayed: check.Relayed}
-	if !jobFits {
-		older.Job = check.Job.WithoutSeries(check.Hits)
-	}
+	older.Job = job
 	if version < versionOfCheckIDs {
 		older.ID = frame.CheckID{}
 	}
@@ -106,6 +105,16 @@ func forVersion(version int32, check *Check) *Check {
 		older.Limits[i] = limitForVersion(version, w)
 	}
 	return older
+}
+
+func jobForVersion(version int32, check *Check) table.Job {
+	switch job := check.Job; {
+	case version < versionOfWaiters:
+		return job.WithoutSeries(check.Hits)
+	case version < versionOfLateness && job.IsInSeries():
+		return table.Job{Op: table.InSeries, ID: job.ID}
+	}
+	return check.Job
 }
 
 func limitForVersion(version int32, w table.LimitRequest) table.LimitRequest {

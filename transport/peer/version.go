@@ -14,7 +14,7 @@ import "fmt"
 //	12       also control messages that are relayed through a third member, the roster of members, who
 //	         renews a concurrency slot (bucket.Renewer), the control message that wakes a waiter, and when
 //	         a return was sent
-//	13       also lockouts that reset the counter
+//	13       also lockouts that reset the counter, and how late a job in a series is
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -39,6 +39,7 @@ const (
 	versionOfRoster        = 12
 	versionOfWakes         = 12
 	versionOfReturnTimes   = 12
+	versionOfLateness      = 13
 	versionOfLockoutResets = 13
 )
 

@@ -114,6 +114,9 @@ func (c *cluster) Check(r *transport.Request) {
 }
 
 func (c *cluster) Record(r *lifetime.Record) {
+	if r.Scope == lifetime.Running {
+		return
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r.Scope == lifetime.Lost {

@@ -19,6 +19,11 @@ const (
 	RecordsHeartbeat = time.Second
 )
 
+// RefundableNames has the names of the values of bucket.Refundable in a record.
+//
+// Unstable: exported for Stint's own packages.
+var RefundableNames = [...]string{"hits", "nothing", "all"}
+
 // WakesPath is the path of the long poll for the turns that have come early.
 const WakesPath = "/v1/wakes"
 

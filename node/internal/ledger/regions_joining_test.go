@@ -76,6 +76,7 @@ func TestAFirstJoinChangesNoRunningRegion(t *testing.T) {
 
 		w.operate(eu, http.MethodPut, "/v1/regions/joined", fields{"key": "us"}, nil)
 		wantPolicies("with consent", "api", "api")
+		time.Sleep(catchUpTime)
 		if got := w.differences(us); got.NeedsConsent || len(got.Differences) > 0 || got.Error != "" {
 			t.Errorf("afterward the comparison is %+v, want no difference", got)
 		}

@@ -30,8 +30,9 @@ rules:
 type fields = map[string]any
 
 type decision struct {
-	Allowed   bool
-	Remaining int
+	Allowed          bool
+	Limit, Remaining int
+	RetryMS          int `json:"retry_ms"`
 }
 
 // check sends a direct check with one limit.

@@ -73,6 +73,22 @@ func must[T any](value T, err error) T {
 
 // startWorld starts regions with a policy, and returns when they are connected. data may be empty.
 func startWorld(t *testing.T, regions, nodesEach int, policy string, backend http.Handler, data string) *world {
+	w := newWorld(t, regions, policy, backend, data)
+	for i := range regions * nodesEach {
+		n := w.start(i)
+		w.mu.Lock()
+		w.nodes = append(w.nodes, n)
+		w.mu.Unlock()
+		limited := middleware.With(middleware.Config{Checker: n.Server, Policies: n.Policies, Log: logOf(n.ip), MaxBody: maxBody})
+		w.serve(n.address(ports[embeddedDoor]), authenticate(limited(backend)))
+		time.Sleep(time.Millisecond) // start IDs are times
+	}
+	time.Sleep(warmUp)
+	return w
+}
+
+// newWorld returns a world without nodes.
+func newWorld(t *testing.T, regions int, policy string, backend http.Handler, data string) *world {
 	w := &world{cluster: &cluster{t: t, network: simnet.New(1)}, regions: regions, dir: t.TempDir()}
 	w.stopped = map[*node]bool{}
 	w.network.Gossip.Link(w.links.carries)
@@ -100,16 +116,6 @@ func startWorld(t *testing.T, regions, nodesEach int, policy string, backend htt
 		w.config.Regions = append(w.config.Regions, regionNames[r]+"=https://"+balancerIP(r))
 		w.startBalancer(r, authority)
 	}
-	for i := range regions * nodesEach {
-		n := w.start(i)
-		w.mu.Lock()
-		w.nodes = append(w.nodes, n)
-		w.mu.Unlock()
-		limited := middleware.With(middleware.Config{Checker: n.Server, Policies: n.Policies, Log: logOf(n.ip), MaxBody: maxBody})
-		w.serve(n.address(ports[embeddedDoor]), authenticate(limited(backend)))
-		time.Sleep(time.Millisecond) // start IDs are times
-	}
-	time.Sleep(warmUp)
 	return w
 }
 
@@ -119,7 +125,10 @@ func (w *world) start(index int) *node {
 	c := w.config
 	c.Name, c.Region = fmt.Sprintf("n%d", index/w.regions), regionNames[region]
 	c.Network, c.Bind, c.AdminBind, c.Log = host, n.ip, n.ip, logOf(n.ip)
-	c.Join, c.Secret = []string{fmt.Sprintf("192.0.2.%d", region+1)}, []byte("the secret of region "+c.Region)
+	c.Secret = []byte("the secret of region " + c.Region)
+	if c.Join == nil {
+		c.Join = []string{fmt.Sprintf("192.0.2.%d", region+1)}
+	}
 	c.Proxy = &proxy.Config{
 		Listen: n.address(ports[proxyDoor]), Backends: []string{backendAddress},
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) },
@@ -148,7 +157,7 @@ func (w *world) crash(n *node) {
 	w.stopped[n] = true
 	w.mu.Unlock()
 	for _, other := range w.nodes {
-		if other != n {
+		if other != n && other != nil {
 			w.cut(n, other)
 			w.cut(other, n)
 		}
@@ -162,7 +171,7 @@ func (w *world) next(region int) *node {
 	defer w.mu.Unlock()
 	var running []*node
 	for i, n := range w.nodes {
-		if i%w.regions == region && !w.stopped[n] {
+		if i%w.regions == region && n != nil && !w.stopped[n] {
 			running = append(running, n)
 		}
 	}

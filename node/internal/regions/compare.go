@@ -17,6 +17,7 @@ import (
 // Compare says what differs between this region and each other one.
 func (s *Service) Compare(ctx context.Context) []admin.RegionComparison {
 	list := make([]admin.RegionComparison, len(s.links))
+	quotas := s.pollEverywhere(poll{})
 	wait.All(len(s.links), len(s.links), func(i int) {
 		l := s.links[i]
 		here, there, err := l.profiles(ctx, &profileRequest{Changes: maxListedChanges})
@@ -30,6 +31,13 @@ func (s *Service) Compare(ctx context.Context) []admin.RegionComparison {
 			compareRules(s.config.Region, l.Name, here.Rules, there.Rules),
 			newerChanges(l.Name, s.config.Region, &there.Outline, &here.Outline),
 			newerChanges(s.config.Region, l.Name, &here.Outline, &there.Outline))
+		switch {
+		case list[i].NeedsConsent:
+		case quotas.Obstacle != "":
+			list[i].Differences = append(list[i].Differences, "the quotas cannot be compared yet: "+quotas.Obstacle)
+		case quotas.IsCatchingUp:
+			list[i].Differences = append(list[i].Differences, "the quotas are catching up, which usually takes less than a minute")
+		}
 	})
 	return list
 }

@@ -9,11 +9,12 @@
 //	if they differ   a comparison of both tables of records
 //	when it connects a check that a first join changes no running region (joining.go)
 //	every 10 s       a comparison of the shared rules (compare.go)
+//	after a loss     a comparison of the totals of long windows, and again every 10 minutes (totals.go)
 //	on demand        the trial of a policy push, and the queries of a usage report
 //
 // A link sends several blocks at once, each in a stream with its own connection, so that a lost
 // packet delays only one. After any failure the link is down until both tables of records are equal
 // again. An operator's reset therefore arrives before the hits that were admitted after it.
 //
-// What a region receives, it does not pass on. Only records also travel through a third region.
+// What a region receives, it does not pass on. Only records and totals also travel through a third region.
 package regions

@@ -26,6 +26,8 @@ const (
 	recordsRoute = "/records" // overrides.Request → overrides.Response
 	trialRoute   = "/trial"   // trial → trialResponse
 	profileRoute = "/profile" // profileRequest → profile
+	pollRoute    = "/poll"    // poll → pollResult
+	totalsRoute  = "/totals"  // totalsRequest → totalsResponse
 	membersRoute = "/members" // nothing → historyservice.Members
 	usageRoute   = "/usage"   // ?node=NAME, and a query of package usagehistory → its response
 )
@@ -63,6 +65,10 @@ func (s *Service) Handle(ctx *fasthttp.RequestCtx) {
 		response, err = handleJSON(message, s.handleTrial)
 	case profileRoute:
 		response, err = handleJSON(message, func(q *profileRequest) (profile, error) { return s.profileFor(from.Name, q) })
+	case pollRoute:
+		response, err = handleJSON(message, func(q *poll) (pollResult, error) { return s.pollRegion(s.running, *q), nil })
+	case totalsRoute:
+		response, err = handleJSON(message, func(q *totalsRequest) (totalsResponse, error) { return s.compareInRegion(from, q) })
 	case membersRoute:
 		response, err = json.Marshal(s.history.Members())
 	case usageRoute:

@@ -24,10 +24,10 @@ type link struct {
 	queries *http.Transport // for everything but blocks
 	address atomic.Uint32   // selects one of the URLs
 
-	queued   atomic.Int64 // queue.Len
-	hasTried atomic.Bool  // the first comparison of records has ended
-	mayMerge atomic.Bool  // see checkJoin
-	traffic  traffic
+	queuedBytes atomic.Int64 // queue.Bytes
+	hasTried    atomic.Bool  // the first comparison of records has ended
+	mayMerge    atomic.Bool  // see checkJoin
+	traffic     traffic
 
 	mu        sync.Mutex // protects the following fields, and those of the streams
 	queue     charges.Queue
@@ -80,12 +80,12 @@ func newLink(s *Service, r Region) *link {
 
 func (l *link) now() bucket.Instant { return l.service.config.Node.Clock().Now() }
 
-func (l *link) add(sums []charges.Sum, capacity int) {
+func (l *link) add(sums []charges.Sum, maxBytes int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now()
-	l.queue.Add(now, sums, capacity)
-	l.queued.Store(int64(l.queue.Len()))
+	l.queue.Add(now, sums, maxBytes)
+	l.queuedBytes.Store(int64(l.queue.Bytes()))
 	if len(sums) > 0 && l.queuedSince == 0 {
 		l.queuedSince = now
 	}
@@ -105,8 +105,8 @@ func (l *link) tick() {
 
 // dispatch starts the calls that are due. The caller holds l.mu.
 func (l *link) dispatch(now bucket.Instant) {
-	defer func() { l.queued.Store(int64(l.queue.Len())) }()
-	if l.service.running.Err() != nil || !l.service.hasStarted() {
+	defer func() { l.queuedBytes.Store(int64(l.queue.Bytes())) }()
+	if l.service.running.Err() != nil || !l.service.hasStarted() || l.service.isRestoring.Load() {
 		return
 	}
 	if (!l.isUp || l.recordsDiffer) && !l.isSyncing && now >= l.syncAt {
@@ -139,10 +139,10 @@ func (l *link) seal(s *stream, now bucket.Instant) (hasMore bool) {
 	case now.Sub(l.upSince) < catchUpTime:
 		refundsUpTo = 0
 	}
-	s.block.Charges, s.since = l.queue.Take(now, charges.MaxCharges, refundsUpTo)
+	s.block.Charges, s.since = l.queue.Take(now, charges.FullBlock, refundsUpTo)
 	l.numbering.Assign(&s.block)
 	s.block.Sealed = now
-	hasMore = len(s.block.Charges) == charges.MaxCharges
+	hasMore = len(s.block.Charges) >= charges.FullBlock
 	if !hasMore {
 		l.queuedSince = 0
 	}
@@ -191,10 +191,14 @@ func (l *link) finish(s *stream, response *blockResponse, err error) {
 	}
 	l.numbering.Release(&s.block)
 	s.block.Charges = nil
+	if len(l.streams) > streamsPerLink { // see link.resume
+		l.streams = slices.DeleteFunc(l.streams, func(other *stream) bool { return other == s })
+		s.transport.CloseIdleConnections()
+	}
 	l.traffic.sent.Add(uint64(sent))
 	l.failure, l.retryPause = nil, 0
 	l.heardAt, l.delay = now, now.Sub(s.since)
-	if sent == charges.MaxCharges {
+	if sent >= charges.FullBlock {
 		l.dispatch(now) // a backlog does not wait for the tick
 	}
 }
@@ -238,6 +242,7 @@ func (l *link) sync() {
 	l.recordsDiffer = false
 	if !l.isUp {
 		l.isUp, l.upSince = true, now
+		l.service.mayHaveLost.Store(true)
 		l.dispatch(now)
 	}
 }
@@ -254,6 +259,24 @@ func (l *link) forget(resets []charges.Charge) {
 	for _, s := range l.streams {
 		s.block.Cancel(isReset)
 	}
+}
+
+// forgetCompared drops what is yet to be sent under the limits whose totals regions compare.
+func (l *link) forgetCompared() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queue.RemoveCompared()
+	for _, s := range l.streams {
+		s.block.CancelCompared()
+	}
+}
+
+// resume goes on with the block of a node that has stopped. It gets a stream of its own, because the region may
+// have applied it.
+func (l *link) resume(b *charges.Block) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.streams = append(l.streams, &stream{transport: l.service.newTransport(), block: *b, since: b.Sealed})
 }
 
 // hasUnsent reports whether a stopping node should wait for the link.

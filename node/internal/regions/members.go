@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -28,13 +27,14 @@ func (s *Service) Settings() string {
 // watchMembers keeps s.differing up to date until the service stops.
 func (s *Service) watchMembers() {
 	known := map[peer.Member]string{}
-	for {
-		select {
-		case <-s.running.Done():
-			return
-		case <-time.After(heartbeatInterval):
+	for s.sleep(heartbeatInterval) {
+		current := s.askMembers(known)
+		for run := range known {
+			if current[run] == "" { // its charges may be gone with it
+				s.mayHaveLost.Store(true)
+			}
 		}
-		known = s.askMembers(known)
+		known = current
 		differing := map[string]string{}
 		for m, settings := range known {
 			if settings != s.Settings() {

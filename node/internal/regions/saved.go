@@ -2,21 +2,27 @@ package regions
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
+	"time"
 
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// A node that stops saves what it could not send, and its next run sends that. The file has one
-// savedBlock on each line, in JSON.
+// A node that stops hands what it could not send to another member. The last one saves it, and its next run
+// sends that. The file has one savedBlock on each line, in JSON.
 
 // A savedBlock is one encoded block for a region.
 type savedBlock struct {
@@ -28,17 +34,80 @@ type savedBlock struct {
 
 func (s *Service) path() string { return filepath.Join(s.config.Data, s.config.Node.Name()+".regions") }
 
-// save empties the queues into the file. All calls have ended.
-func (s *Service) save() {
+// handOver empties the queues. All calls have ended.
+func (s *Service) handOver(timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
 	var blocks []savedBlock
-	unsent := 0
 	for _, l := range s.links {
-		some, n := l.takeAll()
-		blocks, unsent = append(blocks, some...), unsent+n
+		blocks = append(blocks, l.takeAll()...)
 	}
-	if unsent == 0 {
-		return
+	for _, member := range s.config.Manager.LivePeers() {
+		blocks = s.offer(ctx, member, blocks)
 	}
+	if len(blocks) > 0 {
+		s.save(blocks)
+	}
+}
+
+// blocksPerQuery keeps a query far below peer.MaxQuery.
+const blocksPerQuery = 10
+
+// offer returns the blocks that a member has not taken. Without a response they count as taken, because hits
+// that count twice stay, whereas a comparison of totals makes up for those that are lost.
+func (s *Service) offer(ctx context.Context, member string, blocks []savedBlock) (rest []savedBlock) {
+	send := func(some []savedBlock) error {
+		return peerjson.Client(s.config.Node.Query).Query(ctx, member, peer.QueryRegions, memberQuery{Unsent: some}, new(memberResponse), peerjson.MaxValues)
+	}
+	if len(blocks) == 0 || send(nil) != nil {
+		return blocks
+	}
+	for rest = blocks; len(rest) > 0 && ctx.Err() == nil; {
+		some := rest[:min(len(rest), blocksPerQuery)]
+		err := send(some)
+		if errors.Is(err, peer.ErrRefused) {
+			break
+		}
+		rest = rest[len(some):]
+		if err != nil {
+			s.config.Log.Warn("charges for other regions may be lost", "charges", countCharges(some), "member", member, "error", err)
+			break
+		}
+	}
+	if taken := blocks[:len(blocks)-len(rest)]; len(taken) > 0 {
+		s.config.Log.Info("handed over the charges for other regions", "charges", countCharges(taken), "member", member)
+	}
+	return rest
+}
+
+func countCharges(blocks []savedBlock) (n int) {
+	for _, saved := range blocks {
+		if b, err := charges.Decode(saved.Block); err == nil {
+			n += len(b.Charges)
+		}
+	}
+	return n
+}
+
+// adopt queues the blocks of a member that stops.
+func (s *Service) adopt(blocks []savedBlock) error {
+	s.adopting.RLock()
+	defer s.adopting.RUnlock()
+	if s.isStopping.Load() {
+		return errors.New("the node is stopping")
+	}
+	for _, saved := range blocks {
+		if s.link(saved.Region) == nil {
+			return fmt.Errorf("region %.64s is not in the node's --regions", saved.Region)
+		}
+	}
+	s.queueSaved(blocks)
+	return nil
+}
+
+// save writes the file.
+func (s *Service) save(blocks []savedBlock) {
+	unsent := countCharges(blocks)
 	err := errors.New("the node has no --data")
 	if s.config.Data != "" {
 		err = datafile.Replace(s.path(), func(w io.Writer) error {
@@ -52,32 +121,34 @@ func (s *Service) save() {
 	}
 	if err != nil {
 		s.config.Log.Warn("charges for other regions are lost", "charges", unsent, "error", err,
-			"hint", "those regions will not count these hits")
+			"hint", "those regions will not count these hits, unless their window is 10m or longer")
 		return
 	}
 	s.config.Log.Info("saved the charges for other regions", "charges", unsent, "file", s.path())
 }
 
-// takeAll returns everything that is not acknowledged, and the number of its charges.
-func (l *link) takeAll() (blocks []savedBlock, n int) {
+// takeAll returns everything that is not acknowledged.
+func (l *link) takeAll() (blocks []savedBlock) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.streams {
 		if len(s.block.Charges) > 0 {
-			blocks, n = append(blocks, savedBlock{l.Name, true, s.block.Encode()}), n+len(s.block.Charges)
+			blocks = append(blocks, savedBlock{l.Name, true, s.block.Encode()})
 		}
 	}
 	for now := l.now(); l.queue.Len() > 0; {
 		b := charges.Block{Sealed: now}
-		b.Charges, _ = l.queue.Take(now, charges.MaxCharges, now)
-		blocks, n = append(blocks, savedBlock{l.Name, false, b.Encode()}), n+len(b.Charges)
+		b.Charges, _ = l.queue.Take(now, charges.FullBlock, now)
+		if len(b.Charges) > 0 {
+			blocks = append(blocks, savedBlock{l.Name, false, b.Encode()})
+		}
 	}
-	return blocks, n
+	return blocks
 }
 
-// restore queues what the last run has saved. The file is removed first, so that no crash can make
+// readSaved reads what the last run has saved. The file is removed first, so that no crash can make
 // a later run send it again.
-func (s *Service) restore() {
+func (s *Service) readSaved() {
 	if s.config.Data == "" {
 		return
 	}
@@ -88,33 +159,61 @@ func (s *Service) restore() {
 	if err == nil {
 		err = os.Remove(s.path())
 	}
+	var blocks []savedBlock
 	for line := range bytes.Lines(text) {
+		var saved savedBlock
 		if err == nil {
-			err = s.restoreBlock(line)
+			err = json.Unmarshal(line, &saved)
+		}
+		if err == nil {
+			blocks = append(blocks, saved)
 		}
 	}
 	if err != nil {
-		s.config.Log.Warn("cannot restore the charges for other regions", "file", s.path(), "error", err,
-			"hint", "those regions will not count the hits that this node had yet to send")
+		s.warnUnrestored(err)
+	}
+	s.savedAt = s.queueSaved(blocks)
+	s.isRestoring.Store(s.savedAt != 0)
+}
+
+func (s *Service) warnUnrestored(err error) {
+	s.config.Log.Warn("cannot restore the charges for other regions", "error", err,
+		"hint", "those regions will not count the hits that a node had yet to send, unless their window is 10m or longer")
+}
+
+// restore releases what the last run has saved, once the node has joined its cluster. That may have run without it, and
+// have raised the other regions' counters by the same hits.
+func (s *Service) restore() {
+	if !s.isRestoring.Load() {
+		return
+	}
+	defer s.isRestoring.Store(false)
+	wait.Until(s.running, pollInterval, s.hasStarted)
+	raisedAgo := s.pollRegion(s.running, poll{}).RaisedAgoMS
+	if raisedAgo == nil || *raisedAgo > s.config.Node.Clock().Now().Sub(s.savedAt).Milliseconds() {
+		return
+	}
+	for _, l := range s.links {
+		l.forgetCompared()
 	}
 }
 
-func (s *Service) restoreBlock(line []byte) error {
-	var saved savedBlock
-	if err := json.Unmarshal(line, &saved); err != nil {
-		return err
+// queueSaved passes blocks to their links, and returns when the latest was made, or 0 if there is none.
+func (s *Service) queueSaved(blocks []savedBlock) (latest bucket.Instant) {
+	for _, saved := range blocks {
+		block, err := charges.Decode(saved.Block)
+		if err != nil {
+			s.warnUnrestored(err)
+			continue
+		}
+		latest = max(latest, block.Sealed)
+		switch l := s.link(saved.Region); {
+		case l == nil: // the region was removed from --regions
+		case saved.WasSent:
+			l.resume(block)
+		default:
+			l.add(charges.SumsOf(block.Charges, block.Sealed), math.MaxInt) // the next tick applies the budget
+		}
 	}
-	block, err := charges.Decode(saved.Block)
-	l := s.link(saved.Region)
-	if err != nil || l == nil { // the region may have been removed from --regions
-		return err
-	}
-	if !saved.WasSent {
-		l.add(charges.SumsOf(block.Charges, block.Sealed), math.MaxInt) // the first tick applies the budget
-		return nil
-	}
-	if i := slices.IndexFunc(l.streams, func(s *stream) bool { return len(s.block.Charges) == 0 }); i >= 0 {
-		l.streams[i].block, l.streams[i].since = *block, block.Sealed
-	}
-	return nil
+	return latest
 }

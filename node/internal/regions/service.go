@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/operator/historyservice"
 	"github.com/stint-limiter/stint/node/internal/operator/manage"
@@ -32,9 +34,11 @@ type Config struct {
 	IsLocal func(policy, rule string) bool
 	// SharedRules returns the limits that regions count together, by POLICY/RULE.
 	SharedRules func() map[string]string
+	// Unshared returns the classes of the limits that the policies keep to one region.
+	Unshared func() []charges.Class
 	// FreeBytes returns the unused part of the budget that [Service.Bytes] counts toward.
 	FreeBytes func() int64
-	Data      string // the data directory; if it is empty, a node that stops drops its queues
+	Data      string // the data directory; if it is empty, the last node to stop drops its queues
 	Log       *slog.Logger
 }
 
@@ -51,14 +55,30 @@ type Service struct {
 	collecting sync.Mutex    // protects sums
 	sums       []charges.Sum // reused by collect
 
+	// mayHaveLost means that a link was down or a member is gone, so all regions should compare their totals.
+	// mayLackHits means that this node should.
+	mayHaveLost, mayLackHits atomic.Bool
+	isCatchingUp             atomic.Bool               // a round that those have asked for is running
+	raisedAt                 atomic.Pointer[time.Time] // when the latest poll with Raises came, or nil
+	waiting                  atomic.Pointer[obstacle]  // why the comparison cannot start, or nil
+
+	// isRestoring holds back the links until restore has seen what the last run has saved. savedAt is when that was.
+	savedAt     bucket.Instant
+	isRestoring atomic.Bool
+	adopting    sync.RWMutex // Stop locks it to set isStopping, after which adopt takes nothing
+
 	isStopping atomic.Bool
 	running    context.Context // until Stop has sent what it can
 	end        context.CancelFunc
 	working    sync.WaitGroup
 }
 
-// maxQueueBytes bounds the queues of all links together, however much memory is free.
-const maxQueueBytes = 256 << 20
+const (
+	// maxQueueBytes bounds the queues of all links together, however much memory is free.
+	maxQueueBytes = 256 << 20
+	// minQueueBytes leaves each link room for one block, however little is.
+	minQueueBytes = 800 << 10
+)
 
 // New returns a Service that collects, and sends nothing before Start.
 func New(c Config) *Service {
@@ -69,7 +89,14 @@ func New(c Config) *Service {
 	for _, r := range c.Others {
 		s.links = append(s.links, newLink(s, r))
 	}
-	s.restore()
+	rank := 0
+	for _, r := range c.Others {
+		if r.Name < c.Region {
+			rank++
+		}
+	}
+	c.Node.SetRegions(table.Regions{Rank: rank, Count: len(c.Others) + 1})
+	s.readSaved()
 	return s
 }
 
@@ -84,6 +111,8 @@ func (s *Service) Start(history *historyservice.Service) {
 	s.history = history
 	s.working.Go(s.watchMembers)
 	s.working.Go(s.recordJoins)
+	s.working.Go(s.restore)
+	s.working.Go(s.compareTotals)
 	for _, l := range s.links {
 		s.working.Go(l.watchRules)
 	}
@@ -119,7 +148,7 @@ func (s *Service) collect() {
 	s.sums = s.collector.Drain(s.sums[:0])
 	// The queues leave half of the budget to operators, who must be able to block during an outage.
 	bytes := min((s.config.FreeBytes()+s.Bytes())/2, maxQueueBytes)
-	capacity := max(int(bytes)/charges.SumBytes/len(s.links), charges.MaxCharges)
+	capacity := max(int(bytes)/len(s.links), minQueueBytes)
 	for _, l := range s.links {
 		l.add(s.sums, capacity)
 	}
@@ -128,7 +157,7 @@ func (s *Service) collect() {
 // Bytes returns the memory of the queues.
 func (s *Service) Bytes() (bytes int64) {
 	for _, l := range s.links {
-		bytes += l.queued.Load() * charges.SumBytes
+		bytes += l.queuedBytes.Load()
 	}
 	return bytes
 }
@@ -147,11 +176,13 @@ func (s *Service) AwaitRecords(ctx context.Context) {
 	})
 }
 
-// Stop sends what the node has admitted, for at most timeout, and then saves the rest.
+// Stop sends what the node has admitted, for at most timeout, and then hands over or saves the rest.
 func (s *Service) Stop(timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	s.adopting.Lock()
 	s.isStopping.Store(true)
+	s.adopting.Unlock()
 	s.send()
 	wait.Until(ctx, pollInterval, func() bool { return !slices.ContainsFunc(s.links, (*link).hasUnsent) })
 	s.end()
@@ -160,7 +191,7 @@ func (s *Service) Stop(timeout time.Duration) {
 	for _, l := range s.links {
 		l.closeIdleConnections()
 	}
-	s.save()
+	s.handOver(timeout)
 }
 
 func (s *Service) link(region string) *link {

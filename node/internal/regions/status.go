@@ -13,6 +13,7 @@ import (
 type traffic struct {
 	sent, bytes                                  atomic.Uint64
 	applied, repeated, expired, full, unreadable atomic.Uint64
+	raised                                       atomic.Uint64 // counters, by its totals
 }
 
 func (t *traffic) countReceived(r *charges.Result) {
@@ -25,6 +26,9 @@ func (t *traffic) countReceived(r *charges.Result) {
 // Status returns the state of the node's links.
 func (s *Service) Status() *admin.Regions {
 	all := &admin.Regions{Self: s.config.Region, Differing: *s.differing.Load()}
+	if o := s.waiting.Load(); o != nil && o.isLogged {
+		all.TotalsWait = o.text
+	}
 	for _, l := range s.links {
 		all.Others = append(all.Others, l.status())
 	}
@@ -47,7 +51,7 @@ func (l *link) status() admin.Region {
 		DifferingRules: l.differingRules,
 		Received: map[string]uint64{
 			"applied": t.applied.Load(), "repeated": t.repeated.Load(), "expired": t.expired.Load(), "full": t.full.Load(),
-			"unreadable": t.unreadable.Load(),
+			"unreadable": t.unreadable.Load(), "raised": t.raised.Load(),
 		},
 	}
 	if l.queue.Dropped > 0 {
@@ -91,7 +95,8 @@ func (l *link) logChanges(now bucket.Instant) {
 	if dropped := l.dropped(); dropped > was.dropped && now >= was.nextDropWarning {
 		log.Warn("queue for a region is full", "region", l.Name, "dropped", dropped-was.dropped,
 			"longest_window", l.queue.LongestDropped.String(),
-			"hint", "that region will not count the hits of these counters; restore the link, or give the node more memory")
+			"hint", "that region will not count the hits of these counters, unless their window is 10m or longer; "+
+				"restore the link, or give the node more memory")
 		was.dropped, was.nextDropWarning = dropped, now.Add(time.Minute)
 	}
 }
@@ -101,4 +106,28 @@ func orSlow(failure error) string {
 		return "no error: the link is slow"
 	}
 	return failure.Error()
+}
+
+// An obstacle is why the totals have not been compared for some time.
+type obstacle struct {
+	text     string
+	since    time.Time
+	isLogged bool
+}
+
+// reportObstacle notes the result of an attempt to start a round. text is empty if it starts.
+func (s *Service) reportObstacle(text string) {
+	if text == "" {
+		s.waiting.Store(nil)
+		return
+	}
+	o := obstacle{text: text, since: time.Now()}
+	if before := s.waiting.Load(); before != nil {
+		o.since, o.isLogged = before.since, before.isLogged
+	}
+	if !o.isLogged && time.Since(o.since) >= obstacleLogAfter {
+		s.config.Log.Warn("regions cannot compare their quotas", "because", text, "hint", "hits that a region has missed do not count there until then")
+		o.isLogged = true
+	}
+	s.waiting.Store(&o)
 }

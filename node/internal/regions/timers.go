@@ -1,6 +1,10 @@
 package regions
 
-import "time"
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/regions/charges"
+)
 
 const (
 	// sendInterval is how often a node sends what it has admitted.
@@ -26,6 +30,18 @@ const (
 	expireInterval = 10 * time.Second
 	// compareInterval is how often a node compares its rules with those of another region.
 	compareInterval = 10 * time.Second
+	// totalsInterval is how often a node compares its totals if nothing suggests that charges were lost.
+	totalsInterval = 10 * time.Minute
+	// roundPause is the least time between two such rounds, and pollPause that between two attempts to start one.
+	roundPause, pollPause = 10 * time.Second, 2 * time.Second
+	// totalsPause follows each message with totals, so that a round takes little of the CPU.
+	totalsPause = 20 * time.Millisecond
+	// promptLag is the lag up to which a link has no backlog.
+	promptLag = 2 * time.Second
+	// settleTime is how long a hit or a refund takes to arrive over such a link, from a client's record on.
+	settleTime = promptLag + charges.RefundDelay + 2*time.Second
+	// obstacleLogAfter is how long the comparison of totals may wait before the log says why.
+	obstacleLogAfter = 30 * time.Second
 	// firstSyncTimeout is how long a starting node stays unready for regions that do not respond.
 	firstSyncTimeout = 2 * time.Second
 	// maxLag is the lag from which a region is reported as behind.

@@ -27,6 +27,7 @@ type outcome struct {
 	hasResponse  bool            // Respond was called
 	isUnreported bool            // see Call.LoseReport
 	runsAt       lifetime.Keeper // it knows that a record will follow; may be nil
+	isAnnounced  bool            // see lifetime.Record.WasAnnounced
 	id           uint64          // see lifetime.Record.ID
 
 	// These are the fields of the same names in lifetime.Record.
@@ -95,11 +96,17 @@ func (c *Call) countRunning() {
 		return
 	}
 	o.runsAt.Running(1)
-	if c.life.driver.keepers.own == nil && c.isRendered { // it may be a client, whose node cannot tell if this process dies
-		o.id = uint64(newJob())>>1 | 1
-		r.record = lifetime.Record{Scope: lifetime.Running, ID: o.id, Ending: c.Ending(), Checks: r.Checks, Decisions: r.Decisions}
-		o.runsAt.Record(&r.record)
+	if !c.isRendered || o.isAnnounced {
+		return
 	}
+	if c.life.driver.keepers.own == nil { // it may be a client, whose node cannot tell if this process dies
+		o.id = uint64(newJob())>>1 | 1
+	}
+	o.isAnnounced = true
+	r.record = lifetime.Record{
+		Scope: lifetime.Running, ID: o.id, Ending: c.Ending(), DecidedAt: c.life.triedAt, Checks: r.Checks, Decisions: r.Decisions,
+	}
+	o.runsAt.Record(&r.record)
 }
 
 // settleStatus settles what depends only on the status, and reports whether the cost is then final.
@@ -174,7 +181,7 @@ func (c *Call) record() {
 		return
 	}
 	r.recorded = recordedPlans{plans: r.added, isOneRequest: true}
-	r.record = lifetime.Record{ID: o.id, Ending: c.Ending(), Status: o.status, Routes: r}
+	r.record = lifetime.Record{ID: o.id, WasAnnounced: o.isAnnounced, Ending: c.Ending(), Status: o.status, Routes: r}
 	if c.isRendered {
 		c.setFinalCosts()
 		r.record.Scope, r.record.DecidedAt = c.scope(), c.life.triedAt

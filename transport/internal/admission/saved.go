@@ -16,10 +16,11 @@ import (
 // A SavedCall is a running call for another process: see [Call.Save] and [Driver.Resume]. It has all that
 // the settlement and the record need, and no policy. Nodes send and store it as JSON, so its names are fixed.
 type SavedCall struct {
-	Progress  machine.Progress `json:"progress"`
-	Status    int              `json:"status,omitempty"`
-	DecidedAt time.Time        `json:"decided_at"`
-	Checks    []savedCheck     `json:"checks"`
+	Progress    machine.Progress `json:"progress"`
+	Status      int              `json:"status,omitempty"`
+	DecidedAt   time.Time        `json:"decided_at"`
+	IsAnnounced bool             `json:"announced,omitempty"`
+	Checks      []savedCheck     `json:"checks"`
 	// Settlements are those that were made when the response started.
 	Settlements  []savedCheck         `json:"settlements,omitempty"`
 	Unlimited    []lifetime.Unlimited `json:"unlimited,omitempty"`
@@ -71,7 +72,7 @@ type savedReservation struct {
 func (c *Call) Save() *SavedCall {
 	o := &c.outcome
 	s := &SavedCall{
-		Progress: c.life.machine.Progress(), Status: o.status, DecidedAt: c.life.triedAt, Body: *c.Work.Body(),
+		Progress: c.life.machine.Progress(), Status: o.status, DecidedAt: c.life.triedAt, IsAnnounced: o.isAnnounced, Body: *c.Work.Body(),
 		Checks: saveChecks(c.round.Checks, c.round.Decisions), Settlements: saveChecks(o.settlements, o.settled),
 	}
 	for _, plan := range c.round.unlimited {
@@ -150,7 +151,7 @@ func (d *Driver) Restore(s *SavedCall) (c *Call, err error) {
 		r.unlimited = append(r.unlimited, unlimitedPlan{r.groups[0], s.Unlimited})
 	}
 	c.Allowed, c.isRendered = true, true
-	o.status, o.hasResponse = s.Status, s.Progress.HasResponse
+	o.status, o.hasResponse, o.isAnnounced = s.Status, s.Progress.HasResponse, s.IsAnnounced
 	l := &c.life
 	l.driver, l.subject, l.round, l.timeout = d, c, r, c.Timeout
 	l.of, l.groups, l.triedAt = r.groups[0], r.groups, s.DecidedAt

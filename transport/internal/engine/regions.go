@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
@@ -67,6 +68,28 @@ func (r *Rule) SharedLimits() (texts []string) {
 	}
 	slices.Sort(texts)
 	return texts
+}
+
+// UnsharedLimits is inspect.UnsharedLimits.
+func (p *Policy) UnsharedLimits(yield func(l bucket.Limit, onlyKey string) bool) {
+	for _, r := range p.rules {
+		limits, onlyKey := slices.Clone(r.Limits), ""
+		for _, o := range r.Overrides {
+			limits = append(limits, o.limits...)
+		}
+		if r.Quota != nil {
+			limits = append(limits, r.Quota.AtMost)
+		}
+		if r.everyoneKey() == 0 {
+			onlyKey = callers.Everyone
+		}
+		for _, l := range limits {
+			isUnshared := r.Regions == LocalRegion || (r.Fair != nil && l.CanBeFair())
+			if isUnshared && l.Unit < bucket.Places && !yield(l.Limit, onlyKey) {
+				return
+			}
+		}
+	}
 }
 
 // DescribeKeys returns the rule's keys, with all that makes one caller's key differ between regions.

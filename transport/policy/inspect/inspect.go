@@ -4,8 +4,10 @@
 package inspect
 
 import (
+	"iter"
 	"strings"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -28,6 +30,12 @@ func LocalRules(p *policy.Policy) (names []string) {
 		}
 	}
 	return names
+}
+
+// UnsharedLimits yields the limits on hits and requests that each region counts for itself. With each comes the
+// only key of its rule, or "" if there can be several.
+func UnsharedLimits(p *policy.Policy) iter.Seq2[bucket.Limit, string] {
+	return (*engine.Policy)(p).UnsharedLimits
 }
 
 // SharedRules returns the limits that joined regions count together and their keys, by POLICY/RULE.

@@ -31,7 +31,7 @@ func newRegionCompare() *cobra.Command {
 		Use:   "compare",
 		Short: "Show what differs between this region and the others",
 		Long: `Compare the hash key, the rules, the pushed policies, the overrides and the blocks with those of
-each region in --regions. It changes nothing.
+each region in --regions, and say whether the quotas have caught up. It changes nothing.
 
 Exit status:
   0  nothing differs
@@ -78,7 +78,7 @@ func writeComparisons(w io.Writer, regions []admin.RegionComparison) {
 		case len(r.Differences) > 0:
 			fmt.Fprintf(w, "%s differs\n", name)
 		default:
-			fmt.Fprintf(w, "%s has the same hash key, rules, overrides and blocks\n", name)
+			fmt.Fprintf(w, "%s has the same hash key, rules, overrides, blocks and quotas\n", name)
 		}
 		for _, text := range r.Differences {
 			fmt.Fprintf(w, "  %s\n", show.Plain(text))

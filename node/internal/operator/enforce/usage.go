@@ -22,6 +22,9 @@ func (s *Checker) Record(r *lifetime.Record) {
 	}
 	switch {
 	case r.Scope == lifetime.Running:
+		if s.regions != nil {
+			s.regions.Record(r)
+		}
 		return
 	case r.Scope == lifetime.Lost:
 		for i := range r.Checks {

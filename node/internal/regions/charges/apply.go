@@ -58,7 +58,7 @@ func Apply(n Node, b *Block, now bucket.Instant, deadline time.Time) (result Res
 			result.Expired++
 		default:
 			limits[i] = transport.Limit{Limit: c.Limit, Scope: c.Scope}
-			all.addCharge(c, limits[i:i+1], b.Sender, i)
+			all.addCharge(c, limits[i:i+1], b.Sender, b.ageOf(c), i)
 		}
 	}
 	job := table.JobInSeries(b.Stream, uint16(b.Sequence))
@@ -103,6 +103,11 @@ func (b *Block) hasExpired(c *Charge, now bucket.Instant) bool {
 	return c.Expires <= b.Sealed.Add(b.Age)
 }
 
+// ageOf returns how long ago the hits of a charge were spent, at least.
+func (b *Block) ageOf(c *Charge) time.Duration {
+	return b.Sealed.Add(b.Age).Sub(c.Expires - table.Lifetime(&c.Limit))
+}
+
 // Acknowledge applies the result of an attempt, and reports whether the block is done. If it is not,
 // the block keeps only what must be retried.
 func (b *Block) Acknowledge(r *Result) (isDone bool) {
@@ -131,6 +136,15 @@ func (b *Block) Cancel(counters map[Counter]bool) {
 	}
 }
 
+// CancelCompared empties the charges under the limits whose totals regions compare.
+func (b *Block) CancelCompared() {
+	for i := range b.Charges {
+		if c := &b.Charges[i]; table.IsCompared(c.Limit.Window, c.Limit.Algorithm) {
+			c.Hits, c.Clears = 0, false
+		}
+	}
+}
+
 // SetAge prepares a sender's block for an attempt.
 func (b *Block) SetAge(now bucket.Instant) {
 	b.Age = now.Sub(b.Sealed)
@@ -152,12 +166,12 @@ func (b *batch) add(key table.KeyHash, c transport.Check, position int) {
 }
 
 // addCharge adds the checks of a charge.
-func (b *batch) addCharge(c *Charge, limit []transport.Limit, sender uint64, position int) {
+func (b *batch) addCharge(c *Charge, limit []transport.Limit, sender uint64, age time.Duration, position int) {
 	if c.Clears {
 		limits := []transport.Limit{limit[0].WithAnyLockout()}
 		b.add(c.Key, transport.Check{Limits: limits, Op: bucket.Once, Job: c.Serial.clearJob(sender), Hits: -transport.MaxHits}, position)
 	}
-	check := transport.Check{Limits: limit, Op: bucket.Charge, Job: c.Serial.job(sender), Hits: c.Hits}
+	check := transport.Check{Limits: limit, Op: table.LateInSeries(&c.Limit, age), Job: c.Serial.job(sender), Hits: c.Hits}
 	if c.Hits < 0 {
 		check.Op = bucket.Once
 	}

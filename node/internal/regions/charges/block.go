@@ -19,7 +19,7 @@ type Charge struct {
 	Clears bool
 	// Hits are negative for a refund.
 	Hits int64
-	// Expires is when the charge no longer counts, by the sender's clock.
+	// Expires is when the charge no longer counts, by the sender's clock. That also says when its hits were spent.
 	Expires bucket.Instant
 	Serial  Serial
 }
@@ -58,6 +58,8 @@ type Block struct {
 const (
 	// MaxCharges bounds the charges of a block, so that it crosses an ocean in a few round trips.
 	MaxCharges = 4000
+	// FullBlock is the number of charges from which a block may have no room for those of another counter.
+	FullBlock = MaxCharges - maxParts
 	// format changes when a release could misread the blocks of a later one.
 	format = 1
 	// maxInstant is far beyond any clock, and far below an overflow.

@@ -35,7 +35,14 @@ func limitOf(t testing.TB, text string) transport.Limit {
 // sumOf returns hits that the key with a number has spent at an instant.
 func sumOf(key int, l *transport.Limit, hits int64, at bucket.Instant) Sum {
 	of := Counter{hasher.Key(binary.AppendVarint(nil, int64(key))), l.Scope}
-	return Sum{of, sum{limit: l.Limit, since: at, parts: [maxParts]part{{hits, expiry(&l.Limit, at)}}}}
+	return Sum{of: of, limit: l.Limit, since: at, part: part{hits, expiry(&l.Limit, at)}}
+}
+
+// chargeOf returns the charge that a queue makes of one sum.
+func chargeOf(s Sum, now bucket.Instant) Charge {
+	var b backlog
+	b.add(now, &s)
+	return b.appendCharges(nil, now, s.of)[0]
 }
 
 func newCollector() *Collector {
@@ -56,7 +63,7 @@ func TestCollectorSharesOnlyRatesAndQuotas(t *testing.T) {
 	})
 	got := map[string]int64{}
 	for _, s := range c.Drain(nil) {
-		charge, _ := s.charge(c.Clock.Now(), s.of)
+		charge := chargeOf(s, c.Clock.Now())
 		got[charge.Limit.String()] = charge.Hits
 	}
 	if want := map[string]int64{"9/1h": 3, "8/1d": 1}; !reflect.DeepEqual(got, want) {
@@ -81,18 +88,23 @@ func TestQueueKeepsWhatStillCounts(t *testing.T) {
 	for text, want := range map[string][2]int64{
 		"9000/month fixed_window":     {3600, 3600},
 		"9000/40m fixed_window":       {1200, 1200}, // the window began at 12:40
-		"60/1m":                       {59, 81},
-		"60/1m first_hit_window":      {59, 81},
-		"60/1m token_bucket burst=15": {14, 21},
+		"60/1m":                       {59, 61},
+		"60/1m first_hit_window":      {59, 61},
+		"60/1m token_bucket burst=15": {14, 16},
 	} {
 		var q Queue
 		l, now := limitOf(t, text), noon
 		for range 3600 {
-			q.Add(now, []Sum{sumOf(1, &l, 1, now)}, 10)
+			q.Add(now, []Sum{sumOf(1, &l, 1, now)}, 1<<20)
 			now = now.Add(time.Second)
 		}
-		if list, _ := q.Take(now, 10, now); len(list) != 1 || list[0].Hits < want[0] || list[0].Hits > want[1] {
-			t.Errorf("%s: Take = %+v, want one charge of %d to %d hits", text, list, want[0], want[1])
+		list, _ := q.Take(now, 1, now)
+		var hits int64
+		for _, c := range list {
+			hits += c.Hits
+		}
+		if len(list) > maxParts || hits < want[0] || hits > want[1] || q.Bytes() != 0 {
+			t.Errorf("%s: Take = %+v, want %d to %d hits", text, list, want[0], want[1])
 		}
 	}
 }
@@ -101,7 +113,7 @@ func TestFullQueueDropsShortWindowsAndSaysSo(t *testing.T) {
 	var q Queue
 	month, hour, minute := limitOf(t, "9/month fixed_window"), limitOf(t, "9/1h"), limitOf(t, "9/1m")
 	for key := range 100 {
-		q.Add(noon, []Sum{sumOf(key, &minute, 1, noon), sumOf(key, &month, 1, noon), sumOf(key, &hour, 1, noon)}, 150)
+		q.Add(noon, []Sum{sumOf(key, &minute, 1, noon), sumOf(key, &month, 1, noon), sumOf(key, &hour, 1, noon)}, 150*(BacklogBytes+partBytes))
 	}
 	if q.Len() != 150 || q.Dropped != 150 || q.LongestDropped != hour.Window {
 		t.Errorf("the queue has %d sums, and has dropped %d up to %v; want 150, 150 and 1h", q.Len(), q.Dropped, q.LongestDropped)
@@ -117,7 +129,7 @@ func TestFullQueueDropsShortWindowsAndSaysSo(t *testing.T) {
 func TestRefundWaits(t *testing.T) {
 	var q Queue
 	l := limitOf(t, "9/1h")
-	q.Add(noon, []Sum{sumOf(1, &l, -2, noon)}, 10)
+	q.Add(noon, []Sum{sumOf(1, &l, -2, noon)}, 1<<20)
 	if list, _ := q.Take(noon, 10, noon-1); len(list) != 0 {
 		t.Errorf("Take before its time = %+v, want nothing", list)
 	}
@@ -126,22 +138,26 @@ func TestRefundWaits(t *testing.T) {
 	}
 }
 
-func TestSumBytesCoverTheHeap(t *testing.T) {
-	heap := func() int64 {
+func TestQueueBytesCoverTheHeap(t *testing.T) {
+	heap := func() int {
 		var m runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
+		return int(m.HeapAlloc)
 	}
-	var q Queue
-	l, before := limitOf(t, "9/1h"), heap()
-	for key := range 60_000 { // just after the map has grown
-		q.Add(noon, []Sum{sumOf(key, &l, 1, noon)}, 1<<20)
+	for _, parts := range []int{1, 17} { // just after their slice has grown
+		var q Queue
+		l, before := limitOf(t, "9/1h"), heap()
+		for part := range parts {
+			at := noon.Add(time.Duration(part) * 2 * time.Minute)
+			for key := range 15_000 { // just after the map has grown
+				q.Add(at, []Sum{sumOf(key, &l, 1, at)}, 1<<30)
+			}
+		}
+		if got := heap() - before; got > q.Bytes() {
+			t.Errorf("counters with %d parts take %d bytes, want at most Bytes = %d", parts, got, q.Bytes())
+		}
 	}
-	if each := (heap() - before) / int64(q.Len()); each > SumBytes {
-		t.Errorf("a sum takes %d bytes, want at most SumBytes = %d", each, SumBytes)
-	}
-	runtime.KeepAlive(&q)
 }
 
 func sampleBlock(t testing.TB) *Block {
@@ -149,7 +165,11 @@ func sampleBlock(t testing.TB) *Block {
 	for i, text := range []string{"9/1h", "9/1h", "9/month fixed_window time_zone=Asia/Tokyo renews_on=7", "9/1s token_bucket burst=2"} {
 		l := limitOf(t, text)
 		s := sumOf(i, &l, int64(100*i-1), noon)
-		c, _ := s.charge(noon, s.of)
+		c := chargeOf(s, noon)
+		if lifetime := table.Lifetime(&l.Limit); l.Algorithm != bucket.FixedWindow { // as the recorded release has rounded
+			step := lifetime/3 + 1
+			c.Expires = (noon + lifetime + step - 1) / step * step
+		}
 		b.Charges = append(b.Charges, c)
 	}
 	distinct := limitOf(t, "9/1h distinct lockout=1h")
@@ -188,7 +208,7 @@ func TestBytesOfACharge(t *testing.T) {
 		b := new(Block)
 		for key := range 1000 {
 			s := sumOf(key, &l, hits, noon)
-			c, _ := s.charge(noon, s.of)
+			c := chargeOf(s, noon)
 			b.Charges = append(b.Charges, c)
 		}
 		if got := len(b.Encode()) / 1000; got != want {
@@ -227,7 +247,7 @@ func (n *tableNode) CheckHashed(r *transport.Request, keys []table.KeyHash) {
 		limits := []table.LimitRequest{{ID: keys[i].ID(l.Window, l.Scope), Limit: l.Limit, Calendar: l.CalendarAt(n.now)}}
 		job := table.Job{Op: c.Op, ID: c.Job}
 		if job.ID != 0 {
-			job.Op = table.InSeries
+			job.Op = max(job.Op, table.InSeries)
 		}
 		if err := n.partitionOf(keys[i]).Do(n.now, limits, job, c.Hits, &d.Outcome); err != nil {
 			n.t.Fatalf("the table rejects %+v: %v", c, err)
@@ -248,7 +268,7 @@ func TestApplyCountsOnce(t *testing.T) {
 	b := &Block{Stream: 1, Sequence: 1, Sealed: noon}
 	for key := range 2 {
 		s := sumOf(key, &l, 20, noon)
-		c, _ := s.charge(noon, s.of)
+		c := chargeOf(s, noon)
 		b.Charges = append(b.Charges, c)
 	}
 	NewNumbering(2).Assign(b)
@@ -281,7 +301,7 @@ func TestApplyCountsOnce(t *testing.T) {
 func TestBlocksInAnyOrderCountOnce(t *testing.T) {
 	n, l, numbering := newTableNode(t), limitOf(t, "9/1d"), NewNumbering(1)
 	random := rand.New(rand.NewPCG(1, 2))
-	chargeOf := func(scope int) Charge {
+	emptyCharge := func(scope int) Charge {
 		return Charge{Counter: Counter{hasher.Key([]byte("k")), uint64(scope)}, Limit: l.Limit, Expires: expiry(&l.Limit, noon)}
 	}
 	var streams [6]Block
@@ -293,7 +313,7 @@ func TestBlocksInAnyOrderCountOnce(t *testing.T) {
 		case b.Charges == nil:
 			b.Stream, b.Sealed = uint64(i+1)<<20, noon
 			for scope := range 1 + random.IntN(len(want)) {
-				c := chargeOf(scope)
+				c := emptyCharge(scope)
 				c.Hits = 1
 				b.Charges = append(b.Charges, c)
 				want[scope]++
@@ -317,7 +337,7 @@ func TestBlocksInAnyOrderCountOnce(t *testing.T) {
 		Apply(n, &streams[i], noon, time.Time{})
 	}
 	for scope := range want {
-		if got := n.spent(new(chargeOf(scope))); got != want[scope] {
+		if got := n.spent(new(emptyCharge(scope))); got != want[scope] {
 			t.Errorf("counter %d is %d, want %d", scope, got, want[scope])
 		}
 	}
@@ -358,7 +378,7 @@ func TestManyKeysLeaveOneMarkInEachPartition(t *testing.T) {
 		b.Charges = nil
 		for i := range MaxCharges {
 			s := sumOf((first+i)%keys, &l, 1, noon)
-			c, _ := s.charge(noon, s.of)
+			c := chargeOf(s, noon)
 			b.Charges = append(b.Charges, c)
 		}
 		numbering.Assign(b)
@@ -374,10 +394,115 @@ func TestManyKeysLeaveOneMarkInEachPartition(t *testing.T) {
 func TestApplyDropsAWindowThatHasEnded(t *testing.T) {
 	n, l := newTableNode(t), limitOf(t, "9/1h fixed_window")
 	s := sumOf(1, &l, 5, noon-1)
-	c, _ := s.charge(noon-1, s.of)
+	c := chargeOf(s, noon-1)
 	if r := Apply(n, &Block{Sealed: noon - 1, Charges: []Charge{c}}, noon, time.Time{}); r.Expired != 1 || n.spent(&c) != 0 {
 		t.Errorf("Apply = %+v, and the next hour has %d hits; want one expired charge and none", r, n.spent(&c))
 	}
+}
+
+// One region has a caller at 80 % of its limit, and the other gets the charges of the last 20 s at once.
+func TestLateHitsCountFromWhenTheyWereSpent(t *testing.T) {
+	for _, text := range []string{"200/10s", "10/10s", "20/1s token_bucket burst=200", "200/10s first_hit_window"} {
+		var q Queue
+		origin, other, l := newTableNode(t), newTableNode(t), limitOf(t, text)
+		pause := l.Window.Longest() * 10 / 8 / time.Duration(l.Count)
+		hit := func(n *tableNode) *Charge {
+			b := &Block{Stream: rand.Uint64(), Sealed: n.now, Charges: []Charge{chargeOf(sumOf(1, &l, 1, n.now), n.now)}}
+			NewNumbering(rand.Uint64()).Assign(b)
+			Apply(n, b, n.now, time.Time{})
+			n.now = n.now.Add(pause)
+			return &b.Charges[0]
+		}
+		for origin.now < noon.Add(20*time.Second) {
+			q.Add(origin.now, []Sum{sumOf(1, &l, 1, origin.now)}, 1<<20)
+			hit(origin)
+		}
+		other.now = origin.now
+		b := &Block{Stream: 1, Sealed: other.now}
+		b.Charges, _ = q.Take(other.now, 1, other.now)
+		NewNumbering(1).Assign(b)
+		Apply(other, b, other.now, time.Time{})
+		if got, want := other.spent(&b.Charges[0]), origin.spent(&b.Charges[0]); got+1 < want && l.Algorithm != bucket.FirstHitWindow {
+			t.Errorf("%s: the other region counts %d hits, want at least the %d of their own", text, got, want)
+		}
+		for other.now < noon.Add(40*time.Second) {
+			if got := other.spent(hit(other)); got > uint64(l.Most())*9/10 {
+				t.Fatalf("%s: %v after the cut, the counter is %d; want about 80 %% of the limit", text, other.now.Sub(origin.now), got)
+			}
+		}
+	}
+}
+
+func TestAKnownCostIsChargedWhenItsRequestStarts(t *testing.T) {
+	limits := []transport.Limit{limitOf(t, "90/1h"), limitOf(t, "8/1d requests")}
+	for name, test := range map[string]struct {
+		op         bucket.Op
+		refundable bucket.Refundable
+		ending     lifetime.Ending
+		costs      []int64
+		// The hits and the requests that are charged at the start, and at the end.
+		atStart, atEnd [2]int64
+	}{
+		"a fixed cost":     {op: bucket.Ask, ending: lifetime.Answered, atStart: [2]int64{5, 1}},
+		"with a slot":      {bucket.Reserve, bucket.RefundableNothing, lifetime.Answered, []int64{5}, [2]int64{5, 1}, [2]int64{}},
+		"an estimate":      {bucket.Reserve, bucket.RefundableHits, lifetime.Answered, []int64{9}, [2]int64{0, 1}, [2]int64{9, 0}},
+		"by its outcome":   {bucket.Reserve, bucket.RefundableAll, lifetime.Answered, []int64{5}, [2]int64{}, [2]int64{5, 1}},
+		"a free outcome":   {bucket.Reserve, bucket.RefundableAll, lifetime.Answered, []int64{0}, [2]int64{}, [2]int64{}},
+		"no backend":       {bucket.Ask, 0, lifetime.NotForwarded, []int64{0}, [2]int64{5, 1}, [2]int64{-5, -1}},
+		"an estimate lost": {bucket.Reserve, bucket.RefundableHits, lifetime.NotForwarded, []int64{0}, [2]int64{0, 1}, [2]int64{0, -1}},
+	} {
+		c := newCollector()
+		collect := func(r lifetime.Record) (got [2]int64) {
+			r.Checks = []transport.Check{{Key: []byte("k"), Limits: limits, Hits: 5, Op: test.op, Refundable: test.refundable}}
+			r.Decisions = []transport.Decision{{Outcome: bucket.Outcome{Allowed: true}}}
+			c.Record(&r)
+			for _, s := range c.Drain(nil) {
+				got[slices.IndexFunc(limits, func(l transport.Limit) bool { return l.Scope == s.of.Scope })] += s.hits
+			}
+			return got
+		}
+		atStart := collect(lifetime.Record{Scope: lifetime.Running})
+		again := collect(lifetime.Record{Scope: lifetime.Running, WasAnnounced: true})
+		atEnd := collect(lifetime.Record{Ending: test.ending, Costs: test.costs, WasAnnounced: true})
+		if atStart != test.atStart || again != [2]int64{} || atEnd != test.atEnd {
+			t.Errorf("%s: the charges are %v, %v and %v; want %v, none and %v", name, atStart, again, atEnd, test.atStart, test.atEnd)
+		}
+	}
+}
+
+func sampleTotals() []table.Total {
+	id := func(w bucket.Window) table.ID { return hasher.Key([]byte("k")).ID(w, 1) }
+	return []table.Total{
+		{ID: id(bucket.Month), Algorithm: bucket.FixedWindow, Hits: 200, Had: 3, Left: time.Hour, IsInZone: true, ResetAgo: time.Minute},
+		{ID: id(3_600_000), Count: 255, Hits: 7, Parts: []table.AgedHits{{Age: time.Second, Hits: 3}, {Age: time.Minute, Hits: 4}}},
+		{ID: id(3_600_000), Algorithm: bucket.TokenBucket, Count: 100, Hits: 50},
+	}
+}
+
+func TestRecordedTotals(t *testing.T) {
+	want := sampleTotals()
+	wiretest.Bytes(t, "totals.bin", EncodeTotals(want))
+	if got, err := DecodeTotals(EncodeTotals(want)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("DecodeTotals = %+v, %v; want %+v", got, err, want)
+	}
+}
+
+// Whatever a total has made of a counter, its replica accepts.
+func FuzzTotals(f *testing.F) {
+	f.Add(EncodeTotals(sampleTotals()))
+	f.Fuzz(func(t *testing.T, message []byte) {
+		totals, _ := DecodeTotals(message)
+		own := table.NewTable(table.Config{Partitions: 1})
+		own.Partition(0).SetGeneration(table.GenerationName{Epoch: 1, StartID: 1})
+		own.Partition(0).SetState(table.Open, 1)
+		for i := range totals {
+			own.CompareTotal(noon, &totals[i], true)
+		}
+		x := own.Partition(0).ExportAll(noon, true)
+		if err := table.NewTable(table.Config{Partitions: 1}).Partition(0).PrepareInto(new(table.Prepared), noon, x); err != nil {
+			t.Errorf("after the totals %+v, the replica says: %v", totals, err)
+		}
+	})
 }
 
 // Whatever is decoded, the table accepts.

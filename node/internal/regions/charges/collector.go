@@ -19,6 +19,9 @@ type Collector struct {
 	// IsLocal reports whether a rule has `regions: local`.
 	IsLocal func(policy, rule string) bool
 
+	// Unshared has the counters that the node has seen, and that no other region must count.
+	Unshared Unshared
+
 	shards  [shards]shard
 	dropped atomic.Uint64
 }
@@ -34,18 +37,15 @@ const (
 
 type shard struct {
 	mu    sync.Mutex
-	index map[Counter]int32 // into sums
-	sums  []Sum
+	index map[Counter]int32 // of each counter's latest sum
+	sums  []Sum             // in the order of their first hits
 }
 
-// A Sum is what has happened to one counter between two calls of [Collector.Drain].
-type Sum struct {
-	of Counter
-	sum
-}
-
-// Record collects the final costs of a record.
+// Record collects the costs of a record that are final.
 func (c *Collector) Record(r *lifetime.Record) {
+	if r.Scope == lifetime.Running && r.WasAnnounced {
+		return // its client has moved to this node
+	}
 	for i := range r.Checks {
 		check, d := &r.Checks[i], &r.Decisions[i]
 		switch {
@@ -88,23 +88,42 @@ type amount struct {
 	clears         bool
 }
 
+// knownAmount returns what an allowed check costs, whatever the response to its request.
+func knownAmount(check *transport.Check) amount {
+	switch {
+	case check.Op != bucket.Reserve || check.Refundable == bucket.RefundableNothing:
+		return amount{hits: check.Hits, requests: 1}
+	case check.Refundable == bucket.RefundableHits:
+		return amount{requests: 1}
+	}
+	return amount{}
+}
+
 // collectRequest collects one check of an allowed request. As at its holder, what was reserved counts
 // from the decision, and a cost above that from now.
 func (c *Collector) collectRequest(r *lifetime.Record, i int) {
 	check, d, cost := &r.Checks[i], &r.Decisions[i], r.Hits(i)
 	reserved := amount{hits: min(cost, check.Hits), requests: 1}
 	switch {
+	case r.Scope == lifetime.Running:
+		reserved = knownAmount(check)
+		cost = reserved.hits
 	case len(r.Costs) == 0 && check.Op == bucket.Reserve && check.Refundable != bucket.RefundableNothing:
 		reserved.hits, cost = 0, 0 // a direct reservation, whose settlement has the final cost
 	case len(r.Costs) > 0 && cost == 0 && !r.CountsAsRequest(i):
-		return
+		reserved.requests = 0
+	}
+	surplus := amount{hits: cost - reserved.hits}
+	if r.WasAnnounced { // the result is a refund if the request has reached no backend
+		sent := knownAmount(check)
+		reserved = amount{hits: reserved.hits - sent.hits, requests: reserved.requests - sent.requests}
 	}
 	var decidedAt bucket.Instant
-	if !r.DecidedAt.IsZero() {
+	if !r.DecidedAt.IsZero() && reserved != (amount{}) {
 		decidedAt = c.Clock.At(r.DecidedAt)
 	}
 	c.collect(check, d, reserved, decidedAt)
-	c.collect(check, d, amount{hits: cost - reserved.hits}, 0)
+	c.collect(check, d, surplus, 0)
 }
 
 // settledCost returns the final cost of a direct reservation, or 0 if its settlement has found none.
@@ -148,47 +167,45 @@ func (c *Collector) collect(check *transport.Check, d *transport.Decision, a amo
 			hits = a.requests
 		}
 		wouldDeny := d.Shadowed&(1<<i) != 0 // a shadow limit then spends nothing
-		if (hits == 0 && !a.clears) || wouldDeny || !c.isShared(check, l) {
+		switch {
+		case (hits == 0 && !a.clears) || wouldDeny || l.Unit >= bucket.Places: // a slot or a distinct value is no number of hits
+			continue
+		case (check.Tenant != nil && l.CanBeFair()) || c.IsLocal(l.Policy, l.Rule): // nor is a tenant's share
+			c.Unshared.Add(Class{l.Window, l.Algorithm, key.Key})
 			continue
 		}
-		switch to := s.find(Counter{key, l.Scope}, l, now); {
-		case to == nil:
-			c.dropped.Add(1)
+		change := Sum{of: Counter{key, l.Scope}, limit: l.Limit, since: now}
+		change.limit.Unit, change.limit.Lockout = bucket.Hits, bucket.Lockout{} // the scope still names the counter
+		switch {
 		case a.clears:
-			to.clear(now.Add(ClearLife))
+			change.clearsUntil = now.Add(ClearLife)
 		case hits < 0:
-			to.add(now, part{hits, refundExpiry(&l.Limit, at)})
+			change.part = part{hits, refundExpiry(&l.Limit, at)}
 		default:
-			to.add(now, part{hits, expiry(&l.Limit, at)})
+			change.part = part{hits, expiry(&l.Limit, at)}
+		}
+		if !s.add(&change) {
+			c.dropped.Add(1)
 		}
 	}
 }
 
-// isShared reports whether all regions count a limit together. A slot, a distinct value and a tenant's
-// share are not a number of hits.
-func (c *Collector) isShared(check *transport.Check, l *transport.Limit) bool {
-	isFair := check.Tenant != nil && l.CanBeFair()
-	return (l.Unit == bucket.Hits || l.Unit == bucket.Requests) && !isFair && !c.IsLocal(l.Policy, l.Rule)
-}
-
-// find returns the sum of a counter, or nil if the shard is full.
-func (s *shard) find(of Counter, l *transport.Limit, now bucket.Instant) *sum {
-	i, found := s.index[of]
-	if !found {
-		if len(s.sums) >= maxShardSums {
-			return nil
-		}
-		if s.index == nil {
-			s.index = map[Counter]int32{}
-		}
-		i = int32(len(s.sums))
-		s.index[of] = i
-		s.sums = append(s.sums, Sum{of, sum{since: now}})
+// add adds a change to the latest sum of its counter, or starts another. It returns false if the shard is full.
+func (s *shard) add(change *Sum) bool {
+	if i, found := s.index[change.of]; found && change.clearsUntil == 0 && s.sums[i].expires == change.expires {
+		s.sums[i].hits += change.hits
+		s.sums[i].limit = change.limit
+		return true
 	}
-	to := &s.sums[i].sum
-	to.limit = l.Limit
-	to.limit.Unit, to.limit.Lockout = bucket.Hits, bucket.Lockout{} // the scope still names the counter
-	return to
+	if len(s.sums) >= maxShardSums {
+		return false
+	}
+	if s.index == nil {
+		s.index = map[Counter]int32{}
+	}
+	s.index[change.of] = int32(len(s.sums))
+	s.sums = append(s.sums, *change)
+	return true
 }
 
 // Drain appends what was collected since the last call.

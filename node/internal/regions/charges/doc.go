@@ -5,10 +5,10 @@
 //
 // # What is charged
 //
-// A request is charged when its record is made, with its final cost. A direct check is charged when
-// it is allowed, and a direct reservation when it is settled. Only a direct refund is negative: clients
-// roll back that way. It waits for a second, so that it does not overtake the hits, which another node
-// may send.
+// A cost is charged as soon as it is known: when its request starts to run, or else when its record is
+// made. A direct check is charged when it is allowed, and a direct reservation when it is settled. A direct
+// refund is negative, and so is a request that has reached no backend. That waits for a second, so that it
+// does not overtake the hits, which another node may send.
 //
 // # Applying a block once
 //
@@ -23,7 +23,11 @@
 //
 // # Late hits
 //
-// A counter cannot spend in the past, so hits count from their arrival. Those that no longer count
-// in their own region are dropped. An aligned window is therefore exact after any delay, and a
-// sliding window errs toward denying.
+// A charge says when its hits expire, and so when they were spent. They count from then, and are dropped
+// if they no longer count in their own region. A counter that waits in a queue has a charge for each
+// fortieth of its window.
+//
+// # Lost charges
+//
+// Regions also compare the totals of long windows, which totals.go encodes. Package regions decides when.
 package charges

@@ -5,34 +5,37 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// A Queue has the charges for one region that are yet to be sent, as one sum for each counter. Long
+// A Queue has the charges for one region that are yet to be sent, as one backlog for each counter. Long
 // windows are sent first and dropped last, because they are wrong for longest. The zero Queue is
 // empty. It is not safe for concurrent use.
 type Queue struct {
-	// classes has the sums by the length of their window. Each class doubles it.
-	classes [classes]map[Counter]*sum
-	// Dropped counts the sums that did not fit, and LongestDropped is the longest of their windows.
+	// classes has the backlogs by the length of their window. Each class doubles it.
+	classes [classes]map[Counter]*backlog
+	parts   int // of all backlogs
+	// Dropped counts the backlogs that did not fit, and LongestDropped is the longest of their windows.
 	Dropped        uint64
 	LongestDropped bucket.Window
-	// Expired counts the sums of which nothing counted any more when their turn came.
+	// Expired counts the backlogs of which nothing counted any more when their turn came.
 	Expired uint64
 }
 
 const (
 	classes = 37 // a bucket.Window has 36 bits
-	// SumBytes is the memory of one sum in a Queue. TestSumBytesCoverTheHeap verifies it.
-	SumBytes = 200
+	// BacklogBytes is the memory of one counter in a Queue, and partBytes that of each of its parts.
+	// TestQueueBytesCoverTheHeap verifies them.
+	BacklogBytes, partBytes = 170, 32
 	// RefundDelay is how long a refund waits for the hits that it refunds.
 	RefundDelay = time.Second
 )
 
-func (q *Queue) classOf(l *bucket.Limit) *map[Counter]*sum {
+func (q *Queue) classOf(l *bucket.Limit) *map[Counter]*backlog {
 	return &q.classes[bits.Len64(uint64(l.Window))]
 }
 
-// Len returns the number of sums.
+// Len returns the number of counters.
 func (q *Queue) Len() (n int) {
 	for _, class := range q.classes {
 		n += len(class)
@@ -40,89 +43,89 @@ func (q *Queue) Len() (n int) {
 	return n
 }
 
-// Add adds sums, and then drops those with the shortest windows until at most capacity remain.
-func (q *Queue) Add(now bucket.Instant, sums []Sum, capacity int) {
+// Bytes returns the memory of the queue.
+func (q *Queue) Bytes() int { return q.Len()*BacklogBytes + q.parts*partBytes }
+
+// Add adds sums, and then drops the counters with the shortest windows until the queue takes at most so many bytes.
+func (q *Queue) Add(now bucket.Instant, sums []Sum, maxBytes int) {
 	for i := range sums {
 		s := &sums[i]
 		class := q.classOf(&s.limit)
-		if have := (*class)[s.of]; have != nil {
-			have.merge(now, &s.sum)
-			continue
-		}
 		if *class == nil {
-			*class = map[Counter]*sum{}
+			*class = map[Counter]*backlog{}
 		}
-		(*class)[s.of] = new(s.sum)
+		b := (*class)[s.of]
+		if b == nil {
+			b = &backlog{since: s.since}
+			(*class)[s.of] = b
+		}
+		q.parts -= len(b.parts)
+		b.add(now, s)
+		q.parts += len(b.parts)
 	}
-	q.shrink(now, q.Len()-capacity)
+	q.shrink(now, q.Bytes()-maxBytes)
 }
 
 func (q *Queue) shrink(now bucket.Instant, excess int) {
 	for i := 0; i < classes && excess > 0; i++ {
-		for of, s := range q.classes[i] {
-			if _, counts := s.charge(now, of); counts {
-				q.Dropped++
-				q.LongestDropped = max(q.LongestDropped, s.limit.Window)
-			} else {
+		for of, b := range q.classes[i] {
+			if b.hasExpired(now) {
 				q.Expired++
+			} else {
+				q.Dropped++
+				q.LongestDropped = max(q.LongestDropped, b.limit.Window)
 			}
 			q.remove(i, of)
-			if excess--; excess == 0 {
+			excess -= BacklogBytes + len(b.parts)*partBytes
+			if excess <= 0 {
 				break
 			}
 		}
 	}
 }
 
-// remove deletes a sum. It drops an empty class, because a map never returns its memory.
+// remove deletes a backlog. It drops an empty class, because a map never returns its memory.
 func (q *Queue) remove(class int, of Counter) {
+	if b := q.classes[class][of]; b != nil {
+		q.parts -= len(b.parts)
+	}
 	delete(q.classes[class], of)
 	if len(q.classes[class]) == 0 {
 		q.classes[class] = nil
 	}
 }
 
-// Take removes up to n charges, and returns them with the time of the oldest. It leaves the refunds
-// that were made after refundsUpTo.
+// Take removes counters until it has at least n charges, and returns those with the time of the oldest. It
+// leaves the refunds that were made after refundsUpTo.
 func (q *Queue) Take(now bucket.Instant, n int, refundsUpTo bucket.Instant) (list []Charge, oldest bucket.Instant) {
 	oldest = now
 	for i := classes - 1; i >= 0; i-- {
-		for of, s := range q.classes[i] {
-			if len(list) == n {
+		for of, b := range q.classes[i] {
+			if len(list) >= n {
 				return list, oldest
 			}
-			c, counts := s.charge(now, of)
-			switch {
-			case !counts && s.hasExpired(now):
+			longer := b.appendCharges(list, now, of)
+			switch added := longer[len(list):]; {
+			case b.hasExpired(now):
 				q.Expired++
-			case !counts: // its refunds have canceled its hits
-			case c.isRefund() && s.since > refundsUpTo:
+			case len(added) == 0: // its refunds have canceled its hits
+			case !added[0].isRefund():
+				oldest = min(oldest, b.since)
+			case b.since > refundsUpTo:
 				continue
-			case c.isRefund():
-				list = append(list, c)
-			default:
-				list, oldest = append(list, c), min(oldest, s.since)
 			}
+			list = longer
 			q.remove(i, of)
 		}
 	}
 	return list, oldest
 }
 
-func (s *sum) hasExpired(now bucket.Instant) bool {
-	for _, p := range s.parts {
-		if p.expires > now {
-			return false
-		}
-	}
-	return true
-}
-
-// Expire removes the sums of which nothing counts any more. It reads the whole queue.
+// Expire removes the counters of which nothing counts any more. It reads the whole queue.
 func (q *Queue) Expire(now bucket.Instant) {
 	for i := range q.classes {
-		for of, s := range q.classes[i] {
-			if s.hasExpired(now) && s.clearsUntil <= now {
+		for of, b := range q.classes[i] {
+			if b.hasExpired(now) {
 				q.Expired++
 				q.remove(i, of)
 			}
@@ -133,13 +136,26 @@ func (q *Queue) Expire(now bucket.Instant) {
 // Remove drops what is queued for the counter of a charge, because an operator has reset it.
 func (q *Queue) Remove(c *Charge) { q.remove(bits.Len64(uint64(c.Limit.Window)), c.Counter) }
 
+// RemoveCompared drops the counters whose totals regions compare.
+func (q *Queue) RemoveCompared() {
+	for i := range q.classes {
+		for of, b := range q.classes[i] {
+			if table.IsCompared(b.limit.Window, b.limit.Algorithm) {
+				q.remove(i, of)
+			}
+		}
+	}
+}
+
 // SumsOf is the reverse of [Queue.Take], for charges that were taken at an instant.
-func SumsOf(list []Charge, at bucket.Instant) []Sum {
-	sums := make([]Sum, len(list))
-	for i, c := range list {
-		sums[i] = Sum{c.Counter, sum{limit: c.Limit, since: at, parts: [maxParts]part{{c.Hits, c.Expires}}}}
+func SumsOf(list []Charge, at bucket.Instant) (sums []Sum) {
+	for _, c := range list {
+		s := Sum{of: c.Counter, limit: c.Limit, since: at, part: part{c.Hits, c.Expires}}
 		if c.Clears {
-			sums[i].clearsUntil = at.Add(ClearLife)
+			s.clearsUntil = at.Add(ClearLife)
+		}
+		if !c.isEmpty() {
+			sums = append(sums, s)
 		}
 	}
 	return sums

@@ -1,6 +1,8 @@
 package charges
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -13,14 +15,14 @@ type Counter struct {
 	Scope uint64 // see bucket.Limit.Scope
 }
 
-// A sum is what has happened to one counter and is yet to be sent.
-type sum struct {
+// A Sum is a change of one counter between two calls of [Collector.Drain].
+type Sum struct {
+	of    Counter
 	limit bucket.Limit // the latest one
-	// parts keeps old hits apart from new ones, so that a sum that waits loses those that expire.
-	parts [maxParts]part
+	part
 	// since is when the oldest of this happened.
 	since bucket.Instant
-	// clearsUntil, unless it is 0, says that the counter was reset before the parts were spent. After
+	// clearsUntil, unless it is 0, says that the counter was reset before the hits were spent. After
 	// that instant, the reset is not sent.
 	clearsUntil bucket.Instant
 }
@@ -31,27 +33,36 @@ type part struct {
 	expires bucket.Instant
 }
 
+// A backlog is all sums of one counter that are yet to be sent. Its fields are those of a Sum.
+type backlog struct {
+	limit              bucket.Limit
+	parts              []part // by their expiry
+	since, clearsUntil bucket.Instant
+}
+
 const (
 	// maxParts is the most parts that can count at once, given how expiry rounds.
-	maxParts = 4
+	maxParts = table.LateChargeSteps + 2
 	// ClearLife is how long a caller's reset is worth sending, such as that of a successful login. Later it
 	// would remove what the other region has admitted since.
 	ClearLife = 5 * time.Second
-	// minRefillTime is how long the hits of a token bucket are worth sending, at least. A small bucket
-	// refills faster than hits travel, and each region would otherwise grant the whole rate.
-	minRefillTime = bucket.Instant(time.Second / time.Microsecond)
+	// promptAge is the age up to which the hits of a counter travel as one charge.
+	promptAge = bucket.Instant(250 * time.Millisecond / time.Microsecond)
+	// maxRefund is the largest refund that is not a reset.
+	maxRefund = bucket.MaxHits - 1
 )
 
 // expiry returns when hits that were spent at an instant no longer count. Unless the window is
-// aligned, it rounds up to a third of their lifetime.
+// aligned, it rounds up to a whole expiryStep.
 func expiry(l *bucket.Limit, at bucket.Instant) bucket.Instant {
 	if l.Algorithm == bucket.FixedWindow {
 		window := table.LimitRequest{ID: table.KeyHash{}.ID(l.Window, 0), Calendar: l.CalendarAt(at)}
 		_, end := window.Bounds(at)
 		return end
 	}
-	step := expiryStep(l)
-	return (at + lifetimeOf(l) + step - 1) / step * step
+	lifetime := table.Lifetime(l)
+	step := expiryStep(lifetime)
+	return (at + lifetime + step - 1) / step * step
 }
 
 // refundExpiry is like expiry, but rounds down. A refund that outlived its hits would remove others.
@@ -59,73 +70,67 @@ func refundExpiry(l *bucket.Limit, at bucket.Instant) bucket.Instant {
 	if l.Algorithm == bucket.FixedWindow {
 		return expiry(l, at)
 	}
-	return expiry(l, at) - expiryStep(l)
+	return expiry(l, at) - expiryStep(table.Lifetime(l))
 }
 
-func expiryStep(l *bucket.Limit) bucket.Instant { return lifetimeOf(l)/(maxParts-1) + 1 }
+// expiryStep is coarser for short windows, so that a busy counter still has few sums between two messages.
+func expiryStep(lifetime bucket.Instant) bucket.Instant {
+	return max(lifetime/table.LateChargeSteps, min(lifetime/3, promptAge)) + 1
+}
 
-// lifetimeOf returns for how long a hit can count under a limit.
-func lifetimeOf(l *bucket.Limit) bucket.Instant {
-	if l.Algorithm != bucket.TokenBucket {
-		return l.Window.Micros()
+// add adds what has happened since the backlog's latest sum.
+func (b *backlog) add(now bucket.Instant, s *Sum) {
+	b.limit = s.limit
+	if s.clearsUntil != 0 { // a reset cancels the hits before it
+		b.parts, b.clearsUntil = b.parts[:0], s.clearsUntil
 	}
-	refill := float64(l.Window.Micros()) * float64(l.Burst) / float64(l.Count)
-	return max(bucket.Instant(min(refill, float64(bucket.MaxWindow.Micros()))), minRefillTime)
+	b.parts = slices.DeleteFunc(b.parts, func(p part) bool { return p.expires <= now })
+	i, found := slices.BinarySearchFunc(b.parts, s.expires, func(p part, t bucket.Instant) int { return cmp.Compare(p.expires, t) })
+	switch {
+	case s.hits == 0 || s.expires <= now:
+	case found || len(b.parts) == maxParts: // only a changed limit makes so many
+		p := &b.parts[min(i, len(b.parts)-1)]
+		*p = part{p.hits + s.hits, max(p.expires, s.expires)}
+	default:
+		b.parts = slices.Insert(b.parts, i, s.part)
+	}
 }
 
-// add adds hits to the part that expires with them. Otherwise they replace the part that expires
-// first, which has expired unless the limit has changed.
-func (s *sum) add(now bucket.Instant, p part) {
-	first := &s.parts[0]
-	for i := range s.parts {
-		switch have := &s.parts[i]; {
-		case have.expires == p.expires:
-			have.hits += p.hits
-			return
-		case have.expires < first.expires:
-			first = have
+func (b *backlog) hasExpired(now bucket.Instant) bool {
+	return b.clearsUntil <= now && (len(b.parts) == 0 || b.parts[len(b.parts)-1].expires <= now)
+}
+
+// appendCharges appends what still counts of the backlog, oldest first. Its refunds cancel its oldest hits,
+// as they would at the receiver. The rest of them is one charge.
+func (b *backlog) appendCharges(to []Charge, now bucket.Instant, of Counter) []Charge {
+	first, refund := len(to), Charge{Counter: of, Limit: b.limit}
+	for _, p := range b.parts {
+		if p.hits < 0 && p.expires > now {
+			refund.Hits, refund.Expires = refund.Hits+p.hits, p.expires
 		}
 	}
-	if first.expires > now {
-		p = part{p.hits + first.hits, max(p.expires, first.expires)}
-	}
-	*first = p
-}
-
-// clear records a reset, which cancels the hits before it.
-func (s *sum) clear(until bucket.Instant) {
-	s.parts = [maxParts]part{}
-	s.clearsUntil = until
-}
-
-// merge adds what has happened since s.
-func (s *sum) merge(now bucket.Instant, later *sum) {
-	s.limit = later.limit
-	if later.clearsUntil != 0 {
-		s.clear(later.clearsUntil)
-	}
-	for _, p := range later.parts {
-		if p.hits != 0 && p.expires > now {
-			s.add(now, p)
+	promptFrom := now - promptAge + table.Lifetime(&b.limit)
+	for _, p := range b.parts {
+		if p.hits <= 0 || p.expires <= now {
+			continue
+		}
+		canceled := min(p.hits, -refund.Hits)
+		refund.Hits, p.hits = refund.Hits+canceled, p.hits-canceled
+		switch last := len(to) - 1; {
+		case p.hits == 0:
+		case last >= first && to[last].Expires >= promptFrom:
+			to[last].Hits, to[last].Expires = min(to[last].Hits+p.hits, bucket.MaxHits), p.expires
+		default:
+			to = append(to, Charge{Counter: of, Limit: b.limit, Hits: min(p.hits, bucket.MaxHits), Expires: p.expires})
 		}
 	}
-}
-
-// charge returns what still counts of the sum. ok is false if nothing does.
-func (s *sum) charge(now bucket.Instant, of Counter) (c Charge, ok bool) {
-	c = Charge{Counter: of, Limit: s.limit}
-	if s.clearsUntil > now {
-		c.Clears, c.Expires = true, s.clearsUntil
+	isCleared := b.clearsUntil > now
+	if refund.Hits < 0 || (isCleared && len(to) == first) {
+		refund.Hits = max(refund.Hits, -maxRefund)
+		to = append(to, refund)
 	}
-	for _, p := range s.parts {
-		if p.hits != 0 && p.expires > now {
-			c.Hits += p.hits
-			c.Expires = max(c.Expires, p.expires)
-		}
+	if isCleared {
+		to[first].Clears, to[first].Expires = true, max(to[first].Expires, b.clearsUntil)
 	}
-	c.Hits = min(max(c.Hits, -maxRefund), bucket.MaxHits)
-	return c, !c.isEmpty()
+	return to
 }
-
-// maxRefund is the largest refund that is not a reset.
-const maxRefund = bucket.MaxHits - 1
