@@ -44,7 +44,7 @@ var metricGroups = []metricGroup{
 }
 
 // diagnosticGroups are about the inside of a cluster. The page only names their metrics.
-var diagnosticGroups = []string{"Partitions and replication", "Traffic between nodes", "Leases and cached denials"}
+var diagnosticGroups = []string{"Cluster membership", "Partitions and replication", "Traffic between nodes", "Leases and cached denials", "Persistence"}
 
 func (g metricGroup) has(metric string) bool {
 	return slices.ContainsFunc(g.names, func(pattern string) bool {

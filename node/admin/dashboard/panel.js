@@ -90,7 +90,8 @@ function drawExplanation(explanation) {
   if (explanation.caller && explanation.caller !== panelKey) setPanelKey(explanation.caller);
   const limits = explanation.limits ?? [];
   limitsTable.show(limits, "No policy has counted this key yet. Limits that checks carry themselves are not shown here.");
-  const records = (explanation.operators ?? []).map(r => ` ${r.key} ${r.kind === "block" ? "is blocked" : "has an override"}.`);
+  const records = (explanation.operators ?? []).map(r => (
+    r.kind === "shadow" ? " Shadow mode is on." : ` ${r.key} ${r.kind === "block" ? "is blocked" : "has an override"}.`));
   const countedAs = explanation.key === panelKey ? "" : `Counted as ${explanation.key}, whose limits these are. `;
   $("holder").textContent = `${countedAs}Held by ${explanation.holder || "no node yet"}.${records.join("")}`;
   explained.clear();

@@ -3,6 +3,7 @@ package serve
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -74,6 +75,9 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
 	return cmd
 }
 
+// limitFile is the name of the policy file that --limit stands for.
+const limitFile = "--limit"
+
 // resolveLimits turns --limit into a policy.
 func (f *serveFlags) resolveLimits(fl *pflag.FlagSet) error {
 	if len(f.limits) == 0 {
@@ -87,12 +91,16 @@ func (f *serveFlags) resolveLimits(fl *pflag.FlagSet) error {
 		return fmt.Errorf("--limit cannot be combined with %s: add the limit to the policy as a rule", cli.OriginOf(fl.Lookup("policy")).Text)
 	}
 	text, err := cli.LimitPolicy(f.limits)
-	f.InlinePolicies = []policy.File{{Name: "--limit", Src: text}}
+	f.InlinePolicies = []policy.File{{Name: limitFile, Src: text}}
 	return err
 }
 
-// logLimits says how to continue from --limit.
-func (f *serveFlags) logLimits() {
+// logLimits says how to continue from --limit, or that a stored push replaces it.
+func (f *serveFlags) logLimits(active []*policy.Policy) {
+	if !slices.ContainsFunc(active, func(p *policy.Policy) bool { return p.File == limitFile }) {
+		f.Log.Warn("--limit is not active, because pushed policies replace it", "hint", "stint policy push --own-files removes them")
+		return
+	}
 	flags := ""
 	for _, limit := range f.limits {
 		if strings.Contains(limit, " ") {

@@ -41,7 +41,7 @@ func (f *serveFlags) logStart(s *server.Server) {
 		f.Log.Info("dashboard is not reachable from outside the container", "admin", admin, "hint", hint)
 	}
 	if len(f.limits) > 0 {
-		f.logLimits()
+		f.logLimits(s.Policies())
 	}
 	if f.Proxy != nil {
 		return // the node logs the proxy's address once it listens
