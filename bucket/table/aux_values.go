@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -69,9 +70,10 @@ func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job b
 		p.endAux(now, id, endVoid, req.Limit.Window)
 		return
 	}
-	if job != 0 {
-		p.recordValueRefund(now, id, req, job)
+	if at >= 0 && at < p.resetAt(now, req.ID) {
+		return // the value's entry has only later checks
 	}
+	p.recordValueRefund(now, id, req, cmp.Or(uint32(job), uint32(at)))
 	recent := p.recentSightings(now)
 	i := recent.find(id, job, at)
 	var s sighting
@@ -106,6 +108,15 @@ func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job b
 		}
 		p.recordChange(e)
 	})
+}
+
+// hasOnlyCheck reports whether the check that an endValue names is the only source of a value.
+func (e *entry) hasOnlyCheck(check uint32) bool {
+	if e.data[fixedHits] != noJob {
+		return uint32(e.data[fixedHits]) == check
+	}
+	at, _ := e.original()
+	return uint32(at) == check
 }
 
 // keepValue makes the check of a job final.

@@ -159,7 +159,7 @@ func (m *endMerge) remove(n note) {
 				}
 			}
 		case endValue:
-			if len(targets) == 1 && uint32(targets[0].data[fixedHits]) == n.hits {
+			if len(targets) == 1 && targets[0].hasOnlyCheck(n.hits) {
 				m.p.void(m.now, before, gen, gen.find(targets[0].id, fixedFamily))
 			}
 		}

@@ -47,7 +47,9 @@ const (
 	endSettle // replaces the job's tickets by its cost, which is in hits
 	// endCharge is endSettle for a settlement that found no ticket, so it has charged nothing yet.
 	endCharge
-	endValue // drops a distinct value if one job is its only source; hits has 32 bits of that job
+	// endValue drops a distinct value if one check is its only source. hits has 32 bits of that check's job, or
+	// else of its instant.
+	endValue
 )
 
 func (k endKind) isSettlement() bool { return k == endSettle || k == endCharge }
@@ -90,7 +92,7 @@ func (e *entry) isEnd() bool { return e.kind() == fixed && e.id.Window() == endW
 // isSpare reports whether the entry only makes an end more exact, and is therefore evicted before counters.
 func (e *entry) isSpare() bool {
 	w := e.id.Window()
-	return (w == endWindow || w == sightingWindow || w == stepWindow) && e.kind() == fixed
+	return (w == endWindow || w == sightingWindow || w == stepWindow || w == resetWindow) && e.kind() == fixed
 }
 
 func (n GenerationName) hash() uint64 { return permitKey(ID{n.StartID, n.Epoch}) }
@@ -212,12 +214,12 @@ func (gs *generationSet) hasEndOf(now bucket.Instant, target ID) bool {
 	return false
 }
 
-// recordValueRefund records that the check of a distinct value by a job is about to be undone.
-func (p *Partition) recordValueRefund(now bucket.Instant, value ID, req *LimitRequest, job bucket.JobID) {
+// recordValueRefund records that the check of a distinct value is about to be undone. See endValue for check.
+func (p *Partition) recordValueRefund(now bucket.Instant, value ID, req *LimitRequest, check uint32) {
 	foreign := false
 	p.eachAux(now, value, func(gen *generation, _ *entry) { foreign = foreign || gen != &p.own })
 	if p.needsEndRecord(foreign) {
-		p.recordEnd(now, now+req.Limit.Window.Micros()+endValue.grace(), end{kind: endValue, hits: uint32(job)}, value)
+		p.recordEnd(now, now+req.Limit.Window.Micros()+endValue.grace(), end{kind: endValue, hits: check}, value)
 	}
 }
 

@@ -398,8 +398,8 @@ func TestEndsWriteNoRecordsInAStableCluster(t *testing.T) {
 	do(t, p, noon, Job{bucket.Reserve, 1}, 5, slot, hits)
 	do(t, p, noon, Job{bucket.Settle, 1}, 2, slot, hits)
 	refund(t, p, noon, bucket.MaxHits, 0, hits)
-	if p.Len() != 1 {
-		t.Errorf("%d entries, want only the job record", p.Len())
+	if p.Len() != 2 {
+		t.Errorf("%d entries, want only the job record and the time of the reset", p.Len())
 	}
 }
 
@@ -419,5 +419,23 @@ func TestTheNoteOfARefundLastsWhileMergesAreExpected(t *testing.T) {
 		if p.Len() != c.entries {
 			t.Errorf("%d entries after %d s, want %d", p.Len(), c.after/second, c.entries)
 		}
+	}
+}
+
+func TestRefundOfAValueByItsReceiptSurvivesMerges(t *testing.T) {
+	for name, test := range map[string]struct {
+		isSeenAgain bool
+		want        uint64
+	}{"its only check": {false, 0}, "seen again on the other side": {true, 1}} {
+		t.Run(name, func(t *testing.T) {
+			s, value := newSides(t), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1)
+			r := allowed(t, s.old, s.now, 1, value).Receipt
+			s.cut()
+			refund(t, s.claimer, s.now, 1, r, value)
+			if test.isSeenAgain {
+				allowed(t, s.old, s.now+second, 1, value)
+			}
+			s.wantUsed(withValue(value, 2), test.want)
+		})
 	}
 }

@@ -179,8 +179,7 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 func (p *Partition) undoLimit(now bucket.Instant, req *LimitRequest, job bucket.JobID, hits uint64, records []entry) {
 	if req.Limit.Unit == bucket.Values {
 		for i := range records {
-			at, _ := p.auxWrittenAt(&records[i], req)
-			p.refundValue(now, at, req, job)
+			p.refundValue(now, records[i].fixedStart(), req, job)
 		}
 	}
 	hasTicket := p.hasAux(now, ticketID(job, req.ID))

@@ -210,7 +210,10 @@ func (h *history) operate() {
 		h.logf("%d: reset", i)
 		refund(h.t, p, h.now, bucket.MaxHits, 0, h.hits)
 		h.resets++
-		h.holders[i].resets, h.spends = h.resets, nil
+		h.holders[i].resets = h.resets
+		for k := range h.spends {
+			h.spends[k].isReset = true
+		}
 		h.now += 2 * second
 		h.begin(p)
 		for k := range h.reservations {
@@ -263,8 +266,13 @@ func (h *history) rollBack(n uint32) {
 }
 
 func (h *history) refund(s spend) {
-	h.used -= int(s.hits)
 	i, p := h.decider()
+	if s.isReset {
+		h.logf("%d: refund %d with receipt %x from before a reset", i, s.hits, s.receipt)
+		refund(h.t, p, h.now, s.hits, s.receipt, h.hits)
+		return
+	}
+	h.used -= int(s.hits)
 	// Nothing shows when the hits of a refund without a receipt were spent, so it needs a holder that has
 	// enough. TestRefundSurvivesMergesOnce has the other case.
 	hasEnough := func(x *holder) bool { return take(h.t, x.p, h.now, 0, h.hits).Current > uint64(s.hits) }

@@ -7,8 +7,8 @@ import (
 )
 
 // Refund returns hits, but never more than were spent, and no expired ones. With a receipt it
-// removes the hits of that receipt, whichever holder has issued it. Without one it removes the oldest
-// hits. Refunding bucket.MaxHits without a receipt resets the limit in all generations, including its
+// removes the hits of that receipt, whichever holder has issued it, unless a reset has. Without one it
+// removes the oldest hits. Refunding bucket.MaxHits without a receipt resets the limit in all generations, including its
 // lockout and violations.
 //
 // out has the state of the limits afterward, with Allowed set. A refund of 0 hits changes nothing.
@@ -114,6 +114,9 @@ func (p *Partition) resetHits(now bucket.Instant, req *LimitRequest) {
 // refundHits refunds hits under one limit, and opens an account if a merge may need it. job is 0 for a
 // refund that is never retried.
 func (p *Partition) refundHits(now bucket.Instant, req *LimitRequest, o origin, hits uint64, job bucket.JobID) {
+	if !o.isOldest() && o.likely < p.resetAt(now, req.ID) {
+		return
+	}
 	mayRepeat := job != 0 && !req.ID.short() // no other holder has the hits of a short window
 	if !mayRepeat && p.isPlain(req, o) {
 		p.refundOwn(now, req, o.at, hits)

@@ -40,6 +40,30 @@ func TestResetRemovesAll(t *testing.T) {
 	}
 }
 
+func TestARefundOfHitsThatWereResetTakesNoLaterOnes(t *testing.T) {
+	for _, text := range []string{"9/1h", "60/1h", "9/1d fixed_window", "9/1h first_hit_window", "9/30d token_bucket", "9/1h distinct"} {
+		for _, moves := range []bool{false, true} {
+			p, w := openPartition(100), withValue(scoped(mustParse(t, text), "k"), 1)
+			before := allowed(t, p, noon, 1, w).Receipt
+			do(t, p, noon, Job{bucket.Once, jobNumber(1)}, 1, w)
+			refund(t, p, noon+second, bucket.MaxHits, 0, w)
+			after := allowed(t, p, noon+second+1000, 1, w).Receipt
+			if next := openPartition(100); moves {
+				next.Replace(prepare(t, next, noon+2*second+5000, returnOf(p, noon+2*second)))
+				next.SetState(Open, 3)
+				p = next
+			}
+			refund(t, p, noon+3*second, 1, before, w)
+			if out := do(t, p, noon+3*second, Job{bucket.Undo, jobNumber(1)}, 1, w); out.Current != 1 {
+				t.Errorf("%s, moved %v: Current = %d, want the one hit since the reset", text, moves, out.Current)
+			}
+			if out := refund(t, p, noon+3*second, 1, after, w); out.Current != 0 && w.Limit.Unit == bucket.Hits && w.Limit.Algorithm != bucket.TokenBucket {
+				t.Errorf("%s, moved %v: Current = %d after the later hit was refunded too, want 0", text, moves, out.Current)
+			}
+		}
+	}
+}
+
 // A request may cost MaxHits. If another rule denies it, the hits are refunded with a receipt,
 // which is not a reset.
 func TestLargestRefundWithAReceiptIsNoReset(t *testing.T) {

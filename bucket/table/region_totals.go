@@ -26,10 +26,6 @@ const (
 	LateChargeSteps = 40
 	// MaxTotalParts is the number of slots of the finest sliding window.
 	MaxTotalParts = 40
-
-	// resetWindow is that of an auxiliary entry which records when a counter was reset. It is unlikely to be
-	// the window of a limit.
-	resetWindow = bucket.MaxWindow - 16
 )
 
 // A Total is what one counter has spent for certain.
@@ -330,38 +326,10 @@ func (ev *evaluation) hitsSince(now, since bucket.Instant) (hits uint64) {
 	return hits
 }
 
-func resetID(counter ID) ID {
-	return ID{counter.Key, uint64(resetWindow)<<hashBits | counter.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
-}
-
-// rememberReset keeps the totals of other regions from undoing a reset that has not reached them. It must be
-// called before the reset.
-func (p *Partition) rememberReset(now bucket.Instant, req *LimitRequest) {
-	l := &req.Limit
-	if p.table.regions.Load() == nil || l.Unit >= bucket.Places || !IsCompared(l.Window, l.Algorithm) {
-		return
-	}
-	var buf [maxGenerations]*entry
-	var until bucket.Instant
-	for _, e := range p.entriesOf(req.ID, familyOf(l.Algorithm), buf[:0]) {
-		until = max(until, e.expiry())
-	}
-	if until <= now || p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
-		return
-	}
-	lasts := min(bucket.Window((until-now+totalMargin)/1000), resetWindow)
-	e, added := p.writeAux(now, resetID(req.ID), lasts, 1)
-	e.setParam(firstHit) // otherwise an import keeps it until the aligned end of its window
-	if !added {
-		p.table.release(1)
-	}
-}
-
 // resetAgo returns the time since a counter was last reset, or 0 if the hits of that reset have expired.
-func (gs *generationSet) resetAgo(now bucket.Instant, counter ID) (ago time.Duration) {
-	gs.eachAux(now, resetID(counter), func(_ *generation, e *entry) {
-		since := max(now.Sub(e.fixedStart()), time.Millisecond)
-		ago = min(cmp.Or(ago, since), since)
-	})
-	return ago
+func (gs *generationSet) resetAgo(now bucket.Instant, counter ID) time.Duration {
+	if at := gs.resetAt(now, counter); at != 0 {
+		return max(now.Sub(at), time.Millisecond)
+	}
+	return 0
 }

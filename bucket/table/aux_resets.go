@@ -1,0 +1,62 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// A counter cannot tell the hits before a reset from later ones in the same slot or window. So an auxiliary entry
+// (aux_entries.go) records when it was reset, until the earlier hits would have expired. Their refund then takes
+// no later ones, and the total of another region does not bring them back (region_totals.go).
+
+// resetWindow is unlikely to be the window of a limit.
+const resetWindow = bucket.MaxWindow - 16
+
+func resetID(counter ID) ID {
+	return ID{counter.Key, uint64(resetWindow)<<hashBits | counter.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
+}
+
+// rememberReset records that a limit is about to be reset. It uses only spare capacity.
+func (p *Partition) rememberReset(now bucket.Instant, req *LimitRequest) {
+	until := p.lastExpiry(now, req)
+	if until <= now || p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
+		return
+	}
+	p.eachAux(now, resetID(req.ID), func(_ *generation, e *entry) { until = max(until, e.fixedEnd()) })
+	e, added := p.writeAux(now, resetID(req.ID), min(bucket.Window((until-now)/1000+1), 2*resetWindow), 1)
+	e.setParam(firstHit) // otherwise an import keeps it until the aligned end of its window
+	if !added {
+		p.table.release(1)
+	}
+}
+
+// lastExpiry returns when all that is spent under a limit has expired, or 0 if nothing is.
+func (p *Partition) lastExpiry(now bucket.Instant, req *LimitRequest) (until bucket.Instant) {
+	switch {
+	case req.Limit.Unit == bucket.Places: // a permit is released by its job, which no later one shares
+		return 0
+	case p.table.ExpectsMerges() || (req.Limit.Unit == bucket.Values && p.hasValues(req)):
+		until = now + Lifetime(&req.Limit)
+	}
+	var buf [maxGenerations]part
+	for _, x := range p.partsOf(now, req, nil, buf[:0]) {
+		until = max(until, x.e.expiry())
+	}
+	return until
+}
+
+func (gs *generationSet) hasValues(req *LimitRequest) bool {
+	for gen := range gs.generations {
+		if len(gen.ofKey(permitKey(req.ID))) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// resetAt returns when a counter was last reset, or 0 if the hits of that reset have expired. After a transfer
+// it is the earlier of the instants by both holders' clocks.
+func (gs *generationSet) resetAt(now bucket.Instant, counter ID) (at bucket.Instant) {
+	gs.eachAux(now, resetID(counter), func(_ *generation, e *entry) {
+		original, _ := e.original()
+		at = max(at, min(original, e.fixedStart()))
+	})
+	return at
+}
