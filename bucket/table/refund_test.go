@@ -54,10 +54,13 @@ func TestARefundOfHitsThatWereResetTakesNoLaterOnes(t *testing.T) {
 				p = next
 			}
 			refund(t, p, noon+3*second, 1, before, w)
-			if out := do(t, p, noon+3*second, Job{bucket.Undo, jobNumber(1)}, 1, w); out.Current != 1 {
+			do(t, p, noon+3*second, Job{bucket.Undo, jobNumber(1)}, 1, w)
+			other := withValue(w, 2) // a check does not count its own value
+			if out := take(t, p, noon+3*second, 0, other); out.Current != 1 {
 				t.Errorf("%s, moved %v: Current = %d, want the one hit since the reset", text, moves, out.Current)
 			}
-			if out := refund(t, p, noon+3*second, 1, after, w); out.Current != 0 && w.Limit.Unit == bucket.Hits && w.Limit.Algorithm != bucket.TokenBucket {
+			refund(t, p, noon+3*second, 1, after, w)
+			if out := take(t, p, noon+3*second, 0, other); out.Current != 0 {
 				t.Errorf("%s, moved %v: Current = %d after the later hit was refunded too, want 0", text, moves, out.Current)
 			}
 		}
