@@ -34,6 +34,8 @@ type Outcome struct {
 	// LockedOut means that the deciding limit denies because of a lockout, which this check or an
 	// earlier one started. A peek at a single shadow limit has it if that limit would.
 	LockedOut bool
+	// Paused means that the check is denied, and that its key is paused. Retry includes the pause.
+	Paused bool
 	// Turn says whether a check that may wait has a place in the queue of its key.
 	Turn Turn
 	// By is the index of the limit that decided, or -1. Among limits that deny, it is the one with
@@ -80,6 +82,9 @@ type State struct {
 	// at any moment. Waiters that are ahead of the check can make it longer.
 	Retry time.Duration
 }
+
+// MaxPause is the longest pause of a key.
+const MaxPause = time.Hour
 
 // MaxWants is the maximum number of limits in one check. Outcome.Shadowed has a bit for each.
 const MaxWants = 64

@@ -14,8 +14,8 @@ import (
 //	ticket      the job's hash  1 hour and 1 ms  of the limit's ID    the reserved hits
 //	permit      of the limit    max + 0–1023 ms  28 bits of the job   1
 //
-// Distinct values (aux_values.go), violations (aux_lockouts.go), resets (aux_resets.go), end records
-// (end_record.go) and marks (job_series.go) are auxiliary entries too.
+// Distinct values (aux_values.go), violations (aux_lockouts.go), resets (aux_resets.go), pauses
+// (aux_pauses.go), end records (end_record.go) and marks (job_series.go) are auxiliary entries too.
 //
 // They are ordinary entries, so they count against the table's capacity, move with their partition,
 // and can be stored by older releases. Each is laid out as an unaligned fixed window that starts

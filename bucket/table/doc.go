@@ -6,8 +6,8 @@
 //
 //   - An entry is a counter: what one key has spent under one limit. It takes 64 bytes.
 //   - An auxiliary entry stores other state in the same format: a job record, a ticket for a
-//     reservation, a permit of a concurrency limit, a distinct value, violations, an end record, or
-//     the mark of a series of jobs.
+//     reservation, a permit of a concurrency limit, a distinct value, violations, a pause, an end
+//     record, or the mark of a series of jobs.
 //   - A [LimitRequest] is one limit of a check, with the [ID] of its entry.
 //   - A [Partition] stores the entries of many keys under one lock. All entries of a key are in the
 //     same partition, so one check decides its limits atomically. A cluster has 4093 partitions.

@@ -196,9 +196,10 @@ func (pr *Prepared) markUsed(p *Partition) bool {
 	return ok
 }
 
-// finishPrepared corrects the table's entry count, after entries were added under pr's
-// reservation.
+// finishPrepared corrects the table's entry count and notes any pause, after entries were added
+// under pr's reservation.
 func (p *Partition) finishPrepared(pr *Prepared, added int) {
+	p.mayHavePauses = p.mayHavePauses || (added > 0 && pr.full && pr.hasPause()) // applyEntry notes those of changes
 	d := added - pr.reserved
 	p.preparedCount--
 	if p.preparedCount == 0 {

@@ -20,6 +20,8 @@ var ErrBadJob = errors.New("bucket: invalid job: the operation needs a job ID or
 func (j Job) Valid(hits int64) bool {
 	minHits := int64(0)
 	switch {
+	case j.Op == Pause:
+		return j.ID == 0 && (hits == EndPause || (0 < hits && hits <= int64(maxPause)))
 	case j.Op == bucket.Once || j.IsInSeries():
 		minHits = -bucket.MaxHits
 	case j.Op == bucket.Settle:
@@ -68,6 +70,9 @@ func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id
 		return nil
 	}
 	switch job.Op {
+	case Pause:
+		p.pause(now, reqs, hits, out)
+		return nil
 	case bucket.Settle:
 		p.settle(now, reqs, job.ID, hits, out)
 	case bucket.Renew:

@@ -48,6 +48,7 @@ const (
 // granted is 0, and nothing is spent, if
 //   - nothing remains, a denied check is waiting for leased hits (pending.go), the counter has waiters, or
 //     regions race for it;
+//   - the key is paused;
 //   - a limit is a shadow, counts denied attempts or anything but hits, has a lockout, or has a COUNT
 //     below LeaseMinCount;
 //   - an entry has exact timestamps, or another generation has an entry of the limit;
@@ -88,7 +89,7 @@ func (p *Partition) Lease(
 // leasable returns how many hits can be leased, and for how long.
 func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, evs []evaluation, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
 	for i := range reqs {
-		if evs[i].generations > 0 {
+		if evs[i].generations > 0 || evs[i].pauseEnd != 0 {
 			return 0, 0
 		}
 		req := &reqs[i]

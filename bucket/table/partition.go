@@ -53,6 +53,8 @@ type Partition struct {
 	mayHaveRaces bool
 	// keepsTimelines is Table.ExpectsMerges, in a cache line that a check loads anyway.
 	keepsTimelines bool
+	// mayHavePauses is set once the partition has had a pause. It spares the checks of others a lookup.
+	mayHavePauses bool
 	generationSet
 	epoch uint64 // of this node's hold; receipts carry its low bits
 	// nothingToEvictUntil is the instant until which all entries are denying, or 0 if unknown. Code
@@ -133,6 +135,7 @@ func (p *Partition) clearLocked() int {
 	p.changedRanges = keyRanges{}
 	p.exportAllNext = false
 	p.hasReplica = false
+	p.mayHavePauses = false
 	p.expireWaiters(maxExpiry)
 	p.expireRaces(maxExpiry)
 	p.dropTimelines(true)

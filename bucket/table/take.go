@@ -39,7 +39,7 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 		req, ev := &reqs[i], &evs[i]
 		p.evaluate(now, req, job.ID, ev)
 		ev.fits = (ev.lockoutEnd == 0 && ev.used+req.amount(n) <= uint64(req.Limit.Most())) || job.Op == bucket.Charge
-		if p.isContended(req) {
+		if p.isContended(req) || ev.pauseEnd != 0 {
 			p.takeTurn(now, req, ev, job.Op, hits)
 		}
 		if req.Tenant.ID != 0 {

@@ -17,6 +17,7 @@ type evaluation struct {
 	amount      uint64                 // what to spend
 	ends        bucket.Instant         // when the first active permit or value expires
 	lockoutEnd  bucket.Instant         // the end of the caller's lockout, or 0
+	pauseEnd    bucket.Instant         // the end of the key's pause, or 0
 	withheld    uint64                 // the part of what remains that is due to waiters or to other tenants
 	// isHeldBack means that others determine the check's wait. hasRoom is then fits without them.
 	isHeldBack, hasRoom bool
@@ -35,23 +36,26 @@ func (p *Partition) evaluations(n int) []evaluation {
 }
 
 // evaluate counts what is used under a limit, excluding the check's own permit or distinct value.
-func (gs *generationSet) evaluate(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
-	ev.lockoutEnd, ev.withheld, ev.isHeldBack = 0, 0, false
+func (p *Partition) evaluate(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
+	ev.lockoutEnd, ev.pauseEnd, ev.withheld, ev.isHeldBack = 0, 0, 0, false
+	if p.mayHavePauses && !req.Shadow {
+		ev.pauseEnd = p.pausedUntil(now, req.ID)
+	}
 	if req.Limit.LocksOut() {
-		ev.lockoutEnd = gs.lockedUntil(now, req)
+		ev.lockoutEnd = p.lockedUntil(now, req)
 	}
 	switch req.Limit.Unit {
 	case bucket.Places:
-		gs.countPermits(now, req, job, ev)
+		p.countPermits(now, req, job, ev)
 		return
 	case bucket.Values:
-		gs.countPermits(now, req, bucket.JobID(req.Value), ev)
+		p.countPermits(now, req, bucket.JobID(req.Value), ev)
 		if ev.used > uint64(req.Limit.Count) {
-			ev.ends = gs.valueFitsAt(now, req)
+			ev.ends = p.valueFitsAt(now, req)
 		}
 		return
 	}
-	gs.findEntries(req, ev)
+	p.findEntries(req, ev)
 	ev.countUsed(req, now)
 }
 
@@ -91,7 +95,7 @@ func (ev *evaluation) countUsed(req *LimitRequest, now bucket.Instant) {
 }
 
 func (ev *evaluation) remaining(req *LimitRequest) uint32 {
-	if ev.lockoutEnd != 0 {
+	if ev.lockoutEnd != 0 || ev.pauseEnd != 0 {
 		return 0
 	}
 	return uint32(subSat(uint64(req.Limit.Most()), ev.used+ev.withheld))

@@ -11,7 +11,7 @@ func (p *Partition) takeFast(now bucket.Instant, req *LimitRequest, n uint64, ou
 	if n == 0 || req.Limit.Unit != bucket.Hits || req.Limit.LocksOut() || req.Shadow || req.CountDenied || len(p.others) > 0 || len(out.Each) == 1 {
 		return false
 	}
-	if req.Waiter.ID != 0 || p.isContended(req) {
+	if req.Waiter.ID != 0 || p.isContended(req) || (p.mayHavePauses && p.pausedUntil(now, req.ID) != 0) {
 		return false
 	}
 	e := p.own.find(req.ID, familyOf(req.Limit.Algorithm))

@@ -34,6 +34,9 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, evs []evalua
 		if ev.withheld > 0 && ev.fits && s.Remaining == 0 {
 			s.Reset = max(s.Reset, ev.turn.nextRoom)
 		}
+		if ev.pauseEnd != 0 {
+			ev.pausedState(now, n, &s)
+		}
 		if each {
 			out.Each[i] = s
 		}
@@ -54,6 +57,7 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, evs []evalua
 			out.By = i
 			out.Never = never && !ev.fits
 			out.LockedOut = ev.lockoutEnd != 0 && !ev.fits
+			out.Paused = ev.pauseEnd != 0 && !ev.fits && !never
 			out.State = s
 		}
 	}
@@ -121,6 +125,7 @@ func resetOutcome(o *bucket.Outcome) {
 	o.Repeat = false
 	o.Settled = false
 	o.LockedOut = false
+	o.Paused = false
 	o.Turn = bucket.NoQueue
 	o.By = -1
 	o.State = bucket.State{}

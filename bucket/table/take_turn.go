@@ -7,7 +7,8 @@ import (
 )
 
 // What remains of a limit may be due to others: to waiters (queue.go), to other tenants (fair.go), or to
-// other regions (region_race.go). This file applies that to the evaluation of a check.
+// other regions (region_race.go). This file applies that to the evaluation of a check, and the pause of
+// its key (aux_pauses.go).
 
 // A turn is where a check stands among those that compete for a limit.
 type turn struct {
@@ -37,6 +38,14 @@ func (p *Partition) isContended(req *LimitRequest) bool {
 
 // takeTurn denies a check whose turn has not come. hits is 0 for a peek.
 func (p *Partition) takeTurn(now bucket.Instant, req *LimitRequest, ev *evaluation, op bucket.Op, hits uint64) {
+	p.leaveRoomForOthers(now, req, ev, op, hits)
+	if ev.pauseEnd != 0 && op != bucket.Charge {
+		p.holdUntilPauseEnds(now, req, ev)
+	}
+}
+
+// leaveRoomForOthers sets ev.turn, and denies a check that would take what is due to others.
+func (p *Partition) leaveRoomForOthers(now bucket.Instant, req *LimitRequest, ev *evaluation, op bucket.Op, hits uint64) {
 	p.queueOf(req.ID).excuseSilence(now, req.Waiter.ID)
 	p.dropSilentWaiters(now, req.ID)
 	p.queueOf(req.ID).correctArrival(now, &req.Waiter)
@@ -93,7 +102,7 @@ func (t *turn) reportShare(i int, isPeek bool, out *bucket.Outcome) {
 func (p *Partition) heldBackState(now bucket.Instant, req *LimitRequest, ev *evaluation, n uint64, s *bucket.State) {
 	plain := *ev
 	plain.fits = ev.hasRoom
-	if req.Limit.Unit == bucket.Places {
+	if req.Limit.Unit >= bucket.Places {
 		plain.permitState(req, now, s)
 	} else {
 		p.state(now, req, &plain, n, s)
