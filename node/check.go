@@ -51,6 +51,9 @@ func (n *Node) Check(r *transport.Request) {
 		if c.Tenant != nil && !r.Waits && d.Turn != bucket.Queued {
 			n.recordCutBack(now, c, d)
 		}
+		if c.Pause > 0 {
+			n.countPause(d)
+		}
 		if c.Op != bucket.Ask {
 			n.stats.countJob(c, d)
 			n.keepEnd(now, c, d)
@@ -135,6 +138,9 @@ func (n *Node) prefetchNext(w *workspace, checks []transport.Check) {
 
 // jobOf returns the job of a check, as its holder knows it.
 func (w *workspace) jobOf(c *transport.Check, key table.KeyHash) table.Job {
+	if c.Pause != 0 {
+		return table.Job{Op: table.Pause}
+	}
 	if c.Job != 0 && w.isHashed {
 		return table.Job{Op: max(c.Op, table.InSeries), ID: c.Job}
 	}
@@ -164,7 +170,7 @@ func (n *Node) decideHere(
 	part := n.table.Partition(partition)
 	rt.holdWaiter(now, w.limits)
 	d.Each = statesFor(d.Each, c)
-	if s := n.split.Load(); s != nil && c.Hits >= 0 && c.Op.Asks() {
+	if s := n.split.Load(); s != nil && c.Hits >= 0 && c.Op.Asks() && c.Pause == 0 {
 		switch n.rejoin.effectOf(s, n.onSplit(c.OnSplit), partition, w.limits) {
 		case splitWait:
 			return false
@@ -179,7 +185,7 @@ func (n *Node) decideHere(
 			return true
 		}
 	}
-	err := decideOne(part, now, w.limits, w.jobOf(c, key), id, c.Hits, c.Receipt, &d.Outcome)
+	err := decideOne(part, now, w.limits, w.jobOf(c, key), id, hitsOf(c), c.Receipt, &d.Outcome)
 	if mayRefund(c) {
 		n.leases.ClearDenials(key.Key)
 	}
@@ -251,7 +257,7 @@ func (n *Node) applyFailureMode(c *transport.Check, d *transport.Decision) {
 
 // mayRefund reports whether the check may free hits, permits or a turn.
 func mayRefund(c *transport.Check) bool {
-	return c.Hits < 0 || c.Op == bucket.Settle || c.Op == bucket.Undo || (c.Waiter != nil && c.Waiter.Left == 0)
+	return c.Hits < 0 || c.Pause < 0 || c.Op == bucket.Settle || c.Op == bucket.Undo || (c.Waiter != nil && c.Waiter.Left == 0)
 }
 
 func appendLimitRequests(

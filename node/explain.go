@@ -68,6 +68,8 @@ type LimitState struct {
 	Via      string `json:"via"`
 	// LockedOut reports that the key has exceeded the limit, and is locked out for RetryMS.
 	LockedOut bool `json:"locked_out,omitempty"`
+	// Paused reports that the key is paused. RetryMS includes the pause.
+	Paused bool `json:"paused,omitempty"`
 	// Cost is the number of hits of the next request, if that is more than 1.
 	Cost int64 `json:"cost,omitempty"`
 	// Per is "message" if the rule counts the messages of streams instead of requests.
@@ -182,7 +184,7 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 		x.ResetMS = millisUp(d.Reset)
 		x.RetryMS = millisUp(d.Retry)
 		x.Via = d.Via.String()
-		x.LockedOut = d.LockedOut
+		x.LockedOut, x.Paused = d.LockedOut, d.Paused
 		x.NewValue = l.Unit == bucket.Values && peeks[i].Value == 0 && isOutOfRoom(d)
 		if t := peeks[i].Tenant; t != nil && d.Share.Hits > 0 {
 			x.Tenant = string(t.Name)
@@ -225,7 +227,7 @@ func (n *Node) peekForExplanation(checks []transport.Check) []transport.Decision
 // isOutOfRoom reports whether a peek is denied only because its limit is exactly used up. After COUNT was
 // lowered below what is spent, a distinct limit denies the counted values too.
 func isOutOfRoom(d *transport.Decision) bool {
-	return !d.Allowed && d.By >= 0 && !d.LockedOut && d.Current == uint64(d.Limit)
+	return !d.Allowed && d.By >= 0 && !d.LockedOut && !d.Paused && d.Current == uint64(d.Limit)
 }
 
 func (n *Node) explainLeases(key uint64) []LeaseEntry {

@@ -86,7 +86,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 			pc.Outcome.Each = call.NewStates(len(c.Limits))
 		}
 		pc.Partition = uint16(f.partition)
-		pc.Hits = c.Hits
+		pc.Hits = hitsOf(c)
 		pc.Receipt = c.Receipt
 		pc.AllStates = c.Each
 		pc.OnSplit, pc.Job = n.onSplit(c.OnSplit), w.jobOf(c, f.key)

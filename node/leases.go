@@ -64,7 +64,7 @@ func (n *Node) decideFromCache(
 // decideFromLease decides a check that the holder has denied although this node still has a lease:
 // the check was forwarded only to renew it.
 func (n *Node) decideFromLease(c *transport.Check, f *forwardedCheck, d *transport.Decision) bool {
-	if f.leaseWanted == 0 || f.peerCheck.Outcome.Allowed || !n.allowsLeases(c) {
+	if f.leaseWanted == 0 || f.peerCheck.Outcome.Allowed || f.peerCheck.Outcome.Paused || !n.allowsLeases(c) {
 		return false
 	}
 	now := n.watchdog.Instant()
@@ -143,8 +143,11 @@ func (n *Node) leaseToRequest(now bucket.Instant, c *transport.Check, limits []t
 // cacheResponse updates the lease cache with a holder's response.
 func (n *Node) cacheResponse(c *transport.Check, f *forwardedCheck) {
 	pc := f.peerCheck
+	if pc.Outcome.Paused {
+		n.leases.EndLeases(f.key.Key)
+	}
 	switch {
-	case mayRefund(c) || c.Op == bucket.Charge: // a charge makes the wait longer
+	case mayRefund(c) || c.Op == bucket.Charge || c.Pause > 0: // the last two make the wait longer
 		n.leases.ClearDenials(f.key.Key)
 		return
 	case c.Op != bucket.Ask || !isCacheable(pc.Limits):

@@ -2,6 +2,7 @@ package node
 
 import (
 	"maps"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,8 @@ type sharedStats struct {
 	workspaces                                atomic.Uint32 // how many were created
 	jobs                                      [bucket.Ops][jobResults]atomic.Uint64
 	jobHits                                   [bucket.Ops]atomic.Uint64
+	keyPauses                                 [pauseResults]atomic.Uint64
+	oldHolderWarning                          sync.Once // see countPause
 	retried, moved, relayed, relayedForOthers atomic.Uint64
 	extended                                  atomic.Uint64
 	leasesGranted, hitsLeased, hitsReturned   atomic.Uint64
@@ -98,6 +101,9 @@ type Stats struct {
 	Moved            uint64 // `moved` responses from other members
 	Relayed          uint64 // checks that a relay passed on, because this node did not reach the holder
 	RelayedForOthers uint64 // checks that this node passed on as a relay
+	// KeyPauses counts the pauses that callers have sent to this node, by result: applied, unsupported,
+	// unavailable.
+	KeyPauses map[string]uint64
 	// EndsWaiting is how many settlements and rollbacks wait for a holder now. EndsDelivered counts
 	// those that were decided after all, and EndsDropped those that were given up.
 	EndsWaiting                int
@@ -246,6 +252,10 @@ func (n *Node) Stats() Stats {
 			results[name] = n.stats.jobs[op][r].Load()
 		}
 		s.Jobs[op.String()] = results
+	}
+	s.KeyPauses = map[string]uint64{}
+	for r, name := range pauseResultNames {
+		s.KeyPauses[name] = n.stats.keyPauses[r].Load()
 	}
 	n.contacts.eachLink(func(c *contact, l *peerLink) {
 		s.Peers[c.name] = PeerStats{l.client.Stats(), l.client.Healthy(), l.client.RoundTrip()}

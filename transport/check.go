@@ -128,6 +128,8 @@ type Check struct {
 	Tenant *Tenant
 	// Waiter lets the check wait for its turn, and may be nil. Only checks that a limit can deny use it.
 	Waiter *Waiter
+	// Pause is how long the check pauses its key. Set it with [NewPause].
+	Pause time.Duration
 }
 
 // GivesBack reports whether the check is a refund or undoes an earlier check.
@@ -143,13 +145,14 @@ const (
 	ViaClaimed                // a holder that took over less than one window ago
 	ViaFull                   // the on_full setting: the holder's counter table was full
 	ViaUnavailable            // the failure mode: no node could decide
+	ViaLocal                  // a client's share of the limit: no node could decide
 	viaCount
 )
 
 // Vias is the number of Via values. Use it to size arrays indexed by Via.
 const Vias = int(viaCount)
 
-var viaNames = [viaCount]string{"holder", "lease", "denied-cache", "claimed", "full", "unavailable"}
+var viaNames = [viaCount]string{"holder", "lease", "denied-cache", "claimed", "full", "unavailable", "local"}
 
 // String returns the name of v as it appears in the API and in metrics.
 func (v Via) String() string {

@@ -25,7 +25,7 @@ type metricGroup struct {
 var metricGroups = []metricGroup{
 	{"Node health", []string{"info", "ready", "not_ready", "cluster_warning", "loop_*", "wakes_total", "stopped_*",
 		"checks_extended_total", "clock_*", "log_*", "spans_*"}},
-	{"Checks and requests", []string{"checks_total", "checks_refused_total", "check_*", "http_*", "jobs_total", "job_*", "ids_*", "settlements_*"}},
+	{"Checks and requests", []string{"checks_total", "checks_refused_total", "check_*", "http_*", "jobs_total", "job_*", "ids_*", "settlements_*", "key_pauses_total"}},
 	{"Rules and policies", []string{"rule_*", "fair_*", "waiters*", "policy_*"}},
 	{"JSON Web Tokens", []string{"jwt_*"}},
 	{"Reverse proxy", []string{"proxy_*", "backend_*"}},

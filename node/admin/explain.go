@@ -61,6 +61,8 @@ func (a *api) explain(r *http.Request) (any, error) {
 	response := Explanation{Explanation: a.Node.Explain([]byte(key), peeks), Caller: s.Keys[0], Row: s.Row}
 	if s.Group {
 		response.Holder = "" // each caller has one
+	} else {
+		a.addPause(&response, q.Get("key"))
 	}
 	for i := range response.Limits {
 		l := &response.Limits[i]

@@ -36,7 +36,7 @@ func (a *api) collectHealth(to scrape) {
 func (a *api) collectNode(to scrape) {
 	s := a.Node.Stats()
 	decisions := map[string]map[string]uint64{}
-	for via, n := range s.Decisions {
+	for via, n := range s.Decisions[:transport.ViaLocal] { // only clients decide locally
 		decisions[transport.Via(via).String()] = map[string]uint64{"false": n[0], "true": n[1]}
 	}
 	to.metric("checks_total",
@@ -52,6 +52,9 @@ func (a *api) collectNode(to scrape) {
 	to.metric("job_hits_total",
 		"Hits of allowed checks that had an ID or an operation. reserve counts estimates, and settle counts actual costs.",
 		s.JobHits, "op")
+	to.metric("key_pauses_total",
+		"Checks with pause_ms that clients sent to this node. result is applied, unsupported (the holder runs an older release) "+
+			"or unavailable.", s.KeyPauses, "result")
 	to.metric("settlements_waiting",
 		"Settlements and rollbacks that this node is retrying, because no node decided them in time or their holder disappeared.", s.EndsWaiting)
 	to.metric("settlements_retried_total",

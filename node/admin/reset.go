@@ -3,7 +3,6 @@ package admin
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 const maxReset = 1000
 
 // reset resets the subject's counters: under the limits that count it, and under those in the request.
+// It also ends the subject's pause.
 func (a *api) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 	inline, bad := s.inlinePeeks(o)
 	if bad != nil {
@@ -42,15 +42,22 @@ func (a *api) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 		err = errors.New(s.noRule(o.Policy, o.Rule))
 	}
 	if err != nil {
+		if note, _ := a.endPauses(o.Key, nil); note != "" {
+			a.Log.Info("operator: end pause", "key", a.keyToStore(s, o.Key), "author", o.Author, "reason", o.Reason)
+			return Reset{Key: o.Key, Note: note, Region: a.region()}, nil
+		}
 		return nil, fmt.Errorf("%w; if the checks carry their own limits, specify those limits too", err)
+	}
+	pauseNote, err := a.endPauses(o.Key, peeks)
+	if err != nil {
+		return nil, err
 	}
 	slots := a.countSlots(peeks)
 	if !o.Slots {
 		peeks = slices.DeleteFunc(peeks, isConcurrencyPeek)
 	}
 	if missed := a.Store.Reset(peeks); len(missed) > 0 {
-		return nil, problem(http.StatusServiceUnavailable,
-			fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0].Key))
+		return nil, notReset(string(missed[0].Key))
 	}
 	key := s.Keys[0]
 	if len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group {
@@ -62,6 +69,7 @@ func (a *api) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 	if s.Group && response.Region != "" {
 		response.Note = "callers that only other regions have seen are not reset: repeat this there"
 	}
+	response.addNote(pauseNote)
 	response.addNote(a.regions().resetNote())
 	if o.Slots {
 		slots.reportFreed(&response)

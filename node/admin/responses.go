@@ -169,6 +169,9 @@ type Explanation struct {
 	Caller string `json:"caller,omitempty"`
 	// Row says where a table lists the caller's secret, such as "customers.csv, row 17".
 	Row string `json:"row,omitempty"`
+	// PausedKey is paused for another PausedMS. It is Key, or the name that was asked for.
+	PausedKey string `json:"paused_key,omitempty"`
+	PausedMS  int64  `json:"paused_ms,omitempty"`
 	// the overrides and blocks of the keys by which this caller is counted
 	Operators []Record `json:"operators,omitempty"`
 	// the tenants that were cut back in the last minute under the caller's fair limits

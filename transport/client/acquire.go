@@ -113,6 +113,9 @@ func (c *Client) reserve(ctx context.Context, check Check, waits bool) (d Decisi
 	switch {
 	case errors.Is(err, ErrInvalid):
 		return d, since, err
+	case d.Via == transport.ViaLocal && !d.Allowed && ended == nil:
+		c.settleLater(settlement(check, 0)) // a node may have counted it
+		return d, since, fmt.Errorf("acquire: %w: %w", deniedBy(&d), err)
 	case err != nil && (ended != nil || !d.Allowed):
 		c.settleLater(settlement(check, 0)) // a node may have counted it
 		if ended == nil {

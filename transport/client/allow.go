@@ -68,8 +68,10 @@ type Decision struct {
 	// pointless.
 	Never bool
 	// Via is the source of the decision. ViaUnavailable means that no node could decide and a
-	// failure mode applied.
+	// failure mode applied. ViaLocal means that the client decided instead; see [Local].
 	Via transport.Via
+	// Paused reports that the check is denied and its key is paused; see [Client.Pause].
+	Paused bool
 
 	// By is the deciding limit, and the next four fields are its state. All five are zero if no
 	// limit decided.
@@ -93,7 +95,8 @@ type Decision struct {
 	// Answer is the policy's HTTP response. It is set only if Check.Render was.
 	Answer *Answer
 
-	turn bucket.Turn
+	turn    bucket.Turn
+	failure string // why a pause has failed
 }
 
 // An Answer is the HTTP response that a policy would send.
@@ -125,6 +128,13 @@ func (c *Client) Do(ctx context.Context, check Check) (Decision, error) {
 
 // do runs one check. waiter may be nil.
 func (c *Client) do(ctx context.Context, check *Check, waiter *transport.Waiter) (Decision, error) {
+	d, err := c.askNodes(ctx, check, waiter)
+	c.completeLocally(check, waiter, &d, err)
+	return d, err
+}
+
+// askNodes is do without the local limits.
+func (c *Client) askNodes(ctx context.Context, check *Check, waiter *transport.Waiter) (Decision, error) {
 	k := c.getCall()
 	if err := c.add(k, check, waiter); err != nil {
 		c.putCall(k)
@@ -177,6 +187,7 @@ func (c *Client) DoBatch(ctx context.Context, checks []Check, into []Decision) (
 		k.items[last].index = i
 		if d, ok := c.findDenial(k, &k.items[last], now); ok {
 			out[i] = d
+			c.completeLocally(&checks[i], nil, &out[i], nil)
 			k.truncate(last)
 		}
 	}
@@ -193,9 +204,11 @@ func (c *Client) DoBatch(ctx context.Context, checks []Check, into []Decision) (
 			item := &k.items[i]
 			if err != nil {
 				out[item.index] = c.errorDecision(err)
+				c.completeLocally(&checks[item.index], nil, &out[item.index], err)
 				continue
 			}
 			d, e := c.finish(k, item, &k.decisions[i])
+			c.completeLocally(&checks[item.index], nil, &d, e)
 			out[item.index] = d
 			if failed == nil {
 				failed = e
@@ -223,7 +236,8 @@ func (c *Client) deadline(ctx context.Context, now int64) int64 {
 func (c *Client) finish(k *call, item *item, d *Decision) (Decision, error) {
 	if d.Via == transport.ViaUnavailable {
 		c.stats.undecided.Add(1)
-		if c.cfg.OnError != transport.ByDefault {
+		isByPolicy := item.limits == nil // the client knows no limit to share
+		if c.cfg.OnError != transport.ByDefault && (c.cfg.OnError != Local || !isByPolicy) {
 			d.Allowed = c.cfg.OnError.Allows()
 		}
 		return *d, k.decidedBy.undecidedError()
@@ -272,10 +286,7 @@ func (c *Client) add(k *call, check *Check, waiter *transport.Waiter) error {
 	if err := c.validate(k, check); err != nil {
 		return err
 	}
-	hits := check.Hits
-	if hits == 0 && !check.Peek && check.Op != Settle && check.Op != Renew {
-		hits = 1
-	}
+	hits := hitsOf(check)
 	if len(check.Attributes) > 0 {
 		k.addAttributes(check, hits, c.turnOf(waiter))
 		return nil
@@ -284,4 +295,12 @@ func (c *Client) add(k *call, check *Check, waiter *transport.Waiter) error {
 	job.waiter = c.turnOf(waiter)
 	k.addCheck(c, k.key, k.limits, hits, check.Receipt, check.WantReceipt, job)
 	return nil
+}
+
+// hitsOf returns the hits of a check, with their default.
+func hitsOf(check *Check) int64 {
+	if check.Hits == 0 && !check.Peek && check.Op != Settle && check.Op != Renew {
+		return 1
+	}
+	return check.Hits
 }

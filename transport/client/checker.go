@@ -40,8 +40,16 @@ var _ transport.Checker = (*Client)(nil)
 func (c *Client) Remote() bool { return true }
 
 // Check implements [transport.Checker]. If no node can decide a check, the check's own failure mode
-// applies, or Config.OnError if it has none.
+// applies, or Config.OnError if it has none. [Local] also takes the place of a check's failing open.
 func (c *Client) Check(r *transport.Request) {
+	c.checkAtNodes(r)
+	for i := 0; c.local != nil && i < len(r.Checks); i++ {
+		c.local.complete(&r.Checks[i], &r.Decisions[i])
+	}
+}
+
+// checkAtNodes is Check without the local limits.
+func (c *Client) checkAtNodes(r *transport.Request) {
 	r.Decisions = slices.Grow(r.Decisions[:0], len(r.Checks))[:len(r.Checks)]
 	deadline := int64(r.Deadline.Sub(c.startedAt))
 	k, now := c.getCall(), c.now()
@@ -66,13 +74,16 @@ func (c *Client) Check(r *transport.Request) {
 		first := len(k.items)
 		var known Decision
 		var is bool
-		if simple {
+		switch {
+		case check.IsPause():
+			k.addPause(check)
+		case simple:
 			job, hits := c.jobOfCheck(check, isUnrecorded)
 			job.value, job.tenant = valueOf(check, check.Limits), c.tenantOf(check, check.Limits)
 			job.waiter = c.waiterOf(check, 1<<len(check.Limits)-1)
 			item := k.addCheck(c, check.Key, check.Limits, hits, check.Receipt, check.Hits > 0, job)
 			known, is = c.findDenial(k, item, now)
-		} else {
+		default:
 			known, is = c.addParts(k, check, isUnrecorded, now)
 		}
 		for j := first; j < len(k.items); j++ {
@@ -260,7 +271,7 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnre
 		k = c.getCall()
 	}
 	if back != nil {
-		c.Check(&transport.Request{Checks: back, Deadline: transport.GiveBackBy(r.Deadline), Unrecorded: isUnrecorded, Undo: true})
+		c.checkAtNodes(&transport.Request{Checks: back, Deadline: transport.GiveBackBy(r.Deadline), Unrecorded: isUnrecorded, Undo: true})
 	}
 	return k
 }
@@ -356,7 +367,7 @@ func fillDecision(d *transport.Decision, check *transport.Check, by uint64, from
 	*d = transport.Decision{Via: from.Via}
 	d.Each = each
 	d.Allowed = from.Allowed
-	d.Never = from.Never
+	d.Never, d.Paused = from.Never, from.Paused
 	d.Receipt = from.Receipt
 	d.Repeat, d.Settled = from.Repeat, from.Settled
 	d.Full = from.Via == transport.ViaFull

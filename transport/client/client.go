@@ -55,8 +55,11 @@ type Config struct {
 	Attempt time.Duration
 	// OnError is the failure mode for checks that no node can decide. Allow fails open and Deny
 	// fails closed. ByDefault fails open if no node is reachable, and otherwise follows the failure
-	// mode of the node that responded.
+	// mode of the node that responded. [Local] enforces a share of each limit in this process.
 	OnError transport.Mode
+	// Instances is the number of processes that share the limits, for [Local]. Each enforces the count
+	// divided by Instances, rounded down and at least 1. The default is 1.
+	Instances int
 	// Retry is the retry policy for checks that a failed node may have counted. The default is
 	// RetryOnce.
 	Retry Retry
@@ -96,8 +99,9 @@ type Client struct {
 	nodes        []*node   // as in Config.Addrs, in the same order; never changes
 	streams      []*stream // one per connection; never changes
 	limitCache   *transport.LimitCache
-	denied       *denialCache // nil if the cache is disabled
-	callPool     sync.Pool    // of *call
+	denied       *denialCache  // nil if the cache is disabled
+	local        *localLimiter // nil unless Config.OnError is Local
+	callPool     sync.Pool     // of *call
 	stats        counters
 	firstID      uint64                  // see nextID
 	ids          atomic.Uint64           // number of IDs generated
@@ -131,6 +135,9 @@ func New(cfg Config) (*Client, error) {
 	c.callPool.New = func() any { return newCall() }
 	if cfg.DeniedCache > 0 {
 		c.denied = newDenialCache(cfg.DeniedCache)
+	}
+	if cfg.OnError == Local {
+		c.local = newLocalLimiter(c)
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	for _, addr := range cfg.Addrs {
@@ -174,9 +181,13 @@ func (cfg *Config) validateAndSetDefaults() error {
 	if cfg.Conns < 0 || cfg.Conns > MaxConns {
 		return fmt.Errorf("invalid Conns %d; it must be from 1 to %d", cfg.Conns, MaxConns)
 	}
-	if cfg.Retry > RetryCounted || cfg.OnError > transport.Deny {
+	if cfg.Retry > RetryCounted || cfg.OnError > Local {
 		return fmt.Errorf("invalid Retry %d or OnError %d; use the named constants", cfg.Retry, cfg.OnError)
 	}
+	if cfg.Instances < 0 || (cfg.Instances > 0 && cfg.OnError != Local) {
+		return fmt.Errorf("invalid Instances %d; it must be positive, and OnError must be client.Local", cfg.Instances)
+	}
+	cfg.Instances = orDefault(cfg.Instances, 1)
 	cfg.Addrs = append([]string(nil), cfg.Addrs...)
 	cfg.Timeout = orDefault(cfg.Timeout, transport.DefaultTimeout)
 	cfg.Attempt = orDefault(cfg.Attempt, 800*time.Millisecond)
@@ -229,6 +240,9 @@ func (c *Client) Close() error {
 	for _, n := range c.nodes {
 		n.spareConn.Swap(nil).close()
 	}
+	if c.local != nil {
+		c.local.close()
+	}
 	return nil
 }
 
@@ -269,11 +283,14 @@ type Stats struct {
 	Skipped uint64 // times a node was taken out of rotation: it failed or was shutting down
 
 	LostRecords uint64 // requests of the middleware that usage reports may lack, because no node took their records
+
+	LocalAllowed, LocalDenied uint64 // checks that the client decided by itself; see Local
 }
 
 type counters struct {
 	requests, checks, again, passed atomic.Uint64
 	failed, undecided, late, denied atomic.Uint64
+	localAllowed, localDenied       atomic.Uint64
 	dials, skipped, lostRecords     atomic.Uint64
 }
 
@@ -284,5 +301,6 @@ func (c *Client) Stats() Stats {
 		Requests: s.requests.Load(), Checks: s.checks.Load(), Again: s.again.Load(), Passed: s.passed.Load(),
 		Failed: s.failed.Load(), Undecided: s.undecided.Load(), Late: s.late.Load(), Denied: s.denied.Load(),
 		Dials: s.dials.Load(), Skipped: s.skipped.Load(), LostRecords: s.lostRecords.Load(),
+		LocalAllowed: s.localAllowed.Load(), LocalDenied: s.localDenied.Load(),
 	}
 }

@@ -105,6 +105,10 @@ func (r *reader) decision(d *Decision, item *item) {
 			d.Repeat = r.Bool()
 		case "settled":
 			d.Settled = r.Bool()
+		case "paused":
+			d.Paused = r.Bool()
+		case "error":
+			d.failure = string(r.Text())
 		case "queued":
 			d.turn = bucket.Refused
 			if r.Bool() {

@@ -23,7 +23,8 @@
 // Any node can serve any key. The client skips a node that does not respond or cannot decide, and
 // probes it until it recovers. The node's checks are retried on another node within the same call
 // when that is safe; see [Retry]. If no node can decide, Config.OnError selects whether checks fail
-// open or fail closed. That is the only case in which the client allows a check by itself.
+// open, fail closed, or get this process's share of their limits ([Local]). That is the only case
+// in which the client allows a check by itself.
 //
 // # Cached denials
 //
@@ -33,5 +34,5 @@
 // # Not included
 //
 // The client does not discover nodes: it uses only those in Config.Addrs. It uses TLS only for
-// addresses that start with https://. To call other people's rate-limited APIs, use package pace.
+// addresses that start with https://. To call other people's rate-limited APIs, see [Client.Transport].
 package client

@@ -56,7 +56,7 @@ func (c *Client) resendWithoutField(r *transport.Request, k *call, err error, is
 	}
 	from, to := k.items[0].index, k.items[len(k.items)-1].index+1
 	again := transport.Request{Checks: r.Checks[from:to], Deadline: r.Deadline, Unrecorded: isUnrecorded}
-	c.Check(&again)
+	c.checkAtNodes(&again)
 	copy(r.Decisions[from:to], again.Decisions)
 	return true
 }

@@ -103,13 +103,7 @@ func (c *Client) newID() string { return strconv.FormatUint(c.nextID(), 16) }
 
 // jobOf returns the job fields of a check, and generates an ID where retries need one.
 func (c *Client) jobOf(check *Check, hits int64) jobOf {
-	j := jobOf{op: check.Op, id: check.ID, value: check.Value}
-	if check.Tenant != "" {
-		j.tenant = &transport.Tenant{Name: []byte(check.Tenant), Weight: check.Weight}
-		if check.Headroom != "" {
-			j.tenant.Headroom, _ = headroomOf(check) // validTenant has checked it
-		}
-	}
+	j := jobOf{op: check.Op, id: check.ID, value: check.Value, tenant: check.tenant()}
 	if j.id == "" && hits > 0 && (j.op == Charge || (j.op == Spend && c.cfg.Retry == RetryCounted)) {
 		j.numericID = c.nextID()
 	}

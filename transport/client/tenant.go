@@ -26,6 +26,18 @@ func (c *Client) tenantOf(check *transport.Check, limits []transport.Limit) *tra
 	return check.Tenant
 }
 
+// tenant returns the tenant of a valid check, or nil.
+func (check *Check) tenant() *transport.Tenant {
+	if check.Tenant == "" {
+		return nil
+	}
+	t := &transport.Tenant{Name: []byte(check.Tenant), Weight: max(check.Weight, 1)}
+	if check.Headroom != "" {
+		t.Headroom, _ = headroomOf(check)
+	}
+	return t
+}
+
 // validTenant validates the tenant, the weight and the headroom of a check.
 func validTenant(check *Check) error {
 	switch {

@@ -35,17 +35,14 @@ const (
 func (c *Client) Wait(ctx context.Context, check Check) (Decision, error) {
 	w := c.newWait(check)
 	d, err := w.until(ctx)
-	if err != nil && w.denial != nil && contextErr(ctx) != nil {
+	if err != nil && w.denial != nil && contextErr(ctx) != nil && d.Via != transport.ViaLocal {
 		return *w.denial, nil
 	}
 	return d, err
 }
 
 // Pace returns a function for [pace.Transport]'s Wait, with which all programs that call an API take turns
-// within its limits:
-//
-//	github := client.Check{Key: "github", Limits: []string{"5000/1h"}}
-//	api := &http.Client{Transport: &pace.Transport{Wait: c.Pace(github)}}
+// within its limits. [Client.Transport] also makes them pause together.
 //
 // A request that cannot pass before its deadline fails with an error that wraps [ErrDenied]. If no node
 // can decide, Config.OnError determines whether it is sent.
@@ -56,7 +53,7 @@ func (c *Client) Pace(check Check) func(*http.Request) error {
 			return contextErr(r.Context())
 		case d.Allowed:
 			return nil
-		case err != nil:
+		case err != nil && d.Via != transport.ViaLocal:
 			return err
 		default:
 			return fmt.Errorf("wait for a turn: %w", deniedBy(&d))
@@ -81,6 +78,7 @@ type wait struct {
 	sentAt  time.Time // of the latest attempt
 	denial  *Decision // the latest, or nil
 	wake    chan struct{}
+	waiter  *transport.Waiter // of the latest attempt
 }
 
 func (c *Client) newWait(check Check) *wait {
@@ -102,16 +100,22 @@ func (w *wait) until(ctx context.Context) (d Decision, err error) {
 		}
 		pause := min(time.Until(due), pollInterval)
 		mayRecover := err != nil && contextErr(ctx) == nil && !errors.Is(err, ErrInvalid) && !errors.Is(err, ErrClosed)
+		hasPlace := mayRecover && !due.IsZero() && w.denial.Via != transport.ViaLocal // at a node
+		keepsPlace := hasPlace && (failures == 1 || pause > 0)
+		if !keepsPlace && (err == nil || mayRecover || w.denial == nil) {
+			w.client.completeLocally(&w.check, w.waiter, &d, err)
+		}
+		isDecided := err == nil || d.Via == transport.ViaLocal
 		switch {
-		case mayRecover && failures == 1 && !due.IsZero():
+		case keepsPlace && failures == 1:
 			// If its node was also the holder, the attempt has ended during the failover.
 			pause = 0
-		case mayRecover && pause > 0:
+		case keepsPlace:
 			// The failure mode applies at the predicted turn. Earlier, it would release all waiters at once.
-		case err != nil && !errors.Is(err, ErrInvalid):
+		case !isDecided && !errors.Is(err, ErrInvalid):
 			w.leave()
 			return d, err
-		case err != nil || d.Allowed:
+		case !isDecided || d.Allowed:
 			return d, err
 		case d.turn == bucket.Queued:
 			w.denial, due, pause = new(d), time.Now().Add(d.Retry), min(d.Retry, pollInterval)
@@ -119,7 +123,10 @@ func (w *wait) until(ctx context.Context) (d Decision, err error) {
 			w.denial, due = new(d), time.Time{}
 			pause = cmp.Or(d.Retry, time.Second) // a node that is out of memory gives no retry delay
 			if end, ok := ctx.Deadline(); d.Never || (ok && pause >= time.Until(end)) {
-				return d, nil
+				return d, err
+			}
+			if d.Via == transport.ViaLocal {
+				pause = min(pause, time.Second) // a node may allow it sooner
 			}
 			if pause > transport.MaxWait {
 				pause -= transport.MaxWait - time.Second // it can then get a place
@@ -144,7 +151,7 @@ func (w *wait) sleep(ctx context.Context, pause time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// ask makes one attempt.
+// ask makes one attempt at the nodes.
 func (w *wait) ask(ctx context.Context) (Decision, error) {
 	waiter := &transport.Waiter{ID: w.id, Waited: time.Since(w.arrived), Left: transport.MaxWait, Wake: w.wake}
 	if end, ok := ctx.Deadline(); ok {
@@ -152,11 +159,11 @@ func (w *wait) ask(ctx context.Context) (Decision, error) {
 	}
 	ctx, done := context.WithTimeout(ctx, w.client.cfg.Timeout)
 	defer done()
-	w.sentAt = time.Now()
-	d, err := w.client.do(ctx, &w.check, waiter)
+	w.sentAt, w.waiter = time.Now(), waiter
+	d, err := w.client.askNodes(ctx, &w.check, waiter)
 	for range 2 { // one node may lack listeners, and the next one turns
 		if f := w.client.learnUnknownField(err); f == turnField || f == listenerField {
-			d, err = w.client.do(ctx, &w.check, waiter)
+			d, err = w.client.askNodes(ctx, &w.check, waiter)
 		}
 	}
 	return d, err

@@ -148,6 +148,8 @@ func TestEncode(t *testing.T) {
 	limits, _ := c.limitCache.LimitsOf([]string{"9/1s"})
 	k.addCheck(c, []byte("k"), limits, 1, 0, false, jobOf{isUnrecorded: true})
 	want = append(want, check{Key: "k", Limits: []string{"9/1s"}, Record: new(false)})
+	k.addPause(new(transport.NewPause([]byte("k"), 1500*time.Microsecond)))
+	want = append(want, check{Key: "k", PauseMS: n(2)})
 	l := stream{c: c, inFlight: []*call{k}}
 	node := newNode(c, "host:7070")
 	request := l.writeRequest(node, 200*time.Millisecond)
@@ -172,7 +174,7 @@ func TestEncode(t *testing.T) {
 func TestDecodeEveryField(t *testing.T) {
 	all := wire.Decision{Allowed: true, By: "100/1m", Limit: 100, Remaining: 7, ResetMS: 1, RetryMS: 2, Via: "lease", Never: true, Repeat: true, Settled: new(true),
 		Receipt: "beef", Rule: "r", Current: 93, Shadow: []string{"a"}, Status: 429, Headers: map[string]string{"A": "b"}, Body: "no",
-		WaitedMS: 3, Queued: new(true)}
+		WaitedMS: 3, Queued: new(true), Paused: new(true), Error: "why"}
 	hasEachField(t, all)
 	var body bytes.Buffer
 	words := msgpack.NewEncoder(&body)
@@ -182,7 +184,7 @@ func TestDecodeEveryField(t *testing.T) {
 	}
 	want := Decision{Allowed: true, By: "100/1m", Limit: 100, Remaining: 7, Reset: time.Millisecond, Retry: 2 * time.Millisecond, Via: transport.ViaLease, Never: true,
 		Repeat: true, Settled: true, Receipt: 0xbeef, Rule: "r", Current: 93, Shadow: []string{"a"}, Answer: &Answer{429, []Header{{"A", "b"}}, []byte("no")},
-		turn: bucket.Queued}
+		turn: bucket.Queued, Paused: true, failure: "why"}
 	k := callOf(t, 1)
 	if err := readResponse(body.Bytes(), []*call{k}); err != nil || !reflect.DeepEqual(k.decisions[0], want) {
 		t.Errorf("readResponse() = %+v, %v; want %+v", k.decisions[0], err, want)

@@ -28,6 +28,7 @@ type call struct {
 	mayWait    bool          // the body has the text wait_ms, which may follow the checks
 	lacksKeys  bool          // an item's token has a pending key, so the item has no checks yet
 	hasTurn    bool          // a check has a turn
+	hasPause   bool          // a check has pause_ms
 	listened   []listenedTurn
 	tenants    []transport.Tenant // of the checks that name one
 
@@ -61,6 +62,7 @@ type item struct {
 	render         bool
 	receipt        bool // the check requests a receipt
 	job            bool // the check has an operation or an id
+	pause          bool // the check has pause_ms
 	useFailureMode bool // mode decides: the policy is missing, or is only partly applicable and fails closed
 	mode           transport.Mode
 }
@@ -89,7 +91,7 @@ func (c *call) release() {
 	}
 	c.door = nil
 	c.policies = nil
-	c.now, c.lacksKeys = 0, false
+	c.now, c.lacksKeys, c.hasPause = 0, false, false
 	c.wait, c.hasTurn, c.listened, c.waited = 0, false, nil, nil
 	c.items, c.texts = c.items[:0], c.texts[:0]
 	c.out = c.out[:0]

@@ -56,6 +56,7 @@ const (
 	hasHeadroom
 	hasTurn
 	hasRecord
+	hasPause
 
 	hasJob = hasID | hasCharge | hasReserve | hasSettle | hasRenew
 )
@@ -99,6 +100,8 @@ func checkField(name []byte) fieldSet {
 		return hasTurn
 	case "record":
 		return hasRecord
+	case "pause_ms":
+		return hasPause
 	}
 	return 0
 }
@@ -159,6 +162,9 @@ func (c *call) read(s source) error {
 	}
 	if len(c.items) == 0 {
 		return fmt.Errorf("checks is empty; a request must have 1 to %d", transport.MaxChecks)
+	}
+	if c.wait > 0 && c.hasPause {
+		return errors.New("wait_ms and pause_ms are mutually exclusive: send the pause in a request of its own")
 	}
 	if c.wait > 0 && c.hasTurn {
 		return errors.New("wait_ms and turn are mutually exclusive: with turn, the client does the waiting")
@@ -225,7 +231,7 @@ func (c *call) readCheck(s source) error {
 		}
 		if bit == 0 {
 			return fmt.Errorf("unknown field %s; a check has key, limits, hits, value, id, charge, reserve, settle, renew, "+
-				"receipt, tenant, weight, headroom, turn, record, policy, attributes and render", door.Quote(name))
+				"receipt, tenant, weight, headroom, turn, record, pause_ms, policy, attributes and render", door.Quote(name))
 		}
 		if seen&bit != 0 {
 			return fmt.Errorf("%s appears twice", name)
@@ -250,6 +256,8 @@ func (c *call) readCheck(s source) error {
 			it.render, err = s.boolean()
 		case hasRecord:
 			isRecorded, err = s.boolean()
+		case hasPause:
+			check.Pause, err = readWait(s, transport.MaxPause)
 		case hasTenant, hasWeight, hasHeadroom:
 			err = c.readTenant(s, bit, &check)
 		case hasTurn:
@@ -267,6 +275,9 @@ func (c *call) readCheck(s source) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
+	}
+	if has&hasPause != 0 {
+		return c.addPause(has, &check)
 	}
 	if err := validateFields(has, check.Receipt != 0, check.Hits); err != nil {
 		return err

@@ -28,6 +28,9 @@ type view struct {
 	repeat    bool     // written only if true
 	settled   bool     // written if true, and for a settlement
 	settle    bool     // the check is a settlement
+	paused    bool     // written if true, and for a pause
+	pause     bool     // the check is a pause
+	failure   string   // why a pause has failed; omitted if empty
 	shadow    []string // written only if there are any
 	receipt   bucket.Receipt
 	waited    int64       // milliseconds; omitted if 0
@@ -83,7 +86,7 @@ func (c *call) writeResponse(json bool) int {
 		if json && i > 0 {
 			c.out = append(c.out, ',')
 		}
-		isOrdinary := it.policy == nil && !it.receipt && !it.job && !it.useFailureMode && c.waited == nil
+		isOrdinary := it.policy == nil && !it.receipt && !it.job && !it.pause && !it.useFailureMode && c.waited == nil
 		if isOrdinary { // see responsefast.go
 			var written bool
 			d := &c.round.Decisions[it.first]
@@ -101,6 +104,8 @@ func (c *call) writeResponse(json bool) int {
 		case it.useFailureMode:
 			stats.via[transport.ViaUnavailable]++
 			v = viewFailureMode(it)
+		case it.pause:
+			unavailable = c.viewPause(it, &v)
 		case it.policy == nil:
 			unavailable = c.viewPlain(it, &v)
 		default:
@@ -192,6 +197,7 @@ func (v *view) setLimit(d *transport.Decision, by *transport.Limit) {
 	v.limit = d.Limit
 	v.remaining = d.Remaining
 	v.current = d.Current
+	v.paused = d.Paused && !d.Allowed
 	if by.Text == transport.Blocked {
 		v.limit, v.remaining = 0, 0
 	}

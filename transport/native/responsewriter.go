@@ -42,6 +42,12 @@ func appendDecision(b []byte, v *view, json bool) []byte {
 	if v.settled || v.settle {
 		w.boolean("settled", v.settled)
 	}
+	if v.paused || v.pause {
+		w.boolean("paused", v.paused)
+	}
+	if v.failure != "" {
+		w.text("error", v.failure)
+	}
 	if v.waited > 0 {
 		w.number("waited_ms", uint64(v.waited))
 	}

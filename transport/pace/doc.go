@@ -5,5 +5,5 @@
 //
 // [Transport] retries throttled requests after the delay that the API specifies, and can slow down
 // before a limit is reached. [ReadRateLimit] and [RetryAfter] parse the common rate limit headers.
-// With Transport.Wait, several programs share an API's limits through a Stint cluster.
+// With Client.Transport of package client, several programs share an API's limits and its pauses.
 package pace

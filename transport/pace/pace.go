@@ -44,10 +44,15 @@ func (t *Transport) waitTurn(ctx context.Context, req *http.Request) error {
 			return err
 		}
 	}
-	if t.Wait != nil {
-		return t.Wait(req) // last, so that the request is sent when its hits are counted
+	if err := t.awaitOwnPause(ctx); err != nil {
+		return err
 	}
-	return nil
+	if t.Wait != nil {
+		if err := t.Wait(req); err != nil { // last, so that the request is sent when its hits are counted
+			return err
+		}
+	}
+	return t.awaitOwnPause(ctx) // one may have begun meanwhile
 }
 
 // takeTurn reserves the next send time for a request, and returns the delay until then. If the

@@ -66,11 +66,17 @@ type Transport struct {
 	// Set it to the result of Client.Pace in package client, so that several programs share the API's
 	// limits and take turns in order. It may be nil.
 	Wait func(*http.Request) error
+	// Pause tells other programs that the API has throttled a request, and for how long: the delay that the
+	// API specifies, or else the backoff after a 429. It is called whether or not the request is retried. If
+	// it fails, this Transport's own requests still wait for that long, or for MaxWait. Client.Transport in
+	// package client sets Wait and Pause. It may be nil.
+	Pause func(*http.Request, time.Duration) error
 
 	random func() float64 // 0 to 1, for tests
 
-	mu    sync.Mutex // protects paces
-	paces map[string]*pace
+	mu          sync.Mutex // protects the following fields
+	paces       map[string]*pace
+	pausedUntil time.Time // by a pause that Pause could not report
 }
 
 // Defaults of a Transport.
@@ -111,6 +117,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		now := time.Now()
 		t.updatePace(req, resp, now)
+		t.reportPause(req, resp, attempt, now)
 		wait, again := t.shouldRetry(req, resp, attempt, now)
 		if !again {
 			return resp, nil

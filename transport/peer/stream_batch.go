@@ -76,7 +76,8 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 }
 
 // forVersion downgrades a check for a member of an older protocol version. It does not modify check.
-// Version 12 never resets a counter on a lockout, and counts the late hits of another region from now.
+// Version 12 never resets a counter on a lockout, counts the late hits of another region from now, and gets
+// a peek in place of a pause.
 // Version 11 also keeps every concurrency slot for its max.
 // Version 9 also keeps no queues, has only the default headroom, and records each job of a series by itself.
 // Version 8 also takes a retry for a new check. Version 7 also treats every reservation as an estimated
@@ -94,6 +95,9 @@ func forVersion(version int32, check *Check) *Check {
 	}
 	older := &Check{Request: check.Request, Relayed: check.Relayed}
 	older.Job = job
+	if !jobFits && check.Job.Op == table.Pause {
+		older.Hits = 0 // they are milliseconds
+	}
 	if version < versionOfCheckIDs {
 		older.ID = frame.CheckID{}
 	}
@@ -109,6 +113,8 @@ func forVersion(version int32, check *Check) *Check {
 
 func jobForVersion(version int32, check *Check) table.Job {
 	switch job := check.Job; {
+	case version < versionOfPauses && job.Op == table.Pause:
+		return table.Job{}
 	case version < versionOfWaiters:
 		return job.WithoutSeries(check.Hits)
 	case version < versionOfLateness && job.IsInSeries():

@@ -14,7 +14,7 @@ import "fmt"
 //	12       also control messages that are relayed through a third member, the roster of members, who
 //	         renews a concurrency slot (bucket.Renewer), the control message that wakes a waiter, and when
 //	         a return was sent
-//	13       also lockouts that reset the counter, and how late a job in a series is
+//	13       also lockouts that reset the counter, how late a job in a series is, and the pause of a key
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -41,6 +41,7 @@ const (
 	versionOfReturnTimes   = 12
 	versionOfLateness      = 13
 	versionOfLockoutResets = 13
+	versionOfPauses        = 13
 )
 
 // KnowsSeek reports whether a member with these WireVersions can be asked whether it hears another.

@@ -62,6 +62,8 @@ type Check struct {
 	Turn *Turn `json:"turn,omitempty"`
 	// Record, if false, keeps the check out of usage reports, webhooks and other regions.
 	Record *bool `json:"record,omitempty"`
+	// PauseMS pauses the key for that long under all limits, and spends nothing: 0 to 3600000.
+	PauseMS *int64 `json:"pause_ms,omitempty"`
 	// Receipt is true to request a receipt, or the receipt of the hits to refund.
 	Receipt any `json:"receipt,omitempty"`
 
@@ -110,6 +112,9 @@ type Decision struct {
 	Repeat  bool   `json:"repeat,omitempty"`  // the id was counted before
 	Settled *bool  `json:"settled,omitempty"` // false: nothing was reserved under the id
 	Receipt string `json:"receipt,omitempty"`
+
+	Paused *bool  `json:"paused,omitempty"` // false only in the response to a pause
+	Error  string `json:"error,omitempty"`  // why a pause has failed
 
 	WaitedMS int64 `json:"waited_ms,omitempty"`
 	Queued   *bool `json:"queued,omitempty"` // whether a check with a turn has a place

@@ -159,6 +159,9 @@ var sizeLimits = map[string]sizeLimit{
 	"`wait_ms` of a request": {refusal: "from 0 to 300000", try: func(c *smallNode, n int) error {
 		return c.post("/v1/check", fmt.Sprintf(`{"checks":[{"key":"wait","limits":["9/1h"]}],"wait_ms":%d}`, n))
 	}},
+	"`pause_ms` of a check": {refusal: "from 0 to 3600000", try: func(c *smallNode, n int) error {
+		return c.post("/v1/check", fmt.Sprintf(`{"checks":[{"key":"pause","pause_ms":%d}]}`, n))
+	}},
 	"Checks in a request": {refusal: "413", try: func(c *smallNode, n int) error {
 		return c.post("/v1/check", `{"checks":[`+numbered(n, `{"key":"k%d","limits":["9/1h"]}`)+`]}`)
 	}},

@@ -24,7 +24,8 @@ function verdictCell(limit) {
   if (limit.allowed) return span("allowed", limit.depends_on ? `depends on ${limit.depends_on}` : "allowed");
   const reason = limit.cut_back ? `, above its fair share of ${formatCount(limit.share)}` : "";
   const denied = limit.new_value ? "new values denied" : "denied";
-  return span("denied", `${limit.locked_out ? "locked out" : denied} for another ${Math.ceil(limit.retry_ms / SECOND)} s${reason}`);
+  const state = limit.paused ? "paused" : denied;
+  return span("denied", `${limit.locked_out ? "locked out" : state} for another ${Math.ceil(limit.retry_ms / SECOND)} s${reason}`);
 }
 
 function showResult(text, className) {

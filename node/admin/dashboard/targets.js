@@ -46,6 +46,7 @@ function statusRows(statuses, unreported) {
 const DENIAL_REASONS = {
   limit: denial => `over ${denial.limit}`,
   fair_share: denial => `above its fair share of ${denial.limit}`,
+  pause: () => "paused",
   lockout: denial => `locked out by ${denial.limit}`,
   block: () => "blocked",
   failure_mode: () => "no node could decide",

@@ -203,6 +203,10 @@ func (c *cluster) push(p model.Policy) error {
 
 // run executes an operator's command.
 func (n *node) run(command model.Command) error {
+	if command.Verb == model.Pause {
+		check := map[string]any{"key": model.Caller{command.Key}.String(), "pause_ms": command.For.Milliseconds()}
+		return n.call(server.DefaultPort, http.MethodPost, "/v1/check", map[string]any{"checks": []any{check}}, nil)
+	}
 	routes := map[model.Verb][2]string{
 		model.SetOverride:    {http.MethodPut, "/v1/overrides"},
 		model.RemoveOverride: {http.MethodDelete, "/v1/overrides"},

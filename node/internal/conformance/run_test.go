@@ -89,6 +89,9 @@ func (r *run) cleanUp() {
 	}
 	undo := map[model.Verb]model.Verb{model.SetOverride: model.RemoveOverride, model.Block: model.Unblock, model.StartShadow: model.StopShadow}
 	for _, command := range r.commands {
+		if command.Verb == model.Pause {
+			time.Sleep(command.For) // it belongs to the key, so it would outlive the policy
+		}
 		for _, c := range r.clusters {
 			if verb, ok := undo[command.Verb]; ok {
 				// The override or block may have expired, so the error is ignored.

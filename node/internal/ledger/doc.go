@@ -26,6 +26,8 @@
 // slots_test.go follows the concurrency slots of streams that run for minutes, through handoffs and
 // failovers, the death of their node and a reset.
 //
+// pause_test.go follows the pause of a key and its waiters, through leases, handoffs and failovers.
+//
 // quarter_test.go bills three months of streams, through deploys, plan changes and renames.
 //
 // Scenarios also run on three joined regions, whose links repeat blocks, lose responses and are cut, and

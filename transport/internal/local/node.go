@@ -3,6 +3,8 @@
 package local
 
 import (
+	"time"
+
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
@@ -67,6 +69,12 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 	}
 	var err error
 	switch p := n.Table.Partition(key.Partition(n.partitions)); {
+	case c.Pause != 0:
+		hits := (c.Pause + time.Millisecond - 1).Milliseconds()
+		if c.Pause < 0 {
+			hits = table.EndPause
+		}
+		err = p.Do(n.Now, n.limits, table.Job{Op: table.Pause}, hits, &d.Outcome)
 	case c.Op != bucket.Ask:
 		err = p.Do(n.Now, n.limits, table.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, &d.Outcome)
 	case c.Hits < 0:

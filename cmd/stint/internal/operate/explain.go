@@ -51,6 +51,8 @@ func nextDecision(l *node.LimitState) string {
 		return "no node can decide: failure_mode applies"
 	case l.LockedOut:
 		text = fmt.Sprint("locked out for ", wait)
+	case l.Paused:
+		text = fmt.Sprint("denied for ", wait, " (paused)")
 	case !l.Allowed && l.RetryMS > 0:
 		text = fmt.Sprint("denied for ", wait)
 	case !l.Allowed:
@@ -75,6 +77,10 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 	if e.Row != "" {
 		fmt.Fprintln(w, show.Plain(e.Caller+" is listed in "+e.Row))
 	}
+	if e.PausedMS > 0 {
+		left := (time.Duration(e.PausedMS) * time.Millisecond).Round(time.Second / 10)
+		fmt.Fprintf(w, "%s is paused for %v: a check with pause_ms has paused it, and stint reset ends that\n", show.Plain(e.PausedKey), left)
+	}
 	blocked := false
 	for _, o := range e.Operators {
 		what := "has " + strings.Join(o.Limits, ", ") + show.If(o.KeepOthers, " (others kept)")
@@ -92,7 +98,7 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 		fmt.Fprintln(w, show.Plain(o.Key+" "+what))
 	}
 	if len(e.Limits) == 0 {
-		if !blocked {
+		if !blocked && e.PausedMS == 0 {
 			fmt.Fprintf(w, "%s has no usage under any policy. For a limit that is sent with checks, add --limit\n", show.Plain(e.Key))
 		}
 		return writeCutBack(e.CutBack, w)

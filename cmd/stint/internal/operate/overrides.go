@@ -259,7 +259,7 @@ func newReset() *cobra.Command {
 		Use:   "reset KEY",
 		Short: "Reset a key's counters",
 		Long: `Reset the counters of a key, so that its full quota is available immediately.
-Without --rule, this applies to every rule that counts by the key.
+Without --rule, this applies to every rule that counts by the key. It also ends the key's pause.
 
 Concurrency slots stay taken unless you add --slots.` + keyHelp,
 		Example: `  stint reset user=42

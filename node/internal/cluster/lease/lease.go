@@ -187,6 +187,13 @@ func (c *Cache) endLease(e *entry) {
 	c.countLeases(e, -1)
 }
 
+// EndLeases ends the leases of a key that is paused. What is left of them will be returned.
+func (c *Cache) EndLeases(key uint64) {
+	if c.Has(key) {
+		c.eachShape(key, c.endLease)
+	}
+}
+
 // Sweep ends the expired leases. It reports whether there are hits to return.
 func (c *Cache) Sweep(now bucket.Instant) bool {
 	if c.stats.live.Load() > 0 {

@@ -12,7 +12,8 @@ type Model struct {
 	overrides []Command
 	blocks    []Command
 	shadows   []Command
-	usage     map[string]*Usage // by rule
+	pauses    map[string]time.Time // the deadlines, by key
+	usage     map[string]*Usage    // by rule
 	denied    int64
 	// mayBeCut has the running requests whose slots were freed, and from when each may be cut.
 	mayBeCut map[*Job]time.Time
@@ -27,7 +28,10 @@ type Model struct {
 
 // New returns a model in which nothing is spent.
 func New(p *Policy) *Model {
-	return &Model{policy: p, counters: map[counterID]*counter{}, usage: map[string]*Usage{}, mayBeCut: map[*Job]time.Time{}}
+	return &Model{
+		policy: p, counters: map[counterID]*counter{}, pauses: map[string]time.Time{},
+		usage: map[string]*Usage{}, mayBeCut: map[*Job]time.Time{},
+	}
 }
 
 // A limitRequest is one limit of a charge, with its counter.
@@ -39,6 +43,8 @@ type limitRequest struct {
 	mayCutBack bool
 	// isDeferred is set if the hits are spent only after the response, because of `reserve: false`.
 	isDeferred bool
+	// pausedUntil is the end of the key's latest pause.
+	pausedUntil time.Time
 }
 
 // estimate returns what the request costs under the limit, unless its response says otherwise.
@@ -81,6 +87,7 @@ func (m *Model) limitRequests(request Request, via Integration, now time.Time) [
 		for _, limit := range c.limits {
 			limit.billingDay = c.billingDay
 			d := limitRequest{charge: c, limit: limit, counter: m.counterOf(c.rule, c.caller, limit)}
+			d.pausedUntil = m.pauses[c.caller.String()]
 			d.isDeferred = via.SeesResponse() && limit.Unit == Hits && c.rule.Outcomes != nil && c.rule.Outcomes.NoReserve
 			limitRequests = m.addLimitRequest(limitRequests, d)
 		}
@@ -234,7 +241,7 @@ func (d limitRequest) others() *counter {
 }
 
 func (d limitRequest) passes(now time.Time) bool {
-	return !d.isEnforced() || (d.fits(now) && d.counter.lockout(d.limit, d.rule.Lockout, now) == 0)
+	return !d.isEnforced() || (d.fits(now) && d.barredFor(now) == 0)
 }
 
 // canNeverPass reports whether the request is denied however long it waits.

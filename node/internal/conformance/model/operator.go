@@ -19,6 +19,9 @@ const (
 	StopShadow     Verb = "shadow stop"
 )
 
+// Pause is a check with pause_ms, on the key of a caller.
+const Pause Verb = "pause"
+
 // A Command is an operator's action on the callers that have one value of an attribute. Shadow mode
 // has no Key.
 type Command struct {
@@ -32,7 +35,7 @@ type Command struct {
 	KeepOthers bool
 	// Slots makes a reset free the concurrency slots too.
 	Slots bool
-	// For is how long an override or a block lasts. 0 means that it never expires.
+	// For is how long an override, a block or a pause lasts. 0 means that it never expires.
 	For time.Duration
 
 	expires time.Time
@@ -92,6 +95,9 @@ func (m *Model) Run(c Command, now time.Time) {
 		m.shadows = slices.DeleteFunc(m.shadows, func(earlier Command) bool { return c.Rule == "" || isSame(earlier) })
 	case Reset:
 		m.reset(c)
+		m.endPause(c, now)
+	case Pause:
+		m.pause(c)
 	}
 }
 

@@ -71,7 +71,7 @@ func (m *Model) Burst(request Request, via Integration, now time.Time, copies in
 			return true // rounding decides a turn at the very end of the delay
 		}
 		isPlain := d.isEnforced() && d.limit.Unit != Distinct && !d.needsResponse() && !d.canNeverPass()
-		return !isExact || !isPlain || d.isFair()
+		return !isExact || !isPlain || d.isFair() || now.Before(d.pausedUntil)
 	}
 	_, isBlocked := m.blockOf(request, via, now)
 	if len(limitRequests) != 1 || limitRequests[0].rule.Delay == 0 || isBlocked || slices.ContainsFunc(limitRequests, isUnpredictable) {

@@ -61,7 +61,7 @@ func (d limitRequest) plainState(now time.Time, isAllowed bool) State {
 	}
 	used := d.counter.used(d.limit, now)
 	s.Used = used
-	lockout := d.counter.lockout(d.limit, d.rule.Lockout, now)
+	lockout := d.barredFor(now)
 	if lockout == 0 {
 		s.Remaining = max(d.limit.Size()-used, 0)
 	}

@@ -188,6 +188,9 @@ func (g *generator) command() *model.Command {
 	if c.Verb == model.SetOverride || c.Verb == model.Block {
 		c.For = sometimes(g, 50, seconds(2, 5)...)
 	}
+	if c.Key.Name == "user" && c.Verb != model.Reset && len(g.Steps)%3 == 0 {
+		return &model.Command{Verb: model.Pause, Key: c.Key, For: cmp.Or(c.For, 3*time.Second)}
+	}
 	// A command that undoes an earlier one is rarely found by chance.
 	for _, step := range g.Steps {
 		earlier := step.Command

@@ -211,14 +211,14 @@ func grantAllSlots(c *transport.Check) {
 }
 
 // blocks returns the active block of each check, or nil if no check is blocked. Refunds and
-// settlements of admitted work are never blocked.
+// settlements of admitted work are never blocked, and neither is a pause.
 func (s *Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 	if s.Table.Empty() {
 		return nil
 	}
 	now := time.Now()
 	for i := range checks {
-		if checks[i].Hits < 0 || !checks[i].Op.Asks() {
+		if checks[i].Hits < 0 || !checks[i].Op.Asks() || checks[i].IsPause() {
 			continue
 		}
 		if b := s.blockOf(&checks[i], s.match(&checks[i]), now); b != nil {

@@ -104,6 +104,8 @@ func (s *Checker) denialOf(c *transport.Check, d *transport.Decision, by *transp
 		denial.Reason = targets.Unavailable
 	case d.Via == transport.ViaFull:
 		denial.Reason = targets.Full
+	case d.Paused:
+		denial.Reason = targets.Paused
 	case d.LockedOut:
 		denial.Reason = targets.LockedOut
 	case d.Share.CutBack && c.Tenant != nil:

@@ -130,7 +130,7 @@ func (s *Backend) customerLimits(n *policy.Named) (limits []Limit) {
 // known. Sliding windows and token buckets recover gradually, so they have no such time.
 func resetTime(l *transport.Limit, d *transport.Decision, unknownRenewal bool, now time.Time) time.Time {
 	// The counter knows its end, which stays when the billing day or the time zone changes.
-	isCounting := d.Reset > 0 && !d.LockedOut && !d.Blocked
+	isCounting := d.Reset > 0 && !d.LockedOut && !d.Paused && !d.Blocked
 	switch {
 	case l.Algorithm == bucket.FixedWindow && isCounting && l.Window.Longest()%time.Minute == 0:
 		return now.Add(d.Reset).UTC().Round(time.Minute) // removes the round trip to the holder

@@ -76,6 +76,7 @@ const (
 	OverLimit   Reason = "limit"
 	AboveShare  Reason = "fair_share"
 	LockedOut   Reason = "lockout"
+	Paused      Reason = "pause"
 	Blocked     Reason = "block"
 	Unavailable Reason = "failure_mode"
 	Full        Reason = "on_full"

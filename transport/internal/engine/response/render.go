@@ -247,7 +247,7 @@ func resetSecond(now bucket.Instant, reset time.Duration, by *transport.Limit, d
 }
 
 func endsOnASecond(reset time.Duration, by *transport.Limit, d *transport.Decision) bool {
-	endsWithWindow := by.Algorithm == bucket.FixedWindow && !d.LockedOut && !d.Blocked
+	endsWithWindow := by.Algorithm == bucket.FixedWindow && !d.LockedOut && !d.Paused && !d.Blocked
 	return endsWithWindow && by.Window.Longest()%time.Second == 0 && reset > 0
 }
 

@@ -44,6 +44,10 @@ const (
 	flagCutBack   = 64
 
 	byNone = 255
+
+	// receiptOfPause is the receipt of a denial that has Outcome.Paused. A denial has no other receipt.
+	// Members of an older release would reject a new flag, but they ignore this.
+	receiptOfPause = 1<<64 - 1
 )
 
 // A Status is the server's verdict on a whole batch or control packet. With any status except
@@ -167,6 +171,9 @@ func appendOutcome(b []byte, e *Entry, o *bucket.Outcome) []byte {
 	x[2] = byte(len(each))
 	putState(x[4:], &o.State)
 	binary.LittleEndian.PutUint64(x[36:], uint64(o.Receipt))
+	if o.Paused && !o.Allowed {
+		binary.LittleEndian.PutUint64(x[36:], receiptOfPause)
+	}
 	binary.LittleEndian.PutUint64(x[44:], o.Shadowed&limitMask(len(e.Limits)))
 	hasShare := o.Share.Hits > 0 && int(o.Share.Limit) < len(e.Limits)
 	if hasShare {
@@ -290,6 +297,10 @@ func readOutcome(b []byte, x Expected, o *bucket.Outcome) ([]byte, error) {
 		return nil, errStates
 	}
 	o.Receipt = bucket.Receipt(binary.LittleEndian.Uint64(b[36:]))
+	o.Paused = !o.Allowed && o.Receipt == receiptOfPause
+	if o.Paused {
+		o.Receipt = 0
+	}
 	o.Shadowed = binary.LittleEndian.Uint64(b[44:])
 	if o.Shadowed&^limitMask(x.Limits) != 0 {
 		return nil, errBy

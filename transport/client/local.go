@@ -1,0 +1,178 @@
+package client
+
+import (
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/internal/local"
+)
+
+// Local, as Config.OnError, makes the client enforce its share of each limit while no node can decide. See
+// Config.Instances.
+const Local = transport.Deny + 1
+
+const (
+	// maxLocalCounters takes about 5 MiB. As on a node, a full table evicts counters that are not denying.
+	maxLocalCounters = 1 << 16
+	localPartitions  = 16
+	// oversizeRetry is the retry time of a check that costs more than the share. Only a node can allow it.
+	oversizeRetry = time.Second
+)
+
+// A localLimiter decides the checks that no node has decided. It counts only those, and reports them to
+// no node. It is safe for concurrent use.
+type localLimiter struct {
+	client  *Client
+	denials knownDenials
+	salt    uint64 // so that callers cannot choose keys that collide
+	isUsed  atomic.Bool
+
+	mu   sync.Mutex
+	node *local.Node // nil once the client is closed
+}
+
+func newLocalLimiter(c *Client) *localLimiter {
+	return &localLimiter{client: c, salt: rand.Uint64(), node: local.New(0, localPartitions, maxLocalCounters)}
+}
+
+// close frees the counters, which are outside the Go heap.
+func (l *localLimiter) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := 0; i < localPartitions && l.node != nil; i++ {
+		l.node.Table.Partition(i).Clear()
+	}
+	l.node = nil
+}
+
+func (l *localLimiter) rememberPause(key []byte, d time.Duration) {
+	l.denials.addPause(l.client.now(), key, d)
+}
+
+// complete learns from a node's decision, or replaces the failure mode's.
+func (l *localLimiter) complete(check *transport.Check, d *transport.Decision) {
+	isDecided := d.Via != transport.ViaUnavailable
+	_, isBlockProbe := caller.CutBlockProbe(check.Key)
+	switch {
+	case isBlockProbe:
+	case check.IsPause():
+		l.rememberPause(check.Key, check.Pause)
+	case check.Op == bucket.Settle || check.GivesBack():
+		// The job may have begun here, or at a node. So the decision stays, and its caller may retry it.
+		l.denials.forget(check)
+		if l.isUsed.Load() && (!isDecided || check.Job != 0) {
+			l.decide(check)
+		}
+	case check.Op == bucket.Renew:
+		if l.isUsed.Load() && (!isDecided || !d.Allowed) {
+			if own := l.decide(check); own.Allowed && own.Via == transport.ViaLocal {
+				*d = own
+			}
+		}
+	case isDecided:
+		l.denials.learn(l.client.now(), check, d)
+	case check.Unavailable != transport.Deny:
+		l.replace(check, d)
+	}
+}
+
+// replace decides a check that spends or peeks. If all counters are denying, a new key fails open.
+func (l *localLimiter) replace(check *transport.Check, d *transport.Decision) {
+	l.isUsed.Store(true)
+	own, isDenied := l.denials.find(l.client.now(), check)
+	if !isDenied {
+		own = l.decide(check)
+	}
+	switch {
+	case own.Via != transport.ViaLocal:
+		return
+	case own.Allowed:
+		l.client.stats.localAllowed.Add(1)
+	case own.Turn != bucket.Queued:
+		l.client.stats.localDenied.Add(1)
+	}
+	*d = own
+}
+
+// decide decides a check under the shares of its limits.
+func (l *localLimiter) decide(check *transport.Check) transport.Decision {
+	own := *check
+	own.Key = append(binary.LittleEndian.AppendUint64(nil, l.salt), check.Key...)
+	own.Limits = slices.Clone(check.Limits)
+	for i := range own.Limits {
+		own.Limits[i].Limit = shareOf(own.Limits[i].Limit, l.client.cfg.Instances)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.node == nil {
+		return transport.Decision{Via: transport.ViaUnavailable}
+	}
+	l.node.Now = bucket.Instant(l.client.startedAt.UnixMicro()).Add(time.Duration(l.client.now()))
+	r := transport.Request{Checks: []transport.Check{own}}
+	l.node.Check(&r)
+	d := r.Decisions[0]
+	if d.Via != transport.ViaUnavailable {
+		d.Via = transport.ViaLocal
+	}
+	exceeds := func(limit transport.Limit) bool {
+		return !limit.Shadow && limit.Unit == bucket.Hits && check.Hits > int64(limit.Most())
+	}
+	if d.Never && !slices.ContainsFunc(check.Limits, exceeds) {
+		d.Never, d.Retry = false, oversizeRetry
+	}
+	return d
+}
+
+// shareOf returns the part of a limit that one of n processes enforces. The clients for Python and
+// JavaScript do the same.
+//
+// Every window slides, which never admits more, and needs no calendar. Exceeding a share does not prove that
+// the limit was exceeded, so it starts no lockout.
+func shareOf(l bucket.Limit, n int) bucket.Limit {
+	part := func(count uint32) uint32 { return uint32(max(uint64(count)/uint64(n), 1)) }
+	share := bucket.Limit{Count: part(l.Count), Window: bucket.Window(l.Window.Longest().Milliseconds()), Unit: l.Unit}
+	if l.Algorithm == bucket.TokenBucket {
+		share.Algorithm, share.Burst = bucket.TokenBucket, part(l.Burst)
+	}
+	return share
+}
+
+// completeLocally is localLimiter.complete for the result of Client.Do. waiter may be nil.
+func (c *Client) completeLocally(check *Check, waiter *transport.Waiter, d *Decision, err error) {
+	if c.local == nil || len(check.Attributes) > 0 || errors.Is(err, ErrInvalid) {
+		return
+	}
+	limits, _ := c.limitCache.LimitsOf(check.Limits) // validate has checked them
+	own := transport.Check{Key: []byte(check.Key), Limits: limits, Hits: hitsOf(check), Receipt: check.Receipt, Op: check.Op, Waiter: waiter}
+	if check.ID != "" {
+		own.Job = bucket.NewJobID([]byte(check.ID))
+		if own.Op == Spend {
+			own.Op = bucket.Once
+		}
+	}
+	if check.Value != "" {
+		own.Value = bucket.NewJobID([]byte(check.Value))
+	}
+	own.Tenant = check.tenant()
+	var result transport.Decision
+	fillDecision(&result, &own, 0, d)
+	c.local.complete(&own, &result)
+	if result.Via != transport.ViaLocal {
+		return
+	}
+	*d = Decision{
+		Allowed: result.Allowed, Never: result.Never, Paused: result.Paused, Repeat: result.Repeat, Via: transport.ViaLocal,
+		Limit: result.Limit, Remaining: result.Remaining, Reset: result.Reset, Retry: result.Retry, turn: result.Turn,
+	}
+	if result.By >= 0 {
+		d.By = limits[result.By].Text
+	}
+}

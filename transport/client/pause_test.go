@@ -1,0 +1,96 @@
+package client
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/door"
+)
+
+// rejectPauses makes the nodes respond to a pause as release 0.5.0 does.
+func (nw *network) rejectPauses() {
+	for _, f := range nw.nodes {
+		f.set(func(f *fakeNode) {
+			f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
+				isPause := contains(ctx.Request.Body(), "pause_ms")
+				if isPause {
+					door.Refuse(ctx, &transport.Problem{Status: http.StatusBadRequest, Detail: `checks[0]: unknown field "pause_ms"; a check has key`})
+				}
+				return isPause
+			}
+		})
+	}
+}
+
+func TestPause(t *testing.T) {
+	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
+		allowed(t, c, "k", "1/1s")
+		denied(t, c, "k", "1/1s") // which is cached
+		if err := c.Pause(t.Context(), "k", 48*time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		if d := denied(t, c, "k", "1/1s"); !d.Paused || d.Retry != transport.MaxPause {
+			t.Errorf("Allow() = %+v, want the longest pause", d)
+		}
+		nw.rejectPauses()
+		if err := c.Pause(t.Context(), "k", time.Second); !errors.Is(err, ErrNotPaused) {
+			t.Errorf("at an older node, Pause() = %v, want ErrNotPaused", err)
+		}
+	})
+}
+
+func TestTransportsPauseTogether(t *testing.T) {
+	for name, c := range map[string]struct {
+		isOld bool
+		want  []int // the seconds at which the API is called, in order
+	}{
+		"all wait":                          {false, []int{0, 5, 5, 5}},
+		"at older nodes, one program waits": {true, []int{0, 1, 5, 5}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inNetwork(t, Config{}, func(t *testing.T, nw *network, nodes *Client) {
+				if c.isOld {
+					nw.rejectPauses()
+				}
+				var mu sync.Mutex
+				var calls []int
+				start := time.Now()
+				newProgram := func() *http.Client {
+					tr := nodes.Transport(Check{Key: "api", Limits: []string{"100/1s"}})
+					tr.Base = roundTripper(func(*http.Request) (*http.Response, error) {
+						mu.Lock()
+						defer mu.Unlock()
+						calls = append(calls, int(time.Since(start).Seconds()))
+						if len(calls) == 1 {
+							return &http.Response{StatusCode: 429, Header: http.Header{"Retry-After": {"5"}}, Body: http.NoBody}, nil
+						}
+						return &http.Response{StatusCode: 200, Body: http.NoBody}, nil
+					})
+					return &http.Client{Transport: tr}
+				}
+				var workers sync.WaitGroup
+				first, second := newProgram(), newProgram()
+				for i, program := range []*http.Client{first, first, second} {
+					workers.Go(func() {
+						time.Sleep(time.Duration(min(i, 1)) * time.Second)
+						response, err := program.Get("http://api.test/")
+						if err != nil || response.Body.Close() != nil || response.StatusCode != 200 {
+							t.Errorf("Get() = %v, %v; want 200", response, err)
+						}
+					})
+				}
+				workers.Wait()
+				if !slices.Equal(calls, c.want) {
+					t.Errorf("the API was called at %v s, want %v", calls, c.want)
+				}
+			})
+		})
+	}
+}
