@@ -1,5 +1,5 @@
 // Converts one of the package's ES modules to CommonJS, from standard input to standard output.
-// It knows only the forms of import and export that they use.
+// They all end up in one directory. It knows only the forms of import and export that they use.
 
 import { readFileSync } from "node:fs"
 
@@ -7,7 +7,7 @@ const exported = []
 const code = readFileSync(0, "utf8")
   .replace(/^ *\/\*\*[^]*?\*\/\n+/gm, (comment) => (comment.indexOf("*/") === comment.lastIndexOf("*/") ? "" : comment))
   .replace(/^import (.+) from "(.+)"$/gm, (_, names, path) => {
-    return `const ${names.replaceAll(" as ", ": ")} = require("${path.replace(/\.mjs$/, ".cjs")}")`
+    return `const ${names.replaceAll(" as ", ": ")} = require("${path.replace(/^\.\.\//, "./").replace(/\.mjs$/, ".cjs")}")`
   })
   .replace(/^export ((?:async )?(?:class|function) (\w+))/gm, (_, declaration, name) => {
     exported.push(name)

@@ -14,6 +14,7 @@
  * @property {boolean} [reserve]
  * @property {boolean} [settle]
  * @property {boolean} [renew]
+ * @property {number} [pause_ms] pauses the key instead of spending; see Client.pause
  */
 /**
  * A check in the API's format. It has either a key and limits, or attributes.
@@ -29,7 +30,7 @@ export class Decision {
     /** @param {Partial<Decision>} fields */
     constructor(fields: Partial<Decision>);
     allowed: boolean;
-    /** The source of the decision, such as "holder", or "unavailable" if no node decided. */
+    /** The source of the decision, such as "holder". If no node decided, it is "unavailable" or "local". */
     via: string;
     limit: number;
     remaining: number;
@@ -46,6 +47,8 @@ export class Decision {
     /** True if the id was already counted. */
     repeat: boolean;
     settled: boolean;
+    /** True if the key is paused. */
+    paused: boolean;
     /** Why no node responded, or why the check is invalid. */
     error: string;
     /** @type {string[]} */
@@ -67,7 +70,7 @@ export class Decision {
         body: string;
     };
 }
-/** Thrown by Client.acquire if the limits do not allow the job to start. */
+/** Thrown by Client.acquire and by pacedFetch if the limits do not allow a job or a request to start. */
 export class Denied extends Error {
     /** @param {Decision} decision */
     constructor(decision: Decision);
@@ -80,14 +83,16 @@ export class Client {
      * @param {object} options
      * @param {string} [options.token] the token to send, if the nodes require one
      * @param {number} [options.timeout] the total time for a request in milliseconds, including failover
-     * @param {"allow" | "deny"} [options.onError] the decision if no node responds: fail open or fail closed
+     * @param {"allow" | "deny" | "local"} [options.onError] the decision if no node responds: fail open, fail closed, or local
+     * @param {number} [options.instances] how many processes share the limits; with "local", each enforces its share by itself
      * @param {import("node:https").AgentOptions} [options.tls] TLS options, such as { ca } if Node.js does not trust the nodes' CA
      * @param {(headers: Record<string, string>) => unknown} [options.traceContext] writes the current trace's headers
      */
-    constructor(addresses: string[], { token, timeout, onError, tls, traceContext }?: {
+    constructor(addresses: string[], { token, timeout, onError, instances, tls, traceContext }?: {
         token?: string | undefined;
         timeout?: number | undefined;
-        onError?: "allow" | "deny" | undefined;
+        onError?: "allow" | "deny" | "local" | undefined;
+        instances?: number | undefined;
         tls?: https.AgentOptions | undefined;
         traceContext?: ((headers: Record<string, string>) => unknown) | undefined;
     });
@@ -117,6 +122,13 @@ export class Client {
      */
     acquire(key: Value, limits: string | string[], { hits, wait, signal, id, ...more }?: Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting): Promise<Job>;
     /**
+     * Makes the whole cluster deny a key for up to an hour, and spends nothing. The latest deadline wins. Returns whether
+     * the key is paused. If that has failed, a warning says why.
+     * @param {Value} key
+     * @param {number} ms
+     */
+    pause(key: Value, ms: number): Promise<boolean>;
+    /**
      * Sends up to 1000 checks in the API's format. If one is invalid, throws a TypeError and spends nothing.
      * @param {Check[]} checks
      * @returns {Promise<Decision[]>}
@@ -124,13 +136,15 @@ export class Client {
     batch(checks: Check[]): Promise<Decision[]>;
     /**
      * Returns how many checks this client has decided, and how many of them were allowed or denied because no node could
-     * decide. Requests through middleware count as checks.
-     * @returns {{ checks: number, failedOpen: number, failedClosed: number }}
+     * decide: by the failure mode, or by a local limit. Requests through middleware count as checks.
+     * @returns {{ checks: number, failedOpen: number, failedClosed: number, localAllowed: number, localDenied: number }}
      */
     stats(): {
         checks: number;
         failedOpen: number;
         failedClosed: number;
+        localAllowed: number;
+        localDenied: number;
     };
     #private;
 }
@@ -196,6 +210,10 @@ export type CheckFields = {
     reserve?: boolean | undefined;
     settle?: boolean | undefined;
     renew?: boolean | undefined;
+    /**
+     * pauses the key instead of spending; see Client.pause
+     */
+    pause_ms?: number | undefined;
 };
 /**
  * A check in the API's format. It has either a key and limits, or attributes.
@@ -257,5 +275,40 @@ export type Clock = {
     timeout: number;
     spent: number;
     isBackground?: boolean;
+};
+/**
+ * The part of a limit that one process enforces. The clients for Go and Python do the same.
+ *
+ * Every window slides, which never admits more, and needs no calendar. Exceeding a share does not prove that the limit
+ * was exceeded, so it starts no lockout.
+ */
+export type Share = {
+    /**
+     * that of the whole limit
+     */
+    text: string;
+    /**
+     * "window", "token_bucket", "concurrent" or "distinct"
+     */
+    kind: string;
+    ms: number;
+    /**
+     * in so many milliseconds
+     */
+    rate: number;
+    /**
+     * the most at once
+     */
+    size: number;
+    wholeSize: number;
+    /**
+     * otherwise each check costs 1
+     */
+    countsHits: boolean;
+};
+export type KnownDenial = {
+    until: number;
+    hits: number;
+    by: string;
 };
 import https from "node:https";

@@ -9,7 +9,7 @@
  *     if (!decision.allowed) console.log(`too many requests: retry in ${decision.retryAfter} s`)
  */
 
-import { randomUUID } from "node:crypto"
+import { createHash, randomUUID } from "node:crypto"
 import http from "node:http"
 import https from "node:https"
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises"
@@ -29,6 +29,11 @@ const OLD_NODE_FOR = 10_000 // how long a node is taken to lack a feature that i
 const TICKS = 20 // of a timeout; each is a turn of the event loop
 const DENIAL_FOR = 1000 // bounds how late the client notices a raised limit, or a refund through another client
 const MAX_DENIALS = 4096
+const MAX_PAUSE = 3_600_000
+const MAX_LOCAL = 20_000 // counters of onError: "local"; it remembers as many denials, and as many jobs
+const EVICTION_SAMPLE = 16
+const SLOTS = 20 // of a local window: hits count for up to a twentieth longer
+const REPEAT_FOR = 60_000 // how long checks with the same id count once
 
 /** @typedef {string | number | bigint | boolean | { toString(): string }} Value anything that is sent as text */
 /** @typedef {Record<string, Value | null | undefined>} Attributes */
@@ -45,6 +50,7 @@ const MAX_DENIALS = 4096
  * @property {boolean} [reserve]
  * @property {boolean} [settle]
  * @property {boolean} [renew]
+ * @property {number} [pause_ms] pauses the key instead of spending; see Client.pause
  */
 
 /**
@@ -61,7 +67,7 @@ const MAX_DENIALS = 4096
 /** The result of one check. If no limit applied, for example because no node responded, the numbers are 0. */
 export class Decision {
   allowed = false
-  /** The source of the decision, such as "holder", or "unavailable" if no node decided. */
+  /** The source of the decision, such as "holder". If no node decided, it is "unavailable" or "local". */
   via = ""
   limit = 0
   remaining = 0
@@ -78,6 +84,8 @@ export class Decision {
   /** True if the id was already counted. */
   repeat = false
   settled = false
+  /** True if the key is paused. */
+  paused = false
   /** Why no node responded, or why the check is invalid. */
   error = ""
   /** @type {string[]} */
@@ -111,7 +119,7 @@ export class Decision {
   }
 }
 
-/** Thrown by Client.acquire if the limits do not allow the job to start. */
+/** Thrown by Client.acquire and by pacedFetch if the limits do not allow a job or a request to start. */
 export class Denied extends Error {
   /** @param {Decision} decision */
   constructor(decision) {
@@ -132,18 +140,22 @@ export class Client {
    * @param {object} options
    * @param {string} [options.token] the token to send, if the nodes require one
    * @param {number} [options.timeout] the total time for a request in milliseconds, including failover
-   * @param {"allow" | "deny"} [options.onError] the decision if no node responds: fail open or fail closed
+   * @param {"allow" | "deny" | "local"} [options.onError] the decision if no node responds: fail open, fail closed, or local
+   * @param {number} [options.instances] how many processes share the limits; with "local", each enforces its share by itself
    * @param {import("node:https").AgentOptions} [options.tls] TLS options, such as { ca } if Node.js does not trust the nodes' CA
    * @param {(headers: Record<string, string>) => unknown} [options.traceContext] writes the current trace's headers
    */
-  constructor(addresses, { token, timeout = 1000, onError = "allow", tls, traceContext } = {}) {
-    if (onError !== "allow" && onError !== "deny") {
-      throw new TypeError(`onError must be "allow" or "deny", got ${onError}`)
+  constructor(addresses, { token, timeout = 1000, onError = "allow", instances = 1, tls, traceContext } = {}) {
+    if (!["allow", "deny", "local"].includes(onError)) {
+      throw new TypeError(`onError must be "allow", "deny" or "local", got ${onError}`)
+    }
+    if (!Number.isInteger(instances) || instances < 1) {
+      throw new TypeError(`instances must be an integer of at least 1, got ${JSON.stringify(instances)}`)
     }
     if (addresses.length === 0) throw new TypeError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
     const first = Math.floor(Math.random() * addresses.length) // spreads the load across the nodes
     const nodes = [...addresses.slice(first), ...addresses.slice(0, first)].map((address) => new Node(address, tls))
-    this.#cluster = new Cluster(nodes, token, timeout, onError === "allow", traceContext)
+    this.#cluster = new Cluster(nodes, token, timeout, onError, instances, traceContext)
     Object.defineProperty(this, Symbol.for("stint.cluster"), { value: this.#cluster }) // for the middleware
   }
 
@@ -182,8 +194,20 @@ export class Client {
       throw error
     })
     if (decision.allowed) return new Job(renew, settle, check.limits, decision)
-    if (decision.via === "unavailable") await settle(0) // a node may have made the reservation anyway
+    if (["unavailable", "local"].includes(decision.via)) await settle(0) // a node may have made the reservation anyway
     throw new Denied(decision)
+  }
+
+  /**
+   * Makes the whole cluster deny a key for up to an hour, and spends nothing. The latest deadline wins. Returns whether
+   * the key is paused. If that has failed, a warning says why.
+   * @param {Value} key
+   * @param {number} ms
+   */
+  async pause(key, ms) {
+    const { paused, error } = await this.#decide({ key, hits: 0, pause_ms: Math.min(Math.max(ms, 0), MAX_PAUSE) })
+    if (error && !paused) warn(`cannot pause a key: ${error}`)
+    return paused
   }
 
   /**
@@ -195,13 +219,14 @@ export class Client {
     const items = checks.map(itemOfCheck)
     const batch = new Batch(this.#cluster, ROUTES.check, items, { trace: this.#cluster.trace() })
     await this.#denials.duringRefunds(items, () => this.#cluster.sendWhole(batch))
-    return batch.decisions().map((decision, n) => this.#cluster.count(items[n].fields, decision))
+    const decisions = batch.decisions().map((decision, n) => this.#cluster.complete(items[n].fields, decision))
+    return decisions.map((decision, n) => this.#cluster.count(items[n].fields, decision))
   }
 
   /**
    * Returns how many checks this client has decided, and how many of them were allowed or denied because no node could
-   * decide. Requests through middleware count as checks.
-   * @returns {{ checks: number, failedOpen: number, failedClosed: number }}
+   * decide: by the failure mode, or by a local limit. Requests through middleware count as checks.
+   * @returns {{ checks: number, failedOpen: number, failedClosed: number, localAllowed: number, localDenied: number }}
    */
   stats() {
     return { ...this.#cluster.counts }
@@ -233,7 +258,8 @@ export class Client {
     try {
       for (;;) {
         // It goes without the signal, because only its decision tells whether there is a place to give up.
-        const decision = await this.#denials.duringRefunds([item], () => cluster.submit(ROUTES.check, wait.item, { trace }))
+        const answer = await this.#denials.duringRefunds([item], () => cluster.submit(ROUTES.check, wait.item, { trace }))
+        const decision = wait.complete(answer)
         const pause = wait.record(decision)
         if (pause === undefined) return decision
         await wait.sleep(pause)
@@ -256,7 +282,7 @@ export class Client {
     const [version, asked] = [denials.version, performance.now()]
     const decision = await denials.duringRefunds([item], () => this.#cluster.submit(ROUTES.check, item, options))
     denials.store(item.fields, decision, version, asked)
-    return decision
+    return this.#cluster.complete(item.fields, decision)
   }
 
   /**
@@ -304,12 +330,9 @@ export class Job {
     const lost = new AbortController()
     /** Aborted if the job's slot has expired and another job may hold it. Stop the work when that happens. */
     this.signal = lost.signal
-    /** @type {Record<string, number>} */
-    const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 }
     const places = [...limits.join("\n").matchAll(/concurrent\s+max=(\S+)/g)]
-    const times = places.map(([, time]) => [...time.matchAll(/([\d.]+)(ms|[smhdw])/g)]) // such as 1h30m, or 1.5h
-    const lasts = Math.min(...times.map((parts) => parts.reduce((sum, [, n, unit]) => sum + Number(n) * units[unit], 0)))
-    if (places.length === 0 || ["unavailable", "full"].includes(decision.via)) return
+    const lasts = Math.min(...places.map(([, time]) => parseDuration(time)))
+    if (places.length === 0 || ["unavailable", "full", "local"].includes(decision.via)) return
     let ends = performance.now() + lasts
     this.#timer = setInterval(async () => {
       const asked = performance.now()
@@ -356,7 +379,7 @@ function itemOfCheck(check) {
   /** @type {Fields} */
   const fields = { ...check }
   for (const name of ["key", "id", "tenant", "value"]) if (name in fields) fields[name] = textOf(fields[name])
-  for (const name of ["hits", "weight"]) if (name in fields) fields[name] = wholeOf(fields[name])
+  for (const name of ["hits", "weight", "pause_ms"]) if (name in fields) fields[name] = wholeOf(fields[name])
   if (fields.attributes) fields.attributes = textsOf(fields.attributes)
   if (fields.charge) fields.id ??= randomUUID()
   return { fields, json: JSON.stringify(fields), weight: 0 }
@@ -391,6 +414,26 @@ function hitsOfCost(cost) {
   if (typeof hits === "number" && hits >= 0) return Math.min(hits, MAX_HITS)
   if (hits !== undefined) warn(`a job's cost must be a number of at least 0, got ${hits}: charging the reserved hits`)
   return undefined
+}
+
+/**
+ * Returns the milliseconds in a duration such as 1h30m or 1.5h.
+ * @param {string} text
+ */
+function parseDuration(text) {
+  /** @type {Record<string, number>} */
+  const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 }
+  return [...text.matchAll(/([\d.]+)(ms|[smhdw])/g)].reduce((sum, [, n, unit]) => sum + Number(n) * units[unit], 0)
+}
+
+/**
+ * Returns the decision for an invalid check.
+ * @param {string} message
+ */
+function invalid(message) {
+  warn(`invalid check denied: ${message}`)
+  const headers = { "Content-Type": "text/plain" }
+  return new Decision({ allowed: false, never: true, error: message, status: 400, headers, body: "bad request\n" })
 }
 
 /** @param {string} text */
@@ -447,13 +490,13 @@ class DenialCache {
   }
 
   /**
-   * Drops the denials of the keys that the items may refund, before and after they are sent.
+   * Drops the denials of the keys that the items may refund or pause, before and after they are sent.
    * @template T
    * @param {Item[]} items
    * @param {() => Promise<T>} send
    */
   duringRefunds(items, send) {
-    const refunds = items.filter(({ fields }) => fields.hits < 0 || fields.settle)
+    const refunds = items.filter(({ fields }) => fields.hits < 0 || fields.settle || fields.pause_ms)
     if (refunds.length === 0) return send()
     const drop = () => {
       this.version++
@@ -472,7 +515,7 @@ function isPlain(check) {
 
 /** How a client reaches the nodes. Time in its queues counts against no timeout, so a flood never fails open. */
 class Cluster {
-  counts = { checks: 0, failedOpen: 0, failedClosed: 0 }
+  counts = { checks: 0, failedOpen: 0, failedClosed: 0, localAllowed: 0, localDenied: 0 }
   listener = randomUUID() // names this client in its turns
   /** @type {Set<Wait>} */
   waits = new Set()
@@ -489,14 +532,17 @@ class Cluster {
    * @param {Node[]} nodes
    * @param {string | undefined} token
    * @param {number} timeout
-   * @param {boolean} failsOpen
+   * @param {string} onError
+   * @param {number} instances
    * @param {(headers: Record<string, string>) => unknown} [traceContext]
    */
-  constructor(nodes, token, timeout, failsOpen, traceContext) {
+  constructor(nodes, token, timeout, onError, instances, traceContext) {
     this.nodes = nodes
     this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
     this.timeout = timeout
-    this.failsOpen = failsOpen
+    this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
+    this.isLocal = onError === "local"
+    this.local = new Local(instances) // a middleware's fallback uses it too
     this.#traceContext = traceContext
   }
 
@@ -510,14 +556,28 @@ class Cluster {
   }
 
   /**
+   * Applies onError: "local" to the result of one attempt.
+   * @param {Fields} check
+   * @param {Decision} decision
+   */
+  complete(check, decision) {
+    if (this.isLocal && !check.attributes) return this.local.complete(check, decision)
+    if (this.isLocal && decision.via === "unavailable") {
+      this.warnOnce('onError: "local" knows no limit for a check by attributes, so it is not enforced')
+    }
+    return decision
+  }
+
+  /**
    * Counts the final decision of a check, and returns it.
    * @param {Fields} check
    * @param {Decision} decision
    */
   count(check, decision) {
-    if (check.settle || check.renew) return decision
+    if (check.settle || check.renew || check.pause_ms !== undefined) return decision
     this.counts.checks++
     if (decision.via === "unavailable") this.counts[decision.allowed ? "failedOpen" : "failedClosed"]++
+    if (decision.via === "local") this.counts[decision.allowed ? "localAllowed" : "localDenied"]++
     return decision
   }
 
@@ -639,9 +699,9 @@ class Cluster {
       this.warnOnce(`onError decides the checks: ${reason}`) // the operator's mistake, not the caller's
       return this.undecided(reason)
     }
-    warn(`invalid check denied: ${message}`)
-    const headers = { "Content-Type": "text/plain" }
-    return new Decision({ allowed: false, never: true, error: message, status: 400, headers, body: "bad request\n" })
+    if (!message.includes('unknown field "pause_ms"')) return invalid(message)
+    const error = "the key is not paused, because the node runs an older release: upgrade all nodes"
+    return new Decision({ never: true, error })
   }
 
   /** @param {Batch} batch */
@@ -735,6 +795,18 @@ class Wait {
   }
 
   /**
+   * Applies onError: "local" to an attempt, unless `record` will keep the check's place through the failure.
+   * @param {Decision} decision
+   */
+  complete(decision) {
+    const now = performance.now()
+    if (decision.via === "unavailable" && this.#due !== undefined) {
+      if (now < this.#due || (this.#failures === 0 && now < this.#deadline)) return decision
+    }
+    return this.#cluster.complete(this.item.fields, decision)
+  }
+
+  /**
    * Returns the time until the next attempt, or undefined if the decision is final.
    * @param {Decision & { queued?: boolean, owner?: Node }} decision
    */
@@ -756,6 +828,7 @@ class Wait {
     if (this.#due !== undefined && now < this.#due) return Math.min(this.#due - now, TURN_PAUSE)
     if (this.#wasQueued) decision.waited_ms = Math.ceil(now - this.#arrived)
     if (decision.allowed || decision.never || now + pause > this.#deadline) return undefined
+    if (decision.via === "local") return Math.min(pause, TURN_PAUSE) // a node may allow it sooner
     return pause > MAX_WAIT_MS ? pause - MAX_WAIT_MS + 1000 : pause // it can then get a place
   }
 
@@ -1061,4 +1134,393 @@ class Node {
     if (this.downUntil > 0) warn(`${this.address} responds again`)
     this.failures = this.downUntil = 0
   }
+}
+
+/**
+ * The part of a limit that one process enforces. The clients for Go and Python do the same.
+ *
+ * Every window slides, which never admits more, and needs no calendar. Exceeding a share does not prove that the limit
+ * was exceeded, so it starts no lockout.
+ * @typedef {object} Share
+ * @property {string} text that of the whole limit
+ * @property {string} kind "window", "token_bucket", "concurrent" or "distinct"
+ * @property {number} ms
+ * @property {number} rate in so many milliseconds
+ * @property {number} size the most at once
+ * @property {number} wholeSize
+ * @property {boolean} countsHits otherwise each check costs 1
+ */
+
+const NAMED_WINDOWS = new Map(Object.entries({ second: "1s", minute: "1m", hour: "1h", day: "1d", week: "1w", month: "31d" }))
+
+/** What a key has spent in a sliding window, or its slots, or its distinct values. */
+class Window {
+  /** @type {Map<unknown, { end: number, amount: number }>} the first ends first */
+  #parts = new Map()
+
+  /** @param {Share} share */
+  constructor(share) {
+    this.share = share
+  }
+
+  /**
+   * @param {number} now
+   * @param {string} [own] the check's own slot or value, which is left out
+   */
+  used(now, own) {
+    let used = 0
+    for (const [name, { end, amount }] of this.#parts) {
+      if (now >= end) this.#parts.delete(name)
+      else if (name !== own) used += amount
+    }
+    return used
+  }
+
+  /**
+   * @param {number} now
+   * @param {number} amount
+   */
+  timeUntilFreed(now, amount) {
+    for (const part of this.#parts.values()) {
+      amount -= part.amount
+      if (amount <= 0) return Math.min(part.end - now, this.share.kind === "concurrent" ? 1000 : Infinity) // a job may end soon
+    }
+    return 0
+  }
+
+  /**
+   * @param {number} now
+   * @param {number} amount
+   * @param {string} [own]
+   */
+  spend(now, amount, own) {
+    const name = own ?? Math.floor((now * SLOTS) / this.share.ms)
+    const earlier = this.#parts.get(name)?.amount ?? 0
+    this.#parts.delete(name)
+    this.#parts.set(name, { end: now + this.share.ms, amount: own ? 1 : amount + earlier })
+  }
+
+  /**
+   * @param {number} now
+   * @param {number} amount
+   * @param {string} [own]
+   */
+  refund(now, amount, own) {
+    if (own) this.#parts.delete(own)
+    for (const part of own ? [] : [...this.#parts.values()].reverse()) {
+      const taken = Math.min(part.amount, amount)
+      part.amount -= taken
+      amount -= taken
+    }
+  }
+}
+
+/** Has the methods of Window. */
+class TokenBucket {
+  #missing = 0
+  #at = 0
+
+  /** @param {Share} share */
+  constructor(share) {
+    this.share = share
+  }
+
+  /** @param {number} now */
+  used(now) {
+    this.#missing = Math.max(this.#missing - ((now - this.#at) * this.share.rate) / this.share.ms, 0)
+    this.#at = now
+    return Math.ceil(this.#missing)
+  }
+
+  /**
+   * @param {number} now
+   * @param {number} amount
+   */
+  timeUntilFreed(now, amount) {
+    const used = this.used(now)
+    return ((this.#missing - Math.max(used - amount, 0)) * this.share.ms) / this.share.rate
+  }
+
+  /**
+   * @param {number} now
+   * @param {number} amount
+   */
+  spend(now, amount) {
+    this.used(now)
+    this.#missing = Math.max(this.#missing + amount, 0)
+  }
+
+  /**
+   * @param {number} now
+   * @param {number} amount
+   */
+  refund(now, amount) {
+    this.spend(now, -amount)
+  }
+}
+
+/** @typedef {{ until: number, hits: number, by: string }} KnownDenial */
+
+/**
+ * Decides the checks that no node has decided. It counts only those, and reports them to no node. It keeps digests, so
+ * its memory does not depend on the length of a key.
+ */
+class Local {
+  #instances
+  /** @type {Map<string, Window | TokenBucket>} the least recently used first */
+  #counters = new Map()
+  /** @type {Map<string, KnownDenial>} those of the nodes */
+  #denials = new Map()
+  /** @type {Map<string, { at: number, hits: number }>} those that were allowed */
+  #jobs = new Map()
+
+  /** @param {number} instances */
+  constructor(instances) {
+    this.#instances = instances
+  }
+
+  /**
+   * Learns from a node's decision on a check by key, or replaces the failure mode's.
+   * @param {Fields} check
+   * @param {Decision} decision
+   */
+  complete(check, decision) {
+    const isUndecided = decision.via === "unavailable"
+    if (check.renew) return decision // only a slot from a node is renewed
+    if (check.pause_ms !== undefined) {
+      this.#pause(check)
+    } else if (check.settle || check.hits < 0) {
+      // The job may have begun here, or at a node. So the decision stays, and its caller may retry it.
+      this.#giveBack(check, isUndecided)
+    } else if (isUndecided) {
+      return this.replace(check, decision)
+    } else if (decision.by && !check.charge && !decision.repeat) {
+      this.learn(check, decision)
+    }
+    return decision
+  }
+
+  /**
+   * Keeps a node's denial until its retry time, so that an outage frees nobody.
+   * @param {Fields} check
+   * @param {Pick<Decision, "allowed" | "never" | "paused" | "retry_ms" | "by">} decision
+   */
+  learn(check, { allowed, never, paused, retry_ms, by }) {
+    if (never || (allowed && this.#denials.size === 0)) return
+    const [now, hits] = [performance.now(), check.hits || 1]
+    const [ofKey, ofCheck] = [digest(check.key), digestOfCheck(check)]
+    if (paused) return this.#remember(ofKey, { until: now + retry_ms, hits: 0, by })
+    this.#denials.delete(ofKey) // its pause has ended, perhaps by a reset
+    const known = this.#denials.get(ofCheck) ?? { until: 0, hits: 0 }
+    if (!allowed && (hits <= known.hits || now >= known.until)) this.#remember(ofCheck, { until: now + retry_ms, hits, by })
+    if (allowed && (hits >= known.hits || now >= known.until)) this.#denials.delete(ofCheck)
+  }
+
+  /** @param {Fields} check */
+  knownDenial(check) {
+    const [now, none] = [performance.now(), { until: 0, hits: 0, by: "" }]
+    const [pause, denial] = [digest(check.key), digestOfCheck(check)].map((name) => this.#denials.get(name) ?? none)
+    const { until, by } = (check.hits || 1) < denial.hits || denial.until < pause.until ? pause : denial
+    if (now >= until || check.charge) return undefined
+    const left = Math.ceil(until - now)
+    return new Decision({ via: "local", by, reset_ms: left, retry_ms: left, paused: now < pause.until })
+  }
+
+  /**
+   * Decides a check that spends or peeks. If all counters are denying, a new key keeps the failure mode's decision.
+   * @param {Fields} check
+   * @param {Decision} undecided
+   */
+  replace(check, undecided) {
+    try {
+      const decision = this.knownDenial(check) ?? this.#decide(check, performance.now())
+      return decision ? Object.assign(decision, { error: undecided.error }) : undecided
+    } catch (error) {
+      if (!(error instanceof Invalid)) throw error
+      return invalid(error.message)
+    }
+  }
+
+  /**
+   * Throws Invalid. It reads only what a share needs, so a node may still reject the rest.
+   * @param {string} text
+   * @returns {Share}
+   */
+  shareOf(text) {
+    const [, count, concurrent, window = "", rest = ""] = /^\s*(\d+)(?:\/|\s+(concurrent)\s+max=)(\S+)(.*)$/.exec(text) ?? []
+    const [duration, words] = [NAMED_WINDOWS.get(window) ?? window, rest.split(/\s+/)]
+    const ms = /^([\d.]+(ms|[smhdw]))+$/.test(duration) ? parseDuration(duration) : 0
+    const wholeSize = Number(words.find((word) => word.startsWith("burst="))?.slice("burst=".length) ?? count)
+    if (!(Number(count) > 0 && ms > 0 && wholeSize > 0)) throw new Invalid(`limit "${text}": use COUNT/WINDOW, such as 100/1m`)
+    const kind = concurrent ?? words.find((word) => word === "token_bucket" || word === "distinct") ?? "window"
+    const [rate, size] = [Number(count), wholeSize].map((whole) => Math.max(Math.floor(whole / this.#instances), 1))
+    const countsHits = (kind === "window" || kind === "token_bucket") && !words.includes("requests")
+    return { text, kind, ms, rate, size, wholeSize, countsHits }
+  }
+
+  /** @param {Fields} check */
+  #pause({ key, pause_ms }) {
+    const [name, until] = [digest(key), performance.now() + pause_ms]
+    const isValid = pause_ms > 0 && pause_ms <= MAX_PAUSE
+    if (isValid && until > (this.#denials.get(name)?.until ?? 0)) this.#remember(name, { until, hits: 0, by: "pause" })
+  }
+
+  /**
+   * @param {string} name
+   * @param {KnownDenial} denial
+   */
+  #remember(name, denial) {
+    setLast(this.#denials, name, denial)
+    if (this.#denials.size <= MAX_LOCAL) return
+    const [a, b] = this.#denials // of the two oldest, the one that lasts longer stays
+    const [dropped, kept] = a[1].until < b[1].until ? [a, b] : [b, a]
+    this.#denials.delete(dropped[0])
+    setLast(this.#denials, ...kept)
+  }
+
+  /**
+   * Returns the counters of a check by name. New ones are not stored, because a denial must not take memory. Throws
+   * Invalid for what would make a local decision wrong.
+   * @param {Fields} check
+   */
+  #countersOf({ key, limits, hits }) {
+    if (!key || !Array.isArray(limits) || limits.length === 0) throw new Invalid("a check needs a key and limits")
+    if (typeof (hits ?? 1) !== "number") throw new Invalid(`hits must be a number, got ${hits}`)
+    return new Map(limits.map((text) => {
+      const [name, share] = [digest(key, text), this.shareOf(text)]
+      return [name, this.#counters.get(name) ?? (share.kind === "token_bucket" ? new TokenBucket(share) : new Window(share))]
+    }))
+  }
+
+  /**
+   * @param {Fields} check
+   * @param {number} now
+   */
+  #decide(check, now) {
+    const [byName, hits] = [this.#countersOf(check), check.hits ?? 1]
+    const [counters, spends] = [[...byName.values()], hits > 0 || check.reserve]
+    for (const { share: { kind, text } } of spends ? counters : []) {
+      if (kind === "concurrent" && !(check.reserve && check.id)) throw new Invalid(`${text} is a concurrency limit: use acquire`)
+      if (kind === "distinct" && !check.value) throw new Invalid(`${text} counts distinct values: set value`)
+    }
+    const job = check.id ? digest(check.key, check.id) : ""
+    const repeat = now < (this.#jobs.get(job)?.at ?? -Infinity) + REPEAT_FOR
+    const denials = counters.flatMap((counter) => denialBy(counter, check, now) ?? [])
+    if (denials.length > 0 && !repeat && !check.charge) {
+      return denials.sort((a, b) => Number(b.never) - Number(a.never) || b.retry_ms - a.retry_ms)[0]
+    }
+    if (spends && !repeat) {
+      if (!this.#makeRoom(byName, now)) return undefined
+      for (const [name, counter] of byName) {
+        counter.spend(now, counter.share.countsHits ? hits : 1, ownPart(counter.share, check))
+        setLast(this.#counters, name, counter)
+      }
+      if (job) setLast(this.#jobs, job, { at: now, hits })
+      const [oldest] = this.#jobs.keys()
+      if (this.#jobs.size > MAX_LOCAL) this.#jobs.delete(oldest)
+    }
+    const [tightest] = counters.map((counter) => stateOf(counter, now)).sort((a, b) => a.remaining - b.remaining)
+    return Object.assign(tightest, { allowed: true, repeat })
+  }
+
+  /**
+   * Evicts counters until those of a check fit, and returns whether they do.
+   * @param {Map<string, unknown>} needed
+   * @param {number} now
+   */
+  #makeRoom(needed, now) {
+    const missing = [...needed.keys()].filter((name) => !this.#counters.has(name)).length
+    const fits = () => this.#counters.size + missing <= MAX_LOCAL
+    for (let tries = EVICTION_SAMPLE * missing; tries > 0 && !fits(); tries--) {
+      const [[name, oldest]] = this.#counters
+      this.#counters.delete(name)
+      // A flood of keys must not free a denied one.
+      if (needed.has(name) || oldest.used(now) >= oldest.share.size) this.#counters.set(name, oldest)
+    }
+    return fits()
+  }
+
+  /**
+   * @param {Fields} check
+   * @param {boolean} isUndecided
+   */
+  #giveBack(check, isUndecided) {
+    let counters
+    try {
+      counters = [...this.#countersOf(check).values()]
+    } catch (error) {
+      if (error instanceof Invalid) return // nothing was spent under such a limit
+      throw error
+    }
+    const [now, name, { hits }] = [performance.now(), digest(check.key, check.id), check]
+    if (!check.settle || counters.some(({ share }) => share.kind === "concurrent")) this.#denials.delete(digestOfCheck(check))
+    const job = check.settle ? this.#jobs.get(name) : undefined
+    if (job) this.#jobs.delete(name)
+    for (const counter of counters) {
+      const { share } = counter
+      if (job && share.kind === "concurrent") counter.refund(now, 1, ownPart(share, check))
+      else if (job && share.countsHits && hits > job.hits) counter.spend(now, hits - job.hits)
+      else if (job && share.countsHits && hits < job.hits && now < job.at + share.ms) counter.refund(now, job.hits - hits)
+      else if (isUndecided && hits < 0) counter.refund(now, share.countsHits ? -hits : 1, ownPart(share, check))
+    }
+  }
+}
+
+/**
+ * @template T
+ * @param {Map<string, T>} map
+ * @param {string} name
+ * @param {T} value
+ */
+function setLast(map, name, value) {
+  map.delete(name)
+  map.set(name, value)
+}
+
+/** @param {unknown[]} parts */
+function digest(...parts) {
+  return createHash("sha256").update(JSON.stringify(parts)).digest("base64")
+}
+
+/**
+ * Identifies the checks that a denial applies to.
+ * @param {Fields} check
+ */
+function digestOfCheck({ key, limits, value, tenant }) {
+  return digest(key, limits, value, tenant)
+}
+
+/**
+ * Names the slot or the distinct value of a check.
+ * @param {Share} share
+ * @param {Fields} check
+ */
+function ownPart({ kind }, check) {
+  if (kind === "concurrent") return digest(check.id)
+  return kind === "distinct" ? digest(check.value) : undefined
+}
+
+/**
+ * @param {Window | TokenBucket} counter
+ * @param {number} now
+ */
+function stateOf(counter, now) {
+  const [used, { text, size }] = [counter.used(now), counter.share]
+  const reset = used > 0 ? counter.timeUntilFreed(now, Math.max(used - size, 0) + 1) : 0
+  return new Decision({ via: "local", by: text, limit: size, remaining: Math.max(size - used, 0), reset_ms: Math.ceil(reset) })
+}
+
+/**
+ * @param {Window | TokenBucket} counter
+ * @param {Fields} check
+ * @param {number} now
+ */
+function denialBy(counter, check, now) {
+  const { share } = counter
+  const cost = share.countsHits ? check.hits || 1 : 1
+  const excess = counter.used(now, ownPart(share, check)) + cost - share.size
+  if (excess <= 0) return undefined
+  if (cost > share.wholeSize) return Object.assign(stateOf(counter, now), { never: true })
+  const time = cost <= share.size ? counter.timeUntilFreed(now, excess) : 1000 // only a node can allow it
+  return Object.assign(stateOf(counter, now), { retry_ms: Math.max(Math.ceil(time), 1) })
 }

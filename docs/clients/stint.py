@@ -9,13 +9,15 @@ It requires Python 3.9 or later and has no dependencies.
     if not decision:
         print(f"too many requests: retry in {decision.retry_after} s")
 
-The package adds an asyncio client (stint.aio) and middleware (stint.asgi, stint.wsgi).
+The package adds an asyncio client (stint.aio), middleware (stint.asgi, stint.wsgi) and a transport (stint.httpx).
 """
 
 from __future__ import annotations
 
 import contextlib
 import enum
+import functools
+import hashlib
 import http.client
 import json
 import logging
@@ -27,6 +29,7 @@ import socket
 import threading
 import time
 import uuid
+from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, SupportsFloat
 from urllib.parse import urlsplit
@@ -48,6 +51,11 @@ _TURN_PAUSE = 0.25  # the longest pause between two checks that keep a place, an
 _TURN_GRACE = 0.05  # a turn may come at the very end, and each waiter ahead takes its own a little late
 _LISTEN_SECONDS = 1  # how long a node is polled for wakes after it has last given a place
 _MAX_HITS = 2**32 - 1
+_MAX_PAUSE_SECONDS = 3600
+_MAX_LOCAL = 20_000  # counters of on_error="local"; it remembers as many denials, and as many jobs
+_EVICTION_SAMPLE = 16
+_SLOTS = 20  # of a local window: hits count for up to a twentieth longer
+_REPEAT_SECONDS = 60  # how long checks with the same id count once
 _BYTES_PER_SECOND = 4 << 20  # a call gets more time for the bodies that it carries
 
 
@@ -61,7 +69,7 @@ class Decision(dict[str, Any]):
 
     def __init__(self, fields: Mapping[str, Any] | Iterable[tuple[str, Any]] = (), **more: Any) -> None:
         super().__init__(via="", limit=0, remaining=0, reset_ms=0, retry_ms=0, by="", rule="", current=0)
-        self.update(never=False, repeat=False, settled=False, shadow=[], receipt="", error="")
+        self.update(never=False, repeat=False, settled=False, paused=False, shadow=[], receipt="", error="")
         self.update(status=0, headers={}, body="", waited_ms=0)
         self.update(fields, **more)
 
@@ -83,7 +91,7 @@ class Decision(dict[str, Any]):
 
 
 class Denied(Exception):
-    """Raised by Client.acquire if the limits do not allow the job to start."""
+    """Raised by Client.acquire and by the transports if the limits do not allow a job or a request to start."""
 
     @property
     def decision(self) -> Decision:
@@ -91,12 +99,23 @@ class Denied(Exception):
         return decision
 
 
-class Stats(NamedTuple):
-    """What a client has decided since it was created. Requests through middleware count as checks."""
-
+class _StatsTuple(NamedTuple):
     checks: int
     failed_open: int  # allowed because no node could decide
     failed_closed: int  # denied for that reason
+
+
+class Stats(_StatsTuple):
+    """What a client has decided since it was created. Requests through middleware count as checks.
+
+    The local decisions are attributes only, because programs unpack the tuple.
+    """
+
+    local_allowed = 0
+    local_denied = 0
+
+    def __repr__(self) -> str:
+        return f"{super().__repr__()[:-1]}, local_allowed={self.local_allowed}, local_denied={self.local_denied})"
 
 
 class Client:
@@ -105,7 +124,8 @@ class Client:
     addresses:     HOST:PORT of some or all nodes, or https://HOST:PORT for TLS
     token:         the token to send, if the nodes require one
     timeout:       the total time for a request in seconds, including failover
-    on_error:      the decision if no node responds: "allow" (fail open) or "deny" (fail closed)
+    on_error:      the decision if no node responds: "allow" (fail open), "deny" (fail closed), or "local"
+    instances:     the number of processes that share the limits; with "local", each enforces its share by itself
     tls:           an ssl.SSLContext, if the system does not trust the nodes' CA
     trace_context: a function that writes the current trace's headers into a dict, such as opentelemetry.propagate.inject
     """
@@ -115,11 +135,12 @@ class Client:
         addresses: Sequence[str],
         token: str | None = None,
         timeout: float = 1.0,
-        on_error: Literal["allow", "deny"] = "allow",
+        on_error: Literal["allow", "deny", "local"] = "allow",
         tls: ssl.SSLContext | None = None,
         trace_context: Callable[[dict[str, str]], object] | None = None,
+        instances: int = 1,
     ) -> None:
-        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context)
+        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances)
         self._pools = {node: _Pool(node, tls) for node in self._cluster.nodes}
         self._probes: dict[_Node, threading.Thread] = {}
         self._polls: dict[_Node, threading.Thread] = {}
@@ -148,16 +169,23 @@ class Client:
         check = {"key": key, "limits": limits, "id": uuid.uuid4().hex, **more}
         decision = self._decide({**check, "hits": hits, "reserve": True}, wait)
         if not decision:
-            if decision["via"] == "unavailable":  # a node may have made the reservation anyway
+            if decision["via"] in ("unavailable", "local"):  # a node may have made the reservation anyway
                 self._settle({**check, "hits": 0})
             raise Denied(decision)
         return Job(self, check, decision)
+
+    def pause(self, key: object, seconds: float) -> bool:
+        """Makes the whole cluster deny a key for up to an hour, and spends nothing. The latest deadline wins.
+
+        Returns whether the key is paused. If that has failed, the log says why.
+        """
+        return self._cluster.has_paused(self._decide(_pause_check(key, seconds)))
 
     def batch(self, checks: Iterable[dict[str, Any]]) -> list[Decision]:
         """Sends up to 1000 checks in the API's format. If one is invalid, raises ValueError and spends nothing."""
         batch = _Batch(self._cluster, _CHECK, [_Item.of_check(c) for c in checks], trace=self._cluster.trace())
         self._send(batch)
-        return [self._cluster.count(item.fields, decision) for item, decision in zip(batch.items, batch.decisions)]
+        return [self._cluster.finish(item.fields, decision) for item, decision in zip(batch.items, batch.decisions)]
 
     def stats(self) -> Stats:
         """Returns how many checks this client has decided, and how many of them without a node."""
@@ -167,7 +195,7 @@ class Client:
         item, trace = _Item.of_check(check), self._cluster.trace()
         if wait > 0:
             return self._cluster.count(check, self._wait(item, trace, wait))
-        return self._cluster.count(check, self._call(_Batch(self._cluster, _CHECK, [item], trace=trace)))
+        return self._cluster.finish(item.fields, self._call(_Batch(self._cluster, _CHECK, [item], trace=trace)))
 
     def _wait(self, item: _Item, trace: dict[str, str], seconds: float) -> Decision:
         """Repeats a check until its decision is final."""
@@ -176,7 +204,7 @@ class Client:
         try:
             while True:
                 woken.clear()
-                decision = self._call(_Batch(self._cluster, _CHECK, [wait.item], trace=trace))
+                decision = wait.complete(self._call(_Batch(self._cluster, _CHECK, [wait.item], trace=trace)))
                 pause = wait.record(decision)
                 if pause is None:
                     return decision
@@ -397,7 +425,7 @@ class _Item(NamedTuple):
         for name in ("key", "id", "tenant", "value"):
             if name in check:
                 check[name] = _text(check[name])
-        for name in ("hits", "weight"):
+        for name in ("hits", "weight", "pause_ms"):
             if name in check and type(check[name]) is not int:
                 check[name] = _whole(check[name])
         if isinstance(check.get("attributes"), Mapping):
@@ -435,6 +463,10 @@ def _whole(number: Any) -> Any:
         return math.ceil(float(number))
     except (TypeError, ValueError, OverflowError):
         return str(number)
+
+
+def _pause_check(key: object, seconds: float) -> dict[str, Any]:
+    return {"key": key, "hits": 0, "pause_ms": min(max(seconds, 0), _MAX_PAUSE_SECONDS) * 1000}
 
 
 def _cost(cost: object) -> int | None:
@@ -524,20 +556,25 @@ class _Cluster:
         timeout: float,
         on_error: str,
         trace_context: Callable[[dict[str, str]], object] | None,
+        instances: int,
     ) -> None:
-        if on_error not in ("allow", "deny"):
-            raise ValueError(f'on_error must be "allow" or "deny", got {on_error!r}')
+        if on_error not in ("allow", "deny", "local"):
+            raise ValueError(f'on_error must be "allow", "deny" or "local", got {on_error!r}')
+        if not isinstance(instances, int) or instances < 1:
+            raise ValueError(f"instances must be an integer of at least 1, got {instances!r}")
         if not addresses:
             raise ValueError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
         self.nodes = random.sample([_Node(a) for a in addresses], len(addresses))  # spreads the load
         self.headers = {"Content-Type": "application/json", **({"Stint-Token": token} if token else {})}
         self.timeout = timeout
-        self.fail_open = on_error == "allow"
+        self.fail_open = on_error != "deny"  # "local" fails open where it knows no limit
+        self.is_local = on_error == "local"
+        self.local = _Local(instances)  # a middleware's fallback uses it too
         self.waits: set[_Wait] = set()
         self._name = uuid.uuid4().hex
         self._trace_context = trace_context
         self._last_call = 0.0
-        self._counts = dict.fromkeys(Stats._fields, 0)
+        self._counts = dict.fromkeys((*Stats._fields, "local_allowed", "local_denied"), 0)
         self._warned: set[str] = set()
 
     def order(self, first: _Node | None) -> list[_Node]:
@@ -570,25 +607,53 @@ class _Cluster:
             reason = str(error).partition(": ")[2]
             self.warn_once(f"on_error decides the checks: {reason}")  # the operator's mistake, not the caller's
             return self.undecided(reason)
-        _log.warning("invalid check denied: %s", error)
-        headers = {"Content-Type": "text/plain"}
-        return Decision(allowed=False, never=True, error=str(error), status=400, headers=headers, body="bad request\n")
+        if 'unknown field "pause_ms"' in str(error):
+            reason = "the key is not paused, because the node runs an older release: upgrade all nodes"
+            return Decision(allowed=False, never=True, error=reason)
+        return _invalid(error)
 
     def warn_once(self, text: str) -> None:
         if text not in self._warned and len(self._warned) < 100:
             self._warned.add(text)
             _log.warning("%s", text)
 
+    def has_paused(self, decision: Decision) -> bool:
+        if decision["error"] and not decision["paused"]:
+            _log.warning("cannot pause a key: %s", decision["error"])
+        return bool(decision["paused"])
+
+    def complete(self, check: Mapping[str, Any], decision: Decision) -> Decision:
+        """Applies on_error="local" to the result of one attempt."""
+        if self.is_local and check.get("attributes") is None:
+            return self.local.complete(check, decision)
+        if self.is_local and decision["via"] == "unavailable":
+            self.warn_once('on_error="local" knows no limit for a check by attributes, so it is not enforced')
+        return decision
+
+    def finish(self, check: Mapping[str, Any], decision: Decision) -> Decision:
+        """Completes and counts the only attempt of a check."""
+        return self.count(check, self.complete(check, decision))
+
     def count(self, check: Mapping[str, Any], decision: Decision) -> Decision:
         """Counts the final decision of a check, and returns it."""
-        if not check.get("settle") and not check.get("renew"):
+        if not check.get("settle") and not check.get("renew") and check.get("pause_ms") is None:
             self._counts["checks"] += 1
             if decision["via"] == "unavailable":
                 self._counts["failed_open" if decision else "failed_closed"] += 1
+            elif decision["via"] == "local":
+                self._counts["local_allowed" if decision else "local_denied"] += 1
         return decision
 
     def stats(self) -> Stats:
-        return Stats(**self._counts)
+        stats = Stats(*(self._counts[name] for name in Stats._fields))
+        stats.local_allowed, stats.local_denied = self._counts["local_allowed"], self._counts["local_denied"]
+        return stats
+
+
+def _invalid(error: ValueError) -> Decision:
+    _log.warning("invalid check denied: %s", error)
+    headers = {"Content-Type": "text/plain"}
+    return Decision(allowed=False, never=True, error=str(error), status=400, headers=headers, body="bad request\n")
 
 
 class _Batch:
@@ -757,6 +822,14 @@ class _Wait:
             turn["listener"] = self._cluster.listener
         return _encode_json({**self.item.fields, "turn": turn}).encode()
 
+    def complete(self, decision: Decision) -> Decision:
+        """Applies on_error="local" to an attempt, unless `record` will keep the check's place through the failure."""
+        now = time.monotonic()
+        if decision["via"] == "unavailable" and self._due is not None:
+            if now < self._due or (self._failures == 0 and now < self._deadline):
+                return decision
+        return self._cluster.complete(self.item.fields, decision)
+
     def record(self, decision: Decision) -> float | None:
         """Returns the seconds until the next attempt, or None if the decision is final."""
         now = time.monotonic()
@@ -778,6 +851,8 @@ class _Wait:
             decision["waited_ms"] = math.ceil((now - self._arrived) * 1000)
         if decision or decision["never"] or now + pause > self._deadline:
             return None
+        if decision["via"] == "local":
+            return min(pause, _TURN_PAUSE)  # a node may allow it sooner
         return pause - _MAX_WAIT_SECONDS + 1 if pause > _MAX_WAIT_SECONDS else pause  # it can then get a place
 
     def end(self) -> _Item | None:
@@ -830,7 +905,7 @@ class _Slot:
 
     def __init__(self, limits: Sequence[str], decision: Decision) -> None:
         lifetimes = [_parse_duration(text) for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
-        self.lifetime = 0.0 if decision["via"] in ("unavailable", "full") else min(lifetimes, default=0.0)
+        self.lifetime = 0.0 if decision["via"] in ("unavailable", "full", "local") else min(lifetimes, default=0.0)
         self.renewal_interval = self.lifetime / 3
         self.expires = time.monotonic() + self.lifetime
 
@@ -845,3 +920,298 @@ def _parse_duration(text: str) -> float:
     """Returns the seconds in a duration such as 1h30m or 1.5h."""
     units = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
     return sum(float(number) * units[unit] for number, unit in re.findall(r"([\d.]+)(ms|[smhdw])", text))
+
+
+class _Share(NamedTuple):
+    """The part of a limit that one process enforces. The clients for Go and JavaScript do the same.
+
+    Every window slides, which never admits more, and needs no calendar. Exceeding a share does not prove that the limit
+    was exceeded, so it starts no lockout.
+    """
+
+    text: str  # of the whole limit
+    kind: str  # "window", "token_bucket", "concurrent" or "distinct"
+    seconds: float
+    rate: int  # in so many seconds
+    size: int  # the most at once
+    whole_size: int
+    counts_hits: bool  # otherwise each check costs 1
+
+
+_NAMED_WINDOWS = {"second": "1s", "minute": "1m", "hour": "1h", "day": "1d", "week": "1w", "month": "31d"}
+
+
+@functools.lru_cache(maxsize=1024)
+def _parse_limit(text: str, instances: int) -> _Share:
+    """Raises ValueError. It reads only what a share needs, so a node may still reject the rest."""
+    match = re.fullmatch(r"\s*([0-9]+)(?:/|\s+(concurrent)\s+max=)(\S+)(.*)", text)
+    window = _NAMED_WINDOWS.get(match[3], match[3]) if match else ""
+    if not match or not int(match[1]) or not re.fullmatch(r"([0-9.]+(ms|[smhdw]))+", window) or not _parse_duration(window):
+        raise ValueError(f"limit {text!r}: use COUNT/WINDOW, such as 100/1m")
+    count, words = int(match[1]), match[4].split()
+    kind = match[2] or next((word for word in words if word in ("token_bucket", "distinct")), "window")
+    size = next((int(word[len("burst="):]) for word in words if word.startswith("burst=")), count)
+    counts_hits = kind in ("window", "token_bucket") and "requests" not in words
+    return _Share(text, kind, _parse_duration(window), max(count // instances, 1), max(size // instances, 1), size, counts_hits)
+
+
+class _Window:
+    """What a key has spent in a sliding window, or its slots, or its distinct values."""
+
+    __slots__ = ("share", "_parts")
+
+    def __init__(self, share: _Share) -> None:
+        self.share = share
+        self._parts: dict[object, tuple[float, int]] = {}  # each with its end and its amount; the first ends first
+
+    def used(self, now: float, own: object = None) -> int:
+        """Leaves out the check's own slot or value."""
+        self._parts = {name: part for name, part in self._parts.items() if now < part[0]}
+        return sum(amount for name, (_, amount) in self._parts.items() if name != own)
+
+    def seconds_until_freed(self, now: float, amount: int) -> float:
+        for end, part in self._parts.values():
+            amount -= part
+            if amount <= 0:
+                return min(end - now, 1.0) if self.share.kind == "concurrent" else end - now  # a job may end any moment
+        return 0.0
+
+    def spend(self, now: float, amount: int, own: object = None) -> None:
+        name = int(now * _SLOTS / self.share.seconds) if own is None else own
+        _, earlier = self._parts.pop(name, (0.0, 0))
+        self._parts[name] = (now + self.share.seconds, amount + earlier if own is None else 1)
+
+    def refund(self, now: float, amount: int, own: object = None) -> None:
+        if self.share.kind != "window":
+            self._parts.pop(own, None)
+            return
+        for name, (end, part) in reversed(list(self._parts.items())):
+            self._parts[name] = (end, max(part - amount, 0))
+            amount = max(amount - part, 0)
+
+
+class _TokenBucket:
+    """Has the methods of _Window."""
+
+    __slots__ = ("share", "_missing", "_at")
+
+    def __init__(self, share: _Share) -> None:
+        self.share = share
+        self._missing, self._at = 0.0, 0.0
+
+    def used(self, now: float, own: object = None) -> int:
+        self._missing, self._at = max(self._missing - (now - self._at) * self.share.rate / self.share.seconds, 0.0), now
+        return math.ceil(self._missing)
+
+    def seconds_until_freed(self, now: float, amount: int) -> float:
+        used = self.used(now)
+        return (self._missing - max(used - amount, 0)) * self.share.seconds / self.share.rate
+
+    def spend(self, now: float, amount: int, own: object = None) -> None:
+        self.used(now)
+        self._missing = max(self._missing + amount, 0.0)
+
+    def refund(self, now: float, amount: int, own: object = None) -> None:
+        self.spend(now, -amount)
+
+
+class _Local:
+    """Decides the checks that no node has decided. It counts only those, and reports them to no node.
+
+    Threads can share it. It keeps digests, so its memory does not depend on the length of a key.
+    """
+
+    def __init__(self, instances: int) -> None:
+        self._instances = instances
+        self._counters: OrderedDict[bytes, _Window | _TokenBucket] = OrderedDict()  # the least recently used first
+        self._denials: OrderedDict[bytes, tuple[float, int, str]] = OrderedDict()  # the nodes': its end, hits and limit
+        self._jobs: OrderedDict[bytes, tuple[float, int]] = OrderedDict()  # when it was allowed, and its hits
+        self._locks: dict[int, threading.Lock] = {}
+
+    @property
+    def _lock(self) -> threading.Lock:
+        """A forked process must not wait for a lock that a thread of its parent held."""
+        return self._locks.get(os.getpid()) or self._locks.setdefault(os.getpid(), threading.Lock())
+
+    def complete(self, check: Mapping[str, Any], decision: Decision) -> Decision:
+        """Learns from a node's decision on a check by key, or replaces the failure mode's."""
+        is_undecided = decision["via"] == "unavailable"
+        if check.get("pause_ms") is not None:
+            self._pause(check)
+        elif check.get("settle") or _is_refund(check):
+            # The job may have begun here, or at a node. So the decision stays, and its caller may retry it.
+            with self._lock, contextlib.suppress(ValueError):
+                self._give_back(check, is_undecided)
+        elif check.get("renew"):
+            pass  # only a slot from a node is renewed
+        elif is_undecided:
+            return self.replace(check, decision)
+        elif decision["by"] and not check.get("charge") and not decision["repeat"]:
+            self.learn(check, decision)
+        return decision
+
+    def learn(self, check: Mapping[str, Any], decision: Decision) -> None:
+        """Keeps a node's denial until its retry time, so that an outage frees nobody."""
+        if decision["never"] or (decision and not self._denials):
+            return
+        now, hits = time.monotonic(), max(_hits_of(check), 1)
+        denial = (now + decision["retry_ms"] / 1000, hits, decision["by"])
+        of_key, of_check = _digest(check["key"]), _digest_of_check(check)
+        with self._lock:
+            if decision["paused"]:
+                self._remember(of_key, (denial[0], 0, decision["by"]))
+                return
+            self._denials.pop(of_key, None)  # its pause has ended, perhaps by a reset
+            until, denied_hits, _ = self._denials.get(of_check, (0.0, 0, ""))
+            if not decision and (hits <= denied_hits or now >= until):
+                self._remember(of_check, denial)
+            elif decision and (hits >= denied_hits or now >= until):
+                self._denials.pop(of_check, None)
+
+    def known_denial(self, check: Mapping[str, Any]) -> Decision | None:
+        now, none = time.monotonic(), (0.0, 0, "")
+        pause, denial = self._denials.get(_digest(check.get("key")), none), self._denials.get(_digest_of_check(check), none)
+        until, _, by = pause if max(_hits_of(check), 1) < denial[1] else max(pause, denial)
+        if now >= until or check.get("charge"):
+            return None
+        left = math.ceil((until - now) * 1000)
+        return Decision(allowed=False, via="local", by=by, reset_ms=left, retry_ms=left, paused=now < pause[0])
+
+    def replace(self, check: Mapping[str, Any], undecided: Decision) -> Decision:
+        """Decides a check that spends or peeks. If all counters are denying, a new key keeps the failure mode's decision."""
+        try:
+            with self._lock:
+                decision = self.known_denial(check)
+                if decision is None:
+                    decision = self._decide(check, time.monotonic())
+        except ValueError as error:
+            return _invalid(error)
+        return undecided if decision is None else Decision(decision, error=undecided["error"])
+
+    def _pause(self, check: Mapping[str, Any]) -> None:
+        if isinstance(check["pause_ms"], int) and 0 < check["pause_ms"] <= _MAX_PAUSE_SECONDS * 1000:
+            name, pause = _digest(check.get("key")), (time.monotonic() + check["pause_ms"] / 1000, 0, "pause")
+            with self._lock:
+                self._remember(name, max(pause, self._denials.get(name, pause)))
+
+    def _remember(self, name: bytes, denial: tuple[float, int, str]) -> None:
+        self._denials.pop(name, None)
+        self._denials[name] = denial
+        if len(self._denials) > _MAX_LOCAL:  # of the two oldest, the one that lasts longer stays
+            first, second = self._denials.popitem(last=False), self._denials.popitem(last=False)
+            kept = first if first[1] > second[1] else second
+            self._denials[kept[0]] = kept[1]
+
+    def _shares(self, check: Mapping[str, Any]) -> list[_Share]:
+        """Raises ValueError for what would make a local decision wrong."""
+        limits = check.get("limits")
+        if not check.get("key") or not limits or not isinstance(limits, (list, tuple)):
+            raise ValueError("a check needs a key and limits")
+        if not isinstance(check.get("hits") or 0, int):
+            raise ValueError(f"hits must be a number, got {check['hits']!r}")
+        return [_parse_limit(text, self._instances) for text in dict.fromkeys(map(str, limits))]
+
+    def _decide(self, check: Mapping[str, Any], now: float) -> Decision | None:
+        shares, hits = self._shares(check), _hits_of(check)
+        spends = hits > 0 or bool(check.get("reserve"))
+        for share in shares:
+            if spends and share.kind == "concurrent" and not (check.get("reserve") and check.get("id")):
+                raise ValueError(f"{share.text} is a concurrency limit: use acquire")
+            if spends and share.kind == "distinct" and not check.get("value"):
+                raise ValueError(f"{share.text} counts distinct values: set value")
+        counters = [self._counter(check, share) for share in shares]
+        job = _digest(check["key"], check["id"]) if check.get("id") else b""
+        is_repeat = job in self._jobs and now < self._jobs[job][0] + _REPEAT_SECONDS
+        denials = [denial for counter in counters if (denial := _denial_by(counter, check, now)) is not None]
+        if denials and not is_repeat and not check.get("charge"):
+            return max(denials, key=lambda denial: (denial["never"], denial["retry_ms"]))
+        if spends and not is_repeat:
+            if not self._spend(check, counters, now):
+                return None
+            if job:
+                self._jobs[job] = (now, hits)
+                self._jobs.move_to_end(job)
+                if len(self._jobs) > _MAX_LOCAL:
+                    self._jobs.popitem(last=False)
+        tightest = min(counters, key=lambda counter: max(counter.share.size - counter.used(now), 0))
+        return Decision(_state_of(tightest, now), allowed=True, repeat=is_repeat)
+
+    def _counter(self, check: Mapping[str, Any], share: _Share) -> _Window | _TokenBucket:
+        """Returns a new one without storing it, because a denial must not take memory."""
+        counter = self._counters.get(_digest(check["key"], share.text))
+        return counter or (_TokenBucket(share) if share.kind == "token_bucket" else _Window(share))
+
+    def _spend(self, check: Mapping[str, Any], counters: list[_Window | _TokenBucket], now: float) -> bool:
+        """Spends under all limits, or returns False if there is no room for their counters."""
+        names = [_digest(check["key"], counter.share.text) for counter in counters]
+        missing = sum(name not in self._counters for name in names)
+        for _ in range(_EVICTION_SAMPLE * missing):
+            if len(self._counters) + missing <= _MAX_LOCAL:
+                break
+            name, oldest = self._counters.popitem(last=False)
+            if name in names or oldest.used(now) >= oldest.share.size:  # a flood of keys must not free a denied one
+                self._counters[name] = oldest
+        if len(self._counters) + missing > _MAX_LOCAL:
+            return False
+        for name, counter in zip(names, counters):
+            counter.spend(now, _hits_of(check) if counter.share.counts_hits else 1, _own_part(counter.share, check))
+            self._counters[name] = counter
+            self._counters.move_to_end(name)
+        return True
+
+    def _give_back(self, check: Mapping[str, Any], is_undecided: bool) -> None:
+        now, hits, shares = time.monotonic(), check.get("hits"), self._shares(check)
+        if not check.get("settle") or any(share.kind == "concurrent" for share in shares):
+            self._denials.pop(_digest_of_check(check), None)
+        job = self._jobs.pop(_digest(check["key"], check.get("id")), None) if check.get("settle") else None
+        for counter in (self._counter(check, share) for share in shares):
+            share = counter.share
+            if job and share.kind == "concurrent":
+                counter.refund(now, 1, _own_part(share, check))
+            elif job and share.counts_hits and hits is not None and hits > job[1]:
+                counter.spend(now, hits - job[1])
+            elif job and share.counts_hits and hits is not None and now < job[0] + share.seconds:
+                counter.refund(now, job[1] - hits)
+            elif is_undecided and _is_refund(check):
+                counter.refund(now, -check["hits"] if share.counts_hits else 1, _own_part(share, check))
+
+
+def _digest(*parts: object) -> bytes:
+    return hashlib.blake2b(ascii(parts).encode(), digest_size=16).digest()
+
+
+def _digest_of_check(check: Mapping[str, Any]) -> bytes:
+    """Identifies the checks that a denial applies to."""
+    limits = check.get("limits")
+    limits = list(limits) if isinstance(limits, tuple) else limits
+    return _digest(check.get("key"), limits, check.get("value"), check.get("tenant"))
+
+
+def _hits_of(check: Mapping[str, Any]) -> int:
+    hits = check.get("hits")
+    return hits if isinstance(hits, int) else 1
+
+
+def _own_part(share: _Share, check: Mapping[str, Any]) -> bytes | None:
+    """Names the slot or the distinct value of a check."""
+    field = {"concurrent": "id", "distinct": "value"}.get(share.kind)
+    return _digest(check.get(field)) if field else None
+
+
+def _state_of(counter: _Window | _TokenBucket, now: float) -> Decision:
+    used, share = counter.used(now), counter.share
+    reset = counter.seconds_until_freed(now, max(used - share.size, 0) + 1) if used else 0.0
+    state = {"limit": share.size, "remaining": max(share.size - used, 0), "reset_ms": math.ceil(reset * 1000)}
+    return Decision(state, allowed=False, via="local", by=share.text)
+
+
+def _denial_by(counter: _Window | _TokenBucket, check: Mapping[str, Any], now: float) -> Decision | None:
+    share = counter.share
+    cost = max(_hits_of(check), 1) if share.counts_hits else 1
+    excess = counter.used(now, _own_part(share, check)) + cost - share.size
+    if excess <= 0:
+        return None
+    if cost > share.whole_size:
+        return Decision(_state_of(counter, now), never=True)
+    seconds = counter.seconds_until_freed(now, excess) if cost <= share.size else 1.0  # only a node can allow it
+    return Decision(_state_of(counter, now), retry_ms=max(math.ceil(seconds * 1000), 1))

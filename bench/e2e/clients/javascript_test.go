@@ -74,6 +74,7 @@ for (const name of ["express", "fastify", "hono", "websocket"]) {
   require("stint-limiter/" + name).rateLimit(limiter)
   import("stint-limiter/" + name).then(({ rateLimit }) => rateLimit(limiter))
 }
+require("stint-limiter/pace").pacedFetch(limiter, "api", "5/1h")
 limiter.allow("required", "5/1h")
 if (!require.resolve("stint-limiter").endsWith(".cjs")) throw new Error("it needs a Node.js that can require ES modules")
 `)
@@ -92,7 +93,7 @@ func TestJavaScriptPackage(t *testing.T) {
 	runJavaScriptExample(p, javaScriptExample(t, "## The client", "## Jobs"))
 
 	p.copyFiles("bench/e2e/clients/testdata/javascript")
-	runJavaScriptTests(p, "client.test.mjs express.test.mjs")
+	runJavaScriptTests(p, "client.test.mjs express.test.mjs outage.test.mjs")
 }
 
 func javaScriptExample(t *testing.T, headings ...string) string {

@@ -4,6 +4,7 @@
 // Asks the nodes whether a request may proceed. It is the same for all frameworks.
 
 const { SuppliedAttributes, nameOfObject, valuesOf } = require("./attributes.cjs")
+const { Fallback } = require("./fallback.cjs")
 const { headerObject } = require("./headers.cjs")
 const { Ticket } = require("./ticket.cjs")
 
@@ -15,14 +16,16 @@ class Admission {
   #cluster
   #policy
   #attributes
+  #fallback
   #supplied = new SuppliedAttributes()
 
-  constructor(client, policy, attributes) {
+  constructor(client, policy, attributes, fallback, fallbackBy) {
     if (typeof client?.check !== "function") throw new TypeError("rateLimit needs a client: use rateLimit(new Client([…]))")
     this.#client = client
     this.#cluster = Reflect.get(client, Symbol.for("stint.cluster")) // a test's stand-in for the client has none
     this.#policy = policy
     this.#attributes = attributes
+    this.#fallback = this.#cluster && new Fallback(this.#cluster, fallback, fallbackBy, Boolean(attributes))
   }
 
   async decide(request, incoming) {
@@ -71,7 +74,7 @@ class Admission {
       return this.#check(incoming, returned)
     }
     for (const text of verdict.warnings ?? []) cluster.warnOnce(text)
-    return cluster.count({}, verdict)
+    return cluster.count({}, this.#fallback?.complete(incoming, valuesOf(returned), verdict) ?? verdict)
   }
 
   #check({ method, path, peer, headers }, returned) {

@@ -8,8 +8,8 @@ const { followResponse } = require("./exchange.cjs")
 const { replaceRequestHeaders, setHeaders } = require("./headers.cjs")
 const { incomingRequest } = require("./request.cjs")
 
-function rateLimit(client, { policy, attributes } = {}) {
-  const admission = new Admission(client, policy, attributes)
+function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
+  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
 
   async function admit(req, res) {
     const incoming = incomingRequest(req, res, { path: req.originalUrl, peer: req.ip, parsed: () => Reflect.get(req, "body") })

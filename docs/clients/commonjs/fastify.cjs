@@ -11,8 +11,8 @@ const { incomingRequest } = require("./request.cjs")
 
 const MISPLACED = 'rateLimit returns a hook: use addHook with "onRequest", "preValidation" or "preHandler"'
 
-function rateLimit(client, { policy, attributes } = {}) {
-  const admission = new Admission(client, policy, attributes)
+function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
+  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
 
   async function admit(request, reply) {
     const [req, res] = [request.raw, reply.raw]

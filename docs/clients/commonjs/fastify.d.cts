@@ -7,12 +7,16 @@
  * @param {Pick<import("./stint.cjs").Client, "check">} client
  * @param {object} options
  * @param {string} [options.policy] the name of the policy to apply; by default, all of them
+ * @param {string | string[]} [options.fallback] the limits that apply while no node can decide
+ * @param {string} [options.fallbackBy] the attribute by which they count; by default, the client's address
  * @param {(request: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>} [options.attributes]
  *   supplies what only the application knows, such as the user
  * @returns {(request: AnyRequest, reply: AnyReply, done: (error?: Error) => void) => void}
  */
-export function rateLimit<R extends AnyRequest>(client: Pick<import("./stint.cjs").Client, "check">, { policy, attributes }?: {
+export function rateLimit<R extends AnyRequest>(client: Pick<import("./stint.cjs").Client, "check">, { policy, attributes, fallback, fallbackBy }?: {
     policy?: string | undefined;
+    fallback?: string | string[] | undefined;
+    fallbackBy?: string | undefined;
     attributes?: ((request: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>) | undefined;
 }): (request: AnyRequest, reply: AnyReply, done: (error?: Error) => void) => void;
 export type Attributes = import("./stint.cjs").Attributes;

@@ -11,8 +11,8 @@ const { followHandshake, incomingHandshake } = require("./handshake.cjs")
 const { latin1Headers, replaceRequestHeaders } = require("./headers.cjs")
 const { encodeParsed, incomingRequest } = require("./request.cjs")
 
-function rateLimit(client, { policy, attributes } = {}) {
-  const admission = new Admission(client, policy, attributes)
+function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
+  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
 
   return async (/** @type {import("hono").Context} */ c, next) => {
     const { req, res } = nodeObjects(c)

@@ -1,7 +1,7 @@
 // Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
 "use strict"
 
-const { randomUUID } = require("node:crypto")
+const { createHash, randomUUID } = require("node:crypto")
 const http = require("node:http")
 const https = require("node:https")
 const { setImmediate: nextTurn, setTimeout: sleep } = require("node:timers/promises")
@@ -21,6 +21,11 @@ const OLD_NODE_FOR = 10_000 // how long a node is taken to lack a feature that i
 const TICKS = 20 // of a timeout; each is a turn of the event loop
 const DENIAL_FOR = 1000 // bounds how late the client notices a raised limit, or a refund through another client
 const MAX_DENIALS = 4096
+const MAX_PAUSE = 3_600_000
+const MAX_LOCAL = 20_000 // counters of onError: "local"; it remembers as many denials, and as many jobs
+const EVICTION_SAMPLE = 16
+const SLOTS = 20 // of a local window: hits count for up to a twentieth longer
+const REPEAT_FOR = 60_000 // how long checks with the same id count once
 
 class Decision {
   allowed = false
@@ -36,6 +41,7 @@ class Decision {
   never = false
   repeat = false
   settled = false
+  paused = false
   error = ""
   shadow = []
   receipt = ""
@@ -72,14 +78,17 @@ class Client {
   #denials = new DenialCache()
   #settling = 0 // the number of settlements being retried
 
-  constructor(addresses, { token, timeout = 1000, onError = "allow", tls, traceContext } = {}) {
-    if (onError !== "allow" && onError !== "deny") {
-      throw new TypeError(`onError must be "allow" or "deny", got ${onError}`)
+  constructor(addresses, { token, timeout = 1000, onError = "allow", instances = 1, tls, traceContext } = {}) {
+    if (!["allow", "deny", "local"].includes(onError)) {
+      throw new TypeError(`onError must be "allow", "deny" or "local", got ${onError}`)
+    }
+    if (!Number.isInteger(instances) || instances < 1) {
+      throw new TypeError(`instances must be an integer of at least 1, got ${JSON.stringify(instances)}`)
     }
     if (addresses.length === 0) throw new TypeError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
     const first = Math.floor(Math.random() * addresses.length) // spreads the load across the nodes
     const nodes = [...addresses.slice(first), ...addresses.slice(0, first)].map((address) => new Node(address, tls))
-    this.#cluster = new Cluster(nodes, token, timeout, onError === "allow", traceContext)
+    this.#cluster = new Cluster(nodes, token, timeout, onError, instances, traceContext)
     Object.defineProperty(this, Symbol.for("stint.cluster"), { value: this.#cluster }) // for the middleware
   }
 
@@ -100,15 +109,22 @@ class Client {
       throw error
     })
     if (decision.allowed) return new Job(renew, settle, check.limits, decision)
-    if (decision.via === "unavailable") await settle(0) // a node may have made the reservation anyway
+    if (["unavailable", "local"].includes(decision.via)) await settle(0) // a node may have made the reservation anyway
     throw new Denied(decision)
+  }
+
+  async pause(key, ms) {
+    const { paused, error } = await this.#decide({ key, hits: 0, pause_ms: Math.min(Math.max(ms, 0), MAX_PAUSE) })
+    if (error && !paused) warn(`cannot pause a key: ${error}`)
+    return paused
   }
 
   async batch(checks) {
     const items = checks.map(itemOfCheck)
     const batch = new Batch(this.#cluster, ROUTES.check, items, { trace: this.#cluster.trace() })
     await this.#denials.duringRefunds(items, () => this.#cluster.sendWhole(batch))
-    return batch.decisions().map((decision, n) => this.#cluster.count(items[n].fields, decision))
+    const decisions = batch.decisions().map((decision, n) => this.#cluster.complete(items[n].fields, decision))
+    return decisions.map((decision, n) => this.#cluster.count(items[n].fields, decision))
   }
 
   stats() {
@@ -129,7 +145,8 @@ class Client {
     try {
       for (;;) {
         // It goes without the signal, because only its decision tells whether there is a place to give up.
-        const decision = await this.#denials.duringRefunds([item], () => cluster.submit(ROUTES.check, wait.item, { trace }))
+        const answer = await this.#denials.duringRefunds([item], () => cluster.submit(ROUTES.check, wait.item, { trace }))
+        const decision = wait.complete(answer)
         const pause = wait.record(decision)
         if (pause === undefined) return decision
         await wait.sleep(pause)
@@ -148,7 +165,7 @@ class Client {
     const [version, asked] = [denials.version, performance.now()]
     const decision = await denials.duringRefunds([item], () => this.#cluster.submit(ROUTES.check, item, options))
     denials.store(item.fields, decision, version, asked)
-    return decision
+    return this.#cluster.complete(item.fields, decision)
   }
 
   async #settle(check) {
@@ -179,11 +196,9 @@ class Job {
     this.#settle = settle
     const lost = new AbortController()
     this.signal = lost.signal
-    const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 }
     const places = [...limits.join("\n").matchAll(/concurrent\s+max=(\S+)/g)]
-    const times = places.map(([, time]) => [...time.matchAll(/([\d.]+)(ms|[smhdw])/g)]) // such as 1h30m, or 1.5h
-    const lasts = Math.min(...times.map((parts) => parts.reduce((sum, [, n, unit]) => sum + Number(n) * units[unit], 0)))
-    if (places.length === 0 || ["unavailable", "full"].includes(decision.via)) return
+    const lasts = Math.min(...places.map(([, time]) => parseDuration(time)))
+    if (places.length === 0 || ["unavailable", "full", "local"].includes(decision.via)) return
     let ends = performance.now() + lasts
     this.#timer = setInterval(async () => {
       const asked = performance.now()
@@ -212,7 +227,7 @@ const ROUTES = {
 function itemOfCheck(check) {
   const fields = { ...check }
   for (const name of ["key", "id", "tenant", "value"]) if (name in fields) fields[name] = textOf(fields[name])
-  for (const name of ["hits", "weight"]) if (name in fields) fields[name] = wholeOf(fields[name])
+  for (const name of ["hits", "weight", "pause_ms"]) if (name in fields) fields[name] = wholeOf(fields[name])
   if (fields.attributes) fields.attributes = textsOf(fields.attributes)
   if (fields.charge) fields.id ??= randomUUID()
   return { fields, json: JSON.stringify(fields), weight: 0 }
@@ -237,6 +252,17 @@ function hitsOfCost(cost) {
   if (typeof hits === "number" && hits >= 0) return Math.min(hits, MAX_HITS)
   if (hits !== undefined) warn(`a job's cost must be a number of at least 0, got ${hits}: charging the reserved hits`)
   return undefined
+}
+
+function parseDuration(text) {
+  const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 }
+  return [...text.matchAll(/([\d.]+)(ms|[smhdw])/g)].reduce((sum, [, n, unit]) => sum + Number(n) * units[unit], 0)
+}
+
+function invalid(message) {
+  warn(`invalid check denied: ${message}`)
+  const headers = { "Content-Type": "text/plain" }
+  return new Decision({ allowed: false, never: true, error: message, status: 400, headers, body: "bad request\n" })
 }
 
 function warn(text) {
@@ -276,7 +302,7 @@ class DenialCache {
   }
 
   duringRefunds(items, send) {
-    const refunds = items.filter(({ fields }) => fields.hits < 0 || fields.settle)
+    const refunds = items.filter(({ fields }) => fields.hits < 0 || fields.settle || fields.pause_ms)
     if (refunds.length === 0) return send()
     const drop = () => {
       this.version++
@@ -293,7 +319,7 @@ function isPlain(check) {
 }
 
 class Cluster {
-  counts = { checks: 0, failedOpen: 0, failedClosed: 0 }
+  counts = { checks: 0, failedOpen: 0, failedClosed: 0, localAllowed: 0, localDenied: 0 }
   listener = randomUUID() // names this client in its turns
   waits = new Set()
   #lanes = []
@@ -303,11 +329,13 @@ class Cluster {
   #warned = new Set()
   #traceContext
 
-  constructor(nodes, token, timeout, failsOpen, traceContext) {
+  constructor(nodes, token, timeout, onError, instances, traceContext) {
     this.nodes = nodes
     this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
     this.timeout = timeout
-    this.failsOpen = failsOpen
+    this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
+    this.isLocal = onError === "local"
+    this.local = new Local(instances) // a middleware's fallback uses it too
     this.#traceContext = traceContext
   }
 
@@ -318,10 +346,19 @@ class Cluster {
     return valid.length > 0 ? Object.fromEntries(valid) : undefined
   }
 
+  complete(check, decision) {
+    if (this.isLocal && !check.attributes) return this.local.complete(check, decision)
+    if (this.isLocal && decision.via === "unavailable") {
+      this.warnOnce('onError: "local" knows no limit for a check by attributes, so it is not enforced')
+    }
+    return decision
+  }
+
   count(check, decision) {
-    if (check.settle || check.renew) return decision
+    if (check.settle || check.renew || check.pause_ms !== undefined) return decision
     this.counts.checks++
     if (decision.via === "unavailable") this.counts[decision.allowed ? "failedOpen" : "failedClosed"]++
+    if (decision.via === "local") this.counts[decision.allowed ? "localAllowed" : "localDenied"]++
     return decision
   }
 
@@ -410,9 +447,9 @@ class Cluster {
       this.warnOnce(`onError decides the checks: ${reason}`) // the operator's mistake, not the caller's
       return this.undecided(reason)
     }
-    warn(`invalid check denied: ${message}`)
-    const headers = { "Content-Type": "text/plain" }
-    return new Decision({ allowed: false, never: true, error: message, status: 400, headers, body: "bad request\n" })
+    if (!message.includes('unknown field "pause_ms"')) return invalid(message)
+    const error = "the key is not paused, because the node runs an older release: upgrade all nodes"
+    return new Decision({ never: true, error })
   }
 
   async #send(batch) {
@@ -479,6 +516,14 @@ class Wait {
     return JSON.stringify({ ...this.item.fields, turn })
   }
 
+  complete(decision) {
+    const now = performance.now()
+    if (decision.via === "unavailable" && this.#due !== undefined) {
+      if (now < this.#due || (this.#failures === 0 && now < this.#deadline)) return decision
+    }
+    return this.#cluster.complete(this.item.fields, decision)
+  }
+
   record(decision) {
     const [now, pause] = [performance.now(), decision.retry_ms || 1000]
     this.#failures = decision.via === "unavailable" ? this.#failures + 1 : 0
@@ -497,6 +542,7 @@ class Wait {
     if (this.#due !== undefined && now < this.#due) return Math.min(this.#due - now, TURN_PAUSE)
     if (this.#wasQueued) decision.waited_ms = Math.ceil(now - this.#arrived)
     if (decision.allowed || decision.never || now + pause > this.#deadline) return undefined
+    if (decision.via === "local") return Math.min(pause, TURN_PAUSE) // a node may allow it sooner
     return pause > MAX_WAIT_MS ? pause - MAX_WAIT_MS + 1000 : pause // it can then get a place
   }
 
@@ -729,6 +775,265 @@ class Node {
     if (this.downUntil > 0) warn(`${this.address} responds again`)
     this.failures = this.downUntil = 0
   }
+}
+
+const NAMED_WINDOWS = new Map(Object.entries({ second: "1s", minute: "1m", hour: "1h", day: "1d", week: "1w", month: "31d" }))
+
+class Window {
+  #parts = new Map()
+
+  constructor(share) {
+    this.share = share
+  }
+
+  used(now, own) {
+    let used = 0
+    for (const [name, { end, amount }] of this.#parts) {
+      if (now >= end) this.#parts.delete(name)
+      else if (name !== own) used += amount
+    }
+    return used
+  }
+
+  timeUntilFreed(now, amount) {
+    for (const part of this.#parts.values()) {
+      amount -= part.amount
+      if (amount <= 0) return Math.min(part.end - now, this.share.kind === "concurrent" ? 1000 : Infinity) // a job may end soon
+    }
+    return 0
+  }
+
+  spend(now, amount, own) {
+    const name = own ?? Math.floor((now * SLOTS) / this.share.ms)
+    const earlier = this.#parts.get(name)?.amount ?? 0
+    this.#parts.delete(name)
+    this.#parts.set(name, { end: now + this.share.ms, amount: own ? 1 : amount + earlier })
+  }
+
+  refund(now, amount, own) {
+    if (own) this.#parts.delete(own)
+    for (const part of own ? [] : [...this.#parts.values()].reverse()) {
+      const taken = Math.min(part.amount, amount)
+      part.amount -= taken
+      amount -= taken
+    }
+  }
+}
+
+class TokenBucket {
+  #missing = 0
+  #at = 0
+
+  constructor(share) {
+    this.share = share
+  }
+
+  used(now) {
+    this.#missing = Math.max(this.#missing - ((now - this.#at) * this.share.rate) / this.share.ms, 0)
+    this.#at = now
+    return Math.ceil(this.#missing)
+  }
+
+  timeUntilFreed(now, amount) {
+    const used = this.used(now)
+    return ((this.#missing - Math.max(used - amount, 0)) * this.share.ms) / this.share.rate
+  }
+
+  spend(now, amount) {
+    this.used(now)
+    this.#missing = Math.max(this.#missing + amount, 0)
+  }
+
+  refund(now, amount) {
+    this.spend(now, -amount)
+  }
+}
+
+class Local {
+  #instances
+  #counters = new Map()
+  #denials = new Map()
+  #jobs = new Map()
+
+  constructor(instances) {
+    this.#instances = instances
+  }
+
+  complete(check, decision) {
+    const isUndecided = decision.via === "unavailable"
+    if (check.renew) return decision // only a slot from a node is renewed
+    if (check.pause_ms !== undefined) {
+      this.#pause(check)
+    } else if (check.settle || check.hits < 0) {
+      // The job may have begun here, or at a node. So the decision stays, and its caller may retry it.
+      this.#giveBack(check, isUndecided)
+    } else if (isUndecided) {
+      return this.replace(check, decision)
+    } else if (decision.by && !check.charge && !decision.repeat) {
+      this.learn(check, decision)
+    }
+    return decision
+  }
+
+  learn(check, { allowed, never, paused, retry_ms, by }) {
+    if (never || (allowed && this.#denials.size === 0)) return
+    const [now, hits] = [performance.now(), check.hits || 1]
+    const [ofKey, ofCheck] = [digest(check.key), digestOfCheck(check)]
+    if (paused) return this.#remember(ofKey, { until: now + retry_ms, hits: 0, by })
+    this.#denials.delete(ofKey) // its pause has ended, perhaps by a reset
+    const known = this.#denials.get(ofCheck) ?? { until: 0, hits: 0 }
+    if (!allowed && (hits <= known.hits || now >= known.until)) this.#remember(ofCheck, { until: now + retry_ms, hits, by })
+    if (allowed && (hits >= known.hits || now >= known.until)) this.#denials.delete(ofCheck)
+  }
+
+  knownDenial(check) {
+    const [now, none] = [performance.now(), { until: 0, hits: 0, by: "" }]
+    const [pause, denial] = [digest(check.key), digestOfCheck(check)].map((name) => this.#denials.get(name) ?? none)
+    const { until, by } = (check.hits || 1) < denial.hits || denial.until < pause.until ? pause : denial
+    if (now >= until || check.charge) return undefined
+    const left = Math.ceil(until - now)
+    return new Decision({ via: "local", by, reset_ms: left, retry_ms: left, paused: now < pause.until })
+  }
+
+  replace(check, undecided) {
+    try {
+      const decision = this.knownDenial(check) ?? this.#decide(check, performance.now())
+      return decision ? Object.assign(decision, { error: undecided.error }) : undecided
+    } catch (error) {
+      if (!(error instanceof Invalid)) throw error
+      return invalid(error.message)
+    }
+  }
+
+  shareOf(text) {
+    const [, count, concurrent, window = "", rest = ""] = /^\s*(\d+)(?:\/|\s+(concurrent)\s+max=)(\S+)(.*)$/.exec(text) ?? []
+    const [duration, words] = [NAMED_WINDOWS.get(window) ?? window, rest.split(/\s+/)]
+    const ms = /^([\d.]+(ms|[smhdw]))+$/.test(duration) ? parseDuration(duration) : 0
+    const wholeSize = Number(words.find((word) => word.startsWith("burst="))?.slice("burst=".length) ?? count)
+    if (!(Number(count) > 0 && ms > 0 && wholeSize > 0)) throw new Invalid(`limit "${text}": use COUNT/WINDOW, such as 100/1m`)
+    const kind = concurrent ?? words.find((word) => word === "token_bucket" || word === "distinct") ?? "window"
+    const [rate, size] = [Number(count), wholeSize].map((whole) => Math.max(Math.floor(whole / this.#instances), 1))
+    const countsHits = (kind === "window" || kind === "token_bucket") && !words.includes("requests")
+    return { text, kind, ms, rate, size, wholeSize, countsHits }
+  }
+
+  #pause({ key, pause_ms }) {
+    const [name, until] = [digest(key), performance.now() + pause_ms]
+    const isValid = pause_ms > 0 && pause_ms <= MAX_PAUSE
+    if (isValid && until > (this.#denials.get(name)?.until ?? 0)) this.#remember(name, { until, hits: 0, by: "pause" })
+  }
+
+  #remember(name, denial) {
+    setLast(this.#denials, name, denial)
+    if (this.#denials.size <= MAX_LOCAL) return
+    const [a, b] = this.#denials // of the two oldest, the one that lasts longer stays
+    const [dropped, kept] = a[1].until < b[1].until ? [a, b] : [b, a]
+    this.#denials.delete(dropped[0])
+    setLast(this.#denials, ...kept)
+  }
+
+  #countersOf({ key, limits, hits }) {
+    if (!key || !Array.isArray(limits) || limits.length === 0) throw new Invalid("a check needs a key and limits")
+    if (typeof (hits ?? 1) !== "number") throw new Invalid(`hits must be a number, got ${hits}`)
+    return new Map(limits.map((text) => {
+      const [name, share] = [digest(key, text), this.shareOf(text)]
+      return [name, this.#counters.get(name) ?? (share.kind === "token_bucket" ? new TokenBucket(share) : new Window(share))]
+    }))
+  }
+
+  #decide(check, now) {
+    const [byName, hits] = [this.#countersOf(check), check.hits ?? 1]
+    const [counters, spends] = [[...byName.values()], hits > 0 || check.reserve]
+    for (const { share: { kind, text } } of spends ? counters : []) {
+      if (kind === "concurrent" && !(check.reserve && check.id)) throw new Invalid(`${text} is a concurrency limit: use acquire`)
+      if (kind === "distinct" && !check.value) throw new Invalid(`${text} counts distinct values: set value`)
+    }
+    const job = check.id ? digest(check.key, check.id) : ""
+    const repeat = now < (this.#jobs.get(job)?.at ?? -Infinity) + REPEAT_FOR
+    const denials = counters.flatMap((counter) => denialBy(counter, check, now) ?? [])
+    if (denials.length > 0 && !repeat && !check.charge) {
+      return denials.sort((a, b) => Number(b.never) - Number(a.never) || b.retry_ms - a.retry_ms)[0]
+    }
+    if (spends && !repeat) {
+      if (!this.#makeRoom(byName, now)) return undefined
+      for (const [name, counter] of byName) {
+        counter.spend(now, counter.share.countsHits ? hits : 1, ownPart(counter.share, check))
+        setLast(this.#counters, name, counter)
+      }
+      if (job) setLast(this.#jobs, job, { at: now, hits })
+      const [oldest] = this.#jobs.keys()
+      if (this.#jobs.size > MAX_LOCAL) this.#jobs.delete(oldest)
+    }
+    const [tightest] = counters.map((counter) => stateOf(counter, now)).sort((a, b) => a.remaining - b.remaining)
+    return Object.assign(tightest, { allowed: true, repeat })
+  }
+
+  #makeRoom(needed, now) {
+    const missing = [...needed.keys()].filter((name) => !this.#counters.has(name)).length
+    const fits = () => this.#counters.size + missing <= MAX_LOCAL
+    for (let tries = EVICTION_SAMPLE * missing; tries > 0 && !fits(); tries--) {
+      const [[name, oldest]] = this.#counters
+      this.#counters.delete(name)
+      // A flood of keys must not free a denied one.
+      if (needed.has(name) || oldest.used(now) >= oldest.share.size) this.#counters.set(name, oldest)
+    }
+    return fits()
+  }
+
+  #giveBack(check, isUndecided) {
+    let counters
+    try {
+      counters = [...this.#countersOf(check).values()]
+    } catch (error) {
+      if (error instanceof Invalid) return // nothing was spent under such a limit
+      throw error
+    }
+    const [now, name, { hits }] = [performance.now(), digest(check.key, check.id), check]
+    if (!check.settle || counters.some(({ share }) => share.kind === "concurrent")) this.#denials.delete(digestOfCheck(check))
+    const job = check.settle ? this.#jobs.get(name) : undefined
+    if (job) this.#jobs.delete(name)
+    for (const counter of counters) {
+      const { share } = counter
+      if (job && share.kind === "concurrent") counter.refund(now, 1, ownPart(share, check))
+      else if (job && share.countsHits && hits > job.hits) counter.spend(now, hits - job.hits)
+      else if (job && share.countsHits && hits < job.hits && now < job.at + share.ms) counter.refund(now, job.hits - hits)
+      else if (isUndecided && hits < 0) counter.refund(now, share.countsHits ? -hits : 1, ownPart(share, check))
+    }
+  }
+}
+
+function setLast(map, name, value) {
+  map.delete(name)
+  map.set(name, value)
+}
+
+function digest(...parts) {
+  return createHash("sha256").update(JSON.stringify(parts)).digest("base64")
+}
+
+function digestOfCheck({ key, limits, value, tenant }) {
+  return digest(key, limits, value, tenant)
+}
+
+function ownPart({ kind }, check) {
+  if (kind === "concurrent") return digest(check.id)
+  return kind === "distinct" ? digest(check.value) : undefined
+}
+
+function stateOf(counter, now) {
+  const [used, { text, size }] = [counter.used(now), counter.share]
+  const reset = used > 0 ? counter.timeUntilFreed(now, Math.max(used - size, 0) + 1) : 0
+  return new Decision({ via: "local", by: text, limit: size, remaining: Math.max(size - used, 0), reset_ms: Math.ceil(reset) })
+}
+
+function denialBy(counter, check, now) {
+  const { share } = counter
+  const cost = share.countsHits ? check.hits || 1 : 1
+  const excess = counter.used(now, ownPart(share, check)) + cost - share.size
+  if (excess <= 0) return undefined
+  if (cost > share.wholeSize) return Object.assign(stateOf(counter, now), { never: true })
+  const time = cost <= share.size ? counter.timeUntilFreed(now, excess) : 1000 // only a node can allow it
+  return Object.assign(stateOf(counter, now), { retry_ms: Math.max(Math.ceil(time), 1) })
 }
 
 module.exports = { Decision, Denied, Client, Job }

@@ -7,8 +7,8 @@ const { Admission } = require("./admission.cjs")
 const { followHandshake, incomingHandshake, refuseHandshake } = require("./handshake.cjs")
 const { replaceRequestHeaders } = require("./headers.cjs")
 
-function rateLimit(client, { policy, attributes } = {}) {
-  const admission = new Admission(client, policy, attributes)
+function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
+  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
 
   return async (req, socket) => {
     if (typeof socket?.read !== "function") throw new TypeError('pass the request and the socket of an "upgrade" event')

@@ -1,6 +1,7 @@
 // Asks the nodes whether a request may proceed. It is the same for all frameworks.
 
 import { SuppliedAttributes, nameOfObject, valuesOf } from "./attributes.mjs"
+import { Fallback } from "./fallback.mjs"
 import { headerObject } from "./headers.mjs"
 import { Ticket } from "./ticket.mjs"
 
@@ -38,19 +39,23 @@ export class Admission {
   #cluster
   #policy
   #attributes
+  #fallback
   #supplied = new SuppliedAttributes()
 
   /**
    * @param {Pick<import("../stint.mjs").Client, "check">} client
    * @param {string | undefined} policy
    * @param {((request: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>) | undefined} attributes
+   * @param {string | string[]} [fallback]
+   * @param {string} [fallbackBy]
    */
-  constructor(client, policy, attributes) {
+  constructor(client, policy, attributes, fallback, fallbackBy) {
     if (typeof client?.check !== "function") throw new TypeError("rateLimit needs a client: use rateLimit(new Client([…]))")
     this.#client = client
     this.#cluster = Reflect.get(client, Symbol.for("stint.cluster")) // a test's stand-in for the client has none
     this.#policy = policy
     this.#attributes = attributes
+    this.#fallback = this.#cluster && new Fallback(this.#cluster, fallback, fallbackBy, Boolean(attributes))
   }
 
   /**
@@ -112,7 +117,7 @@ export class Admission {
       return this.#check(incoming, returned)
     }
     for (const text of verdict.warnings ?? []) cluster.warnOnce(text)
-    return cluster.count({}, verdict)
+    return cluster.count({}, this.#fallback?.complete(incoming, valuesOf(returned), verdict) ?? verdict)
   }
 
   /**

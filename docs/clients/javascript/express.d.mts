@@ -13,12 +13,16 @@
  * @param {Pick<import("../stint.mjs").Client, "check">} client
  * @param {object} options
  * @param {string} [options.policy] the name of the policy to apply; by default, all of them
+ * @param {string | string[]} [options.fallback] the limits that apply while no node can decide
+ * @param {string} [options.fallbackBy] the attribute by which they count; by default, the client's address
  * @param {(req: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>} [options.attributes]
  *   supplies what only the application knows, such as the user
  * @returns {(req: R, res: Response, next: (error?: unknown) => void) => void}
  */
-export function rateLimit<R extends Request>(client: Pick<import("../stint.mjs").Client, "check">, { policy, attributes }?: {
+export function rateLimit<R extends Request>(client: Pick<import("../stint.mjs").Client, "check">, { policy, attributes, fallback, fallbackBy }?: {
     policy?: string | undefined;
+    fallback?: string | string[] | undefined;
+    fallbackBy?: string | undefined;
     attributes?: ((req: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>) | undefined;
 }): (req: R, res: Response, next: (error?: unknown) => void) => void;
 export type Request = import("node:http").IncomingMessage & {

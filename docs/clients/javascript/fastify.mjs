@@ -19,12 +19,14 @@ const MISPLACED = 'rateLimit returns a hook: use addHook with "onRequest", "preV
  * @param {Pick<import("../stint.mjs").Client, "check">} client
  * @param {object} options
  * @param {string} [options.policy] the name of the policy to apply; by default, all of them
+ * @param {string | string[]} [options.fallback] the limits that apply while no node can decide
+ * @param {string} [options.fallbackBy] the attribute by which they count; by default, the client's address
  * @param {(request: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>} [options.attributes]
  *   supplies what only the application knows, such as the user
  * @returns {(request: AnyRequest, reply: AnyReply, done: (error?: Error) => void) => void}
  */
-export function rateLimit(client, { policy, attributes } = {}) {
-  const admission = new Admission(client, policy, attributes)
+export function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
+  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
 
   /**
    * @param {R} request

@@ -15,6 +15,16 @@ import { headerObject } from "./headers.mjs"
  * @property {(check: object, verdict: Verdict) => Verdict} count
  * @property {() => Record<string, string> | undefined} trace
  * @property {(text: string) => void} warnOnce
+ * @property {boolean} isLocal
+ * @property {Local} local
+ */
+
+/**
+ * @typedef {object} Local what the middleware uses of a client's local limits
+ * @property {(limit: string) => { kind: string }} shareOf
+ * @property {(check: object, verdict: object) => void} learn
+ * @property {(check: object) => Verdict | undefined} knownDenial
+ * @property {(check: object, verdict: Verdict) => Verdict} replace
  */
 
 const PART_BYTES = 256 * 1024 // of a response body in one report

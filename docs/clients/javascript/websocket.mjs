@@ -14,12 +14,14 @@ import { replaceRequestHeaders } from "./headers.mjs"
  * @param {Pick<import("../stint.mjs").Client, "check">} client
  * @param {object} options
  * @param {string} [options.policy] the name of the policy to apply; by default, all of them
+ * @param {string | string[]} [options.fallback] the limits that apply while no node can decide
+ * @param {string} [options.fallbackBy] the attribute by which they count; by default, the client's address
  * @param {(req: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>} [options.attributes]
  *   supplies what only the application knows, such as the user
  * @returns {(req: R, socket: import("node:stream").Duplex) => Promise<import("../stint.mjs").Decision | undefined>}
  */
-export function rateLimit(client, { policy, attributes } = {}) {
-  const admission = new Admission(client, policy, attributes)
+export function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
+  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
 
   return async (req, socket) => {
     if (typeof socket?.read !== "function") throw new TypeError('pass the request and the socket of an "upgrade" event')

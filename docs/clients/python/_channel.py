@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
 from stint import _END, _SETTLE_SECONDS, Decision, _Item, _Node
+from stint._fallback import Fallback
 from stint._incoming import Incoming, Message, Receive
 from stint._middleware import (
     MAX_DRAIN_SECONDS, Admission, Headers, Ticket, cancellation, denial, must_repeat, policy_headers, with_policy_headers,
@@ -57,10 +58,12 @@ class Channel:
         if not self._is_refused:
             await self._send(message)
 
-    async def admit(self, client: Client, scope: Scope, attributes: dict[str, str] | None, policy: str | None) -> Decision | None:
+    async def admit(
+        self, client: Client, scope: Scope, attributes: dict[str, str] | None, policy: str | None, fallback: Fallback
+    ) -> Decision | None:
         """Returns the verdict, and responds if it is a denial. Returns None if the client leaves first."""
         request = describe_scope(scope, self._own_root_path)
-        verdict = await self._decide(client, Admission(client._cluster, request, attributes, policy), scope, request)
+        verdict = await self._decide(client, Admission(client._cluster, request, attributes, policy, fallback), scope, request)
         self._incoming.stop_recording()
         if verdict is None:
             self._is_refused = True

@@ -52,8 +52,8 @@ class DenialCache:
 
     @contextlib.contextmanager
     def refunds(self, items: Sequence[_Item]) -> Iterator[None]:
-        """Drops the denials of the keys that the items may refund, before and after they are sent."""
-        keys = [item.fields.get("key", "") for item in items if _is_refund(item.fields) or item.fields.get("settle")]
+        """Drops the denials of the keys that the items may refund or pause, before and after they are sent."""
+        keys = [item.fields.get("key", "") for item in items if _changes_denials(item.fields)]
         self._drop(keys)
         try:
             yield
@@ -64,6 +64,10 @@ class DenialCache:
         for key in keys:
             self.version += 1
             self._denials.pop(key, None)
+
+
+def _changes_denials(check: Mapping[str, Any]) -> bool:
+    return _is_refund(check) or bool(check.get("settle") or check.get("pause_ms"))
 
 
 def _is_plain(check: Mapping[str, Any]) -> bool:

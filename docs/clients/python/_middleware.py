@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
 from stint import _BEGIN, _CHECK, _WAIT, Decision, _Cluster, _encode_json, _Item, _Node, _Route, _texts
+from stint._fallback import Fallback
 
 MAX_DRAIN_SECONDS = 600  # how long a response that counts tokens goes on after its client has left
 _PART_BYTES = 256 << 10  # of a response body in one report
@@ -61,8 +62,16 @@ class Admission:
     `attributes` is None if the application has no function for them.
     """
 
-    def __init__(self, cluster: _Cluster, request: dict[str, Any], attributes: dict[str, str] | None, policy: str | None) -> None:
+    def __init__(
+        self,
+        cluster: _Cluster,
+        request: dict[str, Any],
+        attributes: dict[str, str] | None,
+        policy: str | None,
+        fallback: Fallback,
+    ) -> None:
         self._cluster = cluster
+        self._fallback = fallback
         self._request = request
         self._new_turns = 0
         self._has_body = False
@@ -119,7 +128,7 @@ class Admission:
     def _finish(self, verdict: Decision) -> None:
         for text in verdict.get("warnings", ()):
             self._cluster.warn_once(text)
-        self._cluster.count({}, verdict)
+        self.verdict = self._cluster.count({}, self._fallback.complete(self._request, verdict))
 
 
 class Ticket:

@@ -18,7 +18,7 @@ from collections.abc import Callable, Coroutine, Generator, Iterable, Mapping, S
 from typing import Any, Literal, SupportsFloat, TypeVar
 
 from stint import (
-    _CHECK, _MAX_SETTLING, _SETTLE_SECONDS, Decision, Denied, Stats, _Batch, _Cluster, _cost, _Item, _Slot, _Wait,
+    _CHECK, _MAX_SETTLING, _SETTLE_SECONDS, Decision, Denied, Stats, _Batch, _Cluster, _cost, _Item, _pause_check, _Slot, _Wait,
 )
 from stint._denials import DenialCache
 from stint._sender import Sender
@@ -39,11 +39,12 @@ class Client:
         addresses: Sequence[str],
         token: str | None = None,
         timeout: float = 1.0,
-        on_error: Literal["allow", "deny"] = "allow",
+        on_error: Literal["allow", "deny", "local"] = "allow",
         tls: ssl.SSLContext | None = None,
         trace_context: Callable[[dict[str, str]], object] | None = None,
+        instances: int = 1,
     ) -> None:
-        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context)
+        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances)
         if tls is None and any(node.https for node in self._cluster.nodes):
             tls = ssl.create_default_context()  # reads files, so it must not run for each connection
         self._tls = tls
@@ -74,12 +75,19 @@ class Client:
         """
         return Acquisition(self._acquire({"key": key, "limits": limits, "id": uuid.uuid4().hex, **more}, hits, wait))
 
+    async def pause(self, key: object, seconds: float) -> bool:
+        """Makes the whole cluster deny a key for up to an hour, and spends nothing. The latest deadline wins.
+
+        Returns whether the key is paused. If that has failed, the log says why.
+        """
+        return self._cluster.has_paused(await self._decide(_pause_check(key, seconds)))
+
     async def batch(self, checks: Iterable[dict[str, Any]]) -> list[Decision]:
         """Sends up to 1000 checks in the API's format. If one is invalid, raises ValueError and spends nothing."""
         batch = _Batch(self._cluster, _CHECK, [_Item.of_check(c) for c in checks], trace=self._cluster.trace())
         with self._denials.refunds(batch.items):
             await self._sender.send_whole(batch)
-        return [self._cluster.count(item.fields, decision) for item, decision in zip(batch.items, batch.decisions)]
+        return [self._cluster.finish(item.fields, decision) for item, decision in zip(batch.items, batch.decisions)]
 
     def stats(self) -> Stats:
         """Returns how many checks this client has decided, and how many of them without a node."""
@@ -120,7 +128,7 @@ class Client:
             while True:
                 woken.clear()
                 with self._denials.refunds([item]):
-                    decision = await sender.submit(_CHECK, wait.item, trace=trace)
+                    decision = wait.complete(await sender.submit(_CHECK, wait.item, trace=trace))
                 pause = wait.record(decision)
                 if pause is None:
                     return decision
@@ -143,7 +151,7 @@ class Client:
         with self._denials.refunds([item]):
             decision = await self._sender.submit(_CHECK, item, trace=trace)
         self._denials.store(item.fields, decision, version, asked)
-        return decision
+        return self._cluster.complete(item.fields, decision)
 
     async def _acquire(self, check: dict[str, Any], hits: float, wait: float) -> Job:
         try:
@@ -152,7 +160,7 @@ class Client:
             self._settle({**check, "hits": 0})  # a node may have made the reservation
             raise
         if not decision:
-            if decision["via"] == "unavailable":  # a node may have made the reservation anyway
+            if decision["via"] in ("unavailable", "local"):  # a node may have made the reservation anyway
                 await self._settle({**check, "hits": 0})
             raise Denied(decision)
         return Job(self, check, decision)

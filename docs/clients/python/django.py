@@ -21,21 +21,24 @@ from django.utils.module_loading import import_string
 from stint import Client, Decision, _environ, _scope
 from stint._blocking import Reporter, cancel, decide
 from stint._django_streams import observe_stream
+from stint._fallback import Fallback
 from stint._middleware import (
     MAX_DRAIN_SECONDS, Admission, Supplied, Ticket, content_length, denial, describe, policy_headers,
 )
 
 __all__ = ["RateLimitMiddleware"]
 
-_SETTINGS = ("CLIENT", "POLICY", "ATTRIBUTES")
+_SETTINGS = ("CLIENT", "POLICY", "ATTRIBUTES", "FALLBACK", "FALLBACK_BY")
 
 
 class RateLimitMiddleware:
     """Applies the nodes' policies to each request, as stint proxy does. The setting STINT has these keys:
 
-    CLIENT:     a stint.Client, also under ASGI
-    POLICY:     the name of the policy to apply; by default, all of them
-    ATTRIBUTES: a function of the request, which returns the attributes that the application supplies
+    CLIENT:      a stint.Client, also under ASGI
+    POLICY:      the name of the policy to apply; by default, all of them
+    ATTRIBUTES:  a function of the request, which returns the attributes that the application supplies
+    FALLBACK:    the limits that apply while no node can decide; each of the client's instances enforces its share
+    FALLBACK_BY: the attribute by which they count; by default, and for a request without it, the client's address
 
     CLIENT and ATTRIBUTES may also be import paths. Views find the decision in request.stint.
     """
@@ -57,6 +60,11 @@ class RateLimitMiddleware:
             raise ImproperlyConfigured('STINT["ATTRIBUTES"] must be a function of the request, or the import path of one')
         if inspect.iscoroutinefunction(self._attributes):
             self._attributes = async_to_sync(self._attributes)
+        try:
+            has_attributes = self._attributes is not None
+            self._fallback = Fallback(self.client._cluster, options.get("FALLBACK"), options.get("FALLBACK_BY"), has_attributes)
+        except ValueError as error:
+            raise ImproperlyConfigured(f"STINT: {error}") from error
         self._supplied = Supplied()
         self._reporter = Reporter(self.client)
         self._is_async = iscoroutinefunction(get_response)
@@ -113,7 +121,7 @@ class RateLimitMiddleware:
 
     def _admit(self, exchange: _Exchange, request: HttpRequest) -> HttpResponse | None:
         attributes = self._supplied.complete(self._attributes(request)) if self._attributes else None
-        return exchange.admit(attributes, self._policy)
+        return exchange.admit(attributes, self._policy, self._fallback)
 
 
 def _imported(value: object) -> Any:
@@ -133,12 +141,12 @@ class _Exchange:
         self._size = 0  # of the request's body, or -1 if it is not declared
         self._has_client_left = False
 
-    def admit(self, attributes: dict[str, str] | None, policy: str | None) -> HttpResponse | None:
+    def admit(self, attributes: dict[str, str] | None, policy: str | None, fallback: Fallback) -> HttpResponse | None:
         """Returns the response for a request that the view does not get."""
         request = self._request
         described = _describe(request)
         self._size = described["size"]
-        admission = Admission(self._client._cluster, described, attributes, policy)
+        admission = Admission(self._client._cluster, described, attributes, policy, fallback)
         verdict = self._verdict = request.stint = decide(self._client, admission, self._read_ahead, self._look_for_client)
         if not verdict:
             status, headers, body = denial(verdict, request.method)

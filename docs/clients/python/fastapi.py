@@ -9,7 +9,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
 from fastapi import Depends, HTTPException
@@ -17,6 +17,7 @@ from fastapi.requests import HTTPConnection
 
 from stint import Decision
 from stint._channel import Application, Channel, Send
+from stint._fallback import Fallback
 from stint._incoming import Receive
 from stint._middleware import Supplied
 from stint._scope import Scope, root_path_of
@@ -48,16 +49,24 @@ class ResponseMiddleware:
 
 
 def rate_limit(
-    client: Client, *, policy: str | None = None, attributes: Callable[..., Any] | None = None
+    client: Client,
+    *,
+    policy: str | None = None,
+    attributes: Callable[..., Any] | None = None,
+    fallback: str | Sequence[str] | None = None,
+    fallback_by: str | None = None,
 ) -> Callable[..., Awaitable[Decision]]:
     """Returns a dependency that applies the nodes' policies to a request, and whose value is the decision.
 
-    policy:     the name of the policy to apply; by default, all of them
-    attributes: a dependency that returns the attributes that the application supplies
+    policy:      the name of the policy to apply; by default, all of them
+    attributes:  a dependency that returns the attributes that the application supplies
+    fallback:    the limits that apply while no node can decide; each of the client's instances enforces its share
+    fallback_by: the attribute by which they count; by default, and for a request without it, the client's address
     """
     if not isinstance(client, Client):
         raise TypeError("the FastAPI dependency needs the asyncio client: pass a stint.aio.Client")
     supplied = Supplied()
+    own_limits = Fallback(client._cluster, fallback, fallback_by, attributes is not None)
 
     async def dependency(
         connection: HTTPConnection, values: Mapping[str, object] | None = Depends(attributes or _no_attributes)
@@ -67,7 +76,7 @@ def rate_limit(
         if channel is None:
             raise RuntimeError("rate_limit cannot see the response: call app.add_middleware(stint.fastapi.ResponseMiddleware)")
         headers = scope["headers"]
-        verdict = await channel.admit(client, scope, supplied.complete(values) if attributes else None, policy)
+        verdict = await channel.admit(client, scope, supplied.complete(values) if attributes else None, policy, own_limits)
         if not verdict:  # the channel has responded, and discards the response to this exception
             raise HTTPException(_CLIENT_LEFT if verdict is None else verdict.answer()[0])
         if isinstance(headers, list):  # connection.headers may already be a view of this list

@@ -5,12 +5,13 @@ from __future__ import annotations
 import contextlib
 import http.client
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Optional
 
 from stint import Client
 from stint._blocking import Reporter, decide
 from stint._environ import change_headers, counted, describe_environ, has_client_left, read_ahead
+from stint._fallback import Fallback
 from stint._middleware import MAX_DRAIN_SECONDS, Admission, Headers, Supplied, Ticket, denial, with_policy_headers
 
 __all__ = ["RateLimitMiddleware"]
@@ -22,14 +23,23 @@ _Attributes = Callable[[dict[str, Any]], Optional[Mapping[str, object]]]
 class RateLimitMiddleware:
     """Applies the nodes' policies to each request, as stint proxy does.
 
-    policy:     the name of the policy to apply; by default, all of them
-    attributes: a function of the environ, which returns the attributes that the application supplies
+    policy:      the name of the policy to apply; by default, all of them
+    attributes:  a function of the environ, which returns the attributes that the application supplies
+    fallback:    the limits that apply while no node can decide; each of the client's instances enforces its share
+    fallback_by: the attribute by which they count; by default, and for a request without it, the client's address
 
     The application finds the decision in environ["stint.decision"].
     """
 
     def __init__(
-        self, app: _Application, client: Client, *, policy: str | None = None, attributes: _Attributes | None = None
+        self,
+        app: _Application,
+        client: Client,
+        *,
+        policy: str | None = None,
+        attributes: _Attributes | None = None,
+        fallback: str | Sequence[str] | None = None,
+        fallback_by: str | None = None,
     ) -> None:
         if not isinstance(client, Client):
             raise TypeError("WSGI middleware needs the blocking client: pass a stint.Client")
@@ -37,6 +47,7 @@ class RateLimitMiddleware:
         self._client = client
         self._policy = policy
         self._attributes = attributes
+        self._fallback = Fallback(client._cluster, fallback, fallback_by, attributes is not None)
         self._supplied = Supplied()
         self._reporter = Reporter(client)
 
@@ -45,7 +56,7 @@ class RateLimitMiddleware:
         attributes = self._supplied.complete(self._attributes(environ)) if self._attributes else None
         verdict = environ["stint.decision"] = decide(
             self._client,
-            Admission(self._client._cluster, request, attributes, self._policy),
+            Admission(self._client._cluster, request, attributes, self._policy, self._fallback),
             read_body=lambda wanted: read_ahead(environ, request["size"], wanted),
             has_client_left=lambda: has_client_left(environ),
         )

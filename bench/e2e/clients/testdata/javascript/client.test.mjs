@@ -119,7 +119,7 @@ test("a burst allows exactly the limit", async () => {
   const [client, key] = [new Client([NODE]), randomUUID()]
   const decisions = await Promise.all(Array.from({ length: 5000 }, () => client.allow(key, "100/1h")))
   assert.equal(decisions.filter((d) => d.allowed).length, 100)
-  assert.deepEqual(client.stats(), { checks: 5000, failedOpen: 0, failedClosed: 0 })
+  assert.deepEqual(client.stats(), { checks: 5000, failedOpen: 0, failedClosed: 0, localAllowed: 0, localDenied: 0 })
 })
 
 test("checks share requests and a few connections", async () => {

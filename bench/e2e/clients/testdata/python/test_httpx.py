@@ -1,0 +1,53 @@
+"""What the Go test's workers do not show of the transport."""
+
+from __future__ import annotations
+
+import time
+import unittest
+from typing import Any
+
+import httpx
+
+import stint
+import stint.httpx
+from support import NODE, PATIENCE, refusing_node, unique
+
+
+class TransportTest(unittest.TestCase):
+    def api(self, status: int, headers: dict[str, str], node: str = NODE, **options: Any) -> httpx.Client:
+        """Returns a client of an API that always gives this response."""
+        self.calls: list[float] = []
+        self.limiter, self.key = stint.Client([node], timeout=PATIENCE), unique()
+
+        class API(httpx.BaseTransport):
+            def handle_request(_, request: httpx.Request) -> httpx.Response:
+                self.calls.append(time.monotonic())
+                return httpx.Response(status, headers=headers)
+
+        return httpx.Client(transport=stint.httpx.Transport(self.limiter, self.key, "100/1h", transport=API(), **options))
+
+    def test_what_is_retried(self) -> None:
+        soon = {"Retry-After": "0.01"}
+        cases: list[tuple[int, dict[str, str], str, Any, int]] = [
+            (429, soon, "POST", b"body", 4), (429, soon, "POST", iter([b"stream"]), 1), (403, soon, "GET", None, 4),
+            (403, {}, "GET", None, 1), (503, soon, "GET", None, 4), (503, soon, "POST", None, 1), (500, soon, "GET", None, 1),
+        ]
+        for status, headers, method, content, calls in cases:
+            got = self.api(status, headers).request(method, "http://api.test/", content=content)
+            self.assertEqual((got.status_code, len(self.calls)), (status, calls), (status, headers, method))
+
+    def test_a_long_pause_is_reported_and_not_waited_for(self) -> None:
+        date = {"Date": "Mon, 01 Jan 2001 00:00:00 GMT", "Retry-After": "Mon, 01 Jan 2001 00:50:00 GMT"}
+        api = self.api(429, date)
+        self.assertEqual(api.get("http://api.test/").status_code, 429)
+        with self.assertRaises(stint.Denied) as denied:
+            api.get("http://api.test/")
+        decision = denied.exception.decision
+        self.assertTrue(decision["paused"] and 1500 < decision.retry_after <= 3000, decision)
+        self.assertEqual(len(self.calls), 1)
+
+    def test_without_nodes_the_process_pauses_alone(self) -> None:
+        api = self.api(429, {}, node=refusing_node(self), attempts=1)
+        api.get("http://api.test/")
+        api.get("http://api.test/")
+        self.assertGreaterEqual(self.calls[1] - self.calls[0], 0.5)

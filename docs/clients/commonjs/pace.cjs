@@ -1,0 +1,69 @@
+// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+"use strict"
+
+// A wrapper for fetch, with which all workers that call an API share its limits and its pauses.
+
+const { setTimeout: sleep } = require("node:timers/promises")
+const { Denied } = require("./stint.cjs")
+
+const IDEMPOTENT = ["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"]
+const MAX_BACKOFF = 30_000
+const MAX_TIMER = 2 ** 31 - 1 // a longer one fires at once
+
+function pacedFetch(client, key, limits, { wait = 300_000, attempts = 4, fetch: send = fetch, ...more } = {}) {
+  if (typeof client?.pause !== "function") throw new TypeError("pacedFetch needs a client: use pacedFetch(new Client([…]), …)")
+  let pausedUntil = 0 // by a pause that the nodes have not taken
+
+  async function takeTurn(signal) {
+    await sleepUntil(() => pausedUntil, signal)
+    const decision = await client.allow(key, limits, { ...more, wait, signal })
+    if (!decision.allowed) throw new Denied(decision)
+    await sleepUntil(() => pausedUntil, signal) // one may have begun meanwhile
+  }
+
+  return async (input, init) => {
+    const request = typeof input === "object" && "url" in input ? input : undefined
+    if (/^(data|blob):/i.test(request?.url ?? String(input))) return send(input, init) // SDKs use these to test a fetch
+    const signal = init?.signal ?? request?.signal
+    const isStream = Symbol.asyncIterator in Object(init?.body) // the first attempt consumes it
+    for (let attempt = 1; ; attempt++) {
+      const isLast = isStream || attempt >= attempts
+      await takeTurn(signal)
+      const response = await send(request?.body && !isLast ? request.clone() : input, init)
+      const delay = throttleDelay(response, attempt)
+      if (delay === 0) return response
+      const now = performance.now()
+      if (!(await client.pause(key, delay))) pausedUntil = Math.max(pausedUntil, now + Math.min(delay, wait))
+      if (isLast || delay > wait || (response.status === 503 && !isIdempotent(request, init))) return response
+      response.body?.cancel().catch(() => {}) // nobody wants that body, or its error
+      await sleepUntil(() => now + delay, signal)
+    }
+  }
+}
+
+async function sleepUntil(end, signal) {
+  while (performance.now() < end()) {
+    await sleep(Math.min(end() - performance.now(), MAX_TIMER), undefined, { signal }).catch(() => signal?.throwIfAborted())
+  }
+}
+
+function isIdempotent(request, init) {
+  const method = (init?.method ?? request?.method ?? "GET").toUpperCase()
+  return IDEMPOTENT.includes(method) || new Headers(init?.headers ?? request?.headers).has("idempotency-key")
+}
+
+function throttleDelay({ status, headers }, attempt) {
+  if (![403, 429, 503].includes(status)) return 0
+  const delay = retryAfter(headers)
+  if (delay > 0 || status !== 429) return delay
+  return (0.5 + Math.random() / 2) * Math.min(1000 * 2 ** (attempt - 1), MAX_BACKOFF)
+}
+
+function retryAfter(headers) {
+  const text = headers.get("retry-after") ?? ""
+  const now = Date.parse(headers.get("date") ?? "") || Date.now()
+  const delay = Number.isNaN(Number(text)) ? Date.parse(text) - now : Number(text) * 1000
+  return Number.isFinite(delay) && delay > 0 ? delay : 0
+}
+
+module.exports = { pacedFetch }
