@@ -38,7 +38,7 @@ func TestOnlyRealTokensAreMissed(t *testing.T) {
 			}
 			wrong, right := load(before.src, before.keys), load(src, keys)
 			send := func(header string) {
-				if err := wrong.Plan(newRequest(t, "GET /", header), t0, new(Plan)); err != nil && !engine.LacksKey(err) {
+				if err := wrong.Plan(newRequest(t, "GET /", header), t0, new(Plan)); err != nil && !engine.LacksData(err) {
 					t.Fatal(err)
 				}
 			}

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/stint-limiter/stint/transport/internal/engine/table"
 )
 
 func filesWithTable(name, text string) []File {
@@ -36,7 +34,7 @@ func TestLoaderRefusesBeforeItAllocates(t *testing.T) {
 	const limit = 8 << 20
 	for name, files := range map[string][]File{
 		"many cells":   filesWithTable("t.csv", "api_key,plan\n"+strings.Repeat(",", 2<<20)),
-		"many rows":    filesWithTable("t.csv", "api_key,plan\n"+repeatRows(table.MaxRows, "k%d,pro\n")),
+		"many rows":    filesWithTable("t.csv", "api_key,plan\n"+repeatRows(400_000, "k%d,pro\n")),
 		"YAML table":   filesWithTable("t.yaml", "- [api_key, plan]\n"+repeatRows(20_000, "- [k%d, pro]\n")),
 		"JSON table":   filesWithTable("t.json", "["+strings.Repeat("[],", 600_000)+"[]]"),
 		"dense policy": {{Name: "api.yaml", Src: []byte("tables: [" + strings.Repeat("a,", 400_000) + "]")}},
@@ -60,7 +58,7 @@ func TestLoaderRefusesBeforeItAllocates(t *testing.T) {
 
 func TestHashSecretsWritesTwoHashesInACellOfAFullTable(t *testing.T) {
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte("secret")))
-	files := filesWithTable("t.csv", "api_key,plan\n"+digest+",pro\n"+strings.Repeat("#\n", table.MaxRows))
+	files := filesWithTable("t.csv", "api_key,plan\n"+digest+",pro\n"+strings.Repeat("#\n", 100_000))
 	hashed, problems := new(Loader).HashSecrets(time.Now(), files, nil)
 	if problems.Err() {
 		t.Fatalf("want no errors, got %v", problems)

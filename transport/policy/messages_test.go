@@ -209,7 +209,7 @@ func TestMessagesCallers(t *testing.T) {
 		{"sources", "name: a\nclient_ip: { trusted_proxies: [] }\nattributes:\n  a: { bearer: Authorization, secret: false }\n  b: X-User\n  c: {}\n  d:\n  e: []\n  f: { path: \"{id}\" }\n  g: { header: X User }\n  h: { lower: true }\n  I: { header: X }\nkey: [ip]\nrules: { x: { limits: 5/1m } }\n",
 			[]string{
 				`4:39+5 attribute "a": a bearer is always secret`,
-				`5:6+6 attribute "b": a source must be a map with the fields: header, bearer, query, cookie, path, json, form, basic, descriptor, ip, expr, table, certificate, claim, application, secret, lower, scheme, by, column | { header: X-User }`,
+				`5:6+6 attribute "b": a source must be a map with the fields: header, bearer, query, cookie, path, json, form, basic, descriptor, ip, expr, table, certificate, claim, application, basic_password, secret, lower, scheme, by, column | { header: X-User }`,
 				`6:6+1 attribute "c": missing source | { header: X-User-Id }`,
 				`7:3+1 attribute "d" has no source | d: { application: true } if your application supplies it`,
 				`8:3+1 attribute "e" has no source | e: { application: true } if your application supplies it`,

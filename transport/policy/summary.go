@@ -89,7 +89,7 @@ func (p *Policy) Summary() string {
 		b.WriteString("  a denied message ends its stream, with close code 1008 or RESOURCE_EXHAUSTED\n")
 	}
 	for _, t := range p.own().Tables() {
-		fmt.Fprintf(&b, "  %s\n", engine.TableLine(t))
+		fmt.Fprintf(&b, "  %s\n", p.own().TableLine(t))
 	}
 	for _, i := range p.own().Issuers() {
 		fmt.Fprintf(&b, "  %s\n", issuerLine(i))

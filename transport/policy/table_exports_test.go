@@ -47,7 +47,6 @@ func TestExportsEqualTheCleanTable(t *testing.T) {
 	for table, want := range map[string]string{
 		`{"old":[{"user":"a"}],"new":[{}]}`:   "several lists, such as .old and .new",
 		`{"data":[{"user":"a"}]} {"data":[]}`: "jq -c '.data[]'",
-		`{"ann": 20}`:                         "use jq to_entries",
 		`[{"user":"a","quota":1},["b",2]]`:    "row 2: expected a list of objects",
 		`[{"user":"a","quota":1}`:             "neither valid JSON nor valid YAML",
 		`[{"name":"a","quota":1}]`:            `unknown column "user"`,
@@ -93,7 +92,7 @@ func TestListsOfNetworks(t *testing.T) {
 	for _, c := range []struct{ policy, table, want string }{
 		{withList, "198.51.100.0/24\n198.51.100.300\n", `row 2, column ip: "198.51.100.300" is not an address`},
 		{withList, "198.51.100.300\n198.51.100.0/24\n", `row 1, column ip: "198.51.100.300" is not an address`},
-		{withList, "198.51.100.0 - 198.51.100.9\n", "is not an address"},
+		{withList, "198.51.100.9 - 198.51.100.0\n", "is not an address"},
 		{withList, `["198.51.100.0/33"]`, "is not an address"},
 		{withList, "<html>\n<p>Not found</p>\n", "is not an address"},
 		{strings.Replace(withList, "by: ip", "by: ip, column: plan", 1), "198.51.100.0/24\n", "remove `column`"},
@@ -177,7 +176,9 @@ rules:
 	} {
 		p, problems := loadTable(begin+c.use+" }\n", "user;n\na;"+c.cell+"\n")
 		wantMessage(t, problems, c.message)
-		if got := p.own().Identity().Attributes[2].Sources[0].Rows["a"]; got != c.value {
+		l := new(Plan).own().Lookup()
+		l.Begin(p.own().Identity(), newRequest(t, "GET /", "X-User: a"))
+		if got, _, _ := l.Value(2, nil); string(got) != c.value {
 			t.Errorf("with %s, %q is read as %q, want %q", c.use, c.cell, got, c.value)
 		}
 	}

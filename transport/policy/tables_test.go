@@ -32,14 +32,14 @@ func parseTable(policy, name, table string) (*Policy, string) {
 }
 
 func TestMistakesInTables(t *testing.T) {
-	long := "api_key,plan\n" + strings.Repeat("k,pro\n", 100_001)
+	long := "api_key,plan\n" + strings.Repeat("k,pro\n", 1_000_001)
 	for _, c := range []struct{ policy, table, want string }{
 		{withTable, "api_key,plan\nk1,pro\nk2,free\nk1,free\n", `etc/a.yaml:4:69+5 table "customers": row 4, column api_key: row 2 has the same api_key and a different plan | remove one of the rows`},
 		{withTable, "api_key,plan\nk1,pro,7\n", `etc/a.yaml:4:69+5 table "customers": row 2: the row has 3 cells, but the header has 2 | put cells that contain the separator in quotes`},
 		{withTable, "key,plan\nk1,pro\n", `etc/a.yaml:4:91+7 table "customers": unknown column "api_key" | available columns: key, plan`},
 		{withTable, "api_key,plans\nk1,pro\n", `etc/a.yaml:4:108+4 table "customers": unknown column "plan" | did you mean "plans"?`},
 		{withTable, "", `etc/a.yaml:3:22+13 table customers: customers.csv: the file is empty: the first row must contain the column names | `},
-		{withTable, long, `etc/a.yaml:3:22+13 table customers: customers.csv: the file has 100001 rows; the maximum is 100000 | `},
+		{withTable, long, `etc/a.yaml:3:22+13 table customers: customers.csv: the file has 1000001 rows; the maximum is 1000000 | `},
 		{strings.Replace(withTable, ": customers.csv", ": ../customers.csv", 1), "api_key,plan\n", `etc/a.yaml:3:22+16 table customers: cannot read file "../customers.csv" in the policy's directory | `},
 		{strings.Replace(withTable, "table: customers", "table: customer", 1), "api_key,plan\n", `etc/a.yaml:4:69+5 table "customer": not defined under tables | did you mean "customers"?`},
 	} {
@@ -154,13 +154,16 @@ func TestNoFileIsSkipped(t *testing.T) {
 // An oversized table is rejected, because truncating it would silently drop customers.
 func TestATableThatIsTooLargeIsRefused(t *testing.T) {
 	dir := t.TempDir()
-	for name, text := range map[string]string{"a.yaml": withTable, "customers.csv": "api_key,plan,notes\nk1,pro," + strings.Repeat("x", 16<<20) + "\nk2,pro,\n"} {
+	for name, text := range map[string]string{"a.yaml": withTable, "customers.csv": "api_key,plan\nk1,pro\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+	if err := os.Truncate(filepath.Join(dir, "customers.csv"), 128<<20+1); err != nil {
+		t.Fatal(err)
+	}
 	_, problems := Load(testDay, filepath.Join(dir, "a.yaml"))
-	if errs := problems.Of(Error); len(errs) != 1 || !strings.Contains(errs[0].Message, "larger than 16 MiB") {
+	if errs := problems.Of(Error); len(errs) != 1 || !strings.Contains(errs[0].Message, "larger than 128 MiB") {
 		t.Errorf("errors = %v, want one about the size", errs)
 	}
 }

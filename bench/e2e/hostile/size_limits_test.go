@@ -198,10 +198,10 @@ var sizeLimits = map[string]sizeLimit{
 	"Body template of a denial": ofPolicy("8", func(n int) string {
 		return "name: api\ndenied: { headers: { Content-Type: text/plain }, body: " + letters(n) + " }\n" + plainRule
 	}),
-	"Rows of a table": {refusal: "the maximum is 100000", try: func(c *smallNode, n int) error {
-		return c.push(1, withTable("t.csv", "api_key,plan\n"+hashedRows(n, "%s,pro\n"))...)
+	"Rows of a table": {refusal: "the maximum is 1000000", try: func(c *smallNode, n int) error {
+		return c.reload(withTable("t.csv", "api_key,plan\n"+hashedRows(n, "%s,pro\n"))...)
 	}},
-	"Table file": {refusal: "16 MiB", try: func(c *smallNode, n int) error { return c.reload(paddedTable(n)...) }},
+	"Table file": {refusal: "128 MiB", try: func(c *smallNode, n int) error { return c.reload(paddedTable(n)...) }},
 	"Files of a push": {refusal: "the maximum is 100", try: func(c *smallNode, n int) error {
 		var files []admin.PolicyFile
 		for i := range n {

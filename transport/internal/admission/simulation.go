@@ -59,11 +59,11 @@ type Arrival struct {
 }
 
 // NewSimulation returns a simulation on a node. A policy that cannot be applied in full fails open, unless
-// the key for a token is missing and the policy says otherwise.
+// a table or the key for a token is missing and the policy says otherwise.
 func NewSimulation(node *local.Node) *Simulation {
 	s := &Simulation{Node: node}
 	s.driver = NewDriver(Config{Checker: node, Clock: nodeClock{node}, ModeOf: func(_ *engine.Policy, err error) transport.Mode {
-		if engine.LacksKey(err) {
+		if engine.LacksData(err) {
 			return engine.FailureMode(err, transport.Allow)
 		}
 		return transport.Allow
@@ -99,10 +99,10 @@ func (s *Simulation) Begin(c *Call, a Arrival) {
 	s.follow(sleeper{call: c, decided: a.Decided})
 }
 
-// PolicyError returns why the policy of a simulated call cannot be applied in full. A token without a key
+// PolicyError returns why the policy of a simulated call cannot be applied in full. A missing key or table
 // is no such error, because its failure mode has decided.
 func (c *Call) PolicyError() error {
-	if engine.LacksKey(c.PlanError) {
+	if engine.LacksData(c.PlanError) {
 		return nil
 	}
 	return c.PlanError

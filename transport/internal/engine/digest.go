@@ -46,8 +46,8 @@ func (p *Policy) canonicalText() []byte {
 		m.line("attribute", a.Name)
 		for _, s := range a.Sources {
 			m.line(" "+request.SourceKinds[s.Kind], s.Name)
-			if s.Rows != nil {
-				m.line("  by", p.identity.Attributes[s.Attribute].Name, strconv.FormatUint(callers.RowsDigest(&s), 16))
+			if s.Kind == request.FromTable {
+				m.line("  by", p.identity.TableDigest(&s)...)
 			}
 			m.flag("  secret", s.Secret)
 			m.flag("  lower", s.Lower)

@@ -20,15 +20,26 @@ func (missingKeyError) Error() string {
 	return "policy: the key to verify the request's token is missing"
 }
 
-func LacksKey(err error) bool {
-	_, ok := errors.AsType[missingKeyError](err)
+// LacksData reports whether an error says that Stint lacks a token's key or a table.
+func LacksData(err error) bool {
+	_, ok := errors.AsType[dataError](err)
 	return ok
 }
 
-// modeForMissingKey returns the failure mode that err asks for, or 0 for the integration's own.
-func modeForMissingKey(err error) transport.Mode {
-	mode, _ := errors.AsType[missingKeyError](err)
-	return transport.Mode(mode)
+// A dataError says that Stint lacks something that it should have fetched.
+type dataError interface {
+	error
+	failureMode() transport.Mode
+}
+
+func (e missingKeyError) failureMode() transport.Mode { return transport.Mode(e) }
+
+// modeForMissingData returns the failure mode that err asks for, or 0 for the integration's own.
+func modeForMissingData(err error) transport.Mode {
+	if e, ok := errors.AsType[dataError](err); ok {
+		return e.failureMode()
+	}
+	return transport.ByDefault
 }
 
 // SetMayAwaitKey says whether the integration plans a request again if there is a [Plan.PendingKey]. It

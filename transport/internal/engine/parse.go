@@ -78,7 +78,7 @@ func (d *parser) read(src []byte) yamlfile.Problems {
 		d.readPolicy(root)
 	}
 	if !d.Problems.Err() {
-		d.p.tables = d.FinishTables(d.p.usesOf)
+		d.FinishTables(d.p.usesOf)
 	}
 	if !d.Problems.Err() {
 		d.p.compile()

@@ -67,6 +67,7 @@ type Plan struct {
 	settlings      []Settling
 	concurrencyErr error // set if the integration cannot enforce a rule's concurrency limit
 	tokenErr       error // set if the rules need a token whose key is missing
+	tableErr       error // set if the rules need a table that has never been loaded
 	keys           []plannedKey
 	keyText        []byte
 	unlimited      []lifetime.Unlimited // their keys are in keyText
@@ -144,7 +145,8 @@ func (plan *Plan) match(r *request.Request, now bucket.Instant) error {
 func (plan *Plan) finishChecks() error {
 	err := plan.buildChecks()
 	plan.applyShadows()
-	return moreSevere(moreSevere(err, plan.concurrencyErr), plan.tokenErr)
+	err = moreSevere(err, plan.concurrencyErr)
+	return moreSevere(moreSevere(err, plan.tokenErr), plan.tableErr)
 }
 
 // applyRules applies those of the rules that match the request.
@@ -220,7 +222,7 @@ func (plan *Plan) Begin(p *Policy, r *request.Request, seesResponse int) {
 		plan.origin = response.OriginOf(r)
 	}
 	plan.settlings = plan.settlings[:0]
-	plan.concurrencyErr, plan.tokenErr = nil, nil
+	plan.concurrencyErr, plan.tokenErr, plan.tableErr = nil, nil, nil
 	plan.route = route{method: r.Method, uri: r.URI}
 	plan.descriptorRule, plan.stream = nil, nil
 	plan.claimed = 0
@@ -260,6 +262,9 @@ func (plan *Plan) apply(rule *Rule, m *pattern.Pattern, now bucket.Instant) {
 	plan.route.noteMatch(m)
 	if by := l.ExemptBy(rule.Exempt); by != nil {
 		plan.reasons.ruleExempt(l, rule, by)
+		return
+	}
+	if l.HasUnloadedTable() && plan.skipForTable(rule, m) {
 		return
 	}
 	c, ok := plan.contribution(rule, m, now, true)

@@ -43,7 +43,6 @@ type Policy struct {
 	quotaPage    string
 	customerPage CustomerPage
 	exempt       []callers.Exemption
-	tables       []callers.TableInfo
 	bytes        int64 // see Bytes
 
 	compiled

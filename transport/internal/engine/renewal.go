@@ -58,7 +58,8 @@ func (d *parser) checkRenewal(r *Rule, at *yaml.Node) {
 	attribute := &d.p.identity.Attributes[r.Renewal.From]
 	// A caller that selects another row by its key also selects another counter.
 	followsKey := yamlfile.Every(attribute.Sources, func(s *request.Source) bool {
-		return s.Kind == request.FromTable && len(r.Keys) > 0 && slices.Contains(r.Keys[0], s.Attribute)
+		isInKey := func(part *request.Source) bool { return slices.Contains(r.Keys[0], part.Attribute) }
+		return s.Kind == request.FromTable && len(r.Keys) > 0 && yamlfile.Every(s.Of, isInKey)
 	})
 	if attribute.Spoofable && !followsKey {
 		d.At(yamlfile.Warning, at, "take it from a table, or from a header that your gateway sets",

@@ -46,6 +46,7 @@ func TestSchemaIsTheDecoder(t *testing.T) {
 		"/properties/customer_page/properties/rules/additionalProperties": names(ruleLabelFields),
 
 		"/definitions/source":               append(slices.Clone(request.SourceKinds), callers.SourceFlags...),
+		"/definitions/tableOrigin":          names(callers.OriginFields),
 		"/definitions/issuer":               names(callers.IssuerFields),
 		"/definitions/rule":                 names(ruleFields),
 		"/definitions/rule/properties/fair": names(fairFields),

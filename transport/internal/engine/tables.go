@@ -9,10 +9,11 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/table"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
+	"github.com/stint-limiter/stint/transport/jwks"
 )
 
 // Tables returns the tables that the policy uses, sorted by name.
-func (p *Policy) Tables() []callers.TableInfo { return slices.Clone(p.tables) }
+func (p *Policy) Tables() []callers.TableInfo { return p.identity.TableInfos() }
 
 // TableText converts a table to UTF-8, exactly as [ParseAll] does.
 func TableText(src []byte) string {
@@ -21,8 +22,15 @@ func TableText(src []byte) string {
 }
 
 // TableLine returns a text such as `table customers: 120 rows from customers.csv`.
-func TableLine(t callers.TableInfo) string {
+func (p *Policy) TableLine(t callers.TableInfo) string {
 	line := fmt.Sprintf("table %s: %s from %s", t.Name, yamlfile.Plural(t.Rows, "row"), t.File)
+	entry := p.identity.Tables[slices.IndexFunc(p.identity.Tables, func(entry *callers.Table) bool { return entry.Name == t.Name })]
+	if o := entry.Origin; o != nil {
+		line = fmt.Sprintf("table %s: from %s every %v", t.Name, jwks.Host(o.URL), o.Refresh)
+		if entry.Version() != nil && entry.Follower.Load() == nil {
+			line += fmt.Sprintf("; %s in the local copy %s", yamlfile.Plural(t.Rows, "row"), o.LocalCopy)
+		}
+	}
 	if t.Comments > 0 {
 		line += ", " + yamlfile.Plural(t.Comments, "comment") + " skipped"
 	}
@@ -42,13 +50,18 @@ func (p *Policy) usesOf(attribute int) callers.AttributeUses {
 	addSources := func(sources []request.Source) {
 		reads := func(s request.Source) bool { return s.Kind == request.FromAttribute && s.Attribute == attribute }
 		for _, s := range sources {
-			for i, of := range s.Of {
-				isConverted := of.Kind == request.FromAttribute && s.Expr.Inputs[i].AsTime
-				uses.Timestamp = uses.Timestamp || (isConverted && p.takesValueOf(of.Attribute, attribute))
+			if s.Kind == request.FromTable {
+				uses.Identifies = uses.Identifies || slices.ContainsFunc(s.Of, reads)
+				continue
 			}
-			if s.Kind == request.FromTable && s.Attribute == attribute {
-				uses.Identifies = true
-			} else if slices.ContainsFunc(s.Of, reads) {
+			for i, of := range s.Of {
+				if of.Kind == request.FromAttribute && p.takesValueOf(of.Attribute, attribute) {
+					uses.Timestamp = uses.Timestamp || s.Expr.Inputs[i].AsTime
+					uses.Integer = uses.Integer || converts(s.Name, "u?int", of.Name)
+					uses.Double = uses.Double || converts(s.Name, "double", of.Name)
+				}
+			}
+			if slices.ContainsFunc(s.Of, reads) {
 				uses.Expressions = append(uses.Expressions, s.Name)
 			}
 		}
@@ -86,6 +99,12 @@ func (p *Policy) usesOf(attribute int) callers.AttributeUses {
 		}
 	}
 	return uses
+}
+
+// converts reports whether an expression passes an attribute to a function, whose name is a pattern.
+func converts(expression, function, attribute string) bool {
+	name := regexp.QuoteMeta(attribute)
+	return regexp.MustCompile(`\b` + function + `\(\s*(?:` + name + `\b|attr\[.` + name + `.\])`).MatchString(expression)
 }
 
 // passesOn matches an expression that only gives an attribute a default.

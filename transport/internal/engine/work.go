@@ -79,7 +79,7 @@ var errConcurrencyDeny = fmt.Errorf("%w", ErrPlaces)
 
 // moreSevere returns the error that takes precedence: one that fails closed, or else the first.
 func moreSevere(a, b error) error {
-	if a == nil || (b != nil && (FailureMode(b, transport.Allow) == transport.Deny || modeForMissingKey(a) == transport.Allow)) {
+	if a == nil || (b != nil && (FailureMode(b, transport.Allow) == transport.Deny || modeForMissingData(a) == transport.Allow)) {
 		return b
 	}
 	return a
@@ -90,7 +90,7 @@ func FailureMode(err error, door transport.Mode) transport.Mode {
 	if errors.Is(err, errConcurrencyDeny) {
 		return transport.Deny
 	}
-	return cmp.Or(modeForMissingKey(err), door)
+	return cmp.Or(modeForMissingData(err), door)
 }
 
 // WithoutResponses describes the rule's behavior in an integration that does not see responses. It

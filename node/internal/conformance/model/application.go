@@ -42,7 +42,7 @@ func (r evaluation) sourcesOf(a *Attribute) []Source {
 		isNamed := slices.Contains(r.request.Undefined, a.Name) || slices.Contains(r.request.LeftOut, a.Name)
 		isSent := func(header string) bool { return r.request.Headers.Get(header) != "" }
 		if isNamed && s.Kind == FromTable {
-			return r.isFromUntrustedClient() && slices.ContainsFunc(r.gatewayHeadersOf(s.By), isSent)
+			return r.isFromUntrustedClient() && slices.ContainsFunc(r.gatewayHeadersOfKey(s), isSent)
 		}
 		if slices.Contains(r.request.Undefined, a.Name) {
 			return !slices.Contains([]SourceKind{FromClaim, FromCertificate}, s.Kind)
@@ -80,7 +80,7 @@ func (r evaluation) gatewayHeadersOf(name string) (headers []string) {
 		case s.Kind == FromHeader && slices.Contains(GatewayHeaders, s.Name):
 			headers = append(headers, s.Name)
 		case s.Kind == FromTable:
-			headers = append(headers, r.gatewayHeadersOf(s.By)...)
+			headers = append(headers, r.gatewayHeadersOfKey(s)...)
 		case s.Name == OrgWithPrefix:
 			headers = append(headers, "X-Org")
 		}
@@ -104,4 +104,12 @@ func (r *Request) SuppliedAttributes() map[string]string {
 		attributes[f.Name] = f.Value
 	}
 	return attributes
+}
+
+// gatewayHeadersOfKey is gatewayHeadersOf for the attributes that select the row of a table.
+func (r evaluation) gatewayHeadersOfKey(s Source) (headers []string) {
+	for _, name := range s.byNames() {
+		headers = append(headers, r.gatewayHeadersOf(name)...)
+	}
+	return headers
 }

@@ -114,6 +114,10 @@ func (r evaluation) readRaw(s Source) value {
 		decoded, _ := base64.StdEncoding.DecodeString(r.credentials(s.Name, "Basic"))
 		user, _, _ := strings.Cut(string(decoded), ":")
 		return valueOf(user)
+	case FromPassword:
+		decoded, _ := base64.StdEncoding.DecodeString(r.credentials(s.Name, "Basic"))
+		_, password, _ := strings.Cut(string(decoded), ":")
+		return valueOf(password)
 	case FromQuery:
 		return valueOf(request.Query.Values(s.Name)...)
 	case FromCookie:
@@ -157,20 +161,34 @@ func (r evaluation) credentials(header, scheme string) string {
 }
 
 func (r evaluation) lookUp(s Source) value {
-	return applyTo(r.attribute(s.By), func(key string) value { return valueOf(r.policy.cell(s, key)) })
+	var key []string
+	isUnclear := false
+	for _, name := range s.byNames() {
+		part := r.attribute(name)
+		if part.isAbsent() {
+			return value{}
+		}
+		key, isUnclear = append(key, part.text()), isUnclear || part.isUnclear()
+	}
+	if isUnclear {
+		return value{unreadable: true}
+	}
+	return valueOf(r.policy.cell(s, key...))
 }
 
+func (s Source) byNames() []string { return strings.Split(s.By, "+") }
+
 // cell returns a cell of a table. Of the networks that contain an address, the smallest applies.
-func (p *Policy) cell(s Source, key string) string {
+func (p *Policy) cell(s Source, key ...string) string {
 	table := p.Tables[slices.IndexFunc(p.Tables, func(t Table) bool { return t.Name == s.Name })]
 	column := slices.Index(table.Columns, s.Column)
 	cell, longestPrefix := "", -1
 	for _, row := range table.Rows {
-		if s.By != "ip" && row[0] == key {
+		if s.By != "ip" && slices.Equal(row[:len(key)], key) {
 			return row[column]
 		}
 		network := networkOf(row[0])
-		if s.By == "ip" && network.Contains(networkOf(key).Addr()) && network.Bits() > longestPrefix {
+		if s.By == "ip" && network.Contains(networkOf(key[0]).Addr()) && network.Bits() > longestPrefix {
 			cell, longestPrefix = row[column], network.Bits()
 		}
 	}
@@ -182,11 +200,11 @@ func (p *Policy) AttributesOf(r *Request) Fields {
 	fields := p.JWT.Carrier(r)
 	in := evaluation{policy: p, request: *r, via: CheckAPI}
 	for _, attribute := range p.Attributes {
-		if attribute.IsDerived() {
-			continue
-		}
 		if supplied := r.Supplied.Values(attribute.Name); r.HasCallback && len(supplied) > 0 {
 			fields = append(fields, Field{attribute.Name, supplied[0]})
+			continue
+		}
+		if attribute.IsDerived() {
 			continue
 		}
 		for _, source := range attribute.Sources {

@@ -58,6 +58,6 @@ func (p *Policy) isClaim(name string) bool {
 func (p *Policy) mayReadClaim(name string) bool {
 	a := p.Attribute(name)
 	return a != nil && slices.ContainsFunc(a.Sources, func(s Source) bool {
-		return s.Kind == FromClaim || s.Kind == FromExpression || (s.Kind == FromTable && p.mayReadClaim(s.By))
+		return s.Kind == FromClaim || s.Kind == FromExpression || (s.Kind == FromTable && slices.ContainsFunc(s.byNames(), p.mayReadClaim))
 	})
 }

@@ -61,6 +61,7 @@ const (
 	FromHeader     SourceKind = "header"
 	FromBearer     SourceKind = "bearer"
 	FromBasic      SourceKind = "basic"
+	FromPassword   SourceKind = "basic_password"
 	FromQuery      SourceKind = "query"
 	FromCookie     SourceKind = "cookie"
 	FromPath       SourceKind = "path"
@@ -79,12 +80,12 @@ type Source struct {
 	// Name is the value of the field Kind: a header, a parameter, a table, or one of [Expressions].
 	Name       string
 	Scheme     string
-	By, Column string // for a table: the attribute that selects the row, and the column to read
+	By, Column string // for a table: the attributes that select the row, joined by +, and the column to read
 	Secret     bool
 	Lower      bool // convert the value to lower case
 }
 
-// A Table is a lookup file. Its first column is the key.
+// A Table is a lookup file. Its first columns are the key.
 type Table struct {
 	Name    string
 	Columns []string

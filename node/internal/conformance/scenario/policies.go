@@ -98,6 +98,7 @@ func (g *generator) generateAttributes() {
 	g.define(60, "token",
 		from(model.FromBearer, "Authorization"),
 		from(model.FromCookie, "sid"),
+		from(model.FromPassword, "Authorization"),
 		[]model.Source{{Kind: model.FromBasic, Name: "Authorization", Secret: true}},
 		[]model.Source{{Kind: model.FromHeader, Name: "X-Api-Key", Secret: true}},
 		[]model.Source{{Kind: model.FromHeader, Name: "Authorization", Scheme: "Token"}})
@@ -123,6 +124,10 @@ func (g *generator) generateAttributes() {
 		plans = append(plans, fromTable("accounts", "user", "plan"))
 		quotas = append(quotas, fromTable("accounts", "user", "quota"))
 	}
+	if g.has("token") && g.userHasAccount() {
+		plans = append(plans, fromTable("seats", "token+user", "plan"))
+		quotas = append(quotas, fromTable("seats", "token+user", "quota"))
+	}
 	g.define(50, "plan", plans...)
 	g.define(35, "quota", quotas...)
 	g.define(30, "org", orgs...)
@@ -140,11 +145,15 @@ func (g *generator) generateTables() {
 	for _, user := range valuesOf["user"][:2] {
 		accounts.Rows = append(accounts.Rows, []string{user, cell("plan"), cell("quota"), cell("day")})
 	}
+	seats := model.Table{Name: "seats", Columns: []string{"token", "user", "plan", "quota"}}
+	for _, pair := range [][2]int{{0, 0}, {0, 1}, {1, 0}} {
+		seats.Rows = append(seats.Rows, []string{valuesOf["token"][pair[0]], valuesOf["user"][pair[1]], cell("plan"), cell("quota")})
+	}
 	networks := model.Table{Name: "networks", Columns: []string{"ip", "plan"}}
 	for _, network := range []string{"203.0.113.0/24", "203.0.113.6", "2001:db8::/32"} {
 		networks.Rows = append(networks.Rows, []string{network, cell("plan")})
 	}
-	for _, table := range []model.Table{customers, accounts, networks} {
+	for _, table := range []model.Table{customers, accounts, seats, networks} {
 		isUsed := slices.ContainsFunc(g.Policy.Attributes, func(a model.Attribute) bool { return a.Sources[0].Name == table.Name })
 		if isUsed {
 			g.Policy.Tables = append(g.Policy.Tables, table)

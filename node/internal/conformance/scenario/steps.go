@@ -142,6 +142,8 @@ func (g *generator) addToken(r *model.Request) {
 		field.Value = pick(g, "Bearer ", "bearer ") + field.Value
 	case source.Kind == model.FromBasic:
 		field.Value = "Basic " + base64.StdEncoding.EncodeToString([]byte(field.Value+":"))
+	case source.Kind == model.FromPassword:
+		field.Value = "Basic " + base64.StdEncoding.EncodeToString([]byte("api:"+field.Value))
 	case source.Scheme != "":
 		field.Value = source.Scheme + " " + field.Value
 	}

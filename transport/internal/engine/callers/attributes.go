@@ -33,6 +33,7 @@ type Config struct {
 	ClientIP   request.ClientIP
 	Attributes []Attribute // `ip` first, then those of the file in order
 	JWT        *JWT        // nil without a `jwt` section
+	Tables     []*Table    // those that attributes read
 	IgnoreCase bool
 	// MethodOverride says that the application honours headers such as X-HTTP-Method-Override.
 	MethodOverride  bool
@@ -40,7 +41,7 @@ type Config struct {
 	Names           request.BodyFields
 	descriptors     descriptorNode   // the rules' descriptors, as a tree
 	descriptorNames []string         // all entry names in that tree
-	secrets         *secretIndexes   // nil: no table is looked up by a secret
+	futile          []string         // the warnings about lookups and conversions that can never succeed
 	hasEveryoneKey  bool             // a rule has the key `everyone`
 	identityHeaders []request.Source // the gateway's headers that rules count by
 }
@@ -76,7 +77,9 @@ type Lookup struct {
 	MayAwaitKey bool
 	// MessageSize is the value of message.size, which only the costs of messages read.
 	MessageSize int64
-	cell        []byte // the last value from a table or a token
+	cell        []byte          // the last value from a token
+	rowKey      []byte          // the key that is being looked up in a table
+	versions    []chosenVersion // by table
 	token       Token
 	address     netip.Addr       // the client's; invalid until it is read
 	ignored     []request.Source // the headers that are hidden from Request (application.go)
@@ -95,8 +98,10 @@ func (l *Lookup) Begin(p *Config, r *request.Request) {
 	l.ReadTargets(r, p.MethodOverride)
 	l.Values = slices.Grow(l.Values[:0], len(p.Attributes))[:len(p.Attributes)]
 	clear(l.Values)
+	l.versions = slices.Grow(l.versions[:0], len(p.Tables))[:len(p.Tables)]
+	clear(l.versions)
 	if cap(l.Text) > request.MaxKeptText {
-		l.Text = nil
+		l.Text, l.rowKey = nil, nil
 	}
 	l.Text, l.address = l.Text[:0], netip.Addr{}
 	l.scope, l.SeesEnd, l.MayAwaitKey = wholeRequest, false, false
@@ -106,6 +111,7 @@ func (l *Lookup) Begin(p *Config, r *request.Request) {
 // End drops the references to the request.
 func (l *Lookup) End() {
 	l.Parts, l.Hashed, l.asSent = nil, false, nil
+	clear(l.versions) // an idle plan must not keep a replaced version in memory
 	l.Reader.End()
 }
 
@@ -155,6 +161,10 @@ func (l *Lookup) ReadAttribute(v *AttributeValue, a *Attribute, m *pattern.Patte
 		value, unclear := l.compute(a, s, m)
 		if unclear {
 			v.sent = request.Present
+			if l.HasUnloadedTable() && l.UnloadedTableIn(a.Sources[i:i+1], m) != "" { // the next source is for callers without a row
+				v.From = len(l.Text)
+				return
+			}
 			continue
 		}
 		v.From = len(l.Text)
@@ -264,14 +274,13 @@ func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 	for i := range sources {
 		s, leafSources := &sources[i], p.leafSources(sources[i:i+1])
 		if s.Kind == request.FromTable { // whoever sends a row's key is that customer
-			by := &p.Attributes[s.Attribute]
-			a.DependsOnPath = a.DependsOnPath || by.DependsOnPath
-			a.Spoofable = a.Spoofable || (by.Spoofable && !by.Secret)
-			a.SetByGateway = a.SetByGateway || by.SetByGateway
-			leafSources = nil
-			if p.secrets == nil {
-				p.secrets = new(secretIndexes)
+			for _, part := range s.Of {
+				by := &p.Attributes[part.Attribute]
+				a.DependsOnPath = a.DependsOnPath || by.DependsOnPath
+				a.Spoofable = a.Spoofable || (by.Spoofable && !by.Secret)
+				a.SetByGateway = a.SetByGateway || by.SetByGateway
 			}
+			leafSources = nil
 		}
 		for _, s := range leafSources {
 			a.DependsOnPath = a.DependsOnPath || s.Kind == request.FromPath || (s.Kind == request.FromRequest && isSpoofable(&s))

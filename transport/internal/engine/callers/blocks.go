@@ -40,11 +40,11 @@ func (l *Lookup) needBody(sources []request.Source) bool {
 		switch s := &sources[i]; s.Kind {
 		case request.FromJSON, request.FromForm, request.FromSize:
 			return true
-		case request.FromExpr:
+		case request.FromExpr, request.FromTable:
 			if l.needBody(s.Of) {
 				return true
 			}
-		case request.FromAttribute, request.FromTable:
+		case request.FromAttribute:
 			if l.NeedsBody(s.Attribute) {
 				return true
 			}

@@ -27,11 +27,11 @@ func (l *Lookup) ReadsBody(sources []request.Source) bool {
 		switch s := &sources[i]; s.Kind {
 		case request.FromJSON, request.FromForm, request.FromSize:
 			return true
-		case request.FromExpr:
+		case request.FromExpr, request.FromTable:
 			if l.ReadsBody(s.Of) {
 				return true
 			}
-		case request.FromAttribute, request.FromTable:
+		case request.FromAttribute:
 			if l.DependsOnBody(s.Attribute) {
 				return true
 			}

@@ -3,7 +3,6 @@ package callers
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/caller"
@@ -87,13 +86,14 @@ func (a *Attribute) withoutHeader(value string) string {
 
 func isHashed(value string) bool { return value != "" && shortHash(value) == value }
 
-var hashes = regexp.MustCompile(`^` + HashPrefix + `[0-9a-f]{16}(?:[0-9a-f]{48})?$`)
+func isHex(text string) bool { return strings.Trim(text, "0123456789abcdefABCDEF") == "" }
 
 // shortHash returns a hash in the form that keys use, or "" if value is not a hash. It also accepts
 // uppercase, and all 64 digits as sha256sum prints them.
 func shortHash(value string) string {
 	value = strings.ToLower(strings.TrimSpace(value))
-	if hashes.MatchString(value) {
+	digits, hasPrefix := strings.CutPrefix(value, HashPrefix)
+	if hasPrefix && (len(digits) == 16 || len(digits) == 64) && isHex(digits) {
 		return value[:hashedLen]
 	}
 	return ""

@@ -165,7 +165,11 @@ func (d *Reader) attributeValue(a int, n *yaml.Node) (string, bool) {
 }
 
 func (d *Reader) normalizeCase(a int, s string) string {
-	if d.Callers.Attributes[a].Lower {
+	return d.Callers.Attributes[a].normalizeCase(s)
+}
+
+func (a *Attribute) normalizeCase(s string) string {
+	if a.Lower {
 		return string(normalizeLower([]byte(s)))
 	}
 	return s

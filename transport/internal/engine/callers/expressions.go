@@ -78,9 +78,9 @@ func (d *Reader) condition(n *yaml.Node) []Condition {
 func (p *Config) leafSources(sources []request.Source) (list []request.Source) {
 	for _, s := range sources {
 		switch s.Kind {
-		case request.FromExpr:
+		case request.FromExpr, request.FromTable:
 			list = append(list, p.leafSources(s.Of)...)
-		case request.FromAttribute, request.FromTable:
+		case request.FromAttribute:
 			list = append(list, p.Attributes[s.Attribute].LeafSources...)
 		default:
 			list = append(list, s)

@@ -179,7 +179,7 @@ func (d *Reader) source(n *yaml.Node, of string) (s request.Source, ok bool) {
 	if flags["scheme"] != nil && ok {
 		ok = d.scheme(&s, flags["scheme"], what)
 	}
-	if ok && (s.Kind == request.FromBearer || s.Kind == request.FromCookie || s.Scheme != "") {
+	if ok && (s.Kind == request.FromBearer || s.Kind == request.FromPassword || s.Kind == request.FromCookie || s.Scheme != "") {
 		if flags["secret"] != nil && !s.Secret {
 			d.Errorf(flags["secret"], "", "%sa %s is always secret", what, cmp.Or(s.Scheme, request.SourceKinds[s.Kind]))
 		}
@@ -271,7 +271,7 @@ const (
 type Reader struct {
 	*yamlfile.Decoder
 	language        expr.Language
-	tables          map[string]*tableFile
+	tables          map[string]*tableReader
 	Budget          *table.Budget // for reading tables; nil: no limit
 	TableBytes      int           // the estimated memory that the policy keeps for its tables
 	Callers         *Config

@@ -216,9 +216,9 @@ func (p *Config) reads(sources []request.Source, attribute int) bool {
 	a := &p.Attributes[attribute]
 	return slices.ContainsFunc(sources, func(s request.Source) bool {
 		switch s.Kind {
-		case request.FromExpr:
+		case request.FromExpr, request.FromTable:
 			return p.reads(s.Of, attribute)
-		case request.FromAttribute, request.FromTable:
+		case request.FromAttribute:
 			return p.DependOn(Key{s.Attribute}, attribute)
 		case request.FromIP:
 			return a.IsNetwork()

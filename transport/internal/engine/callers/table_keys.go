@@ -1,13 +1,13 @@
 package callers
 
 import (
+	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
-	"unique"
 
 	"golang.org/x/text/unicode/norm"
 
@@ -19,135 +19,278 @@ import (
 
 // This file indexes the rows of a table by key, and warns of rows that cannot match any caller.
 
-// readRows fills the rows of a source and their index.
-func (c *tableColumn) readRows(s *request.Source) {
-	by := &c.d.Callers.Attributes[s.Attribute]
-	s.Rows = make(map[string]string, len(c.Rows))
-	s.Index = new(request.RowIndex)
-	first := make(map[string]int, len(c.Rows))
-	c.entries = make([]tableEntry, 0, len(c.Rows))
-	c.file.Comments = 0
-	for i, row := range c.Rows {
+// readRows fills the index of a column.
+func (c *tableColumn) readRows() error {
+	c.index = &columnIndex{keyIndex: new(keyIndex)}
+	if err := c.reserve(); err != nil {
+		return err
+	}
+	var keys []string
+	left, previous := c.Count, 0
+	for row := range c.Rows() {
+		left--
+		row.Number = originalNumber(row, c.numbered)
 		if !c.isData(row) {
 			continue
 		}
-		if i == len(c.Rows)-1 && totalLabel.MatchString(row.Cell(c.key)) {
-			c.report(yamlfile.Warning, row, c.key, "remove the row of totals", "the last row looks like a total, not a caller")
-			if by.IsNetwork() {
+		if left == 0 && totalLabel.MatchString(row.Cell(c.keys[0])) {
+			c.report(yamlfile.Warning, row.Number, c.keys[0], "remove the row of totals", "the last row looks like a total, not a caller")
+			if c.isByNetwork() {
 				continue
 			}
 		}
-		var key string
-		if by.IsNetwork() {
-			key = c.networkKey(row, by.Sizes, s.Index)
-		} else {
-			key = c.textKey(row, s.Attribute, s.Index)
+		var alias string
+		keys, alias = c.appendKeys(keys[:0], row)
+		before := c.index.keys.Len()
+		if err := c.addRow(row, keys, alias); err != nil {
+			return err
 		}
-		if key == "" {
+		if c.index.keys.Len() > before && row.Number != previous { // hashing can make two rows of one
+			c.rows, previous = c.rows+1, row.Number
+		}
+	}
+	return nil
+}
+
+// keyBytes is the memory for a key without its text: its entry in the set, its cell and the number of its row.
+const keyBytes = table.SetEntryBytes + 8
+
+// reserve allocates the index for one key in each row, which avoids copies while it grows.
+func (c *tableColumn) reserve() error {
+	rows, size, aliases := 0, 0, 0
+	for row := range c.Rows() {
+		if row.Comment {
 			continue
 		}
-		value := unique.Make(c.valueOf(row)).Value() // many rows share a value
-		if before, twice := first[key]; twice {
-			if s.Rows[key] != value {
-				c.report(yamlfile.Error, row, c.key, "remove one of the rows",
-					"row %d has the same %s and a different %s", before, by.Name, c.Header.Cell(c.value))
+		rows++
+		for i, column := range c.keys {
+			cell, isSecret := row.Cell(column), c.part(i).Secret
+			switch {
+			case isSecret && (len(c.keys) > 1 || strings.HasPrefix(cell, HashPrefix)):
+				size += hashedLen + i
+			default:
+				size += len(cell) + i
+			}
+			if isSecret && len(c.keys) == 1 && (isBareHash(cell) || len(cell) == hashPairLen) {
+				aliases++
+			}
+		}
+	}
+	if err := c.file.budget.Take(size + rows*keyBytes + aliases*(hashedLen+keyBytes)); err != nil {
+		return err
+	}
+	x := c.index
+	x.keys.Reserve(rows, size)
+	x.aliases.Reserve(aliases, aliases*hashedLen)
+	x.cells, x.numbers, x.aliasOf = make([]uint32, 0, rows), make([]int32, 0, rows), make([]uint32, 0, aliases)
+	return nil
+}
+
+// maxKeys bounds the keys of a column, of which a range of addresses has several.
+const maxKeys = 4 * table.MaxRows
+
+// addRow makes some keys, and an alias unless that is "", find the value of a row.
+func (c *tableColumn) addRow(row table.Row, keys []string, alias string) error {
+	x, text, grown := c.index, c.valueOf(row), 0
+	for i, key := range keys {
+		at, isNew := x.keys.Add(key)
+		if alias != "" {
+			x.addAlias(alias, at)
+		}
+		if !isNew {
+			if string(x.cell(at)) != text {
+				c.reportConflict(row.Number, int(x.numbers[at]))
 			}
 			continue
 		}
-		key = strings.Clone(key) // a cell would keep the whole file in memory
-		first[key] = row.Number
-		s.Rows[key] = value
-		c.entries = append(c.entries, tableEntry{row, key})
+		value, isNew := x.values.Add(text)
+		if isNew {
+			c.firstRows = append(c.firstRows, int32(row.Number))
+			grown += len(text) + keyBytes
+		}
+		if i > 0 {
+			grown += len(key) + keyBytes
+		}
+		x.cells, x.numbers = append(x.cells, uint32(value)), append(x.numbers, int32(row.Number))
 	}
+	if x.keys.Len() > maxKeys {
+		return fmt.Errorf("its rows stand for more than %d keys or networks, which is the maximum", maxKeys)
+	}
+	return c.file.budget.Take(2 * grown) // what was not reserved is copied as it grows
+}
+
+func (c *tableColumn) reportConflict(row, earlier int) {
+	const format = "row %d has the same %s and a different %s"
+	by, column := strings.Join(c.byNames, "+"), c.Header.Cell(c.value)
+	if c.mayRepeat {
+		c.report(yamlfile.Warning, row, c.keys[0], "filter the list, or choose another column", format+", which is used", earlier, by, column)
+	} else {
+		c.report(yamlfile.Error, row, c.keys[0], "remove one of the rows", format, earlier, by, column)
+	}
+}
+
+// appendKeys appends the keys under which requests find a row. There are none if a cell is invalid.
+func (c *tableColumn) appendKeys(dst []string, row table.Row) (_ []string, alias string) {
+	if len(c.by) == 1 && c.isByNetwork() {
+		return c.appendNetworks(dst, row), ""
+	}
+	if len(c.by) == 1 {
+		key, alias := c.textKey(row, 0)
+		return append(dst, key), alias
+	}
+	dst = c.appendForms(dst, row, 0)
+	for part := 1; part < len(c.by); part++ {
+		var joined []string
+		for _, form := range c.appendForms(nil, row, part) {
+			for _, key := range dst {
+				joined = append(joined, key+partSeparator+form)
+			}
+		}
+		dst = joined
+	}
+	return dst, ""
+}
+
+// appendForms appends the forms that one part can have in a key of several columns.
+func (c *tableColumn) appendForms(dst []string, row table.Row, part int) []string {
+	if c.part(part).IsNetwork() {
+		return c.appendNetworks(dst, row)
+	}
+	key, alias := c.textKey(row, part)
+	if c.part(part).Secret && !isHashed(key) {
+		key, c.index.hasHashes = string(appendPlainHash(nil, []byte(key))), true
+	}
+	if alias != "" {
+		return append(dst, key, alias)
+	}
+	return append(dst, key)
 }
 
 var totalLabel = regexp.MustCompile(`^(?i:(?:grand )?totals?|sum|summe|gesamt|totale|totaal|合计|合計):?$`)
 
 // isData reports whether a row describes a caller, and reports rows that do not fit the header.
 func (c *tableColumn) isData(row table.Row) bool {
-	key, width := row.Cell(c.key), c.Header.Width()
+	width := c.Header.Width()
+	empty := slices.IndexFunc(c.keys, func(column int) bool { return row.Cell(column) == "" })
+	hasKey := empty < 0
 	switch {
 	case row.Comment:
-		c.file.Comments++
-		if len(row.Cells) >= max(width, 2) && key != "" && !strings.HasPrefix(row.Cells[0], "# ") {
-			c.report(yamlfile.Warning, row, wholeRow, "put the first cell in quotes to use the row, or a space after # to keep it as a comment",
+		c.comments++
+		if len(row.Cells) >= max(width, 2) && hasKey && !strings.HasPrefix(row.Cells[0], "# ") {
+			c.report(yamlfile.Warning, row.Number, wholeRow, "put the first cell in quotes to use the row, or a space after # to keep it as a comment",
 				"the row starts with #, so it is skipped as a comment")
 		}
 		return false
 	case slices.Equal(row.Cells, c.Header.Cells): // two exports were concatenated
 		return false
 	case c.Separator != 0 && row.Width() > len(c.Header.Cells):
-		c.report(yamlfile.Error, row, wholeRow, "put cells that contain the separator in quotes",
+		c.report(yamlfile.Error, row.Number, wholeRow, "put cells that contain the separator in quotes",
 			"the row has %d cells, but the header has %d", row.Width(), len(c.Header.Cells))
 		return false
 	case len(row.Cells) < width:
-		c.report(yamlfile.Warning, row, wholeRow, "add the missing cells, or start the line with # if it is a comment",
+		c.report(yamlfile.Warning, row.Number, wholeRow, "add the missing cells, or start the line with # if it is a comment",
 			"the row has %s, but the header has %d", yamlfile.Plural(len(row.Cells), "cell"), width)
-		return key != "" && len(row.Cells) > c.value
-	case key == "" && c.valueOf(row) != "":
-		c.report(yamlfile.Warning, row, c.key, "fill in the cell, or remove the row", "the cell is empty, so the row matches nobody")
+		return hasKey && len(row.Cells) > c.value
+	case !hasKey && c.valueOf(row) != "":
+		c.report(yamlfile.Warning, row.Number, c.keys[empty], "fill in the cell, or remove the row", "the cell is empty, so the row matches nobody")
 	}
-	return key != ""
+	return hasKey
 }
 
 // checkNetworkShape warns of single addresses that seem to stand for networks.
 func (c *tableColumn) checkNetworkShape() {
 	doubt := c.Doubt
-	if name := c.NetworkColumn(c.key); name != "" {
+	if name := c.NetworkColumn(c.keys[len(c.keys)-1]); name != "" {
 		doubt = "the column " + yamlfile.Quote(name) + " is ignored, so each row matches only one address"
 	}
-	message := "table " + yamlfile.Quote(c.file.Name) + ": " + yamlfile.Printable(doubt)
-	if doubt != "" && !c.file.reported[message] {
-		c.file.reported[message] = true
-		c.d.At(yamlfile.Warning, c.at, "write each network as in 203.0.113.0/24, and a single address as in 203.0.113.7/32", "%s", message)
+	if doubt != "" {
+		c.file.once(yamlfile.Warning, c.at, "write each network as in 203.0.113.0/24, and a single address as in 203.0.113.7/32",
+			"table "+yamlfile.Quote(c.file.Name)+": "+yamlfile.Printable(doubt))
 	}
 }
 
-// networkKey returns the key of a row for an address or a network, or "" if the cell is neither. An
-// address without a prefix length stands for the caller that has it, such as its /64.
-func (c *tableColumn) networkKey(row table.Row, sizes request.PrefixLengths, index *request.RowIndex) string {
-	cell := row.Cell(c.key)
-	network, ok := parseLooseNetwork(cell)
-	if !ok {
-		c.report(yamlfile.Error, row, c.key, "write 203.0.113.7 or 203.0.113.0/24", "%s is not an address", yamlfile.Quote(cell))
-		return ""
+// appendNetworks appends the keys of a row for an address, a network or a range. An address without a prefix
+// length stands for the caller that has it, such as its /64.
+func (c *tableColumn) appendNetworks(dst []string, row table.Row) []string {
+	column, sizes := c.keys[len(c.keys)-1], c.part(len(c.by)-1).Sizes
+	cell := row.Cell(column)
+	if c.rangeEnd != noColumn && row.Cell(c.rangeEnd) != "" {
+		cell += "-" + row.Cell(c.rangeEnd)
 	}
-	if caller.ParseAddr(cell).IsValid() {
-		network = sizes.Network(network.Addr())
+	var networks []netip.Prefix
+	if address := caller.ParseAddr(cell); address.IsValid() {
+		networks = []netip.Prefix{sizes.Network(address)}
+	} else if network, ok := parseLooseNetwork(cell); ok {
+		networks = []netip.Prefix{network}
+	} else if first, last, ok := parseRange(cell); ok {
+		networks, _ = table.Blocks(first, last)
 	}
-	network = network.Masked()
-	if network.Bits() != sizes.Of(network.Addr()) {
-		index.AddLength(network)
+	if networks == nil {
+		c.report(yamlfile.Error, row.Number, column, "write 203.0.113.7, 203.0.113.0/24 or 203.0.113.10-203.0.113.20",
+			"%s is not an address", yamlfile.Quote(cell))
 	}
-	return string(request.AppendNetwork(nil, network))
+	for _, network := range networks {
+		network = network.Masked()
+		if network.Bits() != sizes.Of(network.Addr()) {
+			c.index.addLength(network)
+		}
+		dst = append(dst, string(request.AppendNetwork(nil, network)))
+	}
+	return dst
 }
 
-var bareHash = regexp.MustCompile(`^[0-9a-fA-F]{64}$`)
+// parseRange parses a range such as 192.0.2.10-192.0.2.20.
+func parseRange(cell string) (first, last netip.Addr, ok bool) {
+	from, to, _ := strings.Cut(cell, "-")
+	first, last = caller.ParseAddr(strings.TrimSpace(from)), caller.ParseAddr(strings.TrimSpace(to))
+	return first, last, first.IsValid() && last.IsValid()
+}
 
-// textKey returns the key of a row in the form in which requests have the attribute.
-func (c *tableColumn) textKey(row table.Row, attribute int, index *request.RowIndex) string {
-	cell, secret := row.Cell(c.key), c.d.Callers.Attributes[attribute].Secret
-	if hash := shortHash(cell); secret && hash != "" {
-		index.HasHashes = true
-		return hash
+func isNetworkOrRange(cell string) bool {
+	_, isNetwork := parseLooseNetwork(cell)
+	_, _, isRange := parseRange(cell)
+	return isNetwork || isRange
+}
+
+// isBareHash reports whether a cell has 64 hex digits. Both API keys and the output of sha256sum look like this.
+func isBareHash(cell string) bool { return len(cell) == 64 && isHex(cell) }
+
+// textKey returns a part of a row's key in the form in which requests have the attribute. alias is another hash
+// that the cell may stand for, or "".
+func (c *tableColumn) textKey(row table.Row, part int) (key, alias string) {
+	a, cell := c.part(part), row.Cell(c.keys[part])
+	if a.Secret {
+		if hash := shortHash(cell); hash != "" {
+			c.index.hasHashes = true
+			return hash, ""
+		}
+		if first, second, ok := cutHashPair(cell); ok {
+			c.index.hasHashes = true
+			return first, second
+		}
 	}
-	if first, second, ok := cutHashPair(cell); secret && ok {
-		index.AddAlias(strings.Clone(second), strings.Clone(first))
-		return first
+	key = a.normalizeCase(cell)
+	if a.Secret && isBareHash(cell) {
+		return key, shortHash(HashPrefix + cell)
 	}
-	key := c.d.normalizeCase(attribute, cell)
-	if secret && bareHash.MatchString(cell) { // both API keys and the output of sha256sum look like this
-		index.AddAlias(shortHash(HashPrefix+cell), strings.Clone(key))
-		return key
-	}
-	if problem, hint := c.keyProblem(key, secret); problem != "" {
+	if problem, hint := c.keyProblem(key, a.Secret); problem != "" {
 		shown := yamlfile.Quote(cell)
-		if secret {
+		if a.Secret {
 			shown = "the secret"
 		}
-		c.report(yamlfile.Warning, row, c.key, hint, "%s %s, so the row may match nobody", shown, problem)
+		c.report(yamlfile.Warning, row.Number, c.keys[part], hint, "%s %s, so the row may match nobody", shown, problem)
 	}
-	return key
+	return key, ""
+}
+
+// isOrdinaryKey reports whether a key has none of the problems below. It spares most keys their patterns.
+func isOrdinaryKey(key string) bool {
+	isSpecial := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`*:/'=[#+`, r) }
+	if key == "" || strings.ContainsFunc(key, isSpecial) {
+		return false
+	}
+	isNumberOrDate := key[0] >= '0' && key[0] <= '9' && (strings.ContainsAny(key, ".,-") || strings.HasSuffix(key, "00"))
+	return !isNumberOrDate
 }
 
 const formatAsText = "format the column as text, enter the keys again and export the sheet"
@@ -169,6 +312,9 @@ var damagedKeys = []struct {
 // keyProblem explains why a key is unlikely to match any request. It returns "" for an ordinary key.
 func (c *tableColumn) keyProblem(key string, secret bool) (problem, hint string) {
 	isInvisible := func(r rune) bool { return unicode.IsControl(r) || yamlfile.IsInvisible(r) || r == utf8.RuneError }
+	if isOrdinaryKey(key) {
+		return "", ""
+	}
 	if _, err := netip.ParseAddr(key); err == nil {
 		return "", ""
 	}

@@ -2,113 +2,170 @@ package callers
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
-	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
-	"strconv"
 
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
 
-// tableValue returns the value in the caller's row, which is empty if there is no such row. The value
-// is valid until the next call.
-func (l *Lookup) tableValue(s *request.Source, m *pattern.Pattern) (value []byte, unclear bool) {
-	text, _, ok := l.Value(s.Attribute, m)
-	if !ok {
-		return nil, l.IsUnclear(s.Attribute)
+// columnOf returns the rows of a source, or nil if its table has never been loaded. A request keeps the version
+// that it has first seen, so that all its attributes come from one row.
+func (l *Lookup) columnOf(s *request.Source) *columnIndex {
+	v := &l.versions[s.Table]
+	if !v.isChosen {
+		v.TableVersion, v.isChosen = l.Tables[s.Table].Version(), true
 	}
-	var found string
-	if s.Index.HasNetworks() {
-		found = l.longestPrefix(s, text)
-	} else {
-		found = rowIn(l, s, s.Rows, text)
+	if v.TableVersion == nil {
+		return nil
 	}
-	if found == "" && l.mayHaveRow(s) {
-		return nil, true
-	}
-	l.cell = append(l.cell[:0], found...)
-	return l.cell, false
+	return v.columns[s.Column]
 }
 
-// rowIn returns what rows has for a key, or zero. A table can list a secret in plain text, by the hash
-// that this cluster uses, or by its plain SHA-256, which is what a customer database usually stores.
-func rowIn[V any](l *Lookup, s *request.Source, rows map[string]V, key []byte) V {
-	value, ok := rowOrAlias(s, rows, key)
-	if ok {
-		return value
+// A chosenVersion is the version of a table that one request uses.
+type chosenVersion struct {
+	*TableVersion
+	isChosen bool
+}
+
+// tableValue returns the value in the caller's row, which is empty if there is no such row. The caller must not
+// modify it.
+func (l *Lookup) tableValue(s *request.Source, m *pattern.Pattern) (value []byte, unclear bool) {
+	for i := range s.Of {
+		if _, _, ok := l.Value(s.Of[i].Attribute, m); ok {
+			continue
+		}
+		if !l.IsUnclear(s.Of[i].Attribute) {
+			return nil, false
+		}
+		unclear = true
 	}
-	v := &l.Values[s.Attribute]
-	secret := l.Text[v.raw:v.From]
-	if len(secret) == 0 {
-		return value
+	c := l.columnOf(s)
+	if unclear || c == nil {
+		return nil, true
+	}
+	value = c.cell(l.rowIn(c, s.Of))
+	return value, len(value) == 0 && l.mayHaveRow(c, s)
+}
+
+// rowIn returns the row for the attributes of a key, which must have been evaluated.
+func (l *Lookup) rowIn(c *columnIndex, by []request.Source) int {
+	attribute := by[0].Attribute
+	v := &l.Values[attribute]
+	l.rowKey = l.rowKey[:0]
+	if len(by) > 1 || c.hasNetworks() {
+		return l.rowOfParts(c, by)
+	}
+	// A table can list a secret in plain text, by the hash that this cluster uses, or by its plain SHA-256,
+	// which is what a customer database usually stores.
+	row, secret := c.keyOrAlias(l.Text[v.From:v.to]), l.Text[v.raw:v.From]
+	if row != noRow || len(secret) == 0 {
+		return row
 	}
 	// Someone who has seen a row's hash must not be able to select the row by sending that hash.
 	if len(secret) != hashedLen || string(secret[:len(HashPrefix)]) != HashPrefix {
-		value, ok = rows[string(secret)]
+		row = c.keys.Find(secret)
 	}
-	if !ok && s.Index.HasHashes && l.Hash.keyed != nil {
-		sum := sha256.Sum256(secret)
-		var hash [hashedLen]byte
-		hex.Encode(hash[copy(hash[:], HashPrefix):], sum[:8])
-		value, _ = rowOrAlias(s, rows, hash[:])
+	if row == noRow && c.hasHashes && l.Hash.keyed != nil {
+		l.rowKey = appendPlainHash(l.rowKey, secret)
+		row = c.keyOrAlias(l.rowKey)
 	}
-	return value
+	return row
 }
 
-func rowOrAlias[V any](s *request.Source, rows map[string]V, key []byte) (V, bool) {
-	if value, ok := rows[string(key)]; ok {
-		return value, true
-	}
-	value, ok := rows[s.Index.Aliases[string(key)]]
-	return value, ok
+func appendPlainHash(dst, secret []byte) []byte {
+	sum := sha256.Sum256(secret)
+	return hex.AppendEncode(append(dst, HashPrefix...), sum[:8])
 }
 
-// longestPrefix returns the value of the smallest network that contains the client's address. key
-// is the caller's own network, such as its /64.
-func (l *Lookup) longestPrefix(s *request.Source, key []byte) string {
+// partSeparator joins the parts of a key of several columns.
+const partSeparator = "\x00"
+
+// rowOfParts returns the row whose key is l.rowKey followed by the values of some attributes. Such a key has
+// each secret as one of its two hashes.
+func (l *Lookup) rowOfParts(c *columnIndex, parts []request.Source) int {
+	v, from := &l.Values[parts[0].Attribute], len(l.rowKey)
+	text, secret := l.Text[v.From:v.to], l.Text[v.raw:v.From]
+	if a := &l.Attributes[parts[0].Attribute]; a.IsNetwork() { // it is the last part
+		return l.longestPrefix(c, a, text)
+	}
+	l.rowKey = append(l.rowKey, text...)
+	row := l.rowOfRest(c, parts[1:])
+	if row == noRow && len(secret) > 0 && l.Hash.keyed != nil {
+		l.rowKey = appendPlainHash(l.rowKey[:from], secret)
+		row = l.rowOfRest(c, parts[1:])
+	}
+	return row
+}
+
+func (l *Lookup) rowOfRest(c *columnIndex, rest []request.Source) int {
+	if len(rest) == 0 {
+		return c.keys.Find(l.rowKey)
+	}
+	l.rowKey = append(l.rowKey, partSeparator...)
+	return l.rowOfParts(c, rest)
+}
+
+// longestPrefix returns the row whose key is l.rowKey followed by the smallest network that contains the
+// client's address. own is the caller's own network, such as its /64.
+func (l *Lookup) longestPrefix(c *columnIndex, a *Attribute, own []byte) int {
 	client := netip.PrefixFrom(l.address, l.address.BitLen())
 	if !client.IsValid() { // an operator has named a network instead of an address
-		client, _ = caller.ParseNetwork(string(key))
+		client, _ = caller.ParseNetwork(string(own))
 	}
-	own, hasOwn := s.Rows[string(key)]
-	ownBits := l.Attributes[s.Attribute].Sizes.Of(client.Addr())
-	var buffer [64]byte
-	for _, bits := range slices.Backward(s.Index.Lengths(client.Addr())) {
-		if hasOwn && bits < ownBits {
+	from := len(l.rowKey)
+	l.rowKey = append(l.rowKey, own...)
+	ownRow, ownBits := c.keys.Find(l.rowKey), a.Sizes.Of(client.Addr())
+	for _, bits := range slices.Backward(c.lengths[family(client.Addr())]) {
+		if ownRow != noRow && bits < ownBits {
 			break
 		}
 		if bits > client.Bits() {
 			continue
 		}
 		network, _ := client.Addr().Prefix(bits)
-		if value, ok := s.Rows[string(request.AppendNetwork(buffer[:0], network))]; ok {
-			return value
+		l.rowKey = request.AppendNetwork(l.rowKey[:from], network)
+		if row := c.keys.Find(l.rowKey); row != noRow {
+			return row
 		}
 	}
-	return own
+	return ownRow
 }
 
-// RowsDigest returns the part of a policy's digest that stands for the rows of a source.
-func RowsDigest(s *request.Source) uint64 {
-	h := sha256.New()
-	for _, key := range slices.Sorted(maps.Keys(s.Rows)) {
-		fmt.Fprintf(h, "%q %q\n", key, meaningOf(s.Rows[key], s.Index))
+// HasUnloadedTable reports whether the request finds a table that has never been loaded.
+func (l *Lookup) HasUnloadedTable() bool {
+	for i := range l.Tables {
+		if l.columnOf(&request.Source{Table: i}) == nil {
+			return true
+		}
 	}
-	return binary.BigEndian.Uint64(h.Sum(nil))
+	return false
 }
 
-// meaningOf returns a date in the form of its only use, so that its notation is not in the digest.
-func meaningOf(value string, index *request.RowIndex) string {
-	if day, ok := index.Days[value]; ok && index.Times == nil {
-		return strconv.Itoa(int(day))
+// UnloadedTableOf returns the name of a table that has never been loaded, if an attribute lacks its value for
+// that reason. Otherwise it returns "".
+func (l *Lookup) UnloadedTableOf(attribute int, m *pattern.Pattern) string {
+	if _, _, ok := l.Value(attribute, m); ok || !l.IsUnclear(attribute) {
+		return ""
 	}
-	if at, ok := index.Times[value]; ok && index.Days == nil {
-		return at
+	return l.UnloadedTableIn(l.Attributes[attribute].Sources, m)
+}
+
+// UnloadedTableIn is UnloadedTableOf for sources.
+func (l *Lookup) UnloadedTableIn(sources []request.Source, m *pattern.Pattern) (name string) {
+	for i := 0; i < len(sources) && name == ""; i++ {
+		switch s := &sources[i]; {
+		case s.Kind == request.FromAttribute:
+			name = l.UnloadedTableOf(s.Attribute, m)
+		case s.Kind == request.FromTable && l.columnOf(s) == nil:
+			if _, isNeeded := l.tableValue(s, m); isNeeded {
+				name = s.Name
+			}
+		default:
+			name = l.UnloadedTableIn(s.Of, m)
+		}
 	}
-	return value
+	return name
 }

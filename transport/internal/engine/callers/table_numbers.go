@@ -23,53 +23,68 @@ const highestCount = "4294967295"
 
 const numberHint = "write a number, or leave the cell empty"
 
-// readNumbers reads the column as numbers. integers says that an expression converts it with int().
-func (c *tableColumn) readNumbers(uses AttributeUses, integers bool) {
-	numbers, names := c.Numbers(c.value), uses.names()
-	for _, e := range c.entries {
-		cell := e.row.Cell(c.value)
-		if cell == "" {
-			continue
-		}
+// readNumbers reads the column as numbers. It returns the values whose text changes, by their numbers.
+func (c *tableColumn) readNumbers() map[int]string {
+	uses := &c.uses
+	numbers, names, texts := c.Numbers(c.allCells()), uses.names(), map[int]string{}
+	var all tally
+	for i, cell := range c.eachValue() {
 		number, err := numbers.Read(cell)
+		isName := slices.Contains(names, c.own().normalizeCase(cell))
+		isUnlimited := err != nil && uses.AtMost != "" && unlimitedCell.MatchString(cell)
+		if !errors.Is(err, table.ErrNotNumber) || isUnlimited {
+			all.usable++
+		} else if !isName {
+			all.unusable++
+		}
 		shown := yamlfile.Quote(cell)
 		switch {
 		case errors.Is(err, table.ErrAmbiguous):
-			c.report(yamlfile.Error, e.row, c.value, "write the number without separators, such as 5000",
+			c.reportValue(yamlfile.Error, i, "write the number without separators, such as 5000",
 				"%s is ambiguous: the mark can separate thousands or decimals", shown)
 		case err == nil && uses.AtMost != "" && number[0] == '-':
-			c.report(yamlfile.Warning, e.row, c.value, "write 0 to deny all requests, or leave the cell empty",
+			c.reportValue(yamlfile.Warning, i, "write 0 to deny all requests, or leave the cell empty",
 				"%s is negative, so the `else` limit applies", shown)
 		case err == nil:
-			c.source.Rows[e.key] = strings.Clone(c.checkNumber(e.row, number, uses, integers))
-		case slices.Contains(names, c.d.normalizeCase(c.attribute, cell)):
-		case uses.AtMost != "" && unlimitedCell.MatchString(cell):
-			c.source.Rows[e.key] = highestCount
-			c.report(yamlfile.Warning, e.row, c.value, "write a number, or add a rule with `limits: unlimited` and a `when` for this value",
+			if text := c.checkNumber(i, shown, number); text != cell {
+				texts[i] = text
+			}
+		case isName:
+		case isUnlimited:
+			texts[i] = highestCount
+			c.reportValue(yamlfile.Warning, i, "write a number, or add a rule with `limits: unlimited` and a `when` for this value",
 				"%s is read as the highest limit, %s", shown, uses.AtMost)
 		case uses.AtMost != "":
-			c.report(yamlfile.Warning, e.row, c.value, numberHint, "%s is not a number, so the `else` limit applies", shown)
+			c.reportValue(yamlfile.Warning, i, numberHint, "%s is not a number, so the `else` limit applies", shown)
 		case uses.Weight:
-			c.report(yamlfile.Warning, e.row, c.value, numberHint, "%s is not a number, so the weight is 1", shown)
+			c.reportValue(yamlfile.Warning, i, numberHint, "%s is not a number, so the weight is 1", shown)
 		default:
-			c.report(yamlfile.Warning, e.row, c.value, numberHint, "%s is not a number, but an expression converts it to one", shown)
+			c.reportValue(yamlfile.Warning, i, numberHint, "%s is not a number, but an expression converts it to one", shown)
 		}
 	}
+	switch {
+	case uses.AtMost != "":
+		c.checkTally(all, "a number", "a limit")
+	case uses.Weight:
+		c.checkTally(all, "a number", "a weight")
+	default:
+		c.checkTally(all, "a number", "an expression")
+	}
+	return texts
 }
 
 // checkNumber warns of a number that a use cannot take as it is, and returns its text for that use.
-func (c *tableColumn) checkNumber(row table.Row, number string, uses AttributeUses, integers bool) string {
+func (c *tableColumn) checkNumber(i int, shown, number string) string {
 	value, _ := strconv.ParseFloat(number, 64)
-	shown := yamlfile.Quote(row.Cell(c.value))
-	if weight := min(max(math.Ceil(value), 1), bucket.MaxWeight); uses.Weight && weight != value {
-		c.report(yamlfile.Warning, row, c.value, "write a whole number from 1 to "+strconv.Itoa(bucket.MaxWeight)+"; only the ratios matter",
+	if weight := min(max(math.Ceil(value), 1), bucket.MaxWeight); c.uses.Weight && weight != value {
+		c.reportValue(yamlfile.Warning, i, "write a whole number from 1 to "+strconv.Itoa(bucket.MaxWeight)+"; only the ratios matter",
 			"%s is read as the weight %v", shown, weight)
 	}
-	if !integers || !strings.ContainsAny(number, ".eE") {
+	if !c.uses.Integer || !strings.ContainsAny(number, ".eE") {
 		return number
 	}
 	if value != math.Trunc(value) {
-		c.report(yamlfile.Warning, row, c.value, "write a whole number, or convert it with double()",
+		c.reportValue(yamlfile.Warning, i, "write a whole number, or convert it with double()",
 			"%s has a fraction, but an expression converts it with int()", shown)
 		return number
 	}

@@ -1,8 +1,8 @@
 package callers
 
 import (
+	"bytes"
 	"slices"
-	"sync"
 
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
@@ -20,25 +20,25 @@ func (l *Lookup) ConsultTables(named *Assumed) {
 		l.recoverSecret(attribute)
 	}
 	for _, attribute := range named.Attributes {
-		if s := l.Attributes[attribute].onlyTable(); s != nil && !l.Values[s.Attribute].assumed {
-			l.assumeSharedCells(s.Attribute, l.rowsWith(attribute, s))
+		if s := l.onlyTable(attribute); s != nil && len(s.Of) == 1 && !l.Values[s.Of[0].Attribute].assumed {
+			l.assumeSharedCells(s.Of[0].Attribute, l.keysWith(attribute, s))
 		}
 	}
 }
 
-// onlyTable returns the attribute's source if that is a table and there is no other, or nil.
-func (a *Attribute) onlyTable() *request.Source {
-	if len(a.Sources) == 1 && a.Sources[0].Kind == request.FromTable {
+// onlyTable returns an attribute's source if that is a loaded table and there is no other, or nil.
+func (l *Lookup) onlyTable(attribute int) *request.Source {
+	if a := &l.Attributes[attribute]; len(a.Sources) == 1 && a.Sources[0].Kind == request.FromTable && l.columnOf(&a.Sources[0]) != nil {
 		return &a.Sources[0]
 	}
 	return nil
 }
 
-// tablesBy returns the sources that look up a row by an attribute.
-func (p *Config) tablesBy(attribute int) (list []*request.Source) {
-	for i := range p.Attributes {
-		for j := range p.Attributes[i].Sources {
-			if s := &p.Attributes[i].Sources[j]; s.Kind == request.FromTable && s.Attribute == attribute {
+// tablesBy returns the sources that look up a row of a loaded table by one attribute alone.
+func (l *Lookup) tablesBy(attribute int) (list []*request.Source) {
+	for i := range l.Attributes {
+		for j := range l.Attributes[i].Sources {
+			if s := &l.Attributes[i].Sources[j]; isTableBy(s, attribute) && l.columnOf(s) != nil {
 				list = append(list, s)
 			}
 		}
@@ -46,12 +46,8 @@ func (p *Config) tablesBy(attribute int) (list []*request.Source) {
 	return list
 }
 
-// secretIndexes has the secrets and the values too long for a key that tables list in plain text, by
-// attribute and hash. An index is built when an operator first names a caller by such a hash, because
-// the hash key is not known while the policy is read, and most nodes never need one.
-type secretIndexes struct {
-	mu     sync.Mutex
-	byHash map[int]map[string]string
+func isTableBy(s *request.Source, attribute int) bool {
+	return s.Kind == request.FromTable && len(s.Of) == 1 && s.Of[0].Attribute == attribute
 }
 
 // recoverSecret replaces a hash that an operator has named with its secret or its long value, if a
@@ -59,54 +55,60 @@ type secretIndexes struct {
 func (l *Lookup) recoverSecret(attribute int) {
 	v := &l.Values[attribute]
 	hash := string(l.Text[v.From:v.to])
-	if l.secrets == nil || v.raw < v.From || !isHashed(hash) {
+	if v.raw < v.From || !isHashed(hash) {
 		return
 	}
-	if secret, ok := l.secretsOf(attribute)[hash]; ok {
-		v.From = len(l.Text)
-		l.Text = append(l.Text, secret...)
-		v.asIs = false
-		l.finish(v, false, l.Attributes[attribute].Secret)
-		v.to = len(l.Text)
+	isSecret := l.Attributes[attribute].Secret
+	for _, s := range l.tablesBy(attribute) {
+		x := l.columnOf(s).keyIndex
+		x.byHashOnce.Do(func() { x.indexByHash(&l.Hash, isSecret) })
+		if row, ok := x.byHash[hash]; ok {
+			v.From = len(l.Text)
+			l.Text = append(l.Text, x.keys.At(row)...)
+			v.asIs = false
+			l.finish(v, false, isSecret)
+			v.to = len(l.Text)
+			return
+		}
 	}
 }
 
-func (p *Config) secretsOf(attribute int) map[string]string {
-	p.secrets.mu.Lock()
-	defer p.secrets.mu.Unlock()
-	if index, ok := p.secrets.byHash[attribute]; ok {
-		return index
-	}
-	index := map[string]string{}
-	for _, s := range p.tablesBy(attribute) {
-		for key := range s.Rows {
-			isHashedInKeys := p.Attributes[attribute].Secret || len(key) > MaxPart
-			if isHashedInKeys && (len(key) != hashedLen || !isHashed(key)) {
-				index[p.Hash.Of([]byte(key))] = key
-			}
+func (x *keyIndex) indexByHash(hash *secretHash, isSecret bool) {
+	x.byHash = map[string]int{}
+	for row := range x.keys.Len() {
+		key := x.keys.At(row)
+		if (isSecret || len(key) > MaxPart) && (len(key) != hashedLen || !isHashed(string(key))) {
+			x.byHash[hash.Of(key)] = row
 		}
 	}
-	if p.secrets.byHash == nil {
-		p.secrets.byHash = map[int]map[string]string{}
-	}
-	p.secrets.byHash[attribute] = index
-	return index
 }
 
 // mayHaveRow reports whether a caller for whom no row was found may still have one: it is named by
 // its keyed hash, from which the plain SHA-256 in the table cannot be computed.
-func (l *Lookup) mayHaveRow(s *request.Source) bool {
-	v := &l.Values[s.Attribute]
-	return v.assumed && v.raw == v.From && s.Index.HasHashes && l.Hash.keyed != nil
+func (l *Lookup) mayHaveRow(c *columnIndex, s *request.Source) bool {
+	if !c.hasHashes || l.Hash.keyed == nil {
+		return false
+	}
+	for i := range s.Of {
+		if v := &l.Values[s.Of[i].Attribute]; v.assumed && v.raw == v.From && l.Attributes[s.Of[i].Attribute].Secret {
+			return true
+		}
+	}
+	return false
 }
 
-// rowsWith returns the keys of the rows that give an attribute the value that it has.
-func (l *Lookup) rowsWith(attribute int, s *request.Source) (keys []string) {
+// keysWith returns the keys of the rows that give an attribute the value that it has.
+func (l *Lookup) keysWith(attribute int, s *request.Source) (keys [][]byte) {
 	text, _, _ := l.Value(attribute, nil)
-	want := string(text)
-	for key, cell := range s.Rows {
-		if cell == want || ((s.Lower || s.Secret) && l.valueOfCell(s, cell) == want) {
-			keys = append(keys, key)
+	want, c := string(text), l.columnOf(s)
+	isWanted := make([]bool, c.values.Len())
+	for i := range isWanted {
+		cell := c.values.At(i)
+		isWanted[i] = string(cell) == want || ((s.Lower || s.Secret) && l.valueOfCell(s, string(cell)) == want)
+	}
+	for row, value := range c.cells {
+		if isWanted[value] {
+			keys = append(keys, c.keys.At(row))
 		}
 	}
 	return keys
@@ -123,17 +125,18 @@ func (l *Lookup) valueOfCell(s *request.Source, cell string) string {
 }
 
 // assumeSharedCells sets each attribute that is looked up by `by` and is the same in all of the rows.
-func (l *Lookup) assumeSharedCells(by int, rows []string) {
-	if len(rows) == 0 {
+func (l *Lookup) assumeSharedCells(by int, keys [][]byte) {
+	if len(keys) == 0 {
 		return
 	}
 	for i := range l.Attributes {
-		s, v := l.Attributes[i].onlyTable(), &l.Values[i]
-		if s == nil || s.Attribute != by || v.assumed {
+		s, v := l.onlyTable(i), &l.Values[i]
+		if s == nil || !isTableBy(s, by) || v.assumed {
 			continue
 		}
-		cell := s.Rows[rows[0]]
-		if slices.ContainsFunc(rows, func(key string) bool { return s.Rows[key] != cell }) {
+		c := l.columnOf(s)
+		cell := c.cell(c.keys.Find(keys[0]))
+		if slices.ContainsFunc(keys, func(key []byte) bool { return !bytes.Equal(c.cell(c.keys.Find(key)), cell) }) {
 			continue
 		}
 		*v = AttributeValue{State: request.Absent, sent: request.Absent, assumed: true, From: len(l.Text)}
@@ -157,17 +160,21 @@ func (l *Lookup) LacksRowFor(attribute int) bool {
 		return false
 	}
 	return slices.ContainsFunc(l.Attributes[attribute].Sources, func(s request.Source) bool {
-		if s.Kind != request.FromTable {
+		if s.Kind != request.FromTable || l.columnOf(&s) == nil {
 			return false
 		}
-		key, _, _ := l.Value(s.Attribute, nil)
-		_, isListed := s.Rows[string(key)] // its cells may all be empty
-		return !isListed && !l.HasRow(s.Attribute)
+		if len(s.Of) > 1 {
+			return !l.IsUnclear(attribute)
+		}
+		by := s.Of[0].Attribute
+		key, _, _ := l.Value(by, nil)
+		isListed := l.columnOf(&s).keys.Find(key) != noRow // its cells may all be empty
+		return !isListed && !l.HasRow(by)
 	})
 }
 
 // IsInNoRow reports whether an attribute comes from a table in which no row has its value.
 func (l *Lookup) IsInNoRow(attribute int) bool {
-	s := l.Attributes[attribute].onlyTable()
-	return s != nil && len(l.rowsWith(attribute, s)) == 0
+	s := l.onlyTable(attribute)
+	return s != nil && len(l.keysWith(attribute, s)) == 0
 }

@@ -3,9 +3,9 @@ package callers
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/table"
 )
 
@@ -24,94 +24,167 @@ type ColumnUse struct {
 
 // ColumnUses adds the columns that the policy reads to uses, by the name of their file.
 func (d *Reader) ColumnUses(uses map[string][]ColumnUse) {
-	isPlain := func(s request.Source) bool { return !s.Secret }
 	for _, name := range slices.Sorted(maps.Keys(d.tables)) {
-		t := d.tables[name]
-		for _, c := range t.columns {
-			keyAttribute := &d.Callers.Attributes[c.source.Attribute]
-			hashable := keyAttribute.Secret && !slices.ContainsFunc(keyAttribute.Sources, isPlain)
-			uses[t.File] = append(uses[t.File],
-				ColumnUse{table: c.Table, column: c.key, secret: keyAttribute.Secret, hashable: hashable, lower: keyAttribute.Lower})
-			if c.value != noColumn {
-				uses[t.File] = append(uses[t.File], ColumnUse{table: c.Table, column: c.value, secret: d.Callers.Attributes[c.attribute].Secret})
-			}
+		if r := d.tables[name]; r.Origin == nil {
+			uses[r.file] = append(uses[r.file], r.columnUses()...)
 		}
 	}
 }
 
+func (r *tableReader) columnUses() (uses []ColumnUse) {
+	for _, c := range r.columns {
+		for i, column := range c.keys {
+			a := c.part(i)
+			uses = append(uses, ColumnUse{table: c.Table, column: column, secret: a.Secret, hashable: a.Secret && a.isAlwaysSecret(), lower: a.Lower})
+		}
+		if c.value != noColumn {
+			uses = append(uses, ColumnUse{table: c.Table, column: c.value, secret: r.policy.Attributes[c.attribute].Secret})
+		}
+	}
+	return uses
+}
+
+// sharesLayout reports whether two uses have found the same table in a file.
+func (u ColumnUse) sharesLayout(other ColumnUse) bool {
+	a, b := u.table, other.table
+	return a.Separator == b.Separator && a.Header.Number == b.Header.Number && slices.Equal(a.Header.Cells, b.Header.Cells)
+}
+
 // agreesWith reports whether hashing u's column leaves another use as it is.
 func (u ColumnUse) agreesWith(other ColumnUse) bool {
-	if u.table.Separator != other.table.Separator || u.table.Header.Number != other.table.Header.Number {
-		return false
-	}
-	return u.column != other.column || (other.hashable && other.lower == u.lower)
+	return u.sharesLayout(other) && (u.column != other.column || (other.hashable && other.lower == u.lower))
 }
+
+// maxRowsOfOlderReleases is how many rows the releases read that cannot parse a pair of hashes.
+const maxRowsOfOlderReleases = 100_000
 
 // HashTable returns the table with its secrets replaced by hashes, or nil if there is nothing to
 // replace. inClear lists the headings of the columns whose secrets cannot be replaced.
 func HashTable(uses []ColumnUse, hashKey []byte) (src []byte, inClear []string) {
-	columns := map[int]ColumnUse{}
+	if len(uses) == 0 {
+		return nil, nil
+	}
+	h := newTableHasher(uses, NewSecretHash(hashKey))
+	if len(h.columns) > 0 {
+		src, _ = h.rewrite(maxRowsOfOlderReleases-h.Count, nil) // without a budget it cannot fail
+	}
+	return src, h.inClear
+}
+
+type tableHasher struct {
+	*table.Table
+	columns map[int]ColumnUse // those that can be hashed
+	inClear []string
+	hash    secretHash
+}
+
+func newTableHasher(uses []ColumnUse, hash secretHash) *tableHasher {
+	h := &tableHasher{Table: uses[0].table, columns: map[int]ColumnUse{}, hash: hash}
 	for _, u := range uses {
 		conflicts := slices.ContainsFunc(uses, func(other ColumnUse) bool { return !u.agreesWith(other) })
 		heading := u.table.Header.Cell(u.column)
 		switch {
 		case !u.secret:
 		case !conflicts:
-			columns[u.column] = u
-		case !slices.Contains(inClear, heading):
-			inClear = append(inClear, heading)
+			h.columns[u.column] = u
+		case !slices.Contains(h.inClear, heading):
+			h.inClear = append(h.inClear, heading)
 		}
 	}
-	if len(columns) == 0 {
-		return nil, inClear
-	}
-	h := tableHasher{Table: uses[0].table, columns: columns, hash: NewSecretHash(hashKey)}
-	return h.rewrite(), inClear
-}
-
-type tableHasher struct {
-	*table.Table
-	columns map[int]ColumnUse
-	hash    secretHash
+	return h
 }
 
 // hashPair joins the two hashes of a cell that has 64 hex digits, which is either a secret or the
 // SHA-256 of one.
-const hashPair = "+"
+const (
+	hashPair    = "+"
+	hashPairLen = 2*hashedLen + len(hashPair)
+)
 
-func (h *tableHasher) rewrite() []byte {
-	// Older releases cannot parse a pair of hashes, so a second row is preferred while the row
-	// limit allows.
-	spareRows := table.MaxRows - len(h.Rows)
-	var rows []table.Row
-	for _, row := range h.Rows {
-		if row.Comment || slices.Equal(row.Cells, h.Header.Cells) { // a comment may be a disabled row
+// keeps reports whether a row is rewritten. A comment is not, because it may be a disabled row.
+func (h *tableHasher) keeps(row table.Row) bool {
+	return !row.Comment && !slices.Equal(row.Cells, h.Header.Cells)
+}
+
+// rewrite returns the table with hashes. Up to spareRows pairs of hashes become a second row.
+func (h *tableHasher) rewrite(spareRows int, budget *table.Budget) ([]byte, error) {
+	if len(h.columns) > 1 {
+		spareRows = 0
+	}
+	size, isNumbered := h.measure(spareRows)
+	if err := budget.Take(size); err != nil {
+		return nil, err
+	}
+	var more []string
+	if isNumbered {
+		more = []string{numberHeading}
+	}
+	w, width := h.NewWriter(size, more...), len(h.Header.Cells)
+	columns := slices.Sorted(maps.Keys(h.columns))
+	var cells []string
+	for row := range h.Rows() {
+		if !h.keeps(row) {
 			continue
 		}
-		cells := slices.Clone(row.Cells)
-		var second []string
-		for column, use := range h.columns {
+		cells = append(cells[:0], row.Cells...)
+		if isNumbered {
+			cells = append(cells, make([]string, max(width-len(cells), 0))...)
+			cells = append(cells[:width], strconv.Itoa(row.Number))
+		}
+		for _, column := range columns {
 			if row.Cell(column) == "" {
 				continue
 			}
-			hash, other := h.hashesOf(cells[column], use.lower)
+			hash, other := h.hashesOf(cells[column], h.columns[column].lower)
 			cells[column] = hash
 			switch {
 			case other == "":
-			case spareRows > 0 && len(h.columns) == 1:
+			case spareRows > 0:
 				spareRows--
-				second = slices.Clone(cells)
-				second[column] = other
+				w.Row(cells)
+				cells[column] = other
 			default:
 				cells[column] += hashPair + other
 			}
 		}
-		rows = append(rows, table.Row{Number: row.Number, Cells: cells})
-		if second != nil {
-			rows = append(rows, table.Row{Number: row.Number, Cells: second})
+		w.Row(cells)
+	}
+	return w.Close(), nil
+}
+
+// measure returns about how large the rewritten table is, and whether it needs numberHeading.
+func (h *tableHasher) measure(spareRows int) (size int, isNumbered bool) {
+	const headerBytes, numberBytes = 4 << 10, 10
+	perCell, perRow := 1, 0
+	if h.Separator == 0 { // the quotes and brackets of JSON
+		perCell, perRow = 3, 3
+	}
+	next, hasMoved, isRagged := len(h.Titles())+2, false, false
+	for row := range h.Rows() {
+		if !h.keeps(row) {
+			continue
+		}
+		hasMoved = hasMoved || row.Number != next
+		isRagged = isRagged || row.Width() > len(h.Header.Cells)
+		next++
+		size += perRow + perCell*len(row.Cells)
+		for _, cell := range row.Cells {
+			size += len(cell)
+		}
+		for column := range h.columns {
+			cell := row.Cell(column)
+			size += hashedLen - len(cell)
+			if isBareHash(cell) {
+				size += hashPairLen - hashedLen
+				hasMoved = hasMoved || spareRows > 0
+			}
 		}
 	}
-	return writeNumbered(h.Table, rows)
+	isNumbered = hasMoved && !isRagged && !slices.Contains(h.Header.Cells, numberHeading)
+	if isNumbered {
+		size += numberBytes * h.Count
+	}
+	return size + headerBytes, isNumbered
 }
 
 // hashesOf returns the hash of a cell, which may already be hashed. A cell of 64 hex digits is
@@ -123,7 +196,7 @@ func (h *tableHasher) hashesOf(cell string, lower bool) (hash, other string) {
 	if _, _, ok := cutHashPair(cell); ok {
 		return cell, ""
 	}
-	if bareHash.MatchString(cell) {
+	if isBareHash(cell) {
 		other = shortHash(HashPrefix + cell)
 	}
 	secret := []byte(cell)

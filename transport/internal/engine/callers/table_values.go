@@ -2,6 +2,7 @@ package callers
 
 import (
 	"cmp"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,51 +23,103 @@ type AttributeUses struct {
 	BillingDay  bool        // a rule has it in `renews_on`
 	Timestamp   bool        // an expression converts it with timestamp()
 	Weight      bool        // a rule has it as the weight of `fair`
+	Integer     bool        // an expression converts it with int() or uint()
+	Double      bool        // an expression converts it with double()
 }
 
-func (c *tableColumn) checkValues(uses AttributeUses) {
-	a := &c.d.Callers.Attributes[c.attribute]
-	if a.Secret {
+func (u *AttributeUses) hasNumbers() bool { return u.AtMost != "" || u.Weight || u.Integer || u.Double }
+
+// checkValues gives the column the type that its uses need.
+func (c *tableColumn) checkValues() {
+	c.checkJoinedSecrets()
+	if !c.path.IsWhole() && c.index.values.Len() == 1 && len(c.index.values.At(0)) == 0 {
+		c.file.once(yamlfile.Warning, c.columnAt, "", "table "+yamlfile.Quote(c.file.Name)+": no row has "+yamlfile.Quote(c.column))
+	}
+	if c.own().Secret || c.value == noColumn {
 		return
 	}
-	if c.value == noColumn {
-		c.checkListed(uses)
-		return
-	}
-	converts := func(function string) bool {
-		call := regexp.MustCompile(`\b` + function + `\(\s*(?:` + a.Name + `\b|attr\[.` + a.Name + `.\])`)
-		return slices.ContainsFunc(uses.Expressions, call.MatchString)
-	}
-	integers := converts("u?int")
-	hasNumbers := uses.AtMost != "" || uses.Weight || integers || converts("double")
-	hasDates := uses.BillingDay || uses.Timestamp
-	if hasNumbers {
-		c.readNumbers(uses, integers)
+	hasDates := c.uses.BillingDay || c.uses.Timestamp
+	var texts map[int]string
+	if c.uses.hasNumbers() {
+		texts = c.readNumbers()
 	}
 	if hasDates {
-		c.readDates(uses)
+		c.readDates(texts)
 	}
-	if !hasNumbers && !hasDates {
-		c.checkNames(uses)
+	if c.uses.hasNumbers() {
+		c.replaceValues(texts)
+	} else if !hasDates {
+		c.checkNames()
 	}
+}
+
+// own returns the attribute that has the source.
+func (c *tableColumn) own() *Attribute { return &c.file.policy.Attributes[c.attribute] }
+
+// eachValue returns each distinct value that is not empty, by its number.
+func (c *tableColumn) eachValue() iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		for i := range c.index.values.Len() {
+			if cell := c.index.values.At(i); len(cell) > 0 && !yield(i, string(cell)) {
+				return
+			}
+		}
+	}
+}
+
+// allCells returns the cells from which the notation of the column is learned. They include those of rows
+// without a key. Most repetitions are left out.
+func (c *tableColumn) allCells() iter.Seq[string] {
+	const maxRemembered = 10_000
+	return func(yield func(string) bool) {
+		seen := map[string]bool{"": true}
+		for row := range c.Rows() {
+			cell := c.valueOf(row)
+			if row.Comment || seen[cell] {
+				continue
+			}
+			if len(seen) < maxRemembered {
+				seen[cell] = true
+			}
+			if !yield(cell) {
+				return
+			}
+		}
+	}
+}
+
+// reportValue reports a problem with a value, at the first row that has it.
+func (c *tableColumn) reportValue(s yamlfile.Severity, value int, hint, format string, args ...any) {
+	c.report(s, int(c.firstRows[value]), c.value, hint, format, args...)
+}
+
+// replaceValues replaces some values, which are given by their numbers.
+func (c *tableColumn) replaceValues(texts map[int]string) {
+	if len(texts) == 0 {
+		return
+	}
+	x := c.index
+	var values table.Set
+	numbers := make([]uint32, x.values.Len())
+	for i := range numbers {
+		text, isReplaced := texts[i]
+		if !isReplaced {
+			text = string(x.values.At(i))
+		}
+		number, _ := values.Add(text)
+		numbers[i] = uint32(number)
+	}
+	for row, value := range x.cells {
+		x.cells[row] = numbers[value]
+	}
+	x.values = values
 }
 
 var stringLiteral = regexp.MustCompile(`"([^"\\]*)"|'([^'\\]*)'`)
 
-// checkListed refuses a source without `column` if the rules expect other values of it.
-func (c *tableColumn) checkListed(uses AttributeUses) {
-	a := &c.d.Callers.Attributes[c.attribute]
-	expectsOthers := len(a.Sources) == 1 && slices.ContainsFunc(uses.Conditions, func(when Condition) bool {
-		return slices.ContainsFunc(when.Values, func(value string) bool { return value != listed && value != "*" })
-	})
-	if expectsOthers || uses.AtMost != "" || uses.Weight || uses.BillingDay {
-		c.d.Errorf(c.at, "name the column, or test for a row with { "+a.Name+": true } and for none with { "+a.Name+": ~ }",
-			"table %s: column is missing, so %s is either true or absent", yamlfile.Quote(c.file.Name), a.Name)
-	}
-}
-
 // checkNames warns of values that no rule names, at the first row that has each.
-func (c *tableColumn) checkNames(uses AttributeUses) {
+func (c *tableColumn) checkNames() {
+	uses := &c.uses
 	names := uses.names()
 	spellings := map[string]string{}
 	for _, name := range names {
@@ -74,26 +127,20 @@ func (c *tableColumn) checkNames(uses AttributeUses) {
 	}
 	// Only conditions list their values in full.
 	namesAll := len(names) > 0 && !uses.Identifies && len(uses.Expressions) == 0
-	seen := map[string]bool{"": true}
-	for _, e := range c.entries {
-		cell := e.row.Cell(c.value)
-		value := c.d.normalizeCase(c.attribute, cell)
-		if seen[value] {
-			continue
-		}
-		seen[value] = true
-		if slices.Contains(names, value) || uses.matches(value) {
+	for i, cell := range c.eachValue() {
+		value := c.own().normalizeCase(cell)
+		if (len(names) == 0 && !table.IsFormulaError(cell)) || slices.Contains(names, value) || uses.matches(value) {
 			continue
 		}
 		folded, shown := table.Fold(value), yamlfile.Quote(cell)
 		switch {
 		case table.IsFormulaError(cell):
-			c.report(yamlfile.Warning, e.row, c.value, "repair the formula and export the sheet again", "%s is a spreadsheet error", shown)
+			c.reportValue(yamlfile.Warning, i, "repair the formula and export the sheet again", "%s is a spreadsheet error", shown)
 		case folded != "" && spellings[folded] != "":
-			c.report(yamlfile.Warning, e.row, c.value, "use one spelling; lower: true on the attribute ignores case",
+			c.reportValue(yamlfile.Warning, i, "use one spelling; lower: true on the attribute ignores case",
 				"no rule names the value %s; the policy has %s", shown, yamlfile.Quote(spellings[folded]))
 		case namesAll && !slices.Contains(uses.Fallbacks, value):
-			c.report(yamlfile.Warning, e.row, c.value, "name it in a `when`, or leave the cell empty; the rules name: "+strings.Join(names, ", "),
+			c.reportValue(yamlfile.Warning, i, "name it in a `when`, or leave the cell empty; the rules name: "+strings.Join(names, ", "),
 				"no rule names the value %s", shown)
 		}
 	}

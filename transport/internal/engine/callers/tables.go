@@ -1,12 +1,11 @@
 package callers
 
 import (
-	"cmp"
-	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"go.yaml.in/yaml/v4"
 
@@ -20,7 +19,10 @@ import (
 //	tables: { customers: customers.csv }
 //	attributes: { plan: { table: customers, by: api_key, column: plan } }
 //
-// table_keys.go reads the column of keys, table_values.go and table_numbers.go check the column of
+// A Table says what the policy reads, and a TableVersion has the rows. A file is read once, with its policy.
+// A table from a URL (table_url.go) gets new versions while the policy stays the same.
+//
+// table_columns.go finds the columns in a file, table_keys.go reads the keys, table_values.go checks the
 // values against the rules, and table_lookup.go finds the row of a request.
 
 // MaxTable is the size limit of a table, in bytes.
@@ -34,255 +36,189 @@ type TableInfo struct {
 	Comments int    // the number of comment lines below the header
 }
 
-// A tableFile is one entry of `tables`.
-type tableFile struct {
-	TableInfo
-	at       *yaml.Node
-	content  *table.File // nil if the file has an error
-	used     bool
-	columns  []*tableColumn
-	reported map[string]bool // messages, because several attributes may read the same rows
+// A Table is one entry of `tables`. It is safe for concurrent use once its policy has been read.
+type Table struct {
+	Name string
+	// Origin says where the table is fetched. It is nil for a file.
+	Origin *TableOrigin
+	// Follower belongs to whatever fetches the table, and is nil until something does.
+	Follower atomic.Pointer[TableFollower]
+
+	file    string
+	index   int // in Config.Tables
+	at      *yaml.Node
+	sources []*tableSource
+	current atomic.Pointer[TableVersion] // nil: no version has been loaded
+
+	// policy and decoder are those that have read the entry. Problems with a later version refer to its lines.
+	policy  *Config
+	decoder *yamlfile.Decoder
 }
 
-// A tableColumn is a source that reads a table, while the policy is being read.
-type tableColumn struct {
-	*table.Table
-	d          *Reader
-	file       *tableFile
-	at         *yaml.Node
-	attribute  int            // the index of the attribute that has the source
-	source     request.Source // a copy, which shares its maps with the original
-	key, value int            // the indexes of the two columns
-	entries    []tableEntry
-	problems   map[string]int // how many rows have each kind of problem, by its hint
+// A tableSource is a source that reads a table.
+type tableSource struct {
+	attribute int // the one that has the source
+	// by has the attributes that select the row. One that is a network comes last.
+	by           Key
+	byNames      []string // in the policy's order
+	column       string   // "": the value is `listed`
+	at           *yaml.Node
+	byAt         *yaml.Node
+	columnAt     *yaml.Node
+	uses         AttributeUses
+	hashedInputs []string // the secret attributes whose hashes are always a part of the key
 }
 
-// A tableEntry is a row that identifies a caller. key is its key in Source.Rows.
-type tableEntry struct {
-	row table.Row
-	key string
+// Version returns the version in use, or nil.
+func (t *Table) Version() *TableVersion { return t.current.Load() }
+
+// Use makes requests use a version from now on. It must come from a table with the same [Table.Reading].
+func (t *Table) Use(v *TableVersion) { t.current.Store(v) }
+
+// Info describes the table and the version in use.
+func (t *Table) Info() TableInfo {
+	info := TableInfo{Name: t.Name, File: t.file}
+	if v := t.Version(); v != nil {
+		info.Rows, info.Comments = v.Rows, v.comments
+	}
+	return info
 }
 
 // ReadTables reads `tables`. files are the candidates for the files that it names.
 func (d *Reader) ReadTables(val *yaml.Node, files []yamlfile.File) {
-	d.tables = map[string]*tableFile{}
+	d.tables = map[string]*tableReader{}
 	if val.Kind != yaml.MappingNode {
-		d.Errorf(val, "tables: { customers: customers.csv }", "tables must be a map of names to files")
+		d.Errorf(val, "tables: { customers: customers.csv }", "tables must be a map of names to files or URLs")
 		return
 	}
 	d.Entries(val, "tables", "table ", func(name, val *yaml.Node) {
-		t := &tableFile{TableInfo: TableInfo{Name: name.Value}, at: val, reported: map[string]bool{}}
-		d.tables[name.Value] = t
+		t := &Table{Name: name.Value, at: val, policy: d.Callers, decoder: d.Decoder}
+		r := t.newReader(d.Decoder, d.Budget)
+		d.tables[name.Value] = r
+		if val.Kind == yaml.MappingNode {
+			t.at = name
+			t.Origin = d.tableOrigin(val)
+			return
+		}
 		var ok bool
-		t.File, ok = d.Text(val, "tables")
+		t.file, ok = d.Text(val, "tables")
 		if !ok {
 			return
 		}
-		path := filepath.Join(filepath.Dir(d.File), t.File)
+		path := filepath.Join(filepath.Dir(d.File), t.file)
 		at := slices.IndexFunc(files, func(f yamlfile.File) bool { return f.Name == path })
-		if at < 0 || t.File != filepath.Base(t.File) {
-			d.Errorf(val, "", "table %s: cannot read file %s in the policy's directory", t.Name, yamlfile.Quote(t.File))
+		if at < 0 || t.file != filepath.Base(t.file) {
+			hint := ""
+			if strings.Contains(t.file, "://") {
+				hint = t.Name + `: { url: "https://…" }`
+			}
+			d.Errorf(val, hint, "table %s: cannot read file %s in the policy's directory", t.Name, yamlfile.Quote(t.file))
 			return
 		}
-		var err error
-		t.content, err = table.Open(t.File, files[at].Src, d.Budget)
-		if err != nil {
-			d.unreadable(t, err)
-		}
+		r.open(t.file, files[at].Src)
 	})
-}
-
-func (d *Reader) unreadable(t *tableFile, err error) bool {
-	t.content = nil
-	return d.Errorf(t.at, "", "table %s: %s: %v", t.Name, t.File, err)
 }
 
 // tableSource completes the source { table: NAME, by: ATTRIBUTE, column: NAME }.
 func (d *Reader) tableSource(s *request.Source, at *yaml.Node, fields map[string]*yaml.Node) bool {
 	what := "table " + yamlfile.Quote(s.Name) + ": "
-	file := d.tables[s.Name]
-	if file == nil {
+	r := d.tables[s.Name]
+	if r == nil {
 		d.Errorf(at, yamlfile.DidYouMean(s.Name, slices.Sorted(maps.Keys(d.tables))), "%snot defined under tables", what)
 	}
-	by, column := fields["by"], fields["column"]
-	if by == nil {
+	source := &tableSource{attribute: len(d.Callers.Attributes), at: at, byAt: fields["by"], columnAt: fields["column"]}
+	if source.byAt == nil {
 		return d.Errorf(at, "{ table: "+s.Name+", by: api_key, column: plan }", "%sby is missing", what)
 	}
-	_, ok := d.Text(by, "by")
-	if ok && column != nil {
-		_, ok = d.Text(column, "column")
+	_, ok := d.Text(source.byAt, "by")
+	if ok && source.columnAt != nil {
+		source.column, ok = d.Text(source.columnAt, "column")
 	}
-	if !ok {
+	if !ok || !d.readBy(source) || r == nil {
 		return false
 	}
-	s.Attribute, ok = d.attribute(by.Value)
-	if !ok {
-		return d.Errorf(by, d.unknownAttributeHint("by", by.Value), "by: attribute %s is not defined before this one",
-			yamlfile.Quote(by.Value))
+	if source.columnAt != nil && source.column == "" {
+		return d.Errorf(source.columnAt, "", "column: the name is empty")
 	}
-	d.Callers.Attributes[s.Attribute].UsedAsInput = true
-	if file == nil || file.content == nil {
+	if r.Origin == nil && (r.content == nil || !r.readColumn(source)) {
 		return false
 	}
-	file.used = true
-	rows, err := file.rowsFor(&d.Callers.Attributes[s.Attribute], column)
-	if err != nil {
-		return d.unreadable(file, err)
+	if len(r.sources) == 0 {
+		r.index = len(d.Callers.Tables)
+		d.Callers.Tables = append(d.Callers.Tables, r.Table)
 	}
-	c := &tableColumn{Table: rows, d: d, file: file, at: at, value: noColumn, attribute: len(d.Callers.Attributes), problems: map[string]int{}}
-	c.key, ok = c.find(by)
-	if !ok {
-		return false
+	s.Table, s.Column = r.index, len(r.sources)
+	r.sources = append(r.sources, source)
+	for _, attribute := range source.by {
+		s.Of = append(s.Of, request.Source{Kind: request.FromAttribute, Name: d.Callers.Attributes[attribute].Name, Attribute: attribute})
 	}
-	if column != nil {
-		c.value, ok = c.find(column)
-	}
-	if !ok {
-		return false
-	}
-	if d.Callers.Attributes[s.Attribute].IsNetwork() {
-		c.checkNetworkShape()
-	}
-	kept := c.keptBytes(d.Callers.Attributes[s.Attribute].Secret)
-	if c.keepsNumbers(s) {
-		kept += numberBytes * len(c.Rows)
-	}
-	if err := d.Budget.Take(kept + readingRowBytes*len(c.Rows)); err != nil {
-		return d.unreadable(file, err)
-	}
-	d.TableBytes += kept
-	c.readRows(s)
-	if c.keepsNumbers(s) {
-		c.keepNumbers(s.Index)
-	}
-	c.source = *s
-	file.columns = append(file.columns, c)
 	return true
 }
 
-// rowsFor returns the rows that an attribute selects from. Without a column, the file may be a list.
-func (t *tableFile) rowsFor(by *Attribute, column *yaml.Node) (*table.Table, error) {
-	names := []string{by.Name}
-	if column != nil {
-		names = append(names, column.Value)
-	}
-	rows, err := t.content.Table(names...)
-	if err == nil && len(rows.Columns(by.Name)) > 0 {
-		// Only a list can put an address together with its mask.
-		isList := column == nil && by.IsNetwork() && t.content.IsJSON() && rows.NetworkColumn(rows.Columns(by.Name)[0]) != ""
-		if !isList {
-			return rows, nil
+// maxKeyColumns bounds the lookups for one request, because each secret has two hashes.
+const maxKeyColumns = 4
+
+// readBy reads the attributes that select a row, such as api_key+model.
+func (d *Reader) readBy(s *tableSource) bool {
+	var networks Key
+	for name := range strings.SplitSeq(s.byAt.Value, "+") {
+		name = strings.TrimSpace(name)
+		attribute, ok := d.attribute(name)
+		if !ok {
+			return d.Errorf(s.byAt, d.unknownAttributeHint("by", name), "by: attribute %s is not defined before this one", yamlfile.Quote(name))
+		}
+		if slices.Contains(s.byNames, name) {
+			return d.Errorf(s.byAt, "", "by: %s appears twice", yamlfile.Quote(name))
+		}
+		a := &d.Callers.Attributes[attribute]
+		a.UsedAsInput = true
+		if a.Secret && !a.isAlwaysSecret() && strings.Contains(s.byAt.Value, "+") {
+			return d.Errorf(s.byAt, "add secret: true to all of its sources", "by: only some sources of %s are secret", name)
+		}
+		s.byNames = append(s.byNames, name)
+		s.hashedInputs = append(s.hashedInputs, joinedSecrets(d.Callers, a)...)
+		if a.IsNetwork() {
+			networks = append(networks, attribute)
+		} else {
+			s.by = append(s.by, attribute)
 		}
 	}
-	if !by.IsNetwork() {
-		if list, listErr := t.content.Keys(by.Name); column == nil && (list != nil || listErr != nil) {
-			return list, listErr
-		}
-		return rows, err
+	s.by = append(s.by, networks...)
+	if len(networks) > 1 || len(s.by) > maxKeyColumns {
+		return d.Errorf(s.byAt, "", "by: a key has at most %d attributes, and only one of them can be an address", maxKeyColumns)
 	}
-	isNetwork := func(cell string) bool { _, ok := parseLooseNetwork(cell); return ok }
-	list, listErr := t.content.Networks(by.Name, isNetwork)
-	hasNetworks := listErr == nil && slices.ContainsFunc(list.Rows, func(r table.Row) bool { return isNetwork(r.Cell(0)) })
-	switch {
-	case column == nil && (listErr != nil || len(list.Rows) > 0):
-		return list, listErr
-	case hasNetworks:
-		return nil, fmt.Errorf("the file has addresses, but no column called %s: remove `column` to test whether a caller is listed, "+
-			"or give the file the header %[1]s,%s", by.Name, column.Value)
-	}
-	return rows, err
+	return true
 }
 
-// noColumn is the index of the values of a source without `column`, which gives every row listed.
-const (
-	noColumn = -1
-	listed   = "true"
-)
-
-func (c *tableColumn) valueOf(row table.Row) string {
-	if c.value == noColumn {
-		return listed
-	}
-	return row.Cell(c.value)
-}
-
-// The memory overhead of a row, in bytes: permanent in the policy's map, and temporary during parsing.
-const keptRowBytes, readingRowBytes = 64, 100
-
-// keptBytes estimates the memory of the column's rows.
-func (c *tableColumn) keptBytes(secret bool) (bytes int) {
-	for _, row := range c.Rows {
-		key := row.Cell(c.key)
-		bytes += keptRowBytes + len(key) + len(c.valueOf(row))
-		if secret && !strings.HasPrefix(key, HashPrefix) { // it can also be found by its hash
-			bytes += keptRowBytes + hashedLen
-		}
-	}
-	return bytes
-}
-
-// find returns the index of the column that a node names.
-func (c *tableColumn) find(name *yaml.Node) (int, bool) {
-	what := "table " + yamlfile.Quote(c.file.Name) + ": "
-	found := c.Columns(name.Value)
-	if len(found) == 0 {
-		headings := c.Header.Cells[:c.Header.Width()]
-		hint := cmp.Or(yamlfile.DidYouMean(name.Value, headings), "available columns: "+strings.Join(headings, ", "))
-		return 0, c.d.Errorf(name, hint, "%sunknown column %s", what, yamlfile.Quote(name.Value))
-	}
-	if len(found) > 1 {
-		c.d.At(yamlfile.Warning, name, "rename one of them", "%scolumns %d and %d are both called %s; the first is used",
-			what, found[0]+1, found[1]+1, yamlfile.Quote(name.Value))
-	}
-	return found[0], true
-}
-
-const (
-	// maxRowProblems limits the rows reported for one kind of problem, because a wrong format
-	// affects every row.
-	maxRowProblems = 5
-	wholeRow       = -1
-)
-
-// report reports a problem with a cell, or with a wholeRow. The hint identifies the kind of problem.
-func (c *tableColumn) report(s yamlfile.Severity, row table.Row, column int, hint, format string, args ...any) {
-	c.problems[hint]++
-	position := fmt.Sprintf("table %s: row %d", yamlfile.Quote(c.file.Name), row.Number)
-	if column != wholeRow {
-		position += ", column " + c.Header.Cell(column)
-	}
-	message := position + ": " + fmt.Sprintf(format, args...)
-	switch count := c.problems[hint]; {
-	case count > maxRowProblems+1:
-		return
-	case count > maxRowProblems:
-		message += " (further rows with this problem are not listed)"
-	}
-	if !c.file.reported[message] {
-		c.file.reported[message] = true
-		c.d.At(s, c.at, hint, "%s", message)
-	}
-}
-
-// FinishTables checks the values in all tables against the rules that use them, and returns the
-// tables in the order of their names. uses returns how the rules use an attribute.
-func (d *Reader) FinishTables(uses func(attribute int) AttributeUses) []TableInfo {
-	var list []TableInfo
+// FinishTables checks the values in all files against the rules that use them, and makes the policy use
+// them. uses returns how the rules use an attribute.
+func (d *Reader) FinishTables(uses func(attribute int) AttributeUses) {
 	for _, name := range slices.Sorted(maps.Keys(d.tables)) {
-		t := d.tables[name]
-		if !t.used {
-			d.At(yamlfile.Warning, t.at, "plan: { table: "+name+", by: api_key, column: plan }",
+		r := d.tables[name]
+		if len(r.sources) == 0 {
+			d.At(yamlfile.Warning, r.at, "plan: { table: "+name+", by: api_key, column: plan }",
 				"table %s is not used by any attribute", yamlfile.Quote(name))
 			continue
 		}
-		for _, c := range t.columns {
-			c.checkValues(uses(c.attribute))
-			t.Rows = max(t.Rows, len(c.entries))
+		for _, s := range r.sources {
+			s.uses = uses(s.attribute)
+			r.checkSource(s)
 		}
-		if t.Rows == 0 {
-			d.At(yamlfile.Warning, t.at, "", "table %s has no rows", yamlfile.Quote(name))
+		if r.Origin != nil {
+			r.checkStorable()
+			continue
 		}
-		list = append(list, t.TableInfo)
+		v := r.finish()
+		d.TableBytes += v.Bytes
+		r.Use(v)
 	}
+}
+
+// TableInfos describes the tables that the policy uses, in the order of their names.
+func (p *Config) TableInfos() (list []TableInfo) {
+	for _, t := range p.Tables {
+		list = append(list, t.Info())
+	}
+	slices.SortFunc(list, func(a, b TableInfo) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }

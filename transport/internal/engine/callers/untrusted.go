@@ -58,9 +58,9 @@ func (l *Lookup) readsHeader(a *Attribute, test func(*request.Source) bool) bool
 
 func (l *Lookup) sourceReadsHeader(s *request.Source, test func(*request.Source) bool) bool {
 	switch s.Kind {
-	case request.FromAttribute, request.FromTable:
+	case request.FromAttribute:
 		return l.readsHeader(&l.Attributes[s.Attribute], test)
-	case request.FromExpr:
+	case request.FromExpr, request.FromTable:
 		for i := range s.Of {
 			if l.sourceReadsHeader(&s.Of[i], test) {
 				return true

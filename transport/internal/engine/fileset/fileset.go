@@ -56,7 +56,9 @@ func tablePaths(f yamlfile.File) (paths []string) {
 	}
 	names := cmp.Or(yamlfile.ValueOf(root, "tables"), none)
 	for i := 1; i < len(names.Content); i += 2 {
-		add(names.Content[i])
+		if yamlfile.Deref(names.Content[i]).Kind != yaml.MappingNode { // which names a URL
+			add(names.Content[i])
+		}
 	}
 	for _, issuer := range d.Items(yamlfile.Deref(cmp.Or(yamlfile.ValueOf(root, "jwt"), none)), "jwt") {
 		if name := yamlfile.ValueOf(issuer, "jwks_file"); name != nil {
@@ -107,5 +109,10 @@ func readFile(path string, maxBytes int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxBytes+1))
+	var text bytes.Buffer
+	if info, err := f.Stat(); err == nil { // a buffer that grows would take several times the size of a large table
+		text.Grow(int(min(max(info.Size(), 0), maxBytes)) + 2*bytes.MinRead)
+	}
+	_, err = text.ReadFrom(io.LimitReader(f, maxBytes+1))
+	return text.Bytes(), err
 }

@@ -44,7 +44,7 @@ func (s *Source) WantedScheme() string {
 	switch s.Kind {
 	case FromBearer:
 		return "Bearer"
-	case FromBasic:
+	case FromBasic, FromPassword:
 		return "Basic"
 	}
 	return s.Scheme
@@ -67,17 +67,19 @@ func credentials(lines []string, plain bool) (scheme, token string, ok bool) {
 	return scheme, token, len(lines) > 0
 }
 
-// appendUser appends the user name of the scheme Basic (RFC 7617).
-func appendUser(dst []byte, token string) ([]byte, bool) {
+// appendBasic appends the user name of the scheme Basic (RFC 7617), or for FromPassword its password.
+func appendBasic(dst []byte, token string, kind SourceKind) ([]byte, bool) {
 	from := len(dst)
 	// Node decodes - and _ as base64url, and Python skips them, so a token with either is ambiguous.
 	dst, err := base64.RawStdEncoding.AppendDecode(dst, []byte(strings.TrimRight(token, "=")))
 	if err != nil {
 		return dst[:from], false
 	}
-	if i := bytes.IndexByte(dst[from:], ':'); i >= 0 {
-		dst = dst[:from+i]
+	part, password, _ := bytes.Cut(dst[from:], []byte(":"))
+	if kind == FromPassword {
+		part = password
 	}
+	dst = append(dst[:from], part...)
 	if !utf8.Valid(dst[from:]) { // then applications read it as Latin-1
 		name := string(dst[from:])
 		dst = dst[:from]

@@ -29,6 +29,7 @@ const (
 	FromCertificate
 	FromClaim
 	FromApplication // it reads nothing: the value is in Request.Attributes, or absent
+	FromPassword    // of Basic authentication
 	// These are only in expressions.
 	FromAttribute
 	FromRequest // such as request.method
@@ -52,6 +53,7 @@ var SourceKinds = []string{
 	FromCertificate: "certificate",
 	FromClaim:       "claim",
 	FromApplication: "application",
+	FromPassword:    "basic_password",
 }
 
 // A Source is the part of a request from which a value is read.
@@ -59,19 +61,16 @@ type Source struct {
 	Kind          SourceKind
 	Name          string
 	Header        string // the canonical name of the header that has it, or ""
-	Secret        bool   // always true for FromBearer, FromCookie and a scheme
+	Secret        bool   // always true for FromBearer, FromPassword, FromCookie and a scheme
 	Lower         bool
 	Shape         *expr.Shape      // for FromJSON in an expression: what is needed of the field
 	Scheme        string           // for FromHeader: only what follows this scheme counts; "": the whole header
 	PrefixLengths PrefixLengths    // for FromIP
 	Expr          *expr.Expression // for FromExpr
-	Of            []Source         // what the expression reads, in the order of its inputs
-	// Attribute is the index of the attribute that FromAttribute reads, or by which FromTable finds
-	// the caller's row.
-	Attribute int
-	Rows      map[string]string // of the table: the value for each caller
-	Index     *RowIndex         // of the table
-	Claim     int               // for FromClaim: its index among the claims that the policy reads
+	Of            []Source         // what the expression reads, in the order of its inputs; for FromTable, the parts of the key
+	Attribute     int              // for FromAttribute: its index
+	Table, Column int              // for FromTable: its index among the policy's tables, and that of the source among the table's
+	Claim         int              // for FromClaim: its index among the claims that the policy reads
 	// AlternateFormats are the attribute's sources that parse the body in the other format: forms
 	// for FromJSON, and JSON for FromForm.
 	AlternateFormats []Source
@@ -81,7 +80,7 @@ type Source struct {
 // header name.
 func (s *Source) FindHeader() bool {
 	switch s.Kind {
-	case FromHeader, FromBearer, FromBasic:
+	case FromHeader, FromBearer, FromBasic, FromPassword:
 		s.Name = pattern.CanonicalHeader(s.Name)
 		s.Header = s.Name
 		return true
@@ -213,7 +212,7 @@ func (q *Reader) Each(s *Source, f func(read func(dst []byte) ([]byte, bool)) bo
 			return false
 		}
 		text = string(q.body.form())
-	case FromHeader, FromBearer, FromBasic, FromCookie:
+	case FromHeader, FromBearer, FromBasic, FromPassword, FromCookie:
 		text = ""
 		for _, line := range q.header(s.Header) {
 			if s.isIn(line) && !f(func(dst []byte) ([]byte, bool) { return s.appendHeader(dst, []string{line}) }) {
@@ -238,8 +237,8 @@ func (s *Source) appendHeader(dst []byte, lines []string) ([]byte, bool) {
 	switch {
 	case !ok || (wanted != "" && (token == "" || !strings.EqualFold(scheme, wanted))):
 		return dst, false
-	case s.Kind == FromBasic:
-		return appendUser(dst, token)
+	case s.Kind == FromBasic || s.Kind == FromPassword:
+		return appendBasic(dst, token, s.Kind)
 	case wanted == "" && scheme != "": // canonicalize `tOKEN   abc` to `Token abc`
 		dst = append(append(dst, canonicalScheme(scheme)...), ' ')
 	}

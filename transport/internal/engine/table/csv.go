@@ -11,28 +11,32 @@ import (
 // comments and blank rows, and it either refuses ="00123" or, with LazyQuotes, lets an unclosed
 // quote swallow the rest of the file.
 
-// split returns at most limit rows. After an error, it returns the rows before it.
-func split(text string, separator byte, limit int) ([]Row, error) {
-	rows := make([]Row, 0, min(limit, countLines(text), MaxRows+1))
-	for number := 1; text != "" && len(rows) < limit; number++ {
-		row := Row{Number: number, Comment: isComment(text, separator)}
-		var err error
+// scan calls yield for each row that is not blank, until that returns false. The Cells of a row are valid
+// until the next one.
+func scan(text string, separator byte, yield func(Row) bool) error {
+	var row Row
+	for row.Number = 1; text != ""; row.Number++ {
+		row.Comment = isComment(text, separator)
 		if row.Comment { // it ends with its line, whatever quotes it has
-			line := text[:indexOrEnd(text, "\r\n")]
-			row.Cells, _, _ = cutRecord(line, separator)
+			line := text[:endOfCell(text, '\n')]
+			row.Cells, _, _ = cutRecord(row.Cells[:0], line, separator)
 			text = skipLineEnd(text[len(line):])
 		} else {
-			row.Cells, text, err = cutRecord(text, separator)
+			var err error
+			row.Cells, text, err = cutRecord(row.Cells[:0], text, separator)
 			if err != nil {
-				return rows, fmt.Errorf("row %d, column %d: %w", number, len(row.Cells)+1, err)
+				return fmt.Errorf("row %d, column %d: %w", row.Number, len(row.Cells)+1, err)
 			}
 		}
-		if row.Width() > 0 {
-			rows = append(rows, row)
+		if row.Width() > 0 && !yield(row) {
+			break
 		}
 	}
-	return rows, nil
+	return nil
 }
+
+// maxColumns bounds the memory for one row.
+const maxColumns = 1 << 19
 
 // numberedName matches the beginning of a name such as "#1 Plumbing".
 var numberedName = regexp.MustCompile(`^#\d+ \pL`)
@@ -43,15 +47,15 @@ func isComment(text string, separator byte) bool {
 	if text[0] != '#' {
 		return false
 	}
-	line := text[:indexOrEnd(text, "\r\n")]
+	line := text[:endOfCell(text, '\n')]
 	first, _, more := strings.Cut(line, string(separator))
 	isCell := numberedName.MatchString(first) || IsFormulaError(first)
 	return !more || !isCell
 }
 
-// cutRecord returns the cells of the first record, and the text after it.
-func cutRecord(text string, separator byte) (cells []string, rest string, err error) {
-	for {
+// cutRecord appends the cells of the first record, and returns the text after it.
+func cutRecord(cells []string, text string, separator byte) (_ []string, rest string, err error) {
+	for len(cells) < maxColumns {
 		var cell string
 		cell, text, err = cutCell(text, separator)
 		if err != nil {
@@ -63,18 +67,18 @@ func cutRecord(text string, separator byte) (cells []string, rest string, err er
 		}
 		text = text[1:]
 	}
+	return cells, "", errors.New("the row has too many cells")
 }
 
 // cutCell returns the first cell, and the text from the separator or line end after it.
 func cutCell(text string, separator byte) (cell, rest string, err error) {
-	ends := string(separator) + "\r\n"
 	blanks := " \t"
 	if separator == '\t' {
 		blanks = " "
 	}
 	inside, quoted := strings.CutPrefix(strings.TrimLeft(text, blanks), `"`)
 	if !quoted {
-		end := indexOrEnd(text, ends)
+		end := endOfCell(text, separator)
 		return text[:end], text[end:], nil
 	}
 	end := closingQuote(inside)
@@ -82,10 +86,14 @@ func cutCell(text string, separator byte) (cell, rest string, err error) {
 		return "", "", errors.New(`the cell opens a quote that is never closed: write a literal quote as "" inside quotes`)
 	}
 	rest = strings.TrimLeft(inside[end+1:], blanks)
-	if indexOrEnd(rest, ends) > 0 {
+	if endOfCell(rest, separator) > 0 {
 		return "", "", errors.New(`text follows the closing quote of the cell: write a literal quote as "" inside quotes`)
 	}
-	return unescape.Replace(inside[:end]), rest, nil
+	cell = inside[:end]
+	if strings.ContainsAny(cell, "\"\r") {
+		cell = unescape.Replace(cell)
+	}
+	return cell, rest, nil
 }
 
 var unescape = strings.NewReplacer(`""`, `"`, "\r\n", "\n")
@@ -117,9 +125,12 @@ func skipLineEnd(text string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(text, "\r"), "\n")
 }
 
-func indexOrEnd(text, chars string) int {
-	if i := strings.IndexAny(text, chars); i >= 0 {
-		return i
+// endOfCell returns the index of the first separator or line end, or the length of the text.
+func endOfCell(text string, separator byte) int {
+	for i := range len(text) {
+		if c := text[i]; c == separator || c == '\n' || c == '\r' {
+			return i
+		}
 	}
 	return len(text)
 }

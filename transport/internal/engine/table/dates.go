@@ -2,6 +2,7 @@ package table
 
 import (
 	"errors"
+	"iter"
 	"regexp"
 	"strconv"
 	"strings"
@@ -56,11 +57,11 @@ func monthNamed(name string) int {
 // Dates reads the cells of one column, which all have the day and the month in the same order.
 type Dates struct{ hasDayFirst, hasMonthFirst, hasYearLast bool }
 
-// Dates learns the order of a column from all of its cells.
-func (t *Table) Dates(column int) (d Dates) {
-	for _, row := range t.Rows {
-		text, _ := cutClock(row.Cell(column))
-		if m := yearLast.FindStringSubmatch(text); m != nil && !row.Comment {
+// DatesOf learns the order of a column from all of its cells.
+func DatesOf(cells iter.Seq[string]) (d Dates) {
+	for cell := range cells {
+		text, _ := cutClock(cell)
+		if m := yearLast.FindStringSubmatch(text); m != nil {
 			d.hasYearLast = d.hasYearLast || len(m[1]) == 1 || number(m[3]) > 12 || number(m[4]) > 31
 			d.hasDayFirst = d.hasDayFirst || (number(m[1]) > 12 && number(m[3]) <= 12)
 			d.hasMonthFirst = d.hasMonthFirst || (number(m[3]) > 12 && number(m[1]) <= 12)

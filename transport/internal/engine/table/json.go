@@ -1,12 +1,12 @@
 package table
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"iter"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/valyala/fastjson"
@@ -22,120 +22,107 @@ import (
 //	{"user": "ann", "plan": "pro"}              one object on each line
 
 // maxCells bounds a table of objects, in which every row has the fields of all others.
-const maxCells = 8 << 20
+const maxCells = 32 << 20
 
-var errShape = errors.New(`expected a list of objects such as {"api_key": "…", "plan": "pro"}, or a list of rows such as [api_key, plan]; ` +
-	"to convert a map, use jq to_entries")
+var errShape = errors.New(`expected a list of objects such as {"api_key": "…", "plan": "pro"}, a list of rows such as [api_key, plan], ` +
+	"or a map from keys to objects that have the column")
 
-// splitJSON returns the top-level values of a text. ok is false if it is not JSON.
-func splitJSON(text string) (values []json.RawMessage, ok bool) {
-	for in := json.NewDecoder(strings.NewReader(text)); ; {
-		var value json.RawMessage
-		if err := in.Decode(&value); err != nil {
-			return values, errors.Is(err, io.EOF)
-		}
-		if value[0] != '[' && value[0] != '{' {
-			return nil, false
-		}
-		values = append(values, value)
-	}
+func tooManyFields(rows int) error {
+	return fmt.Errorf("the objects have more than %d different fields: remove those that the policy does not use", maxCells/rows)
 }
 
 // An innerList is a list of objects inside an object.
 type innerList struct {
-	path    string // as jq writes it
-	records []json.RawMessage
+	path string // as jq writes it
+	list json.RawMessage
 }
 
-func itemsOf(list json.RawMessage) (items []json.RawMessage) {
-	_ = json.Unmarshal(list, &items) // it is valid
-	return items
-}
-
-// listsIn returns the lists of objects in a value.
+// listsIn returns the first two lists of objects in a value.
 func listsIn(value json.RawMessage, path string, depth int) (lists []innerList) {
 	const maxDepth = 4
-	if value[0] == '[' {
-		if items := itemsOf(value); len(items) > 0 && items[0][0] == '{' {
-			return []innerList{{yamlfile.Printable(path), items}}
-		}
+	if value[0] == '[' && firstKind(value) == '{' {
+		return []innerList{{yamlfile.Printable(path), value}}
 	}
 	if value[0] != '{' || depth == maxDepth {
 		return nil
 	}
-	in := json.NewDecoder(bytes.NewReader(value))
-	for _, _ = in.Token(); in.More(); {
-		var field json.RawMessage
-		name, _ := in.Token()
-		_ = in.Decode(&field)
-		lists = append(lists, listsIn(field, fmt.Sprintf("%s.%.64s", path, name), depth+1)...)
+	for name, field := range fieldsOf(value) {
+		if len(lists) < 2 && (field[0] == '[' || field[0] == '{') {
+			lists = append(lists, listsIn(field, fmt.Sprintf("%s.%.64s", path, name), depth+1)...)
+		}
 	}
 	return lists
 }
 
 // records returns the values that become rows.
-func (f *File) records() (records []json.RawMessage, err error) {
+func (f *File) records() (iter.Seq[json.RawMessage], error) {
 	if only := f.json[0]; len(f.json) == 1 && only[0] == '{' && !f.hasLines {
 		switch lists := listsIn(only, "", 0); len(lists) {
 		case 0:
 			return nil, errShape
 		case 1:
-			return lists[0].records, nil
+			return itemsOf(lists[0].list), nil
 		default: // one of them may have the cancelled customers
 			return nil, fmt.Errorf("the file has several lists, such as %s and %s: keep one, for example with jq '%[1]s'", lists[0].path, lists[1].path)
 		}
 	}
-	for _, value := range f.json {
-		if value[0] == '[' {
-			if items := itemsOf(value); len(f.json) == 1 || len(items) == 0 || items[0][0] == '{' || items[0][0] == '[' {
-				records = append(records, items...)
-				continue
+	return func(yield func(json.RawMessage) bool) {
+		for _, value := range f.json {
+			records := slices.Values([]json.RawMessage{value})
+			if value[0] == '[' && (len(f.json) == 1 || slices.Contains([]byte{0, '{', '['}, firstKind(value))) {
+				records = itemsOf(value)
+			}
+			for record := range records {
+				if !yield(record) {
+					return
+				}
 			}
 		}
-		records = append(records, value)
-	}
-	return records, nil
+	}, nil
 }
 
-// jsonRows returns the header and the rows. It parses one record at a time, which needs a fraction
-// of the memory of a tree.
-func (f *File) jsonRows() ([]Row, error) {
+// readJSONRows reads the rows and the names of their fields. It parses one record at a time, which needs a
+// fraction of the memory of a tree.
+func (f *File) readJSONRows() error {
 	records, err := f.records()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	o := objects{columns: map[string]int{}}
 	var parser fastjson.Parser
-	rows := make([]Row, 1, len(records)+1) // the first is for the header of objects
-	for i, record := range records {
+	var row Row
+	f.jsonRows.text.Grow(len(f.text))
+	for record := range records {
+		row.Number, row.Cells = row.Number+1, row.Cells[:0]
 		value, err := parser.ParseBytes(record)
 		if err != nil {
-			return nil, fmt.Errorf("row %d is nested too deeply", i+1)
+			return fmt.Errorf("row %d is nested too deeply", row.Number)
 		}
-		row := Row{Number: i + 1}
 		switch {
 		case value.Type() == fastjson.TypeNull:
-		case value.Type() == fastjson.TypeObject && (len(rows) == 1 || len(o.names) > 0):
-			row.Cells = o.appendFields(nil, "", value)
+		case value.Type() == fastjson.TypeObject && (f.jsonRows.count == 0 || len(o.names) > 0):
+			row.Cells = o.appendFields(row.Cells, "", value)
 		case value.Type() == fastjson.TypeArray && len(o.names) == 0:
 			for _, cell := range value.GetArray() {
 				row.Cells = append(row.Cells, cellOf(cell))
 			}
 		default:
-			return nil, fmt.Errorf("row %d: %w", i+1, errShape)
+			return fmt.Errorf("row %d: %w", row.Number, errShape)
 		}
-		if len(o.names)*len(records) > maxCells {
-			return nil, fmt.Errorf("the objects have more than %d different fields: remove those that the policy does not use", maxCells/len(records))
+		if len(o.names)*row.Number > maxCells {
+			return tooManyFields(row.Number)
 		}
-		if row.Width() > 0 {
-			rows = append(rows, row)
+		if row.Width() == 0 {
+			continue
 		}
+		// A row takes no more than its text, except for the fields that it omits.
+		if err := f.budget.Take(2 * max(len(row.Cells)-len(record), 0)); err != nil {
+			return err
+		}
+		f.jsonRows.add(row)
 	}
-	if len(o.names) == 0 {
-		return rows[1:], nil
-	}
-	f.hasHeader, rows[0].Cells = true, o.names
-	return rows, nil
+	f.fieldNames = o.names
+	return nil
 }
 
 // objects gives each field a column, in the order in which the fields first appear.
@@ -166,12 +153,18 @@ func (o *objects) appendFields(cells []string, prefix string, object *fastjson.V
 		if column >= len(cells) {
 			cells = append(cells, make([]string, len(o.names)-len(cells))...)
 		}
-		cells[column] = cellOf(value)
-		if value.Type() == fastjson.TypeNumber && threeDecimals.MatchString(cells[column]) {
-			cells[column] += "0"
-		}
+		cells[column] = fieldOf(value)
 	})
 	return cells
+}
+
+// fieldOf is cellOf for the field of an object, whose numbers are never formatted.
+func fieldOf(value *fastjson.Value) string {
+	cell := cellOf(value)
+	if value.Type() == fastjson.TypeNumber && threeDecimals.MatchString(cell) {
+		return cell + "0"
+	}
+	return cell
 }
 
 // cellOf returns a value as YAML would read it: a number or a boolean keeps its text.

@@ -25,6 +25,10 @@ type networkFinder struct {
 	in     *json.Decoder
 	wanted func(text string) bool // it is a network, or is meant to be one
 	found  []string
+	// column is the folded name of the field whose value the networks get, or "". values is parallel to found.
+	column string
+	values []string
+	budget *Budget
 	doubt  string // the first place where single addresses may stand for more
 	err    error
 }
@@ -35,16 +39,25 @@ type member struct {
 	address    netip.Addr // invalid unless text is a single address
 }
 
-// jsonNetworks returns a row for each network. doubt is a warning, or "".
-func (f *File) jsonNetworks(wanted func(string) bool) (rows []Row, doubt string, err error) {
-	finder := networkFinder{wanted: wanted}
+// jsonNetworks returns a row for each network, with the value of a field of the nearest object around it.
+// column names that field, or is "". doubt is a warning, or "".
+func (f *File) jsonNetworks(column string, wanted func(string) bool) (rows *packedRows, doubt string, err error) {
+	finder := networkFinder{wanted: wanted, column: Fold(column), budget: f.budget}
 	for _, value := range f.json {
 		finder.in = json.NewDecoder(bytes.NewReader(value))
 		finder.in.UseNumber()
 		finder.keep(finder.value("", len(f.json) > 1))
 	}
+	rows = new(packedRows)
 	for i, network := range finder.found {
-		rows = append(rows, Row{Number: i + 1, Cells: []string{network}})
+		cells := []string{network, finder.values[i]}
+		if column == "" {
+			cells = cells[:1]
+		}
+		rows.add(Row{Number: i + 1, Cells: cells})
+	}
+	if column != "" && !slices.ContainsFunc(finder.values, func(value string) bool { return value != "" }) {
+		rows = new(packedRows)
 	}
 	return rows, finder.doubt, finder.err
 }
@@ -86,6 +99,7 @@ func (n *networkFinder) list(mayBeRange bool) {
 // object reads the rest of an object. One such as "start": {"ip": …} passes its address on.
 func (n *networkFinder) object(name string) []member {
 	var members []member
+	first := len(n.found)
 	for n.in.More() {
 		token, _ := n.in.Token()
 		key, _ := token.(string)
@@ -97,6 +111,9 @@ func (n *networkFinder) object(name string) []member {
 		}
 	}
 	_, _ = n.in.Token()
+	if i := slices.IndexFunc(members, func(m member) bool { return n.column != "" && Fold(m.name) == n.column }); i >= 0 {
+		defer n.label(first, members[i].text)
+	}
 	members = n.takeMask(n.takeRanges(members))
 	addresses := slices.DeleteFunc(slices.Clone(members), func(m member) bool { return !m.address.IsValid() })
 	if role, _ := roleOf(name); len(addresses) == 1 && role != noRole {
@@ -113,6 +130,13 @@ func (n *networkFinder) object(name string) []member {
 	return nil
 }
 
+// label gives a value to the networks from index first on, unless an inner object has given them one.
+func (n *networkFinder) label(first int, value string) {
+	for i := first; i < len(n.values); i++ {
+		n.values[i] = cmp.Or(n.values[i], value)
+	}
+}
+
 func (n *networkFinder) keep(members []member) {
 	for _, m := range members {
 		if m.text != "" && n.wanted(m.text) {
@@ -123,10 +147,13 @@ func (n *networkFinder) keep(members []member) {
 
 // add stops after MaxRows, because a short file can have long ranges.
 func (n *networkFinder) add(network string) {
-	if len(n.found) < MaxRows {
-		n.found = append(n.found, network)
-	} else if n.err == nil {
+	switch {
+	case n.err != nil:
+	case len(n.found) == MaxRows:
 		n.err = fmt.Errorf("the file has more than %d addresses and networks, which is the maximum", MaxRows)
+	default:
+		n.found, n.values = append(n.found, network), append(n.values, "")
+		n.err = n.budget.Take(lineBytes + 2*len(network))
 	}
 }
 
@@ -162,34 +189,15 @@ func (n *networkFinder) takeRanges(members []member) []member {
 	return members
 }
 
-// addRange adds the fewest networks that have exactly the addresses from first to last.
 func (n *networkFinder) addRange(first, last netip.Addr) {
-	first, last = first.Unmap().WithZone(""), last.Unmap().WithZone("")
-	if first.BitLen() != last.BitLen() || last.Less(first) {
-		n.err = fmt.Errorf("%s to %s is not a range of addresses", first, last)
+	if n.err != nil {
 		return
 	}
-	for first.IsValid() && !last.Less(first) && n.err == nil {
-		network := netip.PrefixFrom(first, first.BitLen())
-		for network.Bits() > 0 {
-			wider := netip.PrefixFrom(first, network.Bits()-1)
-			if wider != wider.Masked() || last.Less(lastOf(wider)) {
-				break
-			}
-			network = wider
-		}
+	var blocks []netip.Prefix
+	blocks, n.err = Blocks(first, last)
+	for _, network := range blocks {
 		n.add(network.String())
-		first = lastOf(network).Next()
 	}
-}
-
-func lastOf(network netip.Prefix) netip.Addr {
-	octets := network.Addr().AsSlice()
-	for bit := network.Bits(); bit < 8*len(octets); bit++ {
-		octets[bit/8] |= 0x80 >> (bit % 8)
-	}
-	last, _ := netip.AddrFromSlice(octets)
-	return last
 }
 
 // takeMask adds the network of an object with one address and its mask, and returns the other members.
@@ -295,7 +303,7 @@ func (t *Table) NetworkColumn(key int) string {
 		if column == key || (role != rangeEnd && !maskName.MatchString(Fold(name))) {
 			continue
 		}
-		for _, row := range t.Rows {
+		for row := range t.Rows() {
 			m := member{name: name, text: row.Cell(column)}
 			m.address, _ = netip.ParseAddr(m.text)
 			extends := prefixLength(m) >= 0 || (role == rangeEnd && m.address.IsValid())

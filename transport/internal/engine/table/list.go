@@ -1,8 +1,6 @@
 package table
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
@@ -17,13 +15,12 @@ import (
 // line without exactly one becomes a row as it is, for the caller to report.
 func (f *File) Networks(name string, isNetwork func(cell string) bool) (*Table, error) {
 	if f.json != nil {
-		rows, doubt, err := f.jsonNetworks(func(s string) bool { return isNetwork(s) || looksLikeAddress.MatchString(s) })
-		if err != nil {
-			return nil, err
-		}
-		return &Table{Header: Row{Cells: []string{name}}, Rows: rows, Separator: f.separators[0], Doubt: doubt}, nil
+		return f.LabeledNetworks(name, "", isNetwork)
 	}
-	var rows []Row
+	if err := f.budget.Take(2*len(f.text) + lineBytes*countLines(f.text)); err != nil {
+		return nil, err
+	}
+	var rows packedRows
 	lines := splitLines(f.text)
 	hasHeading, doubt := false, ""
 	for i, line := range lines {
@@ -33,7 +30,7 @@ func (f *File) Networks(name string, isNetwork func(cell string) bool) (*Table, 
 		switch {
 		case len(words) == 0:
 			continue
-		case len(found) == 0 && len(rows) == 0 && !hasHeading && !looksLikeAddress.MatchString(line):
+		case len(found) == 0 && rows.count == 0 && !hasHeading && !looksLikeAddress.MatchString(line):
 			hasHeading = true
 			if i := slices.IndexFunc(words, namesExtent); i > 0 {
 				doubt = fmt.Sprintf("the column %.64q is ignored, so each row matches only one address", words[i])
@@ -46,10 +43,28 @@ func (f *File) Networks(name string, isNetwork func(cell string) bool) (*Table, 
 			doubt = fmt.Sprintf("%.80s is not read as a range or a network", line)
 		}
 		for _, network := range found {
-			rows = append(rows, Row{Number: i + 1, Cells: []string{network}})
+			rows.add(Row{Number: i + 1, Cells: []string{network}})
 		}
 	}
-	list, err := f.list(name, rows)
+	list, err := rows.table(f.separators[0], name)
+	if err == nil {
+		list.Doubt = doubt
+	}
+	return list, err
+}
+
+// LabeledNetworks is Networks for JSON and YAML. Unless column is "", the table has a second column with
+// that field of the object around each network, and no rows if no object has the field.
+func (f *File) LabeledNetworks(name, column string, isNetwork func(cell string) bool) (*Table, error) {
+	rows, doubt, err := f.jsonNetworks(column, func(s string) bool { return isNetwork(s) || looksLikeAddress.MatchString(s) })
+	if err != nil {
+		return nil, err
+	}
+	headings := []string{name}
+	if column != "" {
+		headings = append(headings, column)
+	}
+	list, err := rows.table(0, headings...)
 	if err == nil {
 		list.Doubt = doubt
 	}
@@ -81,45 +96,55 @@ func (f *File) IsJSON() bool { return f.json != nil }
 // that name. It returns nil if the file has another shape.
 func (f *File) Keys(name string) (*Table, error) {
 	if f.json != nil {
-		isNested := func(item json.RawMessage) bool { return item[0] == '[' || item[0] == '{' }
-		if len(f.json) > 1 || f.json[0][0] != '[' || slices.ContainsFunc(itemsOf(f.json[0]), isNested) {
-			return nil, nil
-		}
-		return f.list(name, f.jsonStrings())
+		return f.jsonKeys(name)
+	}
+	if err := f.budget.Take(3*len(f.text) + lineBytes*countLines(f.text)); err != nil {
+		return nil, err
 	}
 	lines := splitLines(f.text)
 	for i, line := range lines {
-		lines[i] = keyComment.ReplaceAllString(line, "$1")
-	}
-	rows, err := split(strings.Join(lines, "\n"), ',', len(f.text))
-	hasColumns := func(r Row) bool { return !r.Comment && (r.Width() > 1 || strings.ContainsAny(r.Cell(0), ";\t")) }
-	if err != nil || slices.ContainsFunc(rows, hasColumns) {
-		return nil, err
-	}
-	return f.list(name, rows)
-}
-
-// jsonStrings returns a row for each string or number.
-func (f *File) jsonStrings() (rows []Row) {
-	for _, value := range f.json {
-		in := json.NewDecoder(bytes.NewReader(value))
-		in.UseNumber()
-		for token, err := in.Token(); err == nil; token, err = in.Token() {
-			text, _ := token.(string)
-			if number, ok := token.(json.Number); ok {
-				text = string(number)
-			}
-			if text = trim(text); text != "" {
-				rows = append(rows, Row{Number: len(rows) + 1, Cells: []string{text}})
-			}
+		if strings.Contains(line, "#") {
+			lines[i] = keyComment.ReplaceAllString(line, "$1")
 		}
 	}
-	return rows
+	text := strings.Join(lines, "\n")
+	list := &Table{Header: Row{Cells: []string{name}}, Separator: f.separators[0]}
+	var err error
+	list.all = func(yield func(Row) bool) { err = scan(text, ',', yield) }
+	hasColumns := false
+	for row := range list.Rows() {
+		list.Count++
+		hasColumns = hasColumns || (!row.Comment && (row.Width() > 1 || strings.ContainsAny(row.Cell(0), ";\t")))
+	}
+	switch {
+	case err != nil || hasColumns:
+		return nil, err
+	case list.Count > MaxRows:
+		return nil, tooManyRows(list.Count)
+	}
+	return list, nil
 }
 
-func (f *File) list(name string, rows []Row) (*Table, error) {
-	if len(rows) > MaxRows {
-		return nil, fmt.Errorf("the file has %d rows; the maximum is %d", len(rows), MaxRows)
+// jsonKeys is Keys for a list of strings and numbers.
+func (f *File) jsonKeys(name string) (*Table, error) {
+	if len(f.json) > 1 || f.json[0][0] != '[' {
+		return nil, nil
 	}
-	return &Table{Header: Row{Cells: []string{name}}, Rows: rows, Separator: f.separators[0]}, nil
+	var rows packedRows
+	for item := range itemsOf(f.json[0]) {
+		var text string
+		switch item[0] {
+		case '[', '{':
+			return nil, nil
+		case 't', 'f', 'n': // true, false and null
+		case '"':
+			text = trim(unquote(item))
+		default:
+			text = string(item)
+		}
+		if text != "" {
+			rows.add(Row{Number: rows.count + 1, Cells: []string{text}})
+		}
+	}
+	return rows.table(0, name)
 }

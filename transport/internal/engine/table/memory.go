@@ -28,9 +28,16 @@ func (b *Budget) Take(bytes int) error {
 	return nil
 }
 
+// Release returns bytes that are no longer in use.
+func (b *Budget) Release(bytes int) {
+	if b != nil {
+		b.Used = max(b.Used-int64(bytes), 0)
+	}
+}
+
 // What the parsers allocate, in bytes.
 const (
-	rowBytes  = 40
+	lineBytes = 60 // of a list
 	cellBytes = 24
 	nodeBytes = 400 // of YAML
 )
@@ -45,15 +52,16 @@ func YAMLBytes(text string) int {
 }
 
 func jsonBytes(text string) int {
-	return 3*len(text) + 2*rowBytes*(strings.Count(text, "[")+strings.Count(text, "{")) + cellBytes*strings.Count(text, ",")
+	return len(text) + cellBytes*(strings.Count(text, "[")+strings.Count(text, "{"))
 }
 
+// csvBytes estimates the memory for the widest row that a text can have.
 func csvBytes(text string, separators []byte) int {
 	cells := 0
 	for _, separator := range separators {
 		cells = max(cells, strings.Count(text, string(separator)))
 	}
-	return countLines(text)*(rowBytes+cellBytes) + cells*cellBytes
+	return cellBytes * min(cells, maxColumns)
 }
 
 func countLines(text string) int {

@@ -2,6 +2,7 @@ package table
 
 import (
 	"errors"
+	"iter"
 	"regexp"
 	"strings"
 
@@ -49,13 +50,9 @@ type Numbers struct {
 }
 
 // Numbers learns the notation of a column from all of its cells.
-func (t *Table) Numbers(column int) Numbers {
+func (t *Table) Numbers(cells iter.Seq[string]) Numbers {
 	n := Numbers{separator: t.Separator}
-	for _, row := range t.Rows {
-		cell := row.Cell(column)
-		if row.Comment || cell == "" {
-			continue
-		}
+	for cell := range cells {
 		if isDigits(cell) {
 			n.hasInteger = true
 			continue

@@ -8,12 +8,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+	"unsafe"
 
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/unicode/norm"
@@ -22,8 +24,8 @@ import (
 )
 
 const (
-	MaxRows  = 100_000
-	MaxBytes = 16 << 20
+	MaxRows  = 1_000_000
+	MaxBytes = 128 << 20
 
 	// maxPreamble is how many titles and comments may precede the header row.
 	maxPreamble = 1000
@@ -36,13 +38,14 @@ type File struct {
 	GuessedEncoding bool
 
 	text       string
-	separators []byte         // the candidates; 0 stands for YAML
-	rows       map[byte][]Row // the whole file, for each separator that was chosen
+	separators []byte // the candidates; 0 stands for JSON and YAML
+	budget     *Budget
 
-	json      []json.RawMessage // the top-level values of JSON or YAML; nil for CSV
-	hasLines  bool              // the file's name says that each of them is a row
-	hasHeader bool              // the first row has the names of the fields of objects
-	shapeErr  error             // why the values are no table; they may still be a list
+	json       []json.RawMessage // the top-level values of JSON or YAML; nil for CSV
+	hasLines   bool              // the file's name says that each of them is a row
+	jsonRows   packedRows
+	fieldNames []string // the header, if jsonRows come from objects
+	shapeErr   error    // why the values are no table; they may still be a list or a map
 }
 
 // A Row is one record of a file. Blank records are left out.
@@ -72,12 +75,14 @@ func (r Row) Width() int {
 // A Table is the header row of a file and the rows below it.
 type Table struct {
 	Header    Row
-	Rows      []Row
+	Count     int  // the number of Rows, including comments
 	Separator byte // 0 for YAML and JSON
 	// Doubt says where a list of networks may have been misread, or is empty.
 	Doubt string
 
-	titles []Row // above the header
+	all           iter.Seq[Row] // the first `skipped` of them are the titles and the header
+	skipped       int
+	hasBareValues bool // it is a map from keys to values that have no name
 }
 
 // Text converts a table to UTF-8. It reads UTF-16, and takes every byte that is not valid UTF-8
@@ -87,22 +92,27 @@ func Text(src []byte) (text string, guessed bool) {
 	if utf8.Valid(src) {
 		return string(src), false
 	}
-	var b strings.Builder
+	return string(fromWindows1252(src)), true
+}
+
+// fromWindows1252 converts the bytes that are not valid UTF-8.
+func fromWindows1252(src []byte) []byte {
+	text := make([]byte, 0, len(src))
 	for len(src) > 0 {
 		r, size := utf8.DecodeRune(src)
 		if r == utf8.RuneError && size == 1 {
 			r = charmap.Windows1252.DecodeByte(src[0])
 		}
-		b.WriteRune(r)
+		text = utf8.AppendRune(text, r)
 		src = src[size:]
 	}
-	return b.String(), true
+	return text
 }
 
 // separatorLine is Excel's way to declare the separator.
 var separatorLine = regexp.MustCompile(`^"?(?i:sep)=([[:punct:]\t])"?[,;\t]*[\r\n]`)
 
-// Open decodes a file. JSON is recognized by its content, and YAML by the extension of name.
+// Open decodes a file, and refers to src while the File is in use. JSON is recognized by its content, and YAML by the extension of name.
 func Open(name string, src []byte, budget *Budget) (*File, error) {
 	if len(src) > MaxBytes { // only its beginning was read
 		return nil, fmt.Errorf("the file is larger than %d MiB: remove the columns that the policy does not use", MaxBytes>>20)
@@ -110,11 +120,18 @@ func Open(name string, src []byte, budget *Budget) (*File, error) {
 	if bytes.HasPrefix(src, []byte("PK\x03\x04")) || bytes.HasPrefix(src, []byte("\xd0\xcf\x11\xe0")) {
 		return nil, errors.New("the file is a workbook: export the sheet as CSV")
 	}
-	if err := budget.Take(2 * len(src)); err != nil { // the file, and its text
+	if err := budget.Take(len(src)); err != nil {
 		return nil, err
 	}
-	f := &File{separators: []byte(",;\t|"), rows: map[byte][]Row{}}
-	f.text, f.GuessedEncoding = Text(src)
+	f := &File{separators: []byte(",;\t|"), budget: budget}
+	src = yamlfile.UTF8(src)
+	if !utf8.Valid(src) {
+		if err := budget.Take(2 * len(src)); err != nil {
+			return nil, err
+		}
+		src, f.GuessedEncoding = fromWindows1252(src), true
+	}
+	f.text = unsafe.String(unsafe.SliceData(src), len(src)) // a copy could take 128 MiB
 	if trim(f.text) == "" {
 		return nil, errors.New("the file is empty: the first row must contain the column names")
 	}
@@ -122,7 +139,7 @@ func Open(name string, src []byte, budget *Budget) (*File, error) {
 	f.hasLines = extension == ".jsonl" || extension == ".ndjson"
 	isStructured := f.hasLines || slices.Contains([]string{".yaml", ".yml", ".json"}, extension)
 	if isStructured || strings.ContainsAny(trim(f.text)[:1], "[{") {
-		if err := f.readStructured(isStructured, budget); err != nil || f.json != nil {
+		if err := f.readStructured(src, isStructured); err != nil || f.json != nil {
 			return f, err
 		}
 	}
@@ -133,32 +150,33 @@ func Open(name string, src []byte, budget *Budget) (*File, error) {
 }
 
 // readStructured reads the text if it is JSON, and otherwise as YAML if orYAML is set.
-func (f *File) readStructured(orYAML bool, budget *Budget) error {
-	if err := budget.Take(jsonBytes(f.text)); err != nil {
+func (f *File) readStructured(src []byte, orYAML bool) error {
+	if err := f.budget.Take(jsonBytes(f.text)); err != nil {
 		return err
 	}
-	values, isJSON := splitJSON(f.text)
+	values, isJSON := splitJSON(src)
 	if !isJSON && !orYAML {
 		return nil
 	}
 	if !isJSON {
 		var err error
-		if values, err = yamlAsJSON(f.text, budget); err != nil {
+		values, err = yamlAsJSON(f.text, f.budget)
+		if err != nil {
 			return err
 		}
 	}
 	f.json, f.separators = values, []byte{0}
-	f.rows[0], f.shapeErr = f.jsonRows()
-	if !f.hasHeader {
-		return nil
-	}
-	rows := f.rows[0]
-	width := len(rows[0].Cells)
-	if err := budget.Take(max(cellBytes*(width*len(rows)-strings.Count(f.text, ",")), 0)); err != nil {
-		return err
-	}
-	for i := range rows { // an object may omit fields
-		rows[i].Cells = append(rows[i].Cells, make([]string, width-len(rows[i].Cells))...)
+	f.shapeErr = f.readJSONRows()
+	return nil
+}
+
+// scan is like the function of that name, for any format.
+func (f *File) scan(separator byte, yield func(Row) bool) error {
+	switch {
+	case separator != 0:
+		return scan(f.text, separator, yield)
+	case f.fieldNames == nil || yield(Row{Cells: f.fieldNames}):
+		f.jsonRows.padded(len(f.fieldNames))(yield) // an object may omit fields
 	}
 	return nil
 }
@@ -169,52 +187,52 @@ func (f *File) Table(columns ...string) (*Table, error) {
 	if f.shapeErr != nil {
 		return nil, f.shapeErr
 	}
-	best := header{score: -1}
-	for _, separator := range f.separators {
-		rows, known := f.rows[separator]
-		if !known {
-			rows, _ = split(f.text, separator, maxPreamble) // a wrong separator may cause errors
-		}
-		if f.hasHeader {
-			rows = rows[:1]
-		}
-		for i, row := range rows[:min(len(rows), maxPreamble)] {
-			if h := (header{separator, i, row, score(row, columns)}); h.beats(best) {
-				best = h
-			}
-		}
-	}
+	best := f.findHeader(columns)
 	if best.score <= 1 && len(f.json) > 1 && f.json[0][0] == '{' {
 		if lists := listsIn(f.json[0], "", 0); len(lists) > 0 {
 			return nil, fmt.Errorf("the file has several pages, each with the list %[1]s: join them, for example with jq -c '%[1]s[]'", lists[0].path)
 		}
 	}
-	if best.score < 0 {
-		best.separator = f.separators[0]
-	}
-	rows, known := f.rows[best.separator]
-	if !known {
-		var err error
-		rows, err = split(f.text, best.separator, len(f.text))
-		if err != nil {
-			return nil, err
+	t := &Table{Header: best.row, Separator: best.separator, skipped: best.index + 1}
+	var err error
+	t.all = func(yield func(Row) bool) { err = f.scan(best.separator, yield) }
+	comments := 0
+	for row := range t.Rows() {
+		t.Count++
+		if row.Comment {
+			comments++
 		}
-		f.rows[best.separator] = rows
 	}
-	if len(rows) == 0 {
+	switch {
+	case err != nil:
+		return nil, err
+	case best.score < 0:
 		return nil, errors.New("the file is empty: the first row must contain the column names")
-	}
-	t := &Table{Header: rows[best.index], Rows: rows[best.index+1:], Separator: best.separator, titles: rows[:best.index]}
-	count := 0
-	for _, row := range t.Rows {
-		if !row.Comment {
-			count++
-		}
-	}
-	if count > MaxRows {
-		return nil, fmt.Errorf("the file has %d rows; the maximum is %d", count, MaxRows)
+	case t.Count-comments > MaxRows:
+		return nil, tooManyRows(t.Count - comments)
 	}
 	return t, nil
+}
+
+func tooManyRows(count int) error {
+	return fmt.Errorf("the file has %d rows; the maximum is %d", count, MaxRows)
+}
+
+// findHeader returns the best header. Its score is negative if the file has no rows.
+func (f *File) findHeader(columns []string) header {
+	best := header{separator: f.separators[0], score: -1}
+	for _, separator := range f.separators {
+		index := 0
+		_ = f.scan(separator, func(row Row) bool { // a wrong separator may cause errors
+			if h := (header{separator, index, row, score(row, columns)}); h.beats(best) {
+				best = h
+				best.row.Cells = slices.Clone(row.Cells)
+			}
+			index++
+			return index < maxPreamble && f.fieldNames == nil
+		})
+	}
+	return best
 }
 
 // A header is a candidate for the header row.
@@ -230,7 +248,7 @@ type header struct {
 func score(row Row, columns []string) int {
 	score := 0
 	for _, name := range columns {
-		if len(find(row, name)) > 0 {
+		if len(find(row, ColumnOf(row, name))) > 0 {
 			score += 2
 		}
 	}

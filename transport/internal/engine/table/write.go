@@ -3,6 +3,7 @@ package table
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"strings"
 )
 
@@ -10,27 +11,37 @@ import (
 type Writer struct {
 	separator byte
 	text      bytes.Buffer
-	rows      int
 }
 
-// NewWriter returns a Writer that has the titles and the header of t, without comments.
-func (t *Table) NewWriter() *Writer {
+// NewWriter returns a Writer that has the titles and the header of t, without comments. size is the expected
+// size of the file, and more has further headings.
+func (t *Table) NewWriter(size int, more ...string) *Writer {
 	w := &Writer{separator: t.Separator}
-	for _, row := range t.titles {
-		if !row.Comment {
-			w.Row(row.Cells)
-		}
+	w.text.Grow(size)
+	for _, row := range t.Titles() {
+		w.Row(row.Cells)
 	}
-	w.Row(t.Header.Cells)
+	w.Row(slices.Concat(t.Header.Cells, more))
 	return w
 }
 
-// Rows returns how many rows were written, including the titles and the header.
-func (w *Writer) Rows() int { return w.rows }
+// Titles returns the rows above the header, without comments.
+func (t *Table) Titles() (titles []Row) {
+	left := t.skipped - 1
+	for row := range t.all {
+		if left <= 0 {
+			break
+		}
+		left--
+		if !row.Comment {
+			titles = append(titles, Row{Number: row.Number, Cells: slices.Clone(row.Cells)})
+		}
+	}
+	return titles
+}
 
 // Row appends a row.
 func (w *Writer) Row(cells []string) {
-	w.rows++
 	if w.separator == 0 {
 		w.jsonRow(cells)
 		return

@@ -31,6 +31,11 @@ type Decoder struct {
 
 func (d *Decoder) base() *Decoder { return d }
 
+// Again returns a decoder for further problems with the file that d has read.
+func (d *Decoder) Again() *Decoder {
+	return &Decoder{source: d.source, File: d.File, secrets: slices.Clone(d.secrets)}
+}
+
 // Open parses src and returns its root node, or nil after reporting why it cannot. what names the
 // kind of file, for messages.
 func (d *Decoder) Open(src []byte, what string) *yaml.Node {

@@ -1,0 +1,276 @@
+package callers
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/stint-limiter/stint/transport/internal/engine/table"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
+)
+
+// This file finds the columns that a policy reads in one version of a table, and reports its problems.
+
+// A tableReader reads one version of a table.
+type tableReader struct {
+	*Table
+	d        *yamlfile.Decoder
+	budget   *table.Budget
+	shownAs  string      // the name of the file in messages
+	content  *table.File // nil if the file has an error
+	columns  []*tableColumn
+	reported map[string]bool // messages, because several attributes may read the same rows
+}
+
+// A tableColumn is a source that reads a table, while a version is being read.
+type tableColumn struct {
+	*table.Table
+	*tableSource
+	file  *tableReader
+	keys  []int // the columns of by
+	value int   // the column of the values, or noColumn
+	path  table.Path
+	// rangeEnd is the column with the last address of a range that begins in the last of keys, or noColumn.
+	rangeEnd int
+	// mayRepeat says that the file is a provider's list, which has a network once for each of its services.
+	mayRepeat bool
+	numbered  int // the column numberHeading, or noColumn
+
+	index          *columnIndex
+	firstRows      []int32 // for each value, the number of the first row that has it
+	rows, comments int
+	problems       map[string]int // how many rows have each kind of problem, by its hint
+}
+
+// noColumn is the index of the values of a source without `column`, which gives every row listed.
+const (
+	noColumn = -1
+	listed   = "true"
+)
+
+func (t *Table) newReader(d *yamlfile.Decoder, budget *table.Budget) *tableReader {
+	return &tableReader{Table: t, d: d, budget: budget, reported: map[string]bool{}}
+}
+
+// open decodes a file. The extension of its name says whether it is YAML.
+func (r *tableReader) open(name string, src []byte) bool {
+	var err error
+	r.shownAs = name
+	r.content, err = table.Open(name, src, r.budget)
+	return err == nil || r.unreadable(err)
+}
+
+func (r *tableReader) unreadable(err error) bool {
+	r.content = nil
+	return r.d.Errorf(r.at, "", "table %s: %s: %v", r.Name, r.shownAs, err)
+}
+
+// readColumn indexes the rows for a source.
+func (r *tableReader) readColumn(s *tableSource) bool {
+	c := r.findColumns(s)
+	if c == nil {
+		return false
+	}
+	if c.isByNetwork() && c.rangeEnd == noColumn {
+		c.checkNetworkShape()
+	}
+	if err := c.readRows(); err != nil {
+		return r.unreadable(err)
+	}
+	for _, other := range r.columns {
+		if slices.Equal(other.by, s.by) && other.index.keyIndex != c.index.keyIndex && other.index.equal(c.index.keyIndex) {
+			r.budget.Release(c.index.bytes())
+			c.index.keyIndex = other.index.keyIndex
+		}
+	}
+	r.columns = append(r.columns, c)
+	return true
+}
+
+// finish checks the values against the rules, and returns the version.
+func (r *tableReader) finish() *TableVersion {
+	v := new(TableVersion)
+	for _, c := range r.columns {
+		c.checkValues()
+		v.Bytes += c.index.ownBytes()
+		if !slices.ContainsFunc(v.columns, func(other *columnIndex) bool { return other.keyIndex == c.index.keyIndex }) {
+			v.Bytes += c.index.bytes()
+		}
+		v.columns = append(v.columns, c.index)
+		v.Rows, v.comments = max(v.Rows, c.rows), c.comments
+	}
+	if v.Rows == 0 {
+		r.d.At(yamlfile.Warning, r.at, "", "table %s has no rows", yamlfile.Quote(r.Name))
+	}
+	return v
+}
+
+func (c *tableColumn) part(i int) *Attribute { return &c.file.policy.Attributes[c.by[i]] }
+
+func (c *tableColumn) isByNetwork() bool { return c.part(len(c.by) - 1).IsNetwork() }
+
+// findColumns returns the columns of a source, or reports why the file does not have them and returns nil.
+func (r *tableReader) findColumns(s *tableSource) *tableColumn {
+	c := &tableColumn{tableSource: s, file: r, value: noColumn, rangeEnd: noColumn, problems: map[string]int{}}
+	networks, err := c.findTable()
+	if err != nil {
+		r.unreadable(err)
+		return nil
+	}
+	for i := range s.by {
+		column, ok := networks, true
+		if networks == noColumn || !c.part(i).IsNetwork() {
+			column, ok = c.find(s.byAt, c.part(i).Name)
+		}
+		if !ok {
+			return nil
+		}
+		c.keys = append(c.keys, column)
+	}
+	if s.column != "" {
+		heading, ok := table.ColumnOf(c.Header, s.column), false
+		c.path = table.PathOf(s.column[len(heading):])
+		c.value, ok = c.find(s.columnAt, heading)
+		if !ok {
+			return nil
+		}
+	}
+	c.numbered = slices.Index(c.Header.Cells, numberHeading)
+	return c
+}
+
+// findTable sets c.Table to the rows that the source selects from. If their addresses are in a column that
+// is not called like the attribute, it returns that column.
+func (c *tableColumn) findTable() (networks int, err error) {
+	content, names := c.file.content, slices.Clone(c.byNames)
+	if c.column != "" {
+		names = append(names, c.column)
+	}
+	rows, err := content.Table(names...)
+	c.Table = rows
+	lacks := func(name string) bool { return len(rows.Columns(name)) == 0 }
+	if err == nil && !slices.ContainsFunc(c.byNames, lacks) {
+		// Only a list can put an address together with its mask.
+		mayBeList := c.column == "" && len(c.by) == 1 && c.isByNetwork() && content.IsJSON()
+		if !mayBeList || rows.NetworkColumn(rows.Columns(c.byNames[0])[0]) == "" {
+			return noColumn, nil
+		}
+	}
+	if err == nil && c.isByNetwork() && (!content.IsJSON() || len(c.by) > 1) {
+		if first, last, ok := rows.RangeColumns(); ok {
+			c.rangeEnd = last
+			return first, nil
+		}
+		if column, ok := rows.OnlyNetworkColumn(isNetworkOrRange); ok && c.column != "" && !lacks(table.ColumnOf(rows.Header, c.column)) {
+			return column, nil
+		}
+	}
+	other, otherErr := c.otherShape()
+	if other == nil && otherErr == nil {
+		return noColumn, err
+	}
+	c.Table = other
+	return noColumn, otherErr
+}
+
+// otherShape reads a file without the columns of the key as a map or a list. It returns nil if it is neither.
+func (c *tableColumn) otherShape() (*table.Table, error) {
+	content, by := c.file.content, c.byNames[0]
+	if c.column != "" {
+		rows, err := content.Map(c.byNames, c.column)
+		if err != nil || (rows != nil && c.mayBeMap(rows)) {
+			return rows, err
+		}
+	}
+	switch {
+	case len(c.by) > 1 || (c.column != "" && !c.isByNetwork()):
+		return nil, nil
+	case !c.isByNetwork():
+		return content.Keys(by)
+	case c.column != "" && content.IsJSON():
+		if rows, err := content.LabeledNetworks(by, c.column, isNetworkOrRange); err != nil || rows.Count > 0 {
+			c.mayRepeat = true
+			return rows, err
+		}
+	}
+	list, err := content.Networks(by, isNetworkOrRange)
+	switch {
+	case c.column == "" && (err != nil || list.Count > 0):
+		return list, err
+	case err == nil && hasNetwork(list, 0):
+		return nil, fmt.Errorf("the file has addresses, but no column called %s: remove `column` to test whether a caller is listed, "+
+			"or give the file the header %s,%[1]s", c.column, by)
+	}
+	return nil, nil
+}
+
+// mayBeMap reports whether the names of a map can be the source's keys.
+func (c *tableColumn) mayBeMap(rows *table.Table) bool {
+	return !c.isByNetwork() || hasNetwork(rows, slices.Index(c.byNames, c.part(len(c.by)-1).Name))
+}
+
+func hasNetwork(t *table.Table, column int) bool {
+	for row := range t.Rows() {
+		if isNetworkOrRange(row.Cell(column)) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *tableColumn) valueOf(row table.Row) string {
+	if c.value == noColumn {
+		return listed
+	}
+	return c.path.In(row.Cell(c.value))
+}
+
+// find returns the index of a column. at is where the policy names it.
+func (c *tableColumn) find(at *yaml.Node, name string) (int, bool) {
+	what := "table " + yamlfile.Quote(c.file.Name) + ": "
+	found := c.Columns(name)
+	if len(found) == 0 {
+		headings := c.Header.Cells[:c.Header.Width()]
+		hint := cmp.Or(yamlfile.DidYouMean(name, headings), "available columns: "+strings.Join(headings, ", "))
+		return 0, c.file.d.Errorf(at, hint, "%sunknown column %s", what, yamlfile.Quote(name))
+	}
+	if len(found) > 1 {
+		c.file.once(yamlfile.Warning, at, "rename one of them", fmt.Sprintf("%scolumns %d and %d are both called %s; the first is used",
+			what, found[0]+1, found[1]+1, yamlfile.Quote(name)))
+	}
+	return found[0], true
+}
+
+const (
+	// maxRowProblems limits the rows reported for one kind of problem, because a wrong format
+	// affects every row.
+	maxRowProblems = 5
+	wholeRow       = -1
+)
+
+// report reports a problem with a cell, or with a wholeRow. The hint identifies the kind of problem.
+func (c *tableColumn) report(s yamlfile.Severity, row, column int, hint, format string, args ...any) {
+	c.problems[hint]++
+	if c.problems[hint] > maxRowProblems+1 {
+		return
+	}
+	position := fmt.Sprintf("table %s: row %d", yamlfile.Quote(c.file.Name), row)
+	if column != wholeRow {
+		position += ", column " + c.Header.Cell(column)
+	}
+	message := position + ": " + fmt.Sprintf(format, args...)
+	if c.problems[hint] > maxRowProblems {
+		message += " (further rows with this problem are not listed)"
+	}
+	c.file.once(s, c.at, hint, message)
+}
+
+func (r *tableReader) once(s yamlfile.Severity, at *yaml.Node, hint, message string) {
+	if !r.reported[message] {
+		r.reported[message] = true
+		r.d.At(s, at, hint, "%s", message)
+	}
+}

@@ -1,0 +1,139 @@
+package table
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/valyala/fastjson"
+)
+
+// This file reads maps, which have the key of each row as a name:
+//
+//	{"ann": {"plan": "pro"}}           from a key to fields
+//	{"ann": "pro"}                     from a key to the one value
+//	{"ann": {"large": {"quota": 5}}}   one level for each part of a key
+//	{"data": {"ann": {"plan": "pro"}}} such a map inside an object
+
+// Map returns a map as a table with the columns keys and column. It returns nil if the file is no map, or
+// has no such field.
+func (f *File) Map(keys []string, column string) (*Table, error) {
+	if len(f.json) != 1 || f.json[0][0] != '{' {
+		return nil, nil
+	}
+	t, err := f.mapIn(f.json[0], keys, column)
+	if t != nil || err != nil {
+		return t, err
+	}
+	var found string
+	for name, value := range fieldsOf(f.json[0]) {
+		if value[0] != '{' {
+			continue
+		}
+		inner, err := f.mapIn(value, keys, column)
+		switch {
+		case err != nil:
+			return nil, err
+		case inner == nil || inner.hasBareValues: // any object would pass for a map of values
+		case t != nil:
+			return nil, fmt.Errorf("the file has several maps, such as %.64q and %.64q: keep one", found, name)
+		default:
+			t, found = inner, name
+		}
+	}
+	return t, nil
+}
+
+// errorFields are the fields by which a response that reports an error is told from a map of values.
+var errorFields = []string{"error", "errors", "message", "detail"}
+
+// A mapReader turns the entries of one map into rows.
+type mapReader struct {
+	objects
+	keys     []string
+	rows     packedRows
+	parser   fastjson.Parser
+	hasBare  bool // an entry has a value instead of fields
+	isMapped bool // false: the object turned out to be something else
+}
+
+func (f *File) mapIn(object json.RawMessage, keys []string, column string) (*Table, error) {
+	m := &mapReader{objects: objects{columns: map[string]int{}}, keys: keys, isMapped: true}
+	m.read(object, nil)
+	headings := append(slices.Clone(keys), m.names...)
+	switch {
+	case !m.isMapped || m.rows.count == 0 || (m.hasBare && len(m.names) > 0):
+		return nil, nil
+	case m.hasBare:
+		headings = append(headings, column)
+	case len(find(Row{Cells: m.names}, ColumnOf(Row{Cells: m.names}, column))) == 0:
+		return nil, nil
+	}
+	if len(m.names)*m.rows.count > maxCells {
+		return nil, tooManyFields(m.rows.count)
+	}
+	if err := f.budget.Take(2 * m.rows.text.Len()); err != nil {
+		return nil, err
+	}
+	t, err := m.rows.table(0, headings...)
+	if err == nil {
+		t.hasBareValues = m.hasBare
+	}
+	return t, err
+}
+
+// read adds the rows of an object. key has the parts that the enclosing objects have supplied.
+func (m *mapReader) read(object json.RawMessage, key []string) {
+	for name, value := range fieldsOf(object) {
+		key := append(slices.Clip(key), trim(name))
+		switch {
+		case value[0] == 'n': // null
+		case value[0] == '[' || (len(key) < len(m.keys) && value[0] != '{'):
+			m.isMapped = false
+		case len(key) < len(m.keys):
+			m.read(value, key)
+		default:
+			m.addRow(key, value)
+		}
+		if !m.isMapped || len(m.names)*m.rows.count > maxCells {
+			return
+		}
+	}
+}
+
+// fieldsOf returns the cells of an entry. A field that repeats the key loses its name and its value, because
+// only the key itself would be hashed.
+func (m *mapReader) fieldsOf(entry *fastjson.Value) []string {
+	known := len(m.names)
+	cells := m.appendFields(nil, "", entry)
+	for column := known; column < len(m.names); column++ {
+		if len(find(Row{Cells: m.keys}, m.names[column])) > 0 {
+			m.names[column] = ""
+		}
+	}
+	for column := range cells {
+		if m.names[column] == "" {
+			cells[column] = ""
+		}
+	}
+	return cells
+}
+
+func (m *mapReader) addRow(key []string, text json.RawMessage) {
+	value, err := m.parser.ParseBytes(text)
+	if err != nil {
+		m.isMapped = false
+		return
+	}
+	row := Row{Number: m.rows.count + 1}
+	if value.Type() == fastjson.TypeObject {
+		row.Cells = append(key, m.fieldsOf(value)...)
+	} else {
+		// A name that is also a heading belongs to a single record.
+		name := Fold(key[0])
+		m.isMapped = !slices.Contains(errorFields, name) && name != Fold(m.keys[0])
+		m.hasBare = true
+		row.Cells = append(key, fieldOf(value))
+	}
+	m.rows.add(row)
+}

@@ -1,0 +1,89 @@
+package table
+
+import (
+	"bytes"
+	"hash/maphash"
+	"slices"
+)
+
+// A Set numbers distinct strings from 0, in the order in which they were added. A Go map would take
+// three times the memory, and the garbage collector would have to follow a pointer for each string.
+//
+// The zero Set is empty. It is safe for concurrent use once nothing is added any more.
+type Set struct {
+	text []byte   // the strings, one after another
+	ends []uint32 // where each of them ends in text
+	// slots is a hash table with linear probing. It has the number of a string plus 1, or 0 in a free
+	// slot, and is at most half full.
+	slots []uint32
+}
+
+var setSeed = maphash.MakeSeed()
+
+// SetEntryBytes is the memory for a string of a Set, without its text.
+const SetEntryBytes = 12
+
+// Reserve makes room for n strings with this many bytes in all. The set must be empty.
+func (s *Set) Reserve(n, size int) {
+	s.text, s.ends, s.slots = make([]byte, 0, size), make([]uint32, 0, n), make([]uint32, 2*n)
+}
+
+// Len returns the number of strings.
+func (s *Set) Len() int { return len(s.ends) }
+
+// At returns a string. The caller must not modify it.
+func (s *Set) At(i int) []byte {
+	var from uint32
+	if i > 0 {
+		from = s.ends[i-1]
+	}
+	return s.text[from:s.ends[i]:s.ends[i]]
+}
+
+// Find returns the number of a string, or -1.
+func (s *Set) Find(text []byte) int {
+	if len(s.slots) == 0 {
+		return -1
+	}
+	return int(*s.slotOf(text)) - 1
+}
+
+// slotOf returns the slot that has a string, or the free one where it belongs.
+func (s *Set) slotOf(text []byte) *uint32 {
+	for i := int(maphash.Bytes(setSeed, text) % uint64(len(s.slots))); ; i++ {
+		if i == len(s.slots) {
+			i = 0
+		}
+		if slot := &s.slots[i]; *slot == 0 || bytes.Equal(s.At(int(*slot)-1), text) {
+			return slot
+		}
+	}
+}
+
+// Add returns the number of a string, which it adds unless the set has it.
+func (s *Set) Add(text string) (i int, isNew bool) {
+	if 2*len(s.ends) >= len(s.slots) {
+		s.slots = make([]uint32, max(2*len(s.slots), 8))
+		for i := range s.ends {
+			*s.slotOf(s.At(i)) = uint32(i + 1)
+		}
+	}
+	from := len(s.text)
+	s.text = append(s.text, text...)
+	slot := s.slotOf(s.text[from:])
+	if *slot != 0 {
+		s.text = s.text[:from]
+		return int(*slot) - 1, false
+	}
+	s.ends = append(s.ends, uint32(len(s.text)))
+	*slot = uint32(len(s.ends))
+	return len(s.ends) - 1, true
+}
+
+// Equal reports whether two sets have the same strings in the same order.
+func (s *Set) Equal(other *Set) bool {
+	return bytes.Equal(s.text, other.text) && slices.Equal(s.ends, other.ends)
+}
+
+// Bytes returns the memory of the set.
+func (s *Set) Bytes() int { return cap(s.text) + 4*(cap(s.ends)+len(s.slots)) }

@@ -1,0 +1,156 @@
+package policy
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/transport"
+)
+
+func TestMapsAndPaths(t *testing.T) {
+	want, _ := loadTable(withQuotas, "user,quota\nann,20\nbob,5000\n")
+	for _, c := range []struct{ name, column, table string }{
+		{"t.json", "quota", `{"ann": {"quota": 20, "tiers": [{"a": 1}]}, "bob": {"x": true, "quota": "5000"}, "cy": null}`},
+		{"t.json", "quota", `{"ann": 20, "bob": 5000}`},
+		{"t.json", "quota", `{"ann": {"user": "ann", "quota": 20}, "bob": {"quota": 5000, "user": "bob"}}`},
+		{"t.json", "limits.rpm", `{"ok": true, "meta": {"v": 1}, "data": {"ann": {"limits": {"rpm": 20}}, "bob": {"limits": {"rpm": 5000}}}}`},
+		{"t.yaml", "quota", "ann: { quota: 20 }\nbob:\n  quota: 5000\n"},
+		{"t.json", `"items.data[0].price.rpm"`, `{"object": "list", "data": [{"user": "ann", "items": {"data": [{"price": {"rpm": 20}}, {}]}},
+			{"user": "bob", "items": {"data": [{"price": {"rpm": 5000}}]}}]}`},
+		{"t.csv", `"quotas[1]"`, "user,quotas\nann,\"[1,20]\"\nbob,\"[2,5000]\"\n"},
+	} {
+		p, problems := loadNamedTable(strings.Replace(withQuotas, "column: quota", "column: "+c.column, 1), c.name, c.table)
+		if p == nil || problems != "" || p.Digest() != want.Digest() {
+			t.Errorf("%s differs from the clean table; problems: %s", c.table, problems)
+		}
+	}
+	for _, table := range []string{`{"error": "unauthorized"}`, `{"data": []}`, `{"user": "ann", "quota": 20}`, `{"ann": {"plan": "pro"}}`, `{}`} {
+		_, problems := loadNamedTable(withQuotas, "t.json", table)
+		wantMessage(t, problems, "expected a list of objects")
+	}
+}
+
+func TestColumnsOfNetworks(t *testing.T) {
+	policy := strings.NewReplacer("by: ip }", "by: ip, column: region }", "listed: true", "listed: eu", "listed: ~", "listed: [~, us]").Replace(withList)
+	for _, c := range []struct{ name, table string }{
+		{"t.csv", "start_ip,end_ip,region\n198.51.100.8,198.51.100.23,eu\n198.51.100.24,198.51.100.24,us\n"},
+		{"t.csv", "ip,region\n198.51.100.8 - 198.51.100.23,eu\n198.51.100.0/24,us\n"},
+		{"t.csv", "region;cidr\neu;198.51.100.8/29\neu;198.51.100.16/29\n"},
+		{"t.json", `{"prefixes": [{"ip_prefix": "198.51.100.8/29", "region": "eu"}, {"region": "eu", "ip_prefix": "198.51.100.16/29"}],
+			"ipv6_prefixes": [{"ipv6_prefix": "2001:db8::/32", "region": "us"}]}`},
+		{"t.json", `{"regions": [{"cidrs": [{"cidr": "198.51.100.8/29"}, {"cidr": "198.51.100.16/29"}], "region": "eu"}]}`},
+		{"t.json", `[{"from": "198.51.100.8", "to": "198.51.100.23", "region": "eu"}]`},
+		{"t.json", `{"198.51.100.8-198.51.100.23": {"region": "eu"}}`},
+	} {
+		p, problems := loadNamedTable(policy, c.name, c.table)
+		if p == nil || problems != "" {
+			t.Errorf("%s has the problems: %s", c.table, problems)
+			continue
+		}
+		for last, want := range map[string]string{"7": "1/1m", "8": "9/1m", "16": "9/1m", "23": "9/1m", "24": "1/1m"} {
+			wantTableLimit(t, p, "from 198.51.100."+last, want)
+		}
+	}
+	_, problems := loadTable(policy, "start,end,region\n198.51.100.9,198.51.100.1,eu\n")
+	wantMessage(t, problems, `"198.51.100.9-198.51.100.1" is not an address`)
+	_, problems = loadTable(policy, `[{"a": "198.51.100.0/24", "region": "eu"}, {"a": "198.51.100.0/24", "region": "us"}]`)
+	wantMessage(t, problems, "a different region, which is used")
+}
+
+const withModels = `name: a
+client_ip: { trusted_proxies: [] }
+tables: { customers: customers.csv }
+attributes:
+  api_key: { header: X-Api-Key, secret: true }
+  model: { header: X-Model, lower: true }
+  quota: { table: customers, by: api_key+model, column: quota }
+rules: { all: { key: [api_key+model, ip], limits: { from: quota, at_most: 100/1m, else: 3/1m } } }
+`
+
+func TestKeysOfSeveralColumns(t *testing.T) {
+	sum := func(secret string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(secret))) }
+	for _, hashKey := range [][]byte{nil, []byte("a key of the cluster")} {
+		table := fmt.Sprintf("model,api_key,quota\nLarge,k1,10\nsmall,k1,20\nlarge,%s,30\nlarge,%s,40\nlarge,%s,50\n",
+			sum("k2"), HashSecret(hashKey, []byte("k3")), sum("k4"))
+		files := []File{{Name: "a.yaml", Src: []byte(withModels)}, {Name: "customers.csv", Src: []byte(table)}}
+		pushed, problems := new(Loader).HashSecrets(testDay, files, hashKey)
+		if problems.Err() || strings.Contains(string(pushed.Files[1].Src), "k1") {
+			t.Fatalf("HashSecrets = %v, %v, want a table without secrets", pushed.Files, problems)
+		}
+		for _, files := range [][]File{files, pushed.Files} {
+			policies, _ := ParseAll(testDay, files)
+			p := policies[0]
+			p.SetHashKey(hashKey)
+			for caller, want := range map[string]string{
+				"k1 large": "10/1m", "k1 SMALL": "20/1m", "k2 large": "30/1m", "k3 large": "40/1m", sum("k4") + " large": "50/1m",
+				"k2 small": "3/1m", "k5 large": "3/1m", "k1 ": "3/1m", HashSecret(hashKey, []byte("k3")) + " large": "3/1m",
+			} {
+				key, model, _ := strings.Cut(caller, " ")
+				if got := limitsOf(t, p, newRequest(t, "GET /", "X-Api-Key: "+key, "X-Model: "+model)); got[0] != want {
+					t.Errorf("%s has the limit %s, want %s, under the table\n%s", caller, got, want, files[1].Src)
+				}
+			}
+			if rows := p.Tables()[0].Rows; rows != 5 {
+				t.Errorf("the table has %d rows, want 5:\n%s", rows, files[1].Src)
+			}
+		}
+	}
+	nested, _ := loadNamedTable(withModels, "t.json", `{"k1": {"large": {"quota": 10}, "small": {"quota": 20}}}`)
+	wantPlan(t, nested, newRequest(t, "GET /", "X-Api-Key: k1", "X-Model: small"), "api_key="+HashSecret(nil, []byte("k1"))+",model=small: all 20/1m")
+
+	byNetwork, _ := loadTable(strings.Replace(withModels, "by: api_key+model", "by: ip+model", 1), "ip,model,quota\n10.0.0.0/8,a,10\n10.1.0.0/16,a,20\n10.1.0.0/16,b,30\n")
+	for address, want := range map[string]string{"10.2.0.1": "10/1m", "10.1.0.1": "20/1m", "11.0.0.1": "3/1m"} {
+		if got := limitsOf(t, byNetwork, newRequest(t, "GET /", "from "+address, "X-Model: a")); got[0] != want {
+			t.Errorf("%s has the limit %s, want %s", address, got, want)
+		}
+	}
+	_, problems := loadTable(withModels, "api_key,model,quota\nk1,a,1\nk1,A,2\n")
+	wantMessage(t, problems, "row 2 has the same api_key+model and a different quota")
+}
+
+func TestBasicPassword(t *testing.T) {
+	p := mustParse(t, "name: a\nattributes: { key: { basic_password: Authorization } }\nrules: { all: { key: [key, ip], limits: 1/1m } }")
+	for sent, want := range map[string]string{"api:k1": "k1", ":k2": "k2", "api:a:b": "a:b", "api:": "", "api": ""} {
+		key := "key=" + HashSecret(nil, []byte(want))
+		if want == "" {
+			key = "ip=192.0.2.1"
+		}
+		wantPlan(t, p, newRequest(t, "GET /", "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte(sent))), key+": all 1/1m")
+	}
+}
+
+// An empty table would put every caller under free, or under rest, and would exempt nobody.
+func TestUnloadedTableFollowsFailureMode(t *testing.T) {
+	const begin = `name: a
+client_ip: { trusted_proxies: [] }
+tables: { customers: { url: "https://app.example.com/customers.csv" } }
+key: [ip]
+attributes:
+  api_key: { header: X-Api-Key, secret: true }
+  plan: [{ table: customers, by: api_key, column: plan }, { expr: '"1"' }]
+`
+	for rules, want := range map[string]string{
+		"rules: { flood: { limits: 9/1m }, free: { when: { plan: { not: pro } }, limits: 1/1m } }":        "ip=192.0.2.1: flood 9/1m",
+		"rules: { pro: { when: { plan: pro }, limits: 9/1m }, rest: { match: otherwise, limits: 1/1m } }": "",
+		"rules: { banned: { when: { plan: banned }, limits: blocked } }":                                  "",
+		"rules: { all: { limits: { from: plan, at_most: 9/1m, else: 1/1m } } }":                           "",
+		"rules: { all: { key: [plan, ip], limits: 1/1m } }":                                               "",
+		"rules: { all: { cost: { expr: int(plan) }, limits: 5/1m } }":                                     "",
+		"exempt: { plan: partner }\nrules: { all: { limits: 1/1m } }":                                     "",
+		"rules: { pro: { when: { plan: pro }, limits: unlimited }, all: { limits: 1/1m } }":               "",
+	} {
+		for text, mode := range map[string]transport.Mode{"failure_mode: allow\n": transport.Allow, "failure_mode: deny\n": transport.Deny} {
+			p, plan := mustParse(t, begin+text+rules), new(Plan)
+			err := p.Plan(newRequest(t, "GET /", "X-Api-Key: k1"), t0, plan)
+			if err == nil || FailureMode(err, transport.ByDefault) != mode || planText(plan) != want {
+				t.Errorf("with %s%s: Plan = %q, %v, want %q and an error with that mode", text, rules, planText(plan), err, want)
+			}
+			if err := p.Plan(newRequest(t, "GET /"), t0, plan); err != nil {
+				t.Errorf("with %s%s: a request without a key has the error %v, want none", text, rules, err)
+			}
+		}
+	}
+}
