@@ -27,6 +27,8 @@ var AlertFaults = []struct{ Fault, Alerts string }{ // the alerts with spaces be
 	{"a policy file is invalid", "StintPolicyNotReloaded"},
 	{"a token file is invalid", "StintTokensNotReloaded"},
 	{"a certificate expires soon", "StintCertificateEnds"},
+	{"the source of a table goes down", "StintTableStale"},
+	{"a node starts while the source of a table is down", "StintTableMissing"},
 	{"an identity provider goes down", "StintJWTKeysFailing"},
 	{"a node starts while its identity provider is down", "StintJWTKeysMissing"},
 	{"a policy names the wrong audience", "StintJWTRejected"},

@@ -170,6 +170,20 @@ tests:
           - { labels: '{alertname="StintJWTKeysFailing",instance="n0"}', value: 1 }
           - { labels: '{alertname="StintJWTKeysMissing",instance="n1"}', value: 1 }
 
+  - name: the source of a table is down, and a new node has no rows
+    interval: 1m
+    input_series:
+      - { series: 'stint_policy_table_failing{job="stint",instance="n0",policy="api",table="customers"}', values: '0 1x15' }
+      - { series: 'stint_policy_table_loaded{job="stint",instance="n0",policy="api",table="customers"}', values: '1x16' }
+      - { series: 'stint_policy_table_failing{job="stint",instance="n1",policy="api",table="customers"}', values: '1x16' }
+      - { series: 'stint_policy_table_loaded{job="stint",instance="n1",policy="api",table="customers"}', values: '0x16' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="StintTableStale",instance="n0"}', value: 1 }
+          - { labels: '{alertname="StintTableMissing",instance="n1"}', value: 1 }
+
   - name: a flood of invalid tokens exhausts the CPU budget of one node
     interval: 30s
     input_series:

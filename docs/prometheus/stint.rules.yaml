@@ -187,6 +187,20 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} needs a new TLS certificate'
           description: The certificate has expired or expires soon, or new TLS files failed to load. See the node's log for details.
+      - alert: StintTableStale
+        expr: stint_policy_table_failing > 0 and stint_policy_table_loaded > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} cannot refresh the table {{ $labels.table }}'
+          description: It uses the last good version, so new customers lack their plans. Run stint health to see the error and the table's age.
+      - alert: StintTableMissing
+        expr: stint_policy_table_loaded == 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} has never loaded the table {{ $labels.table }}'
+          description: The rules that need it limit nothing, or deny if failure_mode is deny. Run stint health to see the error.
       - alert: StintJWTKeysFailing
         expr: stint_jwt_keys_failing > 0 and stint_jwt_keys > 0
         for: 10m

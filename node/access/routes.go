@@ -79,6 +79,8 @@ var Routes = map[string]Route{
 	"PUT /v1/regions/retired":     {Needs: Steer},
 	"DELETE /v1/regions/retired":  {Needs: Steer},
 
+	"POST /v1/tables/refresh": {Needs: Steer},
+
 	"POST /v1/notify/test": {Needs: Steer}, // it sends messages to other servers
 	"POST /v1/forget":      {Needs: Admin},
 

@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/openapi"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/tables"
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
@@ -49,6 +50,8 @@ type Config struct {
 	Policies func() []*policy.Policy
 	// TokenCacheBytes returns the memory of the cached JSON Web Tokens. It is required with Policies.
 	TokenCacheBytes func() int64
+	// RefreshTables is tables.Keeper.Refresh.
+	RefreshTables func(ctx context.Context, policy, table string, acceptShrink bool) ([]tables.Refreshed, error)
 	// ReloadFailed reports whether the last reload of the policies was refused.
 	ReloadFailed func() bool
 	// Certificate returns when the TLS certificate expires (zero if there is none), whether it is
@@ -190,6 +193,8 @@ func (a *api) routes() map[string]http.Handler {
 		"GET /v1/policies":      http.HandlerFunc(a.pushedPolicies),
 		"PUT /v1/policies":      a.push(false),
 		"DELETE /v1/policies":   a.push(true),
+
+		"POST /v1/tables/refresh": jsonHandler(a.refreshTables),
 
 		"GET /v1/regions/differences": jsonHandler(a.compareRegions),
 		"PUT /v1/regions/joined":      jsonHandler(a.admitRegion),

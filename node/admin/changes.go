@@ -37,7 +37,7 @@ type RecordStore interface {
 
 	// PushPolicies makes the files of a record the policies of all members, or changes nothing. An
 	// overrides.RefusedError names the members that cannot use them.
-	PushPolicies(ctx context.Context, r overrides.Record) (overrides.PutResult, error)
+	PushPolicies(ctx context.Context, r overrides.Record, acceptShrink bool) (overrides.PutResult, error)
 	// Policies returns the last push or its removal, or nil.
 	Policies() *overrides.Record
 	// Running says which policies this node applies.

@@ -69,6 +69,9 @@ func (a *api) writeWarnings(w io.Writer) {
 	for _, text := range KeyWarnings(a.activePolicies()) {
 		fmt.Fprintf(w, "jwt-keys: %s\n", text)
 	}
+	for _, text := range TableWarnings(a.activePolicies(), time.Now()) {
+		fmt.Fprintf(w, "policy-table: %s\n", text)
+	}
 	for _, text := range RejectionWarnings(a.activePolicies()) {
 		fmt.Fprintf(w, "jwt-rejected: %s\n", text)
 	}

@@ -35,6 +35,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	c.collectTelemetry(to)
 	c.collectPolicies(to)
 	c.collectJWT(to)
+	c.collectTables(to)
 	c.collectShares(to)
 	c.collectRegions(to)
 }

@@ -23,6 +23,8 @@ type Push struct {
 	Files  []PolicyFile `json:"files,omitempty" want:"a list of files, such as [{\"name\":\"shop.yaml\",\"text\":\"name: shop\"}]"`
 	Reason string       `json:"reason,omitempty" want:"a string, such as \"launch day\""`
 	Author string       `json:"author,omitempty" want:"a name, such as \"ann\""`
+	// AcceptShrink accepts tables that have lost many of their rows.
+	AcceptShrink bool `json:"accept_shrink,omitempty" want:"true or false"`
 }
 
 // push returns the handler that pushes policy files to all members, or removes the push so that
@@ -48,7 +50,7 @@ func (a *api) push(remove bool) jsonHandler {
 		var err error
 		switch {
 		case !remove:
-			result, err = a.Store.PushPolicies(request.Context(), r)
+			result, err = a.Store.PushPolicies(request.Context(), r, p.AcceptShrink)
 		case len(p.Files) > 0:
 			err = errors.New("DELETE does not accept files: use PUT to push policies")
 		default:

@@ -16,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/portal"
 	"github.com/stint-limiter/stint/node/internal/operator/senders"
 	"github.com/stint-limiter/stint/node/internal/operator/status"
+	"github.com/stint-limiter/stint/node/internal/operator/tablestore"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
@@ -99,7 +100,7 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 	s.policies.Follow(records.Policies)
 	s.policies.WaitForKeys()
 	// What the node starts with is never rejected, so the budget applies only from here on.
-	s.stateBudget.Track(records.Bytes, s.policies.Bytes, s.tokens.Cache.Bytes, s.regionBytes)
+	s.stateBudget.Track(records.Bytes, s.policies.Bytes, s.tables.Bytes, s.tokens.Cache.Bytes, s.regionBytes)
 	records.SetBudget(s.stateBudget.Admit)
 	records.SetFreeBytes(s.stateBudget.Free)
 	s.policies.SetBudget(s.stateBudget)
@@ -216,6 +217,7 @@ func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
 func (s *Server) handlePeerQueries() {
 	s.manager.HandleQueries(s.peers)
 	s.keys.HandleQueries(s.peers)
+	tablestore.HandleQueries(s.peers, s.tables)
 	s.status.HandleQueries(s.peers)
 	s.history.HandleQueries(s.peers)
 	if s.regions != nil {

@@ -97,6 +97,7 @@ func (s *Server) beforeReady(ctx context.Context) {
 		s.regions.AwaitRecords(ctx)
 	}
 	s.keys.Pull(ctx)
+	s.startTables(ctx)
 }
 
 // regionStatus returns nil without other regions.

@@ -36,6 +36,7 @@ import (
 	"github.com/stint-limiter/stint/transport/httpserver"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/tables"
 	"github.com/stint-limiter/stint/transport/proxy"
 	"github.com/stint-limiter/stint/transport/resp"
 )
@@ -53,6 +54,7 @@ type Server struct {
 	policies    *policyset.Set
 	tokens      *policyset.Tokens
 	keys        *keystore.Keeper
+	tables      *tables.Keeper
 	doors       *doorSet
 	node        *node.Node
 	manager     *manage.Manager
@@ -86,6 +88,7 @@ type Server struct {
 	unsavedUsage error
 	secrets      sync.Mutex // protects c.Secret and c.AcceptSecret
 
+	tablesStarted sync.Once
 	blockWatchers enforce.BlockWatchers
 
 	failed  chan error      // receives fatal errors
@@ -171,8 +174,10 @@ func Start(c Config) (_ *Server, err error) {
 		c.logPublicHashKey()
 	}
 	s.startTokens()
+	s.openTables()
 	if err := s.startNode(seeds, watch.MaxEntries()); err != nil {
 		s.tokens.Close()
+		s.tables.Close()
 		ports.close()
 		return nil, err
 	}
@@ -198,6 +203,7 @@ func Start(c Config) (_ *Server, err error) {
 	go s.manager.Run(s.running, s.beforeReady)
 	s.notifier.Start(s.node, s.node.Gossip().View)
 	if c.NoNetwork {
+		s.startTables(s.running)
 		s.awaitLoneStart()
 		return s, nil
 	}
@@ -331,6 +337,7 @@ func (s *Server) open(ports listeners) {
 		Rules:           s.doors.rules,
 		Policies:        s.policies.All,
 		TokenCacheBytes: s.tokens.Cache.Bytes,
+		RefreshTables:   s.tables.Refresh,
 		Store:           s.manager,
 		PortalLink:      s.portalLink,
 		Persistent:      s.c.Data != "",

@@ -23,6 +23,7 @@ func (s *Server) saveFaults() (faults []admin.Fault) {
 		{"overrides, blocks and pushed policies", s.manager.SaveFailure()},
 		{"pending webhook events", s.notifier.SaveFailure()},
 		{"JWT keys", s.keys.SaveFailure()},
+		{"tables from URLs", s.tables.SaveFailure()},
 	} {
 		if file.failure != nil {
 			text := fmt.Sprintf("This node cannot save %s (%s). It keeps retrying, but the changes are lost if all nodes stop. "+

@@ -35,6 +35,7 @@ const (
 	QueryShares    QueryKind = 10 // the tenants that fair limits have cut back; JSON
 	QueryKeys      QueryKind = 11 // the public keys of token issuers; JSON
 	QueryTickets   QueryKind = 12 // reports on requests that the member owns; JSON, see transport/ticket
+	QueryTables    QueryKind = 13 // the tables that policies take from URLs; JSON, see transport/policy/tables
 	QueryRegions   QueryKind = 16 // totals and queued charges for other regions; JSON, see node/internal/regions
 )
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"slices"
 	"strconv"
@@ -140,6 +141,18 @@ var alertTrials = map[string]func(*scrapedCluster){
 		w.watch(lasting)
 		go sendSteadily(w.Context(), w.Checks(), w.token, func(int) string { return `{"checks":[{"policy":"shop","attributes":{"path":"/"}}]}` })
 	},
+	"the source of a table goes down": func(w *scrapedCluster) {
+		source := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) { fmt.Fprintln(out, "192.0.2.1") }))
+		w.startWithTable(source.URL)
+		w.watch(lasting)
+		source.Close()
+	},
+	"a node starts while the source of a table is down": func(w *scrapedCluster) {
+		source := httptest.NewServer(http.NotFoundHandler())
+		w.Cleanup(source.Close)
+		w.startWithTable(source.URL)
+		w.watch(lasting)
+	},
 	"an identity provider goes down": func(w *scrapedCluster) {
 		provider := w.startWithProvider(false)
 		w.watch(lasting)
@@ -244,6 +257,15 @@ func (w *scrapedCluster) startWithProvider(isDown bool) *kit.IdentityProvider {
 	provider.SetDown(isDown)
 	w.start(1, "--policy", kit.TempFile(w.T, "api.yaml", kit.PolicyByClaim(provider.Issuer)))
 	return provider
+}
+
+// startWithTable starts one node whose policy takes a list of addresses from a URL.
+func (w *scrapedCluster) startWithTable(url string) {
+	w.start(1, "--policy", kit.TempFile(w.T, "api.yaml", `name: api
+tables: { partners: { url: "`+url+`", refresh: 1s } }
+attributes: { partner: { table: partners, by: ip } }
+rules: { others: { when: { partner: ~ }, key: [ip], limits: 100/1m } }
+`))
 }
 
 // startWithToken starts one node that requires the token of Prometheus and of the load, and returns its token file.

@@ -15,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/tables"
 )
 
 // Command returns `stint policy`, with all commands below it.
@@ -57,6 +58,10 @@ Exit status:
 			_, policies, problems, err := readPolicies(args)
 			if err != nil {
 				return err
+			}
+			for _, p := range policies {
+				tables.RefuseFutile(p, problems)
+				problems = append(problems, tables.UseLocalCopies(p)...)
 			}
 			w := cmd.OutOrStdout()
 			switch {
@@ -146,8 +151,16 @@ func loadPolicy(path, hashKeyFile string, plaintextSecrets bool) (*policy.Policy
 			p.SetHashKey(hashKey)
 		}
 	}
+	var ofCopies policy.Problems
+	if !problems.Err() && p != nil {
+		ofCopies = tables.UseLocalCopies(p)
+		problems = append(problems, ofCopies...)
+	}
 	if problems.Err() {
 		return nil, exit.Failed.With(problems.Of(policy.Error).WriteText(os.Stderr))
+	}
+	if err := ofCopies.Of(policy.Note).WriteText(os.Stderr); err != nil {
+		return nil, err
 	}
 	p.FetchKeys(lazyKeys())
 	return p, nil

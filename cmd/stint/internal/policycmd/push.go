@@ -60,6 +60,7 @@ Exit status:
 		},
 	}
 	nodeapi.ChangeFlags(cmd, &p.Reason, &p.Author)
+	cmd.Flags().BoolVar(&p.AcceptShrink, "accept-shrink", false, "Push the files even if a table has lost many of its rows.")
 	cmd.Flags().BoolVar(&ownFiles, "own-files", false,
 		"Remove the pushed policies, so that each node uses its own --policy files again.")
 	return cmd

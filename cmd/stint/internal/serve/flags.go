@@ -145,7 +145,7 @@ func (f *serveFlags) securityFlags(fl *pflag.FlagSet) {
 		"`NAME,…` Accept browser requests for these host names. IP addresses, "+
 			"localhost and the names of nodes are always accepted. Repeatable.")
 	fl.BoolVar(&f.NotifyPrivate, "notify-private", false,
-		"Allow webhooks, and the JWT keys of pushed policies, at private, loopback and other special-purpose addresses.")
+		"Allow webhooks, and the JWT keys and tables of pushed policies, at private, loopback and other special-purpose addresses.")
 }
 
 func (f *serveFlags) failureFlags(fl *pflag.FlagSet) {

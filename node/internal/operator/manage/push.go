@@ -106,12 +106,12 @@ func (c *trialCache) result(files overrides.Files, try func([]overrides.File) er
 
 // PushPolicies makes the files of a record the policies of all nodes, or returns an error and
 // changes nothing.
-func (s *Manager) PushPolicies(ctx context.Context, r overrides.Record) (result overrides.PutResult, err error) {
+func (s *Manager) PushPolicies(ctx context.Context, r overrides.Record, acceptShrink bool) (result overrides.PutResult, err error) {
 	if err := r.Valid(); err != nil {
 		return result, err
 	}
 	var inClear []string
-	r.Files, inClear, err = s.policies.HashSecrets(r.Files)
+	r.Files, inClear, err = s.policies.HashSecrets(r.Files, acceptShrink)
 	if err != nil {
 		return result, overrides.RefusedError(s.node.Name() + ": " + err.Error())
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
+	"github.com/stint-limiter/stint/transport/policy/tables"
 )
 
 // A Set has the active policies: the pushed ones, or else those of the node's local files. Doors
@@ -31,6 +32,7 @@ type Set struct {
 	seesResponses bool
 
 	active                atomic.Pointer[[]*policy.Policy]
+	local                 atomic.Pointer[[]*policy.Policy] // own, for readers without the lock
 	failed                atomic.Bool
 	ownBytes, pushedBytes atomic.Int64
 	editIgnoredBy         atomic.Int64 // the push that was active when the local files changed, or 0
@@ -38,6 +40,7 @@ type Set struct {
 
 	mu       sync.Mutex                // protects the following fields, and writes to active and state
 	tokens   *Tokens                   // nil until SetTokens
+	tables   *tables.Keeper            // nil until SetTables
 	budget   Budget                    // nil: memory is not limited
 	own      []*policy.Policy          // from the local files
 	pushed   *overrides.Record         // nil if the local files apply
@@ -109,6 +112,11 @@ func (s *Set) Reload() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	policies, problems := s.load()
+	if !problems.Err() && s.pushed == nil {
+		if err := s.prepareTables(policies, false, reloadTableTimeout); err != nil {
+			problems = append(problems, policy.Problem{File: policies[0].File, Message: err.Error()})
+		}
+	}
 	s.failed.Store(problems.Err())
 	for _, p := range problems.Of(policy.Error) {
 		s.log.Error("policy reload failed, keeping the active policies",
@@ -164,6 +172,7 @@ func (s *Set) Follow(latest func() *overrides.Record) {
 // loaded, the active policies stay. The caller holds s.mu.
 func (s *Set) apply() {
 	if s.pushed == nil {
+		_ = s.prepareTables(s.own, false, followTableTimeout) // health reports what it lacks
 		s.use(s.own, 0)
 		s.log.Info("local policies are active", "policies", s.Names())
 		return
@@ -177,6 +186,7 @@ func (s *Set) apply() {
 			"hint", "the previous policies stay active")
 		return
 	}
+	_ = s.prepareTables(policies, true, followTableTimeout) // health reports what it lacks
 	s.use(policies, s.pushed.Push)
 	s.log.Info("pushed policies are active", "push", s.pushed.Push, "policies", s.Names(),
 		"hint", "they replace this node's policy files; see stint policy pushed")
@@ -186,6 +196,9 @@ func (s *Set) apply() {
 func (s *Set) use(policies []*policy.Policy, push int64) {
 	s.attachSampler(policies)
 	s.fetchKeys(policies, push > 0)
+	if s.tables != nil {
+		s.tables.Activate(policies, push > 0)
+	}
 	s.active.Store(&policies)
 	if push > 0 {
 		s.pushedBytes.Store(bytesOf(policies))
@@ -195,7 +208,9 @@ func (s *Set) use(policies []*policy.Policy, push int64) {
 	s.state.Store(&overrides.Running{Push: push})
 	for _, p := range policies {
 		for _, t := range p.Tables() {
-			s.log.Info("table loaded", "policy", p.Name, "table", t.Name, "file", t.File, "rows", t.Rows)
+			if t.File != "" { // the keeper logs the others
+				s.log.Info("table loaded", "policy", p.Name, "table", t.Name, "file", t.File, "rows", t.Rows)
+			}
 		}
 		if rules := inspect.MessageRules(p); len(rules) > 0 && !s.seesResponses {
 			s.log.Warn("this node does not limit messages", "policy", p.Name, "rules", strings.Join(rules, ", "),

@@ -39,6 +39,7 @@ func bytesOf(policies []*policy.Policy) (bytes int64) {
 
 func (s *Set) setOwn(policies []*policy.Policy) {
 	s.own = policies
+	s.local.Store(&policies)
 	s.ownBytes.Store(bytesOf(policies))
 }
 
@@ -101,6 +102,9 @@ func (s *Set) Try(files []overrides.File) error {
 	if err := s.tryKeys(policies); err != nil {
 		return err
 	}
+	if err := s.prepareTables(policies, true, pushTableTimeout); err != nil {
+		return err
+	}
 	return s.admitPush(policies, files)
 }
 
@@ -114,8 +118,9 @@ func (s *Set) admitPush(policies []*policy.Policy, files overrides.Files) error 
 }
 
 // HashSecrets is like Try, and also returns the files with the secrets in their tables replaced by
-// hashes. inClear names the columns where that is not possible.
-func (s *Set) HashSecrets(files []overrides.File) (hashed []overrides.File, inClear []string, err error) {
+// hashes. inClear names the columns where that is not possible. Unless acceptShrink is set, it also
+// refuses a table that has lost many of its rows.
+func (s *Set) HashSecrets(files []overrides.File, acceptShrink bool) (hashed []overrides.File, inClear []string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	result, problems := s.loader(recordBytes(files)).HashSecrets(time.Now(), policyFiles(files), s.hashKey)
@@ -123,6 +128,12 @@ func (s *Set) HashSecrets(files []overrides.File) (hashed []overrides.File, inCl
 		return nil, nil, &PolicyError{problems.Of(policy.Error)}
 	}
 	if err := s.tryKeys(result.Policies); err != nil {
+		return nil, nil, err
+	}
+	if err := s.prepareTables(result.Policies, true, pushTableTimeout); err != nil {
+		return nil, nil, err
+	}
+	if err := s.checkShrink(result.Policies); err != nil && !acceptShrink {
 		return nil, nil, err
 	}
 	for _, f := range result.Files {

@@ -50,6 +50,9 @@ func (s *Reporter) condition() *admin.Condition {
 	for _, text := range admin.KeyWarnings(s.Policies()) {
 		faults = append(faults, admin.Fault{Cause: "jwt-keys", Now: true, Count: 1, Text: text})
 	}
+	for _, text := range admin.TableWarnings(s.Policies(), time.Now()) {
+		faults = append(faults, admin.Fault{Cause: "policy-table", Now: true, Count: 1, Text: text})
+	}
 	for _, text := range admin.RejectionWarnings(s.Policies()) {
 		faults = append(faults, admin.Fault{Cause: "jwt-rejected", Now: true, Count: 1, Text: text})
 	}

@@ -1,0 +1,49 @@
+package policyset
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/tables"
+)
+
+// How long a change of policies waits for the tables that it takes from URLs.
+const (
+	// pushTableTimeout leaves the peers time for their own trials before the command gives up.
+	pushTableTimeout = 6 * time.Second
+	// reloadTableTimeout is longer, because nobody waits for a response.
+	reloadTableTimeout = 30 * time.Second
+	// followTableTimeout is for a push that this node has not tried, and cannot refuse any more.
+	followTableTimeout = time.Second
+)
+
+// SetTables makes a keeper follow the tables of the active policies. Call it once, before Follow.
+func (s *Set) SetTables(k *tables.Keeper) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tables = k
+	k.Activate(s.All(), false)
+}
+
+// Local returns the policies of the node's own files.
+func (s *Set) Local() []*policy.Policy { return *s.local.Load() }
+
+// prepareTables loads the tables of policies ahead of their activation. The caller holds s.mu.
+func (s *Set) prepareTables(policies []*policy.Policy, isPushed bool, timeout time.Duration) error {
+	if s.tables == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return s.tables.Prepare(ctx, policies, isPushed)
+}
+
+// checkShrink returns an error if pushed policies lack many of the rows that the active ones have.
+func (s *Set) checkShrink(policies []*policy.Policy) error {
+	if err := tables.CheckShrink(s.All(), policies); err != nil {
+		return fmt.Errorf("%w; if that is intended, push with --accept-shrink", err)
+	}
+	return nil
+}

@@ -1,0 +1,92 @@
+// Package tablestore connects the keeper of tables from URLs to a node's disk and to its peers.
+package tablestore
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/sys/datafile"
+	"github.com/stint-limiter/stint/transport/policy/tables"
+)
+
+// unusedTime is how long the copy of a table stays after its policy has gone, in case that is rolled back.
+const unusedTime = 7 * 24 * time.Hour
+
+// A Disk implements tables.Disk. It is a directory with two files for each table. ID has a line of JSON, and
+// then the text. ID.head has that line as of the last check, so that an unchanged text is not written again.
+type Disk string
+
+// DiskOf returns the directory of a node under --data.
+func DiskOf(data, node string) Disk { return Disk(filepath.Join(data, node+".tables")) }
+
+const (
+	format     = 1
+	headSuffix = ".head"
+)
+
+type storedHead struct {
+	Version int `json:"version"` // of the format
+	tables.Head
+}
+
+func (d Disk) path(name string) string { return filepath.Join(string(d), name) }
+
+// Load implements tables.Disk.
+func (d Disk) Load(id string) (tables.Head, []byte, error) {
+	file, err := os.ReadFile(d.path(id))
+	if err != nil {
+		return tables.Head{}, nil, err
+	}
+	line, text, _ := bytes.Cut(file, []byte("\n"))
+	var h, later storedHead
+	if json.Unmarshal(line, &h) != nil || h.Version != format {
+		return tables.Head{}, nil, fmt.Errorf("%s is damaged, or from a later release", d.path(id))
+	}
+	line, _ = os.ReadFile(d.path(id + headSuffix))
+	if json.Unmarshal(line, &later) == nil && later.Sum == h.Sum && later.Stamp > h.Stamp {
+		h = later
+	}
+	return h.Head, text, nil
+}
+
+// Save implements tables.Disk.
+func (d Disk) Save(id string, h tables.Head, text []byte) error {
+	if text == nil {
+		id += headSuffix
+	}
+	return datafile.Replace(d.path(id), func(w io.Writer) error {
+		if err := json.NewEncoder(w).Encode(storedHead{format, h}); err != nil {
+			return err
+		}
+		_, err := w.Write(text)
+		return err
+	})
+}
+
+// Prune implements tables.Disk.
+func (d Disk) Prune(inUse []string) {
+	entries, _ := os.ReadDir(string(d))
+	lastUse := map[string]time.Time{}
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && info.ModTime().After(lastUse[idOf(e)]) {
+			lastUse[idOf(e)] = info.ModTime()
+		}
+	}
+	for _, e := range entries {
+		if !slices.Contains(inUse, idOf(e)) && time.Since(lastUse[idOf(e)]) > unusedTime {
+			_ = os.Remove(d.path(e.Name())) // the next call tries again
+		}
+	}
+}
+
+func idOf(e os.DirEntry) string {
+	id, _, _ := strings.Cut(e.Name(), ".")
+	return id
+}

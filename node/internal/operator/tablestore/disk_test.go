@@ -1,0 +1,51 @@
+package tablestore
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/wiretest"
+	"github.com/stint-limiter/stint/transport/policy/tables"
+)
+
+func TestEncodings(t *testing.T) {
+	wiretest.JSON[tables.Query](t, "query")
+	wiretest.JSON[tables.Reply](t, "reply")
+	wiretest.JSON[storedHead](t, "stored")
+}
+
+func TestDisk(t *testing.T) {
+	d := DiskOf(t.TempDir(), "a")
+	save := func(id string, h tables.Head, text []byte) {
+		if err := d.Save(id, h, text); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantLoaded := func(want tables.Head, wantText string) {
+		t.Helper()
+		if h, text, err := d.Load("x"); err != nil || h != want || string(text) != wantText {
+			t.Errorf("Load = %+v, %q, %v, want %+v and %q", h, text, err, want, wantText)
+		}
+	}
+	save("x", tables.Head{Stamp: 1, Sum: "one"}, []byte("a\nb\n"))
+	save("x", tables.Head{Stamp: 2, Sum: "one"}, nil)
+	wantLoaded(tables.Head{Stamp: 2, Sum: "one"}, "a\nb\n")
+	save("x", tables.Head{Stamp: 3, Sum: "two"}, []byte("c\n"))
+	save("y", tables.Head{}, []byte("d\n"))
+	save("z", tables.Head{}, []byte("e\n"))
+	for _, name := range []string{"x", "x.head", "y"} {
+		if err := os.Chtimes(d.path(name), time.Time{}, time.Now().Add(-2*unusedTime)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d.Prune([]string{"x"})
+	wantLoaded(tables.Head{Stamp: 3, Sum: "two"}, "c\n")
+	for id, want := range map[string]error{"y": fs.ErrNotExist, "z": nil} {
+		if _, _, err := d.Load(id); !errors.Is(err, want) {
+			t.Errorf("after Prune, Load(%s) = %v, want %v", id, err, want)
+		}
+	}
+}

@@ -1,0 +1,43 @@
+package server
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/tablestore"
+	"github.com/stint-limiter/stint/node/internal/operator/webhook"
+	"github.com/stint-limiter/stint/transport/policy/tables"
+)
+
+// maxTableWait is how long a starting node stays unready for the tables that it takes from URLs.
+const maxTableWait = 20 * time.Second
+
+// openTables loads the stored tables. Pushed policies get the guard of webhooks, as for the keys of tokens.
+func (s *Server) openTables() {
+	c := tables.Config{Local: s.policies.Local, Log: s.logger("tables")}
+	if len(s.c.Policies) > 0 {
+		c.Directory = filepath.Dir(s.c.Policies[0])
+	}
+	if s.c.Network != nil {
+		c.Dial = s.c.Network.Dial
+	}
+	if !s.c.NotifyPrivate {
+		c.Guard = webhook.Guard
+	}
+	if s.c.Data != "" {
+		c.Disk = tablestore.DiskOf(s.c.Data, s.c.Name)
+	}
+	s.tables = tables.NewKeeper(c)
+	s.policies.SetTables(s.tables)
+}
+
+// startTables gets the tables from the peers or from their sources, and keeps them current.
+func (s *Server) startTables(ctx context.Context) {
+	s.tablesStarted.Do(func() {
+		s.tables.Start(&tablestore.Peers{Self: s.c.Name, Live: s.manager.LivePeers, Query: s.node.Query}, s.stateBudget)
+	})
+	ctx, cancel := context.WithTimeout(ctx, maxTableWait)
+	defer cancel()
+	s.tables.Await(ctx)
+}

@@ -1,0 +1,310 @@
+package tables
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/table"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
+)
+
+// A Head describes a copy of a table. It is sent between nodes and stored. Times are in Unix milliseconds.
+type Head struct {
+	// Stamp orders the copies of a table. It is when the last successful fetch began, or later than the stamp
+	// that the fetching node had. It is 0 if there is no copy.
+	Stamp int64 `json:"stamp"`
+	// Checked is when that fetch ended.
+	Checked int64 `json:"checked"`
+	// Sum is the SHA-256 of the copy's text, and Size its length.
+	Sum  string `json:"sum"`
+	Size int    `json:"size"`
+	Rows int    `json:"rows"`
+	// Format is a file extension, such as .yaml, or "".
+	Format string `json:"format,omitempty"`
+
+	// These recognize a response that has not changed. Body is the SHA-256 of the last one.
+	ETag     string `json:"etag,omitempty"`
+	Modified string `json:"modified,omitempty"`
+	Body     string `json:"body,omitempty"`
+
+	// Root is the stamp of the earliest copy that this one was compared with, through any number of others. A
+	// node that began alone had nothing by which to recognize a shrink.
+	Root int64 `json:"root"`
+	// Accepted is the stamp of the last copy whose shrink an operator has accepted, or 0.
+	Accepted int64 `json:"accepted,omitempty"`
+}
+
+// A tableCopy is one version of a table. It never changes.
+type tableCopy struct {
+	Head
+	text    []byte // the file, with its secret keys hashed
+	version *callers.TableVersion
+	// confirmed is Head.Checked, but not later than when this node learned of it, whatever a peer's clock says.
+	confirmed time.Time
+}
+
+func sumOf(text []byte) string {
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:])
+}
+
+// A subject is everything that a follower's work depends on. Policies with the same one share the follower.
+type subject struct {
+	id      string // see idOf
+	reading string // see callers.Table.Reading
+	source  source
+	refresh time.Duration
+}
+
+// A follower keeps one table current.
+type follower struct {
+	subject
+	keeper  *Keeper
+	policy  string
+	reader  *callers.Table // reads new versions
+	log     *slog.Logger
+	running context.Context
+	stop    context.CancelFunc
+
+	// user is the table of the active policy. It is nil while the follower is on standby for a prepared one,
+	// which lasts until standbyUntil. Keeper.changing protects that time.
+	user         atomic.Pointer[callers.Table]
+	standbyUntil time.Time
+
+	current  atomic.Pointer[tableCopy] // nil: the table has never been loaded
+	fetching atomic.Int32              // the fetches in progress
+	synced   chan struct{}             // closed once the peers have been asked for the first time
+	hurried  chan struct{}             // ends the pause between two polls
+	offered  chan struct{}             // a peer has announced a later copy
+	pulling  sync.Mutex                // serializes adopt
+	refreshes
+
+	mu sync.Mutex // protects the following fields, and writes to current and user
+	// baseline is the head of current. Without one, it may be that of a copy which this policy cannot read.
+	baseline  Head
+	lastStamp int64 // of this node's latest fetch
+	offer     offer // the one that keepPulling takes next
+	refused   refusal
+	err       error
+	// settled is closed and replaced whenever the table gets rows or an attempt fails.
+	settled chan struct{}
+}
+
+var errStillLoading = errors.New("it is still loading: try again")
+
+func newFollower(k *Keeper, s subject, policy string, t *callers.Table) *follower {
+	f := &follower{
+		subject: s, keeper: k, policy: policy, reader: t, log: k.config.Log.With("policy", policy, "table", t.Name),
+		synced: make(chan struct{}), hurried: make(chan struct{}, 1), offered: make(chan struct{}, 1), settled: make(chan struct{}),
+	}
+	f.running, f.stop = context.WithCancel(k.running)
+	return f
+}
+
+// seed takes the copy of an earlier policy with the same table, or else the one on the disk.
+func (f *follower) seed() {
+	var c *tableCopy
+	switch other := f.keeper.latest(f.id); {
+	case other == nil:
+		c = f.keeper.readStored(f)
+	case other.reading == f.reading:
+		f.install(other.current.Load())
+	default:
+		c = other.current.Load()
+	}
+	if c == nil {
+		return
+	}
+	f.baseline = c.Head
+	seeded, err := f.index(c.Head, c.text)
+	if err != nil {
+		f.log.Warn("cannot use the stored table", "error", err, "hint", "the node gets it from its peers or from the source")
+		return
+	}
+	f.install(seeded)
+}
+
+// latest returns the follower with the latest copy of a table, or nil if none has one.
+func (k *Keeper) latest(id string) (latest *follower) {
+	var stamp int64
+	for _, f := range k.all() {
+		if c := f.current.Load(); f.id == id && c != nil && c.Stamp > stamp {
+			latest, stamp = f, c.Stamp
+		}
+	}
+	return latest
+}
+
+// serve makes a policy's table get this follower's copies.
+func (f *follower) serve(t *callers.Table) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.user.Store(t)
+	t.Follower.Store(&callers.TableFollower{Status: f.status})
+	if c := f.current.Load(); c != nil {
+		t.Use(c.version)
+	}
+}
+
+func (f *follower) status() Status {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s := Status{Name: f.reader.Name, Err: f.err}
+	if c := f.current.Load(); c != nil {
+		s.IsLoaded, s.Rows, s.Confirmed = true, c.Rows, c.confirmed
+	}
+	return s
+}
+
+func (f *follower) head() Head {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.baseline
+}
+
+// newStamp returns the stamp for a fetch that begins now.
+func (f *follower) newStamp() int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.lastStamp = max(time.Now().UnixMilli(), f.baseline.Stamp+1, f.lastStamp+1)
+	return f.lastStamp
+}
+
+// index returns a copy with the index for a text.
+func (f *follower) index(h Head, text []byte) (*tableCopy, error) {
+	k := f.keeper
+	k.loading.Lock()
+	defer k.loading.Unlock()
+	budget := k.loadBudget()
+	version, problems := f.reader.Read(fileName+h.Format, text, budget)
+	if version == nil {
+		return nil, k.loadError(problems, budget)
+	}
+	if k.hasStarted() && k.budget != nil {
+		growth := cap(text) + version.Bytes
+		if c := f.current.Load(); c != nil {
+			growth -= cap(c.text) + c.version.Bytes
+		}
+		if err := k.budget.Admit(int64(growth)); err != nil {
+			return nil, err
+		}
+	}
+	if warnings := problems.Of(yamlfile.Warning); len(warnings) > 0 {
+		f.log.Warn("table has likely mistakes", "count", len(warnings), "first", warnings[0].Message, "hint", warnings[0].Hint)
+	}
+	h.Rows = version.Rows
+	return &tableCopy{Head: h, text: text, version: version}, nil
+}
+
+// fileName stands for a response in messages.
+const fileName = "response"
+
+// loadBudget returns the memory for one step of loading. What a node starts with is never refused.
+func (k *Keeper) loadBudget() *table.Budget {
+	if !k.hasStarted() || k.budget == nil {
+		return new(table.Budget)
+	}
+	return &table.Budget{Max: k.budget.LoadCapacity()}
+}
+
+func (k *Keeper) loadError(problems yamlfile.Problems, budget *table.Budget) error {
+	if budget.Exceeded {
+		k.budget.CountRefusal()
+	}
+	first := problems.Of(yamlfile.Error)[0]
+	if first.Hint == "" {
+		return errors.New(first.Message)
+	}
+	return fmt.Errorf("%s (%s)", first.Message, first.Hint)
+}
+
+// install makes requests use a copy, unless the follower has a later one by now.
+func (f *follower) install(c *tableCopy) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	previous := f.current.Load()
+	if previous != nil && previous.Stamp >= c.Stamp {
+		if c.Accepted <= previous.Accepted {
+			return
+		}
+		// A poll has overtaken the operator's refresh. The peers must still learn of the acceptance.
+		accepted := *previous
+		accepted.Stamp, accepted.Accepted = previous.Stamp+1, c.Accepted
+		c = &accepted
+	}
+	next := *c
+	next.confirmed = time.Now().Add(-max(time.Since(time.UnixMilli(c.Checked)), 0))
+	if previous == nil || previous.Sum != c.Sum || f.err != nil {
+		f.log.Info("table loaded", "rows", c.Rows, "version", c.Sum[:12])
+	}
+	if t := f.user.Load(); t != nil {
+		t.Use(c.version)
+	}
+	f.current.Store(&next)
+	f.baseline, f.err = c.Head, nil
+	f.settle()
+	f.keeper.saveSoon()
+}
+
+// fail records why an attempt has failed. It logs only changes.
+func (f *follower) fail(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.running.Err() == nil && (f.err == nil || f.err.Error() != err.Error()) {
+		hint := "the last good version stays in use"
+		if f.current.Load() == nil {
+			hint = "failure_mode applies to the rules that need it"
+		}
+		f.log.Warn("cannot refresh table", "error", err, "hint", hint)
+	}
+	f.err = err
+	f.settle()
+}
+
+func (f *follower) settle() {
+	close(f.settled)
+	f.settled = make(chan struct{})
+}
+
+// awaitRows waits until the table has rows, an attempt has failed, or ctx is done.
+func (f *follower) awaitRows(ctx context.Context) {
+	f.mu.Lock()
+	settled, isSettled := f.settled, f.current.Load() != nil || f.err != nil
+	f.mu.Unlock()
+	if isSettled {
+		return
+	}
+	select {
+	case <-settled:
+	case <-ctx.Done():
+	case <-f.running.Done():
+	}
+}
+
+// hurry forgets the last failure of a table without rows, and tries again at once.
+func (f *follower) hurry() {
+	if f.fetching.Load() > 0 {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.user.Load() == nil { // health must go on reporting an active one
+		f.err = nil
+	}
+	signal(f.hurried)
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

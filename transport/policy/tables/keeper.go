@@ -1,0 +1,262 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"iter"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// A Config says what a Keeper may use. Only Log is required.
+type Config struct {
+	// Guard is called before each connection for a pushed policy, as net.Dialer.Control is. An error prevents it.
+	Guard func(network, address string, c syscall.RawConn) error
+	// Dial replaces the operating system's TCP connections, except for those that Guard checks.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Local has the node's own policies, whose token files a pushed policy may use too.
+	Local func() []*policy.Policy
+	// Directory is where a pushed policy's relative token_file is.
+	Directory string
+	Disk      Disk
+	Log       *slog.Logger
+}
+
+// A Budget limits the memory of tables.
+type Budget interface {
+	// LoadCapacity returns how many bytes loading may allocate temporarily.
+	LoadCapacity() int64
+	// Admit returns an error if this many additional bytes do not fit.
+	Admit(bytes int64) error
+	// CountRefusal records that loading needed more than LoadCapacity.
+	CountRefusal()
+}
+
+// A Keeper fetches, stores and shares the tables of one node or program. It is safe for concurrent use.
+type Keeper struct {
+	config  Config
+	running context.Context
+	stop    context.CancelFunc
+	workers sync.WaitGroup
+
+	// Start sets cluster and budget, which may stay nil, and then closes started.
+	started chan struct{}
+	cluster Cluster
+	budget  Budget
+
+	loading sync.Mutex // only one new copy is being indexed at a time
+	saves   saves
+
+	changing  sync.Mutex // serializes the changes of followers
+	followers atomic.Pointer[[]*follower]
+}
+
+// NewKeeper returns a keeper. Until Start, it has only what is on the disk.
+func NewKeeper(c Config) *Keeper {
+	k := &Keeper{config: c, started: make(chan struct{})}
+	k.saves.due, k.saves.written = make(chan struct{}, 1), map[string]Head{}
+	k.running, k.stop = context.WithCancel(context.Background())
+	k.followers.Store(new([]*follower))
+	return k
+}
+
+// Start begins to fetch. Call it once the node knows its peers, so that it does not ask the source for what they
+// have. cluster and budget may be nil.
+func (k *Keeper) Start(cluster Cluster, budget Budget) {
+	k.changing.Lock()
+	defer k.changing.Unlock()
+	k.cluster, k.budget = cluster, budget
+	close(k.started)
+	if k.config.Disk != nil && k.running.Err() == nil {
+		k.workers.Go(k.keepSaving)
+	}
+}
+
+func (k *Keeper) hasStarted() bool {
+	select {
+	case <-k.started:
+		return true
+	default:
+		return false
+	}
+}
+
+// Close stops fetching, and saves what is not saved yet. Policies keep the rows that they have.
+func (k *Keeper) Close() {
+	k.changing.Lock()
+	k.stop()
+	k.changing.Unlock()
+	k.workers.Wait()
+}
+
+func (k *Keeper) all() []*follower { return *k.followers.Load() }
+
+func (k *Keeper) active() []*follower {
+	return slices.DeleteFunc(slices.Clone(k.all()), func(f *follower) bool { return f.user.Load() == nil })
+}
+
+// Bytes returns the memory of all copies.
+func (k *Keeper) Bytes() (bytes int64) {
+	texts, versions := map[string]int{}, map[*callers.TableVersion]bool{}
+	for _, f := range k.all() {
+		if c := f.current.Load(); c != nil {
+			texts[f.id+c.Sum], versions[c.version] = cap(c.text), true
+		}
+	}
+	for size := range maps.Values(texts) {
+		bytes += int64(size)
+	}
+	for v := range versions {
+		bytes += int64(v.Bytes)
+	}
+	return bytes
+}
+
+func identityOf(p *policy.Policy) *callers.Config { return (*engine.Policy)(p).Identity() }
+
+// fromURLs returns the tables that policies take from URLs.
+func fromURLs(policies ...*policy.Policy) iter.Seq2[*policy.Policy, *callers.Table] {
+	return func(yield func(*policy.Policy, *callers.Table) bool) {
+		for _, p := range policies {
+			for _, t := range identityOf(p).Tables {
+				if t.Origin != nil && !yield(p, t) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// idOf names the copies of a table, on the disk and between nodes. It reveals nothing of the URL.
+func idOf(p *policy.Policy, t *callers.Table) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", p.Name, t.Name, t.Origin.URL, t.Hashing()))
+	return hex.EncodeToString(sum[:12])
+}
+
+// follow returns the follower for a table, and creates it if there is none. The caller holds k.changing.
+func (k *Keeper) follow(p *policy.Policy, t *callers.Table, isPushed bool) (_ *follower, isNew bool) {
+	s := subject{id: idOf(p, t), reading: t.Reading(), source: k.sourceOf(p, t.Origin, isPushed), refresh: t.Origin.Refresh}
+	if i := slices.IndexFunc(k.all(), func(f *follower) bool { return f.subject == s }); i >= 0 {
+		return k.all()[i], false
+	}
+	f := newFollower(k, s, p.Name, t)
+	f.seed()
+	all := append(slices.Clone(k.all()), f)
+	k.followers.Store(&all)
+	if k.running.Err() == nil {
+		k.workers.Go(f.keepPolling)
+		k.workers.Go(f.keepPulling)
+	}
+	return f, true
+}
+
+// drop ends the followers that pass a test. The caller holds k.changing.
+func (k *Keeper) drop(isUnused func(*follower) bool) {
+	var kept []*follower
+	for _, f := range k.all() {
+		if isUnused(f) {
+			f.user.Store(nil)
+			f.stop()
+		} else {
+			kept = append(kept, f)
+		}
+	}
+	k.followers.Store(&kept)
+}
+
+// Prepare loads the tables of policies that are about to become active. It returns an error if one would have
+// no rows, unless the active policies lack them too: an outage must not prevent other changes.
+func (k *Keeper) Prepare(ctx context.Context, policies []*policy.Policy, isPushed bool) error {
+	if !k.hasStarted() { // Await does this for a node that starts
+		return nil
+	}
+	followers := map[*callers.Table]*follower{}
+	for p, t := range fromURLs(policies...) {
+		if err := k.checkAccess(ctx, k.sourceOf(p, t.Origin, isPushed)); err != nil {
+			return fmt.Errorf("table %s of policy %s: %w", t.Name, p.Name, err)
+		}
+	}
+	k.changing.Lock()
+	for p, t := range fromURLs(policies...) {
+		f, isNew := k.follow(p, t, isPushed)
+		f.standbyUntil = time.Now().Add(standbyTime)
+		followers[t] = f
+		if !isNew && f.current.Load() == nil {
+			f.hurry() // the operator may have just repaired the source
+		}
+		time.AfterFunc(standbyTime, k.dropStandbys)
+	}
+	k.changing.Unlock()
+	for p, t := range fromURLs(policies...) {
+		f := followers[t]
+		f.awaitRows(ctx)
+		if c := f.current.Load(); c != nil {
+			t.Use(c.version)
+			continue
+		}
+		isOutage := slices.ContainsFunc(k.active(), func(other *follower) bool { return other.id == f.id && other.current.Load() == nil })
+		if !isOutage {
+			return fmt.Errorf("cannot load table %s of policy %s: %w", t.Name, p.Name, cmp.Or(f.status().Err, errStillLoading))
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) dropStandbys() {
+	k.changing.Lock()
+	defer k.changing.Unlock()
+	k.drop(func(f *follower) bool { return f.user.Load() == nil && !time.Now().Before(f.standbyUntil) })
+}
+
+// Activate keeps the tables of these policies current from now on, instead of those of the previous call. Call
+// it before requests see the policies. It does not wait for the network.
+func (k *Keeper) Activate(policies []*policy.Policy, isPushed bool) {
+	k.changing.Lock()
+	defer k.changing.Unlock()
+	var used []*follower
+	for p, t := range fromURLs(policies...) {
+		f, _ := k.follow(p, t, isPushed)
+		f.serve(t)
+		used = append(used, f)
+	}
+	k.drop(func(f *follower) bool { return f.user.Load() != nil && !slices.Contains(used, f) })
+	k.saveSoon()
+}
+
+// Await waits until each active table has what the peers have, and has rows or has failed to get any, or until
+// ctx is done.
+func (k *Keeper) Await(ctx context.Context) {
+	for _, f := range k.active() {
+		select {
+		case <-f.synced:
+		case <-ctx.Done():
+		}
+		f.awaitRows(ctx)
+	}
+}
+
+// A Status describes a table from a URL.
+type Status = callers.TableStatus
+
+// StatusOf describes the tables that a policy takes from URLs.
+func StatusOf(p *policy.Policy) (list []Status) {
+	for _, t := range fromURLs(p) {
+		if follower := t.Follower.Load(); follower != nil {
+			list = append(list, follower.Status())
+		}
+	}
+	return list
+}

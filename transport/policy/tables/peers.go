@@ -1,0 +1,280 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/internal/engine/table"
+	"github.com/stint-limiter/stint/transport/internal/sleep"
+)
+
+// This file shares copies between the nodes of a cluster.
+
+// A Cluster connects a keeper to those of the other nodes.
+type Cluster interface {
+	// Members returns the name of this node, and those of its live peers.
+	Members() (self string, peers []string)
+	// Ask returns what a peer's [Keeper.Answer] returns. The error wraps ErrNoAnswer if its release has none.
+	Ask(ctx context.Context, peer string, q *Query) (*Reply, error)
+}
+
+// ErrNoAnswer means that a peer does not know tables from URLs.
+var ErrNoAnswer = errors.New("its release cannot take tables from URLs")
+
+// A Query asks a peer which copy of a table it has.
+type Query struct {
+	ID string `json:"id"`
+	// Have announces the sender's copy. The peer pulls it if it is later than its own.
+	Have *Head `json:"have,omitempty"`
+	// Sum, if set, asks for the text of that copy from Offset on.
+	Sum    string `json:"sum,omitempty"`
+	Offset int    `json:"offset,omitempty"`
+}
+
+// A Reply is the response to a Query.
+type Reply struct {
+	// Follows says that the peer's policies have the table.
+	Follows  bool `json:"follows,omitempty"`
+	Head     Head `json:"head"`
+	Fetching bool `json:"fetching,omitempty"`
+	// Refusal says why the peer cannot use the announced copy.
+	Refusal string `json:"refusal,omitempty"`
+	Chunk   []byte `json:"chunk,omitempty"`
+}
+
+// chunkBytes is small enough that a chunk neither delays other queries nor takes much of a port's budget.
+const chunkBytes = 512 << 10
+
+// An offer is a copy that a peer has.
+type offer struct {
+	peer string
+	Head
+}
+
+// A refusal remembers a copy that a follower cannot use, so that it does not pull that again and again.
+type refusal struct {
+	stamp int64
+	err   error
+}
+
+// Answer responds to the query of a peer.
+func (k *Keeper) Answer(peer string, q *Query) *Reply {
+	r := new(Reply)
+	for _, f := range k.all() {
+		if f.id != q.ID {
+			continue
+		}
+		r.Follows, r.Fetching = true, r.Fetching || f.fetching.Load() > 0
+		if q.Have != nil {
+			r.Refusal = cmp.Or(r.Refusal, f.consider(offer{peer, *q.Have}))
+		}
+	}
+	if f := k.latest(q.ID); f != nil {
+		c := f.current.Load()
+		r.Head = c.Head
+		if q.Sum == c.Sum && q.Offset >= 0 && q.Offset < len(c.text) {
+			r.Chunk = c.text[q.Offset:min(q.Offset+chunkBytes, len(c.text))]
+		}
+	}
+	return r
+}
+
+// consider makes keepPulling adopt an offer. It returns why that has failed before, or "".
+func (f *follower) consider(o offer) (refusal string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.refused.stamp == o.Stamp && f.refused.err != nil {
+		return f.refused.err.Error()
+	}
+	if o.Stamp >= f.offer.Stamp {
+		f.offer = o
+		signal(f.offered)
+	}
+	return ""
+}
+
+func (f *follower) keepPulling() {
+	select {
+	case <-f.keeper.started:
+	case <-f.running.Done():
+		return
+	}
+	for {
+		select {
+		case <-f.running.Done():
+			return
+		case <-f.offered:
+		}
+		f.mu.Lock()
+		o := f.offer
+		f.offer = offer{}
+		f.mu.Unlock()
+		f.adopt(o)
+	}
+}
+
+// rank returns how many nodes have their turn before this one.
+func (k *Keeper) rank() int {
+	if k.cluster == nil {
+		return 0
+	}
+	self, peers := k.cluster.Members()
+	return len(slices.DeleteFunc(peers, func(peer string) bool { return peer > self }))
+}
+
+// eachPeer calls f for all peers in parallel, and returns its results.
+func eachPeer[T any](k *Keeper, f func(peer string) T) []T {
+	if k.cluster == nil {
+		return nil
+	}
+	_, peers := k.cluster.Members()
+	results := make([]T, len(peers))
+	var all sync.WaitGroup
+	for i, peer := range peers {
+		all.Go(func() { results[i] = f(peer) })
+	}
+	all.Wait()
+	return results
+}
+
+func (f *follower) askStatus(peer string, have *Head) (*Reply, error) {
+	ctx, cancel := context.WithTimeout(f.running, statusTimeout)
+	defer cancel()
+	return f.keeper.cluster.Ask(ctx, peer, &Query{ID: f.id, Have: have})
+}
+
+// sync adopts the latest copy of all peers, and reports whether one of them is fetching.
+func (f *follower) sync() (isBusy bool) {
+	type status struct {
+		offer
+		isFetching bool
+	}
+	all := eachPeer(f.keeper, func(peer string) status {
+		r, err := f.askStatus(peer, nil)
+		if err != nil {
+			return status{}
+		}
+		return status{offer{peer, r.Head}, r.Fetching}
+	})
+	slices.SortFunc(all, func(a, b status) int { return cmp.Compare(b.Stamp, a.Stamp) })
+	for _, s := range all { // the next peer stands in for one that leaves during the transfer
+		f.adopt(s.offer)
+		isBusy = isBusy || s.isFetching
+	}
+	return isBusy
+}
+
+// announce tells the peers about this node's copy. One that misses it asks when its own turn comes.
+func (f *follower) announce() {
+	have := f.head()
+	eachPeer(f.keeper, func(peer string) error {
+		_, err := f.askStatus(peer, &have)
+		return err
+	})
+}
+
+// spread is announce, and waits until the peers use the copy or a later one. It returns those that do not.
+func (f *follower) spread() (missed []string) {
+	have, until := f.head(), time.Now().Add(spreadTimeout)
+	missed = eachPeer(f.keeper, func(peer string) string {
+		for failures := 0; ; {
+			r, err := f.askStatus(peer, &have)
+			switch {
+			case errors.Is(err, ErrNoAnswer):
+				return peer + ": " + ErrNoAnswer.Error()
+			case err != nil:
+				failures++
+				if failures == 2 {
+					return peer + ": no response"
+				}
+			case !r.Follows:
+				return peer + ": its policies do not have this table"
+			case r.Head.Sum == have.Sum || r.Head.Stamp > have.Stamp:
+				return ""
+			case r.Refusal != "":
+				return peer + ": " + r.Refusal
+			}
+			if time.Now().After(until) || sleep.For(f.running, spreadInterval) != nil {
+				return peer + ": still loading"
+			}
+		}
+	})
+	return slices.DeleteFunc(missed, func(text string) bool { return text == "" })
+}
+
+// adopt takes a peer's copy if it is later than the follower's own.
+func (f *follower) adopt(o offer) {
+	f.pulling.Lock()
+	defer f.pulling.Unlock()
+	own := f.current.Load()
+	f.mu.Lock()
+	isRefused := f.refused.stamp == o.Stamp
+	f.mu.Unlock()
+	if o.Stamp == 0 || isRefused || (own != nil && own.Stamp >= o.Stamp) {
+		return
+	}
+	next, err := f.copyFrom(o, own)
+	switch {
+	case err == nil:
+		f.install(next)
+	case errors.Is(err, errTransfer): // nothing is wrong with the copy, and there are other ways to get it
+		f.log.Debug("cannot get table from peer", "member", o.peer, "error", err)
+	default:
+		f.mu.Lock()
+		f.refused = refusal{o.Stamp, err}
+		f.mu.Unlock()
+		if own != nil { // otherwise the source comes next, which may have what this policy needs
+			f.fail(fmt.Errorf("the version at %s: %w", o.peer, err))
+		}
+	}
+}
+
+func (f *follower) copyFrom(o offer, own *tableCopy) (*tableCopy, error) {
+	baseline := f.head()
+	if o.Root > baseline.Root && o.Accepted <= baseline.Stamp {
+		if err := checkShrink(baseline.Rows, o.Rows); err != nil {
+			return nil, err
+		}
+	}
+	o.Root = min(o.Root, cmp.Or(baseline.Root, o.Root))
+	if own != nil && own.Sum == o.Sum {
+		o.Rows = own.Rows
+		return &tableCopy{Head: o.Head, text: own.text, version: own.version}, nil
+	}
+	text, err := f.transfer(o)
+	if err != nil {
+		return nil, err
+	}
+	return f.index(o.Head, text)
+}
+
+var errTransfer = errors.New("the transfer has failed")
+
+func (f *follower) transfer(o offer) ([]byte, error) {
+	if o.Size <= 0 || o.Size > table.MaxBytes {
+		return nil, errTooLarge
+	}
+	if err := f.keeper.reserve(o.Size); err != nil {
+		return nil, err
+	}
+	text := make([]byte, 0, o.Size)
+	for len(text) < o.Size {
+		r, err := f.keeper.cluster.Ask(f.running, o.peer, &Query{ID: f.id, Sum: o.Sum, Offset: len(text)})
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", errTransfer, err)
+		}
+		if len(r.Chunk) == 0 {
+			return nil, fmt.Errorf("%w: the peer has another version by now", errTransfer)
+		}
+		text = append(text, r.Chunk...)
+	}
+	if sumOf(text) != o.Sum {
+		return nil, fmt.Errorf("%w: its checksum is wrong", errTransfer)
+	}
+	return text, nil
+}

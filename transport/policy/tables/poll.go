@@ -1,0 +1,262 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/internal/sleep"
+)
+
+// This file decides when a node asks the source, and what becomes of the response.
+
+// keepPolling takes a turn whenever the table is due.
+func (f *follower) keepPolling() {
+	select {
+	case <-f.keeper.started:
+	case <-f.running.Done():
+		return
+	}
+	isBusy := f.sync()
+	close(f.synced)
+	for {
+		pause := turnDelay
+		if !f.takeTurn(isBusy) {
+			pause = f.retryDelay()
+		}
+		if !f.awaitDue(time.Now().Add(pause)) {
+			return
+		}
+		isBusy = f.sync()
+	}
+}
+
+// takeTurn fetches the table, unless a peer does so first. isBusy says that one is fetching. It
+// reports whether the table is fresh.
+func (f *follower) takeTurn(isBusy bool) bool {
+	hasWaited, giveUp := f.keeper.rank() == 0, time.Now().Add(fetchTimeout)
+	for !f.isFresh() {
+		if (hasWaited && !isBusy) || time.Now().After(giveUp) {
+			_, err := f.fetch(polled)
+			if err == nil {
+				f.announce()
+			}
+			return err == nil
+		}
+		if sleep.For(f.running, time.Duration(max(f.keeper.rank(), 1))*turnDelay) != nil {
+			return false
+		}
+		hasWaited, isBusy = true, f.sync()
+	}
+	return true
+}
+
+func (f *follower) retryDelay() time.Duration {
+	if f.current.Load() == nil {
+		return min(f.refresh, retryUnloaded)
+	}
+	return min(f.refresh, retryLoaded)
+}
+
+func (f *follower) isFresh() bool {
+	c := f.current.Load()
+	return c != nil && time.Since(c.confirmed) < f.refresh
+}
+
+// awaitDue waits until the next turn, which is not before earliest. It returns false if the follower ends first.
+func (f *follower) awaitDue(earliest time.Time) bool {
+	for {
+		due := earliest
+		if c := f.current.Load(); c != nil && c.confirmed.Add(f.refresh).After(due) {
+			due = c.confirmed.Add(f.refresh)
+		}
+		pause := time.Until(due) + time.Duration(f.keeper.rank())*turnDelay
+		if pause <= 0 {
+			return f.running.Err() == nil
+		}
+		select {
+		case <-f.running.Done():
+			return false
+		case <-f.hurried:
+			return true
+		case <-time.After(pause): // a peer may have confirmed the copy meanwhile
+		}
+	}
+}
+
+// A motive says why a table is fetched.
+type motive uint8
+
+const (
+	polled    motive = iota
+	demanded         // unconditionally, because Last-Modified and many ETags miss a change within one second
+	accepting        // also, and a shrink is accepted
+)
+
+// fetch asks the source once, and uses its response if that is a good table.
+func (f *follower) fetch(why motive) (isChanged bool, err error) {
+	f.fetching.Add(1)
+	defer f.fetching.Add(-1)
+	before := f.current.Load()
+	next, err := f.fetchCopy(before, why)
+	if err != nil {
+		f.fail(err)
+		return false, err
+	}
+	f.install(next)
+	return before == nil || before.Sum != next.Sum, nil
+}
+
+func (f *follower) fetchCopy(before *tableCopy, why motive) (*tableCopy, error) {
+	stamp := f.newStamp()
+	var known Head
+	if before != nil && why == polled {
+		known = before.Head
+	}
+	response, err := f.keeper.get(f.running, f.source, known)
+	if err != nil {
+		return nil, err
+	}
+	next, err := f.copyOf(response, before)
+	if err != nil {
+		return nil, err
+	}
+	baseline := f.head()
+	next.Stamp, next.Checked = stamp, time.Now().UnixMilli()
+	next.Root, next.Accepted = cmp.Or(baseline.Root, stamp), baseline.Accepted
+	if err := checkShrink(baseline.Rows, next.Rows); err != nil && baseline.Stamp < stamp {
+		if why != accepting {
+			return nil, err
+		}
+		f.log.Warn("table shrinks, as an operator has accepted", "from", baseline.Rows, "to", next.Rows)
+	}
+	if why == accepting {
+		next.Accepted = stamp
+	}
+	return next, nil
+}
+
+// copyOf returns the copy for a response, without its times. It avoids each step whose input has not changed.
+func (f *follower) copyOf(r *response, before *tableCopy) (*tableCopy, error) {
+	if r.isUnchanged {
+		next := *before
+		return &next, nil
+	}
+	h := Head{Format: r.format, ETag: r.etag, Modified: r.modified, Body: sumOf(r.body)}
+	if before != nil && before.Body == h.Body && before.Format == h.Format {
+		h.Sum, h.Size, h.Rows = before.Sum, before.Size, before.Rows
+		return &tableCopy{Head: h, text: before.text, version: before.version}, nil
+	}
+	text, err := f.hashKeys(r)
+	if err != nil {
+		return nil, err
+	}
+	h.Sum, h.Size = sumOf(text), len(text)
+	return f.index(h, text)
+}
+
+// hashKeys returns the body of a response with its secrets hashed, and drops the original.
+func (f *follower) hashKeys(r *response) ([]byte, error) {
+	k := f.keeper
+	k.loading.Lock()
+	defer k.loading.Unlock()
+	budget := k.loadBudget()
+	text, problems := f.reader.HashKeys(fileName+r.format, r.body, budget)
+	r.body = nil
+	if problems.Err() {
+		return nil, k.loadError(problems, budget)
+	}
+	return text, nil
+}
+
+// A Refreshed is the result of refreshing one table.
+type Refreshed struct {
+	Policy, Table string
+	Rows          int
+	IsChanged     bool
+	// Missed names the peers that do not use the new version, each with the reason.
+	Missed []string
+	Err    error
+}
+
+// ErrNoTable means that no table from a URL has the name that was asked for.
+var ErrNoTable = errors.New("no such table")
+
+// Refresh fetches the tables with a name now, and waits until the peers use them. An empty name stands for all. If
+// ctx ends first, the work goes on.
+func (k *Keeper) Refresh(ctx context.Context, policy, table string, acceptShrink bool) ([]Refreshed, error) {
+	followers := slices.DeleteFunc(k.active(), func(f *follower) bool {
+		return f.policy != cmp.Or(policy, f.policy) || f.reader.Name != cmp.Or(table, f.reader.Name)
+	})
+	if len(followers) == 0 {
+		return nil, ErrNoTable
+	}
+	if !k.hasStarted() {
+		return nil, errors.New("the node is still starting: try again")
+	}
+	why := demanded
+	if acceptShrink {
+		why = accepting
+	}
+	var runs []*refreshRun
+	for _, f := range followers {
+		runs = append(runs, f.demand(why))
+	}
+	var results []Refreshed
+	for i, run := range runs {
+		result := Refreshed{Err: errors.New("it takes too long to wait for, but the node goes on with it")}
+		select {
+		case <-run.done:
+			result = run.result
+		case <-ctx.Done():
+		}
+		result.Policy, result.Table = followers[i].policy, followers[i].reader.Name
+		results = append(results, result)
+	}
+	return results, nil
+}
+
+// refreshes makes a burst of sign-ups cost the source two fetches: the one in progress, which may have begun too
+// early for them, and the next.
+type refreshes struct {
+	oneRun  sync.Mutex // held while a run fetches
+	joining sync.Mutex // protects next and its motive
+	next    *refreshRun
+}
+
+type refreshRun struct {
+	why    motive
+	result Refreshed // valid once done is closed
+	done   chan struct{}
+}
+
+// demand returns a run whose fetch has not begun yet.
+func (f *follower) demand(why motive) *refreshRun {
+	f.joining.Lock()
+	defer f.joining.Unlock()
+	if f.next == nil {
+		f.next = &refreshRun{done: make(chan struct{})}
+		go f.runRefresh(f.next)
+	}
+	f.next.why = max(f.next.why, why)
+	return f.next
+}
+
+func (f *follower) runRefresh(run *refreshRun) {
+	defer close(run.done)
+	f.oneRun.Lock()
+	f.joining.Lock()
+	f.next = nil
+	f.joining.Unlock()
+	if f.current.Load() == nil { // a peer may have the rows by which to recognize a shrink
+		f.sync()
+	}
+	run.result.IsChanged, run.result.Err = f.fetch(run.why)
+	f.oneRun.Unlock()
+	if run.result.Err == nil {
+		run.result.Rows, run.result.Missed = f.head().Rows, f.spread()
+	}
+}
