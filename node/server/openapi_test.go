@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -31,7 +32,16 @@ func TestOpenAPIDescribesTheNode(t *testing.T) {
 	dir := t.TempDir()
 	tokens, policy := filepath.Join(dir, "tokens"), filepath.Join(dir, "api.yaml")
 	admin := tokenFile(t, tokens, "admin")["admin"]
-	if err := os.WriteFile(policy, []byte("name: api\nattributes: { user: { header: X-User-Id } }\nkey: [user, ip]\nrules:\n  all: { limits: 100/1m }\n"), 0o600); err != nil {
+	source := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("user,plan\nann,pro\n")) }))
+	defer source.Close()
+	text := `name: api
+tables: { customers: { url: "` + source.URL + `" } }
+attributes: { user: { header: X-User-Id }, plan: { table: customers, by: user, column: plan } }
+key: [user, ip]
+rules:
+  all: { limits: 100/1m }
+`
+	if err := os.WriteFile(policy, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s := start(t, Config{Name: "a", Port: freeBasePort(t), TokenFile: tokens, Policies: []string{policy}, Secret: []byte("a secret of the cluster"), CustomerPages: "https://limits.example.com"})
