@@ -23,6 +23,8 @@ type workspace struct {
 	hasher *table.Hasher // hashed the keys of the request
 	// isHashed says that the request is from CheckHashed.
 	isHashed bool
+	// isRecorded says that joined regions get the request's refunds, or have sent them.
+	isRecorded bool
 
 	// The hashes and locations of the next table.MaxPrefetch checks.
 	keys      [table.MaxPrefetch]table.KeyHash
@@ -76,7 +78,7 @@ func (n *Node) decide(r *transport.Request, w *workspace, hashes []table.KeyHash
 	w.remote = w.remote[:0]
 	w.remoteKeys = [8]uint64{}
 	w.hasher = n.hasher.Load()
-	w.isHashed = hashes != nil
+	w.isHashed, w.isRecorded = hashes != nil, !r.Unrecorded
 	n.prepareKeys(w, r.Checks, hashes, 0) // first, so that the memory loads while the clock is read
 	now := n.watchdog.Instant()
 	fresh := n.watchdog.IsFresh(now) // if not, the node may have stalled, and forward waits
@@ -147,6 +149,16 @@ func (w *workspace) jobOf(c *transport.Check, key table.KeyHash) table.Job {
 	return table.Job{Op: c.Op, ID: key.Job(c.Job)}
 }
 
+// markRefund tells the holder that other regions make a refund too.
+func (w *workspace) markRefund(c *transport.Check, limits []table.LimitRequest) {
+	if c.Hits >= 0 || !w.isRecorded || !c.GivesBack() || c.Refundable != bucket.RefundableHits {
+		return
+	}
+	for i := range limits {
+		limits[i].Refundable = table.RefundsEverywhere
+	}
+}
+
 // lastRemote returns the index in remote of the last check on the key, or -1.
 func (w *workspace) lastRemote(key table.KeyHash) int {
 	if w.remoteKeys[key.Key>>6%8]&(1<<(key.Key%64)) != 0 {
@@ -167,6 +179,7 @@ func (n *Node) decideHere(
 	d *transport.Decision,
 ) bool {
 	w.limits = appendLimitRequests(w.limits[:0], now, c, key)
+	w.markRefund(c, w.limits)
 	part := n.table.Partition(partition)
 	rt.holdWaiter(now, w.limits)
 	d.Each = statesFor(d.Each, c)

@@ -82,6 +82,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		c := &r.Checks[f.index]
 		f.peerCheck = pc
 		pc.Limits = appendLimitRequests(call.NewLimits(len(c.Limits))[:0], now, c, f.key)
+		w.markRefund(c, pc.Limits)
 		if c.Each {
 			pc.Outcome.Each = call.NewStates(len(c.Limits))
 		}

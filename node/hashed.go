@@ -34,10 +34,16 @@ func (n *Node) AppendTotals(to []table.Total, partition int) (_ []table.Total, o
 }
 
 // CompareTotal is [table.Table.CompareTotal].
-func (n *Node) CompareTotal(total *table.Total, raises bool) (c table.Comparison, had uint64) {
+func (n *Node) CompareTotal(total *table.Total, raises bool) table.Standing {
 	now := n.Now()
-	if !n.watchdog.IsFresh(now) { // another member may have taken over, and have raised the counter too
-		return table.Unsettled, 0
+	if !n.watchdog.IsFresh(now) { // another member may have taken over, and have changed the counter too
+		return table.Standing{Comparison: table.Unsettled}
 	}
 	return n.table.CompareTotal(now, total, raises)
+}
+
+// TakeBack is [table.Table.TakeBack].
+func (n *Node) TakeBack(total *table.Total, other table.Ends) bool {
+	now := n.Now()
+	return n.watchdog.IsFresh(now) && n.table.TakeBack(now, total, other)
 }

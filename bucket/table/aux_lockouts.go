@@ -113,7 +113,7 @@ func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ev
 		e.data[lockoutEnds] = uint64(ev.lockoutEnd)
 		p.recordExceeded(now, req, lasts)
 		if req.Limit.Lockout.Resets() {
-			p.resetHits(now, req)
+			p.resetHits(now, req, resetHere)
 			p.evaluate(now, req, 0, ev)
 		}
 	}

@@ -4,7 +4,7 @@ import "github.com/stint-limiter/stint/bucket"
 
 // A counter cannot tell the hits before a reset from later ones in the same slot or window. So an auxiliary entry
 // (aux_entries.go) records when it was reset, until the earlier hits would have expired. Their refund then takes
-// no later ones, and the total of another region does not bring them back (region_totals.go).
+// no later ones, and the total of another region does not bring them back (region_ends.go).
 
 // resetWindow is unlikely to be the window of a limit.
 const resetWindow = bucket.MaxWindow - 16
@@ -13,14 +13,33 @@ func resetID(counter ID) ID {
 	return ID{counter.Key, uint64(resetWindow)<<hashBits | counter.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
 }
 
-// rememberReset records that a limit is about to be reset. It uses only spare capacity.
-func (p *Partition) rememberReset(now bucket.Instant, req *LimitRequest) {
+// The values of such an entry.
+const (
+	// resetEverywhere is a reset that joined regions send to each other.
+	resetEverywhere = 1
+	// resetHere is that of a lockout, or one that this region knows only from a total.
+	resetHere = 2
+)
+
+// rememberReset records that a limit is about to be reset.
+func (p *Partition) rememberReset(now bucket.Instant, req *LimitRequest, reach uint64) {
 	until := p.lastExpiry(now, req)
+	if p.isCompared(req) { // other regions may have hits that this one lacks
+		until = max(until, now+Lifetime(&req.Limit))
+		p.dropAux(now, refundedID(req.ID))
+	}
+	p.writeSpare(now, resetID(req.ID), now, until, reach)
+}
+
+// writeSpare writes an auxiliary entry that began at an instant, and lasts at least as long as the one that it
+// replaces. It uses only spare capacity.
+func (p *Partition) writeSpare(now bucket.Instant, id ID, at, until bucket.Instant, value uint64) {
 	if until <= now || p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
 		return
 	}
-	p.eachAux(now, resetID(req.ID), func(_ *generation, e *entry) { until = max(until, e.fixedEnd()) })
-	e, added := p.writeAux(now, resetID(req.ID), min(bucket.Window((until-now)/1000+1), 2*resetWindow), 1)
+	p.eachAux(now, id, func(_ *generation, e *entry) { until = max(until, e.fixedEnd()) })
+	e, added := p.writeAux(now, id, min(bucket.Window((until-now+999)/1000), 2*resetWindow), value)
+	e.data[fixedBegan] = uint64(max(at, 1))
 	e.setParam(firstHit) // otherwise an import keeps it until the aligned end of its window
 	if !added {
 		p.table.release(1)

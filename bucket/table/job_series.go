@@ -82,6 +82,9 @@ func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job J
 		return
 	}
 	p.writeAux(now, id, markWindow, uint64(known.union(markOf(job.ID))))
+	if hits > 0 && job.Op < InSeries+latenessSteps/4 {
+		p.followFirstHit(now, &reqs[0])
+	}
 	switch {
 	case hits < 0:
 		p.refundAndReport(now, reqs, uint64(-hits), 0, job.ID, out)

@@ -53,8 +53,14 @@ func (p *Partition) refundAndReport(
 	for i := range reqs {
 		refunded = max(refunded, subSat(before[i], p.evaluationBuf[i].used))
 	}
-	if isReset := hits == bucket.MaxHits && r == 0; !isReset && refunded > 0 {
-		setReplaced(out, min(refunded, hits))
+	if isReset := hits == bucket.MaxHits && r == 0; isReset || refunded == 0 {
+		return
+	}
+	setReplaced(out, min(refunded, hits))
+	for i := range reqs {
+		if req := &reqs[i]; req.Refundable == RefundsEverywhere && !isDuplicate(reqs, i) {
+			p.addRefunded(now, req, subSat(before[i], p.evaluationBuf[i].used))
+		}
 	}
 }
 
@@ -83,14 +89,14 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 
 // reset removes a limit's hits and violations from all generations.
 func (p *Partition) reset(now bucket.Instant, req *LimitRequest) {
-	p.resetHits(now, req)
+	p.resetHits(now, req, resetEverywhere)
 	p.resetViolations(now, req)
 }
 
-// resetHits removes a limit's hits from all generations.
-func (p *Partition) resetHits(now bucket.Instant, req *LimitRequest) {
+// resetHits removes a limit's hits from all generations. reach is resetEverywhere or resetHere.
+func (p *Partition) resetHits(now bucket.Instant, req *LimitRequest, reach uint64) {
 	p.recordReset(now, req)
-	p.rememberReset(now, req)
+	p.rememberReset(now, req, reach)
 	switch {
 	case req.Limit.Unit >= bucket.Places:
 		p.releasePermits(now, req, MaxPartitionEntries)

@@ -45,6 +45,20 @@ func LateInSeries(l *bucket.Limit, age time.Duration) bucket.Op {
 // IsInSeries reports whether the operation is InSeries, however late.
 func (j Job) IsInSeries() bool { return j.Op >= InSeries }
 
+// followFirstHit ends a first-hit window that is used up and about to end, before the charge of a window that
+// has just begun in another region. Its hits would otherwise expire here at once, and the two windows
+// would never be in step.
+func (p *Partition) followFirstHit(now bucket.Instant, req *LimitRequest) {
+	e := p.own.find(req.ID, fixedFamily)
+	if req.Limit.Algorithm != bucket.FirstHitWindow || req.Limit.Window < minRaceWindow || e == nil {
+		return
+	}
+	if e.fixedUsed(now) >= uint64(req.Limit.Count) && e.fixedEnd() <= now+raceTurn {
+		e.data[fixedEnds] = uint64(now)
+		e.setExpiry(now)
+	}
+}
+
 // chargeLate spends hits under one limit, as of the time that the job states.
 func (p *Partition) chargeLate(now bucket.Instant, reqs []LimitRequest, job Job, hits uint64, out *bucket.Outcome) {
 	req, evs := &reqs[0], p.evaluations(1)
@@ -76,8 +90,14 @@ func (p *Partition) spendEarlier(now, at bucket.Instant, req *LimitRequest, ev *
 		if left, _ := spentAfter(ev.amount, 0, spare, req.Limit.Count, uint64(e.span())); left > 0 {
 			e.spend(at, req, left)
 		}
+	case e.param() == firstHit && at+e.span() <= now+raceTurn && e.fixedEnd() > now+e.span()/2:
+		// They belong to a window that has ended here, and is about to end in their own region.
 	default:
 		e.spend(at, req, ev.amount)
+		if end := at + e.span(); e.param() == firstHit && end < e.fixedEnd() { // a single counter would have begun with them
+			e.data[fixedEnds] = uint64(end)
+			e.setExpiry(end)
+		}
 	}
 	p.clearEvictHint()
 	p.recordChange(ev.own)

@@ -82,10 +82,10 @@ func (p *Partition) noteForeignHits(now bucket.Instant, req *LimitRequest, ev *e
 	case r != nil && !r.isOver(now, req.ID, regions):
 		r.fade(now, req.ID)
 		r.foreign += float64(hits)
-		if ev.used >= count || r.hasHeldBack {
+		if r.hasHeldBack || (ev.used >= count && now < r.askedAt+req.ID.Window().Micros()) {
 			r.racedAt, r.hasHeldBack = now, false
 		}
-	case ev.used <= count:
+	case ev.used <= count || ev.usedAt(req, now+raceTurn) <= count: // the excess has expired in its own region
 		return
 	case r == nil && p.table.races.Load() >= p.table.maxEntries.Load()/raceFraction:
 		return
@@ -93,6 +93,13 @@ func (p *Partition) noteForeignHits(now bucket.Instant, req *LimitRequest, ev *e
 		r = p.startRace(now, req, regions)
 	}
 	r.noteIfUsedUp(now, req, ev, 1)
+}
+
+// usedAt returns how many of the used hits still count at a later instant.
+func (ev *evaluation) usedAt(req *LimitRequest, at bucket.Instant) uint64 {
+	later := *ev
+	later.countUsed(req, at)
+	return later.used
 }
 
 // startRace assumes that all regions have spent the same, because the counter does not say who has.

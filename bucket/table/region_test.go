@@ -46,7 +46,9 @@ func (r *testRegion) do(now bucket.Instant, job Job, hits int64) (out bucket.Out
 	case job.Op != bucket.Ask:
 		err = p.Do(now, r.requests(now), job, hits, &out)
 	case hits < 0:
-		err = p.Refund(now, r.requests(now), uint32(-hits), 0, &out)
+		reqs := r.requests(now)
+		reqs[0].Refundable = RefundsEverywhere
+		err = p.Refund(now, reqs, uint32(-hits), 0, &out)
 	default:
 		err = p.Take(now, r.requests(now), uint32(hits), &out)
 	}
@@ -69,11 +71,16 @@ func (r *testRegion) sendTotals(now bucket.Instant, to *testRegion, meanwhile fu
 	const travel = 150 * time.Millisecond
 	totals, _ := r.table.AppendTotals(nil, now, 0)
 	for i := range totals {
-		_, totals[i].Had = to.table.CompareTotal(now.Add(travel), &totals[i], false)
+		standing := to.table.CompareTotal(now.Add(travel), &totals[i], false)
 		if meanwhile != nil {
 			meanwhile()
 		}
-		to.table.CompareTotal(now.Add(travel), &totals[i], true)
+		totals[i].Had = standing.Had
+		if standing.Comparison == TakenBack {
+			r.table.TakeBack(now.Add(travel), &totals[i], standing.Ends)
+		} else {
+			to.table.CompareTotal(now.Add(travel), &totals[i], true)
+		}
 	}
 	err := NewTable(Config{Partitions: 1}).Partition(0).PrepareInto(new(Prepared), now, to.table.Partition(0).ExportAll(now.Add(travel), true))
 	if err != nil {
@@ -95,6 +102,9 @@ func runWorkers(t *testing.T, limit string, workers []int, windows int, random *
 	asksAt, phases := make([][]bucket.Instant, len(workers)), make([]bucket.Instant, len(workers))
 	for i, n := range workers {
 		asksAt[i], phases[i] = make([]bucket.Instant, n), bucket.Instant(random.Int64N(sendEvery.Microseconds()))
+		for w := range n { // so that first-hit windows begin apart
+			asksAt[i][w] = regionNoon + phases[i]*3
+		}
 	}
 	for now := regionNoon; now < regionNoon+bucket.Instant(windows+2)*window; now = now.Add(step) {
 		travelling = slices.DeleteFunc(travelling, func(c charge) bool {
@@ -240,6 +250,7 @@ func TestATotalUndoesNoEnd(t *testing.T) {
 			}, want: 5},
 			"a refund that is under way": {meanwhile: func(_, r *testRegion) { r.do(now, Job{}, -3) }, want: 2},
 			"a reset that was lost":      {before: func(_, r *testRegion) { r.do(now, Job{}, -bucket.MaxHits) }},
+			"a refund that was lost":     {before: func(_, r *testRegion) { r.do(now, Job{}, -3) }, want: 2},
 			"hits after a common reset": {before: func(s, r *testRegion) {
 				s.do(now, Job{}, -bucket.MaxHits)
 				r.do(now, Job{}, -bucket.MaxHits)
@@ -248,8 +259,8 @@ func TestATotalUndoesNoEnd(t *testing.T) {
 		} {
 			all := newTestRegions(t, 2, limit)
 			sender, receiver := all[0], all[1]
-			sender.do(now, Job{}, 5)
-			receiver.charge(now, now, 5)
+			sender.do(now-minute, Job{}, 5)
+			receiver.charge(now-minute, now-minute, 5)
 			if test.before != nil {
 				test.before(sender, receiver)
 			}
@@ -261,6 +272,55 @@ func TestATotalUndoesNoEnd(t *testing.T) {
 			if got := receiver.used(now.Add(time.Second)); got != test.want {
 				t.Errorf("%s, %s: the receiver counts %d hits, want %d", limit, name, got, test.want)
 			}
+		}
+	}
+}
+
+// A region loses some of what the other has done, as if it had restarted from an older snapshot.
+func TestRegionsConvergeOnRefundsAndResets(t *testing.T) {
+	for _, limit := range comparedLimits {
+		for seed := range uint64(200) {
+			random := rand.New(rand.NewPCG(seed, 3))
+			all, now := newTestRegions(t, 3, limit), regionNoon
+			var history []int64
+			var want int64
+			losesFrom := random.IntN(6)
+			for step := range 6 {
+				hits := []int64{3, 1, -2, -bucket.MaxHits}[random.IntN(4)]
+				now, want, history = now.Add(time.Minute), max(want+hits, 0), append(history, hits)
+				all[0].do(now, Job{Op: bucket.Charge}, max(hits, 0))
+				all[0].do(now, Job{}, min(hits, 0))
+				if step < losesFrom {
+					all[1].do(now, Job{Op: bucket.Charge}, max(hits, 0))
+					all[1].do(now, Job{}, min(hits, 0))
+				}
+			}
+			for range 4 {
+				for _, pair := range random.Perm(9) {
+					if now = now.Add(time.Second); pair/3 != pair%3 {
+						all[pair/3].sendTotals(now, all[pair%3], nil)
+					}
+				}
+			}
+			for i, r := range all {
+				if got := r.used(now.Add(time.Second)); got != uint64(want) {
+					t.Fatalf("%s: %v, of which region 1 has %d and region 2 none: region %d counts %d, want %d", limit, history, losesFrom, i, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestACallerInOneRegionStartsNoRaceInTheOthers(t *testing.T) {
+	for _, limit := range []string{"10/2s", "10/2s first_hit_window"} {
+		r, now := newTestRegions(t, 2, limit)[0], regionNoon
+		for _, delay := range []time.Duration{190, 110, 150, 100} {
+			arrives := now.Add(delay * time.Millisecond)
+			r.charge(arrives, arrives, 10)
+			if got := r.used(arrives.Add(time.Second)); got != 10 || r.table.races.Load() > 0 {
+				t.Fatalf("%s: %d hits count, and there are %d races; want 10 and none", limit, got, r.table.races.Load())
+			}
+			now = now.Add(2 * time.Second)
 		}
 	}
 }

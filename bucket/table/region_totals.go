@@ -41,8 +41,9 @@ type Total struct {
 	// Left is the rest of a fixed or first-hit window. IsInZone says that a fixed one is not aligned in UTC.
 	Left     time.Duration
 	IsInZone bool
-	// ResetAgo is the time since the counter was reset, or 0.
-	ResetAgo time.Duration
+	// Age is the time since the first of the hits, at most.
+	Age time.Duration
+	Ends
 	// Had is what the counter to be raised had when it was found to lack hits.
 	Had uint64
 }
@@ -82,7 +83,7 @@ func (t *Table) AppendTotals(to []Total, now bucket.Instant, partition int) (_ [
 			if !IsCompared(e.id.Window(), algorithm) || entries[0] != e || p.fair[e.id] != nil {
 				continue
 			}
-			total := Total{ID: e.id, Algorithm: algorithm, ResetAgo: p.resetAgo(now, e.id)}
+			total := Total{ID: e.id, Algorithm: algorithm, Ends: p.endsOf(now, e.id)}
 			total.fill(now, entries)
 			total.Reduce(subSat(total.Hits, reserved[ticketID(0, e.id).Entry]+p.pending.leasedHits(now, e.id)))
 			if total.Hits > 0 {
@@ -135,12 +136,16 @@ func (t *Total) fill(now bucket.Instant, entries []*entry) {
 			t.Parts = t.Parts[1:]
 		}
 	case bucket.TokenBucket:
+		for _, e := range entries {
+			t.Age = max(t.Age, now.Sub(e.notFullSince()))
+		}
 		whole, frac := unrefilled(entries, now+totalMargin, t.Count)
 		t.Hits = tokenAmount{whole, frac}.rounded(uint64(entries[0].span()))
 	default:
 		for _, e := range entries {
 			if hits := e.fixedUsed(now + totalMargin); hits > 0 {
 				t.Hits, t.Left, t.IsInZone = addSat(t.Hits, hits), max(t.Left, e.fixedEnd().Sub(now)), e.param() == inZone
+				t.Age = max(t.Age, now.Sub(e.fixedStart()))
 			}
 		}
 	}
@@ -161,6 +166,7 @@ func (t *Total) addSliding(now bucket.Instant, e *entry) {
 		}
 		if earliest-e.span()/LateChargeSteps+e.span() > now+totalMargin {
 			t.Hits, t.Parts = addSat(t.Hits, h.count), append(t.Parts, AgedHits{max(now.Sub(at), 0), h.count})
+			t.Age = max(t.Age, now.Sub(earliest))
 		}
 	}
 }
@@ -183,45 +189,71 @@ const (
 	Sufficient Comparison = iota
 	// Lacking means that the counter has fewer hits.
 	Lacking
-	// Raised means that it has got them.
+	// TakenBack means that it has fewer because of a refund or a reset, which the other region lacks.
+	TakenBack
+	// Raised means that it has got the hits that it lacked.
 	Raised
 	// Unsettled means that it must be compared again: it has just lost hits, or its partition is moving.
 	Unsettled
 )
 
-// CompareTotal compares a counter with its total in another region, and returns what it had. If raises is
-// set, the counter gets the hits that it lacks, unless it has less than Total.Had. It was then refunded
-// meanwhile, and the other region may have yet to follow.
-func (t *Table) CompareTotal(now bucket.Instant, total *Total, raises bool) (c Comparison, had uint64) {
-	req := LimitRequest{ID: total.ID, Limit: bucket.Limit{Count: max(total.Count, 1), Window: total.ID.Window(), Algorithm: total.Algorithm}}
+// A Standing is the result of a comparison.
+type Standing struct {
+	Comparison Comparison `json:"comparison"`
+	// Had is what the counter had.
+	Had uint64 `json:"had,omitempty"`
+	// Ends is set with TakenBack, for Table.TakeBack.
+	Ends
+}
+
+// request returns a limit that could have written the total's counter.
+func (t *Total) request() LimitRequest {
+	l := bucket.Limit{Count: max(t.Count, 1), Window: t.ID.Window(), Algorithm: t.Algorithm}
+	if t.Algorithm == bucket.TokenBucket {
+		l.Burst = uint32(min(max(t.Hits, 1), math.MaxUint32))
+	}
+	return LimitRequest{ID: t.ID, Limit: l}
+}
+
+// CompareTotal compares a counter with its total in another region. If raises is set, the counter gets the hits
+// that it lacks, unless it has less than Total.Had. It has then lost hits meanwhile, and the other region may have
+// yet to follow.
+func (t *Table) CompareTotal(now bucket.Instant, total *Total, raises bool) Standing {
+	req := total.request()
 	if !IsCompared(req.Limit.Window, total.Algorithm) || (req.Limit.Window == bucket.Month && total.Algorithm != bucket.FixedWindow) {
-		return Sufficient, 0
+		return Standing{}
 	}
 	p := t.Partition(total.ID.Partition(len(t.partitions)))
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.access != Open {
-		return Unsettled, 0
+		return Standing{Comparison: Unsettled}
 	}
 	var ev evaluation
 	p.evaluate(now, &req, 0, &ev)
-	had = ev.used
+	own := p.endsOf(now, req.ID)
 	end, isSameWindow := total.endHere(now, &ev)
-	resetAgo := p.resetAgo(now, req.ID)
-	missedReset := resetAgo != 0 && (total.ResetAgo == 0 || total.ResetAgo > resetAgo+totalMargin.Sub(0))
+	predatesReset := total.hasMissedReset(own) && total.Age+resetTolerance > own.ResetAgo
 	switch {
-	case had >= total.Hits || !isSameWindow || missedReset:
-		return Sufficient, had
+	case ev.used >= total.Hits || !isSameWindow:
+		return Standing{}
+	case predatesReset && !p.wasResetEverywhere(now, req.ID):
+		return Standing{}
+	case predatesReset:
+		return Standing{TakenBack, ev.used, own}
+	case own.Refunded > total.Refunded && !own.hasMissedReset(total.Ends):
+		return Standing{TakenBack, ev.used, Ends{total.ResetAgo, own.Refunded}}
 	case !raises:
-		return Lacking, had
-	case had+total.refilledMeanwhile() < total.Had:
-		return Unsettled, had
+		return Standing{Comparison: Lacking, Had: ev.used}
+	case ev.used+total.refilledMeanwhile() < total.Had:
+		return Standing{Comparison: Unsettled}
 	case ev.own == nil && p.insertSpare(req.ID, kindFor(&req.Limit)) == nil:
-		return Sufficient, had // full tables would otherwise replace the counters in use by those that they have evicted
+		return Standing{} // full tables would otherwise replace the counters in use by those that they have evicted
 	}
 	p.findEntries(&req, &ev)
 	p.raise(now, end, total, &req, &ev)
-	return Raised, had
+	p.adoptEnds(now, &req, total.Ends)
+	return Standing{Comparison: Raised}
 }
 
 // refilledMeanwhile bounds what a token bucket refills between a comparison and its raise.
@@ -277,11 +309,12 @@ func (p *Partition) raise(now, end bucket.Instant, t *Total, req *LimitRequest, 
 			}
 		}
 	case bucket.TokenBucket:
-		req.Limit.Burst, ev.amount = uint32(min(t.Hits, math.MaxUint32)), lacking
+		ev.amount = lacking
 		p.spendEarlier(now, now, req, ev)
+		e.data[tokenNotFullSince] = uint64(min(e.notFullSince(), max(now.Add(-t.Age), 0)))
 	default:
 		if now >= e.fixedEnd() {
-			e.fixedBegin(now, end, t.fixedParam(), 0)
+			e.fixedBegin(max(now.Add(-t.Age), end-e.span(), 0), end, t.fixedParam(), 0)
 		}
 		if t.Algorithm == bucket.FirstHitWindow && end < e.fixedEnd()-totalMargin {
 			e.data[fixedEnds] = uint64(end)
@@ -324,12 +357,4 @@ func (ev *evaluation) hitsSince(now, since bucket.Instant) (hits uint64) {
 		}
 	}
 	return hits
-}
-
-// resetAgo returns the time since a counter was last reset, or 0 if the hits of that reset have expired.
-func (gs *generationSet) resetAgo(now bucket.Instant, counter ID) time.Duration {
-	if at := gs.resetAt(now, counter); at != 0 {
-		return max(now.Sub(at), time.Millisecond)
-	}
-	return 0
 }

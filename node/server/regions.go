@@ -67,6 +67,7 @@ func (s *Server) joinRegions(settings *regions.Config) {
 	c.IsLocal = (&localRules{policies: s.policies.All}).has
 	c.SharedRules = func() map[string]string { return inspect.SharedRules(s.policies.All()) }
 	c.Unshared = s.unsharedClasses
+	c.Uncompared = func() []string { return inspect.UncomparedQuotas(s.policies.All()) }
 	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
@@ -130,14 +131,12 @@ func (s *Server) reloadRegions() {
 
 // unsharedClasses implements regions.Config.Unshared.
 func (s *Server) unsharedClasses() (classes []charges.Class) {
-	for _, p := range s.policies.All() {
-		for l, onlyKey := range inspect.UnsharedLimits(p) {
-			c := charges.Class{Window: l.Window, Algorithm: l.Algorithm}
-			if onlyKey != "" {
-				c.Key = s.node.HashKey([]byte(onlyKey)).Key
-			}
-			classes = append(classes, c)
+	for _, l := range inspect.UnsharedLimits(s.policies.All()) {
+		c := charges.Class{Window: l.Window, Algorithm: l.Algorithm}
+		if l.OnlyKey != "" {
+			c.Key = s.node.HashKey([]byte(l.OnlyKey)).Key
 		}
+		classes = append(classes, c)
 	}
 	return classes
 }

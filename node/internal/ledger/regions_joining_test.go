@@ -130,6 +130,18 @@ func TestHealthNamesTheRulesThatRegionsDoNotShare(t *testing.T) {
 	})
 }
 
+func TestAComparisonNamesTheQuotasThatCannotCatchUp(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		w := startWorld(t, 2, 1, regionPolicy+"  exports: { key: [user], limits: 5/1d, regions: local }\n", http.NotFoundHandler(), "")
+		defer w.stop()
+		time.Sleep(catchUpTime)
+		if got := w.differences(0).Differences; len(got) != 1 || !strings.Contains(got[0], "api/plan does not catch up") {
+			t.Errorf("the differences are %q, want one about api/plan", got)
+		}
+	})
+}
+
 func TestAReportLacksARegionUntilItIsRetired(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

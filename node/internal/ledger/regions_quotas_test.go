@@ -236,6 +236,59 @@ func TestSavedChargesCountOnce(t *testing.T) {
 	})
 }
 
+// A region restarts from a snapshot that lacks a refund and a reset.
+func TestAnOlderSnapshotUndoesNoEnd(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		time.Sleep(12 * time.Hour)
+		data, older := t.TempDir(), t.TempDir()
+		w := startWorld(t, 2, 2, regionPolicy, http.NotFoundHandler(), data)
+		defer w.stop()
+		const eu, us, secondOfEU, secondOfUS = 0, 1, 2, 3
+		keys, limits := []string{"a", "b", "c", "d"}, []string{"1000/month fixed_window", "1000/1d"}
+		each := func(do func(key, limit string)) {
+			for _, key := range keys {
+				for _, limit := range limits {
+					do(key, limit)
+				}
+			}
+			time.Sleep(healTime)
+		}
+		each(func(key, limit string) {
+			w.check(eu, "refunded "+key, limit, fields{"hits": 900})
+			w.check(eu, "reset "+key, limit, fields{"hits": 900})
+		})
+		w.crash(w.nodes[secondOfUS])
+		time.Sleep(30 * time.Second) // until gossip has declared it dead
+		w.operate(us, http.MethodPost, "/v1/forget?name=n1", fields{}, nil)
+		w.nodes[us].close()
+		if err := os.CopyFS(older, os.DirFS(filepath.Join(data, "us"))); err != nil {
+			t.Fatal(err)
+		}
+		w.restart(us)
+		each(func(key, limit string) {
+			w.check(secondOfEU, "refunded "+key, limit, fields{"hits": -800})
+			w.operate(eu, http.MethodPut, "/v1/reset", fields{"key": "reset " + key, "limits": []string{limit}}, nil)
+			w.check(eu, "reset "+key, limit, fields{"hits": 7})
+		})
+		w.nodes[us].close()
+		for _, snapshot := range must(filepath.Glob(filepath.Join(older, "*.snapshot"))) {
+			if err := os.Rename(snapshot, filepath.Join(data, "us", filepath.Base(snapshot))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.restart(us)
+		if got := w.check(us, "refunded a", limits[0], fields{"hits": 0}).Remaining; got != 100 {
+			t.Fatalf("the older snapshot leaves %d hits, want 100", got)
+		}
+		time.Sleep(catchUpTime)
+		each(func(key, limit string) {
+			w.wantRemaining("a refund", "refunded "+key, limit, 900)
+			w.wantRemaining("a reset", "reset "+key, limit, 993)
+		})
+	})
+}
+
 // The window is too short for a comparison of totals.
 func TestAStoppingNodeHandsOverItsCharges(t *testing.T) {
 	t.Parallel()

@@ -22,7 +22,7 @@ func TestWaitersInAllRegionsShareOneLimit(t *testing.T) {
 		callers := map[string]struct {
 			regions, waitMS int
 			least           int64
-		}{"waiting": {3, 10_000, 60}, "obeying": {3, 0, 60}, "alone": {1, 10_000, 78}}
+		}{"waiting": {3, 10_000, 56}, "obeying": {3, 0, 56}, "alone": {1, 10_000, 78}}
 		from := time.Now().Truncate(window).Add(3 * window) // the regions learn in the first one that they compete
 		until := from.Add(windows * window)
 		var all sync.WaitGroup
@@ -93,9 +93,15 @@ func TestHitsOfACutDoNotCountLonger(t *testing.T) {
 		healsAt := time.Now().Add(20 * time.Second)
 		for i := 0; time.Since(healsAt) < 15*time.Second; i++ {
 			w.isCut.Store(time.Now().Before(healsAt))
-			for _, limit := range []string{"200/10s", "20/1s token_bucket burst=100"} {
-				if !w.check(i%len(w.nodes), "k", limit, nil).Allowed {
-					t.Fatalf("a caller within %s is denied %v after the cut", limit, time.Since(healsAt))
+			for _, limit := range []string{"200/10s", "200/10s first_hit_window", "20/1s token_bucket burst=100"} {
+				movedTo := 0
+				if time.Until(healsAt) < 4*time.Second {
+					movedTo = 1
+				}
+				for key, index := range map[string]int{"everywhere": i % len(w.nodes), "moving": movedTo} {
+					if !w.check(index, key, limit, nil).Allowed {
+						t.Fatalf("the caller %s, which is within %s, is denied %v after the cut", key, limit, time.Since(healsAt))
+					}
 				}
 			}
 			time.Sleep(pause)

@@ -30,7 +30,8 @@ func (s *Service) Compare(ctx context.Context) []admin.RegionComparison {
 		list[i].Differences = slices.Concat(list[i].Differences,
 			compareRules(s.config.Region, l.Name, here.Rules, there.Rules),
 			newerChanges(l.Name, s.config.Region, &there.Outline, &here.Outline),
-			newerChanges(s.config.Region, l.Name, &here.Outline, &there.Outline))
+			newerChanges(s.config.Region, l.Name, &here.Outline, &there.Outline),
+			s.config.Uncompared())
 		switch {
 		case list[i].NeedsConsent:
 		case quotas.Obstacle != "":

@@ -108,10 +108,13 @@ func (s *Service) obstacle() string {
 	if s.config.Node.Phase() != node.Serving || s.isRestoring.Load() || s.isStopping.Load() {
 		return "it is starting or stopping"
 	}
+	if name := s.absentOlder.Load(); name != nil {
+		return *name + " ran a release before 0.6.0, and may return with charges that it has saved"
+	}
 	s.collect()
 	for _, l := range s.links {
 		if !l.isPrompt() {
-			return fmt.Sprintf("its link to region %s is down or behind", l.Name)
+			return fmt.Sprintf("its link to region %s is down, is behind, or has only just connected", l.Name)
 		}
 	}
 	return ""

@@ -36,6 +36,8 @@ type Config struct {
 	SharedRules func() map[string]string
 	// Unshared returns the classes of the limits that the policies keep to one region.
 	Unshared func() []charges.Class
+	// Uncompared describes the shared quotas that those classes include.
+	Uncompared func() []string
 	// FreeBytes returns the unused part of the budget that [Service.Bytes] counts toward.
 	FreeBytes func() int64
 	Data      string // the data directory; if it is empty, the last node to stop drops its queues
@@ -59,6 +61,7 @@ type Service struct {
 	// mayLackHits means that this node should.
 	mayHaveLost, mayLackHits atomic.Bool
 	isCatchingUp             atomic.Bool               // a round that those have asked for is running
+	absentOlder              atomic.Pointer[string]    // see watchOlderMembers
 	raisedAt                 atomic.Pointer[time.Time] // when the latest poll with Raises came, or nil
 	waiting                  atomic.Pointer[obstacle]  // why the comparison cannot start, or nil
 

@@ -23,6 +23,7 @@ import (
 //  3. It waits for settleTime, and polls again. By then every charge that those totals include has arrived, and
 //     so has every refund that the other region had made.
 //  4. It sends the same totals again, or the current ones if they are lower. The other region raises its counters.
+//     Where that has had a refund or a reset that this node still lacks, this node lowers its own instead.
 //
 // A counter that is in use can thus stay short by its hits of settleTime, until a later round finds it idle.
 
@@ -33,8 +34,8 @@ type totalsRequest struct {
 }
 
 type totalsResponse struct {
-	// Lacking has what the counters with fewer hits have, by the positions of their totals.
-	Lacking map[int]uint64 `json:"lacking,omitempty"`
+	// Lower has the counters with fewer hits, by the positions of their totals.
+	Lower map[int]table.Standing `json:"lower,omitempty"`
 	// Raised and Unsettled count the counters with these results of table.Table.CompareTotal.
 	Raised    int `json:"raised,omitempty"`
 	Unsettled int `json:"unsettled,omitempty"`
@@ -43,13 +44,14 @@ type totalsResponse struct {
 // maxLacking bounds the totals that a round keeps between its two messages.
 const maxLacking = 50_000
 
-// compareTotals runs rounds until the service stops: when charges may have been lost, and at totalsInterval.
+// compareTotals runs rounds until the service stops. One is due when charges may have been lost. Further ones follow
+// at growing intervals, for the counters that were in use.
 func (s *Service) compareTotals() {
-	lastRound, pause := time.Now(), heartbeatInterval
+	lastRound, pause, interval := time.Now(), heartbeatInterval, totalsInterval
 	for s.sleep(pause) {
 		pause = heartbeatInterval
 		s.isCatchingUp.Store(s.mayHaveLost.Load() || s.mayLackHits.Load())
-		if !s.isCatchingUp.Load() && time.Since(lastRound) < totalsInterval {
+		if !s.isCatchingUp.Load() && time.Since(lastRound) < interval {
 			continue
 		}
 		invites := s.mayHaveLost.Swap(false)
@@ -65,7 +67,10 @@ func (s *Service) compareTotals() {
 		if err := r.run(); err != nil || r.mustRepeat {
 			s.mayLackHits.Store(true)
 		}
-		s.isCatchingUp.Store(false)
+		interval = min(2*interval, totalsInterval)
+		if s.isCatchingUp.Swap(false) {
+			interval = 2 * roundPause
+		}
 		lastRound, pause = time.Now(), roundPause
 	}
 }
@@ -84,11 +89,20 @@ func (s *Service) sleep(d time.Duration) bool {
 type round struct {
 	service  *Service
 	unshared charges.Classes
-	// lacking has the totals that a region has less of. count is their number.
+	// lacking has the totals that a region has less of, and excess those that it has taken back. count is the
+	// number of both.
 	lacking map[*link][]table.Total
+	excess  []excess
 	count   int
 	// mustRepeat means that another round may find more.
 	mustRepeat bool
+}
+
+// An excess is a total of this node, with the ends that another region has reported for it.
+type excess struct {
+	total      table.Total
+	ends       table.Ends
+	reportedAt time.Time
 }
 
 func (r *round) run() error {
@@ -131,10 +145,15 @@ func (r *round) findLacking(totals []table.Total) error {
 			if err != nil {
 				return err
 			}
-			for _, i := range slices.Sorted(maps.Keys(response.Lacking)) {
-				if 0 <= i && i < len(some) {
-					t := table.Total{ID: some[i].ID, Algorithm: some[i].Algorithm, Hits: some[i].Hits, Had: response.Lacking[i]}
+			for i, t := range some {
+				standing := response.Lower[i]
+				t.Parts, t.Had = nil, standing.Had
+				switch standing.Comparison {
+				case table.Lacking:
 					r.lacking[l], r.count = append(r.lacking[l], t), r.count+1
+				case table.TakenBack:
+					r.excess, r.count = append(r.excess, excess{t, standing.Ends, time.Now()}), r.count+1
+				default:
 				}
 			}
 		}
@@ -151,6 +170,7 @@ func (r *round) raise() error {
 	if all := s.pollEverywhere(poll{Raises: true}); all.Obstacle != "" {
 		return errors.New(all.Obstacle)
 	}
+	r.takeBack()
 	for l, lacking := range r.lacking {
 		raised := 0
 		for some := range slices.Chunk(lacking, charges.MaxTotals) {
@@ -168,6 +188,24 @@ func (r *round) raise() error {
 	clear(r.lacking)
 	r.count = 0
 	return nil
+}
+
+// takeBack lowers the counters that have missed a refund or a reset.
+func (r *round) takeBack() {
+	s, lowered := r.service, 0
+	for _, x := range r.excess {
+		if x.ends.ResetAgo != 0 {
+			x.ends.ResetAgo += time.Since(x.reportedAt)
+		}
+		if s.config.Node.TakeBack(&x.total, x.ends) {
+			lowered++
+		}
+	}
+	r.excess = nil
+	if lowered > 0 {
+		s.config.Log.Info("lowered the counters that had missed a refund or a reset of another region", "counters", lowered)
+		s.mayHaveLost.Store(true) // the others may have later hits
+	}
 }
 
 // current returns the totals of some counters, with at most as many hits as before. Those are ordered by their
@@ -201,7 +239,7 @@ func (r *round) send(l *link, totals []table.Total, raises bool) (response total
 		return response, nil
 	}
 	err = l.callJSON(r.service.running, totalsRoute, totalsRequest{charges.EncodeTotals(totals), raises}, &response, callTimeout)
-	r.mustRepeat = r.mustRepeat || response.Unsettled > 0
+	r.mustRepeat = r.mustRepeat || response.Unsettled > 0 || (raises && len(response.Lower) > 0)
 	r.service.sleep(totalsPause)
 	return response, err
 }
@@ -218,7 +256,7 @@ func (s *Service) compareInRegion(from *link, q *totalsRequest) (all totalsRespo
 		positions[holder] = append(positions[holder], i)
 	}
 	var mu sync.Mutex // protects all
-	all.Lacking = map[int]uint64{}
+	all.Lower = map[int]table.Standing{}
 	holders := slices.Collect(maps.Keys(positions))
 	wait.All(len(holders), len(holders), func(k int) {
 		own := positions[holders[k]]
@@ -234,8 +272,8 @@ func (s *Service) compareInRegion(from *link, q *totalsRequest) (all totalsRespo
 		defer mu.Unlock()
 		all.Raised, all.Unsettled = all.Raised+response.Raised, all.Unsettled+response.Unsettled
 		for i, position := range own {
-			if had, isLacking := response.Lacking[i]; isLacking {
-				all.Lacking[position] = had
+			if standing, isLower := response.Lower[i]; isLower {
+				all.Lower[position] = standing
 			}
 		}
 	})
@@ -255,11 +293,11 @@ func (s *Service) compareAt(member string, q *totalsRequest) (totalsResponse, er
 // compareHere compares totals with the counters that this node holds.
 func (s *Service) compareHere(q *totalsRequest) (totalsResponse, error) {
 	totals, err := charges.DecodeTotals(q.Totals)
-	r := totalsResponse{Lacking: map[int]uint64{}}
+	r := totalsResponse{Lower: map[int]table.Standing{}}
 	for i := range totals {
-		switch c, had := s.config.Node.CompareTotal(&totals[i], q.Raises); c {
-		case table.Lacking:
-			r.Lacking[i] = had
+		switch standing := s.config.Node.CompareTotal(&totals[i], q.Raises); standing.Comparison {
+		case table.Lacking, table.TakenBack:
+			r.Lower[i] = standing
 		case table.Raised:
 			r.Raised++
 		case table.Unsettled:

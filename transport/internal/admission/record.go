@@ -154,6 +154,16 @@ func (r *Round) recordChecks(d *Driver, from, to int) {
 // LeaveUnrecorded keeps the independent check that was added last out of the records.
 func (r *Round) LeaveUnrecorded() { r.notRecorded = append(r.notRecorded, len(r.Checks)-1) }
 
+// markRecordedRefunds tells the holders which refunds will have a record, and so reach other regions. See
+// table.RefundsEverywhere.
+func (r *Round) markRecordedRefunds() {
+	for i := range r.Checks {
+		if k := &r.Checks[i]; k.Hits < 0 && k.GivesBack() && k.Refundable == bucket.RefundableHits && !slices.Contains(r.notRecorded, i) {
+			k.Refundable = bucket.RefundableNothing
+		}
+	}
+}
+
 // RecordCounters reports what Checks[from:to] have spent, although they are not the request's usage.
 func (d *Driver) RecordCounters(r *Round, from, to int) {
 	r.recordAs(d, lifetime.CountersOnly, lifetime.Admitted, from, to)

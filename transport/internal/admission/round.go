@@ -159,6 +159,7 @@ var epoch = time.Now()
 
 // try fills in Decisions, and rolls back the groups that are denied. It records nothing.
 func (r *Round) try(d *Driver) {
+	r.markRecordedRefunds()
 	n := len(r.Checks)
 	r.growDecisions()
 	if n == 0 {

@@ -70,8 +70,18 @@ func (r *Rule) SharedLimits() (texts []string) {
 	return texts
 }
 
-// UnsharedLimits is inspect.UnsharedLimits.
-func (p *Policy) UnsharedLimits(yield func(l bucket.Limit, onlyKey string) bool) {
+// A RegionLimit is a limit on hits or requests that a rule can have.
+type RegionLimit struct {
+	bucket.Limit
+	Rule string // POLICY/RULE
+	// IsShared means that regions count it together.
+	IsShared bool
+	// OnlyKey is the key of all its counters, or "" if there can be several.
+	OnlyKey string
+}
+
+// RegionLimits returns those of all rules and their overrides.
+func (p *Policy) RegionLimits() (list []RegionLimit) {
 	for _, r := range p.rules {
 		limits, onlyKey := slices.Clone(r.Limits), ""
 		for _, o := range r.Overrides {
@@ -84,12 +94,13 @@ func (p *Policy) UnsharedLimits(yield func(l bucket.Limit, onlyKey string) bool)
 			onlyKey = callers.Everyone
 		}
 		for _, l := range limits {
-			isUnshared := r.Regions == LocalRegion || (r.Fair != nil && l.CanBeFair())
-			if isUnshared && l.Unit < bucket.Places && !yield(l.Limit, onlyKey) {
-				return
+			isFair := r.Fair != nil && l.CanBeFair()
+			if l.Unit < bucket.Places {
+				list = append(list, RegionLimit{l.Limit, p.Name + "/" + r.Name, r.Regions != LocalRegion && !isFair, onlyKey})
 			}
 		}
 	}
+	return list
 }
 
 // DescribeKeys returns the rule's keys, with all that makes one caller's key differ between regions.

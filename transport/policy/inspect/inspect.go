@@ -4,10 +4,11 @@
 package inspect
 
 import (
-	"iter"
+	"fmt"
+	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -32,10 +33,31 @@ func LocalRules(p *policy.Policy) (names []string) {
 	return names
 }
 
-// UnsharedLimits yields the limits on hits and requests that each region counts for itself. With each comes the
-// only key of its rule, or "" if there can be several.
-func UnsharedLimits(p *policy.Policy) iter.Seq2[bucket.Limit, string] {
-	return (*engine.Policy)(p).UnsharedLimits
+// UnsharedLimits returns the limits on hits and requests that each region counts for itself.
+func UnsharedLimits(policies []*policy.Policy) (list []engine.RegionLimit) {
+	for _, p := range policies {
+		list = append(list, (*engine.Policy)(p).RegionLimits()...)
+	}
+	return slices.DeleteFunc(list, func(l engine.RegionLimit) bool { return l.IsShared })
+}
+
+// UncomparedQuotas describes the shared quotas that do not catch up in another region, because their counters look
+// like those of an unshared limit.
+func UncomparedQuotas(policies []*policy.Policy) (texts []string) {
+	unshared := UnsharedLimits(policies)
+	for _, p := range policies {
+		for _, l := range (*engine.Policy)(p).RegionLimits() {
+			i := slices.IndexFunc(unshared, func(o engine.RegionLimit) bool {
+				return o.Window == l.Window && o.Algorithm == l.Algorithm && (o.OnlyKey == "" || o.OnlyKey == l.OnlyKey)
+			})
+			if i >= 0 && l.IsShared && table.IsCompared(l.Window, l.Algorithm) {
+				texts = append(texts, fmt.Sprintf("%s does not catch up under its window %v, because the local or fair rule %s has the same "+
+					"window and algorithm; change one of them there", l.Rule, l.Window, unshared[i].Rule))
+			}
+		}
+	}
+	slices.Sort(texts)
+	return slices.Compact(texts)
 }
 
 // SharedRules returns the limits that joined regions count together and their keys, by POLICY/RULE.

@@ -473,9 +473,9 @@ func TestAKnownCostIsChargedWhenItsRequestStarts(t *testing.T) {
 func sampleTotals() []table.Total {
 	id := func(w bucket.Window) table.ID { return hasher.Key([]byte("k")).ID(w, 1) }
 	return []table.Total{
-		{ID: id(bucket.Month), Algorithm: bucket.FixedWindow, Hits: 200, Had: 3, Left: time.Hour, IsInZone: true, ResetAgo: time.Minute},
+		{ID: id(bucket.Month), Algorithm: bucket.FixedWindow, Hits: 200, Had: 3, Left: time.Hour, IsInZone: true, Age: time.Hour},
 		{ID: id(3_600_000), Count: 255, Hits: 7, Parts: []table.AgedHits{{Age: time.Second, Hits: 3}, {Age: time.Minute, Hits: 4}}},
-		{ID: id(3_600_000), Algorithm: bucket.TokenBucket, Count: 100, Hits: 50},
+		{ID: id(3_600_000), Algorithm: bucket.TokenBucket, Count: 100, Hits: 50, Ends: table.Ends{ResetAgo: time.Minute, Refunded: 4}},
 	}
 }
 

@@ -182,12 +182,23 @@ func (c *Collector) collect(check *transport.Check, d *transport.Decision, a amo
 		case hits < 0:
 			change.part = part{hits, refundExpiry(&l.Limit, at)}
 		default:
-			change.part = part{hits, expiry(&l.Limit, at)}
+			change.part = part{hits, expiry(&l.Limit, countsFrom(check, d, i, at))}
 		}
 		if !s.add(&change) {
 			c.dropped.Add(1)
 		}
 	}
+}
+
+// countsFrom returns from when the hits of a decision count under one of its limits. In a first-hit window that is
+// its start, if the decision tells it. The Reset of a limit that is used up may be the time of a possible refund instead.
+func countsFrom(check *transport.Check, d *transport.Decision, limit int, decidedAt bucket.Instant) bucket.Instant {
+	l := &check.Limits[limit]
+	mayAwaitRefund := d.Remaining == 0 && (check.Op > bucket.Once || l.Count >= table.LeaseMinCount)
+	if l.Algorithm != bucket.FirstHitWindow || d.By != limit || d.Reset == 0 || mayAwaitRefund {
+		return decidedAt
+	}
+	return min(decidedAt.Add(d.Reset)-l.Window.Micros(), decidedAt)
 }
 
 // add adds a change to the latest sum of its counter, or starts another. It returns false if the shard is full.

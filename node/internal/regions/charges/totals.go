@@ -15,8 +15,8 @@ const MaxTotals = 2000
 
 // Totals are encoded one after another. u is an unsigned varint, and durations are in milliseconds:
 //
-//	8 bytes ID.Key, 8 bytes ID.Entry, u 2 × algorithm + is in a zone, u count, u hits, u had, u left, u reset ago,
-//	u number of parts; for each part: u age, u hits
+//	8 bytes ID.Key, 8 bytes ID.Entry, u 2 × algorithm + is in a zone, u count, u hits, u had, u left, u age,
+//	u reset ago, u refunded, u number of parts; for each part: u age, u hits
 
 // EncodeTotals returns totals as a message.
 func EncodeTotals(totals []table.Total) []byte {
@@ -34,7 +34,7 @@ func EncodeTotals(totals []table.Total) []byte {
 			kind++
 		}
 		out = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(out, t.ID.Key), t.ID.Entry)
-		put(kind, uint64(t.Count), t.Hits, t.Had, millis(t.Left), millis(t.ResetAgo), uint64(len(t.Parts)))
+		put(kind, uint64(t.Count), t.Hits, t.Had, millis(t.Left), millis(t.Age), millis(t.ResetAgo), t.Refunded, uint64(len(t.Parts)))
 		for _, p := range t.Parts {
 			put(millis(p.Age), p.Hits)
 		}
@@ -60,7 +60,8 @@ func DecodeTotals(message []byte) (totals []table.Total, err error) {
 		t := table.Total{
 			ID:        table.ID{Key: binary.LittleEndian.Uint64(id[:]), Entry: binary.LittleEndian.Uint64(id[8:])},
 			Algorithm: bucket.Algorithm(kind / 2), IsInZone: kind%2 == 1, Count: uint32(count),
-			Hits: min(r.uint(), maxTotalHits), Had: r.uint(), Left: duration(), ResetAgo: duration(),
+			Hits: min(r.uint(), maxTotalHits), Had: r.uint(), Left: duration(), Age: duration(),
+			Ends: table.Ends{ResetAgo: duration(), Refunded: r.uint()},
 		}
 		parts := r.uint()
 		if len(totals) == MaxTotals || kind/2 > uint64(bucket.FirstHitWindow) || count > math.MaxUint32 || parts > table.MaxTotalParts {

@@ -1,0 +1,109 @@
+package table
+
+import (
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A region can miss a refund or a reset, as it can miss hits. Its total is then the higher one, but must not raise
+// the others. So each region keeps the time of a counter's reset (aux_resets.go), and an auxiliary entry with the
+// sum of the refunds since. A region that lacks either takes the hits back itself.
+
+// RefundsEverywhere is the Refundable of a refund that joined regions send to each other: its hits were final, so
+// they have been sent too. A rollback has the zero value.
+const RefundsEverywhere = bucket.RefundableNothing
+
+// resetTolerance is by how much the times of one reset may differ in two regions.
+const resetTolerance = 10 * time.Second
+
+// refundedSalt distinguishes the sum of a counter's refunds from the time of its reset.
+const refundedSalt = 0x2d2d2d2
+
+func refundedID(counter ID) ID {
+	id := resetID(counter)
+	id.Entry ^= refundedSalt
+	return id
+}
+
+// Ends is what a region has taken back from a counter.
+type Ends struct {
+	// ResetAgo is the time since it was reset, or 0.
+	ResetAgo time.Duration `json:"reset_ago_ns,omitempty"`
+	// Refunded is the sum of the refunds since then.
+	Refunded uint64 `json:"refunded,omitempty"`
+}
+
+// isCompared reports whether other regions compare the counter of a limit.
+func (p *Partition) isCompared(req *LimitRequest) bool {
+	return p.table.regions.Load() != nil && req.Limit.Unit < bucket.Places && IsCompared(req.Limit.Window, req.Limit.Algorithm)
+}
+
+func (gs *generationSet) endsOf(now bucket.Instant, counter ID) (x Ends) {
+	if at := gs.resetAt(now, counter); at != 0 {
+		x.ResetAgo = max(now.Sub(at), time.Millisecond)
+	}
+	gs.eachAux(now, refundedID(counter), func(_ *generation, e *entry) { x.Refunded = max(x.Refunded, e.data[fixedHits]) })
+	return x
+}
+
+// hasMissedReset reports whether x lacks the reset of another region.
+func (x Ends) hasMissedReset(other Ends) bool {
+	return other.ResetAgo != 0 && (x.ResetAgo == 0 || x.ResetAgo > other.ResetAgo+resetTolerance)
+}
+
+// wasResetEverywhere reports whether the other regions were to follow a counter's latest reset.
+func (gs *generationSet) wasResetEverywhere(now bucket.Instant, counter ID) (was bool) {
+	gs.eachAux(now, resetID(counter), func(_ *generation, e *entry) { was = was || e.data[fixedHits] == resetEverywhere })
+	return was
+}
+
+// addRefunded adds to the sum of a counter's refunds.
+func (p *Partition) addRefunded(now bucket.Instant, req *LimitRequest, hits uint64) {
+	if hits > 0 && p.isCompared(req) {
+		p.writeSpare(now, refundedID(req.ID), now, p.endOfHits(now, req), addSat(p.endsOf(now, req.ID).Refunded, hits))
+	}
+}
+
+// endOfHits returns by when all hits that a counter has now, or has just had, will have expired.
+func (p *Partition) endOfHits(now bucket.Instant, req *LimitRequest) bucket.Instant {
+	var ev evaluation
+	p.findEntries(req, &ev)
+	if end := ev.fixedEnd(now); end != 0 {
+		return end
+	}
+	return now + Lifetime(&req.Limit)
+}
+
+// adoptEnds records the ends of another region, because the counter now reflects them.
+func (p *Partition) adoptEnds(now bucket.Instant, req *LimitRequest, other Ends) {
+	if p.endsOf(now, req.ID).hasMissedReset(other) {
+		p.dropAux(now, refundedID(req.ID))
+		p.writeSpare(now, resetID(req.ID), now.Add(-other.ResetAgo), p.endOfHits(now, req), resetHere)
+	}
+	p.addRefunded(now, req, subSat(other.Refunded, p.endsOf(now, req.ID).Refunded))
+}
+
+// TakeBack applies the ends that another region has reported for a total of this table, unless they have arrived
+// meanwhile. It reports whether it has lowered the counter. After a reset it drops the whole total, of which the
+// other region's next one restores the later hits.
+func (t *Table) TakeBack(now bucket.Instant, total *Total, other Ends) bool {
+	req, p := total.request(), t.Partition(total.ID.Partition(len(t.partitions)))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.access != Open {
+		return false
+	}
+	own := p.endsOf(now, req.ID)
+	hits := min(subSat(other.Refunded, own.Refunded), total.Hits)
+	switch {
+	case own.hasMissedReset(other):
+		hits = total.Hits
+	case hits == 0 || other.hasMissedReset(own):
+		return false
+	}
+	p.adoptEnds(now, &req, other)
+	p.refundHits(now, &req, oldestHits, hits, 0)
+	p.wakeAfterRefund(now, []LimitRequest{req})
+	return true
+}
