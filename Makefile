@@ -7,6 +7,14 @@ IMAGE   ?= stint:latest
 VERSIONED = docs/deploy/chart/Chart.yaml docs/clients/pyproject.toml docs/clients/package.json package.json
 # bench is a module of its own, which ./... does not match.
 PACKAGES = ./... ./bench/...
+# These packages simulate whole nodes, which is several times as fast with 127 partitions. The targets sim,
+# conformance and ledger also run them with the real number.
+SIMULATED = ./node ./node/internal/conformance ./node/internal/ledger
+FEW = -tags fewpartitions
+UNSIMULATED = $(filter-out $(shell $(GO) list $(SIMULATED)),$(shell $(GO) list $(PACKAGES)))
+# $(call size,USUAL,DEEP) is the default size of a long suite. DEEP=1 selects the second.
+size = $(if $(DEEP),$(2),$(1))
+comma = ,
 # The Compose plugin if it is installed, else the older standalone program.
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 
@@ -15,7 +23,7 @@ export CGO_ENABLED = 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference screenshots version docs manifest kubernetes release vulncheck bench bench-all image compose clean
-.PHONY: containers ledger soak everything
+.PHONY: containers ledger soak openapi installs everything
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t12
@@ -28,7 +36,8 @@ run: build ## start three nodes on loopback, show that they share a limit, and k
 	@bin/demo -stint bin/stint
 
 test: ## unit tests, models and simulations, then a smoke test of three real nodes
-	$(GO) test -timeout 20m $(PACKAGES)
+	$(GO) test $(FEW) -timeout 20m $(SIMULATED)
+	@$(GO) test -timeout 20m $(UNSIMULATED)
 	$(GO) test -count=1 -tags e2e ./bench/e2e/smoke
 
 e2e: ## end-to-end tests with real processes
@@ -39,7 +48,8 @@ containers: ## the deployment tests, including those that run the image, the Com
 	$(GO) test -count=1 -tags e2e,containers -timeout 20m ./bench/e2e/deploy
 
 race: ## unit tests with the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(GO) test -race -timeout 30m $(PACKAGES)
+	CGO_ENABLED=1 $(GO) test -race $(FEW) -timeout 30m $(SIMULATED)
+	@CGO_ENABLED=1 $(GO) test -race -timeout 30m $(UNSIMULATED)
 
 lint: ## golangci-lint on source and tests, linters and type checkers on the Python and JavaScript clients, then govulncheck (5 min, the first time)
 	@.ci/lint
@@ -50,35 +60,46 @@ flaky: ## repeat SUITE (default test) RUNS times (default 10) beside BUSY busy l
 long: ## the end-to-end tests that take minutes each: every alert, and the harness with envoyproxy/ratelimit
 	$(GO) test -count=1 -tags e2e,long -p 1 -timeout 1h ./bench ./bench/e2e/monitoring
 
-sim: MEMBERS ?= 24,100
-sim: ## the tests with the tag long: the counter models at their full count, CEL conformance, SEEDS (default 300) schedules per fault class, then clusters of MEMBERS (default 24,100) nodes (5 h; about 1 h with SEEDS=20). MEMBERS=300 PATIENCE=3.5 RESTART=0 restarts all of 300 nodes and takes hours
+sim: SEEDS ?= $(call size,3,300)
+sim: MEMBERS ?= $(call size,24,24$(comma)100)
+sim: ## the tests with the tag long: the counter models at their full count, CEL conformance, SEEDS schedules per fault class, then clusters of MEMBERS nodes. MEMBERS=300 PATIENCE=3.5 RESTART=0 restarts all of 300 nodes and takes hours
 	$(GO) test -tags long -timeout 12h ./bucket/... ./transport/internal/engine/expr
-	$(GO) test -tags long -timeout 12h ./node/internal/cluster/hold -sim.seeds $(or $(SEEDS),300)
-	$(GO) test -tags long -timeout 12h ./node -v -sim.seeds $(or $(SEEDS),300) -sim.members $(MEMBERS) -sim.restart $(or $(RESTART),3) -sim.patience $(or $(PATIENCE),1)
+	$(GO) test -tags long -timeout 12h ./node/internal/cluster/hold -sim.seeds $(SEEDS)
+	$(GO) test -tags long,fewpartitions -timeout 12h ./node -v -sim.seeds $(SEEDS)
+	$(GO) test -timeout 12h ./node -v -sim.members $(MEMBERS) -sim.restart $(or $(RESTART),3) -sim.patience $(or $(PATIENCE),1)
 
-conformance: ## compare POLICIES (default 20000) generated policies with the reference model (50 min)
-	$(GO) test -v -timeout 3h ./node/internal/conformance -policies $(or $(POLICIES),20000)
+conformance: ## compare POLICIES generated policies with the reference model
+	$(GO) test $(FEW) -v -timeout 3h ./node/internal/conformance -policies $(or $(POLICIES),$(call size,1000,20000))
+	$(GO) test -timeout 20m ./node/internal/conformance -run ClustersAgree
 
-ledger: ## audit SEEDS (default 2000) simulations of overlapping requests against the ledger of their clients and backend, and FAULT_SEEDS (300) for each class of fault (30 min)
-	$(GO) test -timeout 3h ./node/internal/ledger -seeds $(or $(SEEDS),2000) -fault-seeds $(or $(FAULT_SEEDS),300) -region-seeds 25 -cut 1h -deploy-every 1
+ledger: ## audit SEEDS simulations of overlapping requests against the ledger of their clients and backend, and FAULT_SEEDS for each class of fault
+	$(GO) test $(FEW) -timeout 3h ./node/internal/ledger -seeds $(or $(SEEDS),$(call size,200,2000)) -fault-seeds $(or $(FAULT_SEEDS),$(call size,20,300)) \
+		-region-seeds $(call size,3,25) -cut $(call size,10m,1h) -deploy-every 1
+	$(GO) test -timeout 20m ./node/internal/ledger
 
-soak: ## real proxies in two joined regions under mixed load, restarts and pushes for SOAK (default 1h), audited against their backend's ledger
-	$(GO) test -count=1 -tags e2e,long -v -timeout 0 ./bench/e2e/soak -duration $(or $(SOAK),1h)
+soak: ## real proxies in two joined regions under mixed load, restarts and pushes for SOAK, audited against their backend's ledger
+	$(GO) test -count=1 -tags e2e,long -v -timeout 0 ./bench/e2e/soak -duration $(or $(SOAK),$(call size,5m,1h))
 
-faults: build ## crashes, stalls, network partitions and restarts under load, RUNS times each (default 3; 30 min a run; partitions need root)
-	$(GO) run ./bench faults -stint bin/stint -runs $(or $(RUNS),3)
+faults: build ## crashes, stalls, network partitions and restarts under load, RUNS times each (partitions need root)
+	$(GO) run ./bench faults -stint bin/stint $(call size,-quick,) -runs $(or $(RUNS),$(call size,1,3))
 
-hostile: ## floods of connections and request bodies against nodes with small memory limits (needs root), and malformed input on every port for HOSTILE (default 1m) each
-	STINT_HOSTILE=$(or $(HOSTILE),1m) $(GO) test -count=1 -tags e2e,long -v -timeout 40m ./bench/e2e/hostile
+hostile: ## floods of connections and request bodies against nodes with small memory limits (needs root), and malformed input on every port for HOSTILE each
+	STINT_HOSTILE=$(or $(HOSTILE),$(call size,10s,1m)) $(GO) test -count=1 -tags e2e,long -v -timeout 40m ./bench/e2e/hostile
 
-fuzz: ## run every fuzz target for FUZZTIME (default 20s)
-	@.ci/fuzz
+fuzz: ## run every fuzz target for FUZZTIME
+	@FUZZTIME=$(or $(FUZZTIME),$(call size,3s,20s)) .ci/fuzz
+
+openapi: ## let schemathesis compare running nodes with their OpenAPI documents, with EXAMPLES requests for each operation (needs Python)
+	$(GO) test -count=1 -tags e2e,long -v -timeout 1h ./bench/e2e/openapi -examples $(or $(EXAMPLES),$(call size,25,500)) -seed $(or $(SEED),1)
+
+installs: ## after make release: run the README's first example with the binary, the .deb and go install, outside the checkout
+	$(GO) test -count=1 -tags e2e,long -v -timeout 20m ./bench/e2e/installs
 
 gubernator: build ## call a node through gubernator's own client, and compare its responses with gubernator's (minutes, the first time)
 	cd .ci/gubernator && $(GO) vet ./... && $(GO) test -count=1 -timeout 1m . -args -stint ../../bin/stint
 
-everything: ## run all checks that a release needs, or those in TARGETS; the same command resumes (11 h; needs root and Docker)
-	@.ci/all $(or $(TARGETS),lint docs test race e2e containers conformance ledger sim faults hostile fuzz long gubernator manifest kubernetes soak release)
+everything: ## run all checks that a release needs, or those in TARGETS; the same command resumes. DEEP=1 runs the long suites at full size, which takes a night (needs root)
+	@.ci/all $(or $(TARGETS),lint docs test race e2e containers conformance ledger sim faults hostile fuzz openapi long gubernator manifest kubernetes soak release installs)
 
 reference: ## regenerate the manual's tables of settings, metrics, routes and policy fields
 	STINT_REFERENCE=write $(GO) test -count=1 -p 1 -run 'TestReference|TestPlanIsDocumented|TestCapacityIsDocumented' ./cmd/stint ./node/internal/sys/resources

@@ -18,6 +18,11 @@ func TestLeaseOutlivesItsHolder(t *testing.T) {
 		l := limit(t, "100000/1h")
 		x, old := s.otherAndHolder("k")
 		p := s.hasher.Key([]byte("k")).Partition(ring.Partitions)
+		for _, other := range s.live() { // the next holder uses no lease
+			if other != old && other.name != old.Explain([]byte("k"), nil).Replica {
+				x = other
+			}
+		}
 		allowed := uint64(0)
 		fromOld := 0
 		claimed := false

@@ -90,6 +90,7 @@ func TestARetryAtTheNextHolderIsNoRepeat(t *testing.T) {
 	inSimOfThree(t, func(s *sim, holder, receiver, _ *simNode) {
 		keys, limits := s.keysHeldBy(holder, 20), jobLimits(s.t)
 		s.request(receiver, jobCheck(keys[0], bucket.Reserve, 500, limits))
+		time.Sleep(time.Second) // the receiver may be its replica
 		s.cutOneWay(holder.name, receiver.name)
 		s.inBackground(func() {
 			time.Sleep(100 * time.Millisecond)

@@ -10,9 +10,9 @@ import (
 // All nodes of a cluster must agree on these constants, or their rings differ. So they cannot
 // change during the life of a cluster.
 const (
-	// Partitions is how many partitions the keys are divided into. It is prime, so that hashes with
-	// a pattern spread too. In the largest cluster each member is the home of four.
-	Partitions = 4093
+	// Partitions is how many partitions the keys are divided into: 4093. It is prime, so that hashes
+	// with a pattern spread too. In the largest cluster each member is the home of four.
+	Partitions = partitions
 	// ReplicationFactor is the name in github.com/buraksezer/consistent for the number of virtual
 	// nodes per member. It is unrelated to replicas. More virtual nodes spread the partitions more
 	// evenly, but make a ring slower to build.

@@ -1,0 +1,5 @@
+//go:build !fewpartitions
+
+package ring
+
+const partitions = 4093

@@ -1,0 +1,7 @@
+//go:build fewpartitions
+
+package ring
+
+// Simulations of whole nodes spend most of their time on idle partitions, so their tests have fewer. Such a
+// node is rejected by all others, because its Fingerprint differs.
+const partitions = 127
