@@ -126,8 +126,14 @@ func send(wait time.Duration, method, path string, request any, download io.Writ
 			req.Header.Set("Authorization", "Bearer "+target.token)
 		}
 		resp, err := client.Do(req)
-		if err != nil {
+		switch {
+		case err == nil:
+		case !wasDroppedForTLS(req, err):
 			return 0, nil, connectionError(req.URL, wait, err)
+		case cli.IsLoopback(req.URL.Hostname()):
+			continue
+		default:
+			return 0, nil, connectionError(req.URL, wait, errRequiresTLS)
 		}
 		var response []byte
 		if download != nil && resp.StatusCode == http.StatusOK {
@@ -142,9 +148,32 @@ func send(wait time.Duration, method, path string, request any, download io.Writ
 		case resp.Request.URL.Scheme != "http" || !requiresTLS(resp.StatusCode, response):
 			return resp.StatusCode, response, nil
 		case !cli.IsLoopback(req.URL.Hostname()):
-			return 0, nil, connectionError(req.URL, wait, errors.New("the node requires TLS; prefix its address with https://"))
+			return 0, nil, connectionError(req.URL, wait, errRequiresTLS)
 		}
 	}
+}
+
+var errRequiresTLS = errors.New("the node requires TLS; prefix its address with https://")
+
+// wasDroppedForTLS reports whether a plaintext request lost its connection because the node serves
+// TLS. net/http says so only for some methods, and not for DELETE. Its response may also be lost
+// while a large body is sent. The node is asked, because a change must not be sent twice on a guess.
+func wasDroppedForTLS(req *http.Request, err error) bool {
+	var failure *url.Error
+	if req.URL.Scheme != "http" || errors.Is(err, syscall.ECONNREFUSED) || (errors.As(err, &failure) && failure.Timeout()) {
+		return false
+	}
+	probe, err := http.NewRequestWithContext(req.Context(), http.MethodGet, "http://"+req.URL.Host+"/readyz", nil)
+	if err != nil {
+		return false
+	}
+	resp, err := (&http.Client{Timeout: ShortWait, Transport: roundTripper}).Do(probe)
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // a reset may follow the text
+	return requiresTLS(resp.StatusCode, text)
 }
 
 // requiresTLS reports whether a node rejected a plaintext request because it serves TLS. The admin
