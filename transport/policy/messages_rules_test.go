@@ -81,7 +81,7 @@ func TestMessagesLimits(t *testing.T) {
 		{"a misspelt algorithm", one("10/1m slidng_window"), []string{`7:23+13 limit "10/1m slidng_window": unknown algorithm "slidng_window" | known: first_hit_window, fixed_window, sliding_window, token_bucket`}},
 		{"900 per 30 minutes", one("900 per 30 minutes"), []string{`7:17+3 limit "900 per 30 minutes": missing "/" between count and window | 900/30m`}},
 		{"one window twice", top + "rules:\n" + rest + "  x:\n    limits: [10/1m,\n      20/60s]\n",
-			[]string{`9:7+6 10/1m and 20/1m would share one counter; the first is on line 8`}},
+			[]string{`9:7+6 10/1m and 20/1m would share one counter; the first is on line 8 | keep one of them, or give them different windows`}},
 		{"requests and tokens", top + "rules:\n" + rest + "  x: { limits: [60/1m requests, 100000/1m] }\n", nil},
 		{"what runs at once", one("20 concurrent max=5m"), []string{`7:3+1 note: rule "x" needs an integration that sees the response, such as stint proxy, ext_proc or the middleware. At /v1/auth and /v1/check the node's --failure-mode decides its requests, because its concurrency limit cannot be enforced`}},
 		{"one window, two algorithms", top + "rules:\n" + rest + "  x: { limits: [10/1m, 10/1m token_bucket] }\n", nil},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -79,7 +80,11 @@ func (d *parser) readLimits(n *yaml.Node) (limits []transport.Limit, at []*yaml.
 		limit.PolicyZone = d.p.timeZone
 		for i := range limits {
 			if limits[i].Window == b.Window && limits[i].Algorithm == b.Algorithm && limits[i].Unit == b.Unit {
-				ok = d.Errorf(item, "", "%s and %s would share one counter; the first is on line %d", limits[i].Text, limit.Text, at[i].Line)
+				where := ""
+				if at[i].Line != item.Line {
+					where = "; the first is on line " + strconv.Itoa(at[i].Line)
+				}
+				ok = d.Errorf(item, "keep one of them, or give them different windows", "%s and %s would share one counter%s", limits[i].Text, limit.Text, where)
 			}
 		}
 		if ok {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 const limitPolicy = `name: api
@@ -24,5 +25,11 @@ func LimitPolicy(limits []string) ([]byte, error) {
 		}
 		texts = append(texts, l.String())
 	}
-	return fmt.Appendf(nil, limitPolicy, strings.Join(texts, ", ")), nil
+	file := fmt.Appendf(nil, limitPolicy, strings.Join(texts, ", "))
+	// The user has not seen this file, so an error must not cite its lines.
+	_, problems := policy.Parse("--limit", file)
+	if list := problems.Of(policy.Error); len(list) > 0 {
+		return nil, fmt.Errorf("--limit: %s", strings.TrimSuffix(list[0].Message+"; "+list[0].Hint, "; "))
+	}
+	return file, nil
 }
