@@ -31,6 +31,7 @@ func TestALockoutThatResetsReturnsTheAttempts(t *testing.T) {
 
 func TestALockoutThatItsLimitOutlastsHasAWarningAndATruePage(t *testing.T) {
 	const longer, again = "or until the limit allows requests again", "the count starts at zero"
+	const onlyOne = "only the exceeded limit starts at zero"
 	for _, c := range []struct {
 		rule  string
 		warns bool
@@ -40,6 +41,7 @@ func TestALockoutThatItsLimitOutlastsHasAWarningAndATruePage(t *testing.T) {
 		{"limits: 5/1d lockout=15m", true, longer},
 		{"limits: 5/1d, lockout: { for: 15m, reset: false }", false, longer},
 		{"limits: 5/1d, lockout: { for: 15m, reset: true }", false, again},
+		{"limits: [2/1h, 3/1d], lockout: { for: 15m, reset: true }", false, onlyOne},
 		{"limits: 5/15m, lockout: 15m", false, ""},
 		{"limits: 100/1d token_bucket, lockout: 15m", false, ""},
 	} {
@@ -52,7 +54,7 @@ func TestALockoutThatItsLimitOutlastsHasAWarningAndATruePage(t *testing.T) {
 			t.Fatal(err)
 		}
 		page := text.String()
-		for _, words := range []string{longer, again} {
+		for _, words := range []string{longer, again, onlyOne} {
 			if strings.Contains(page, words) != (words == c.page) {
 				t.Errorf("the page of %s is\n%s\nwant %q in it: %v", c.rule, page, words, words == c.page)
 			}

@@ -282,29 +282,32 @@ func (p *Policy) describeLimits(r *engine.Rule) string {
 
 // describeLockouts returns a suffix for a rule's limits that describes its lockouts, or "".
 func describeLockouts(r *engine.Rule) (text string) {
-	first := lockoutWords(r.Limits[0].Limit)
-	same := yamlfile.Every(r.Limits, func(l *transport.Limit) bool { return lockoutWords(l.Limit) == first })
+	first := lockoutWords(r, r.Limits[0].Limit)
+	same := yamlfile.Every(r.Limits, func(l *transport.Limit) bool { return lockoutWords(r, l.Limit) == first })
 	for _, l := range r.Limits {
 		switch {
 		case !l.LocksOut():
 		case same:
 			text = "; exceeding this " + first
 		default:
-			text += "; exceeding " + LimitWords(l.Limit) + " " + lockoutWords(l.Limit)
+			text += "; exceeding " + LimitWords(l.Limit) + " " + lockoutWords(r, l.Limit)
 		}
 	}
-	if r.Quota != nil && r.Quota.AtMost.LocksOut() && lockoutWords(r.Quota.AtMost.Limit) != first {
-		text += "; exceeding your agreed quota " + lockoutWords(r.Quota.AtMost.Limit)
+	if r.Quota != nil && r.Quota.AtMost.LocksOut() && lockoutWords(r, r.Quota.AtMost.Limit) != first {
+		text += "; exceeding your agreed quota " + lockoutWords(r, r.Quota.AtMost.Limit)
 	}
 	return text
 }
 
 // lockoutWords says how long a caller that exceeds a limit is denied, or returns "" without a lockout.
-func lockoutWords(l bucket.Limit) string {
+func lockoutWords(r *engine.Rule, l bucket.Limit) string {
+	rates, _ := cost.WithoutConcurrencyLimits(r.Limits)
 	text := "locks you out for " + describe.Lockout(l.Lockout)
 	switch {
 	case !l.LocksOut():
 		return ""
+	case l.Lockout.Resets() && len(rates) > 1:
+		return text + ", after which only the exceeded limit starts at zero, so another may still deny you"
 	case l.Lockout.Resets():
 		return text + ", after which the count starts at zero"
 	case engine.OutlastsLockout(l):
