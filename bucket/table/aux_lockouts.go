@@ -22,7 +22,8 @@ import (
 // applies to callers that are already locked out.
 //
 // If the Lockout resets, the violation resets the counter at once. Nothing is spent during a lockout,
-// so the whole limit is available when it ends, however it ends.
+// so the whole limit is available when it ends, however it ends. A shadow limit resets nothing: it
+// shares the counter with the enforced limit, whose lockout the caller would not have served.
 //
 // It cannot be evicted during the lockout, but it can afterward. An entry imported from another
 // node lacks the end of the lockout, so it stays until it expires.
@@ -112,7 +113,7 @@ func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ev
 		ev.lockoutEnd = now + lasts.Micros()
 		e.data[lockoutEnds] = uint64(ev.lockoutEnd)
 		p.recordExceeded(now, req, lasts)
-		if req.Limit.Lockout.Resets() {
+		if req.Limit.Lockout.Resets() && !req.Shadow {
 			p.resetHits(now, req, resetHere)
 			p.evaluate(now, req, 0, ev)
 		}

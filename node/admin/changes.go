@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
@@ -90,14 +89,21 @@ func readChangeRequest(r *http.Request) (o ChangeRequest, err error) {
 	if err := transport.ValidKey([]byte(o.Key)); err != nil {
 		return o, err
 	}
-	if r.Method != http.MethodDelete && o.Key != "" && strings.Trim(o.Key, "* ") == "" {
-		return o, fmt.Errorf("%s would match every caller: specify an attribute, such as user=*", o.Key)
+	if err := checkNamesSomebody(o.Key); err != nil && r.Method != http.MethodDelete {
+		return o, err
 	}
 	if o.ForMS < 0 || o.ForMS > MaxFor.Milliseconds() {
 		return o, fmt.Errorf("for_ms %d: must be between 0 (no expiry) and %d (ten years)", o.ForMS, MaxFor.Milliseconds())
 	}
 	o.Author = cmp.Or(o.Author, access.Owner(r))
 	return o, nil
+}
+
+func checkNamesSomebody(key string) error {
+	if key != "" && strings.Trim(key, "* ") == "" {
+		return fmt.Errorf("%s would match every caller: specify an attribute, such as user=*", key)
+	}
+	return nil
 }
 
 // withSubject returns a handler that reads a ChangeRequest, resolves its subject, and calls do. The
@@ -125,16 +131,31 @@ func (a *api) recordHandler(kind string, remove bool) jsonHandler {
 		if remove {
 			return a.remove(kind, o, s)
 		}
-		if none := uncounted(""); errors.As(err, &none) && kind == overrides.Block && s.isUncounted() {
-			err = nil
-		} else if err == nil {
-			err = s.checkHasEffect(kind, o)
-		}
-		if err != nil {
+		if err := a.checkSet(kind, o, s, err); err != nil {
 			return nil, err
 		}
 		return a.set(kind, o, s)
 	})
+}
+
+// checkSet returns why an override or a block is refused, or nil. unresolved is the error of
+// resolveSubject.
+func (a *api) checkSet(kind string, o *ChangeRequest, s *subject, unresolved error) error {
+	if none := uncounted(""); errors.As(unresolved, &none) && kind == overrides.Block && s.isUncounted() {
+		return nil
+	}
+	if unresolved != nil {
+		return unresolved
+	}
+	if err := s.checkHasEffect(kind, o); err != nil {
+		return err
+	}
+	r := a.recordsToStore(s, kind)[0]
+	r.Policy, r.Rule, r.Limits, r.KeepOthers = o.Policy, o.Rule, o.Limits, o.KeepOthers
+	if err := r.Valid(); err != nil || kind != overrides.Override {
+		return err
+	}
+	return s.checkChangesALimit(&r)
 }
 
 // set sets an override or a block.
@@ -148,10 +169,9 @@ func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
 		}
 	}
 	var raised []transport.Check
+	var dropped string
 	if kind == overrides.Override {
-		if err := s.checkChangesALimit(o); err != nil {
-			return nil, err
-		}
+		dropped = a.droppedNote(&records[0], o)
 		notOwn := func(c transport.Check) bool {
 			return slices.ContainsFunc(s.Derived, func(d transport.Check) bool { return bytes.Equal(d.Key, c.Key) })
 		}
@@ -161,6 +181,7 @@ func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	response.addNote(dropped)
 	lockouts := a.endLockouts(raised, s.Terms)
 	response.addNote(lockouts.failure())
 	return response, nil
@@ -252,6 +273,8 @@ func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*Ch
 	}
 	if response.Note == "" {
 		response.Note = a.note(&records[0], s)
+		response.addNote(s.unchangedNote(&records[0]))
+		response.addNote(s.afterAddressNote(&records[0]))
 		response.addNote(s.lifted(&records[0]))
 		response.addNote(s.newCounts(&records[0]))
 		response.addNote(s.keptMax(&records[0]))
@@ -312,32 +335,6 @@ func (s *subject) checkHasEffect(kind string, o *ChangeRequest) error {
 		return nil // a block also denies callers that are exempt
 	}
 	return errors.New(s.noRule(o.Policy, o.Rule))
-}
-
-// checkChangesALimit returns an error if an override has a kind of limit that none of its rules has.
-func (s *subject) checkChangesALimit(o *ChangeRequest) error {
-	r := overrides.Record{Kind: overrides.Override, Policy: o.Policy, Rule: o.Rule, Limits: o.Limits}
-	limits, err := r.ParseLimits()
-	if err != nil {
-		return err
-	}
-	var own []transport.Limit
-	for _, rule := range s.overriddenRules(&r) {
-		own = append(own, rule.own...)
-	}
-	for i, l := range limits {
-		if len(own) == 0 || hasKindOf(own, l) {
-			continue
-		}
-		kind := "rate limit"
-		if l.Unit == bucket.Places {
-			kind = "concurrency limit"
-		}
-		has := firstDistinct(own, func(of transport.Limit) string { return fmt.Sprintf("rule %q has %s", of.Rule, of.Text) })
-		return fmt.Errorf("%s would have no effect, because there is no %s to replace: %s. Override that, or change the policy",
-			o.Limits[i], kind, strings.Join(has, ", "))
-	}
-	return nil
 }
 
 // isUncounted reports whether the subject is an attribute by which no rule counts. A block of it

@@ -2,11 +2,14 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/senders"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
@@ -35,7 +38,10 @@ func (a *api) reach(r *http.Request) (any, error) {
 	if err := transport.ValidKey([]byte(key)); err != nil {
 		return nil, err
 	}
-	s, _ := a.resolveSubject(ctx, key) // the change itself reports what is wrong with a key
+	s, unresolved := a.resolveSubject(ctx, key)
+	if err := a.checkIntended(r.URL.Query(), &s, unresolved); err != nil {
+		return nil, err
+	}
 	var note string
 	if query := r.URL.Query(); query.Get("counters") == "true" {
 		note = s.sharedCountersNote(&ChangeRequest{Policy: query.Get("policy"), Rule: query.Get("rule")})
@@ -68,6 +74,26 @@ func (a *api) reach(r *http.Request) (any, error) {
 	isUnknown := reach.Callers == 0 && s.isUncounted() && !hidesCallers && !strings.Contains(reach.Key, "=sha256:")
 	reach.Several = reach.Callers > 1 || s.Group || s.isShared() || isUnknown
 	return reach, nil
+}
+
+// checkIntended returns the error with which the change in a query would be refused. Without one, it
+// returns nil: the change itself then reports what is wrong with a key.
+func (a *api) checkIntended(query url.Values, s *subject, unresolved error) error {
+	kind := query.Get("kind")
+	if kind == "" {
+		return nil
+	}
+	if kind != overrides.Override && kind != overrides.Block {
+		return fmt.Errorf("kind %.20q: want override or block", kind)
+	}
+	o := ChangeRequest{
+		Key: query.Get("key"), Policy: query.Get("policy"), Rule: query.Get("rule"),
+		Limits: query["limit"], KeepOthers: query.Get("keep_others") == "true",
+	}
+	if err := checkNamesSomebody(o.Key); err != nil {
+		return err
+	}
+	return a.checkSet(kind, &o, s, unresolved)
 }
 
 // needsSample reports whether a sample of the current traffic may show more callers behind a subject.

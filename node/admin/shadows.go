@@ -14,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // This file starts and stops shadow mode, and reports it.
@@ -50,12 +51,7 @@ func (a *api) startShadow(r *http.Request) (any, error) {
 
 // checkShadowHasEffect returns an error unless the record covers a limit that can deny.
 func (a *api) checkShadowHasEffect(ctx context.Context, record *Record) error {
-	var limits []transport.Limit
-	for _, p := range a.activePolicies() {
-		for _, rule := range p.Rules() {
-			limits = append(limits, rule.Limits...)
-		}
-	}
+	limits := limitsOfRules(a.activePolicies())
 	isAffected := func(l transport.Limit) bool { return !l.Shadow && record.Shadows(&l) }
 	if slices.ContainsFunc(limits, isAffected) {
 		return nil // without a query of other nodes, which may be slow during an incident
@@ -76,6 +72,15 @@ func (a *api) checkShadowHasEffect(ctx context.Context, record *Record) error {
 		return errors.New("no policy has an enforced rule. Shadow mode does not apply to limits that checks carry themselves")
 	}
 	return fmt.Errorf("no rule%s enforces a limit; these rules do: %s", ofRule(record.Policy, record.Rule), strings.Join(enforced, ", "))
+}
+
+func limitsOfRules(policies []*policy.Policy) (limits []transport.Limit) {
+	for _, p := range policies {
+		for _, rule := range p.Rules() {
+			limits = append(limits, rule.Limits...)
+		}
+	}
+	return limits
 }
 
 // stopShadow ends the shadow mode that was started for a policy or a rule, or else all of it.
@@ -148,14 +153,19 @@ func ShadowScope(policy, rule string) string {
 }
 
 // ShadowFaults returns a fault for each active shadow mode, so that nobody forgets it.
-func ShadowFaults(store RecordStore) (faults []Fault) {
+func ShadowFaults(store RecordStore, policies []*policy.Policy) (faults []Fault) {
 	for _, r := range shadowsOf(store) {
 		scope := ShadowScope(r.Policy, r.Rule)
 		text := fmt.Sprintf("Shadow mode is on for %s until %s", scope, time.UnixMilli(r.Expires).UTC().Format("2006-01-02 15:04:05 UTC"))
 		if who := strings.Trim(r.Author+": "+r.Reason, ": "); who != "" {
 			text += " (" + strings.Join(strings.Fields(who), " ") + ")"
 		}
-		text += ". Its limits deny nothing. To enforce them now, run stint shadow stop."
+		if len(policies) == 0 || slices.ContainsFunc(limitsOfRules(policies), func(l transport.Limit) bool { return r.Shadows(&l) }) {
+			text += ". Its limits deny nothing. To enforce them now, run stint shadow stop."
+		} else {
+			text += ". It matches no rule of this node's policies, so it switches off none of their limits. " +
+				"If a name has changed, start it again with the new one. To end it, run stint shadow stop."
+		}
 		faults = append(faults, Fault{Cause: "shadow", Kind: scope, Now: true, Count: 1, Text: text})
 	}
 	return faults

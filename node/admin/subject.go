@@ -266,7 +266,7 @@ func mergeSubjects(list []subject) (s subject) {
 	s = list[0]
 	for _, other := range list[1:] {
 		s.Keys = slices.Concat(s.Keys, other.Keys)
-		s.Own = slices.Concat(s.Own, other.Own)
+		s.Own, s.Possible = slices.Concat(s.Own, other.Own), slices.Concat(s.Possible, other.Possible)
 		s.Others = slices.Concat(s.Others, other.Others)
 		s.Derived, s.Terms = slices.Concat(s.Derived, other.Derived), slices.Concat(s.Terms, other.Terms)
 		s.PlainKeys = slices.Concat(s.PlainKeys, other.PlainKeys)

@@ -194,7 +194,7 @@ func (s *Server) newReporter() *status.Reporter {
 
 // policyFaults returns the operators' changes that keep the policy files from applying as written.
 func (s *Server) policyFaults() []admin.Fault {
-	faults := admin.ShadowFaults(s.manager)
+	faults := admin.ShadowFaults(s.manager, s.policies.All())
 	if text := s.policies.IgnoredEdit(); text != "" {
 		faults = append(faults, admin.Fault{Cause: "pushed", Now: true, Count: 1, Text: text})
 	}

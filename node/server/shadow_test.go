@@ -154,3 +154,49 @@ func TestAnEditUnderAPushIsAWarning(t *testing.T) {
 	x.order("DELETE /v1/policies", `{}`, "200 ")
 	x.health("not pushed")
 }
+
+func TestABlockedRuleInShadowModeBooksOneHit(t *testing.T) {
+	x := newSite(t, `attributes: { user: { header: X-User }, quota: { query: quota } }
+key: [user]
+rules:
+  closed: { match: /closed, limits: blocked }
+  dry: { match: /dry, limits: blocked, shadow: true }
+  agreed: { match: /agreed, limits: { from: quota, at_most: 9/1h, else: 2/1h } }`, "")
+	x.order("PUT /v1/shadows", `{"rule":"closed","for_ms":3600000}`, "200 ")
+	x.order("PUT /v1/shadows", `{"rule":"agreed","for_ms":3600000}`, "200 ")
+	for user, path := range map[string]string{"a": "/closed", "b": "/dry", "c": "/agreed?quota=0"} {
+		x.passes(3, 3, "GET "+path, "X-User: "+user)
+		x.order("GET /v1/usage?key=user%3D"+user, "", `"hits":3`, `not "hits":6`)
+	}
+}
+
+func TestALockoutResetsNothingInShadowMode(t *testing.T) {
+	x := newSite(t, byUser+"rules: { login: { limits: 3/1d, lockout: { for: 1h, reset: true } } }", "")
+	x.order("PUT /v1/shadows", `{"for_ms":3600000}`, "200 ")
+	x.passes(5, 5, "GET /", "X-User: a")
+	x.order("DELETE /v1/shadows", `{}`, "200 ")
+	x.isDenied("GET /", "X-User: a")
+}
+
+func TestHealthSaysThatARenamedRuleHasLeftShadowMode(t *testing.T) {
+	x := newSite(t, twoRules, "")
+	x.order("PUT /v1/shadows", `{"rule":"search","for_ms":3600000}`, "200 ")
+	x.health("deny nothing")
+	x.push([]admin.PolicyFile{{Name: "p.yaml", Text: "name: api\n" + strings.Replace(twoRules, "  search:", "  find:", 1)}}, "200 ")
+	x.health("matches no rule", "not deny nothing")
+}
+
+func TestABlockedRuleInShadowModeOverAClient(t *testing.T) {
+	x := newSite(t, twoRules, "")
+	x.overAClient(t)
+	x.order("PUT /v1/shadows", `{"rule":"closed","for_ms":3600000}`, "200 ")
+	x.passes(3, 3, "GET /admin", "X-User: a")
+	const ofUser = "GET /v1/usage?key=user%3Da"
+	for end := time.Now().Add(time.Minute); time.Now().Before(end) && !strings.Contains(x.order(ofUser, ""), `"allowed":3`); {
+		time.Sleep(20 * time.Millisecond) // the client reports in the background
+	}
+	x.order(ofUser, "", `"hits":3`)
+	x.order("DELETE /v1/shadows", `{}`, "200 ")
+	x.order("PUT /v1/shadows", `{"for_ms":3600000}`, "200 ")
+	x.isDenied("GET /admin", "X-User: b")
+}

@@ -97,7 +97,9 @@ func appendRecordedPart(b []byte, r *lifetime.Record, i int, part uint64) []byte
 			b = append(appendField(b, start, field), 0xc3) // true
 		}
 	}
-	if len(r.Costs) > 0 {
+	if limits[0].Text == transport.Blocked { // the node cannot tell that its hits only serve to exceed the limit
+		b = msgpack.AppendUint(appendField(b, start, "\xa4cost"), 1)
+	} else if len(r.Costs) > 0 {
 		b = msgpack.AppendUint(appendField(b, start, "\xa4cost"), uint64(r.Costs[i]))
 		flag("\xa8estimate", r.IsEstimate[i])
 		flag("\xa8refunded", r.Costs[i] == 0 && !r.CountsAsRequest(i))

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -200,7 +201,9 @@ func TestTheGuideOnMessages(t *testing.T) {
 		t.Errorf("the guide's test fails:\n%s", output)
 	}
 	var out strings.Builder
-	err := Try(p, TryOptions{URL: "/ws", Header: map[string][]string{"X-User-Id": {"7"}}, N: 100, Messages: true, MessageSize: 100}, &out)
+	o := TryOptions{URL: "/ws", Header: map[string][]string{"X-User-Id": {"7"}}, N: 100, Messages: true, MessageSize: 100}
+	o.From = netip.MustParseAddr("10.0.0.1")
+	err := Try(p, o, &out)
 	if err != nil || !strings.Contains(page, "-n 100\n"+out.String()+"```") {
 		t.Errorf("Try returned %v and printed what the guide does not have:\n%s", err, &out)
 	}

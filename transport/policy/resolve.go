@@ -45,6 +45,11 @@ type Named struct {
 	//
 	// Unstable: exported for Stint's own packages. See "Stability" in the package documentation.
 	Row string
+	// Possible has every limit that a rule can apply to a key with these attributes, whatever its
+	// values, the request and the time.
+	//
+	// Unstable: exported for Stint's own packages. See "Stability" in the package documentation.
+	Possible []transport.Limit
 }
 
 // Callers resolves user input to callers. It returns several if text is a bare value that could
@@ -78,6 +83,7 @@ func (n *Named) merge(other *Named) {
 	n.Derived = append(n.Derived, other.Derived...)
 	n.Others = append(n.Others, other.Others...)
 	n.Terms = append(n.Terms, other.Terms...)
+	n.Possible = append(n.Possible, other.Possible...)
 	n.BlockedBy = cmp.Or(n.BlockedBy, other.BlockedBy)
 	n.Row = cmp.Or(n.Row, other.Row)
 }
@@ -224,6 +230,9 @@ func (p *Policy) resolveExplicit(text string, now bucket.Instant, complete bool)
 	if described != nil {
 		n.addView(&n.Own, described)
 	}
+	if complete && (described != nil || n.Group) {
+		n.addPossible(p, func(key *callers.Alternative) bool { return key.Whole })
+	}
 	return n, ok || described != nil
 }
 
@@ -235,6 +244,9 @@ func (n *Named) addCaller(p *Policy, name []callers.NamePart, now bucket.Instant
 		l := plan.Lookup()
 		if complete {
 			l.ConsultTables(named)
+			n.addPossible(p, func(key *callers.Alternative) bool {
+				return !key.Whole && callers.Subset(key.Parts, named.Attributes) && callers.Subset(named.Attributes, key.Parts)
+			})
 		}
 		n.Group = n.Group || named.IsGroup()
 		keys := n.addViews(plan, named, now)
@@ -252,6 +264,19 @@ func (n *Named) addCaller(p *Policy, name []callers.NamePart, now bucket.Instant
 		l.End()
 		if !named.HasOtherSpelling {
 			break
+		}
+	}
+}
+
+// addPossible adds the limits of the rules that have a matching key to Possible.
+func (n *Named) addPossible(p *Policy, matches func(*callers.Alternative) bool) {
+	for _, rule := range p.own().Rules() {
+		if !slices.ContainsFunc(rule.Alternatives, func(key callers.Alternative) bool { return matches(&key) }) {
+			continue
+		}
+		n.Possible = append(n.Possible, rule.AllLimits()...)
+		if rule.Quota != nil { // it may be 0
+			n.Possible = append(n.Possible, transport.Limit{Policy: p.Name, Rule: rule.Name, Text: transport.Blocked})
 		}
 	}
 }
@@ -345,6 +370,9 @@ type Terms struct {
 	Limits []transport.Limit
 	// Fair reports that tenants share the rule's limits.
 	Fair bool
+	// AfterAddress reports that the rule prefers the client's address to Key. It then counts by Key
+	// only if a check has no address.
+	AfterAddress bool
 }
 
 // RuleTerms holds the [Terms] of several rules and keys.

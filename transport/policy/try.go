@@ -40,6 +40,9 @@ type TryOptions struct {
 	// Descriptor is an Envoy descriptor. If it is set, the fields above are ignored.
 	Descriptor []Entry
 	From       netip.Addr // the peer address; default: 192.0.2.1
+	// Direct sends the request straight to stint proxy, which trusts its headers only if From is a
+	// trusted proxy. Otherwise a gateway asks about the request, and its headers are trusted.
+	Direct bool
 	// N is the number of requests. If it is 0, Try sends requests until one is denied, up to
 	// [MaxTry].
 	N     int
@@ -104,7 +107,7 @@ func (o *TryOptions) request(p *Policy) (*Request, error) {
 		Claims: o.Claims,
 	}
 	r.ContentLength, r.HasContentLength = length, true
-	r.Certificate = o.Certificate
+	r.Certificate, r.Edge = o.Certificate, o.Direct
 	r.Attributes = o.Attributes
 	if len(o.Body) > 0 {
 		r.Stream = WholeBody(o.Body)
@@ -149,6 +152,9 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 	if p.ShowsQuota(r) {
 		fmt.Fprintln(w, "# this is the quota_page: stint proxy and the middleware serve it directly, and it is not counted")
 		return t.showQuota(r, w)
+	}
+	if t.dependsOnTrust(r, &o) {
+		fmt.Fprintf(w, "# this assumes that your gateway has set the headers. stint proxy does not trust them from %s: add --direct to try that\n", r.Peer)
 	}
 	if o.Messages {
 		return t.tryMessages(r, &o, w)
@@ -296,4 +302,23 @@ func (p *Policy) checkClaims(claims []byte) error {
 	}
 	_, err := jwt.ParseClaims(claims, nil)
 	return err
+}
+
+// dependsOnTrust reports whether stint proxy would count r differently, because its peer is not a
+// trusted proxy.
+func (t *Trial) dependsOnTrust(r *Request, o *TryOptions) bool {
+	checks := func(r *Request) string {
+		if o.Messages {
+			plan, _ := t.planOfMessage(r, o.MessageSize)
+			return plan.checksText()
+		}
+		plan := Plan{Job: 1}
+		if err := t.policy.Plan(r, t.node.Now, &plan); err != nil {
+			return err.Error()
+		}
+		return plan.checksText()
+	}
+	direct := *r
+	direct.Edge = true
+	return len(o.Descriptor) == 0 && checks(r) != checks(&direct)
 }

@@ -25,6 +25,7 @@ type Terms struct {
 	UnknownRenewal    bool
 	Limits            []transport.Limit
 	Fair              bool
+	AfterAddress      bool
 }
 
 // A View is the check that one rule makes for a caller's next request.
@@ -58,7 +59,7 @@ func (plan *Plan) view(rule *Rule, now bucket.Instant) *View {
 	}
 	key := &plan.keys[c.key]
 	v := &View{Rule: rule, Parts: c.by.Parts, Terms: Terms{Policy: p.Name, Rule: rule.Name, Key: string(key.text)}}
-	v.Fair = rule.Fair != nil
+	v.Fair, v.AfterAddress = rule.Fair != nil, p.prefersAddress(rule, c.by)
 	v.Conditional = slices.ContainsFunc(rule.When, func(c callers.Condition) bool { return l.IsUnknown(c.Attribute) })
 	exempt := l.ExemptsCaller(p.allExempt) || l.ExemptsCaller(rule.Exempt) || (rule.Otherwise && l.ExemptsCaller(p.otherwiseExempt))
 	if exempt || len(c.limits) == 0 {
@@ -90,6 +91,21 @@ func (plan *Plan) view(rule *Rule, now bucket.Instant) *View {
 		v.DependsOn = "" // an operator has set the limit
 	}
 	return v
+}
+
+// prefersAddress reports whether a rule lists a key before by that needs only the client's address.
+func (p *Policy) prefersAddress(rule *Rule, by *callers.Alternative) bool {
+	needsMore := func(attribute int) bool { return attribute != callers.IPAttribute && !p.IsNetwork(attribute) }
+	for i := range rule.Alternatives {
+		key := &rule.Alternatives[i]
+		if key == by {
+			break
+		}
+		if len(key.Parts) > 0 && !slices.ContainsFunc(key.Parts, needsMore) {
+			return true
+		}
+	}
+	return false
 }
 
 // knowsCost reports whether a rule's cost follows from what is known of the caller.

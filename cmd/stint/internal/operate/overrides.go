@@ -129,8 +129,8 @@ applies to every rule that counts by the key.` + keyHelp,
   # Change the concurrency limit of one rule, with no expiry
   stint override set everyone "50 concurrent" --rule running`,
 	}, http.MethodPut, "/v1/overrides", "%s has ")))
-	cmd.Flags().BoolVar(&o.KeepOthers, "keep-others", false, "Replace only the limits with the same window, and keep the others.")
-	return o.withReach(cmd, false)
+	cmd.Flags().BoolVar(&o.KeepOthers, "keep-others", false, "Replace only the limits with the same window, and keep the policy's others.")
+	return o.withReach(cmd, "override")
 }
 
 func newOverrideRemove() *cobra.Command {
@@ -234,7 +234,7 @@ list" shows the active blocks.` + keyHelp,
   # Block a network
   stint block 203.0.113.0/24 --for 1h`,
 	}, http.MethodPut, "/v1/blocks", "%s is blocked"))
-	return o.withReach(cmd, false)
+	return o.withReach(cmd, "block")
 }
 
 func newUnblock() *cobra.Command {
@@ -274,7 +274,7 @@ Concurrency slots stay taken unless you add --slots.` + keyHelp,
 		"`LIMIT` Reset a limit that is sent with checks instead of defined in a policy, such as 100/1m. Repeatable.")
 	cmd.Flags().BoolVar(&o.Slots, "slots", false,
 		"Free the key's concurrency slots too, in this region. A request or job that still holds one loses it, and may be cut.")
-	return o.withReach(cmd, true)
+	return o.withReach(cmd, "reset")
 }
 
 // call sends the change and decodes the node's response.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,19 +19,30 @@ import (
 const reachWait = 3 * time.Second
 
 // withReach makes a command say first whom its change hits, if that is more than one caller. It uses
-// standard error and never prompts, so that scripts are not affected. isReset selects the callers
-// that share the key's counters.
-func (o *change) withReach(cmd *cobra.Command, isReset bool) *cobra.Command {
+// standard error and never prompts, so that scripts are not affected. kind is override, block or
+// reset. A reset hits the callers that share the key's counters.
+func (o *change) withReach(cmd *cobra.Command, kind string) *cobra.Command {
+	isReset := kind == "reset"
 	var dryRun bool
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "Show how many callers and what share of the traffic this would hit, and change nothing.")
 	apply := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		query := url.Values{"key": args[:1], "counters": {strconv.FormatBool(isReset)}, "policy": {o.Policy}, "rule": {o.Rule}}
+		if dryRun && !isReset { // the node then refuses what it would refuse to set
+			query["kind"], query["limit"], query["keep_others"] = []string{kind}, args[1:], []string{strconv.FormatBool(o.KeepOthers)}
+		}
 		path := "/v1/reach?" + query.Encode()
 		var reach admin.Reach
 		if dryRun {
-			if _, err := nodeapi.JSON(nodeapi.LongWait, http.MethodGet, path, nil, &reach); err != nil {
+			if _, err := parseFor(o.duration); err != nil && o.duration != "" {
+				return err
+			}
+			_, err := nodeapi.JSON(nodeapi.LongWait, http.MethodGet, path, nil, &reach)
+			if err != nil && strings.Contains(err.Error(), "404 Not Found") {
 				return fmt.Errorf("--dry-run, which needs a node of 0.5.0 or later: %w", err)
+			}
+			if err != nil {
+				return err
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), describeReach(&reach))
 			nodeapi.WriteNotes(cmd.OutOrStdout(), reach.Note, nil, nil)

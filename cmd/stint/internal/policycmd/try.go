@@ -24,6 +24,7 @@ type tryFlags struct {
 	every       time.Duration
 	at          time.Time
 	from        string
+	direct      bool
 	certFile    string
 	principal   string
 	headers     []string
@@ -51,6 +52,8 @@ func (f *tryFlags) register(cmd *cobra.Command) {
 		fl.StringVar(&f.claims, "claims", "", "`JSON` Treat the request as if it had a valid JWT with these claims, or those in @FILE.")
 		fl.StringArrayVar(&f.attributes, "attribute", nil, "`NAME=VALUE` Supply an attribute, as an application's middleware does. Repeatable.")
 		fl.StringVar(&f.from, "from", "", "`IP` Send the request from this address. (default: 192.0.2.1)")
+		fl.BoolVar(&f.direct, "direct", false,
+			"Send the request straight to stint proxy, which trusts headers only from a trusted proxy. (default: a gateway has set them)")
 		fl.StringVar(&f.certFile, "client-cert", "", "`FILE` Present the client certificate in this PEM file. It counts as verified.")
 		fl.StringVar(&f.principal, "principal", "", "`NAME` Present a client certificate that Envoy reports only by this source.principal.")
 		fl.TimeVar(&f.at, "at", time.Time{}, []string{time.RFC3339, "2006-01-02T15:04"},
@@ -90,6 +93,9 @@ func (f *tryFlags) descriptorOptions() (policy.TryOptions, error) {
 		return o, errors.New("--descriptor cannot be combined with --from, --header, --data or --answer, " +
 			"because Envoy's rate limit filter sends only the descriptor")
 	}
+	if f.direct {
+		return o, errors.New("--descriptor cannot be combined with --direct, because only Envoy sends a descriptor")
+	}
 	if f.certFile != "" || f.principal != "" {
 		return o, errors.New("--descriptor cannot be combined with --client-cert or --principal; add the attribute to the descriptor")
 	}
@@ -125,7 +131,7 @@ func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 		method = http.MethodPost // as curl does
 	}
 	o := policy.TryOptions{Method: strings.ToUpper(method), URL: url, N: f.n, Every: f.every, Now: f.at}
-	o.Messages, o.MessageSize = f.messages, f.messageSize
+	o.Messages, o.MessageSize, o.Direct = f.messages, f.messageSize, f.direct
 	if f.messageSize < 0 {
 		return o, fmt.Errorf("--message-size %d: want a number of bytes", f.messageSize)
 	}

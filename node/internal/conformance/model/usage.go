@@ -48,6 +48,10 @@ func (m *Model) recordAllowed(limitRequests []limitRequest) {
 	for _, d := range onePerCharge(limitRequests) {
 		u := m.usageOf(d.rule.Name)
 		u.Allowed++
+		if d.blocked { // it has passed in shadow mode
+			u.Hits++
+			continue
+		}
 		u.Hits += d.estimate()
 		u.HasUnknownHits = u.HasUnknownHits || d.limit.Unit != Hits
 	}

@@ -188,10 +188,21 @@ func (s *Checker) overrideClientChecks(checks []transport.Check) {
 		if c := &checks[i]; c.Caller > 0 && c.Limits[0].Policy != "" {
 			s.Override(c)
 			if s.Table.HasShadows() {
-				policy.Shadow(c, s.Table.InShadow)
+				policy.Shadow(c, s.inShadowFor(c))
 				grantAllSlots(c)
 			}
 		}
+	}
+}
+
+// inShadowFor returns the test of shadow mode for a client's check. The API cannot express `limits:
+// blocked` or a quota of 0, so a client asks for two hits under a limit of one instead.
+func (s *Checker) inShadowFor(c *transport.Check) func(*transport.Limit) bool {
+	if l := &c.Limits[0]; len(c.Limits) > 1 || c.Hits != 2 || l.Count != 1 || l.Unit != bucket.Hits {
+		return s.Table.InShadow
+	}
+	return func(l *transport.Limit) bool {
+		return s.Table.InShadow(&transport.Limit{Policy: l.Policy, Rule: l.Rule, Text: transport.Blocked})
 	}
 }
 

@@ -95,6 +95,9 @@ func (s *Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
 				a := next()
 				setAllowed(a, c, d, from, to)
 				a.Hits = r.Hits(i)
+				if c.Limits[from].Text == transport.Blocked {
+					a.Hits = 1 // it passed in shadow mode, with a cost that only serves to exceed the limit
+				}
 				a.Corrects = r.Scope == lifetime.Fragment
 				if isEstimate(r, i) {
 					a.Estimated = a.Hits

@@ -186,6 +186,9 @@ func (r *Record) ParseLimits() (limits []bucket.Limit, err error) {
 		return nil, nil
 	}
 	for _, text := range r.Limits {
+		if text == transport.Blocked || strings.HasPrefix(text, "0/") || strings.HasPrefix(text, "0 ") {
+			return nil, fmt.Errorf("limit %q: an override cannot deny every request; use stint block", text)
+		}
 		if strings.HasSuffix(text, " concurrent") {
 			text += " max=1m"
 		}
