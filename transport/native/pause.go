@@ -46,6 +46,7 @@ func (c *call) viewPause(it *item, v *view) bool {
 		v.by, v.reset, v.retry = &k.Limits[0], milliseconds(d.Reset), milliseconds(d.Retry)
 	} else {
 		v.failure = whyNotPaused(k.Pause, d)
+		v.allowed = d.Allowed && v.failure == "" // an older holder has allowed what it took for a peek
 	}
 	return d.Via == transport.ViaUnavailable
 }
