@@ -20,9 +20,13 @@ import (
 const Local = transport.Deny + 1
 
 const (
-	// maxLocalCounters takes about 5 MiB. As on a node, a full table evicts counters that are not denying.
+	// maxLocalCounters takes about 5 MiB.
 	maxLocalCounters = 1 << 16
 	localPartitions  = 16
+	// minLocalRoom is more than the entries that one check adds.
+	minLocalRoom = 4 * bucket.MaxWants
+	// evictionBatch is how many entries a full table drops at once.
+	evictionBatch = maxLocalCounters / 8
 	// oversizeRetry is the retry time of a check that costs more than the share. Only a node can allow it.
 	oversizeRetry = time.Second
 )
@@ -31,12 +35,16 @@ const (
 // no node. It is safe for concurrent use.
 type localLimiter struct {
 	client  *Client
-	denials knownDenials
-	salt    uint64 // so that callers cannot choose keys that collide
-	isUsed  atomic.Bool
+	denials knownDenials // by the nodes
+	// The local denials wait in recent, and decide nothing until makeRoom may have dropped their counters.
+	// It then moves them to evicted.
+	recent, evicted knownDenials
+	salt            uint64 // so that callers cannot choose keys that collide
+	isUsed          atomic.Bool
 
-	mu   sync.Mutex
-	node *local.Node // nil once the client is closed
+	mu          sync.Mutex
+	node        *local.Node // nil once the client is closed
+	nextToClear int         // a partition
 }
 
 func newLocalLimiter(c *Client) *localLimiter {
@@ -68,6 +76,8 @@ func (l *localLimiter) complete(check *transport.Check, d *transport.Decision) {
 	case check.Op == bucket.Settle || check.GivesBack():
 		// The job may have begun here, or at a node. So the decision stays, and its caller may retry it.
 		l.denials.forget(check)
+		l.recent.forget(check)
+		l.evicted.forget(check)
 		if l.isUsed.Load() && (!isDecided || check.Job != 0) {
 			l.decide(check)
 		}
@@ -84,12 +94,16 @@ func (l *localLimiter) complete(check *transport.Check, d *transport.Decision) {
 	}
 }
 
-// replace decides a check that spends or peeks. If all counters are denying, a new key fails open.
+// replace decides a check that spends or peeks.
 func (l *localLimiter) replace(check *transport.Check, d *transport.Decision) {
 	l.isUsed.Store(true)
 	own, isDenied := l.denials.find(l.client.now(), check)
 	if !isDenied {
+		own, isDenied = l.evicted.find(l.client.now(), check)
+	}
+	if !isDenied {
 		own = l.decide(check)
+		l.recent.learn(l.client.now(), check, &own)
 	}
 	switch {
 	case own.Via != transport.ViaLocal:
@@ -116,6 +130,7 @@ func (l *localLimiter) decide(check *transport.Check) transport.Decision {
 		return transport.Decision{Via: transport.ViaUnavailable}
 	}
 	l.node.Now = bucket.Instant(l.client.startedAt.UnixMicro()).Add(time.Duration(l.client.now()))
+	l.makeRoom()
 	r := transport.Request{Checks: []transport.Check{own}}
 	l.node.Check(&r)
 	d := r.Decisions[0]
@@ -129,6 +144,25 @@ func (l *localLimiter) decide(check *transport.Check) transport.Decision {
 		d.Never, d.Retry = false, oversizeRetry
 	}
 	return d
+}
+
+// makeRoom keeps the table from filling up. The table never evicts a counter that is used up, and with a
+// share of 1 a flood of keys leaves only those. So they go too, a partition at a time. The caller holds l.mu.
+func (l *localLimiter) makeRoom() {
+	t := l.node.Table
+	room := func() int64 { return maxLocalCounters - t.Stats().Entries }
+	if room() >= minLocalRoom {
+		return
+	}
+	l.recent.moveTo(&l.evicted)
+	t.Expire(l.node.Now, localPartitions)
+	t.SetMaxEntries(maxLocalCounters - evictionBatch)
+	t.Trim(l.node.Now, localPartitions)
+	t.SetMaxEntries(maxLocalCounters)
+	for room() < evictionBatch/2 {
+		t.Partition(l.nextToClear).Clear()
+		l.nextToClear = (l.nextToClear + 1) % localPartitions
+	}
 }
 
 // shareOf returns the part of a limit that one of n processes enforces. The clients for Python and

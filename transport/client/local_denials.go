@@ -27,9 +27,9 @@ type knownDenials struct {
 }
 
 type knownDenial struct {
-	until int64 // in client time
-	hits  int64 // it also applies to checks of more hits
-	by    int   // the index of the limit
+	until int64  // in client time
+	hits  int64  // it also applies to checks of more hits
+	by    uint64 // the scope of the limit
 }
 
 // hashOfCheck identifies the checks that a denial applies to.
@@ -37,10 +37,11 @@ func hashOfCheck(c *transport.Check) uint64 {
 	var h maphash.Hash
 	h.SetSeed(keySeed)
 	_, _ = h.Write(c.Key)
+	var limits uint64 // a sum, because their order does not matter
 	for i := range c.Limits {
-		maphash.WriteComparable(&h, c.Limits[i].Scope)
-		maphash.WriteComparable(&h, c.Limits[i].Count)
+		limits += maphash.Comparable(keySeed, [2]uint64{c.Limits[i].Scope, uint64(c.Limits[i].Count)})
 	}
+	maphash.WriteComparable(&h, limits)
 	maphash.WriteComparable(&h, c.Value)
 	if c.Tenant != nil {
 		_, _ = h.Write(c.Tenant.Name)
@@ -63,7 +64,7 @@ func (k *knownDenials) learn(now int64, c *transport.Check, d *transport.Decisio
 	delete(k.byHash, ofKey) // its pause has ended, perhaps by a reset
 	switch known := k.byHash[ofCheck]; {
 	case !d.Allowed && (hits <= known.hits || now >= known.until):
-		k.add(ofCheck, knownDenial{until: now + int64(d.Retry), hits: hits, by: d.By})
+		k.add(ofCheck, knownDenial{until: now + int64(d.Retry), hits: hits, by: c.Limits[d.By].Scope})
 	case d.Allowed && (hits >= known.hits || now >= known.until):
 		delete(k.byHash, ofCheck)
 	}
@@ -101,6 +102,20 @@ func (k *knownDenials) add(hash uint64, denial knownDenial) {
 	k.count.Store(int32(len(k.byHash)))
 }
 
+// moveTo moves all denials to other.
+func (k *knownDenials) moveTo(other *knownDenials) {
+	k.mu.Lock()
+	moved := k.byHash
+	k.byHash = nil
+	k.count.Store(0)
+	k.mu.Unlock()
+	other.mu.Lock()
+	defer other.mu.Unlock()
+	for hash, denial := range moved {
+		other.add(hash, denial)
+	}
+}
+
 // forget drops the denial that a refund or a settlement may have ended.
 func (k *knownDenials) forget(c *transport.Check) {
 	if k.count.Load() == 0 || (c.Op == bucket.Settle && !hasSlots(c)) {
@@ -127,12 +142,13 @@ func (k *knownDenials) find(now int64, c *transport.Check) (d transport.Decision
 	pause, denial := k.byHash[maphash.Bytes(keySeed, c.Key)], k.byHash[hashOfCheck(c)]
 	k.mu.Unlock()
 	if max(c.Hits, 1) < denial.hits || denial.until < pause.until {
-		denial = knownDenial{until: pause.until, by: enforced}
+		denial = knownDenial{until: pause.until, by: c.Limits[enforced].Scope}
 	}
 	if now >= denial.until {
 		return d, false
 	}
-	d.Via, d.By, d.Paused = transport.ViaLocal, denial.by, now < pause.until
+	d.Via, d.Paused = transport.ViaLocal, now < pause.until
+	d.By = max(slices.IndexFunc(c.Limits, func(l transport.Limit) bool { return l.Scope == denial.by }), 0)
 	left := time.Duration(denial.until - now)
 	d.State = bucket.State{Limit: c.Limits[d.By].Most(), Reset: left, Retry: left}
 	for i := 0; c.Each && i < len(c.Limits); i++ {

@@ -2,14 +2,17 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/middleware"
@@ -112,6 +115,69 @@ func TestLocalMemoryIsBoundedAndAFloodFreesNobody(t *testing.T) {
 		}
 		if counters, denials := c.local.node.Table.Stats().Entries, len(c.local.denials.byHash); counters > maxLocalCounters || denials > maxKnownDenials {
 			t.Errorf("the client has %d counters and %d denials, want at most %d and %d", counters, denials, maxLocalCounters, maxKnownDenials)
+		}
+	})
+}
+
+func TestLocalKeepsLimitingInAFloodOfUsedUpKeys(t *testing.T) {
+	inNetwork(t, quarter, func(t *testing.T, nw *network, c *Client) {
+		nw.setOutage(true)
+		attacker := Check{Key: "attacker", Limits: []string{"5/15m"}}
+		passLocally(t, c, 2, attacker)
+		for i := range 3 * maxLocalCounters { // until every partition has been cleared
+			d := Decision{Via: transport.ViaUnavailable}
+			c.completeLocally(&Check{Key: fmt.Sprint(i), Limits: attacker.Limits}, nil, &d, ErrNoNode)
+			if d.Via != transport.ViaLocal || !d.Allowed {
+				t.Fatalf("key %d of the flood got %+v, want it allowed locally", i, d)
+			}
+		}
+		if got := passLocally(t, c, 1, attacker); got != 0 {
+			t.Error("a flood of keys has freed a denied one")
+		}
+		if got := passLocally(t, c, 100, Check{Key: "new", Limits: []string{"100/1h"}}); got != 25 {
+			t.Errorf("after the flood, %d checks of a new key passed, want 25", got)
+		}
+	})
+}
+
+// readCases reads a table that the tests of the clients for Python and JavaScript read too.
+func readCases(t *testing.T, name string, into any) {
+	t.Helper()
+	data, err := os.ReadFile("testdata/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(data, into); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestLocalReadsLimitsAsANodeDoes(t *testing.T) {
+	var cases struct {
+		Counters [][]string // the spellings of each
+		Invalid  []string
+	}
+	readCases(t, "limits.json", &cases)
+	inNetwork(t, quarter, func(t *testing.T, nw *network, c *Client) {
+		allowed(t, c, "denied", "1/1h", "9/1d")
+		denied(t, c, "denied", "1/1h", "9/1d")
+		nw.setOutage(true)
+		if d, _ := c.Allow(t.Context(), "denied", "9/24h", "1/60m"); d.Allowed || d.By != "1/1h" {
+			t.Errorf("with its limits spelled differently, a denied key got %+v", d)
+		}
+		for _, spellings := range cases.Counters {
+			want := 2
+			for _, limit := range spellings {
+				if got := passLocally(t, c, 3, Check{Key: "k", Limits: []string{limit}}); got != want {
+					t.Errorf("%d checks passed %q, want %d", got, limit, want)
+				}
+				want = 0
+			}
+		}
+		for _, limit := range cases.Invalid {
+			if _, err := bucket.Parse(limit); err == nil {
+				t.Errorf("Parse(%q) succeeded, want an error", limit)
+			}
 		}
 	})
 }

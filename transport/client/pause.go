@@ -64,13 +64,17 @@ func (k *call) addPause(check *transport.Check) {
 	k.items = append(k.items, item)
 }
 
+// noMaxWait is longer than any delay that package pace reads from a header.
+const noMaxWait = 400 * 24 * time.Hour
+
 // Transport returns an HTTP transport with which all programs that call an API share its limits:
 //
 //	github := client.Check{Key: "github", Limits: []string{"5000/1h"}}
 //	api := &http.Client{Transport: c.Transport(github)}
 //
 // Each request waits for its turn, as with [Client.Pace]. If the API throttles one, the transport pauses
-// the key for all programs, and retries. You can set its other fields before the first request.
+// the key for all programs, and retries. Only the request's deadline bounds the wait. You can set
+// MaxWait and the other fields before the first request.
 func (c *Client) Transport(check Check) *pace.Transport {
 	pause := func(r *http.Request, d time.Duration) error {
 		// The others must learn of the pause, even if this request is given up.
@@ -80,5 +84,5 @@ func (c *Client) Transport(check Check) *pace.Transport {
 		}
 		return err
 	}
-	return &pace.Transport{Wait: c.Pace(check), Pause: pause}
+	return &pace.Transport{Wait: c.Pace(check), Pause: pause, MaxWait: noMaxWait}
 }

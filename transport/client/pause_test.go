@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/pace"
 )
 
 // rejectPauses makes the nodes respond to a pause as release 0.5.0 does.
@@ -92,5 +94,40 @@ func TestTransportsPauseTogether(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestTransportWaitsUntilTheDeadline(t *testing.T) {
+	for retryAfter, want := range map[string]int{"90": 200, "5400": 200, "7201": 429} {
+		inNetwork(t, Config{}, func(t *testing.T, _ *network, c *Client) {
+			tr, status := c.Transport(Check{Key: "api", Limits: []string{"100/1s"}}), 429
+			tr.Base = roundTripper(func(*http.Request) (*http.Response, error) {
+				defer func() { status = 200 }()
+				return &http.Response{StatusCode: status, Header: http.Header{"Retry-After": {retryAfter}}, Body: http.NoBody}, nil
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
+			defer cancel()
+			request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://api.test/", nil)
+			response, err := tr.RoundTrip(request)
+			if err != nil || response.Body.Close() != nil || response.StatusCode != want {
+				t.Errorf("after Retry-After: %s, RoundTrip() = %v, %v; want %d", retryAfter, response, err, want)
+			}
+		})
+	}
+}
+
+func TestRetryAfterOfAllClients(t *testing.T) {
+	var table struct {
+		Date  string
+		Cases []struct {
+			Lines []string
+			MS    int64
+		}
+	}
+	readCases(t, "retry_after.json", &table)
+	for _, c := range table.Cases {
+		if got, _ := pace.RetryAfter(http.Header{"Date": {table.Date}, "Retry-After": c.Lines}, time.Now()); got.Milliseconds() != c.MS {
+			t.Errorf("RetryAfter(%q) = %v, want %d ms", c.Lines, got, c.MS)
+		}
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sleep"
 )
 
+// maxOwnPause is as long as the longest pause at the nodes, which it stands in for.
+const maxOwnPause = time.Hour
+
 // reportPause calls Pause if the response throttles its caller.
 func (t *Transport) reportPause(req *http.Request, resp *http.Response, attempt int, now time.Time) {
 	if t.Pause == nil {
@@ -22,7 +25,7 @@ func (t *Transport) reportPause(req *http.Request, resp *http.Response, attempt 
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if until := now.Add(min(delay, t.maxWait())); until.After(t.pausedUntil) {
+	if until := now.Add(min(delay, t.maxWait(), maxOwnPause)); until.After(t.pausedUntil) {
 		t.pausedUntil = until
 	}
 }

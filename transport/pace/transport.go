@@ -68,8 +68,8 @@ type Transport struct {
 	Wait func(*http.Request) error
 	// Pause tells other programs that the API has throttled a request, and for how long: the delay that the
 	// API specifies, or else the backoff after a 429. It is called whether or not the request is retried. If
-	// it fails, this Transport's own requests still wait for that long, or for MaxWait. Client.Transport in
-	// package client sets Wait and Pause. It may be nil.
+	// it fails, this Transport's own requests still wait for that long, up to MaxWait or an hour.
+	// Client.Transport in package client sets Wait and Pause. It may be nil.
 	Pause func(*http.Request, time.Duration) error
 
 	random func() float64 // 0 to 1, for tests
