@@ -288,6 +288,10 @@ export type Share = {
      */
     text: string;
     /**
+     * limits with the same window, algorithm and unit count together, however they are spelled
+     */
+    counter: string;
+    /**
      * "window", "token_bucket", "concurrent" or "distinct"
      */
     kind: string;

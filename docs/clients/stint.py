@@ -98,6 +98,17 @@ class Denied(Exception):
         decision: Decision = self.args[0]
         return decision
 
+    def __str__(self) -> str:
+        if not self.args or not isinstance(self.args[0], Decision):
+            return super().__str__()
+        decision = self.decision
+        if not decision["by"]:
+            return f"denied: {decision['error']}" if decision["error"] else "denied"
+        return f"denied by {decision['by']}" + (f": retry in {decision.retry_after} s" if decision.retry_after else "")
+
+    def __repr__(self) -> str:
+        return f"Denied({str(self)!r})"
+
 
 class _StatsTuple(NamedTuple):
     checks: int
@@ -930,6 +941,7 @@ class _Share(NamedTuple):
     """
 
     text: str  # of the whole limit
+    counter: str  # limits with the same window, algorithm and unit count together, however they are spelled
     kind: str  # "window", "token_bucket", "concurrent" or "distinct"
     seconds: float
     rate: int  # in so many seconds
@@ -938,30 +950,97 @@ class _Share(NamedTuple):
     counts_hits: bool  # otherwise each check costs 1
 
 
-_NAMED_WINDOWS = {"second": "1s", "minute": "1m", "hour": "1h", "day": "1d", "week": "1w", "month": "31d"}
+_DAY_MS = 86_400_000
+_CLOCK_WINDOWS = {"second": 1000, "minute": 60_000, "hour": 3_600_000}
+_CALENDAR_WINDOWS = {"day": _DAY_MS, "week": 7 * _DAY_MS, "month": 31 * _DAY_MS}
+_UNIT_MS = {"us": 1e-3, "µs": 1e-3, "μs": 1e-3, "ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": _DAY_MS, "w": 7 * _DAY_MS}
+_DURATION_PART = rf"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(_UNIT_MS)})"
+_LIMIT_WORDS = {
+    "algorithm": "(sliding_window|fixed_window|first_hit_window|token_bucket)", "unit": "(requests|distinct)",
+    "burst": "burst=([0-9]+)", "lockout": "lockout=(.+)", "time_zone": r"time_zone=([\w/+-]+)", "renews_on": "renews_on=([0-9]+)",
+}
 
 
 @functools.lru_cache(maxsize=1024)
 def _parse_limit(text: str, instances: int) -> _Share:
-    """Raises ValueError. It reads only what a share needs, so a node may still reject the rest."""
-    match = re.fullmatch(r"\s*([0-9]+)(?:/|\s+(concurrent)\s+max=)(\S+)(.*)", text)
-    window = _NAMED_WINDOWS.get(match[3], match[3]) if match else ""
-    if not match or not int(match[1]) or not re.fullmatch(r"([0-9.]+(ms|[smhdw]))+", window) or not _parse_duration(window):
+    """Raises ValueError for what a node refuses, except for an unknown time zone. One table of cases tests all clients."""
+    def require(is_valid: object, hint: str) -> None:
+        if not is_valid:
+            raise ValueError(f"limit {text!r}: {hint}")
+
+    words = re.findall(r"[^ \t]+", text)
+    match = re.fullmatch(r"([0-9]+)(?:/(\S+)(?: .+)?| concurrent max=(\S+))", " ".join(words))
+    if not match or len(text.encode(errors="replace")) > 128:
         raise ValueError(f"limit {text!r}: use COUNT/WINDOW, such as 100/1m")
-    count, words = int(match[1]), match[4].split()
-    kind = match[2] or next((word for word in words if word in ("token_bucket", "distinct")), "window")
-    size = next((int(word[len("burst="):]) for word in words if word.startswith("burst=")), count)
-    counts_hits = kind in ("window", "token_bucket") and "requests" not in words
-    return _Share(text, kind, _parse_duration(window), max(count // instances, 1), max(size // instances, 1), size, counts_hits)
+    count, window = int(match[1]), match[2] or match[3]
+    options = {"unit": "concurrent"} if match[3] else {}
+    for word in words[1:] if match[2] else ():
+        found = {name: value[1] for name, form in _LIMIT_WORDS.items() if (value := re.fullmatch(form, word))}
+        require(found and not found.keys() & options.keys(), f"unknown or repeated word {word!r}")
+        options.update(found)
+    algorithm, unit = options.get("algorithm", "sliding_window"), options.get("unit", "hits")
+    size, is_fixed, is_month = int(options.get("burst", count)), algorithm == "fixed_window", window == "month"
+    ms = _CLOCK_WINDOWS.get(window) or _CALENDAR_WINDOWS.get(window) or _whole_ms(window)
+
+    require(0 < count <= _MAX_HITS and 0 < size <= _MAX_HITS, f"a count must be from 1 to {_MAX_HITS}")
+    require(100 <= ms <= 366 * _DAY_MS, "use COUNT/WINDOW with a window from 100ms to 366d, such as 100/1m")
+    require(is_fixed or window not in _CALENDAR_WINDOWS, f"{window} applies only to fixed_window")
+    require(algorithm == "token_bucket" or "burst" not in options, "burst applies only to token_bucket")
+    if unit == "concurrent":
+        require(count <= 1000 and 5000 <= ms <= _DAY_MS, "concurrent needs a count of at most 1000, and a max from 5s to 1d")
+    if unit == "distinct":
+        is_small = count <= 1000 and ms <= 31 * _DAY_MS
+        require(is_small and algorithm == "sliding_window", "distinct needs a sliding window, and at most 1000/31d")
+    if "lockout" in options:
+        require(_is_lockout(options["lockout"]), "a lockout has up to four growing durations, such as 2m/1h/3d")
+    if "time_zone" in options:
+        require(is_fixed and (is_month or ms in (_DAY_MS, 7 * _DAY_MS)), "time_zone needs a fixed day, week or month")
+    if "renews_on" in options:
+        require(is_month and 1 <= int(options["renews_on"]) <= 31, "renews_on needs a fixed month, and a day from 1 to 31")
+
+    kind = "token_bucket" if algorithm == "token_bucket" else "window"
+    if unit in ("concurrent", "distinct"):
+        kind = unit
+    counter = f"{window if is_month else ms} {algorithm} {unit}"
+    return _Share(text, counter, kind, ms / 1000, max(count // instances, 1), max(size // instances, 1), size, unit == "hits")
+
+
+def _whole_ms(text: str) -> int:
+    """Returns the milliseconds in a duration, or 0 if it is malformed or they are not whole."""
+    if not re.fullmatch(f"(?:{_DURATION_PART})+", text):
+        return 0
+    ms = sum(float(number) * _UNIT_MS[unit] for number, unit in re.findall(_DURATION_PART, text))
+    return round(ms) if abs(ms - round(ms)) < 1e-4 else 0
+
+
+def _is_lockout(text: str) -> bool:
+    durations = [_whole_ms(part) for part in text.removesuffix("+reset").split("/")]
+    units = [_UNIT_MS[name] for name in "smhd"]  # a node stores up to 1023 of one of them
+    return len(durations) <= 4 and all(
+        previous < ms <= 365 * _DAY_MS and any(ms % unit == 0 and ms // unit <= 1023 for unit in units)
+        for previous, ms in zip([0, *durations], durations)
+    )
+
+
+def _shares_of(limits: Iterable[object], instances: int) -> list[_Share]:
+    """Returns one share for each counter. Of the limits that count together, the lowest applies. Raises ValueError."""
+    shares: dict[str, _Share] = {}
+    for text in limits:
+        share = _parse_limit(str(text), instances)
+        other = shares.get(share.counter, share)
+        lowest = min(share, other, key=lambda candidate: candidate.whole_size)
+        shares[share.counter] = lowest._replace(rate=min(share.rate, other.rate))
+    return list(shares.values())
 
 
 class _Window:
     """What a key has spent in a sliding window, or its slots, or its distinct values."""
 
-    __slots__ = ("share", "_parts")
+    __slots__ = ("share", "denied_until", "_parts")
 
     def __init__(self, share: _Share) -> None:
-        self.share = share
+        self.share = share  # that of the latest check
+        self.denied_until = 0.0  # the retry time of its latest denial
         self._parts: dict[object, tuple[float, int]] = {}  # each with its end and its amount; the first ends first
 
     def used(self, now: float, own: object = None) -> int:
@@ -993,10 +1072,11 @@ class _Window:
 class _TokenBucket:
     """Has the methods of _Window."""
 
-    __slots__ = ("share", "_missing", "_at")
+    __slots__ = ("share", "denied_until", "_missing", "_at")
 
     def __init__(self, share: _Share) -> None:
         self.share = share
+        self.denied_until = 0.0
         self._missing, self._at = 0.0, 0.0
 
     def used(self, now: float, own: object = None) -> int:
@@ -1078,7 +1158,7 @@ class _Local:
         return Decision(allowed=False, via="local", by=by, reset_ms=left, retry_ms=left, paused=now < pause[0])
 
     def replace(self, check: Mapping[str, Any], undecided: Decision) -> Decision:
-        """Decides a check that spends or peeks. If all counters are denying, a new key keeps the failure mode's decision."""
+        """Decides a check that spends or peeks."""
         try:
             with self._lock:
                 decision = self.known_denial(check)
@@ -1086,7 +1166,7 @@ class _Local:
                     decision = self._decide(check, time.monotonic())
         except ValueError as error:
             return _invalid(error)
-        return undecided if decision is None else Decision(decision, error=undecided["error"])
+        return Decision(decision, error=undecided["error"])
 
     def _pause(self, check: Mapping[str, Any]) -> None:
         if isinstance(check["pause_ms"], int) and 0 < check["pause_ms"] <= _MAX_PAUSE_SECONDS * 1000:
@@ -1109,9 +1189,9 @@ class _Local:
             raise ValueError("a check needs a key and limits")
         if not isinstance(check.get("hits") or 0, int):
             raise ValueError(f"hits must be a number, got {check['hits']!r}")
-        return [_parse_limit(text, self._instances) for text in dict.fromkeys(map(str, limits))]
+        return _shares_of(limits, self._instances)
 
-    def _decide(self, check: Mapping[str, Any], now: float) -> Decision | None:
+    def _decide(self, check: Mapping[str, Any], now: float) -> Decision:
         shares, hits = self._shares(check), _hits_of(check)
         spends = hits > 0 or bool(check.get("reserve"))
         for share in shares:
@@ -1122,12 +1202,13 @@ class _Local:
         counters = [self._counter(check, share) for share in shares]
         job = _digest(check["key"], check["id"]) if check.get("id") else b""
         is_repeat = job in self._jobs and now < self._jobs[job][0] + _REPEAT_SECONDS
-        denials = [denial for counter in counters if (denial := _denial_by(counter, check, now)) is not None]
+        denials = {counter: denial for counter in counters if (denial := _denial_by(counter, check, now)) is not None}
         if denials and not is_repeat and not check.get("charge"):
-            return max(denials, key=lambda denial: (denial["never"], denial["retry_ms"]))
+            for counter, denial in denials.items():
+                counter.denied_until = max(counter.denied_until, now + denial["retry_ms"] / 1000)
+            return max(denials.values(), key=lambda denial: (denial["never"], denial["retry_ms"]))
         if spends and not is_repeat:
-            if not self._spend(check, counters, now):
-                return None
+            self._spend(check, counters, now)
             if job:
                 self._jobs[job] = (now, hits)
                 self._jobs.move_to_end(job)
@@ -1138,26 +1219,32 @@ class _Local:
 
     def _counter(self, check: Mapping[str, Any], share: _Share) -> _Window | _TokenBucket:
         """Returns a new one without storing it, because a denial must not take memory."""
-        counter = self._counters.get(_digest(check["key"], share.text))
-        return counter or (_TokenBucket(share) if share.kind == "token_bucket" else _Window(share))
+        counter = self._counters.get(_digest(check["key"], share.counter))
+        if counter is None:
+            return _TokenBucket(share) if share.kind == "token_bucket" else _Window(share)
+        counter.share = share
+        return counter
 
-    def _spend(self, check: Mapping[str, Any], counters: list[_Window | _TokenBucket], now: float) -> bool:
-        """Spends under all limits, or returns False if there is no room for their counters."""
-        names = [_digest(check["key"], counter.share.text) for counter in counters]
-        missing = sum(name not in self._counters for name in names)
-        for _ in range(_EVICTION_SAMPLE * missing):
-            if len(self._counters) + missing <= _MAX_LOCAL:
-                break
-            name, oldest = self._counters.popitem(last=False)
-            if name in names or oldest.used(now) >= oldest.share.size:  # a flood of keys must not free a denied one
-                self._counters[name] = oldest
-        if len(self._counters) + missing > _MAX_LOCAL:
-            return False
-        for name, counter in zip(names, counters):
+    def _spend(self, check: Mapping[str, Any], counters: list[_Window | _TokenBucket], now: float) -> None:
+        for counter in counters:
             counter.spend(now, _hits_of(check) if counter.share.counts_hits else 1, _own_part(counter.share, check))
+            name = _digest(check["key"], counter.share.counter)
             self._counters[name] = counter
             self._counters.move_to_end(name)
-        return True
+        while len(self._counters) > _MAX_LOCAL:
+            self._evict(now)
+
+    def _evict(self, now: float) -> None:
+        """Drops an old counter, if possible one whose key is not waiting out a denial.
+
+        A counter that is merely used up gets no protection, because with a share of 1 a flood of keys leaves only those.
+        """
+        for _ in range(_EVICTION_SAMPLE):
+            name, oldest = self._counters.popitem(last=False)
+            if now >= oldest.denied_until:
+                return
+            self._counters[name] = oldest
+        self._counters.popitem(last=False)
 
     def _give_back(self, check: Mapping[str, Any], is_undecided: bool) -> None:
         now, hits, shares = time.monotonic(), check.get("hits"), self._shares(check)
@@ -1183,7 +1270,8 @@ def _digest(*parts: object) -> bytes:
 def _digest_of_check(check: Mapping[str, Any]) -> bytes:
     """Identifies the checks that a denial applies to."""
     limits = check.get("limits")
-    limits = list(limits) if isinstance(limits, tuple) else limits
+    with contextlib.suppress(TypeError, ValueError):  # a newer node may take a limit that this client cannot read
+        limits = sorted((share.counter, share.rate, share.size) for share in _shares_of(limits or (), 1))
     return _digest(check.get("key"), limits, check.get("value"), check.get("tenant"))
 
 

@@ -92,7 +92,7 @@ func TestJavaScriptPackage(t *testing.T) {
 	installJavaScript(p, installFromGit(t))
 	runJavaScriptExample(p, javaScriptExample(t, "## The client", "## Jobs"))
 
-	p.copyFiles("bench/e2e/clients/testdata/javascript")
+	p.copyFiles("bench/e2e/clients/testdata/javascript", "transport/client/testdata/*.json")
 	runJavaScriptTests(p, "client.test.mjs express.test.mjs outage.test.mjs")
 }
 

@@ -122,7 +122,7 @@ func runPythonTests(p *project, modules string) {
 		p.t.Fatal(err)
 	}
 	p.env = append(p.env, "TLS_CA="+ca.CA(), "TLS_CERT="+cert, "TLS_KEY="+key)
-	p.copyFiles("bench/e2e/clients/testdata/python")
+	p.copyFiles("bench/e2e/clients/testdata/python", "transport/client/testdata/*.json")
 	out := p.run("python3 -m unittest " + modules + " 2>&1")
 	p.t.Log(regexp.MustCompile(`Ran \d+ tests`).FindString(out))
 }

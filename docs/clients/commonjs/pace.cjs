@@ -5,6 +5,7 @@
 
 const { setTimeout: sleep } = require("node:timers/promises")
 const { Denied } = require("./stint.cjs")
+const { retryAfter } = require("./retry-after.cjs")
 
 const IDEMPOTENT = ["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"]
 const MAX_BACKOFF = 30_000
@@ -57,13 +58,6 @@ function throttleDelay({ status, headers }, attempt) {
   const delay = retryAfter(headers)
   if (delay > 0 || status !== 429) return delay
   return (0.5 + Math.random() / 2) * Math.min(1000 * 2 ** (attempt - 1), MAX_BACKOFF)
-}
-
-function retryAfter(headers) {
-  const text = headers.get("retry-after") ?? ""
-  const now = Date.parse(headers.get("date") ?? "") || Date.now()
-  const delay = Number.isNaN(Number(text)) ? Date.parse(text) - now : Number(text) * 1000
-  return Number.isFinite(delay) && delay > 0 ? delay : 0
 }
 
 module.exports = { pacedFetch }

@@ -255,8 +255,7 @@ function hitsOfCost(cost) {
 }
 
 function parseDuration(text) {
-  const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 }
-  return [...text.matchAll(/([\d.]+)(ms|[smhdw])/g)].reduce((sum, [, n, unit]) => sum + Number(n) * units[unit], 0)
+  return [...text.matchAll(DURATION_PART)].reduce((sum, [, n, unit]) => sum + Number(n) * UNIT_MS[unit], 0)
 }
 
 function invalid(message) {
@@ -777,9 +776,87 @@ class Node {
   }
 }
 
-const NAMED_WINDOWS = new Map(Object.entries({ second: "1s", minute: "1m", hour: "1h", day: "1d", week: "1w", month: "31d" }))
+const DAY = 86_400_000
+const MAX_COUNT = 2 ** 32 - 1
+const CLOCK_WINDOWS = new Map([["second", 1000], ["minute", 60_000], ["hour", 3_600_000]])
+const CALENDAR_WINDOWS = new Map([["day", DAY], ["week", 7 * DAY], ["month", 31 * DAY]])
+const UNIT_MS = { us: 1e-3, "µs": 1e-3, "μs": 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY, w: 7 * DAY }
+const DURATION_PART = new RegExp(`(\\d+(?:\\.\\d*)?|\\.\\d+)(${Object.keys(UNIT_MS).join("|")})`, "g")
+const LIMIT_WORDS = Object.entries({
+  algorithm: /^(sliding_window|fixed_window|first_hit_window|token_bucket)$/,
+  unit: /^(requests|distinct)$/,
+  burst: /^burst=(\d+)$/,
+  lockout: /^lockout=(.+)$/,
+  timeZone: /^time_zone=([\w/+-]+)$/,
+  renewsOn: /^renews_on=(\d+)$/,
+})
+
+function parseLimit(text, instances) {
+  const demand = (/** @type {unknown} */ isValid, /** @type {string} */ hint) => {
+    if (!isValid) throw new Invalid(`limit "${text}": ${hint}`)
+  }
+  const words = text.match(/[^ \t]+/g) ?? []
+  const [, digits, span, max] = /^(\d+)(?:\/(\S+)(?: .+)?| concurrent max=(\S+))$/.exec(words.join(" ")) ?? []
+  demand(digits && Buffer.byteLength(text) <= 128, "use COUNT/WINDOW, such as 100/1m")
+  const [count, window] = [Number(digits), span ?? max]
+  const options = max ? { unit: "concurrent" } : {}
+  for (const word of max ? [] : words.slice(1)) {
+    const [name = "", form] = LIMIT_WORDS.find(([, candidate]) => candidate.test(word)) ?? []
+    demand(form && !(name in options), `unknown or repeated word "${word}"`)
+    options[name] = form?.exec(word)?.[1] ?? ""
+  }
+  const { algorithm = "sliding_window", unit = "hits", burst, lockout, timeZone, renewsOn } = options
+  const [wholeSize, isFixed, isMonth] = [Number(burst ?? count), algorithm === "fixed_window", window === "month"]
+  const ms = CLOCK_WINDOWS.get(window) ?? CALENDAR_WINDOWS.get(window) ?? wholeMs(window)
+
+  demand([count, wholeSize].every((n) => n > 0 && n <= MAX_COUNT), `a count must be from 1 to ${MAX_COUNT}`)
+  demand(ms >= 100 && ms <= 366 * DAY, "use COUNT/WINDOW with a window from 100ms to 366d, such as 100/1m")
+  demand(isFixed || !CALENDAR_WINDOWS.has(window), `${window} applies only to fixed_window`)
+  if (burst) demand(algorithm === "token_bucket", "burst applies only to token_bucket")
+  if (max) demand(count <= 1000 && ms >= 5000 && ms <= DAY, "concurrent needs a count of at most 1000, and a max from 5s to 1d")
+  if (unit === "distinct") {
+    const isSmall = count <= 1000 && ms <= 31 * DAY
+    demand(isSmall && algorithm === "sliding_window", "distinct needs a sliding window, and at most 1000/31d")
+  }
+  if (lockout) demand(isLockout(lockout), "a lockout has up to four growing durations, such as 2m/1h/3d")
+  if (timeZone) demand(isFixed && (isMonth || ms === DAY || ms === 7 * DAY), "time_zone needs a fixed day, week or month")
+  if (renewsOn) {
+    demand(isMonth && Number(renewsOn) >= 1 && Number(renewsOn) <= 31, "renews_on needs a fixed month, and a day from 1 to 31")
+  }
+
+  const kind = [unit, algorithm].find((word) => ["concurrent", "distinct", "token_bucket"].includes(word)) ?? "window"
+  const [rate, size] = [count, wholeSize].map((whole) => Math.max(Math.floor(whole / instances), 1))
+  const counter = `${isMonth ? window : ms} ${algorithm} ${unit}`
+  return { text, counter, kind, ms, rate, size, wholeSize, countsHits: unit === "hits" }
+}
+
+function wholeMs(text) {
+  if (text.replace(DURATION_PART, "") !== "") return 0
+  const ms = parseDuration(text)
+  return Math.abs(ms - Math.round(ms)) < 1e-4 ? Math.round(ms) : 0
+}
+
+function isLockout(text) {
+  const durations = text.replace(/\+reset$/, "").split("/").map(wholeMs)
+  const units = [..."smhd"].map((name) => UNIT_MS[name]) // a node stores up to 1023 of one of them
+  return durations.length <= 4 && durations.every((ms, n) => {
+    return ms > (durations[n - 1] ?? 0) && ms <= 365 * DAY && units.some((unit) => ms % unit === 0 && ms / unit <= 1023)
+  })
+}
+
+function sharesOf(limits, instances) {
+  const shares = new Map()
+  for (const text of limits) {
+    const share = parseLimit(String(text), instances)
+    const other = shares.get(share.counter) ?? share
+    const lowest = share.wholeSize < other.wholeSize ? share : other
+    shares.set(share.counter, { ...lowest, rate: Math.min(share.rate, other.rate) })
+  }
+  return [...shares.values()]
+}
 
 class Window {
+  deniedUntil = 0 // the retry time of its latest denial
   #parts = new Map()
 
   constructor(share) {
@@ -821,6 +898,7 @@ class Window {
 }
 
 class TokenBucket {
+  deniedUntil = 0
   #missing = 0
   #at = 0
 
@@ -898,7 +976,7 @@ class Local {
   replace(check, undecided) {
     try {
       const decision = this.knownDenial(check) ?? this.#decide(check, performance.now())
-      return decision ? Object.assign(decision, { error: undecided.error }) : undecided
+      return Object.assign(decision, { error: undecided.error })
     } catch (error) {
       if (!(error instanceof Invalid)) throw error
       return invalid(error.message)
@@ -906,15 +984,7 @@ class Local {
   }
 
   shareOf(text) {
-    const [, count, concurrent, window = "", rest = ""] = /^\s*(\d+)(?:\/|\s+(concurrent)\s+max=)(\S+)(.*)$/.exec(text) ?? []
-    const [duration, words] = [NAMED_WINDOWS.get(window) ?? window, rest.split(/\s+/)]
-    const ms = /^([\d.]+(ms|[smhdw]))+$/.test(duration) ? parseDuration(duration) : 0
-    const wholeSize = Number(words.find((word) => word.startsWith("burst="))?.slice("burst=".length) ?? count)
-    if (!(Number(count) > 0 && ms > 0 && wholeSize > 0)) throw new Invalid(`limit "${text}": use COUNT/WINDOW, such as 100/1m`)
-    const kind = concurrent ?? words.find((word) => word === "token_bucket" || word === "distinct") ?? "window"
-    const [rate, size] = [Number(count), wholeSize].map((whole) => Math.max(Math.floor(whole / this.#instances), 1))
-    const countsHits = (kind === "window" || kind === "token_bucket") && !words.includes("requests")
-    return { text, kind, ms, rate, size, wholeSize, countsHits }
+    return parseLimit(String(text), this.#instances)
   }
 
   #pause({ key, pause_ms }) {
@@ -935,9 +1005,11 @@ class Local {
   #countersOf({ key, limits, hits }) {
     if (!key || !Array.isArray(limits) || limits.length === 0) throw new Invalid("a check needs a key and limits")
     if (typeof (hits ?? 1) !== "number") throw new Invalid(`hits must be a number, got ${hits}`)
-    return new Map(limits.map((text) => {
-      const [name, share] = [digest(key, text), this.shareOf(text)]
-      return [name, this.#counters.get(name) ?? (share.kind === "token_bucket" ? new TokenBucket(share) : new Window(share))]
+    return new Map(sharesOf(limits, this.#instances).map((share) => {
+      const name = digest(key, share.counter)
+      const counter = this.#counters.get(name) ?? (share.kind === "token_bucket" ? new TokenBucket(share) : new Window(share))
+      counter.share = share // the count may differ from that of its last check
+      return [name, counter]
     }))
   }
 
@@ -950,16 +1022,20 @@ class Local {
     }
     const job = check.id ? digest(check.key, check.id) : ""
     const repeat = now < (this.#jobs.get(job)?.at ?? -Infinity) + REPEAT_FOR
-    const denials = counters.flatMap((counter) => denialBy(counter, check, now) ?? [])
+    const denials = counters.flatMap((counter) => {
+      const denial = denialBy(counter, check, now)
+      return denial ? { counter, denial } : []
+    })
     if (denials.length > 0 && !repeat && !check.charge) {
-      return denials.sort((a, b) => Number(b.never) - Number(a.never) || b.retry_ms - a.retry_ms)[0]
+      for (const { counter, denial } of denials) counter.deniedUntil = Math.max(counter.deniedUntil, now + denial.retry_ms)
+      return denials.map(({ denial }) => denial).sort((a, b) => Number(b.never) - Number(a.never) || b.retry_ms - a.retry_ms)[0]
     }
     if (spends && !repeat) {
-      if (!this.#makeRoom(byName, now)) return undefined
       for (const [name, counter] of byName) {
         counter.spend(now, counter.share.countsHits ? hits : 1, ownPart(counter.share, check))
         setLast(this.#counters, name, counter)
       }
+      while (this.#counters.size > MAX_LOCAL) this.#evict(now)
       if (job) setLast(this.#jobs, job, { at: now, hits })
       const [oldest] = this.#jobs.keys()
       if (this.#jobs.size > MAX_LOCAL) this.#jobs.delete(oldest)
@@ -968,16 +1044,13 @@ class Local {
     return Object.assign(tightest, { allowed: true, repeat })
   }
 
-  #makeRoom(needed, now) {
-    const missing = [...needed.keys()].filter((name) => !this.#counters.has(name)).length
-    const fits = () => this.#counters.size + missing <= MAX_LOCAL
-    for (let tries = EVICTION_SAMPLE * missing; tries > 0 && !fits(); tries--) {
-      const [[name, oldest]] = this.#counters
+  #evict(now) {
+    let spared = 0
+    for (const [name, oldest] of this.#counters) {
       this.#counters.delete(name)
-      // A flood of keys must not free a denied one.
-      if (needed.has(name) || oldest.used(now) >= oldest.share.size) this.#counters.set(name, oldest)
+      if (now >= oldest.deniedUntil || spared++ === EVICTION_SAMPLE) return
+      this.#counters.set(name, oldest)
     }
-    return fits()
   }
 
   #giveBack(check, isUndecided) {
@@ -1012,6 +1085,11 @@ function digest(...parts) {
 }
 
 function digestOfCheck({ key, limits, value, tenant }) {
+  try {
+    limits = sharesOf([limits].flat(), 1).map(({ counter, rate, size }) => `${counter} ${rate} ${size}`).sort()
+  } catch (error) {
+    if (!(error instanceof Invalid)) throw error // a newer node may take a limit that this client cannot read
+  }
   return digest(key, limits, value, tenant)
 }
 

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises"
 import { Denied } from "../stint.mjs"
+import { retryAfter } from "./retry-after.mjs"
 
 const IDEMPOTENT = ["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"]
 const MAX_BACKOFF = 30_000
@@ -86,15 +87,4 @@ function throttleDelay({ status, headers }, attempt) {
   const delay = retryAfter(headers)
   if (delay > 0 || status !== 429) return delay
   return (0.5 + Math.random() / 2) * Math.min(1000 * 2 ** (attempt - 1), MAX_BACKOFF)
-}
-
-/**
- * Returns the milliseconds in Retry-After, or 0. A date is relative to the response's own, because clocks differ.
- * @param {Headers} headers
- */
-function retryAfter(headers) {
-  const text = headers.get("retry-after") ?? ""
-  const now = Date.parse(headers.get("date") ?? "") || Date.now()
-  const delay = Number.isNaN(Number(text)) ? Date.parse(text) - now : Number(text) * 1000
-  return Number.isFinite(delay) && delay > 0 ? delay : 0
 }

@@ -8,15 +8,14 @@ This module imports neither library. A transport uses the one whose client calls
 from __future__ import annotations
 
 import asyncio
-import email.utils
 import importlib
-import math
 import random
 import threading
 import time
 from typing import Any
 
 from stint import Client, Denied, aio
+from stint._retry_after import retry_after
 
 __all__ = ["AsyncTransport", "Transport"]
 
@@ -51,12 +50,8 @@ class _Pacing:
         return max(self._paused_until - time.monotonic(), 0.0)
 
     def may_retry(self, request: Any, response: Any, attempt: int, delay: float) -> bool:
-        try:
-            request.content
-        except RuntimeError:  # the body is a stream, which the first attempt has consumed
-            return False
         is_safe = response.status_code != 503 or request.method in _IDEMPOTENT or "idempotency-key" in request.headers
-        return is_safe and attempt < self._attempts and delay <= self.wait
+        return is_safe and _is_replayable(request) and attempt < self._attempts and delay <= self.wait
 
 
 class Transport(_AnyTransport):  # type: ignore[misc]
@@ -177,21 +172,21 @@ def _throttle_delay(response: Any, attempt: int) -> float:
     """Returns for how many seconds a response throttles its caller, or 0 if it does not."""
     if response.status_code not in (403, 429, 503):
         return 0.0
-    delay = _retry_after(response.headers)
+    delay = retry_after(response.headers.get_list("retry-after"), response.headers.get("date", ""))
     if delay or response.status_code != 429:
         return delay
     return random.uniform(0.5, 1) * min(2.0 ** min(attempt - 1, 10), _MAX_BACKOFF_SECONDS)
 
 
-def _retry_after(headers: Any) -> float:
-    """Returns the seconds in Retry-After, or 0. A date is relative to the response's own, because clocks differ."""
-    text = headers.get("retry-after", "")
+def _is_replayable(request: Any) -> bool:
+    """Reports whether a request still has its body after an attempt."""
     try:
-        seconds = float(text)
-    except ValueError:
-        at, now = email.utils.parsedate_tz(text), email.utils.parsedate_tz(headers.get("date", ""))
-        try:
-            seconds = email.utils.mktime_tz(at) - (email.utils.mktime_tz(now) if now else time.time()) if at else 0.0
-        except (ValueError, OverflowError):
-            seconds = 0.0
-    return seconds if math.isfinite(seconds) and seconds > 0 else 0.0
+        request.content
+    except RuntimeError:  # a stream; only that of a multipart form starts anew, and rewinds its files
+        fields = getattr(request.stream, "fields", None)
+        return isinstance(fields, list) and all(_can_rewind(getattr(field, "file", b"")) for field in fields)
+    return True
+
+
+def _can_rewind(file: Any) -> bool:
+    return isinstance(file, (str, bytes)) or (hasattr(file, "seekable") and bool(file.seekable()))

@@ -1,6 +1,7 @@
 // onError: "local", the middleware's fallback, and pauses. The Go tests run them in several processes.
 
 import assert from "node:assert/strict"
+import { readFileSync } from "node:fs"
 import http from "node:http"
 import { test } from "node:test"
 import express from "express"
@@ -38,7 +39,7 @@ function skipAhead(t, ms) {
 test("each limit has its share", async (t) => {
   const client = quarter(await refusingNode())
   const limits = ["100/1h", "5/15m", "2/hour", "100/month fixed_window", "100/1h token_bucket burst=40", "8/1h lockout=1d"]
-  const shares = () => Promise.all(limits.map((limit) => passed(client, 50, "k", limit)))
+  const shares = () => Promise.all(limits.map((limit) => passed(client, 50, limit, limit)))
   assert.deepEqual(await shares(), [25, 1, 1, 25, 10, 2])
   assert.deepEqual(client.stats(), { checks: 300, failedOpen: 0, failedClosed: 0, localAllowed: 64, localDenied: 236 })
   skipAhead(t, 1_800_000)
@@ -51,10 +52,10 @@ test("costs, values, ids and jobs count locally", async () => {
   assert.equal(await passed(client, 9, "k", "100/1h", { hits: 5 }), 2) // a denial has spent under neither
   for (const hits of [26, 101]) assert.equal((await client.allow("large", "100/1h", { hits })).never, hits > 100)
   for (const value of "abca") assert.equal(await passed(client, 1, "k", "8/1h distinct", { value }), Number(value !== "c"))
-  for (const id of "ab") assert.equal(await passed(client, 2, "k", "4/1h", { id }), id === "a" ? 2 : 0)
+  for (const id of "ab") assert.equal(await passed(client, 2, "ids", "4/1h", { id }), id === "a" ? 2 : 0)
   assert.equal((await client.allow("k", "100/60")).status, 400)
 
-  const acquire = () => client.acquire("k", ["4 concurrent max=1h", "400/1h"], { hits: 90 })
+  const acquire = () => client.acquire("jobs", ["4 concurrent max=1h", "400/1h"], { hits: 90 })
   const job = await acquire()
   await assert.rejects(acquire(), Denied)
   await job.settle(10)
@@ -70,18 +71,29 @@ test("a denial and a pause last until their time", async (t) => {
   const client = quarter(await fakeNode(() => replies.pop()))
   await client.allow("denied", "8/1h")
   assert.equal(await client.pause("paused", 60_000), false)
-  const passes = () => Promise.all(["denied", "paused"].map((key) => passed(client, 3, key, "8/1h")))
+  const passes = () => Promise.all(["denied", "paused"].map((key) => passed(client, 3, key, "8/60m")))
   skipAhead(t, 2000)
   assert.deepEqual(await passes(), [0, 0])
   skipAhead(t, 60_000)
   assert.deepEqual(await passes(), [2, 2])
 })
 
-test("a flood of keys frees nobody", async () => {
+test("limits are read as at a node", async () => {
+  const client = quarter(await refusingNode())
+  const { counters, invalid } = JSON.parse(readFileSync("limits.json", "utf8"))
+  for (const spellings of counters) {
+    for (const limit of spellings) assert.equal(await passed(client, 3, "k", limit), limit === spellings[0] ? 2 : 0, limit)
+  }
+  assert.deepEqual([await passed(client, 9, "both", ["16/1h", "8/60m"]), await passed(client, 9, "both", "16/1h")], [2, 2])
+  for (const limit of invalid) assert.equal((await client.allow("k", [limit], { hits: 0 })).status, 400, limit)
+})
+
+test("a flood of keys frees nobody, and does not end the limits", async () => {
   const client = quarter(await refusingNode())
   await passed(client, 3, "attacker", "8/1h")
   await passed(client, 1, "evicted", "8/1h")
-  await Promise.all(Array.from({ length: 21_000 }, (_, n) => client.allow(n, "8/1h")))
+  await Promise.all(Array.from({ length: 21_000 }, (_, n) => client.allow(n, "5/15m"))) // each uses up its share
+  assert.equal(await passed(client, 30, "new", "100/1h"), 25)
   assert.deepEqual([await passed(client, 3, "attacker", "8/1h"), await passed(client, 3, "evicted", "8/1h")], [0, 2])
 })
 
@@ -139,6 +151,22 @@ test("what a paced fetch retries", async () => {
   for (const [status, headers, request, want] of cases) {
     const { calls, send } = api(status, headers)
     assert.deepEqual([(await send(...request)).status, calls.length], [status, want])
+  }
+})
+
+test("Retry-After is read as in Go, in any time zone", async (t) => {
+  process.env.TZ = "America/Los_Angeles"
+  const { date, cases } = JSON.parse(readFileSync("retry_after.json", "utf8"))
+  const client = new Client([NODE], { timeout: PATIENCE })
+  let paused = 0
+  t.mock.method(client, "pause", async (/** @type {unknown} */ key, /** @type {number} */ ms) => (paused = ms) > 0)
+  for (const { lines, ms } of cases) {
+    const headers = new Headers({ date })
+    for (const line of lines) headers.append("Retry-After", line)
+    const respond = async () => new Response("", { status: 503, headers })
+    paused = 0
+    await pacedFetch(client, Math.random(), "100/1h", { fetch: respond, attempts: 1 })("http://api.test/")
+    assert.equal(Math.round(paused), ms, JSON.stringify(lines))
   }
 })
 

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import io
+import json
+import pathlib
 import time
 import unittest
 from typing import Any
+from unittest import mock
 
 import httpx
 
@@ -14,14 +18,17 @@ from support import NODE, PATIENCE, refusing_node, unique
 
 
 class TransportTest(unittest.TestCase):
-    def api(self, status: int, headers: dict[str, str], node: str = NODE, **options: Any) -> httpx.Client:
+    def api(self, status: int, headers: Any, node: str = NODE, **options: Any) -> httpx.Client:
         """Returns a client of an API that always gives this response."""
         self.calls: list[float] = []
+        self.bodies: list[bytes] = []
         self.limiter, self.key = stint.Client([node], timeout=PATIENCE), unique()
 
         class API(httpx.BaseTransport):
             def handle_request(_, request: httpx.Request) -> httpx.Response:
                 self.calls.append(time.monotonic())
+                assert isinstance(request.stream, httpx.SyncByteStream)
+                self.bodies.append(b"".join(request.stream))
                 return httpx.Response(status, headers=headers)
 
         return httpx.Client(transport=stint.httpx.Transport(self.limiter, self.key, "100/1h", transport=API(), **options))
@@ -36,6 +43,25 @@ class TransportTest(unittest.TestCase):
             got = self.api(status, headers).request(method, "http://api.test/", content=content)
             self.assertEqual((got.status_code, len(self.calls)), (status, calls), (status, headers, method))
 
+    def test_an_upload_is_retried_if_its_files_can_be_read_again(self) -> None:
+        class Pipe(io.BytesIO):
+            def seekable(self) -> bool:
+                return False
+
+        cases: list[tuple[Any, int]] = [(b"hello", 4), (("a.txt", b"hello"), 4), (io.BytesIO(b"hello"), 4), (Pipe(b"hello"), 1)]
+        for file, calls in cases:
+            self.api(429, {"Retry-After": "0.01"}).post("http://api.test/", data={"purpose": "batch"}, files={"f": file})
+            self.assertIn(b"hello", self.bodies[0])
+            self.assertEqual(self.bodies, self.bodies[:1] * calls, file)
+
+    def test_retry_after_is_read_as_in_go(self) -> None:
+        table = json.loads(pathlib.Path("retry_after.json").read_text())
+        for case in table["cases"]:
+            api = self.api(503, [("Date", table["date"]), *(("Retry-After", line) for line in case["lines"])], attempts=1)
+            with mock.patch.object(self.limiter, "pause") as pause:
+                api.get("http://api.test/")
+            self.assertEqual(round(pause.call_args.args[1] * 1000) if pause.called else 0, case["ms"], case["lines"])
+
     def test_a_long_pause_is_reported_and_not_waited_for(self) -> None:
         date = {"Date": "Mon, 01 Jan 2001 00:00:00 GMT", "Retry-After": "Mon, 01 Jan 2001 00:50:00 GMT"}
         api = self.api(429, date)
@@ -44,6 +70,7 @@ class TransportTest(unittest.TestCase):
             api.get("http://api.test/")
         decision = denied.exception.decision
         self.assertTrue(decision["paused"] and 1500 < decision.retry_after <= 3000, decision)
+        self.assertRegex(repr(denied.exception), r"^Denied\('denied by 100/1h: retry in \d+ s'\)$")
         self.assertEqual(len(self.calls), 1)
 
     def test_without_nodes_the_process_pauses_alone(self) -> None:

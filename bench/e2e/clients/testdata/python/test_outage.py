@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import pathlib
 import time
 import unittest
 from typing import Any
@@ -36,18 +37,18 @@ class LocalTest(unittest.TestCase):
             "100/1h": 25, "5/15m": 1, "2/hour": 1, "100/month fixed_window": 25, "100/1h token_bucket burst=40": 10,
             "8/1h lockout=1d": 2,
         }
-        self.assertEqual({limit: self.passed(50, "k", limit) for limit in shares}, shares)
+        self.assertEqual({limit: self.passed(50, limit, limit) for limit in shares}, shares)
         stats = self.limiter.stats()
         self.assertEqual((stats, stats.local_allowed, stats.local_denied), ((300, 0, 0), 64, 236))
         with self.after(1800):
-            self.assertEqual([self.passed(50, "k", limit) for limit in shares], [0, 1, 0, 0, 10, 0])
+            self.assertEqual([self.passed(50, limit, limit) for limit in shares], [0, 1, 0, 0, 10, 0])
 
     def test_costs_values_and_ids(self) -> None:
         self.assertEqual(self.passed(9, "k", "100/1h", "12/1h requests", hits=5), 3)
         self.assertEqual(self.passed(9, "k", "100/1h", hits=5), 2)  # a denial has spent under neither
         self.assertEqual([self.limiter.allow("large", "100/1h", hits=hits)["never"] for hits in (26, 101)], [False, True])
         self.assertEqual([self.passed(1, "k", "8/1h distinct", value=value) for value in "abca"], [1, 1, 0, 1])
-        self.assertEqual([self.passed(2, "k", "4/1h", id=job) for job in "ab"], [2, 0])
+        self.assertEqual([self.passed(2, "ids", "4/1h", id=job) for job in "ab"], [2, 0])
         self.assertEqual(self.limiter.allow("k", "100/60")["status"], 400)
 
     def test_a_job_releases_its_slot_and_settles_its_cost(self) -> None:
@@ -68,7 +69,7 @@ class LocalTest(unittest.TestCase):
         self.limiter = stint.Client([node.address], timeout=PATIENCE, on_error="local", instances=4)
         self.assertFalse(self.limiter.allow("denied", "8/1h"))
         self.assertFalse(self.limiter.pause("paused", 60))
-        self.assertEqual([self.passed(3, key, "8/1h") for key in ("denied", "paused", "other")], [0, 0, 2])
+        self.assertEqual([self.passed(3, key, "8/60m") for key in ("denied", "paused", "other")], [0, 0, 2])
         with self.after(61):
             self.assertEqual([self.passed(3, key, "8/1h") for key in ("denied", "paused")], [2, 2])
 
@@ -77,6 +78,21 @@ class LocalTest(unittest.TestCase):
         with mock.patch("stint._MAX_LOCAL", 50):
             self.assertEqual(sum(self.passed(1, f"k{n}", "8/1h") for n in range(200)), 200)
         self.assertEqual((self.passed(1, "attacker", "8/1h"), len(self.limiter._cluster.local._counters)), (0, 50))
+
+    def test_a_flood_of_used_up_keys_does_not_end_the_limits(self) -> None:
+        with mock.patch("stint._MAX_LOCAL", 50):
+            for times in (1, 2):  # the second flood leaves only counters that have denied
+                self.assertEqual(sum(self.passed(times, f"{times} {n}", "5/15m") for n in range(100)), 100)
+                self.assertEqual(self.passed(30, f"new {times}", "100/1h"), 25)
+        self.assertEqual(len(self.limiter._cluster.local._counters), 50)
+
+    def test_limits_are_read_as_at_a_node(self) -> None:
+        cases = json.loads(pathlib.Path("limits.json").read_text())
+        for first, *others in cases["counters"]:
+            self.assertEqual([self.passed(3, "k", limit) for limit in (first, *others)], [2] + [0] * len(others), first)
+        self.assertEqual([self.passed(9, "both", "16/1h", "8/60m"), self.passed(9, "both", "16/1h")], [2, 2])
+        for limit in cases["invalid"]:
+            self.assertEqual(self.limiter.allow("k", limit, hits=0)["status"], 400, limit)
 
     def test_a_pause_spends_nothing(self) -> None:
         limiter, key = stint.Client([NODE], timeout=PATIENCE), unique()
