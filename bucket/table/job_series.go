@@ -88,6 +88,7 @@ func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job J
 	switch {
 	case hits < 0:
 		p.refundAndReport(now, reqs, uint64(-hits), 0, job.ID, out)
+		p.backdateReset(now, &reqs[0], job.Op)
 		return
 	case job.Op > InSeries && hits > 0 && len(reqs) == 1 && reqs[0].Limit.Unit == bucket.Hits:
 		p.chargeLate(now, reqs, job, uint64(hits), out)

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"math"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -50,6 +51,26 @@ func (gs *generationSet) endsOf(now bucket.Instant, counter ID) (x Ends) {
 // hasMissedReset reports whether x lacks the reset of another region.
 func (x Ends) hasMissedReset(other Ends) bool {
 	return other.ResetAgo != 0 && (x.ResetAgo == 0 || x.ResetAgo > other.ResetAgo+resetTolerance)
+}
+
+// resetAgeStep is the factor between two ages that the operation of a late reset can state, from one second on.
+const resetAgeStep = 1.15
+
+// LateReset returns InSeries for a reset that another region made some time ago. It rounds that time up, so that
+// the hits which that region has admitted since do not appear to precede the reset.
+func LateReset(age time.Duration) bucket.Op {
+	if age < resetTolerance/2 {
+		return InSeries
+	}
+	return InSeries + bucket.Op(min(math.Ceil(math.Log(age.Seconds())/math.Log(resetAgeStep)), latenessSteps-1))
+}
+
+// backdateReset moves the time of a counter's reset to what the operation from LateReset states.
+func (p *Partition) backdateReset(now bucket.Instant, req *LimitRequest, op bucket.Op) {
+	age := time.Duration(math.Pow(resetAgeStep, float64(op-InSeries)) * float64(time.Second))
+	if e := p.own.find(resetID(req.ID), fixedFamily); op > InSeries && e != nil && e.fixedStart() == now {
+		e.data[fixedBegan] = uint64(max(now.Add(-age), 1))
+	}
 }
 
 // wasResetEverywhere reports whether the other regions were to follow a counter's latest reset.

@@ -311,6 +311,23 @@ func TestRegionsConvergeOnRefundsAndResets(t *testing.T) {
 	}
 }
 
+func TestALateResetSparesTheLaterHitsOfItsRegion(t *testing.T) {
+	for _, limit := range comparedLimits {
+		all, healed := newTestRegions(t, 2, limit), regionNoon.Add(5*time.Minute)
+		for _, r := range all {
+			r.do(regionNoon-minute, Job{}, 5)
+		}
+		all[0].do(regionNoon, Job{}, -bucket.MaxHits)
+		all[0].do(regionNoon+second, Job{}, 3) // its charge is lost
+		all[1].do(healed, Job{LateReset(healed.Sub(regionNoon)), JobInSeries(1, 1)}, -bucket.MaxHits)
+		all[0].sendTotals(healed+second, all[1], nil)
+		all[1].sendTotals(healed+2*second, all[0], nil)
+		if a, b := all[0].used(healed+3*second), all[1].used(healed+3*second); a != 3 || b != 3 {
+			t.Errorf("%s: the regions count %d and %d hits, want the 3 since the reset", limit, a, b)
+		}
+	}
+}
+
 func TestACallerInOneRegionStartsNoRaceInTheOthers(t *testing.T) {
 	for _, limit := range []string{"10/2s", "10/2s first_hit_window"} {
 		r, now := newTestRegions(t, 2, limit)[0], regionNoon

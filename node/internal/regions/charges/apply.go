@@ -58,7 +58,7 @@ func Apply(n Node, b *Block, now bucket.Instant, deadline time.Time) (result Res
 			result.Expired++
 		default:
 			limits[i] = transport.Limit{Limit: c.Limit, Scope: c.Scope}
-			all.addCharge(c, limits[i:i+1], b.Sender, b.ageOf(c), i)
+			all.addCharge(c, limits[i:i+1], b, i)
 		}
 	}
 	job := table.JobInSeries(b.Stream, uint16(b.Sequence))
@@ -166,12 +166,13 @@ func (b *batch) add(key table.KeyHash, c transport.Check, position int) {
 }
 
 // addCharge adds the checks of a charge.
-func (b *batch) addCharge(c *Charge, limit []transport.Limit, sender uint64, age time.Duration, position int) {
+func (b *batch) addCharge(c *Charge, limit []transport.Limit, of *Block, position int) {
+	sender := of.Sender
 	if c.Clears {
 		limits := []transport.Limit{limit[0].WithAnyLockout()}
-		b.add(c.Key, transport.Check{Limits: limits, Op: bucket.Once, Job: c.Serial.clearJob(sender), Hits: -transport.MaxHits}, position)
+		b.add(c.Key, transport.Check{Limits: limits, Op: table.LateReset(of.Age), Job: c.Serial.clearJob(sender), Hits: -transport.MaxHits}, position)
 	}
-	check := transport.Check{Limits: limit, Op: table.LateInSeries(&c.Limit, age), Job: c.Serial.job(sender), Hits: c.Hits}
+	check := transport.Check{Limits: limit, Op: table.LateInSeries(&c.Limit, of.ageOf(c)), Job: c.Serial.job(sender), Hits: c.Hits}
 	if c.Hits < 0 {
 		check.Op = bucket.Once
 	}
