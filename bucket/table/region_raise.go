@@ -1,0 +1,188 @@
+package table
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// This file compares a counter with the total of another region (region_totals.go), and raises it.
+
+// A Comparison is how a counter stands against the total of another region.
+type Comparison uint8
+
+const (
+	// Sufficient means that the counter lacks nothing, or that the total says nothing about it.
+	Sufficient Comparison = iota
+	// Lacking means that the counter has fewer hits.
+	Lacking
+	// TakenBack means that it has fewer because of a refund or a reset, which the other region lacks.
+	TakenBack
+	// Raised means that it has got the hits that it lacked.
+	Raised
+	// Unsettled means that it must be compared again: it has just lost hits, or its partition is moving.
+	Unsettled
+)
+
+// A Standing is the result of a comparison.
+type Standing struct {
+	Comparison Comparison `json:"comparison"`
+	// Had is what the counter had.
+	Had uint64 `json:"had,omitempty"`
+	// Ends is set with TakenBack, for Table.TakeBack.
+	Ends
+}
+
+// request returns a limit that could have written the total's counter.
+func (t *Total) request() LimitRequest {
+	l := bucket.Limit{Count: max(t.Count, 1), Window: t.ID.Window(), Algorithm: t.Algorithm}
+	if t.Algorithm == bucket.TokenBucket {
+		l.Burst = uint32(min(max(t.Hits, 1), math.MaxUint32))
+	}
+	return LimitRequest{ID: t.ID, Limit: l}
+}
+
+// CompareTotal compares a counter with its total in another region. If raises is set, the counter gets the hits
+// that it lacks, unless it has less than Total.Had. It has then lost hits meanwhile, and the other region may have
+// yet to follow.
+func (t *Table) CompareTotal(now bucket.Instant, total *Total, raises bool) Standing {
+	req := total.request()
+	if !IsCompared(req.Limit.Window, total.Algorithm) || (req.Limit.Window == bucket.Month && total.Algorithm != bucket.FixedWindow) {
+		return Standing{}
+	}
+	p := t.Partition(total.ID.Partition(len(t.partitions)))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.access != Open {
+		return Standing{Comparison: Unsettled}
+	}
+	var ev evaluation
+	p.evaluate(now, &req, 0, &ev)
+	own := p.endsOf(now, req.ID)
+	end, isSameWindow := total.endHere(now, &ev)
+	predatesReset := total.hasMissedReset(own) && total.Age+resetTolerance > own.ResetAgo
+	switch {
+	case ev.used >= total.Hits || !isSameWindow:
+		return Standing{}
+	case predatesReset && !p.wasResetEverywhere(now, req.ID):
+		return Standing{}
+	case predatesReset:
+		return Standing{TakenBack, ev.used, own}
+	case own.Refunded > total.Refunded && !own.hasMissedReset(total.Ends):
+		return Standing{TakenBack, ev.used, Ends{total.ResetAgo, own.Refunded}}
+	case !raises:
+		return Standing{Comparison: Lacking, Had: ev.used}
+	case ev.used+total.refilledMeanwhile() < total.Had:
+		return Standing{Comparison: Unsettled}
+	case ev.own == nil && p.insertSpare(req.ID, kindFor(&req.Limit)) == nil:
+		return Standing{} // full tables would otherwise replace the counters in use by those that they have evicted
+	}
+	p.findEntries(&req, &ev)
+	p.raise(now, end, total, &req, &ev)
+	p.adoptEnds(now, &req, total.Ends)
+	return Standing{Comparison: Raised}
+}
+
+// refilledMeanwhile bounds what a token bucket refills between a comparison and its raise.
+func (t *Total) refilledMeanwhile() uint64 {
+	if t.Algorithm != bucket.TokenBucket {
+		return 0
+	}
+	return uint64(t.Count)*uint64(totalMargin)/uint64(t.ID.Window().Micros()) + 1
+}
+
+// endHere returns when the total's fixed or first-hit window ends in this region. ok is false if the counter
+// is in another aligned window.
+func (t *Total) endHere(now bucket.Instant, ev *evaluation) (end bucket.Instant, ok bool) {
+	end = now + min(bucket.Instant(t.Left.Microseconds()), 2*t.ID.Window().Micros())
+	own := ev.fixedEnd(now)
+	switch {
+	case familyOf(t.Algorithm) != fixedFamily:
+		return 0, true
+	case t.Algorithm == bucket.FirstHitWindow: // a single counter would have begun with the earlier hit
+		return min(cmp.Or(own, end), end), end > now
+	case own == 0 && t.IsInZone: // such a window ends at a whole minute
+		own = (end + totalMargin) / (2 * totalMargin) * (2 * totalMargin)
+	case own == 0:
+		_, own = t.ID.Window().Bounds(now)
+	}
+	return own, own > now && max(own-end, end-own) <= totalMargin
+}
+
+// fixedEnd returns when the counter's current fixed window ends, or 0 if it has none.
+func (ev *evaluation) fixedEnd(now bucket.Instant) (end bucket.Instant) {
+	for _, e := range append(ev.all[:ev.generations:ev.generations], ev.own) {
+		if e != nil && e.kind() == fixed && now < e.fixedEnd() {
+			end = max(end, e.fixedEnd())
+		}
+	}
+	return end
+}
+
+// raise spends what a counter lacks of a total. end is that of a fixed window.
+func (p *Partition) raise(now, end bucket.Instant, t *Total, req *LimitRequest, ev *evaluation) {
+	lacking := t.Hits - ev.used
+	switch e := ev.own; t.Algorithm {
+	case bucket.SlidingWindow:
+		var newer uint64
+		for _, part := range t.Parts {
+			newer += part.Hits
+			at := max(now.Add(-part.Age), 0)
+			// The hits may count from a little earlier here, by a slot and by the rounding of a charge.
+			ev.amount = min(subSat(newer, ev.hitsSince(now, at-e.span()/7)), lacking)
+			if ev.amount > 0 {
+				p.spendEarlier(now, at, req, ev)
+				lacking -= ev.amount
+			}
+		}
+	case bucket.TokenBucket:
+		ev.amount = lacking
+		p.spendEarlier(now, now, req, ev)
+		e.data[tokenNotFullSince] = uint64(min(e.notFullSince(), max(now.Add(-t.Age), 0)))
+	default:
+		if now >= e.fixedEnd() {
+			e.fixedBegin(max(now.Add(-t.Age), end-e.span(), 0), end, t.fixedParam(), 0)
+		}
+		if t.Algorithm == bucket.FirstHitWindow && end < e.fixedEnd()-totalMargin {
+			e.data[fixedEnds] = uint64(end)
+			e.setExpiry(end)
+		}
+		if p.keepsTimelines {
+			p.addToTimeline(now, req, lacking)
+		}
+		e.data[fixedHits] = addSat(e.data[fixedHits], lacking)
+		p.clearEvictHint()
+		p.recordChange(e)
+	}
+}
+
+func (t *Total) fixedParam() uint64 {
+	switch {
+	case t.Algorithm == bucket.FirstHitWindow:
+		return firstHit
+	case t.IsInZone:
+		return inZone
+	}
+	return 0
+}
+
+// hitsSince returns how many hits of a sliding window count at now, and may have been spent after an instant.
+func (ev *evaluation) hitsSince(now, since bucket.Instant) (hits uint64) {
+	entries := ev.all[:ev.generations]
+	if len(entries) == 0 {
+		entries = []*entry{ev.own}
+	}
+	var buf [40]timedHits
+	for _, e := range entries {
+		if now >= e.expiry() {
+			continue
+		}
+		for _, h := range e.hits(now, &buf) {
+			if h.at >= since {
+				hits += h.count
+			}
+		}
+	}
+	return hits
+}
