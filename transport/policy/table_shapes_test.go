@@ -1,9 +1,11 @@
 package policy
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -152,5 +154,66 @@ attributes:
 				t.Errorf("with %s%s: a request without a key has the error %v, want none", text, rules, err)
 			}
 		}
+	}
+}
+
+func TestNarrowestRowApplies(t *testing.T) {
+	policy := strings.NewReplacer("user: { header: X-User }, ", "", "by: user", "by: ip", "[user]", "[ip]").Replace(withQuotas)
+	random := rand.New(rand.NewPCG(1, 2))
+	for round := range 60 {
+		address := func(i int) string { return fmt.Sprintf("10.0.0.%d", i) }
+		table, want := "ip,quota\n", map[int]int{}
+		var objects []string
+		for _, size := range random.Perm(32)[:6] {
+			size++
+			first := random.IntN(64 - size)
+			table += fmt.Sprintf("%s-%s,%d\n", address(first), address(first+size-1), 100+size)
+			objects = append(objects, fmt.Sprintf(`{"from": %q, "to": %q, "quota": %d}`, address(first), address(first+size-1), 100+size))
+			for i := first; i < first+size; i++ {
+				want[i] = min(cmp.Or(want[i], 100+size), 100+size)
+			}
+		}
+		if round%2 == 1 {
+			table = "[" + strings.Join(objects, ",") + "]"
+		}
+		p, problems := loadTable(policy, table)
+		if p == nil || problems != "" || p.Tables()[0].Rows != 6 {
+			t.Fatalf("%s has the problems %q, want none and 6 rows", table, problems)
+		}
+		for i := range 64 {
+			wantTableLimit(t, p, "from "+address(i), fmt.Sprintf("%d/1m", cmp.Or(want[i], 3)))
+		}
+	}
+	p, _ := loadTable(policy, "ip,quota\n10.0.0.1-10.0.0.200,10\n10.0.0.0/28,20\n10.0.0.1,30\n2001:db8::5-2001:db8:0:9::,10\n2001:db8::1,30\n")
+	for address, want := range map[string]string{"10.0.0.1": "30/1m", "10.0.0.9": "20/1m", "10.0.0.16": "10/1m", "2001:db8::9": "30/1m", "2001:db8:0:1::": "10/1m"} {
+		wantTableLimit(t, p, "from "+address, want)
+	}
+	_, problems := loadTable(policy, "ip,quota\n10.0.0.1-10.0.0.16,10\n10.0.0.0/28,20\n")
+	wantMessage(t, problems, "row 2 has the same ip and a different quota")
+}
+
+func TestMessagesAboutColumns(t *testing.T) {
+	const policy = `name: a
+tables: { customers: customers.csv }
+attributes:
+  key: { header: X-Key, secret: true }
+  v: { table: customers, by: key, column: v }
+  e: { expr: 'EXPR ? "a" : "b"' }
+rules: { all: { key: [e], limits: 1/1m } }
+`
+	const after = `timestamp(v) > timestamp("2020-01-01T00:00:00Z")`
+	for _, c := range []struct{ expression, table, want string }{
+		{"bool(v)", "key,v\nk,pro\n", "which bool() needs"},
+		{"bool(v)", "key,v\nk,TRUE\n", ""},
+		{`duration(v) > duration("1s")`, "key,v\nk,pro\n", "which duration() needs"},
+		{`duration(v) > duration("1s")`, "key,v\nk,90s\n", ""},
+		{`v.startsWith("2027") && ` + after, "key,v\nk,15.01.2027\n", "also compares it as text"},
+		{`v != "never" && ` + after, "key,v\nk,15.01.2027\n", ""},
+		{`v == "x"`, `{"k": {"w": "x"}}`, `found no column "v"`},
+		{`v == "x"`, `{"meta": {"v": "x"}, "data": {"k": "x"}}`, "is ambiguous"},
+		{`v == "x"`, `{"k": {"v": "x"}, "l": {"note": "x"}}`, ""},
+	} {
+		_, problems := loadTable(strings.Replace(policy, "EXPR", c.expression, 1), c.table)
+		wantMessage(t, problems, c.want)
 	}
 }

@@ -1,7 +1,7 @@
 package callers
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,6 +23,8 @@ type tableReader struct {
 	content  *table.File // nil if the file has an error
 	columns  []*tableColumn
 	reported map[string]bool // messages, because several attributes may read the same rows
+
+	isLocalCopy bool
 }
 
 // A tableColumn is a source that reads a table, while a version is being read.
@@ -42,6 +44,8 @@ type tableColumn struct {
 	index          *columnIndex
 	firstRows      []int32 // for each value, the number of the first row that has it
 	rows, comments int
+	filled         int // the rows that have a value
+	ranges         rangeWidths
 	problems       map[string]int // how many rows have each kind of problem, by its hint
 }
 
@@ -65,6 +69,9 @@ func (r *tableReader) open(name string, src []byte) bool {
 
 func (r *tableReader) unreadable(err error) bool {
 	r.content = nil
+	if r.hidesCells() {
+		err = table.WithoutQuotes(err)
+	}
 	return r.d.Errorf(r.at, "", "table %s: %s: %v", r.Name, r.shownAs, err)
 }
 
@@ -100,6 +107,7 @@ func (r *tableReader) finish() *TableVersion {
 			v.Bytes += c.index.bytes()
 		}
 		v.columns = append(v.columns, c.index)
+		v.Fills = append(v.Fills, Fill{c.own().Name, c.column, c.filled})
 		v.Rows, v.comments = max(v.Rows, c.rows), c.comments
 	}
 	if v.Rows == 0 {
@@ -170,6 +178,9 @@ func (c *tableColumn) findTable() (networks int, err error) {
 	}
 	other, otherErr := c.otherShape()
 	if other == nil && otherErr == nil {
+		if c.column != "" && errors.Is(err, table.ErrShape) {
+			err = fmt.Errorf("found no column %s: %w", yamlfile.Quote(c.column), err)
+		}
 		return noColumn, err
 	}
 	c.Table = other
@@ -233,15 +244,49 @@ func (c *tableColumn) find(at *yaml.Node, name string) (int, bool) {
 	what := "table " + yamlfile.Quote(c.file.Name) + ": "
 	found := c.Columns(name)
 	if len(found) == 0 {
-		headings := c.Header.Cells[:c.Header.Width()]
-		hint := cmp.Or(yamlfile.DidYouMean(name, headings), "available columns: "+strings.Join(headings, ", "))
-		return 0, c.file.d.Errorf(at, hint, "%sunknown column %s", what, yamlfile.Quote(name))
+		return 0, c.file.d.Errorf(at, c.columnHint(name), "%sunknown column %s", what, yamlfile.Quote(name))
 	}
 	if len(found) > 1 {
 		c.file.once(yamlfile.Warning, at, "rename one of them", fmt.Sprintf("%scolumns %d and %d are both called %s; the first is used",
 			what, found[0]+1, found[1]+1, yamlfile.Quote(name)))
 	}
 	return found[0], true
+}
+
+// columnHint says what to write instead of an unknown column. Without a header, the headings are a row's cells.
+func (c *tableColumn) columnHint(name string) string {
+	headings := c.Header.Cells[:c.Header.Width()]
+	if hint := yamlfile.DidYouMean(name, headings); hint != "" {
+		return hint
+	}
+	isKnown := func(name string) bool { return len(c.Columns(name)) > 0 }
+	isHeader := slices.ContainsFunc(c.byNames, isKnown) || isKnown(c.column)
+	if c.file.hidesCells() || (!isHeader && (c.hasSecretKey(c.file.policy) || c.file.hasSecretKeys())) {
+		return "the first row must name the columns; it is not shown, because it may have a secret"
+	}
+	return "available columns: " + yamlfile.Printable(strings.Join(headings, ", "))
+}
+
+func (s *tableSource) hasSecretKey(p *Config) bool {
+	return slices.ContainsFunc(s.by, func(attribute int) bool { return p.Attributes[attribute].Secret })
+}
+
+func (t *Table) hasSecretKeys() bool {
+	return slices.ContainsFunc(t.sources, func(s *tableSource) bool { return s.hasSecretKey(t.policy) })
+}
+
+// hidesCells reports whether messages must not quote the table. Nobody has checked a response before it reaches
+// the log, and a faulty export can have a secret in any column.
+func (r *tableReader) hidesCells() bool {
+	return r.Origin != nil && !r.isLocalCopy && r.hasSecretKeys()
+}
+
+// quote returns a cell as messages show it.
+func (c *tableColumn) quote(cell string) string {
+	if c.file.hidesCells() {
+		return "(hidden)"
+	}
+	return yamlfile.Quote(cell)
 }
 
 const (

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
@@ -29,6 +30,7 @@ func (c *tableColumn) readDates(replaced map[int]string) {
 		index.times = map[string]string{}
 	}
 	var days, times tally
+	needsWarning := uses.comparesDateAsText()
 	for i, cell := range c.eachValue() {
 		needsDay := uses.BillingDay && BillingDay([]byte(cell)) == 0
 		if !needsDay {
@@ -39,7 +41,7 @@ func (c *tableColumn) readDates(replaced map[int]string) {
 		}
 		date, err := dates.Read(cell)
 		at, isComplete := date.Time()
-		shown := yamlfile.Quote(cell)
+		shown := c.quote(cell)
 		if date.IsSerial { // some workbooks count from 1904
 			c.reportValue(yamlfile.Warning, i, dateHint, "%s is read as a spreadsheet's number for %s", shown, at.Format(time.DateOnly))
 		}
@@ -64,6 +66,11 @@ func (c *tableColumn) readDates(replaced map[int]string) {
 		case err == nil && isComplete:
 			times.usable++
 			setAll(index.times, spellings, at.Format(time.RFC3339Nano))
+			if needsWarning && cell != at.Format(time.RFC3339Nano) {
+				needsWarning = false
+				c.reportValue(yamlfile.Warning, i, "compare timestamp("+c.own().Name+") instead",
+					"%s is a date for timestamp(), but the policy also compares it as text, exactly as it is written", shown)
+			}
 		case !slices.Contains(names, cell):
 			times.unusable++
 			c.reportValue(yamlfile.Warning, i, "write a date such as 2027-01-15", "%s is not a date, but an expression converts it to one", shown)
@@ -71,6 +78,12 @@ func (c *tableColumn) readDates(replaced map[int]string) {
 	}
 	c.checkTally(days, "a billing day", "renews_on")
 	c.checkTally(times, "a date", "timestamp()")
+}
+
+// comparesDateAsText reports whether the policy depends on the notation of a date. Names such as never do not.
+func (u *AttributeUses) comparesDateAsText() bool {
+	hasDigit := func(value string) bool { return strings.ContainsAny(value, "0123456789") }
+	return u.DateAsText || slices.ContainsFunc(u.Conditions, func(c Condition) bool { return slices.ContainsFunc(c.Values, hasDigit) })
 }
 
 func setAll[V any](m map[string]V, keys []string, value V) {

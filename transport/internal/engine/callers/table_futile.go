@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
@@ -88,7 +90,7 @@ func (r *tableReader) checkSource(s *tableSource) {
 	switch {
 	case expectsOthers || uses.AtMost != "" || uses.Weight || uses.BillingDay:
 		r.d.Errorf(s.at, hint, "table %s: column is missing, so %s is either true or absent", yamlfile.Quote(r.Name), a.Name)
-	case uses.Integer || uses.Double || uses.Timestamp:
+	case uses.Integer || uses.Double || uses.Timestamp || uses.Duration:
 		r.futile(s, hint, "column is missing, so %s is either true or absent, but an expression converts it", a.Name)
 	}
 }
@@ -101,5 +103,27 @@ func (c *tableColumn) checkTally(t tally, kind, use string) {
 	if t.usable == 0 && t.unusable > 0 {
 		c.file.futile(c.tableSource, "name another column, or correct its values",
 			"no value of the column %s is %s, which %s needs", yamlfile.Quote(c.column), kind, use)
+	}
+}
+
+// checkConversions reports the conversions that take a cell as it is written, if none succeeds.
+func (c *tableColumn) checkConversions() {
+	check := func(kind, use string, converts func(string) bool) {
+		var t tally
+		names := c.uses.names()
+		for _, cell := range c.eachValue() {
+			if value := c.own().normalizeCase(cell); converts(value) {
+				return
+			} else if !slices.Contains(names, value) {
+				t.unusable++
+			}
+		}
+		c.checkTally(t, kind, use)
+	}
+	if c.uses.Duration {
+		check("a duration such as 90s", "duration()", func(value string) bool { _, err := time.ParseDuration(value); return err == nil })
+	}
+	if c.uses.Bool {
+		check("true or false", "bool()", func(value string) bool { _, err := strconv.ParseBool(value); return err == nil })
 	}
 }

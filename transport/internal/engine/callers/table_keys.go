@@ -41,14 +41,18 @@ func (c *tableColumn) readRows() error {
 		}
 		var alias string
 		keys, alias = c.appendKeys(keys[:0], row)
-		before := c.index.keys.Len()
-		if err := c.addRow(row, keys, alias); err != nil {
+		isDistinct, err := c.addRow(row, keys, alias)
+		if err != nil {
 			return err
 		}
-		if c.index.keys.Len() > before && row.Number != previous { // hashing can make two rows of one
+		if isDistinct && row.Number != previous { // hashing can make two rows of one
 			c.rows, previous = c.rows+1, row.Number
+			if c.valueOf(row) != "" {
+				c.filled++
+			}
 		}
 	}
+	c.resolveRanges()
 	return nil
 }
 
@@ -89,24 +93,35 @@ func (c *tableColumn) reserve() error {
 // maxKeys bounds the keys of a column, of which a range of addresses has several.
 const maxKeys = 4 * table.MaxRows
 
-// addRow makes some keys, and an alias unless that is "", find the value of a row.
-func (c *tableColumn) addRow(row table.Row, keys []string, alias string) error {
+// addRow makes some keys, and an alias unless that is "", find the value of a row. It reports whether the row
+// is more than a repetition.
+func (c *tableColumn) addRow(row table.Row, keys []string, alias string) (isDistinct bool, err error) {
 	x, text, grown := c.index, c.valueOf(row), 0
 	for i, key := range keys {
 		at, isNew := x.keys.Add(key)
 		if alias != "" {
 			x.addAlias(alias, at)
 		}
+		order := -1 // of this row's width and that of the row which has the key
 		if !isNew {
-			if string(x.cell(at)) != text {
-				c.reportConflict(row.Number, int(x.numbers[at]))
-			}
+			order = c.ranges.compareRow(at)
+		}
+		if order == 0 && string(x.cell(at)) != text {
+			c.reportConflict(row.Number, int(x.numbers[at]))
+		}
+		isDistinct = isDistinct || order != 0
+		if order >= 0 {
 			continue
 		}
-		value, isNew := x.values.Add(text)
-		if isNew {
+		grown += c.ranges.assign(at)
+		value, isNewValue := x.values.Add(text)
+		if isNewValue {
 			c.firstRows = append(c.firstRows, int32(row.Number))
 			grown += len(text) + keyBytes
+		}
+		if !isNew {
+			x.cells[at], x.numbers[at] = uint32(value), int32(row.Number)
+			continue
 		}
 		if i > 0 {
 			grown += len(key) + keyBytes
@@ -114,9 +129,9 @@ func (c *tableColumn) addRow(row table.Row, keys []string, alias string) error {
 		x.cells, x.numbers = append(x.cells, uint32(value)), append(x.numbers, int32(row.Number))
 	}
 	if x.keys.Len() > maxKeys {
-		return fmt.Errorf("its rows stand for more than %d keys or networks, which is the maximum", maxKeys)
+		return false, fmt.Errorf("its rows stand for more than %d keys or networks, which is the maximum", maxKeys)
 	}
-	return c.file.budget.Take(2 * grown) // what was not reserved is copied as it grows
+	return isDistinct, c.file.budget.Take(2 * grown) // what was not reserved is copied as it grows
 }
 
 func (c *tableColumn) reportConflict(row, earlier int) {
@@ -218,16 +233,20 @@ func (c *tableColumn) appendNetworks(dst []string, row table.Row) []string {
 		cell += "-" + row.Cell(c.rangeEnd)
 	}
 	var networks []netip.Prefix
+	c.ranges.row = width{}
 	if address := caller.ParseAddr(cell); address.IsValid() {
 		networks = []netip.Prefix{sizes.Network(address)}
 	} else if network, ok := parseLooseNetwork(cell); ok {
 		networks = []netip.Prefix{network}
 	} else if first, last, ok := parseRange(cell); ok {
 		networks, _ = table.Blocks(first, last)
+		if len(networks) > 1 {
+			c.ranges.row = widthOf(first, last)
+		}
 	}
 	if networks == nil {
 		c.report(yamlfile.Error, row.Number, column, "write 203.0.113.7, 203.0.113.0/24 or 203.0.113.10-203.0.113.20",
-			"%s is not an address", yamlfile.Quote(cell))
+			"%s is not an address", c.quote(cell))
 	}
 	for _, network := range networks {
 		network = network.Masked()
@@ -274,7 +293,7 @@ func (c *tableColumn) textKey(row table.Row, part int) (key, alias string) {
 		return key, shortHash(HashPrefix + cell)
 	}
 	if problem, hint := c.keyProblem(key, a.Secret); problem != "" {
-		shown := yamlfile.Quote(cell)
+		shown := c.quote(cell)
 		if a.Secret {
 			shown = "the secret"
 		}

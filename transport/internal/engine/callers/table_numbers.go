@@ -37,7 +37,7 @@ func (c *tableColumn) readNumbers() map[int]string {
 		} else if !isName {
 			all.unusable++
 		}
-		shown := yamlfile.Quote(cell)
+		shown := c.quote(cell)
 		switch {
 		case errors.Is(err, table.ErrAmbiguous):
 			c.reportValue(yamlfile.Error, i, "write the number without separators, such as 5000",

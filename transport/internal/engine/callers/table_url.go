@@ -131,7 +131,7 @@ func (t *Table) Reading() string {
 		}
 		u := &s.uses
 		fmt.Fprintf(&b, "%q %q ", s.byNames, s.column)
-		fmt.Fprintln(&b, u.AtMost != "", u.Weight, u.Integer, u.Double, u.BillingDay, u.Timestamp)
+		fmt.Fprintln(&b, u.AtMost != "", u.Weight, u.Integer, u.Double, u.BillingDay, u.Timestamp, u.Duration, u.Bool)
 		if u.hasNumbers() { // a name is not read as a number
 			fmt.Fprintf(&b, "%q\n", u.names())
 		}
@@ -142,9 +142,19 @@ func (t *Table) Reading() string {
 // Read reads a version of a table from a URL. The extension of name says whether src is YAML. The version is
 // nil if there is an error. budget may be nil.
 func (t *Table) Read(name string, src []byte, budget *table.Budget) (*TableVersion, yamlfile.Problems) {
-	r := t.newReader(t.decoder.Again(), budget)
+	return t.newReader(t.decoder.Again(), budget).readVersion(name, src)
+}
+
+// ReadLocalCopy is Read for the operator's own file, whose cells messages may quote.
+func (t *Table) ReadLocalCopy(name string, src []byte) (*TableVersion, yamlfile.Problems) {
+	r := t.newReader(t.decoder.Again(), nil)
+	r.isLocalCopy = true
+	return r.readVersion(name, src)
+}
+
+func (r *tableReader) readVersion(name string, src []byte) (*TableVersion, yamlfile.Problems) {
 	ok := r.open(name, src)
-	for _, s := range t.sources {
+	for _, s := range r.sources {
 		ok = ok && r.readColumn(s)
 	}
 	var v *TableVersion

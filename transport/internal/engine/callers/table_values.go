@@ -25,6 +25,9 @@ type AttributeUses struct {
 	Weight      bool        // a rule has it as the weight of `fair`
 	Integer     bool        // an expression converts it with int() or uint()
 	Double      bool        // an expression converts it with double()
+	Duration    bool        // an expression converts it with duration()
+	Bool        bool        // an expression converts it with bool()
+	DateAsText  bool        // an expression compares it with a text that has a digit
 }
 
 func (u *AttributeUses) hasNumbers() bool { return u.AtMost != "" || u.Weight || u.Integer || u.Double }
@@ -38,6 +41,7 @@ func (c *tableColumn) checkValues() {
 	if c.own().Secret || c.value == noColumn {
 		return
 	}
+	c.checkConversions()
 	hasDates := c.uses.BillingDay || c.uses.Timestamp
 	var texts map[int]string
 	if c.uses.hasNumbers() {
@@ -132,7 +136,7 @@ func (c *tableColumn) checkNames() {
 		if (len(names) == 0 && !table.IsFormulaError(cell)) || slices.Contains(names, value) || uses.matches(value) {
 			continue
 		}
-		folded, shown := table.Fold(value), yamlfile.Quote(cell)
+		folded, shown := table.Fold(value), c.quote(cell)
 		switch {
 		case table.IsFormulaError(cell):
 			c.reportValue(yamlfile.Warning, i, "repair the formula and export the sheet again", "%s is a spreadsheet error", shown)

@@ -17,9 +17,26 @@ import (
 type TableVersion struct {
 	Rows  int // those that identify a caller
 	Bytes int // its memory
+	Fills []Fill
 
 	comments int
 	columns  []*columnIndex // by request.Source.Column
+}
+
+// A Fill says how many rows give an attribute a value.
+type Fill struct {
+	Attribute, Column string
+	Rows              int
+}
+
+// IsSameSource reports whether both are about the same attribute and column.
+func (f Fill) IsSameSource(other Fill) bool {
+	return f.Attribute == other.Attribute && f.Column == other.Column
+}
+
+// SharesSource reports whether two versions, which may be nil, give an attribute its value from the same column.
+func (v *TableVersion) SharesSource(other *TableVersion) bool {
+	return v != nil && other != nil && slices.ContainsFunc(v.Fills, func(f Fill) bool { return slices.ContainsFunc(other.Fills, f.IsSameSource) })
 }
 
 // A columnIndex has the value of one source for each key.

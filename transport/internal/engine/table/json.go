@@ -24,7 +24,8 @@ import (
 // maxCells bounds a table of objects, in which every row has the fields of all others.
 const maxCells = 32 << 20
 
-var errShape = errors.New(`expected a list of objects such as {"api_key": "…", "plan": "pro"}, a list of rows such as [api_key, plan], ` +
+// ErrShape means that JSON or YAML has none of the shapes of a table.
+var ErrShape = errors.New(`expected a list of objects such as {"api_key": "…", "plan": "pro"}, a list of rows such as [api_key, plan], ` +
 	"or a map from keys to objects that have the column")
 
 func tooManyFields(rows int) error {
@@ -59,11 +60,11 @@ func (f *File) records() (iter.Seq[json.RawMessage], error) {
 	if only := f.json[0]; len(f.json) == 1 && only[0] == '{' && !f.hasLines {
 		switch lists := listsIn(only, "", 0); len(lists) {
 		case 0:
-			return nil, errShape
+			return nil, ErrShape
 		case 1:
 			return itemsOf(lists[0].list), nil
 		default: // one of them may have the cancelled customers
-			return nil, fmt.Errorf("the file has several lists, such as %s and %s: keep one, for example with jq '%[1]s'", lists[0].path, lists[1].path)
+			return nil, quoting("the file has several lists", ", such as %s and %s: keep one, for example with jq '%[1]s'", lists[0].path, lists[1].path)
 		}
 	}
 	return func(yield func(json.RawMessage) bool) {
@@ -107,7 +108,7 @@ func (f *File) readJSONRows() error {
 				row.Cells = append(row.Cells, cellOf(cell))
 			}
 		default:
-			return fmt.Errorf("row %d: %w", row.Number, errShape)
+			return fmt.Errorf("row %d: %w", row.Number, ErrShape)
 		}
 		if len(o.names)*row.Number > maxCells {
 			return tooManyFields(row.Number)

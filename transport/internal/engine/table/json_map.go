@@ -22,8 +22,11 @@ func (f *File) Map(keys []string, column string) (*Table, error) {
 		return nil, nil
 	}
 	t, err := f.mapIn(f.json[0], keys, column)
-	if t != nil || err != nil {
-		return t, err
+	if err != nil {
+		return nil, err
+	}
+	if t != nil {
+		return t, f.checkEnvelope(t, keys, column)
 	}
 	var found string
 	for name, value := range fieldsOf(f.json[0]) {
@@ -36,12 +39,47 @@ func (f *File) Map(keys []string, column string) (*Table, error) {
 			return nil, err
 		case inner == nil || inner.hasBareValues: // any object would pass for a map of values
 		case t != nil:
-			return nil, fmt.Errorf("the file has several maps, such as %.64q and %.64q: keep one", found, name)
+			return nil, quoting("the file has several maps", ", such as %.64q and %.64q: keep one", found, name)
 		default:
 			t, found = inner, name
 		}
 	}
 	return t, nil
+}
+
+// maxEnvelopeFields is the most fields that an object around a map is taken to have.
+const maxEnvelopeFields = 16
+
+// envelopeFields are the usual names of the field that has the content of a response.
+var envelopeFields = []string{"data", "result", "results", "items", "records", "rows"}
+
+// checkEnvelope returns an error if an object that was read as the map t may only surround the real one, as in
+// {"meta": {"plan": "x"}, "data": {"ann": {"plan": "pro"}}}.
+func (f *File) checkEnvelope(t *Table, keys []string, column string) error {
+	if t.hasBareValues {
+		return nil
+	}
+	hasValue, at := map[string]bool{}, t.Columns(ColumnOf(t.Header, column))[0]
+	for row := range t.Rows() {
+		hasValue[row.Cell(0)] = hasValue[row.Cell(0)] || row.Cell(at) != ""
+		if len(hasValue) > maxEnvelopeFields {
+			return nil
+		}
+	}
+	for name, value := range fieldsOf(f.json[0]) {
+		if value[0] != '{' || hasValue[trim(name)] {
+			continue
+		}
+		inner, err := f.mapIn(value, keys, column)
+		if err != nil {
+			return err
+		}
+		if inner != nil && (!inner.hasBareValues || slices.Contains(envelopeFields, Fold(name))) {
+			return fmt.Errorf("the file is ambiguous, because both the whole object and one of its fields are maps with the column %q: "+
+				"keep only the map of callers", column)
+		}
+	}
+	return nil
 }
 
 // errorFields are the fields by which a response that reports an error is told from a map of values.

@@ -195,6 +195,10 @@ func (n *networkFinder) addRange(first, last netip.Addr) {
 	}
 	var blocks []netip.Prefix
 	blocks, n.err = Blocks(first, last)
+	if n.column != "" && len(blocks) > 1 { // it competes with other rows as a whole
+		n.add(blocks[0].Addr().String() + "-" + lastOf(blocks[len(blocks)-1]).String())
+		return
+	}
 	for _, network := range blocks {
 		n.add(network.String())
 	}

@@ -120,6 +120,9 @@ func Open(name string, src []byte, budget *Budget) (*File, error) {
 	if bytes.HasPrefix(src, []byte("PK\x03\x04")) || bytes.HasPrefix(src, []byte("\xd0\xcf\x11\xe0")) {
 		return nil, errors.New("the file is a workbook: export the sheet as CSV")
 	}
+	if bytes.HasPrefix(src, []byte("\x1f\x8b")) {
+		return nil, errors.New("the file is compressed with gzip: decompress it, or send it with Content-Encoding: gzip")
+	}
 	if err := budget.Take(len(src)); err != nil {
 		return nil, err
 	}
@@ -190,7 +193,7 @@ func (f *File) Table(columns ...string) (*Table, error) {
 	best := f.findHeader(columns)
 	if best.score <= 1 && len(f.json) > 1 && f.json[0][0] == '{' {
 		if lists := listsIn(f.json[0], "", 0); len(lists) > 0 {
-			return nil, fmt.Errorf("the file has several pages, each with the list %[1]s: join them, for example with jq -c '%[1]s[]'", lists[0].path)
+			return nil, quoting("the file has several pages", ", each with the list %[1]s: join them, for example with jq -c '%[1]s[]'", lists[0].path)
 		}
 	}
 	t := &Table{Header: best.row, Separator: best.separator, skipped: best.index + 1}

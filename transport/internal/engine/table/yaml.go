@@ -26,14 +26,14 @@ func yamlAsJSON(text string, budget *Budget) ([]json.RawMessage, error) {
 		if err := in.Decode(&document); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			return nil, fmt.Errorf("the file is neither valid JSON nor valid YAML: %w", err)
+			return nil, quoting("the file is neither valid JSON nor valid YAML", ": %w", err)
 		}
 		if len(document.Content) == 0 || yamlfile.IsNull(yamlfile.Deref(document.Content[0])) {
 			continue
 		}
 		switch root := yamlfile.Deref(document.Content[0]); {
 		case root.Kind == yaml.ScalarNode:
-			return nil, errShape
+			return nil, ErrShape
 		case !c.write(root, 0):
 			return nil, errors.New("the file is nested too deeply, or its aliases expand too much")
 		}
