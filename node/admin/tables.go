@@ -103,6 +103,8 @@ func TableWarnings(policies []*policy.Policy, now time.Time) (warnings []string)
 			case t.Err != nil:
 				warnings = append(warnings, fmt.Sprintf("Policy %s cannot refresh table %s: %v%s. The last good version stays in use. "+
 					"It has %d rows, and is %v old.", p.Name, t.Name, t.Err, shrinkAdvice(t.Name, t.Err), t.Rows, now.Sub(t.Confirmed).Round(time.Second)))
+			case t.Rows == 0:
+				warnings = append(warnings, fmt.Sprintf("Table %s of policy %s has no rows, so it lists no caller. Check its source.", t.Name, p.Name))
 			}
 		}
 	}

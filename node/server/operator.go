@@ -192,6 +192,11 @@ func (s *Server) newReporter() *status.Reporter {
 	}
 }
 
+// policyAndReloadFaults is for health. Status adds the failed reloads by itself.
+func (s *Server) policyAndReloadFaults() []admin.Fault {
+	return append(s.policyFaults(), status.ReloadFaults(s.c.Name, s.failedReloads())...)
+}
+
 // policyFaults returns the operators' changes that keep the policy files from applying as written.
 func (s *Server) policyFaults() []admin.Fault {
 	faults := admin.ShadowFaults(s.manager, s.policies.All())

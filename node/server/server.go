@@ -361,7 +361,7 @@ func (s *Server) open(ports listeners) {
 		Shares:          s.budgetStats,
 		BudgetFaults:    s.budgetFaults,
 		SaveFaults:      s.saveFaults,
-		PolicyFaults:    s.policyFaults,
+		PolicyFaults:    s.policyAndReloadFaults,
 		RefusalFaults:   s.refusalFaults,
 		RefusedChecks:   s.refusedChecks,
 	})

@@ -105,6 +105,9 @@ func TestTableFromAURL(t *testing.T) {
 	rows.Store(4)
 	kit.Expect(t, kit.ExitOK, "has 4 rows", append(refresh, "--accept-shrink")...)
 	wantLimitAt(t, c.Nodes, "secret-100", "100")
+	rows.Store(0)
+	kit.Expect(t, kit.ExitOK, "has 0 rows", append(refresh, "--accept-shrink")...)
+	kit.Expect(t, kit.ExitOK, "has no rows", "health", "--admin", c.Nodes[1].Admin())
 }
 
 func TestPushedTableThatWasCutShort(t *testing.T) {

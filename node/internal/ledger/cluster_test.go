@@ -46,6 +46,8 @@ type cluster struct {
 	hasFaults bool
 	// dataOf returns the data directory of a node. It is nil if they have none.
 	dataOf func(name string) string
+	// policies are the files that nodes start with.
+	policies []string
 }
 
 type node struct {
@@ -93,7 +95,7 @@ func (c *cluster) startNode(index int) *node {
 	config := server.Config{
 		Name: fmt.Sprintf("n%d", index), Network: host, Bind: n.ip, AdminBind: n.ip, Join: c.seeds(index),
 		Secret: []byte("the secret of a simulated cluster"), MaxLines: 1 << 16, MaxBody: maxBody, Log: logOf(n.ip),
-		GRPC:  true,
+		GRPC: true, Policies: c.policies,
 		Proxy: &proxy.Config{Listen: n.address(ports[proxyDoor]), Backends: []string{backendAddress}, Dial: dial},
 	}
 	if c.book != nil {

@@ -3,6 +3,8 @@ package tables
 import (
 	"errors"
 	"io/fs"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 )
@@ -13,7 +15,7 @@ type Disk interface {
 	Load(id string) (Head, []byte, error)
 	// Save replaces a copy. text is nil if only the head has changed.
 	Save(id string, h Head, text []byte) error
-	// Prune removes the copies that have long been out of use. inUse has the IDs of the others.
+	// Prune removes all copies but those with these IDs. One that is out of use may have keys that are secret by now.
 	Prune(inUse []string)
 }
 
@@ -86,6 +88,7 @@ func (k *Keeper) save() bool {
 	k.config.Disk.Prune(inUse)
 	k.saves.mu.Lock()
 	defer k.saves.mu.Unlock()
+	maps.DeleteFunc(k.saves.written, func(id string, _ Head) bool { return !slices.Contains(inUse, id) })
 	if failure != nil && k.saves.err == nil {
 		k.config.Log.Warn("cannot save tables", "error", failure, "hint", "free space under --data, or repair the disk")
 	}

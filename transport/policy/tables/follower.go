@@ -40,6 +40,10 @@ type Head struct {
 	Root int64 `json:"root"`
 	// Accepted is the stamp of the last copy whose shrink an operator has accepted, or 0.
 	Accepted int64 `json:"accepted,omitempty"`
+
+	// Origin stands for the URL that has sent the copy. A copy from another URL than the policy's stays in use
+	// only until that one delivers.
+	Origin string `json:"origin,omitempty"`
 }
 
 // A tableCopy is one version of a table. It never changes.
@@ -59,6 +63,7 @@ func sumOf(text []byte) string {
 // A subject is everything that a follower's work depends on. Policies with the same one share the follower.
 type subject struct {
 	id      string // see idOf
+	origin  string // see originOf
 	reading string // see callers.Table.Reading
 	source  source
 	refresh time.Duration
@@ -94,6 +99,7 @@ type follower struct {
 	offer     offer // the one that keepPulling takes next
 	refused   refusal
 	err       error
+	isDoubted bool // a refresh has failed since the last attempt, here or at a peer
 	// settled is closed and replaced whenever the table gets rows or an attempt fails.
 	settled chan struct{}
 }
@@ -112,7 +118,7 @@ func newFollower(k *Keeper, s subject, policy string, t *callers.Table) *followe
 // seed takes the copy of an earlier policy with the same table, or else the one on the disk.
 func (f *follower) seed() {
 	var c *tableCopy
-	switch other := f.keeper.latest(f.id); {
+	switch other := f.keeper.holder(f.id, f.origin); {
 	case other == nil:
 		c = f.keeper.readStored(f)
 	case other.reading == f.reading:
@@ -132,16 +138,21 @@ func (f *follower) seed() {
 	f.install(seeded)
 }
 
-// latest returns the follower with the latest copy of a table, or nil if none has one.
-func (k *Keeper) latest(id string) (latest *follower) {
+// holder returns the follower with the latest copy of a table, or nil if none has one. One on standby counts only
+// for its own origin, because its policy may have been refused.
+func (k *Keeper) holder(id, origin string) (holder *follower) {
 	var stamp int64
 	for _, f := range k.all() {
-		if c := f.current.Load(); f.id == id && c != nil && c.Stamp > stamp {
-			latest, stamp = f, c.Stamp
+		isRelevant := f.id == id && (f.origin == origin || f.user.Load() != nil)
+		if c := f.current.Load(); isRelevant && c != nil && c.Stamp > stamp {
+			holder, stamp = f, c.Stamp
 		}
 	}
-	return latest
+	return holder
 }
+
+// isOwn reports whether a copy, which may be nil, is from the follower's URL.
+func (f *follower) isOwn(c *tableCopy) bool { return c != nil && c.Origin == f.origin }
 
 // serve makes a policy's table get this follower's copies.
 func (f *follower) serve(t *callers.Table) {
@@ -242,14 +253,17 @@ func (f *follower) install(c *tableCopy) {
 	}
 	next := *c
 	next.confirmed = time.Now().Add(-max(time.Since(time.UnixMilli(c.Checked)), 0))
-	if previous == nil || previous.Sum != c.Sum || f.err != nil {
+	if previous == nil || previous.Sum != c.Sum || (f.err != nil && f.isOwn(c)) {
 		f.log.Info("table loaded", "rows", c.Rows, "version", c.Sum[:12])
 	}
 	if t := f.user.Load(); t != nil {
 		t.Use(c.version)
 	}
 	f.current.Store(&next)
-	f.baseline, f.err = c.Head, nil
+	f.baseline = c.Head
+	if f.isOwn(c) {
+		f.err, f.isDoubted = nil, false
+	}
 	f.settle()
 	f.keeper.saveSoon()
 }
@@ -265,8 +279,18 @@ func (f *follower) fail(err error) {
 		}
 		f.log.Warn("cannot refresh table", "error", err, "hint", hint)
 	}
-	f.err = err
+	f.err, f.isDoubted = err, false
 	f.settle()
+}
+
+// doubt makes the follower take a turn before its copy is due, unless it already knows of a failure.
+func (f *follower) doubt() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.err == nil {
+		f.isDoubted = true
+		signal(f.hurried)
+	}
 }
 
 func (f *follower) settle() {
@@ -274,22 +298,26 @@ func (f *follower) settle() {
 	f.settled = make(chan struct{})
 }
 
-// awaitRows waits until the table has rows, an attempt has failed, or ctx is done.
-func (f *follower) awaitRows(ctx context.Context) {
-	f.mu.Lock()
-	settled, isSettled := f.settled, f.current.Load() != nil || f.err != nil
-	f.mu.Unlock()
-	if isSettled {
-		return
-	}
-	select {
-	case <-settled:
-	case <-ctx.Done():
-	case <-f.running.Done():
+// await waits until the follower's copy, which may be nil, passes a test, an attempt has failed, or ctx is done.
+func (f *follower) await(ctx context.Context, isEnough func(*tableCopy) bool) {
+	for {
+		f.mu.Lock()
+		settled, isSettled := f.settled, isEnough(f.current.Load()) || f.err != nil
+		f.mu.Unlock()
+		if isSettled {
+			return
+		}
+		select {
+		case <-settled:
+		case <-ctx.Done():
+			return
+		case <-f.running.Done():
+			return
+		}
 	}
 }
 
-// hurry forgets the last failure of a table without rows, and tries again at once.
+// hurry forgets the last failure of a table without rows from its URL, and tries again at once.
 func (f *follower) hurry() {
 	if f.fetching.Load() > 0 {
 		return

@@ -64,6 +64,7 @@ func customers(n int) string {
 type world struct {
 	*testing.T
 	mu       sync.Mutex
+	policy   string // of the nodes that start
 	body     string
 	fault    http.HandlerFunc // replaces the source's response
 	requests []*http.Request
@@ -79,7 +80,7 @@ type node struct {
 }
 
 func newWorld(t *testing.T, body string) *world {
-	return &world{T: t, body: body, nodes: map[string]*node{}}
+	return &world{T: t, policy: policyText, body: body, nodes: map[string]*node{}}
 }
 
 func (w *world) set(body string, fault http.HandlerFunc) {
@@ -140,7 +141,7 @@ func (w *world) dial(context.Context, string) (net.Conn, error) {
 
 // create returns a node that has not started.
 func (w *world) create(name string, disk Disk) *node {
-	n := &node{w: w, name: name, policy: parse(w, policyText)}
+	n := &node{w: w, name: name, policy: parse(w, w.policy)}
 	n.Keeper = NewKeeper(Config{Dial: w.dial, Disk: disk, Log: slog.New(slog.DiscardHandler)})
 	n.Activate([]*policy.Policy{n.policy}, false)
 	w.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -140,15 +141,18 @@ func fromURLs(policies ...*policy.Policy) iter.Seq2[*policy.Policy, *callers.Tab
 	}
 }
 
-// idOf names the copies of a table, on the disk and between nodes. It reveals nothing of the URL.
+// idOf names the copies of a table, on the disk and between nodes. A table stays the same when its URL changes.
 func idOf(p *policy.Policy, t *callers.Table) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", p.Name, t.Name, t.Origin.URL, t.Hashing()))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", p.Name, t.Name, t.Hashing()))
 	return hex.EncodeToString(sum[:12])
 }
 
+// originOf stands for the URL of a table, which may have a secret.
+func originOf(t *callers.Table) string { return sumOf([]byte(t.Origin.URL))[:24] }
+
 // follow returns the follower for a table, and creates it if there is none. The caller holds k.changing.
 func (k *Keeper) follow(p *policy.Policy, t *callers.Table, isPushed bool) (_ *follower, isNew bool) {
-	s := subject{id: idOf(p, t), reading: t.Reading(), source: k.sourceOf(p, t.Origin, isPushed), refresh: t.Origin.Refresh}
+	s := subject{id: idOf(p, t), origin: originOf(t), reading: t.Reading(), source: k.sourceOf(p, t.Origin, isPushed), refresh: t.Origin.Refresh}
 	if i := slices.IndexFunc(k.all(), func(f *follower) bool { return f.subject == s }); i >= 0 {
 		return k.all()[i], false
 	}
@@ -178,7 +182,8 @@ func (k *Keeper) drop(isUnused func(*follower) bool) {
 }
 
 // Prepare loads the tables of policies that are about to become active. It returns an error if one would have
-// no rows, unless the active policies lack them too: an outage must not prevent other changes.
+// no rows, unless the active policies lack them too: an outage must not prevent other changes. A table with a
+// new URL has the rows of the old one, but a push must not replace a URL that works with one that does not.
 func (k *Keeper) Prepare(ctx context.Context, policies []*policy.Policy, isPushed bool) error {
 	if !k.hasStarted() { // Await does this for a node that starts
 		return nil
@@ -194,7 +199,7 @@ func (k *Keeper) Prepare(ctx context.Context, policies []*policy.Policy, isPushe
 		f, isNew := k.follow(p, t, isPushed)
 		f.standbyUntil = time.Now().Add(standbyTime)
 		followers[t] = f
-		if !isNew && f.current.Load() == nil {
+		if !isNew && !f.isOwn(f.current.Load()) {
 			f.hurry() // the operator may have just repaired the source
 		}
 		time.AfterFunc(standbyTime, k.dropStandbys)
@@ -202,15 +207,29 @@ func (k *Keeper) Prepare(ctx context.Context, policies []*policy.Policy, isPushe
 	k.changing.Unlock()
 	for p, t := range fromURLs(policies...) {
 		f := followers[t]
-		f.awaitRows(ctx)
+		f.await(ctx, f.isOwn)
+		if err := f.whyUnfit(); err != nil {
+			return fmt.Errorf("cannot load table %s of policy %s: %w", t.Name, p.Name, err)
+		}
 		if c := f.current.Load(); c != nil {
 			t.Use(c.version)
-			continue
 		}
-		isOutage := slices.ContainsFunc(k.active(), func(other *follower) bool { return other.id == f.id && other.current.Load() == nil })
-		if !isOutage {
-			return fmt.Errorf("cannot load table %s of policy %s: %w", t.Name, p.Name, cmp.Or(f.status().Err, errStillLoading))
-		}
+	}
+	return nil
+}
+
+// whyUnfit returns the error for which Prepare refuses the follower's policy, or nil.
+func (f *follower) whyUnfit() error {
+	activeIs := func(test func(Status) bool) bool {
+		return slices.ContainsFunc(f.keeper.active(), func(other *follower) bool { return other.id == f.id && test(other.status()) })
+	}
+	c, err := f.current.Load(), f.status().Err
+	_, isShrink := errors.AsType[*ShrinkError](err) // only an active table's shrink can be accepted
+	switch {
+	case c == nil && !activeIs(func(s Status) bool { return !s.IsLoaded }):
+		return cmp.Or(err, errStillLoading)
+	case !f.isOwn(c) && f.source.isPushed && !isShrink && activeIs(func(s Status) bool { return s.IsLoaded && s.Err == nil }):
+		return err
 	}
 	return nil
 }
@@ -244,7 +263,7 @@ func (k *Keeper) Await(ctx context.Context) {
 		case <-f.synced:
 		case <-ctx.Done():
 		}
-		f.awaitRows(ctx)
+		f.await(ctx, func(c *tableCopy) bool { return c != nil })
 	}
 }
 

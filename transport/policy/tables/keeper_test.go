@@ -102,6 +102,13 @@ func TestLastGoodVersionStays(t *testing.T) {
 		`unknown column "plan"`:      send("api_key,tier\nk,pro\n"),
 		"row 102, column api_key":    send(customers(100) + "secret-5,free\n"),
 		"from 100 to 4 rows":         send(customers(4)),
+		"0 rows with a value":        send(strings.ReplaceAll(customers(100), ",pro", ",")),
+		`unknown column "api_key"`:   send("secret-1,pro\nsecret-2,pro\n"),
+		"compressed with gzip":       send("\x1f\x8b\x08secret-1"),
+		"has several maps":           send(`{"secret-1": {"a": {"plan": "pro"}}, "secret-2": {"a": {"plan": "pro"}}}`),
+		"has several lists":          send(`{"secret-1": [{"plan": "pro"}], "secret-2": [{"plan": "pro"}]}`),
+		"nor valid YAML":             send("a: *secret-1", "Content-Type", "application/yaml"),
+		"is ambiguous":               send(`{"meta": {"plan": "x"}, "data": {"secret-1": {"plan": "pro"}}}`),
 		"from 100 to 0 rows":         send(customers(0)),
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -178,7 +185,7 @@ func TestChangeOfPolicy(t *testing.T) {
 			p := parse(t, strings.Replace(policyText, from, to, 1))
 			return p, n.Prepare(t.Context(), []*policy.Policy{p}, false)
 		}
-		for _, to := range [][2]string{{"localhost/", "localhost/other/"}, {"column: plan", "column: missing"}} {
+		for _, to := range [][2]string{{"name: api", "name: other"}, {"column: plan", "column: missing"}} {
 			if _, err := change(to[0], to[1]); err == nil || !strings.Contains(err.Error(), "503") {
 				t.Errorf("Prepare with %s = %v, want the source's error", to[1], err)
 			}

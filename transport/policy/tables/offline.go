@@ -38,7 +38,7 @@ func useLocalCopy(t *callers.Table, directory string) policy.Problems {
 		return t.ReportOfOrigin(policy.Error, "download the table to that file",
 			fmt.Sprintf("cannot read local_copy %q: %v", t.Origin.LocalCopy, errors.Unwrap(err)))
 	}
-	version, problems := t.Read(t.Origin.LocalCopy, src, nil)
+	version, problems := t.ReadLocalCopy(t.Origin.LocalCopy, src)
 	if version == nil {
 		return problems
 	}

@@ -34,11 +34,15 @@ type Query struct {
 	// Sum, if set, asks for the text of that copy from Offset on.
 	Sum    string `json:"sum,omitempty"`
 	Offset int    `json:"offset,omitempty"`
+	// Origin stands for the sender's URL.
+	Origin string `json:"origin,omitempty"`
+	// Failed says that a refresh has failed at the sender. The peer then does not wait until its copy is due.
+	Failed bool `json:"failed,omitempty"`
 }
 
 // A Reply is the response to a Query.
 type Reply struct {
-	// Follows says that the peer's policies have the table.
+	// Follows says that the peer's policies have the table, with the same URL.
 	Follows  bool `json:"follows,omitempty"`
 	Head     Head `json:"head"`
 	Fetching bool `json:"fetching,omitempty"`
@@ -69,12 +73,17 @@ func (k *Keeper) Answer(peer string, q *Query) *Reply {
 		if f.id != q.ID {
 			continue
 		}
-		r.Follows, r.Fetching = true, r.Fetching || f.fetching.Load() > 0
+		if f.origin == q.Origin {
+			r.Follows, r.Fetching = true, r.Fetching || f.fetching.Load() > 0
+			if q.Failed {
+				f.doubt()
+			}
+		}
 		if q.Have != nil {
 			r.Refusal = cmp.Or(r.Refusal, f.consider(offer{peer, *q.Have}))
 		}
 	}
-	if f := k.latest(q.ID); f != nil {
+	if f := k.holder(q.ID, q.Origin); f != nil {
 		c := f.current.Load()
 		r.Head = c.Head
 		if q.Sum == c.Sum && q.Offset >= 0 && q.Offset < len(c.text) {
@@ -145,7 +154,7 @@ func eachPeer[T any](k *Keeper, f func(peer string) T) []T {
 func (f *follower) askStatus(peer string, have *Head) (*Reply, error) {
 	ctx, cancel := context.WithTimeout(f.running, statusTimeout)
 	defer cancel()
-	return f.keeper.cluster.Ask(ctx, peer, &Query{ID: f.id, Have: have})
+	return f.keeper.cluster.Ask(ctx, peer, &Query{ID: f.id, Origin: f.origin, Have: have})
 }
 
 // sync adopts the latest copy of all peers, and reports whether one of them is fetching.
@@ -178,6 +187,16 @@ func (f *follower) announce() {
 	})
 }
 
+// announceFailure makes the peers ask the source too, so that all nodes report what is wrong with it.
+func (f *follower) announceFailure() {
+	ctx, cancel := context.WithTimeout(f.running, statusTimeout)
+	defer cancel()
+	eachPeer(f.keeper, func(peer string) error {
+		_, err := f.keeper.cluster.Ask(ctx, peer, &Query{ID: f.id, Origin: f.origin, Failed: true})
+		return err
+	})
+}
+
 // spread is announce, and waits until the peers use the copy or a later one. It returns those that do not.
 func (f *follower) spread() (missed []string) {
 	have, until := f.head(), time.Now().Add(spreadTimeout)
@@ -193,7 +212,7 @@ func (f *follower) spread() (missed []string) {
 					return peer + ": no response"
 				}
 			case !r.Follows:
-				return peer + ": its policies do not have this table"
+				return peer + ": its policies do not have this table, or have another URL for it"
 			case r.Head.Sum == have.Sum || r.Head.Stamp > have.Stamp:
 				return ""
 			case r.Refusal != "":
@@ -207,7 +226,8 @@ func (f *follower) spread() (missed []string) {
 	return slices.DeleteFunc(missed, func(text string) bool { return text == "" })
 }
 
-// adopt takes a peer's copy if it is later than the follower's own.
+// adopt takes a peer's copy if it is later than the follower's own. One from another URL never replaces one from
+// the follower's.
 func (f *follower) adopt(o offer) {
 	f.pulling.Lock()
 	defer f.pulling.Unlock()
@@ -215,7 +235,8 @@ func (f *follower) adopt(o offer) {
 	f.mu.Lock()
 	isRefused := f.refused.stamp == o.Stamp
 	f.mu.Unlock()
-	if o.Stamp == 0 || isRefused || (own != nil && own.Stamp >= o.Stamp) {
+	isForeign := f.isOwn(own) && o.Origin != f.origin
+	if o.Stamp == 0 || isRefused || isForeign || (own != nil && own.Stamp >= o.Stamp) {
 		return
 	}
 	next, err := f.copyFrom(o, own)
@@ -236,7 +257,8 @@ func (f *follower) adopt(o offer) {
 
 func (f *follower) copyFrom(o offer, own *tableCopy) (*tableCopy, error) {
 	baseline := f.head()
-	if o.Root > baseline.Root && o.Accepted <= baseline.Stamp {
+	isUncompared := o.Root > baseline.Root && o.Accepted <= baseline.Stamp
+	if isUncompared {
 		if err := checkShrink(baseline.Rows, o.Rows); err != nil {
 			return nil, err
 		}
@@ -250,7 +272,11 @@ func (f *follower) copyFrom(o offer, own *tableCopy) (*tableCopy, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.index(o.Head, text)
+	next, err := f.index(o.Head, text)
+	if err == nil && isUncompared && own != nil {
+		err = checkValues(own.version, next.version)
+	}
+	return next, err
 }
 
 var errTransfer = errors.New("the transfer has failed")
@@ -264,7 +290,7 @@ func (f *follower) transfer(o offer) ([]byte, error) {
 	}
 	text := make([]byte, 0, o.Size)
 	for len(text) < o.Size {
-		r, err := f.keeper.cluster.Ask(f.running, o.peer, &Query{ID: f.id, Sum: o.Sum, Offset: len(text)})
+		r, err := f.keeper.cluster.Ask(f.running, o.peer, &Query{ID: f.id, Origin: f.origin, Sum: o.Sum, Offset: len(text)})
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errTransfer, err)
 		}

@@ -61,17 +61,25 @@ func (f *follower) retryDelay() time.Duration {
 	return min(f.refresh, retryLoaded)
 }
 
-func (f *follower) isFresh() bool {
+// freshUntil returns when the table is due, which is zero if there is a reason to fetch it now.
+func (f *follower) freshUntil() time.Time {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	c := f.current.Load()
-	return c != nil && time.Since(c.confirmed) < f.refresh
+	if !f.isOwn(c) || f.err != nil || f.isDoubted {
+		return time.Time{}
+	}
+	return c.confirmed.Add(f.refresh)
 }
+
+func (f *follower) isFresh() bool { return time.Now().Before(f.freshUntil()) }
 
 // awaitDue waits until the next turn, which is not before earliest. It returns false if the follower ends first.
 func (f *follower) awaitDue(earliest time.Time) bool {
 	for {
 		due := earliest
-		if c := f.current.Load(); c != nil && c.confirmed.Add(f.refresh).After(due) {
-			due = c.confirmed.Add(f.refresh)
+		if until := f.freshUntil(); until.After(due) {
+			due = until
 		}
 		pause := time.Until(due) + time.Duration(f.keeper.rank())*turnDelay
 		if pause <= 0 {
@@ -113,7 +121,7 @@ func (f *follower) fetch(why motive) (isChanged bool, err error) {
 func (f *follower) fetchCopy(before *tableCopy, why motive) (*tableCopy, error) {
 	stamp := f.newStamp()
 	var known Head
-	if before != nil && why == polled {
+	if f.isOwn(before) && why == polled {
 		known = before.Head
 	}
 	response, err := f.keeper.get(f.running, f.source, known)
@@ -125,11 +133,15 @@ func (f *follower) fetchCopy(before *tableCopy, why motive) (*tableCopy, error) 
 		return nil, err
 	}
 	baseline := f.head()
-	next.Stamp, next.Checked = stamp, time.Now().UnixMilli()
+	next.Stamp, next.Checked, next.Origin = stamp, time.Now().UnixMilli(), f.origin
 	next.Root, next.Accepted = cmp.Or(baseline.Root, stamp), baseline.Accepted
-	if err := checkShrink(baseline.Rows, next.Rows); err != nil && baseline.Stamp < stamp {
+	shrink := checkShrink(baseline.Rows, next.Rows)
+	if c := f.current.Load(); shrink == nil && c != nil {
+		shrink = checkValues(c.version, next.version)
+	}
+	if shrink != nil && baseline.Stamp < stamp {
 		if why != accepting {
-			return nil, err
+			return nil, shrink
 		}
 		f.log.Warn("table shrinks, as an operator has accepted", "from", baseline.Rows, "to", next.Rows)
 	}
@@ -254,9 +266,15 @@ func (f *follower) runRefresh(run *refreshRun) {
 	if f.current.Load() == nil { // a peer may have the rows by which to recognize a shrink
 		f.sync()
 	}
+	wasFailing := f.status().Err != nil
 	run.result.IsChanged, run.result.Err = f.fetch(run.why)
 	f.oneRun.Unlock()
 	if run.result.Err == nil {
 		run.result.Rows, run.result.Missed = f.head().Rows, f.spread()
+		return
 	}
+	if !wasFailing { // the next poll may be hours away
+		signal(f.hurried)
+	}
+	f.announceFailure()
 }

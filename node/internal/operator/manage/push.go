@@ -44,6 +44,8 @@ const (
 // are active.
 type trial struct {
 	Files overrides.Files `json:"files,omitempty"`
+	// Compared says that the sender has checked the tables for a shrink, which releases before 0.6.0 do not.
+	Compared bool `json:"compared,omitempty"`
 }
 
 // A trialResponse is the response to a trial.
@@ -65,7 +67,11 @@ func (s *Manager) handleTrial(_ peer.Member, q *trial) (trialResponse, error) {
 	if len(q.Files) == 0 {
 		return a, nil
 	}
-	if err := s.trials.result(q.Files, s.policies.Try); err != nil {
+	try := s.policies.TryAndCompare
+	if q.Compared {
+		try = s.policies.Try
+	}
+	if err := s.trials.result(q.Files, q.Compared, try); err != nil {
 		a.Rejection = err.Error()
 	}
 	return a, nil
@@ -83,8 +89,9 @@ type trialCache struct {
 // slowTrial is the time from which the result of a trial may have come too late for its sender.
 const slowTrial = 500 * time.Millisecond
 
-func (c *trialCache) result(files overrides.Files, try func([]overrides.File) error) error {
+func (c *trialCache) result(files overrides.Files, isCompared bool, try func([]overrides.File) error) error {
 	h := sha256.New()
+	fmt.Fprintln(h, isCompared)
 	for _, f := range files {
 		fmt.Fprintf(h, "%q %d\n", f.Name, len(f.Text))
 		h.Write(f.Text)
@@ -133,7 +140,7 @@ func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
 	if len(others) == 0 {
 		return nil
 	}
-	question, err := json.Marshal(trial{files})
+	question, err := json.Marshal(trial{Files: files, Compared: true})
 	if err != nil {
 		return err
 	}

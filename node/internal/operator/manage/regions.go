@@ -105,7 +105,7 @@ func (s *Manager) tryEverywhere(ctx context.Context, files overrides.Files) erro
 
 // TryInRegion returns why a node of this region cannot load the files of another region's push, or "".
 func (s *Manager) TryInRegion(ctx context.Context, files overrides.Files) (rejection string) {
-	if err := s.trials.result(files, s.policies.Try); err != nil {
+	if err := s.trials.result(files, true, s.policies.Try); err != nil {
 		return s.node.Name() + ": " + err.Error()
 	}
 	err := s.tryAtPeers(ctx, files)

@@ -118,11 +118,11 @@ type Running struct {
 	Refused string `json:"refused,omitempty"`
 }
 
-// A RefusedError says which members cannot load a push, and why.
+// A RefusedError says which members reject a push, and why.
 type RefusedError string
 
 func (e RefusedError) Error() string {
-	return "push rejected, because not every node can load these policies: " + string(e)
+	return "push rejected by " + string(e)
 }
 
 // validPolicies returns an error for the operator if the push is invalid.

@@ -47,4 +47,8 @@ rules: { pro: { key: [api_key], when: { plan: pro }, limits: 5/1m } }
 	if err = s.Try([]overrides.File{{Name: "a.yaml", Text: []byte(policy)}}); err == nil {
 		t.Error("a push without the table is accepted")
 	}
+	emptied := []overrides.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\n")}}
+	if tried, compared := s.Try(emptied), s.TryAndCompare(emptied); tried != nil || compared == nil {
+		t.Errorf("with an emptied table, Try = %v and TryAndCompare = %v, want only the second to fail", tried, compared)
+	}
 }

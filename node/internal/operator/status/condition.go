@@ -62,16 +62,7 @@ func (s *Reporter) condition() *admin.Condition {
 	if overflow := s.HistoryOverflow(); overflow.Warning(time.Now()) != "" {
 		faults = append(faults, admin.Fault{Cause: "usage-keys", Now: true, Count: overflow.Count, Text: overflow.Warning(time.Now())})
 	}
-	for files, refused := range s.FailedReloads() {
-		if refused {
-			faults = append(faults, admin.Fault{
-				Cause: "reload",
-				Now:   true,
-				Count: 1,
-				Text:  fmt.Sprintf("%s failed to reload its %s. The previous version stays active. See the log for the error.", s.Name, files),
-			})
-		}
-	}
+	faults = append(faults, ReloadFaults(s.Name, s.FailedReloads())...)
 	return &admin.Condition{
 		Coming: stats.Counts.HomeNotHeld,
 		Move:   describeMove(s.Name, &stats, time.Now()),
@@ -246,4 +237,19 @@ func backendFaults(s *proxy.Stats) []admin.Fault {
 		Count: uint64(len(down)),
 		Text:  fmt.Sprintf("The API has %s down: %s. %s", plural(len(down), "backend"), named, means),
 	}}
+}
+
+// ReloadFaults returns a fault for each kind of files whose last reload has failed at a node.
+func ReloadFaults(node string, failed map[string]bool) (faults []admin.Fault) {
+	for files, refused := range failed {
+		if refused {
+			faults = append(faults, admin.Fault{
+				Cause: "reload",
+				Now:   true,
+				Count: 1,
+				Text:  fmt.Sprintf("%s failed to reload its %s. The previous version stays active. See the log for the error.", node, files),
+			})
+		}
+	}
+	return faults
 }

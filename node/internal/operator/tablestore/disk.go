@@ -10,14 +10,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 	"github.com/stint-limiter/stint/transport/policy/tables"
 )
-
-// unusedTime is how long the copy of a table stays after its policy has gone, in case that is rolled back.
-const unusedTime = 7 * 24 * time.Hour
 
 // A Disk implements tables.Disk. It is a directory with two files for each table. ID has a line of JSON, and
 // then the text. ID.head has that line as of the last check, so that an unchanged text is not written again.
@@ -73,14 +69,8 @@ func (d Disk) Save(id string, h tables.Head, text []byte) error {
 // Prune implements tables.Disk.
 func (d Disk) Prune(inUse []string) {
 	entries, _ := os.ReadDir(string(d))
-	lastUse := map[string]time.Time{}
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && info.ModTime().After(lastUse[idOf(e)]) {
-			lastUse[idOf(e)] = info.ModTime()
-		}
-	}
-	for _, e := range entries {
-		if !slices.Contains(inUse, idOf(e)) && time.Since(lastUse[idOf(e)]) > unusedTime {
+		if !slices.Contains(inUse, idOf(e)) {
 			_ = os.Remove(d.path(e.Name())) // the next call tries again
 		}
 	}

@@ -3,9 +3,7 @@ package tablestore
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"testing"
-	"time"
 
 	"github.com/stint-limiter/stint/node/internal/operator/wiretest"
 	"github.com/stint-limiter/stint/transport/policy/tables"
@@ -35,17 +33,9 @@ func TestDisk(t *testing.T) {
 	wantLoaded(tables.Head{Stamp: 2, Sum: "one"}, "a\nb\n")
 	save("x", tables.Head{Stamp: 3, Sum: "two"}, []byte("c\n"))
 	save("y", tables.Head{}, []byte("d\n"))
-	save("z", tables.Head{}, []byte("e\n"))
-	for _, name := range []string{"x", "x.head", "y"} {
-		if err := os.Chtimes(d.path(name), time.Time{}, time.Now().Add(-2*unusedTime)); err != nil {
-			t.Fatal(err)
-		}
-	}
 	d.Prune([]string{"x"})
 	wantLoaded(tables.Head{Stamp: 3, Sum: "two"}, "c\n")
-	for id, want := range map[string]error{"y": fs.ErrNotExist, "z": nil} {
-		if _, _, err := d.Load(id); !errors.Is(err, want) {
-			t.Errorf("after Prune, Load(%s) = %v, want %v", id, err, want)
-		}
+	if _, _, err := d.Load("y"); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("after Prune, Load(y) = %v, want the copy gone", err)
 	}
 }
