@@ -85,6 +85,7 @@ func TestPlansFromAURLOutlastAnOutageAndADeploy(t *testing.T) {
 		sent := map[string]int{} // by caller and plan
 		audit := func(when string) {
 			for _, n := range c.nodes {
+				time.Sleep(time.Second) // a burst would get a lease, whose hits count before they are used
 				for i := range int64(5) {
 					key, limit := fmt.Sprint("key-", i), 100
 					if i < customers.Load() {
