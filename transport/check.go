@@ -149,8 +149,9 @@ const (
 	viaCount
 )
 
-// Vias is the number of Via values. Use it to size arrays indexed by Via.
-const Vias = int(viaCount)
+// Vias is the number of Via values that a node's decision can have, which are all but ViaLocal. Use it
+// to size arrays indexed by those.
+const Vias = int(ViaLocal)
 
 var viaNames = [viaCount]string{"holder", "lease", "denied-cache", "claimed", "full", "unavailable", "local"}
 

@@ -36,7 +36,7 @@ func (a *api) collectHealth(to scrape) {
 func (a *api) collectNode(to scrape) {
 	s := a.Node.Stats()
 	decisions := map[string]map[string]uint64{}
-	for via, n := range s.Decisions[:transport.ViaLocal] { // only clients decide locally
+	for via, n := range s.Decisions {
 		decisions[transport.Via(via).String()] = map[string]uint64{"false": n[0], "true": n[1]}
 	}
 	to.metric("checks_total",
