@@ -86,7 +86,7 @@ func (s *Server) Stop(drain time.Duration) error {
 		keep(s.admin.Shutdown(ctx))
 	}
 	s.tokens.Close()
-	s.tables.Close()
+	s.tables.Shutdown(ctx)
 	s.saving.Wait()
 	keep(s.unsavedUsage)
 	keep(s.telemetry.close())

@@ -96,11 +96,22 @@ func (k *Keeper) hasStarted() bool {
 }
 
 // Close stops fetching, and saves what is not saved yet. Policies keep the rows that they have.
-func (k *Keeper) Close() {
+func (k *Keeper) Close() { k.Shutdown(context.Background()) }
+
+// Shutdown is Close, but waits for the disk only until ctx is done.
+func (k *Keeper) Shutdown(ctx context.Context) {
 	k.changing.Lock()
 	k.stop()
 	k.changing.Unlock()
-	k.workers.Wait()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		k.workers.Wait()
+	}()
+	select {
+	case <-ended:
+	case <-ctx.Done():
+	}
 }
 
 func (k *Keeper) all() []*follower { return *k.followers.Load() }
