@@ -142,10 +142,11 @@ func send(wait time.Duration, method, path string, request any, download io.Writ
 			response, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 		}
 		resp.Body.Close()
+		isRefusedForTLS := resp.Request.URL.Scheme == "http" && requiresTLS(resp.StatusCode, response)
 		switch {
-		case err != nil:
+		case err != nil && !isRefusedForTLS: // a reset may follow that refusal
 			return 0, nil, connectionError(req.URL, wait, err)
-		case resp.Request.URL.Scheme != "http" || !requiresTLS(resp.StatusCode, response):
+		case !isRefusedForTLS:
 			return resp.StatusCode, response, nil
 		case !cli.IsLoopback(req.URL.Hostname()):
 			return 0, nil, connectionError(req.URL, wait, errRequiresTLS)
