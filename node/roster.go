@@ -168,7 +168,21 @@ func (lp *loop) mayFoundRoster() bool {
 	if lp.Phase() != Serving || len(lp.servingMembers()) == 1 || !lp.outnumbersSilentSeeds() || !lp.haveAllReported() {
 		return false
 	}
+	if !lp.hearsMostServingMembers() {
+		return false
+	}
 	return !lp.roster.members.AnyIsStarting() || time.Since(lp.servingSince) >= lp.cfg.Timers.AnnounceEvery
+}
+
+// hearsMostServingMembers is false on the smaller side of a network partition that gossip has yet to detect.
+func (lp *loop) hearsMostServingMembers() bool {
+	silent := 0
+	for name, m := range lp.roster.members {
+		if name != lp.cfg.Name && m.Serving && !m.Responds {
+			silent++
+		}
+	}
+	return len(lp.servingMembers()) > silent
 }
 
 // outnumbersSilentSeeds reports whether most of the nodes that may run at the seeds are on this side.

@@ -200,6 +200,7 @@ func inWeek(t *testing.T, seed uint64, machines int, withDisks bool, events func
 		s := newSim(t, "week", seed, false)
 		defer s.end()
 		w := newWeek(s, machines, withDisks)
+		s.awaitRosters()
 		stop := w.watch()
 		defer stop()
 		events(w)
@@ -215,6 +216,25 @@ func inWeek(t *testing.T, seed uint64, machines int, withDisks bool, events func
 			w.checkNormal()
 		}
 	})
+}
+
+// awaitRosters waits until a new cluster has founded its roster, which can take longer than it takes to settle.
+func (s *sim) awaitRosters() {
+	deadline := s.now() + maxSettleTime
+	for _, x := range s.live() {
+		for {
+			seats := 0
+			x.callInLoop(forever, func(lp *loop) { seats = len(lp.roster.holders) })
+			if seats == len(s.live()) {
+				break
+			}
+			if s.now() > deadline {
+				s.errorf("%s has a roster of %d members, want %d", x.name, seats, len(s.live()))
+				return
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
 }
 
 // TestOrdinaryWeeks runs random events, with a tenth of the seeds. To run a hundred weeks:
@@ -354,4 +374,19 @@ func TestANodeThatLeavesAfterALossPassesOnItsReplicas(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAMinorityOfANewClusterFoundsNoRoster(t *testing.T) {
+	view := roster.Members{"d": {Serving: true, Responds: true}, "e": {Serving: true, Responds: true}}
+	lp := &loop{Node: &Node{cfg: Config{Name: "d"}}}
+	lp.roster.members = view
+	for _, test := range []struct {
+		silent string
+		want   bool
+	}{{"a", true}, {"b", false}, {"c", false}} {
+		view[test.silent] = roster.Member{Serving: true}
+		if got := lp.hearsMostServingMembers(); got != test.want {
+			t.Errorf("with 2 of %d members, hearsMostServingMembers = %v, want %v", len(view), got, test.want)
+		}
+	}
 }
