@@ -130,7 +130,9 @@ func (lp *loop) followRoster() {
 		return
 	}
 	lp.log.Info("roster", "members", holders)
-	if lp.Phase() != Serving || lp.split.Load() != nil {
+	// A minority must not become a majority through members that it has never heard. A majority must not
+	// become a minority through those that get their seats while a network partition heals.
+	if lp.Phase() != Serving || lp.split.Load().isMinority() {
 		return
 	}
 	for _, name := range holders {
