@@ -94,7 +94,8 @@ func (m *Machine) onHeartbeat(from Peer, msg *Heartbeat, relayed bool) {
 }
 
 // holdChecksums has the sum of holdHash over each member's holds, as this node knows them. A change
-// only marks the sums as stale, so they are computed at most once per heartbeat.
+// only marks the sums as stale, so they are computed at most once per heartbeat. Stale sums are not
+// compared, so nothing periodic may mark them: a lost announcement would never be noticed.
 type holdChecksums struct {
 	byRun map[uint64]uint64 // by start ID
 	stale bool

@@ -80,7 +80,6 @@ func (p *partition) hasVersion(base Version) bool {
 
 // markRouteChanged makes Step emit RouteChanged for the partition.
 func (m *Machine) markRouteChanged(i int) {
-	m.checksums.invalidate()
 	if p := &m.partitions[i]; !p.routeChanged {
 		p.routeChanged = true
 		m.changedRoutes = append(m.changedRoutes, i)

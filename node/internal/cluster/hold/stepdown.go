@@ -15,6 +15,7 @@ func (m *Machine) learnHold(i int, h Hold) {
 	wasClaimer := p.promise.claimer.StartID == h.StartID
 	resumed := wasClaimer && p.hold.StartID == h.StartID // after a pause, with all its entries
 	p.hold = h
+	m.checksums.invalidate()
 	p.floor = max(p.floor, h.Epoch)
 	p.silentRounds = 0
 	m.markRouteChanged(i)

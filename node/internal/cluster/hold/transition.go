@@ -16,6 +16,7 @@ func (m *Machine) exitState(i int) *partition {
 	p.holder = holder{}
 	p.replicaState = replicaState{}
 	p.pendingReturn = pendingReturn{}
+	m.checksums.invalidate()
 	m.markRouteChanged(i)
 	return p
 }
