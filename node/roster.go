@@ -71,6 +71,9 @@ func (lp *loop) updateRoster() {
 	if lp.Phase() == Starting && lp.countResponding() > 1 && len(lp.servingMembers()) == 1 {
 		r.isColdStart = true
 	}
+	if lp.view.OtherSeeds > 0 && lp.view.SilentSeeds == 0 {
+		r.guessedUntil = 0 // no seed was behind a network partition, so the guess was right
+	}
 	if r.IsAtRest() && lp.Phase() == Serving && maps.Equal(r.members, r.steppedWith) {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -301,6 +302,35 @@ func TestAMinorityOutlastsItsRestarts(t *testing.T) {
 				w.errorf("%s is in the minority, and is settled", name)
 			}
 		}
+	})
+}
+
+// Nodes that start without a roster cannot tell a silent address in --join from a network partition.
+// An address that falls silent later is a member that they know.
+func TestOnlyASeedThatNeverRespondedRaisesDoubt(t *testing.T) {
+	const doubt = "started without a roster"
+	doubts := func(w *week) bool {
+		return slices.ContainsFunc(w.live(), func(x *simNode) bool { return strings.Contains(fmt.Sprint(x.Warnings()), doubt) })
+	}
+	inWeek(t, 3, 5, false, func(w *week) {
+		w.lose("e")
+		w.replace("e", false)
+		if doubts(w) {
+			w.errorf("a node warns that the nodes have %s, although all had joined", doubt)
+		}
+		w.lose("d")
+		w.during(&w.mainMayFail, 5*noticeTime, func() {
+			for _, name := range w.running() {
+				w.crash(w.get(name), false)
+			}
+			for _, name := range w.running() {
+				w.startOn(name)
+			}
+		})
+		if !doubts(w) {
+			w.errorf("no node warns that the nodes have %s, although d has never responded", doubt)
+		}
+		time.Sleep(roster.RemoveAfter)
 	})
 }
 
