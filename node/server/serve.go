@@ -1,0 +1,137 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
+	"github.com/stint-limiter/stint/node/internal/sys/resources"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/transport/budget"
+	"github.com/stint-limiter/stint/transport/httpserver"
+)
+
+// open serves the ports.
+func (s *Server) open(ports listeners) {
+	s.checks = httpserver.New(s.withRegionRoutes(httpserver.Config{
+		Routes:       s.doors.routes(),
+		Below:        s.doors.below(),
+		Screen:       s.doors.auth.Screen,
+		MaxBody:      int(s.c.MaxBody),
+		Guard:        s.access.guards[resources.Checks].Check,
+		Unauthorized: s.reportUnauthorized,
+		IdleTimeout:  s.c.IdleTimeout,
+		Log:          s.logger("doors"),
+		Connections:  s.budgets.Of(resources.Checks, resources.Connections),
+		Bodies:       s.budgets.Of(resources.Checks, resources.Messages),
+	}))
+	s.admin = admin.NewServer(admin.Config{
+		Node:            s.node,
+		Guard:           s.access.guards[resources.Admin],
+		Access:          s.access.report(),
+		Callers:         s.doors.callers,
+		Misspelt:        s.doors.misspelt,
+		Override:        s.checker.Override,
+		Hash:            s.directory.Hash,
+		Doors:           s.doorStats,
+		Proxy:           s.proxyStats,
+		Regions:         s.regionStatus,
+		CompareRegions:  func(ctx context.Context) []admin.RegionComparison { return s.regions.Compare(ctx) },
+		Memberships:     s.manager.Table().Memberships,
+		Rules:           s.doors.rules,
+		Policies:        s.policies.All,
+		TokenCacheBytes: s.tokens.Cache.Bytes,
+		RefreshTables:   s.tables.Refresh,
+		Store:           s.manager,
+		PortalLink:      s.portalLink,
+		Persistent:      s.c.Data != "",
+		MissingSince:    s.notifier.MissingSince,
+		Webhooks:        s.notifier,
+		Usage:           s.status.Usage,
+		Live:            s.status.Live,
+		History:         s.History,
+		HistoryStats:    s.history.Stats,
+		ExportHistory:   s.history.Export,
+		HistoryOverflow: s.history.Overflow,
+		ReloadFailed:    s.policies.Failed,
+		Peers:           s.peerStats,
+		Certificate:     s.certificateStats,
+		LogDropped:      s.c.LogDropped,
+		Telemetry:       s.telemetry.stats,
+		Version:         s.c.Version,
+		Log:             s.logger("admin"),
+		Requests:        s.budgets.Of(resources.Admin, resources.Requests),
+		Messages:        s.budgets.Of(resources.Admin, resources.Messages),
+		Shares:          s.budgetStats,
+		BudgetFaults:    s.budgetFaults,
+		SaveFaults:      s.saveFaults,
+		PolicyFaults:    s.policyAndReloadFaults,
+		RefusalFaults:   s.refusalFaults,
+		RefusedChecks:   s.refusedChecks,
+	})
+	if s.c.TLSClientCA != "" {
+		s.admin.Handler = admin.RequireClientCertificate(s.admin.Handler)
+	}
+	if s.cert != nil {
+		go s.cert.Watch(s.running)
+	}
+	s.serve("checks", func() error {
+		s.awaitStartup()
+		return s.checks.Serve(s.cert.Listen(acceptqueue.Listen(ports[resources.Checks]), resources.Checks))
+	})
+	if s.c.GRPC {
+		s.openGRPC(ports[resources.GRPC])
+	}
+	if s.c.RESP {
+		s.openRESP(ports[resources.RESP])
+	}
+	s.serve("peers", func() error { return s.peers.Serve(ports[resources.Peers]) })
+	s.serve("admin", func() error {
+		port := ports[resources.Admin]
+		if s.c.Proxy != nil {
+			port = s.c.Proxy.SkipProxyHeaders(port)
+		}
+		limited := budget.Listen(port, s.budgets.Of(resources.Admin, resources.Connections))
+		if err := s.admin.Serve(s.cert.Listen(limited, resources.Admin)); !errors.Is(err, http.ErrServerClosed) {
+			return err
+		}
+		return nil
+	})
+	go func() {
+		select {
+		case err, ok := <-s.members.Fatal():
+			if ok && err != nil {
+				s.failed <- recordLaterStart(s.c.Name, err)
+			}
+		case <-s.running.Done():
+		}
+	}()
+}
+
+// maxStartupWait, times Config.Patience, is how long the first clients wait for the node to start.
+const maxStartupWait = 500 * time.Millisecond
+
+// awaitStartup waits briefly until the node can decide. Meanwhile clients wait in the accept queue.
+// A load balancer that ignores /readyz sends requests as soon as the port is open, and all of them
+// would get the failure mode.
+func (s *Server) awaitStartup() {
+	ctx, cancel := context.WithTimeout(s.running, time.Duration(float64(maxStartupWait)*s.c.Patience))
+	defer cancel()
+	wait.Until(ctx, pollInterval, s.hasStarted)
+}
+
+func (s *Server) hasStarted() bool { return s.node.Phase() != node.Starting }
+
+// serve runs one of the servers in the background. An error from it is fatal.
+func (s *Server) serve(what string, f func() error) {
+	go func() {
+		if err := f(); err != nil {
+			s.failed <- fmt.Errorf("serve %s: %w", what, err)
+		}
+	}()
+}
