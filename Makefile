@@ -12,6 +12,9 @@ PACKAGES = ./... ./bench/...
 SIMULATED = ./node ./node/internal/conformance ./node/internal/ledger
 FEW = -tags fewpartitions
 UNSIMULATED = $(filter-out $(shell $(GO) list $(SIMULATED)),$(shell $(GO) list $(PACKAGES)))
+# The slow targets that CI runs come last, because they are the least likely to fail.
+RELEASE_CHECKS = lint docs test release installs conformance ledger sim faults hostile fuzz openapi long gubernator manifest soak \
+	race e2e containers kubernetes
 # $(call size,USUAL,DEEP) is the default size of a long suite. DEEP=1 selects the second.
 size = $(if $(DEEP),$(2),$(1))
 comma = ,
@@ -99,7 +102,7 @@ gubernator: build ## call a node through gubernator's own client, and compare it
 	cd .ci/gubernator && $(GO) vet ./... && $(GO) test -count=1 -timeout 1m . -args -stint ../../bin/stint
 
 everything: ## run all checks that a release needs, or those in TARGETS; the same command resumes. DEEP=1 runs the long suites at full size, which takes a night (needs root)
-	@.ci/all $(or $(TARGETS),lint docs test race e2e containers conformance ledger sim faults hostile fuzz openapi long gubernator manifest kubernetes soak release installs)
+	@.ci/all $(or $(TARGETS),$(RELEASE_CHECKS))
 
 reference: ## regenerate the manual's tables of settings, metrics, routes and policy fields
 	STINT_REFERENCE=write $(GO) test -count=1 -p 1 -run 'TestReference|TestPlanIsDocumented|TestCapacityIsDocumented' ./cmd/stint ./node/internal/sys/resources
