@@ -28,10 +28,11 @@ const (
 func (e *entry) recordMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
 	e.data[tokenNotFullSince] &= instantMask // it is not idle
 	switch {
+	case at < e.trackedSince():
+		// Tracking starts after this step, or at the end of a lease. It must not move back, because the
+		// bucket may count as full until then.
 	case whole == 0 || whole < uint64(limit.Burst)/16:
 		e.resetMissing(at)
-		// Tracking started within this step, and receipts of this step do not use the minimum.
-	case uint64(at)>>missingStep < e.data[tokenMissing]>>missingBits:
 	case whole < e.data[tokenMissing]&missingMask:
 		e.data[tokenMissing] = e.data[tokenMissing]&^missingMask | whole
 	}

@@ -304,6 +304,19 @@ func TestUnusedHitsAreReturned(t *testing.T) {
 	}
 }
 
+// A lease counts the refill of its term as spent, which covers the earlier hits. A hit during the term must not
+// make those refundable again.
+func TestARefundTakesNoLeasedTokens(t *testing.T) {
+	p, w := openPartition(10), request(withAlgorithm(sliding(2000, 10*time.Second), bucket.TokenBucket, 4000), "k")
+	earlier := allowed(t, p, noon, 8, w).Receipt
+	_, end, _ := lease(t, p, noon+4000, 150, 100*time.Millisecond, w)
+	allowed(t, p, noon+6000, 1, w)
+	before := take(t, p, end, 0, w).Current
+	if after := refund(t, p, end, 8, earlier, w).Current; after != before {
+		t.Errorf("the refund of refilled hits lowers Current from %d to %d", before, after)
+	}
+}
+
 func TestLeaseEndsWithItsSlotOrWindow(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(1000, 19*time.Second), sliding(100_000, 9*time.Second), withAlgorithm(sliding(1000, time.Second), bucket.FixedWindow, 0)} {
 		for _, used := range []bool{false, true} {
