@@ -268,12 +268,25 @@ func (m *endMerge) balance(latest note) {
 	for _, t := range tickets {
 		m.replaceTicket(&a, t.gen, req, resetAt, &sh)
 	}
-	if req != nil && a.template.written > resetAt && m.now+noteMargin < a.template.ends {
+	if req != nil && a.template.written > resetAt && m.now+noteMargin < a.template.ends && !m.isTicketOverwritten(&a) {
 		m.correct(&a, req, &sh)
 	}
 	if sh.n > 0 {
 		m.p.post(m.now, a.template, req, &sh)
 	}
+}
+
+// isTicketOverwritten reports whether a settlement lacks its ticket because a later job has the same ID.
+// Its cost must then stay, although no note proves the reservation.
+func (m *endMerge) isTicketOverwritten(a *account) (isOverwritten bool) {
+	hasTicket := func(n placedNote) bool { return n.has(replacesTicket) }
+	if !a.template.kind.isSettlement() || slices.ContainsFunc(a.notes, hasTicket) {
+		return false
+	}
+	m.p.eachAux(m.now, a.template.ticketID(), func(_ *generation, e *entry) {
+		isOverwritten = isOverwritten || a.template.isOfJobBefore(e.fixedStart())
+	})
+	return isOverwritten
 }
 
 func (n *note) ticketID() ID {

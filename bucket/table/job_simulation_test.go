@@ -455,7 +455,7 @@ func (w *jobSimulation) eachHit(f func(*jobHit)) {
 }
 
 func TestJobsAgainstModel(t *testing.T) {
-	for seed := range seeds(12000) {
+	for seed := range seeds(12000, 4983) {
 		w := newJobSimulation(t, rand.New(rand.NewPCG(uint64(seed), 2)))
 		var limits []string
 		for _, l := range w.limits {
