@@ -91,7 +91,7 @@ func checkTrial(s *scenario.Scenario, loaded *policy.Policy, now time.Time) erro
 		if decision.Allowed {
 			m.Settle(decision.Job, logged, now)
 		}
-		return decision, s.Policy.Verify(send.Request, model.Trial, decision, now, responseOf(&trial.Answer))
+		return decision, s.Policy.Verify(send.Request, model.Trial, decision.Responded(logged), now, responseOf(&trial.Answer))
 	}
 	for i, step := range s.Steps {
 		now = now.Add(step.Pause)
