@@ -9,7 +9,7 @@ import (
 )
 
 // The checks of a request have the limits that applied when it was planned. If a policy or an override
-// changes while it waits, it leaves its queue, is planned again, and returns with its time of arrival.
+// changes while it waits, it is planned again. It keeps its place, or moves to another queue with its time of arrival.
 
 // A changes watches the policies of a waiting request, and all overrides. Its methods accept a nil receiver.
 type changes struct {

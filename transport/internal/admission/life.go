@@ -1,6 +1,8 @@
 package admission
 
 import (
+	"bytes"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
@@ -45,6 +47,10 @@ type subject interface {
 func (l *life) run(effects machine.Effects) {
 	m := &l.machine
 	for effects != 0 {
+		if effects.Has(machine.Replan) {
+			effects = l.replan(effects)
+			continue
+		}
 		if effects.Has(machine.LeaveQueue) {
 			l.leaveQueue()
 		}
@@ -68,6 +74,29 @@ func (l *life) run(effects machine.Effects) {
 		}
 		effects = next
 	}
+}
+
+// replan performs LeaveQueue and Replan together, and returns the next effects. It keeps a place that the new
+// plan asks for again. A request often notices a change at its turn, and the next waiter would take that.
+func (l *life) replan(effects machine.Effects) machine.Effects {
+	places := l.takePlaces(-1)
+	for i := range places { // the new plan reuses their memory
+		places[i].Key, places[i].Limits = slices.Clone(places[i].Key), slices.Clone(places[i].Limits)
+	}
+	l.leaveLocally()
+	next := l.subject.perform(effects)
+	if next.Last() == machine.Ask {
+		places = slices.DeleteFunc(places, l.hasCheckLike)
+	}
+	l.giveUp(places)
+	return next
+}
+
+// hasCheckLike reports whether one of the request's checks has the key and the limits of k.
+func (l *life) hasCheckLike(k transport.Check) bool {
+	return slices.ContainsFunc(l.checks(), func(own transport.Check) bool {
+		return bytes.Equal(own.Key, k.Key) && slices.Equal(own.Limits, k.Limits)
+	})
 }
 
 // awake reports why the sleep of a queued request has ended.

@@ -140,7 +140,7 @@ func (l *life) askForOnePlace() outlook {
 			return next
 		}
 		if !isFirst { // the waits are changing, so the next attempt settles it
-			l.leavePlaces(next.check)
+			l.giveUp(l.takePlaces(next.check))
 			return next
 		}
 	}
@@ -186,7 +186,11 @@ func (l *life) waiterOf(check int) *transport.Waiter {
 
 // leaveQueue gives up the request's place, at the holder and in the integration.
 func (l *life) leaveQueue() {
-	l.leavePlaces(-1)
+	l.giveUp(l.takePlaces(-1))
+	l.leaveLocally()
+}
+
+func (l *life) leaveLocally() {
 	l.driver.queues.leave(l.place.local)
 	l.place.local, l.place.line = nil, ""
 }
@@ -197,19 +201,24 @@ func (l *life) closePlace() {
 	l.place.changes.stop()
 }
 
-// leavePlaces gives up the places that the last attempt got, except that of the round's check `kept`.
-func (l *life) leavePlaces(kept int) {
-	r := transport.Request{Deadline: transport.GiveBackBy(l.deadline())}
+// takePlaces forgets the places that the last attempt got, except that of the round's check `kept`. It returns
+// the peeks that give them up.
+func (l *life) takePlaces(kept int) (peeks []transport.Check) {
 	for i := l.of.from; i < l.of.to; i++ {
 		if d := &l.round.Decisions[i]; d.Turn == bucket.Queued && i != kept {
 			d.Turn = bucket.Refused
-			r.Checks = transport.AppendLooks(r.Checks, l.round.Checks[i:i+1])
-			peek := &r.Checks[len(r.Checks)-1]
+			peeks = transport.AppendLooks(peeks, l.round.Checks[i:i+1])
+			peek := &peeks[len(peeks)-1]
 			peek.Waiter, peek.Each = &transport.Waiter{ID: l.place.id}, false
 		}
 	}
-	if len(r.Checks) > 0 {
-		l.driver.config.Checker.Check(&r)
+	return peeks
+}
+
+// giveUp sends the peeks from takePlaces.
+func (l *life) giveUp(peeks []transport.Check) {
+	if len(peeks) > 0 {
+		l.driver.config.Checker.Check(&transport.Request{Checks: peeks, Deadline: transport.GiveBackBy(l.deadline())})
 	}
 }
 

@@ -5,7 +5,7 @@ type Effects uint32
 
 // These effects lead to no event.
 const (
-	// LeaveQueue gives up the request's place.
+	// LeaveQueue gives up the request's place. With Replan, it keeps one that the new plan asks for again.
 	LeaveQueue Effects = 1 << iota
 	// Render builds the response from the decisions of the last attempt.
 	Render
