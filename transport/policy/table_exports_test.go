@@ -184,6 +184,35 @@ rules:
 	}
 }
 
+// Keys, conditions and templates have had these values since 0.5.0. Another would start its counters from zero.
+func TestTheValueOfADate(t *testing.T) {
+	const begin = `name: a
+tables: { customers: customers.csv }
+attributes: { user: { header: X-User }, day: { table: customers, by: user, column: day } }
+rules:
+  all: { key: [user+day], limits: 5/month fixed_window, `
+	const isPast = `when: 'timestamp(day) < timestamp("2027-01-01T00:00:00Z")'`
+	for _, c := range []struct{ use, cell, value string }{
+		{"renews_on: day", "15.01.2026", "15"},
+		{"renews_on: day, when: { day: 15 }", "15 Jan 2026", "15"},
+		{"renews_on: day", "2026-01-15", "2026-01-15"},
+		{isPast, "15.01.2026", "2026-01-15T00:00:00Z"},
+		{isPast, "2026-01-15", "2026-01-15T00:00:00Z"},
+		{`when: 'day.startsWith("2026") && timestamp(day) < now'`, "15.01.2026", "2026-01-15T00:00:00Z"},
+		// No form could serve these.
+		{"renews_on: day, when: { day: 15.01.2026 }", "15.01.2026", "15.01.2026"},
+		{"renews_on: day, " + isPast, "15.01.2026", "15.01.2026"},
+	} {
+		p, problems := loadTable(begin+c.use+" }\n", "user;day\na;"+c.cell+"\n")
+		wantMessage(t, problems, "")
+		l := new(Plan).own().Lookup()
+		l.Begin(p.own().Identity(), newRequest(t, "GET /", "X-User: a"))
+		if got, _, _ := l.Value(2, nil); string(got) != c.value {
+			t.Errorf("with %s, %q is read as %q, want %q", c.use, c.cell, got, c.value)
+		}
+	}
+}
+
 // Each use of a date gets its own form, whichever other uses the attribute has.
 func TestDateWithSeveralUses(t *testing.T) {
 	const policy = `name: a
@@ -208,8 +237,8 @@ rules:
 		{"2026-01-15", `'timestamp(started + "T00:00:00Z")` + midnight, `'now < timestamp(started + "T00:00:00Z")'`},
 		{"2026-01-15 09:30:00+01", `'timestamp(started) == timestamp("2026-01-15T08:30:00Z")'`, "'now < timestamp(started)'"},
 		{"2026-01-15T23:30:00-08:00", `'timestamp(started) == timestamp("2026-01-16T07:30:00Z")'`, "'now < timestamp(started)'"},
-		{"2026-01-15", `'started == "2026-01-15" && now > timestamp(started)'`, `'started.endsWith("Z") || now < timestamp(started)'`},
-		{"2026/01/15", `{ started: "2026/*" }`, "{ started: 15 }"},
+		{"2026-01-15", `'started == "2026-01-15" && now > timestamp(started)'`, `'started == "2026-01-16" || now < timestamp(started)'`},
+		{"2026/01/15", `{ started: "2026/*" }`, `{ started: "2025/*" }`},
 		{"1768435200", "'int(started) == 1768435200'", "'int(started) < 100'"},
 		{"1768435200", "'timestamp(int(started))" + midnight, "'now < timestamp(int(started))'"},
 	} {

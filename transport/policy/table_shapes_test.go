@@ -207,7 +207,7 @@ rules: { all: { key: [e], limits: 1/1m } }
 		{"bool(v)", "key,v\nk,TRUE\n", ""},
 		{`duration(v) > duration("1s")`, "key,v\nk,pro\n", "which duration() needs"},
 		{`duration(v) > duration("1s")`, "key,v\nk,90s\n", ""},
-		{`v.startsWith("2027") && ` + after, "key,v\nk,15.01.2027\n", "also compares it as text"},
+		{`v.startsWith("2027") && ` + after, "key,v\nk,15.01.2027\n", ""},
 		{`v != "never" && ` + after, "key,v\nk,15.01.2027\n", ""},
 		{`v == "x"`, `{"k": {"w": "x"}}`, `found no column "v"`},
 		{`v == "x"`, `{"meta": {"v": "x"}, "data": {"k": "x"}}`, "is ambiguous"},

@@ -61,7 +61,6 @@ func (p *Policy) usesOf(attribute int) callers.AttributeUses {
 					uses.Double = uses.Double || converts(s.Name, "double", of.Name)
 					uses.Duration = uses.Duration || converts(s.Name, "duration", of.Name)
 					uses.Bool = uses.Bool || converts(s.Name, "bool", of.Name)
-					uses.DateAsText = uses.DateAsText || comparesWithDigits(s.Name, of.Name)
 				}
 			}
 			if slices.ContainsFunc(s.Of, reads) {
@@ -108,12 +107,6 @@ func (p *Policy) usesOf(attribute int) callers.AttributeUses {
 func converts(expression, function, attribute string) bool {
 	name := regexp.QuoteMeta(attribute)
 	return regexp.MustCompile(`\b` + function + `\(\s*(?:` + name + `\b|attr\[.` + name + `.\])`).MatchString(expression)
-}
-
-// comparesWithDigits reports whether an expression compares an attribute with a text that has a digit.
-func comparesWithDigits(expression, attribute string) bool {
-	const comparison = `\s*(?:\.(?:startsWith|endsWith|contains|matches)\(|[<>=!]=?|in\s*\[)\s*["'][^"']*\d`
-	return regexp.MustCompile(`\b` + regexp.QuoteMeta(attribute) + comparison).MatchString(expression)
 }
 
 // passesOn matches an expression that only gives an attribute a default.

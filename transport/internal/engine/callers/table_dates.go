@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
+	"strconv"
 	"time"
 
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
@@ -12,14 +12,15 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
-// A date in a table can have several uses, and each needs another form: renews_on needs its day,
-// timestamp() an instant, and a condition or a template the text. So the attribute keeps the text,
-// and the other forms are looked up by it.
+// A date in a table can have several uses, and each needs another form: renews_on needs its day, and
+// timestamp() an instant. If one form serves the policy, it becomes the attribute's value. A key then
+// stays the same when the export changes its notation. Otherwise the attribute keeps the cell's text,
+// and the forms are looked up by it.
 
 const dateHint = "format the column as YYYY-MM-DD, such as 2027-01-15"
 
 // readDates reads the column as billing days, as the times that timestamp() takes, or as both. replaced has
-// the values that become another text because they are also numbers.
+// the values that become another text because they are also numbers. It adds those that become a form.
 func (c *tableColumn) readDates(replaced map[int]string) {
 	uses, index := &c.uses, c.index
 	dates, names := table.DatesOf(c.allCells()), uses.names()
@@ -30,7 +31,6 @@ func (c *tableColumn) readDates(replaced map[int]string) {
 		index.times = map[string]string{}
 	}
 	var days, times tally
-	needsWarning := uses.comparesDateAsText()
 	for i, cell := range c.eachValue() {
 		needsDay := uses.BillingDay && BillingDay([]byte(cell)) == 0
 		if !needsDay {
@@ -49,6 +49,11 @@ func (c *tableColumn) readDates(replaced map[int]string) {
 			c.reportValue(yamlfile.Error, i, dateHint, "%s is ambiguous: the order of its day, month and year is not known", shown)
 			continue
 		}
+		_, notNumber := strconv.ParseFloat(cmp.Or(replaced[i], cell), 64)
+		staysNumber := uses.hasNumbers() && notNumber == nil
+		if form := uses.onlyForm(date); err == nil && form != "" && !staysNumber && !c.needsText(names, cell, form) {
+			replaced[i] = form
+		}
 		text := cmp.Or(replaced[i], cell)
 		spellings := []string{text, c.own().normalizeCase(text)}
 		switch {
@@ -66,11 +71,6 @@ func (c *tableColumn) readDates(replaced map[int]string) {
 		case err == nil && isComplete:
 			times.usable++
 			setAll(index.times, spellings, at.Format(time.RFC3339Nano))
-			if needsWarning && cell != at.Format(time.RFC3339Nano) {
-				needsWarning = false
-				c.reportValue(yamlfile.Warning, i, "compare timestamp("+c.own().Name+") instead",
-					"%s is a date for timestamp(), but the policy also compares it as text, exactly as it is written", shown)
-			}
 		case !slices.Contains(names, cell):
 			times.unusable++
 			c.reportValue(yamlfile.Warning, i, "write a date such as 2027-01-15", "%s is not a date, but an expression converts it to one", shown)
@@ -80,10 +80,25 @@ func (c *tableColumn) readDates(replaced map[int]string) {
 	c.checkTally(times, "a date", "timestamp()")
 }
 
-// comparesDateAsText reports whether the policy depends on the notation of a date. Names such as never do not.
-func (u *AttributeUses) comparesDateAsText() bool {
-	hasDigit := func(value string) bool { return strings.ContainsAny(value, "0123456789") }
-	return u.DateAsText || slices.ContainsFunc(u.Conditions, func(c Condition) bool { return slices.ContainsFunc(c.Values, hasDigit) })
+// onlyForm returns the form of a date that serves all uses, or "" if there is none.
+func (u *AttributeUses) onlyForm(date table.Date) string {
+	at, isComplete := date.Time()
+	switch {
+	case !u.Timestamp:
+		return strconv.Itoa(date.Day)
+	case !u.BillingDay && isComplete:
+		return at.Format(time.RFC3339Nano)
+	}
+	return ""
+}
+
+// needsText reports whether the policy names a cell as it is written, and would miss its form.
+func (c *tableColumn) needsText(names []string, cell, form string) bool {
+	isNamed := func(text string) bool {
+		value := c.own().normalizeCase(text)
+		return slices.Contains(names, value) || c.uses.matches(value)
+	}
+	return isNamed(cell) && !isNamed(form)
 }
 
 func setAll[V any](m map[string]V, keys []string, value V) {

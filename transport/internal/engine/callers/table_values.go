@@ -27,7 +27,6 @@ type AttributeUses struct {
 	Double      bool        // an expression converts it with double()
 	Duration    bool        // an expression converts it with duration()
 	Bool        bool        // an expression converts it with bool()
-	DateAsText  bool        // an expression compares it with a text that has a digit
 }
 
 func (u *AttributeUses) hasNumbers() bool { return u.AtMost != "" || u.Weight || u.Integer || u.Double }
@@ -43,16 +42,16 @@ func (c *tableColumn) checkValues() {
 	}
 	c.checkConversions()
 	hasDates := c.uses.BillingDay || c.uses.Timestamp
-	var texts map[int]string
+	texts := map[int]string{}
 	if c.uses.hasNumbers() {
 		texts = c.readNumbers()
 	}
 	if hasDates {
 		c.readDates(texts)
 	}
-	if c.uses.hasNumbers() {
+	if c.uses.hasNumbers() || hasDates {
 		c.replaceValues(texts)
-	} else if !hasDates {
+	} else {
 		c.checkNames()
 	}
 }
