@@ -203,6 +203,11 @@ func (s *Server) policyFaults() []admin.Fault {
 	if text := s.policies.IgnoredEdit(); text != "" {
 		faults = append(faults, admin.Fault{Cause: "pushed", Now: true, Count: 1, Text: text})
 	}
+	if s.policies.Running().Refused != "" { // the reason can quote the policy, and health needs no token
+		text := "This node has rejected the latest policy push, and applies its previous policies or its own files. " +
+			"stint members has the reason. Get the files with stint policy pushed --out DIR, correct them, and push them again."
+		faults = append(faults, admin.Fault{Cause: "pushed", Now: true, Count: 1, Text: text})
+	}
 	return faults
 }
 

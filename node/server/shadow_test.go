@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport/client"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -153,6 +154,15 @@ func TestAnEditUnderAPushIsAWarning(t *testing.T) {
 	reload("4/1h", "--own-files")
 	x.order("DELETE /v1/policies", `{}`, "200 ")
 	x.health("not pushed")
+}
+
+// A push that another release has accepted may not load, for example after a rollback.
+func TestARejectedPushIsAWarning(t *testing.T) {
+	x := newSite(t, twoRules, "")
+	x.health("not pushed")
+	unknown := []overrides.File{{Name: "p.yaml", Text: []byte("name: p\nrules: { all: { limits: 1/1h, later: true } }\n")}}
+	x.s.policies.Follow(func() *overrides.Record { return &overrides.Record{Push: 1, Files: unknown} })
+	x.health("pushed: This node has rejected the latest policy push", "stint members")
 }
 
 func TestABlockedRuleInShadowModeBooksOneHit(t *testing.T) {
