@@ -50,7 +50,7 @@ func (n *Node) Unsettled(reports map[string]*ReplicationReport) []string {
 	}
 	if s := n.split.Load(); s.isMinority() && len(reports) > 1 {
 		why = append(why, fmt.Sprintf("%s reaches only %d of %d members, and the others may be deciding behind a network partition "+
-			"(if they are gone for good, remove them with `stint forget`)", n.cfg.Name, s.visible, s.whole))
+			"(if they are gone for good, remove them from --join, and with `stint forget` if they are listed)", n.cfg.Name, s.visible, s.whole))
 	}
 	if newcomers := n.published.Load().Newcomers; len(newcomers) > 0 && !n.split.Load().isMinority() {
 		why = append(why, "the majority does not count "+textlist.Names(newcomers)+" yet")
