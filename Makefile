@@ -69,7 +69,8 @@ sim: ## the tests with the tag long: the counter models and the ownership protoc
 	$(GO) test -tags long -timeout 12h ./bucket/... ./transport/internal/engine/expr
 	$(GO) test -tags long -timeout 12h ./node/internal/cluster/hold $(call size,-skip TestRulesMatrix,)
 	$(GO) test -tags long,fewpartitions -timeout 12h ./node -v -sim.seeds $(SEEDS)
-	$(GO) test -timeout 12h ./node -v -sim.members $(MEMBERS) -sim.restart $(or $(RESTART),3) -sim.patience $(or $(PATIENCE),1)
+	$(GO) test -timeout 1h ./node
+	$(GO) test -tags long -timeout 12h ./node -v -run TestLarge -sim.members $(MEMBERS) -sim.restart $(or $(RESTART),3) -sim.patience $(or $(PATIENCE),1)
 
 conformance: ## compare POLICIES generated policies with the reference model
 	$(GO) test $(FEW) -v -timeout 3h ./node/internal/conformance -policies $(or $(POLICIES),$(call size,1000,20000))
