@@ -16,7 +16,9 @@ func (a *audit) checkWaiting(c *account) {
 		return
 	}
 	served := slices.DeleteFunc(slices.Clone(c.entries), func(e *entry) bool {
-		return !e.wasServed || e.wasUnavailable || a.diedWithNode(e) || a.meetsFailover(a.admission(c.rule, e)) || a.meetsReturn(c, e)
+		w := a.admission(c.rule, e)
+		// In a window this short, the other side may admit the same hits again whatever on_split says.
+		return !e.wasServed || e.wasUnavailable || a.diedWithNode(e) || a.meetsFailover(w) || a.meetsMerge(w)
 	})
 	slices.SortFunc(served, func(e, o *entry) int { return cmp.Compare(e.served, o.served) })
 	a.checkRate(c, served)
@@ -28,19 +30,6 @@ func (a *audit) checkWaiting(c *account) {
 	if a.hasPredictableTurns(c) {
 		a.checkTurns(c, served)
 	}
-}
-
-// meetsReturn reports whether a node that was cut off may have decided a request after it had claimed the key.
-// The manual says that it may then admit the other side's hits again, because the window is shorter than 5 s.
-func (a *audit) meetsReturn(c *account, e *entry) bool {
-	return slices.ContainsFunc(a.Faults, func(f fault) bool {
-		mayClaim := func(o *entry) bool {
-			w := a.admission(c.rule, o)
-			return w.startsAt(f.Node) && w.overlaps(&f, 0)
-		}
-		isAfterHeal := f.end() <= e.served && e.served <= f.end()+healTime
-		return (f.Class == partition || f.Class == deaf) && isAfterHeal && slices.ContainsFunc(c.entries, mayClaim)
-	})
 }
 
 func (a *audit) longestDelay(e *entry) time.Duration {

@@ -95,6 +95,14 @@ func (a *audit) meetsFailover(w route) bool {
 	return false
 }
 
+// meetsMerge reports whether a route is in use while a network partition heals. The node that was cut off may
+// have claimed any key, and hold it before it has the hits of the others.
+func (a *audit) meetsMerge(w route) bool {
+	return slices.ContainsFunc(a.Faults, func(f fault) bool {
+		return (f.Class == partition || f.Class == deaf) && w.until >= f.end() && w.overlaps(&f, healTime)
+	})
+}
+
 // maxBackoff is how long the Go client may skip a node that has failed.
 const maxBackoff = 5 * time.Second
 
