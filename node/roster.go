@@ -99,6 +99,7 @@ func (lp *loop) describeMembers() {
 			StartID:  m.StartID,
 			Responds: responds,
 			Heard:    responds || now.Sub(c.seenByOthersAt) <= lp.maxSilence || lp.lastTick < c.excusedUntil,
+			Dead:     m.State == members.Dead,
 			Serving:  m.Live() && m.Serving && !m.Unreached,
 			Leaving:  m.Leaving,
 			Legacy:   !peer.KnowsRoster(m.Wire),

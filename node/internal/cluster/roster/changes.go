@@ -18,6 +18,10 @@ const (
 	ReplaceAfter = 20 * time.Second
 )
 
+// spareSettles is how long a member keeps a seat that it has inherited after the last missing member is back, in
+// Config.Settle. The members count that one again at different times, and the last would lose its majority.
+const spareSettles = 3
+
 // advanceTimers adds the time since the last step. A member's absence counts only while this node has
 // a quorum. Otherwise a side whose network partition heals would remove the members that it hears last.
 func (k *Keeper) advanceTimers(elapsed time.Duration, members Members) {
@@ -33,6 +37,15 @@ func (k *Keeper) advanceTimers(elapsed time.Duration, members Members) {
 		if waits(name) {
 			k.waitingFor[name] += elapsed
 		}
+	}
+	if !k.hasQuorum || (k.quietFor > 0 && members.anyIsReturning()) {
+		k.quietFor = k.cfg.Settle
+	} else {
+		k.quietFor = max(k.quietFor-elapsed, 0)
+	}
+	k.spareFor = max(k.spareFor-elapsed, 0)
+	if !k.Count(members, members.isBack).IsWhole() {
+		k.spareFor = spareSettles * k.cfg.Settle
 	}
 	if !k.hasQuorum && k.Count(members, members.responds).IsMajority() {
 		k.stuckFor += elapsed
@@ -68,7 +81,7 @@ func (k *Keeper) change(members Members) {
 	switch {
 	case k.stuckFor >= k.cfg.Settle:
 		k.foundWithoutTheGone(members)
-	case k.hasQuorum && len(k.roster.Proposals) == 0:
+	case k.quietFor == 0 && len(k.roster.Proposals) == 0:
 		if holders := k.dueChanges(members); len(holders) > 0 {
 			k.set(k.roster.propose(holders))
 		}
@@ -198,7 +211,7 @@ func (k *Keeper) resize(members Members, newcomers []string) map[int]string {
 			vacant = append(vacant, i)
 		case seat.Away || !members[seat.Holder].Heard:
 			away = append(away, i)
-		case seen[seat.Holder]:
+		case seen[seat.Holder] && k.spareFor == 0:
 			changes[i] = ""
 		default:
 			seen[seat.Holder] = true

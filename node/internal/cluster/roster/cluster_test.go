@@ -21,7 +21,8 @@ type cluster struct {
 	starts  uint64
 	nodes   map[string]*node // those that run
 	ended   map[string]Member
-	sides   map[string]int // by name; nodes reach each other if their sides are equal
+	sides   map[string]int  // by name; nodes reach each other if their sides are equal
+	dead    map[string]bool // they and the others list each other as dead
 	packets []packet
 	// delay is the probability that a packet stays in the network for another step, and loss that it
 	// is dropped.
@@ -85,7 +86,8 @@ func (c *cluster) membersOf(self string) Members {
 	}
 	for name, n := range c.nodes {
 		reaches := c.sides[name] == c.sides[self]
-		members[name] = Member{StartID: n.startID, Responds: reaches, Heard: reaches, Serving: true, Leaving: n.leaving && name == self, Legacy: n.isLegacy}
+		members[name] = Member{StartID: n.startID, Responds: reaches, Heard: reaches, Serving: true, Leaving: n.leaving && name == self, Legacy: n.isLegacy,
+			Dead: c.dead[name] != c.dead[self]}
 	}
 	return members
 }

@@ -12,6 +12,7 @@ type Member struct {
 	StartID  uint64 // of the run that messages go to
 	Responds bool   // to this node
 	Heard    bool   // by this node, or by a member that it has asked
+	Dead     bool   // gossip lists it as dead, so it counts for the other side even if it is heard
 	Serving  bool   // it may hold partitions
 	Leaving  bool
 	Legacy   bool // its release has no roster
@@ -24,6 +25,18 @@ type Member struct {
 type Members map[string]Member
 
 func (ms Members) responds(name string) bool { return ms[name].Responds }
+
+func (ms Members) isBack(name string) bool { return ms[name].Heard && !ms[name].Dead }
+
+// anyIsReturning reports whether a member is heard that gossip still lists as dead.
+func (ms Members) anyIsReturning() bool {
+	for _, m := range ms {
+		if m.Heard && m.Dead {
+			return true
+		}
+	}
+	return false
+}
 
 // AnyIsStarting reports whether a member responds, and does not serve yet.
 func (ms Members) AnyIsStarting() bool {
@@ -86,6 +99,10 @@ type Keeper struct {
 	absentFor  map[string]time.Duration // by holder: see Absence
 	waitingFor map[string]time.Duration // by member that serves without a seat
 	stuckFor   time.Duration            // how long only members that are gone have prevented a quorum
+	spareFor   time.Duration            // how much longer spare seats are kept: see spareSettles
+	// quietFor is how much longer the node proposes nothing, because it has had no quorum. What it knows of
+	// the seats and the members dates from the network partition until gossip has caught up.
+	quietFor time.Duration
 }
 
 // An exchange is the state of the messages with one run of a member.
@@ -211,7 +228,8 @@ func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m
 		k.agreeIfConfirmed(members)
 	}
 	k.sendRoster(now, members, send)
-	k.isAtRest = k.hasQuorum && len(k.roster.Proposals)+len(k.absentFor)+len(k.waitingFor) == 0 && k.IsKnownToAll(members)
+	hasTimers := len(k.absentFor)+len(k.waitingFor) > 0 || k.spareFor > 0 || k.quietFor > 0
+	k.isAtRest = k.hasQuorum && len(k.roster.Proposals) == 0 && !hasTimers && k.IsKnownToAll(members)
 	k.wasAtRest = k.isAtRest
 }
 

@@ -235,6 +235,25 @@ func TestMembersThatAreRolledBackKeepCounting(t *testing.T) {
 	c.expect("c", 1, 3, "a", "b")
 }
 
+// When a network partition heals, the members respond seconds before gossip lists them again.
+func TestAnInheritedSeatOutlastsTheHealing(t *testing.T) {
+	c := newCluster(t, "abcde")
+	c.cutOff("de")
+	c.dead = map[string]bool{"d": true, "e": true}
+	c.leave("a")
+	clear(c.sides)
+	c.run(5 * time.Second)
+	members := c.membersOf("b")
+	if got := c.nodes["b"].Count(members, members.isBack); !got.IsMajority() {
+		t.Errorf("b counts %+v while gossip lists d and e as dead, want a majority", got)
+	}
+	c.dead = nil
+	c.run(testSettle)
+	c.expect("bcde", 5, 5)
+	c.run(spareSettles * testSettle)
+	c.expect("bcde", 4, 4)
+}
+
 func TestANodeThatRestartsIsNoReplacement(t *testing.T) {
 	c := newCluster(t, "abc")
 	c.cutOff("c")
