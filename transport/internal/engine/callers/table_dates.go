@@ -92,13 +92,20 @@ func (u *AttributeUses) onlyForm(date table.Date) string {
 	return ""
 }
 
-// needsText reports whether the policy names a cell as it is written, and would miss its form.
+// needsText reports whether the policy depends on a cell as it is written, and would miss that in its form.
 func (c *tableColumn) needsText(names []string, cell, form string) bool {
 	isNamed := func(text string) bool {
 		value := c.own().normalizeCase(text)
 		return slices.Contains(names, value) || c.uses.matches(value)
 	}
-	return isNamed(cell) && !isNamed(form)
+	return (isNamed(cell) && !isNamed(form)) || c.uses.readsMoreThanDay(names)
+}
+
+// readsMoreThanDay reports whether an expression reads a billing day's column, and nothing shows that it
+// expects the day.
+func (u *AttributeUses) readsMoreThanDay(names []string) bool {
+	isDay := func(name string) bool { return len(name) <= 2 && BillingDay([]byte(name)) != 0 }
+	return !u.Timestamp && len(u.Expressions) > 0 && !u.hasNumbers() && !slices.ContainsFunc(names, isDay)
 }
 
 func setAll[V any](m map[string]V, keys []string, value V) {
