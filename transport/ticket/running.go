@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
@@ -54,7 +53,7 @@ type running struct {
 	door   *Door
 	ticket string
 
-	mu      sync.Mutex      // protects the following fields, and is held while a report is applied
+	mu      longLock        // protects the following fields, and is held while a report is applied
 	call    *admission.Call // nil once the request has ended
 	expiry  *time.Timer
 	status  int // 0 until the response starts
