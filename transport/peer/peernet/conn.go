@@ -226,14 +226,21 @@ func (c *conn) Close() error {
 func (c *conn) SetLinger(seconds int) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if seconds != 0 || c.net.loss == 0 {
-		return nil
-	}
-	onTheWire := time.Now().Add(c.net.max)
-	if i := slices.IndexFunc(c.out.queue, func(g segment) bool { return g.at.After(onTheWire) }); i >= 0 {
-		c.out.queue = c.out.queue[:i]
+	if seconds == 0 {
+		c.out.dropRetransmissionsLocked()
 	}
 	return nil
+}
+
+// dropRetransmissionsLocked drops the first lost segment and those behind it, because nobody sends it again.
+func (s *stream) dropRetransmissionsLocked() {
+	if s.net.loss == 0 {
+		return
+	}
+	onTheWire := time.Now().Add(s.net.max)
+	if i := slices.IndexFunc(s.queue, func(g segment) bool { return g.at.After(onTheWire) }); i >= 0 {
+		s.queue = s.queue[:i]
+	}
 }
 
 // closeErrorLocked returns the error that the other end reads if this end closes now, or if its
@@ -254,7 +261,8 @@ func (c *conn) closeLocked(end error) {
 	delete(c.hostLocked().conns, c)
 	c.timer.Stop()
 	if c.vanished {
-		// Outgoing bytes have left the host and will arrive. Incoming bytes are never acknowledged.
+		// Outgoing bytes have left the host, and arrive unless they are lost. Incoming bytes are never acknowledged.
+		c.out.dropRetransmissionsLocked()
 		c.in.dead = true
 	} else {
 		c.out.endLocked(end)
