@@ -2,7 +2,7 @@ package ticket
 
 import "sync"
 
-// A longLock is a mutex that may be held during a call to another node. A simulated clock stands still
+// A longLock is a mutex that may be held during a call to another node. A simulated clock does not advance
 // while a goroutine waits for a sync.Mutex, so that call would never return. The zero value is unlocked.
 type longLock struct {
 	mu     sync.Mutex
