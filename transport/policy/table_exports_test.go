@@ -200,6 +200,8 @@ rules:
 		{isPast, "2026-01-15", "2026-01-15T00:00:00Z"},
 		{`when: 'day.startsWith("2026") && timestamp(day) < now'`, "15.01.2026", "2026-01-15T00:00:00Z"},
 		{`renews_on: day, when: 'day != "1"'`, "15.01.2026", "15"},
+		{`renews_on: day, when: 'int(day) < 20'`, "15.01.2026", "15"},
+		{`renews_on: day, when: 'double(day) < 20.0'`, "15 Jan 2026", "15"},
 		// No form could serve these.
 		{`renews_on: day, when: 'day.contains("2026")'`, "15.01.2026", "15.01.2026"},
 		{"renews_on: day, when: { day: 15.01.2026 }", "15.01.2026", "15.01.2026"},

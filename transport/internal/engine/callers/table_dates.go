@@ -92,6 +92,18 @@ func (u *AttributeUses) onlyForm(date table.Date) string {
 	return ""
 }
 
+// becomesDay returns a test for the cells that readDates replaces by their day, which is a number.
+func (c *tableColumn) becomesDay() func(cell string) bool {
+	if !c.uses.BillingDay || c.uses.Timestamp {
+		return func(string) bool { return false }
+	}
+	dates, names := table.DatesOf(c.allCells()), c.uses.names()
+	return func(cell string) bool {
+		date, err := dates.Read(cell)
+		return err == nil && BillingDay([]byte(cell)) == 0 && !c.needsText(names, cell, c.uses.onlyForm(date))
+	}
+}
+
 // needsText reports whether the policy depends on a cell as it is written, and would miss that in its form.
 func (c *tableColumn) needsText(names []string, cell, form string) bool {
 	isNamed := func(text string) bool {

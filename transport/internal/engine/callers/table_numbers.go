@@ -27,9 +27,14 @@ const numberHint = "write a number, or leave the cell empty"
 func (c *tableColumn) readNumbers() map[int]string {
 	uses := &c.uses
 	numbers, names, texts := c.Numbers(c.allCells()), uses.names(), map[int]string{}
+	becomesDay := c.becomesDay()
 	var all tally
 	for i, cell := range c.eachValue() {
 		number, err := numbers.Read(cell)
+		if errors.Is(err, table.ErrNotNumber) && becomesDay(cell) {
+			all.usable++
+			continue
+		}
 		isName := slices.Contains(names, c.own().normalizeCase(cell))
 		isUnlimited := err != nil && uses.AtMost != "" && unlimitedCell.MatchString(cell)
 		if !errors.Is(err, table.ErrNotNumber) || isUnlimited {
