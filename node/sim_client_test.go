@@ -95,13 +95,13 @@ func (c *simClient) request() {
 		c.req.Checks = append(c.req.Checks, check)
 		c.keys = append(c.keys, k)
 	}
-	from, pauses := c.s.now(), x.pauses.Load()
+	from, pauses, lostBefore := c.s.now(), x.pauses.Load(), c.s.peers.Lost()
 	c.req.Deadline = time.Now().Add(c.s.distance.scaled(transport.DefaultTimeout))
 	x.Check(&c.req)
-	to, dead := c.s.now(), x.dead.Load()
+	to, dead, lost := c.s.now(), x.dead.Load(), c.s.peers.Lost()-lostBefore
 	for i, k := range c.keys {
 		d := &c.req.Decisions[i]
-		e := simEntry{from: from, to: to, entryNode: x.name, holder: d.Holder, epoch: d.Epoch, hits: c.req.Checks[i].Hits, result: simDenied, via: d.Via, spentSince: since[i], interrupted: dead || x.pauses.Load() != pauses}
+		e := simEntry{from: from, to: to, entryNode: x.name, holder: d.Holder, epoch: d.Epoch, hits: c.req.Checks[i].Hits, result: simDenied, via: d.Via, spentSince: since[i], lost: lost, interrupted: dead || x.pauses.Load() != pauses}
 		switch {
 		case dead, d.Via == transport.ViaUnavailable:
 			e.result = simUnknown

@@ -54,12 +54,14 @@ func (d simDistance) scaled(t time.Duration) time.Duration {
 }
 
 // longer returns what a bound for one data centre becomes at this distance. Every 100 ms of it stand
-// for a step of the protocol, which takes up to four round trips longer.
-func (d simDistance) longer(t time.Duration) time.Duration {
+// for a step of the protocol, which takes up to four round trips longer. Each lost packet can cost a
+// timeout and a repeat. Losses are random and have no maximum, so the bound follows how many occurred meanwhile.
+// It allows for one at least, because a loss just before the check delays it too.
+func (d simDistance) longer(t time.Duration, lost int) time.Duration {
 	steps := float64(t) / float64(100*time.Millisecond)
 	t = d.scaled(t) + time.Duration(steps*4*float64(d.rtt))
 	if d.loss > 0 {
-		t += 6*d.rtt + 20*time.Millisecond
+		t += time.Duration(max(lost, 1)) * (6*d.rtt + 20*time.Millisecond)
 	}
 	return t
 }

@@ -30,6 +30,7 @@ type ledger struct {
 	checks, failed, unreturned int
 	longest                    time.Duration
 	longestKey                 string
+	longestLost                int // packets lost during the longest check
 }
 
 // A simKey is a key under one limit.
@@ -50,6 +51,7 @@ type simEntry struct {
 	result      simResult
 	via         transport.Via
 	spentSince  time.Duration // for a refund: the earliest time when its hits were spent
+	lost        int           // packets that the whole network lost meanwhile
 	interrupted bool          // the node crashed or stalled meanwhile, so the time of the response says nothing
 }
 
@@ -128,6 +130,7 @@ func (l *ledger) add(k *simKey, e simEntry) {
 	}
 	if took := e.to - e.from; took > l.longest {
 		l.longest, l.longestKey = took, fmt.Sprintf("%s asked at %s, %v to %v", k.name, e.entryNode, e.from, e.to)
+		l.longestLost = e.lost
 	}
 }
 

@@ -140,8 +140,8 @@ func runSim(t *testing.T, d simDistance, c simClass, seed uint64, sum *simSum) {
 	if failed := s.ledger.failed + s.ledger.unreturned; c.calm && failed > 0 {
 		s.errorf("FAILED: %d of %d checks", failed, s.ledger.checks)
 	}
-	if c.quick > 0 && s.ledger.longest > d.longer(c.quick) {
-		s.errorf("SLOW: %s", s.ledger.longestKey)
+	if c.quick > 0 && s.ledger.longest > d.longer(c.quick, s.ledger.longestLost) {
+		s.errorf("SLOW: %s, with %d packets lost", s.ledger.longestKey, s.ledger.longestLost)
 	}
 	// Farther apart, the few callers ask too rarely for a key to be hot.
 	if c.hot() && *simLease && d.rtt < 30*time.Millisecond {

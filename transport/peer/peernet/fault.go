@@ -31,6 +31,13 @@ func (n *Net) SetLoss(fraction float64) {
 	n.loss = fraction
 }
 
+// Lost returns how many packets SetLoss has cost so far.
+func (n *Net) Lost() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.lost
+}
+
 // Cut cuts a link in both directions. New packets and those in flight do not arrive. Neither end is
 // notified.
 func (n *Net) Cut(a, b string) {

@@ -19,6 +19,7 @@ type Net struct {
 	cut      map[link]time.Time // when each link was cut; packets due later do not arrive
 	min, max time.Duration      // range of one-way delays
 	loss     float64            // fraction of packets that are lost
+	lost     int                // number of packets lost so far
 	ports    int                // number of ephemeral ports assigned
 	changed  chan struct{}      // closed and replaced when a fault starts or ends, or a host listens
 }
@@ -96,6 +97,7 @@ func (n *Net) randomDelayLocked() time.Duration {
 // packet is not lost.
 func (n *Net) lossDelayLocked(timeout time.Duration) (delay time.Duration) {
 	for n.loss > 0 && n.rand.Float64() < n.loss {
+		n.lost++
 		delay += timeout
 		timeout *= 2
 	}
