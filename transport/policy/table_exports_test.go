@@ -202,7 +202,13 @@ rules:
 		{`renews_on: day, when: 'day != "1"'`, "15.01.2026", "15"},
 		{`renews_on: day, when: 'int(day) < 20'`, "15.01.2026", "15"},
 		{`renews_on: day, when: 'double(day) < 20.0'`, "15 Jan 2026", "15"},
+		{`renews_on: day, when: 'day != ""'`, "15.01.2026", "15"},
+		{`renews_on: day, when: 'has(day) && user.contains(".")'`, "15.01.2026", "15"},
+		{`renews_on: day, when: 'day.matches("^(1|15)$")'`, "15.01.2026", "15"},
+		{`renews_on: day, when: 'size(day) <= 2'`, "15 Jan 2026", "15"},
+		{`renews_on: day, when: 'user + day == "a15"'`, "15.01.2026", "15"},
 		// No form could serve these.
+		{`renews_on: day, when: 'day.matches("202[56]$")'`, "15.01.2026", "15.01.2026"},
 		{`renews_on: day, when: 'day.contains("2026")'`, "15.01.2026", "15.01.2026"},
 		{"renews_on: day, when: { day: 15.01.2026 }", "15.01.2026", "15.01.2026"},
 		{"renews_on: day, " + isPast, "15.01.2026", "15.01.2026"},

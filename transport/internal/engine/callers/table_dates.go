@@ -3,6 +3,7 @@ package callers
 import (
 	"cmp"
 	"errors"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -23,7 +24,7 @@ const dateHint = "format the column as YYYY-MM-DD, such as 2027-01-15"
 // the values that become another text because they are also numbers. It adds those that become a form.
 func (c *tableColumn) readDates(replaced map[int]string) {
 	uses, index := &c.uses, c.index
-	dates, names := table.DatesOf(c.allCells()), uses.names()
+	dates, names, needsText := table.DatesOf(c.allCells()), uses.names(), c.needsText()
 	if uses.BillingDay {
 		index.days = map[string]uint8{}
 	}
@@ -51,7 +52,7 @@ func (c *tableColumn) readDates(replaced map[int]string) {
 		}
 		_, notNumber := strconv.ParseFloat(cmp.Or(replaced[i], cell), 64)
 		staysNumber := uses.hasNumbers() && notNumber == nil
-		if form := uses.onlyForm(date); err == nil && form != "" && !staysNumber && !c.needsText(names, cell, form) {
+		if form := uses.onlyForm(date); err == nil && form != "" && !staysNumber && !needsText(cell, form) {
 			replaced[i] = form
 		}
 		text := cmp.Or(replaced[i], cell)
@@ -97,27 +98,50 @@ func (c *tableColumn) becomesDay() func(cell string) bool {
 	if !c.uses.BillingDay || c.uses.Timestamp {
 		return func(string) bool { return false }
 	}
-	dates, names := table.DatesOf(c.allCells()), c.uses.names()
+	dates, needsText := table.DatesOf(c.allCells()), c.needsText()
 	return func(cell string) bool {
 		date, err := dates.Read(cell)
-		return err == nil && BillingDay([]byte(cell)) == 0 && !c.needsText(names, cell, c.uses.onlyForm(date))
+		return err == nil && BillingDay([]byte(cell)) == 0 && !needsText(cell, c.uses.onlyForm(date))
 	}
 }
 
-// needsText reports whether the policy depends on a cell as it is written, and would miss that in its form.
-func (c *tableColumn) needsText(names []string, cell, form string) bool {
+// needsText returns a test of whether the policy depends on a cell as it is written, and would miss that in
+// its form. Without such evidence a date takes its form, because conditions and keys rely on that.
+func (c *tableColumn) needsText() func(cell, form string) bool {
+	names := c.uses.names()
+	parts := c.uses.partsOfDates(names)
 	isNamed := func(text string) bool {
 		value := c.own().normalizeCase(text)
 		return slices.Contains(names, value) || c.uses.matches(value)
 	}
-	return (isNamed(cell) && !isNamed(form)) || c.uses.readsMoreThanDay(names)
+	return func(cell, form string) bool {
+		isOnlyInCell := func(part *regexp.Regexp) bool {
+			return part.MatchString(c.own().normalizeCase(cell)) && !part.MatchString(form)
+		}
+		return (isNamed(cell) && !isNamed(form)) || slices.ContainsFunc(parts, isOnlyInCell)
+	}
 }
 
-// readsMoreThanDay reports whether an expression reads a billing day's column, and nothing shows that it
-// expects the day.
-func (u *AttributeUses) readsMoreThanDay(names []string) bool {
-	isDay := func(name string) bool { return len(name) <= 2 && BillingDay([]byte(name)) != 0 }
-	return !u.Timestamp && len(u.Expressions) > 0 && !u.hasNumbers() && !slices.ContainsFunc(names, isDay)
+// partsOfDates returns what expressions may look for in the text of a billing day's date, such as a year.
+// There is none if something shows that they expect the day.
+func (u *AttributeUses) partsOfDates(names []string) (parts []*regexp.Regexp) {
+	const longestDay = len("31")
+	isDay := func(name string) bool { return len(name) <= longestDay && BillingDay([]byte(name)) != 0 }
+	if u.Timestamp || len(u.Expressions) == 0 || u.hasNumbers() || slices.ContainsFunc(names, isDay) {
+		return nil
+	}
+	for _, name := range names {
+		if len(name) <= longestDay {
+			continue
+		}
+		// A literal is a pattern for matches(), and plain text for the other functions.
+		for _, pattern := range []string{name, regexp.QuoteMeta(name)} {
+			if part, err := regexp.Compile(pattern); err == nil {
+				parts = append(parts, part)
+			}
+		}
+	}
+	return parts
 }
 
 func setAll[V any](m map[string]V, keys []string, value V) {
