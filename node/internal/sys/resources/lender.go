@@ -156,9 +156,17 @@ func (l *tableLender) setCapacity() {
 	}
 }
 
-// liveBytes returns the memory that no garbage collection would free: the live heap and the stacks.
+// liveBytes returns the memory that no garbage collection would free: the live heap, the stacks, the
+// gaps between objects and the runtime's own records. In a flood the last two reach a fifth of the heap.
 func liveBytes() int64 {
-	samples := [...]metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	samples := [...]metrics.Sample{
+		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/memory/classes/heap/unused:bytes"},
+		{Name: "/memory/classes/metadata/mspan/inuse:bytes"}, {Name: "/memory/classes/metadata/other:bytes"},
+	}
 	metrics.Read(samples[:])
-	return int64(samples[0].Value.Uint64() + samples[1].Value.Uint64())
+	var sum uint64
+	for _, s := range samples {
+		sum += s.Value.Uint64()
+	}
+	return int64(sum)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -253,4 +254,25 @@ func checkTable(t *testing.T, name, table string) {
 	default:
 		t.Errorf("%s has another table of %s: run make reference", path, name)
 	}
+}
+
+// A few live objects keep their whole spans resident, as after a flood of short connections.
+func TestLiveBytesIncludeTheGapsBetweenObjects(t *testing.T) {
+	const total, size, perSpan = 64 << 20, 1 << 10, 8
+	runtime.GC()
+	before := liveBytes()
+	objects := make([][]byte, total/size)
+	for i := range objects {
+		objects[i] = make([]byte, size)
+	}
+	for i := range objects {
+		if i%perSpan != 0 {
+			objects[i] = nil
+		}
+	}
+	runtime.GC()
+	if grown := liveBytes() - before; grown < total/2 {
+		t.Errorf("an eighth of %d MiB is still in use, and counts as %d MiB; want nearly all", total>>20, grown>>20)
+	}
+	runtime.KeepAlive(objects)
 }
