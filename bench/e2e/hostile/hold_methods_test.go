@@ -24,39 +24,32 @@ type holdMethod struct {
 	part int // only one in so many clients uses this method, because it holds many requests; 0 means all
 }
 
-// A throttledConn is a client's connection. All of them share 1 Gbit/s, so that the flood leaves
-// CPU for the node and its health checks.
-type throttledConn struct {
-	net.Conn
-	ctx context.Context
+// A link carries 1 Gbit/s for all who share it, so that a flood leaves CPU for the node and its
+// health checks.
+type link struct {
+	mu   sync.Mutex
+	free time.Time // when the link will have carried everything sent
 }
 
-// traffic has the time at which the shared link will have carried everything sent.
-var traffic struct {
-	sync.Mutex
-	free time.Time
-}
+// The links from all clients to the node, and from the API to the node.
+var fromClients, fromAPI link
 
-func dialThrottled(ctx context.Context, _, addr string) (net.Conn, error) {
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-	return throttledConn{c, ctx}, err
-}
-
-func (l throttledConn) Write(b []byte) (sent int, err error) {
+// send writes b to w at the speed of the link.
+func (l *link) send(ctx context.Context, w io.Writer, b []byte) (sent int, err error) {
 	for part := range slices.Chunk(b, 16<<10) {
-		traffic.Lock()
-		if now := time.Now(); traffic.free.Before(now) {
-			traffic.free = now
+		l.mu.Lock()
+		if now := time.Now(); l.free.Before(now) {
+			l.free = now
 		}
-		traffic.free = traffic.free.Add(time.Duration(len(part)) * 8)
-		wait := time.Until(traffic.free)
-		traffic.Unlock()
+		l.free = l.free.Add(time.Duration(len(part)) * 8)
+		wait := time.Until(l.free)
+		l.mu.Unlock()
 		select {
-		case <-l.ctx.Done():
-			return sent, l.ctx.Err()
+		case <-ctx.Done():
+			return sent, ctx.Err()
 		case <-time.After(wait):
 		}
-		n, err := l.Conn.Write(part)
+		n, err := w.Write(part)
 		sent += n
 		if err != nil {
 			return sent, err
@@ -64,6 +57,19 @@ func (l throttledConn) Write(b []byte) (sent int, err error) {
 	}
 	return sent, nil
 }
+
+// A throttledConn is a client's connection.
+type throttledConn struct {
+	net.Conn
+	ctx context.Context
+}
+
+func dialThrottled(ctx context.Context, _, addr string) (net.Conn, error) {
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	return throttledConn{c, ctx}, err
+}
+
+func (c throttledConn) Write(b []byte) (int, error) { return fromClients.send(c.ctx, c.Conn, b) }
 
 // sendRaw sends bytes, and then waits until the connection closes. If reads is false, it sends them
 // repeatedly and reads nothing.
@@ -173,7 +179,8 @@ func holdMethods() map[string][]holdMethod {
 		"resp": {idle, sendRaw("half a command", "*5\r\n$16000\r\n"+string(unfinished[:15900]), true), sendRaw("reads nothing", strings.Repeat("COMMAND DOCS\r\n", 1000), false),
 			sendRaw("a transaction", "MULTI\r\n"+strings.Repeat("INFO\r\n", 5400)+"EXEC\r\n", false)},
 		"api": {idle, sendRaw("half a head", "GET / HTTP/1.1\r\nHost: x\r\n", true), sendRaw("half a body", unfinishedPost("/waits", 1<<20, len(unfinished)), true),
-			sendRaw("waits for the API", "GET /waits HTTP/1.1\r\nHost: x\r\n\r\n", true), sendRaw("reads nothing", "GET /long HTTP/1.1\r\nHost: x\r\n\r\n", false), sendStreams("GET", "/waits", nil), sendStreams("POST", "/waits", nil),
+			sendRaw("waits for the API", "GET /waits HTTP/1.1\r\nHost: x\r\n\r\n", true),
+			sendRaw("reads nothing", strings.Repeat("GET /long HTTP/1.1\r\nHost: x\r\n\r\n", 100), false), sendStreams("GET", "/waits", nil), sendStreams("POST", "/waits", nil),
 			sendRaw("half a long head", manyHeaders(), true), sendRaw("a long head", manyHeaders()+"\r\n", true)},
 	}
 }

@@ -306,7 +306,7 @@ func slowAPIWith(t *testing.T, events http.Handler) (url string) {
 			}
 		case "/long":
 			for range 100 {
-				if _, err := w.Write(unfinished); err != nil {
+				if _, err := fromAPI.send(r.Context(), w, unfinished); err != nil {
 					return
 				}
 			}
