@@ -53,8 +53,14 @@ func openBrowser(t *testing.T, url string) *browser {
 	b.session = tab.SessionID
 	b.call("Runtime.enable", nil, nil)
 	b.resize(1200, 900)
-	b.call("Page.navigate", params{"url": url}, nil)
+	b.navigate(url)
 	return b
+}
+
+// navigate returns once the new page has replaced the old one.
+func (b *browser) navigate(url string) {
+	b.t.Helper()
+	b.call("Page.navigate", params{"url": url}, nil)
 }
 
 func pipe(t *testing.T) (r, w *os.File) {
@@ -151,14 +157,31 @@ func (b *browser) waitFor(selector string, texts ...string) (shown string) {
 	return shown
 }
 
-// click clicks the first selected element that has this text, once there is one.
+// findElement returns an expression for the first selected element that is visible and has this text.
+func findElement(selector, text string) string {
+	return fmt.Sprintf(`[...document.querySelectorAll(%q)].find(e => e.checkVisibility() && e.innerText.includes(%q))`, selector, text)
+}
+
+// click clicks the first selected element that has this text, once there is one. For a link to
+// another page, use follow.
 func (b *browser) click(selector, text string) {
 	b.t.Helper()
 	kit.Within(b.t, time.Minute, func() error {
-		got := b.eval(fmt.Sprintf(`[...document.querySelectorAll(%q)]
-			.find(e => e.checkVisibility() && e.innerText.includes(%q)).click()`, selector, text))
+		got := b.eval(findElement(selector, text) + ".click()")
 		return kit.Unless(got == "undefined", "cannot click %q in %s: %s", text, selector, got)
 	})
+}
+
+// follow opens the target of a link. A click would return before the page is replaced, and Chromium
+// fails a command that is under way at that moment.
+func (b *browser) follow(selector, text string) {
+	b.t.Helper()
+	var url string
+	kit.Within(b.t, time.Minute, func() error {
+		url = b.eval(findElement(selector, text) + ".href")
+		return kit.Unless(strings.HasPrefix(url, "http"), "no link %q in %s: %s", text, selector, url)
+	})
+	b.navigate(url)
 }
 
 func (b *browser) fill(selector, value string) {

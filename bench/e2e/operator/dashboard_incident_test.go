@@ -237,6 +237,6 @@ func TestDashboardWhenItsNodeFails(t *testing.T) {
 	if got := b.eval(`getComputedStyle(document.querySelector("#traffic").parentNode).opacity`); got == "1" {
 		t.Error("stale figures are not dimmed")
 	}
-	b.click("#stale a", "n1")
+	b.follow("#stale a", "n1")
 	b.waitFor("#members", "n1 (self) alive")
 }

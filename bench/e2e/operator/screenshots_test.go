@@ -108,7 +108,7 @@ func TestScreenshotsOfALeak(t *testing.T) {
 	b.waitFor("#senders", "203.0.113.0/24")
 	b.screenshot(filepath.Join(manualImages, "key.png"), "light", 900, 920)
 	b.screenshot(filepath.Join(sceneImages, "leak-panel-dark-390.png"), "dark", 390, 1400)
-	b.call("Page.navigate", params{"url": c.Nodes[0].AdminURL()}, nil)
+	b.navigate(c.Nodes[0].AdminURL())
 	b.waitFor("#trouble", "customer=acme is sending")
 	c.Nodes[0].Kill()
 	b.waitFor("#stale", "Cannot connect")
