@@ -27,9 +27,6 @@ const (
 	// doubles each time, up to maxSyncInterval.
 	backOffAfter    = 3
 	maxSyncInterval = time.Minute
-	// initialSyncTimeout bounds how long a starting node stays unready while it waits for its first
-	// sync.
-	initialSyncTimeout = 3 * time.Second
 	// maxParallelPushes bounds the peers that are called concurrently.
 	maxParallelPushes = 32
 	// rewriteInterval is how often an unchanged table is saved, so that the file never becomes
@@ -50,6 +47,7 @@ type Manager struct {
 	// query sends a query to a peer.
 	query peerjson.Client
 	view  func() *members.View
+	phase func() node.Phase
 	log   *slog.Logger
 	// regions is nil unless the cluster is joined with others.
 	regions Regions
@@ -57,7 +55,7 @@ type Manager struct {
 	path    string       // "": the table is not saved
 	saver   *saver.Saver // nil until Start, and without a path
 	unsaved atomic.Bool
-	// synchronized reports that the node has compared its table with a peer's, or has given up.
+	// synchronized reports that the initial sync is complete, or has timed out.
 	synchronized atomic.Bool
 	trials       trialCache
 
@@ -115,6 +113,7 @@ func (s *Manager) Start(n *node.Node) {
 	s.node = n
 	s.query = n.Query
 	s.view = n.Gossip().View
+	s.phase = n.Phase
 	if s.path != "" {
 		s.saver = saver.Start("overrides and blocks", syncInterval, func(now time.Time, last bool) error {
 			return s.save(now, last)

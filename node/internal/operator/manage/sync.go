@@ -9,7 +9,6 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
-	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -17,13 +16,12 @@ import (
 // ready before the initial sync, and before beforeReady has returned, which sees the pushed policies.
 func (s *Manager) Run(running context.Context, beforeReady func(context.Context)) {
 	began := time.Now()
-	startup, cancel := context.WithTimeout(running, initialSyncTimeout)
-	defer cancel()
-	synced := wait.Until(startup, syncInterval/10, s.initialSync)
+	synced := s.initialSync(running)
 	if running.Err() != nil {
 		return
 	}
 	s.finishStartup(began)
+	s.policies.Follow(s.table.Policies) // a push that a peer has just delivered may not be active yet
 	beforeReady(running)
 	s.node.SetObstacle(node.CauseSteering, "")
 	if synced {
@@ -55,16 +53,6 @@ func (s *Manager) Run(running context.Context, beforeReady func(context.Context)
 		}
 		next.Reset(pause)
 	}
-}
-
-// initialSync tries to sync once. It reports whether the table is now up to date, which it also is
-// on a node without peers.
-func (s *Manager) initialSync() bool {
-	if len(s.LivePeers()) == 0 {
-		return s.node.Phase() != node.Starting
-	}
-	changed, differed, err := s.syncWithPeer()
-	return err == nil && (changed || !differed)
 }
 
 // syncWithPeer makes the table equal to that of a random peer, unless all heartbeats carry the same
@@ -106,7 +94,9 @@ func (s *Manager) call(member string, q overrides.Request) (r overrides.Response
 
 // handleRequest responds to a peer's sync or push.
 func (s *Manager) handleRequest(from peer.Member, q *overrides.Request) (overrides.Response, error) {
+	starting := !s.Synchronized() // read first, because the table may be completed after this response
 	r, accepted, err := s.table.HandleRequest(time.Now(), q)
+	r.Starting = starting
 	s.applyAccepted(accepted, from.Name)
 	return r, err
 }
@@ -116,6 +106,3 @@ func (s *Manager) HandleQueries(server *peer.Server) {
 	server.HandleQuery(peer.QueryOverrides, peerjson.Handler(peerjson.MaxValues, s.handleRequest))
 	server.HandleQuery(peer.QueryTrial, peerjson.Handler(maxTrialValues, s.handleTrial))
 }
-
-// Synchronized reports whether the node has compared its table with a peer's, or has given up.
-func (s *Manager) Synchronized() bool { return s.synchronized.Load() }

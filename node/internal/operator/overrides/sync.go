@@ -55,6 +55,8 @@ type Response struct {
 	Groups   bool              `json:"groups,omitempty"`  // the receiver supports Record.Group
 	// Revision is the receiver's. Releases before the first revision omit it.
 	Revision int `json:"revision,omitempty"`
+	// Starting says that the receiver has not finished its own initial sync, so its table may be outdated.
+	Starting bool `json:"starting,omitempty"`
 }
 
 // Revision rises when records get a meaning that older releases do not apply. Revision 1 has
