@@ -34,6 +34,7 @@ type reachability struct {
 	outOfRings    bool            // this node was deaf for too long, and is in no ring
 	mismatchTimer condtimer.Timer // how long deafness has disagreed with outOfRings
 	faultTimer    condtimer.Timer
+	deafTimer     condtimer.Timer
 }
 
 // A contactState is what the loop sees of the traffic between this node and the other members.
@@ -43,6 +44,8 @@ type contactState struct {
 	reachesOthers bool // a serving member accepts this node's packets, or no member serves
 	starting      bool // this node does not serve yet
 	noGossip      bool // no gossip of the others arrives
+	// falseDeafness is how long deaf can be true although the node's ports are open.
+	falseDeafness time.Duration
 }
 
 // A connectivityFault is the format string of a diagnosis. text fills in the members' names [1],
@@ -61,6 +64,9 @@ const (
 
 // update records the current state. It returns the fault, once that has lasted for reportFaultAfter.
 func (r *reachability) update(now time.Duration, s contactState) connectivityFault {
+	if r.deafTimer.Observe(now, s.deaf)+reportFaultAfter < s.falseDeafness {
+		s.deaf = false // at a high patience, reportFaultAfter alone is too short
+	}
 	if r.mismatchTimer.Observe(now, s.deaf != r.outOfRings) >= outAfter {
 		r.outOfRings = s.deaf
 	}
@@ -99,6 +105,7 @@ func (lp *loop) contactState() contactState {
 		reachesOthers: lp.machine.ReachesMembers(),
 		starting:      lp.Phase() == Starting,
 		noGossip:      lp.view.NoGossip,
+		falseDeafness: lp.machine.LongestFalseDeafness(),
 	}
 }
 

@@ -32,3 +32,18 @@ func TestClosedPortsAreNamed(t *testing.T) {
 		}
 	}
 }
+
+// At a high patience, the death of the only peer can look like a closed port for several seconds.
+func TestDeafnessIsReportedOnceNoCrashExplainsIt(t *testing.T) {
+	state := contactState{hasOthers: true, reachesOthers: true, deaf: true, falseDeafness: 12 * time.Second}
+	r := reachability{packetArrived: true}
+	for lasted := time.Duration(0); lasted <= state.falseDeafness; lasted += time.Second {
+		want := faultNone
+		if lasted == state.falseDeafness {
+			want = faultInbound
+		}
+		if got := r.update(time.Minute+lasted, state); got != want || r.mustStayOut(state) {
+			t.Errorf("after %v: fault %q, out of the rings %v; want %q, and the node in the rings", lasted, got, r.mustStayOut(state), want)
+		}
+	}
+}

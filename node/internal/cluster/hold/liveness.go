@@ -67,12 +67,19 @@ func (m *Machine) PacketAccepted(name string, now time.Duration) {
 // distinguishes a process that died from one that is unreachable.
 func (m *Machine) ConnectionsClosed(name string, start uint64) {
 	if member := m.peers.byName[name]; member != nil && member.StartID == start {
+		member.arrivedBeforeClose = max(member.arrivedBeforeClose, member.packetArrivedAt)
 		member.packetArrivedAt = 0
 	}
 }
 
 // Deaf reports whether others accept this node's packets while none of theirs arrives.
 func (m *Machine) Deaf() bool { return m.deaf }
+
+// LongestFalseDeafness bounds how long a node can be deaf only because the other members have died.
+// While heartbeats are slow, their last accepted packet may count for longer than their last heartbeat.
+func (m *Machine) LongestFalseDeafness() time.Duration {
+	return (acceptingFor + slowFactor - 1) * m.timers.CheckTimeout
+}
 
 // hears reports whether packets from this run of a member arrive.
 func (m *Machine) hears(name string, start uint64) bool {
@@ -95,9 +102,10 @@ func (m *Machine) isDeaf() bool {
 		if !m.peers.canHold(name) {
 			continue
 		}
-		// During a pause this node could not hear anybody. And a member with slow heartbeats speeds
-		// up once it learns that this node is busy.
-		heardAt := max(member.packetArrivedAt, m.lastPauseAt)
+		// A member that has just crashed still counts as accepting, so its silence must last as long
+		// as any other. During a pause this node could not hear anybody. And a member with slow
+		// heartbeats speeds up once it learns that this node is busy.
+		heardAt := max(member.packetArrivedAt, member.arrivedBeforeClose, m.lastPauseAt)
 		timeout := deafAfter * m.timers.CheckTimeout
 		mayBeSlow := m.pacer.pace == PaceSlow || m.now-max(heardAt, m.pacer.slowEndedAt) < timeout
 		if m.now-heardAt < timeout+m.slack(member) && mayBeSlow {

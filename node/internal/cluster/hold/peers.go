@@ -11,6 +11,7 @@ type peer struct {
 	pausedFor time.Duration
 
 	packetArrivedAt    time.Duration // when its last packet arrived here: see liveness.go
+	arrivedBeforeClose time.Duration // packetArrivedAt when it last closed its connections, which resets that
 	needsAnnouncements bool          // its last packet ended a silence: see PacketArrived
 	silentSince        time.Duration // when the last message before that silence came
 	packetAcceptedAt   time.Duration // when it last accepted a packet from this node
