@@ -2,6 +2,7 @@ package members
 
 import (
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -55,6 +56,9 @@ func (m *Members) joinMissing() {
 		lookups.Go(func() {
 			addrs := m.lookUp(m.ctx, s, missing)
 			m.checkGuessedAddr(s, addrs)
+			if !slices.ContainsFunc(addrs, missing) {
+				m.endSilence(s)
+			}
 			for _, a := range addrs {
 				if missing(a) {
 					m.join(a)

@@ -32,7 +32,7 @@ type seed struct {
 	addrs         []netip.AddrPort        // nil: not known yet; empty: DNS has none
 	outcomes      map[netip.AddrPort]Seed // of the last join attempt, for each address that the seed has ever had
 	lookupFailure Seed                    // of the last DNS lookup; zero if that returned addresses
-	silentSince   time.Time               // when joins began to fail; zero: the last one succeeded
+	silentSince   time.Time               // when joins began to fail; zero: the last one succeeded, or none is needed
 }
 
 func (m *Members) newSeed(text string) (*seed, error) {
@@ -201,6 +201,13 @@ func (m *Members) recordJoin(a netip.AddrPort, o Seed) {
 		}
 	}
 	signal(m.tableChanged)
+}
+
+// endSilence forgets the failed joins through a seed whose nodes have joined by themselves.
+func (m *Members) endSilence(s *seed) {
+	m.seedsMu.Lock()
+	defer m.seedsMu.Unlock()
+	s.silentSince = time.Time{}
 }
 
 // splitSeed splits HOST:PORT. Without a port it returns the given one, which is this node's own.

@@ -168,3 +168,27 @@ func TestSplitSeed(t *testing.T) {
 		}
 	}
 }
+
+// A seed that starts late and joins this node is never tried again. Its early failures must not
+// shorten the time until the warning after a later crash.
+func TestASeedThatHasJoinedStartsANewSilence(t *testing.T) {
+	simulate(t, func(w *simulation) {
+		first := w.start("n0", 0, nil, 1, 2)
+		w.start("n2", 2, nil, 0)
+		time.Sleep(3*time.Second + 300*time.Millisecond) // between two attempts
+		seed := w.start("n1", 1, nil, 0)
+		await(w, first, time.Minute, func(v *View) bool { return live(v) == 3 })
+		time.Sleep(time.Minute)
+		seed.Close()
+		await(w, first, time.Minute, func(v *View) bool { return live(v) == 2 })
+		hasWarned := func() bool { return strings.Contains(w.log.String(), "cannot join through seed") }
+		time.Sleep(seedWarnAfter - time.Second)
+		if hasWarned() {
+			t.Errorf("the warning comes before the seed has been missing for %v:\n%s", seedWarnAfter, w.log.String())
+		}
+		time.Sleep(seedWarnAfter)
+		if !hasWarned() {
+			t.Error("no warning about the missing seed")
+		}
+	})
+}
