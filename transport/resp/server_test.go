@@ -50,11 +50,13 @@ func dial(t *testing.T, addr string) (net.Conn, *bufio.Reader) {
 	return c, bufio.NewReader(c)
 }
 
-// expect sends bytes and checks the reply.
+// expect sends bytes, if there are any, and checks the reply.
 func expect(t *testing.T, c net.Conn, r io.Reader, in, want string) {
 	t.Helper()
-	if _, err := io.WriteString(c, in); err != nil {
-		t.Fatal(err)
+	if in != "" { // even an empty write fails once the server has closed the connection
+		if _, err := io.WriteString(c, in); err != nil {
+			t.Fatal(err)
+		}
 	}
 	got := make([]byte, len(want))
 	if n, err := io.ReadFull(r, got); err != nil || string(got) != want {
@@ -133,6 +135,7 @@ func TestRefusedAtConnectionLimit(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		waits, finish := make(chan struct{}), make(chan struct{})
 		_, addr := served(t, Config{Connections: budget.NewShare("resp", "connections", 1, nil), Checker: slow{waits, finish}})
+		defer close(finish)
 		for range 2 {
 			c, replies := dial(t, addr)
 			expect(t, c, replies, array("CL.THROTTLE", "k", "1", "1", "1"), "")
@@ -141,7 +144,6 @@ func TestRefusedAtConnectionLimit(t *testing.T) {
 		c, refused := dial(t, addr)
 		expect(t, c, refused, "", "-ERR max number of clients reached\r\n")
 		expectEnd(t, refused)
-		close(finish)
 	})
 }
 
