@@ -35,7 +35,8 @@ const (
 	disputeWarnAfter = 2 * time.Second
 )
 
-// greetLoop greets new members, tells them of dead ones, and warns if none of their gossip arrives at this node.
+// greetLoop greets new members, and tells them of dead ones and of their own later runs. It warns if
+// none of their gossip arrives at this node.
 func (m *Members) greetLoop() {
 	tick := time.NewTicker(greetPause)
 	defer tick.Stop()
@@ -50,6 +51,7 @@ func (m *Members) greetLoop() {
 		case <-m.memberJoined:
 		case <-tick.C:
 			m.sendDeadList()
+			m.sendLaterStarts()
 			if !m.View().NoGossip {
 				silentSince = time.Now()
 			} else if time.Since(silentSince) >= greetWarnAfter {

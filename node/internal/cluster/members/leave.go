@@ -174,8 +174,7 @@ func (t *table) setEnded(run endedRun) bool {
 	return true
 }
 
-// endedRuns returns all runs that have left or were removed, and those that have a later start ID
-// than the live run of their node (startid.go).
+// endedRuns returns all runs that have left or were removed.
 func (t *table) endedRuns() []endedRun {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -183,8 +182,6 @@ func (t *table) endedRuns() []endedRun {
 	for name, p := range t.peers {
 		if p.state == Left || p.state == Forgotten {
 			list = append(list, endedRun{name, p.meta.startID, p.state == Forgotten})
-		} else if !p.gone && p.latestStart > p.meta.startID {
-			list = append(list, endedRun{name: name, startID: p.latestStart})
 		}
 	}
 	return list

@@ -25,3 +25,28 @@ func (m *Members) checkOwnRun(startID uint64) {
 	default:
 	}
 }
+
+// sendLaterStarts tells each live member of a run that has its name and a later start ID.
+//
+// Only that member gets the message. Gossip may report a crashed run after the one that replaced it.
+// The later run is then the live one, and the others must not hear that it has ended.
+func (m *Members) sendLaterStarts() {
+	for name, later := range m.table.laterStarts() {
+		message := encodeEndedRuns([]endedRun{{name: name, startID: later.startID}})
+		m.wg.Go(func() { _ = m.ml.SendReliable(asNode(name, later.addr), message) }) // greetLoop repeats it
+	}
+}
+
+// laterStarts returns the live members of which a later run is known, by name. Each has its current
+// address, and the start ID of that run.
+func (t *table) laterStarts() map[string]run {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := map[string]run{}
+	for name, p := range t.peers {
+		if p.state.live() && p.latestStart > p.meta.startID {
+			all[name] = run{p.addr, p.latestStart}
+		}
+	}
+	return all
+}

@@ -55,8 +55,8 @@ type peer struct {
 	gone      bool   // memberlist reported that it is gone; one that sent a leave message may not be yet
 	departure uint64 // table.departures when it went or was removed; the lowest is evicted first
 	wentAt    time.Time
-	// latestStart is the highest start ID of its earlier runs. It exceeds the current one if a
-	// member with its name was started twice.
+	// latestStart is the highest start ID of the runs that gossip reported before this one. It exceeds
+	// the current one if the member's clock has moved backward, or gossip is out of order (startid.go).
 	latestStart uint64
 
 	// addrDisputed: another member or this node has the same address, and the member has not
