@@ -30,7 +30,7 @@ func newStartID(name string, now time.Time) uint64 {
 	return id
 }
 
-// recordLaterStart makes the next start succeed if err says that the peers know a later run of this
+// recordLaterStart makes the next start succeed if err says that the peers ignore this run of the
 // node.
 func recordLaterStart(name string, err error) error {
 	if later := (*members.LaterStartError)(nil); errors.As(err, &later) {

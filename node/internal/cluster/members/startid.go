@@ -1,27 +1,50 @@
 package members
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Members ignore messages from an earlier run of a node. Start IDs, which identify runs, are
 // timestamps. If a node's clock was ahead and is corrected, its next run has a lower start ID than
 // its last one, and would be ignored until the clock has caught up. So the members tell a node
 // which of its runs they know, and the node restarts if one of them is later than its own.
 
-// A LaterStartError reports that the members know a run of this node with a later start ID. The
-// node must restart with a higher one.
-type LaterStartError struct{ StartID uint64 }
+// A LaterStartError reports that the members ignore this run of the node. It must restart with a
+// start ID above StartID.
+type LaterStartError struct {
+	StartID uint64
+	// hasLeft: StartID is that of this run, which the members list as having left. Otherwise it is that
+	// of a later run.
+	hasLeft bool
+}
 
 func (e *LaterStartError) Error() string {
+	if e.hasLeft {
+		return fmt.Sprintf("the cluster lists this start of the node (start ID %d) as having left", e.StartID)
+	}
 	return fmt.Sprintf("the cluster knows a later start of this node (start ID %d): the clock has moved backward since then", e.StartID)
 }
 
 // checkOwnRun handles a run of this node that another member knows. It never blocks.
 func (m *Members) checkOwnRun(startID uint64) {
-	if startID <= m.cfg.StartID {
-		return
+	if startID > m.cfg.StartID {
+		m.askForRestart(&LaterStartError{StartID: startID})
 	}
+}
+
+// checkOwnLeave handles the ended runs of a full state exchange. Release 0.5.0 may list a live run
+// there. A leave is final, so only a new run can be a member again.
+func (m *Members) checkOwnLeave(ended []endedRun) {
+	if !m.leaving.Load() && slices.Contains(ended, endedRun{name: m.cfg.Name, startID: m.cfg.StartID}) {
+		m.askForRestart(&LaterStartError{StartID: m.cfg.StartID, hasLeft: true})
+	}
+}
+
+// askForRestart never blocks.
+func (m *Members) askForRestart(err *LaterStartError) {
 	select {
-	case m.fatal <- &LaterStartError{startID}:
+	case m.fatal <- err:
 	default:
 	}
 }
