@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -351,6 +352,7 @@ func TestCallsHaveBudgets(t *testing.T) {
 		if out, err := say(t.Context(), client, strings.Repeat("a", 100<<10)); err != nil || len(out) != 100<<10 {
 			t.Errorf("a long call = %d bytes, %v; want an echo of 100 KiB", len(out), err)
 		}
+		synctest.Wait() // the server returns a call's budget after it has responded
 		if m, r := s.Config.Messages.Stats().Used, s.Config.Requests.Stats().Used; m != 0 || r != 0 {
 			t.Errorf("%d bytes and %d calls are taken when all is done", m, r)
 		}
