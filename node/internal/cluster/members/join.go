@@ -42,7 +42,10 @@ func (m *Members) joinLoop() {
 // whose name belongs to another member, or to the node's own last run at another address.
 func (m *Members) joinMissing() {
 	liveToo := !m.Admitted()
-	missing := func(a netip.AddrPort) bool { return m.isOther(a) && (liveToo || m.table.memberAt(a) == "") }
+	missing := func(a netip.AddrPort) bool {
+		// Gossip can report a member that still lists this node's last run. Only a join shows when that ends.
+		return m.isOther(a) && (liveToo || m.table.memberAt(a) == "" || m.isNameTakenAt(a))
+	}
 	if m.isOther(m.addr) {
 		m.wg.Go(m.probeOwnAddr)
 	}

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -169,6 +170,38 @@ func TestCrashedNodesComeBackElsewhere(t *testing.T) {
 		if limit > one+time.Duration(nodes)*time.Second { // gossip probes one member after the other, two a second
 			t.Errorf("%d nodes: after one crash it takes %v, after %d %v", nodes, one, nodes-1, limit)
 		}
+	}
+}
+
+// Nodes that come back at new addresses admit each other at once. Their views must show that the
+// cluster has not, until it has. That holds too if one name in DNS has all addresses.
+func TestViewShowsThatTheClusterListsTheLastRun(t *testing.T) {
+	oneName := func(c *Config) {
+		c.Seeds = []string{"stint:7072"}
+		c.resolve = func(context.Context, string) (all []netip.Addr, _ error) {
+			for _, host := range []int{0, 1, 2, 13, 14} {
+				all = append(all, at(host).Addr())
+			}
+			return all, nil
+		}
+	}
+	for _, change := range []func(*Config){nil, oneName} {
+		simulate(t, func(w *simulation) {
+			all := w.cluster(5)
+			time.Sleep(5 * time.Second)
+			all[3].Close()
+			all[4].Close()
+			back := []*Members{w.start("n3", 13, change, 0, 1, 2, 13, 14), w.start("n4", 14, change, 0, 1, 2, 13, 14)}
+			time.Sleep(2 * time.Second)
+			for _, m := range back {
+				if v := m.View(); live(v) != 2 || !strings.Contains(v.NameTaken, "already has a member "+v.Self) {
+					t.Errorf("%s sees %d members, and NameTaken is %q; want 2, and its last run", v.Self, live(v), v.NameTaken)
+				}
+			}
+			for _, m := range back {
+				await(w, m, 30*time.Second, func(v *View) bool { return live(v) == 5 && v.NameTaken == "" })
+			}
+		})
 	}
 }
 

@@ -123,6 +123,7 @@ func (m *Members) describeSeeds(v *View) {
 		}
 	}
 	v.SilentSeeds, v.LiveSeeds = m.countSeeds()
+	v.NameTaken = m.describeNameTaken()
 	if !known {
 		return
 	}
@@ -150,6 +151,26 @@ func (m *Members) countSeeds() (silent, live int) {
 		}
 	}
 	return silent, live
+}
+
+// describeNameTaken returns View.NameTaken. It looks at each address, because a seed's state is that
+// of its best one. The caller holds seedsMu.
+func (m *Members) describeNameTaken() string {
+	for _, s := range m.seeds {
+		for _, a := range s.addrs {
+			if o := s.outcomes[a]; o.State == SeedNameTaken {
+				return o.Why
+			}
+		}
+	}
+	return ""
+}
+
+// isNameTakenAt reports whether the last join with this address of a seed failed for this node's name.
+func (m *Members) isNameTakenAt(a netip.AddrPort) bool {
+	m.seedsMu.Lock()
+	defer m.seedsMu.Unlock()
+	return slices.ContainsFunc(m.seeds, func(s *seed) bool { return s.outcomes[a].State == SeedNameTaken })
 }
 
 // seedState returns the state of a seed for the view. The caller holds seedsMu.

@@ -80,6 +80,9 @@ type View struct {
 	SilentSeeds int
 	// LiveSeeds is how many have a live member other than this node.
 	LiveSeeds int
+	// NameTaken says for an operator which seed lists a live member with this node's name, at another
+	// address. That is usually this node's last run. "": no seed does.
+	NameTaken string
 	// IsSeed says that a seed has an address of this node.
 	IsSeed bool
 	// Alone: this node has no other node to join. It has no seeds, or each seed is an address of
@@ -99,7 +102,7 @@ type View struct {
 func (v *View) equal(o *View) bool {
 	return slices.Equal(v.Members, o.Members) && slices.Equal(v.Refused, o.Refused) && slices.Equal(v.Seeds, o.Seeds) &&
 		v.OtherSeeds == o.OtherSeeds && v.FormerSeeds == o.FormerSeeds && v.SilentSeeds == o.SilentSeeds && v.LiveSeeds == o.LiveSeeds &&
-		v.IsSeed == o.IsSeed &&
+		v.NameTaken == o.NameTaken && v.IsSeed == o.IsSeed &&
 		v.Alone == o.Alone && v.NoGossip == o.NoGossip && v.HashKey == o.HashKey
 }
 

@@ -11,11 +11,11 @@ import (
 // maxReasons is how many reasons JoinFailure lists. The most useful ones come first.
 const maxReasons = 3
 
-// JoinFailure describes why this node knows no other member. It returns "" if it knows one.
+// JoinFailure describes why this node has not joined the cluster. It returns "" if it has.
 func JoinFailure(v *members.View) string {
 	for _, m := range v.Members {
 		if m.Name != v.Self && m.Live() {
-			return ""
+			return v.NameTaken
 		}
 	}
 	var seeds []members.Seed

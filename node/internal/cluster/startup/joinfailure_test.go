@@ -12,6 +12,7 @@ func TestJoinFailure(t *testing.T) {
 		want string
 	}{
 		{viewOf("a1"), ""},
+		{withNameTaken(viewOf("a1")), "name-taken"},
 		{viewWithSeeds(members.SeedDown), "refused"},
 		{viewWithSeeds(members.SeedSelf, members.SeedDown, members.SeedSecret), "secret-differs; refused"},
 		{viewWithSeeds(members.SeedDown, members.SeedDown, members.SeedDown), "refused"},

@@ -26,6 +26,12 @@ func viewWithSeeds(states ...members.SeedState) *members.View {
 	return v
 }
 
+// withNameTaken marks the view of a node that a cluster does not admit yet.
+func withNameTaken(v *members.View) *members.View {
+	v.NameTaken = "name-taken"
+	return v
+}
+
 func TestWhenAStartingNodeBegins(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
 	const down, silent, noDNS, noName = members.SeedDown, members.SeedSilent, members.SeedNoDNS, members.SeedNoName
@@ -65,6 +71,9 @@ func TestWhenAStartingNodeBegins(t *testing.T) {
 			{0, viewOf("a2"), Wait}, {4 * s, viewOf("a2"), Wait}}},
 		{"all were stopped and never agree: the lowest name goes first, which is this one", false, 0, []step{
 			{0, viewOf("c2"), Wait}, {3 * s, viewOf("c2"), Cold}}},
+		{"two are back at new addresses, and have met only each other", false, 0, []step{
+			{0, withNameTaken(viewOf("c1")), Wait}, {20 * s, withNameTaken(viewOf("c1")), Wait},
+			{21 * s, withNameTaken(viewOf("c1+")), Wait}, {22 * s, viewOf("a1+", "c1"), Joined}}},
 		{"a member that came and went does not count", false, 0, []step{
 			{0, viewOf("c2"), Wait}, {2 * s, viewOf(), Wait}, {4 * s, viewOf("c2"), Wait}}},
 
