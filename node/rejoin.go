@@ -2,12 +2,15 @@ package node
 
 import (
 	"cmp"
+	"maps"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/sys/condtimer"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 )
@@ -49,6 +52,10 @@ type minority struct {
 	caughtUpAt time.Duration // when a partition last caught up
 	round      *catchUpRound // nil: none is in flight
 	abstains   bool
+	// steady is how long the node has missed the same members, with no majority in reach. missing has
+	// those members.
+	steady  condtimer.Timer
+	missing []string
 }
 
 // claimLead is hold.Config.ClaimLead. A restart takes two handoffs. A larger lead would use up the bits
@@ -127,6 +134,7 @@ func (lp *loop) updateRejoin() {
 	} else {
 		lp.stayApart()
 	}
+	lp.reuniteMinority()
 	lp.setAbstains(!hearsMajority && usesDeny && !lp.rejoin.hasDecided.Load())
 }
 
@@ -157,6 +165,22 @@ func (lp *loop) stayApart() {
 		if isStarting := known && member.Live() && !member.Serving; m.apart[name] == 0 && !isStarting { // that has no entries
 			m.apart[name] = cmp.Or(member.StartID, unknownRun)
 		}
+	}
+}
+
+// reuniteMinority stops counting members as apart that are back, but have no majority either. Otherwise
+// they would get none of their partitions for as long as the others are missing.
+func (lp *loop) reuniteMinority() {
+	m, all := &lp.minority, lp.roster.members
+	if m.apart == nil {
+		return
+	}
+	// This also counts the members that only others hear, because those others may be in a majority.
+	reachesMajority := lp.roster.Count(all, func(name string) bool { return all[name].Heard }).IsMajority()
+	isSteady := !reachesMajority && slices.Equal(m.missing, lp.side.Missing)
+	m.missing = lp.side.Missing
+	if m.steady.Observe(lp.lastTick, isSteady) >= mergeTime*lp.cfg.Timers.AnnounceEvery {
+		maps.DeleteFunc(m.apart, func(name string, _ uint64) bool { return !slices.Contains(m.missing, name) })
 	}
 }
 

@@ -67,3 +67,20 @@ func TestSplitDenyHoldsUntilAfterTheHealing(t *testing.T) {
 		})
 	}
 }
+
+// Two nodes miss each other briefly, and then lose the majority for good. They are on the same side,
+// so each must get its home partitions.
+func TestAMinorityHandsOffAfterAShortSilence(t *testing.T) {
+	inSimOf(t, 4, func(s *sim) {
+		s.awaitRosters()
+		s.crash(s.get("c"), true)
+		s.settle(maxSettleTime)
+		s.cutOneWay("b", "d")
+		s.cutOneWay("d", "b")
+		time.Sleep(1500 * time.Millisecond)
+		s.heal()
+		time.Sleep(time.Second)
+		s.crash(s.get("a"), true)
+		s.settle(maxSettleTime)
+	})
+}
