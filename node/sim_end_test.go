@@ -115,6 +115,25 @@ func (s *sim) settle(within time.Duration) {
 	}
 }
 
+// awaitRosters waits until a new cluster has founded its roster, which can take longer than it takes to settle.
+func (s *sim) awaitRosters() {
+	deadline := s.now() + maxSettleTime
+	for _, x := range s.live() {
+		for {
+			seats := 0
+			x.callInLoop(forever, func(lp *loop) { seats = len(lp.roster.holders) })
+			if seats == len(s.live()) {
+				break
+			}
+			if s.now() > deadline {
+				s.errorf("%s has a roster of %d members, want %d", x.name, seats, len(s.live()))
+				return
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
+}
+
 // partitionOf returns a partition that is the reason why the cluster has not settled, or -1.
 func (s *sim) partitionOf(why string) int {
 	var p int

@@ -219,25 +219,6 @@ func inWeek(t *testing.T, seed uint64, machines int, withDisks bool, events func
 	})
 }
 
-// awaitRosters waits until a new cluster has founded its roster, which can take longer than it takes to settle.
-func (s *sim) awaitRosters() {
-	deadline := s.now() + maxSettleTime
-	for _, x := range s.live() {
-		for {
-			seats := 0
-			x.callInLoop(forever, func(lp *loop) { seats = len(lp.roster.holders) })
-			if seats == len(s.live()) {
-				break
-			}
-			if s.now() > deadline {
-				s.errorf("%s has a roster of %d members, want %d", x.name, seats, len(s.live()))
-				return
-			}
-			time.Sleep(100 * time.Millisecond)
-		}
-	}
-}
-
 // TestOrdinaryWeeks runs random events, with a tenth of the seeds. To run a hundred weeks:
 //
 //	go test ./node -run TestOrdinaryWeeks -sim.seeds 1000 -timeout 0
