@@ -20,12 +20,13 @@ import (
 type admissions struct {
 	s       *sim
 	onSplit transport.OnSplit
+	timeout time.Duration // of each check
 	keys    []string
 	byKey   map[string]*atomic.Int64
 }
 
 func newAdmissions(s *sim, onSplit transport.OnSplit, keys int) *admissions {
-	a := &admissions{s: s, onSplit: onSplit, byKey: map[string]*atomic.Int64{}}
+	a := &admissions{s: s, onSplit: onSplit, timeout: transport.DefaultTimeout, byKey: map[string]*atomic.Int64{}}
 	for i := range keys {
 		key := fmt.Sprint("user", i)
 		a.keys, a.byKey[key] = append(a.keys, key), new(atomic.Int64)
@@ -38,9 +39,9 @@ func (a *admissions) ask(x *simNode, checks int) {
 	l := limit(a.s.t, "10/1h")
 	eachAtOnce(a.keys, time.Millisecond, func(key string) {
 		for range checks {
-			c := check(key, 1, l)
-			c.OnSplit = a.onSplit
-			if a.s.request(x, c)[0].Allowed {
+			r := transport.Request{Checks: []transport.Check{check(key, 1, l)}, Deadline: time.Now().Add(a.timeout)}
+			r.Checks[0].OnSplit, r.Checks[0].Unavailable = a.onSplit, transport.Deny
+			if x.Check(&r); r.Decisions[0].Allowed {
 				a.byKey[key].Add(1)
 			}
 		}
@@ -147,6 +148,9 @@ func TestCountersMergeThroughAThirdNode(t *testing.T) {
 			t.Run(fmt.Sprint(onSplit, " ", c.name), func(t *testing.T) {
 				inSimOf(t, c.nodes, func(s *sim) {
 					nodes, admitted := s.live(), newAdmissions(s, onSplit, 150)
+					// A check at the smaller side can wait over a second for the merge. If it timed out, it
+					// could be counted without being admitted.
+					admitted.timeout = 2 * time.Second
 					minority, majority := nodes[:c.nodes/2], nodes[c.nodes/2:]
 					s.separate(minority, majority)
 					time.Sleep(time.Second)
