@@ -39,9 +39,11 @@ func (m *Members) joinLoop() {
 // joinMissing starts a join attempt for each missing seed and member. It returns when all seeds are
 // resolved. Until another member has admitted this node, it also joins the live ones. Otherwise the
 // node could wait a minute to learn that it is ignored: memberlist silently ignores a new node
-// whose name belongs to another member, or to the node's own last run at another address.
+// whose name belongs to another member, or to the node's own last run at another address. A node that
+// may have been replaced joins them too, to learn which run they list.
 func (m *Members) joinMissing() {
-	liveToo := !m.Admitted()
+	r, hasRival := m.table.currentRival(time.Now())
+	liveToo := !m.Admitted() || (hasRival && m.mayBeReplacedBy(r))
 	missing := func(a netip.AddrPort) bool {
 		// Gossip can report a member that still lists this node's last run. Only a join shows when that ends.
 		return m.isOther(a) && (liveToo || m.table.memberAt(a) == "" || m.isNameTakenAt(a))

@@ -4,15 +4,21 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 )
 
 // A rival is another node with this node's name, at another address. Exactly one of the two should
 // stop:
 //
-//   - An established node never stops. A node is established if another member has admitted it, or
-//     if it is serving. A node that serves only because it reached no member (Local.BeganAlone) is
-//     not established, because there may be two of those.
+//   - An established node stays. A node is established if another member has admitted it, or if it
+//     is serving. A node that serves only because it reached no member (Local.BeganAlone) is not
+//     established, because there may be two of those.
+//   - Both are established if the members declared one dead and then admitted the other, as when a
+//     lost machine returns after its replacement. The members accept requests only from the later
+//     run, so the replaced one stops.
 //   - If neither is established, the one with the higher start ID stops at once. So exactly one
 //     stops if they join each other.
 //   - Often only one of them learns of the other. For example, both join n0, which admits one and
@@ -24,6 +30,7 @@ type rival struct {
 	addr        netip.AddrPort
 	startID     uint64
 	established bool // according to its metadata
+	inCluster   bool // a list of members has had it together with a member that this node knows
 	// firstSeen and lastSeen are when a member reported the rival, or when it responded to a ping.
 	firstSeen, lastSeen time.Time
 }
@@ -47,6 +54,7 @@ func (t *table) setRival(r rival, now time.Time) rival {
 	r.firstSeen, r.lastSeen = now, now
 	if old := t.rival; old != nil && old.addr == r.addr && now.Sub(old.lastSeen) < rivalExpiry {
 		r.firstSeen = old.firstSeen
+		r.inCluster = r.inCluster || (old.inCluster && old.startID == r.startID)
 	}
 	t.rival = &r
 	return r
@@ -75,6 +83,11 @@ func (m *Members) resolveNameConflict() bool {
 		r = m.table.setRival(r, time.Now())
 	}
 	knownFor := r.lastSeen.Sub(r.firstSeen)
+	if responds && r.inCluster && m.mayBeReplacedBy(r) {
+		m.giveUpName(fmt.Errorf("the cluster has replaced this node by another %q at %s while this one was unreachable: "+
+			"leave it stopped, or give it a different --name", m.cfg.Name, r.addr))
+		return true
+	}
 	if m.established() {
 		if responds {
 			m.logOnce(slog.LevelError, r.addr.String(), "duplicate node name", "name", m.cfg.Name, "addr", r.addr,
@@ -86,17 +99,38 @@ func (m *Members) resolveNameConflict() bool {
 	if !mustStop && knownFor < silentRivalGiveUpAfter {
 		return false
 	}
+	m.giveUpName(fmt.Errorf("the name %q is in use by the member at %s: give this node a different --name", m.cfg.Name, r.addr))
+	return true
+}
+
+// mayBeReplacedBy reports whether the rival is a later run that serves. It has replaced this one if it
+// does so in this node's cluster.
+func (m *Members) mayBeReplacedBy(r rival) bool { return r.established && r.startID > m.cfg.StartID }
+
+// giveUpName sends the error to Fatal, and ends this node's gossip.
+func (m *Members) giveUpName(err error) {
 	select {
-	case m.fatal <- fmt.Errorf("the name %q is in use by the member at %s: give this node a different --name", m.cfg.Name, r.addr):
+	case m.fatal <- err:
 	default:
 	}
 	// The node may take a while to stop. It must stop responding to pings now, so that the rival
 	// can stay.
 	go m.Close()
-	return true
 }
 
-// established reports whether this node keeps its name if there is a rival.
+// knowsAny reports whether a list of members is from this node's own cluster: it has a member that
+// this node knows by name and address, or by name and run. Another cluster may use the same names.
+func (t *table) knowsAny(nodes []*memberlist.Node) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(nodes, func(n *memberlist.Node) bool {
+		p := t.peers[n.Name]
+		m, err := decodeMeta(n.Meta)
+		return p != nil && err == nil && (p.addr == hostPort(n.Addr, n.Port) || p.meta.startID == m.startID)
+	})
+}
+
+// established reports whether this node keeps its name against a rival that has not replaced it.
 func (m *Members) established() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

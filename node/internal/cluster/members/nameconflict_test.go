@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -119,6 +120,74 @@ func TestServingAloneGivesWay(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Error("both n1 keep serving, want the lone one to stop")
 		}
+	})
+}
+
+// wantRunning checks that none of the nodes has to stop.
+func wantRunning(t *testing.T, all ...*Members) {
+	t.Helper()
+	for _, m := range all {
+		if len(m.Fatal()) > 0 {
+			t.Errorf("%s at %s has to stop: %v", m.cfg.Name, m.addr, <-m.Fatal())
+		}
+	}
+}
+
+// A lost machine returns after another has taken its name. It may have been cut off alone, or with
+// another member. That one may bring back the others by gossip, and the replaced node then learns of
+// its rival from a periodic state exchange with a random member.
+func TestAReplacedNodeStops(t *testing.T) {
+	for within, lost := range map[time.Duration][]int{15 * time.Second: {4}, 10 * time.Minute: {3, 4}} {
+		t.Run(fmt.Sprint(lost), func(t *testing.T) {
+			simulate(t, func(w *simulation) {
+				all := w.cluster(5)
+				for _, m := range all {
+					m.SetLocal(Local{Serving: true})
+				}
+				time.Sleep(5 * time.Second)
+				isLost := func(a netip.AddrPort) bool { return slices.ContainsFunc(lost, func(i int) bool { return at(i) == a }) }
+				w.net.Link(func(from, to netip.AddrPort) bool { return isLost(from) == isLost(to) })
+				replacement := w.start("n4", 14, nil, 0)
+				await(w, replacement, time.Minute, func(v *View) bool { return live(v) == 6-len(lost) })
+				replacement.SetLocal(Local{Serving: true})
+				time.Sleep(time.Minute)
+				w.net.Link(nil)
+				select {
+				case err := <-all[4].Fatal():
+					if want := `the cluster has replaced this node by another "n4" at 10.0.0.14:7072`; !strings.HasPrefix(err.Error(), want) {
+						t.Errorf("the error is %q, want it to begin with %q", err, want)
+					}
+				case <-time.After(within):
+					t.Fatal("both n4 keep serving, want the replaced one to stop")
+				}
+				all[4] = replacement
+				for _, m := range all {
+					await(w, m, time.Minute, func(v *View) bool {
+						n4, _ := v.Get("n4")
+						return live(v) == 5 && n4.Addr == at(14).String()
+					})
+				}
+				wantRunning(t, all...)
+			})
+		})
+	}
+}
+
+// A seed leads to a later cluster with the same names by mistake. That replaces no member.
+func TestAnotherClusterWithTheSameNamesStopsNoNode(t *testing.T) {
+	simulate(t, func(w *simulation) {
+		w.net.Link(func(from, to netip.AddrPort) bool { return (from.Compare(at(10)) < 0) == (to.Compare(at(10)) < 0) })
+		all := append(w.cluster(2), w.start("n0", 10, nil, 11, 0, 1), w.start("n1", 11, nil, 10, 0, 1))
+		for _, m := range all {
+			m.SetLocal(Local{Serving: true})
+		}
+		time.Sleep(10 * time.Second)
+		w.net.Link(nil)
+		time.Sleep(2 * time.Minute)
+		if _, met := all[0].table.currentRival(time.Now()); !met {
+			t.Error("n0 knows of no rival, want the n0 of the other cluster")
+		}
+		wantRunning(t, all...)
 	})
 }
 
