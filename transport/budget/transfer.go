@@ -44,6 +44,7 @@ type Transfer struct {
 	mu       sync.Mutex    // protects the following fields; it is locked after transfers.mu
 	idleConn time.Time     // when it began to wait for its client; zero if it is not waiting
 	lead     time.Duration // ahead of minRate when it began to wait; negative: behind
+	taking   int           // calls of take in progress
 	evicted  bool
 }
 
@@ -92,15 +93,40 @@ func (t *Transfer) TakeSoon(n int64, most time.Duration) bool {
 }
 
 func (t *Transfer) take(n int64) bool {
+	if !t.beginTake() {
+		return false
+	}
+	defer t.endTake()
 	s := t.share
 	s.transfers.mu.Lock()
 	defer s.transfers.mu.Unlock()
-	if t.Evicted() || !s.takeOrEvict(n, claimant{caller: t.caller, transfer: t}) {
+	if !s.takeOrEvict(n, claimant{caller: t.caller}) {
 		return false
 	}
 	s.transfers.add(t, n)
 	return true
 }
+
+// beginTake protects the transfer from eviction until endTake, or returns false if that is too late.
+// In a flood, thousands of transfers wait for transfers.mu, where no interrupt reaches them. Evicted
+// ones would keep their memory there, while others already use its units.
+func (t *Transfer) beginTake() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.evicted {
+		t.taking++
+	}
+	return !t.evicted
+}
+
+func (t *Transfer) endTake() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.taking--
+}
+
+// waitsForClient reports whether an interrupt would end the transfer. The caller holds t.mu.
+func (t *Transfer) waitsForClient() bool { return !t.idleConn.IsZero() && t.taking == 0 }
 
 // Give releases n units, or as many as the transfer holds.
 func (t *Transfer) Give(n int64) {
@@ -162,14 +188,14 @@ func (t *Transfer) Evicted() bool {
 func (t *Transfer) leadAt(now time.Time) (lead time.Duration, waits bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.lead - now.Sub(t.idleConn), !t.idleConn.IsZero()
+	return t.lead - now.Sub(t.idleConn), t.waitsForClient()
 }
 
 // evict interrupts the transfer, unless it has stopped waiting meanwhile.
 func (t *Transfer) evict() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.evicted = !t.idleConn.IsZero() && t.interrupt()
+	t.evicted = t.waitsForClient() && t.interrupt()
 	return t.evicted
 }
 
@@ -194,9 +220,8 @@ func (s *Share) takeAs(c claimant, n int64, most time.Duration) bool {
 
 // A claimant is a request that needs units.
 type claimant struct {
-	caller   netip.Addr
-	transfer *Transfer // its own, or nil
-	first    bool      // it may evict any transfer
+	caller netip.Addr
+	first  bool // it may evict any transfer
 }
 
 // takeOrEvict acquires n units. The units of an evicted transfer change hands at once, so that its
@@ -229,7 +254,7 @@ func (s *Share) victims(n int64, c claimant) []*Transfer {
 	leads := map[*Transfer]time.Duration{}
 	for t := range s.transfers.all {
 		lead, waits := t.leadAt(now)
-		if !waits || t == c.transfer {
+		if !waits {
 			continue
 		}
 		unfair := withinPart && s.transfers.byCaller[t.caller] > part

@@ -2,6 +2,7 @@ package budget
 
 import (
 	"net/netip"
+	"runtime"
 	"testing"
 	"time"
 
@@ -72,4 +73,56 @@ func TestCallerKeepsOnlyItsPart(t *testing.T) {
 			t.Error("a caller lost its own part")
 		}
 	})
+}
+
+// The lock of the transfers is held while one is interrupted. Whoever waits for it has not freed its
+// memory, so it must still hold its units.
+func TestTransferKeepsItsUnitsWhileItWaitsForTheBudget(t *testing.T) {
+	s := NewShare("api", "messages", 100, nil)
+	var queued *Transfer
+	took := make(chan bool)
+	slowest := new(Transfer)
+	slowest.Begin(s, netip.MustParseAddr("192.0.2.1"), func() bool {
+		go func() { took <- queued.Take(10) }()
+		for end := time.Now().Add(10 * time.Second); time.Now().Before(end); runtime.Gosched() {
+			if _, waits := queued.leadAt(time.Now()); !waits {
+				break
+			}
+		}
+		return true
+	})
+	slowest.Take(50)
+	slowest.Await()
+	queued = waitingTransfer(t, s, "192.0.2.2", 50)
+	slowest.lead = -time.Hour // so that it is interrupted first
+
+	if s.TakeFirst(100, 0) || queued.Evicted() {
+		t.Error("a transfer was evicted while it waited for the budget")
+	}
+	if !<-took {
+		t.Fatalf("the transfer got no more units, with %+v", s.Stats())
+	}
+	if !s.TakeFirst(100, 0) || !queued.Evicted() {
+		t.Error("the transfer waits for its client again, but was not evicted")
+	}
+}
+
+func TestEvictedTransferDoesNotWaitForTheBudget(t *testing.T) {
+	s := NewShare("api", "messages", 100, nil)
+	evicted := waitingTransfer(t, s, "192.0.2.1", 100)
+	if !s.TakeFirst(1, 0) {
+		t.Fatal("the transfer was not evicted")
+	}
+	s.transfers.mu.Lock()
+	defer s.transfers.mu.Unlock()
+	took := make(chan bool, 1)
+	go func() { took <- evicted.Take(1) }()
+	select {
+	case ok := <-took:
+		if ok {
+			t.Error("an evicted transfer got more units")
+		}
+	case <-time.After(10 * time.Second):
+		t.Error("an evicted transfer waits for the budget, and keeps its memory meanwhile")
+	}
 }
