@@ -3,10 +3,13 @@
 package hostile
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -31,6 +34,35 @@ func newHealthProber(t *testing.T) *healthProber {
 // machine stalls for longer, a probe finds it closed.
 const sendsWithin = 250 * time.Millisecond
 
+// A sendTimer is the connection of one probe. It measures how long the probe takes to send its request.
+type sendTimer struct {
+	net.Conn
+	dialed time.Time
+	silent atomic.Int64 // from dialed until the request was sent or the connection closed; 0 until then
+}
+
+func (c *sendTimer) dial(ctx context.Context, network, addr string) (_ net.Conn, err error) {
+	c.dialed = time.Now()
+	if c.Conn, err = new(net.Dialer).DialContext(ctx, network, addr); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func (c *sendTimer) Write(b []byte) (int, error) {
+	defer c.stop()
+	return c.Conn.Write(b)
+}
+
+func (c *sendTimer) Close() error {
+	c.stop()
+	return c.Conn.Close()
+}
+
+func (c *sendTimer) stop() { c.silent.CompareAndSwap(0, int64(time.Since(c.dialed))) }
+
+func (c *sendTimer) wasLate() bool { return time.Duration(c.silent.Load()) > sendsWithin }
+
 // check fails the test if a page takes longer than a second.
 func (j *healthProber) check(what, page string) {
 	j.t.Helper()
@@ -39,10 +71,11 @@ func (j *healthProber) check(what, page string) {
 		took, _ := probe(j.control)
 		control <- took
 	}()
-	took, err := probe(page)
+	timer := new(sendTimer)
+	took, err := probeWith(timer.dial, page)
 	j.probes++
 	switch alone := <-control; {
-	case alone > time.Second, err != nil && alone > sendsWithin:
+	case alone > time.Second, err != nil && timer.wasLate():
 		j.stalls++
 	case err != nil || took > time.Second+alone:
 		report := j.t.Errorf
@@ -65,7 +98,11 @@ func (j *healthProber) String() string {
 
 // probe gets a page over a new connection, as a health check does.
 func probe(page string) (took time.Duration, err error) {
-	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	return probeWith(new(net.Dialer).DialContext, page)
+}
+
+func probeWith(dial func(context.Context, string, string) (net.Conn, error), page string) (took time.Duration, err error) {
+	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
 	began := time.Now()
 	resp, err := client.Get("http://" + page)
 	if err != nil {
