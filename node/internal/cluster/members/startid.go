@@ -23,7 +23,8 @@ func (e *LaterStartError) Error() string {
 	if e.hasLeft {
 		return fmt.Sprintf("the cluster lists this start of the node (start ID %d) as having left", e.StartID)
 	}
-	return fmt.Sprintf("the cluster knows a later start of this node (start ID %d): the clock has moved backward since then", e.StartID)
+	return fmt.Sprintf("the cluster knows a later start of this node (start ID %d): "+
+		"another node has had its name, or the clock has moved backward", e.StartID)
 }
 
 // checkOwnRun handles a run of this node that another member knows. It never blocks.
