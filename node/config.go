@@ -32,6 +32,16 @@ type Gossip interface {
 	Close() error
 }
 
+// A nameKeeper is a Gossip in which another node can take this node's name, as *members.Members is.
+type nameKeeper interface {
+	// CheckName finds out whether the member knows a later run under this node's name. It does not block.
+	CheckName(member string)
+	// Closed is closed once gossip has ended.
+	Closed() <-chan struct{}
+}
+
+var _ nameKeeper = (*members.Members)(nil)
+
 // A Config configures a Node. Name, StartID, Gossip and NewClient are required.
 type Config struct {
 	// Name is unique among the members, and has 1 to 64 bytes.

@@ -53,6 +53,7 @@ type peerLink struct {
 	// the response totals at the last poll of reportSlow; loop only
 	responses    ResponseCounts
 	incompatible atomic.Bool // this node and the member cannot decode each other's messages
+	superseded   atomic.Bool // the member refuses this run, because it knows a later one
 }
 
 // client returns nil if there is no link. The contact may be nil.

@@ -22,9 +22,14 @@ func (n *Node) Leave(ctx context.Context) error {
 	n.queue.runInLoop((*loop).beginLeaving)
 	handoff, cancel := n.handoffContext(ctx)
 	defer cancel()
+	var nameLost <-chan struct{}
+	if keeper, ok := n.cfg.Gossip.(nameKeeper); ok {
+		nameLost = keeper.Closed()
+	}
 	select {
 	case <-n.allReleased:
 	case <-n.stopped:
+	case <-nameLost: // no member accepts a handoff from this run
 	case <-handoff.Done():
 		n.log.Warn("leaving before handoff is complete", "holds", n.Stats().Held,
 			"hint", "the remaining partitions survive only in their replicas")

@@ -193,6 +193,11 @@ func (lp *loop) openLink(m peer.Member, addr string) (*peerLink, error) {
 		NextPacket: func(stream peer.ControlStream, dst []byte) []byte { return l.outbox.NextPacket(stream, dst) },
 		Undelivered: func(_ peer.ControlStream, err error) {
 			lp.controlFailed(m, err)
+			if errors.Is(err, peer.ErrSuperseded) && !l.superseded.Swap(true) {
+				if keeper, ok := lp.cfg.Gossip.(nameKeeper); ok {
+					keeper.CheckName(m.Name)
+				}
+			}
 			if errors.Is(err, peer.ErrHungUp) {
 				lp.queue.runInLoop(func(lp *loop) { lp.recordHungUp(m) })
 			}

@@ -114,7 +114,8 @@ func (lp *loop) contactState() contactState {
 func (lp *loop) checkReachability() {
 	now := lp.watchdog.Now()
 	lp.contacts.eachLink(func(c *contact, l *peerLink) {
-		if k := l.client.Stats().Delivered.Load(); k != l.packetsAccepted {
+		// A member that refuses this run decides without it, so its silence must win no claim either.
+		if k := l.client.Stats().Delivered.Load(); k != l.packetsAccepted || l.superseded.Load() {
 			l.packetsAccepted = k
 			lp.machine.PacketAccepted(c.name, now)
 		}

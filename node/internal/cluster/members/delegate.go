@@ -73,7 +73,7 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 		m, err := decodeMeta(n.Meta)
 		switch {
 		case n.Name == d.cfg.Name && live && addr != d.addr:
-			d.table.setRival(rival{addr: addr, startID: m.startID, established: m.established(), inCluster: d.table.knowsAny(nodes)}, time.Now())
+			d.rivalListed(rival{addr: addr, startID: m.startID, established: m.established(), inCluster: d.table.knowsAny(nodes)})
 			refused = refusal(SeedNameTaken,
 				"the cluster already has a member %s at %s; this node is admitted a few seconds after that member stops", n.Name, addr)
 		case n.Name == d.cfg.Name: // this run of the node, or an earlier one

@@ -30,7 +30,10 @@ func (m *Members) joinLoop() {
 		if _, rival := m.table.currentRival(time.Now()); m.established() && !rival {
 			pause = m.cfg.Timing.Rejoin
 		}
-		if !m.sleep(pause) {
+		select {
+		case <-time.After(pause):
+		case <-m.replaced:
+		case <-m.ctx.Done():
 			return
 		}
 	}

@@ -38,8 +38,9 @@ type Members struct {
 
 	recentLogs recentLogs // what logOnce has logged
 
-	checksum metaChecksum    // of what memberlist's callbacks reported
-	compared chan comparison // to repairLoop; buffers one
+	checksum  metaChecksum        // of what memberlist's callbacks reported
+	compared  chan comparison     // to repairLoop; buffers one
+	refusedBy chan netip.AddrPort // from CheckName to repairLoop; buffers one
 
 	view    atomic.Pointer[View]   // never nil after New
 	applied atomic.Pointer[string] // this node's metadata as memberlist has it now; never nil after New
@@ -55,6 +56,7 @@ type Members struct {
 	tableChanged chan struct{} // to viewLoop
 	memberJoined chan struct{} // to greetLoop
 	selfChanged  chan struct{} // to selfLoop
+	replaced     chan struct{} // to joinLoop
 	fatal        chan error    // buffers one error
 
 	mu   sync.Mutex // protects self
@@ -82,7 +84,9 @@ func New(cfg Config) (*Members, error) {
 		tableChanged: make(chan struct{}, 1),
 		memberJoined: make(chan struct{}, 1),
 		selfChanged:  make(chan struct{}, 1),
+		replaced:     make(chan struct{}, 1),
 		fatal:        make(chan error, 1),
+		refusedBy:    make(chan netip.AddrPort, 1),
 		compared:     make(chan comparison, 1),
 		joinSlots:    make(chan struct{}, maxJoins),
 		self: meta{
@@ -185,6 +189,9 @@ func (m *Members) Changed() <-chan struct{} { return m.viewChanged }
 // this node's name, the caller should report the error and stop the node. After a *LaterStartError
 // it should restart the node.
 func (m *Members) Fatal() <-chan error { return m.fatal }
+
+// Closed is closed once gossip has ended, which also happens when this node gives up its name.
+func (m *Members) Closed() <-chan struct{} { return m.ctx.Done() }
 
 // Addr returns the gossip address that this node advertises.
 func (m *Members) Addr() netip.AddrPort { return m.addr }

@@ -60,6 +60,29 @@ func (t *table) setRival(r rival, now time.Time) rival {
 	return r
 }
 
+// rivalListed records a rival from a member's list. A replaced node counts alone until it stops, so
+// joinLoop learns at once of the first list that shows a replacement.
+func (m *Members) rivalListed(r rival) {
+	now := time.Now()
+	was, _ := m.table.currentRival(now)
+	r = m.table.setRival(r, now)
+	if m.isReplacement(r) && !m.isReplacement(was) {
+		signal(m.replaced)
+	}
+}
+
+// CheckName asks a member which run it lists under this node's name, because it has refused this one.
+// If that is a later run, Fatal gets an error. CheckName never blocks.
+func (m *Members) CheckName(member string) {
+	known, _ := m.View().Get(member)
+	if addr, err := netip.ParseAddrPort(known.Addr); err == nil {
+		select {
+		case m.refusedBy <- addr:
+		default: // one member's list is enough
+		}
+	}
+}
+
 // currentRival returns the rival, unless it is gone.
 func (t *table) currentRival(now time.Time) (rival, bool) {
 	t.mu.Lock()
@@ -83,7 +106,7 @@ func (m *Members) resolveNameConflict() bool {
 		r = m.table.setRival(r, time.Now())
 	}
 	knownFor := r.lastSeen.Sub(r.firstSeen)
-	if responds && r.inCluster && m.mayBeReplacedBy(r) {
+	if responds && m.isReplacement(r) {
 		m.giveUpName(fmt.Errorf("the cluster has replaced this node by another %q at %s while this one was unreachable: "+
 			"leave it stopped, or give it a different --name", m.cfg.Name, r.addr))
 		return true
@@ -106,6 +129,8 @@ func (m *Members) resolveNameConflict() bool {
 // mayBeReplacedBy reports whether the rival is a later run that serves. It has replaced this one if it
 // does so in this node's cluster.
 func (m *Members) mayBeReplacedBy(r rival) bool { return r.established && r.startID > m.cfg.StartID }
+
+func (m *Members) isReplacement(r rival) bool { return r.inCluster && m.mayBeReplacedBy(r) }
 
 // giveUpName sends the error to Fatal, and ends this node's gossip.
 func (m *Members) giveUpName(err error) {
