@@ -131,10 +131,12 @@ func (n *Node) Ready(ctx context.Context) error {
 
 // Agree waits up to StartTimeout until all running nodes are ready, have the same ring, and see
 // exactly the running nodes as alive. It fails immediately if a node exits.
-func (cl *Cluster) Agree(ctx context.Context) error {
+func (cl *Cluster) Agree(ctx context.Context) error { return agree(ctx, cl.Running()) }
+
+// agree is Agree for these nodes. It fails if one of them has ended.
+func agree(ctx context.Context, nodes []*Node) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
-	nodes := cl.Running()
 	return Until(ctx, func() error {
 		ring := ""
 		for _, n := range nodes {

@@ -99,7 +99,7 @@ func (g *Group) StartCluster(ctx context.Context, c ClusterConfig) (*Cluster, er
 		for i, n := range cl.Nodes {
 			try.To(cl.start(n, i == 0))
 		}
-		try.To(cl.Agree(ctx))
+		try.To(agree(ctx, cl.Nodes))
 	}); err != nil {
 		err = fmt.Errorf("start a cluster of %d: %w\n%s", c.Nodes, err, cl.Tails(12))
 		_ = cl.Stop()

@@ -102,6 +102,21 @@ func TestClusterSaysWhatFailed(t *testing.T) {
 	}
 }
 
+// A cluster that has lost a node before the others started is not a smaller cluster.
+func TestClusterNamesANodeThatEndedEarly(t *testing.T) {
+	g := group(t)
+	awaitN1 := func(name string) []string {
+		if name == "n2" {
+			<-g.procs[1].Done()
+		}
+		return nil
+	}
+	_, err := g.StartCluster(t.Context(), ClusterConfig{Binary: os.Args[0], Nodes: 3, Env: []string{"WRONG_n1=exit"}, ArgsOf: awaitN1})
+	if err == nil || !strings.Contains(err.Error(), "n1 has ended (exit status 1)") {
+		t.Errorf("StartCluster() = %v, want n1's exit status", err)
+	}
+}
+
 func TestClusterThatNeverAgrees(t *testing.T) {
 	_, cl, err := fakeCluster(t, 2)
 	if err != nil {
