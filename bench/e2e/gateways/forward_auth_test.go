@@ -48,7 +48,7 @@ func caddy(n int) func(*setup) proc.Spec {
 			"api.example.com {", "http://api.example.com:"+s.port()+" {\n\tbind 127.0.0.1",
 			"127.0.0.1:7070 {", strings.Join(s.pods("checks"), " ")+" {\n"+s.advice("lb_try_duration 1s")+"\n"+s.advice("fail_duration 1s"),
 			"127.0.0.1:3000", s.app.address, "/v1/auth?", "/v1/auth?timeout_ms=9000")
-		site = strings.NewReplacer("dial_timeout 250ms", "dial_timeout 10s", "response_header_timeout 2s", "response_header_timeout 10s").Replace(site)
+		site = kit.RelaxCaddyTimeouts(site)
 		spec := kit.CaddySpec(s.t, s.path, s.dir, site)
 		kit.WriteFile(s.t, filepath.Join(s.dir, "Caddyfile"), "{\n\tadmin off\n\tauto_https off\n"+options+"}\n"+site)
 		return spec

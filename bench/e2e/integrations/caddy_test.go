@@ -9,11 +9,63 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 )
+
+// caddyRecipe returns the n-th configuration of the guide.
+func caddyRecipe(t *testing.T, n int) string {
+	t.Helper()
+	return kit.RecipeBlock(t, "caddy.md", "caddyfile", n)
+}
+
+// The kernel accepts connections for a frozen node, so only a timeout ends the check.
+func TestCaddyWithAFrozenNode(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		site string
+		want int
+	}{
+		"with headers":              {caddyRecipe(t, 0), http.StatusGatewayTimeout},
+		"short":                     {caddyRecipe(t, 1), http.StatusOK},
+		"failing open with headers": {caddyFailingOpenWithHeaders(t), http.StatusOK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			program := prereq.Program(t, "caddy")
+			p := kit.Recipe(t, c.site, "api.example.com {", "http://%s {", func(dir, site string) proc.Spec {
+				return kit.CaddySpec(t, program, dir, site)
+			})
+			if err := p.Node.Pause(); err != nil {
+				t.Fatal(err)
+			}
+			client := &http.Client{Timeout: 30 * time.Second}
+			status, body := kit.Fetch(t, client, p.URL+"/items")
+			if reached := body == "GET /items "; status != c.want || reached != (c.want == http.StatusOK) {
+				t.Errorf("got %d %q, want %d, and the application's body only with a 200", status, body, c.want)
+			}
+		})
+	}
+}
+
+// caddyFailingOpenWithHeaders combines the two configurations as the guide describes.
+func caddyFailingOpenWithHeaders(t *testing.T) string {
+	t.Helper()
+	const advice = "Put the two `vars` lines before and after its first `reverse_proxy`, and copy the blocks `(app)` and `handle_errors`."
+	if !strings.Contains(manual.Page(t, "docs/guides/caddy.md"), advice) {
+		t.Fatalf("caddy.md does not say: %s", advice)
+	}
+	const check, application, handler = "reverse_proxy 127.0.0.1:7070", "reverse_proxy 127.0.0.1:3000", "\thandle_errors"
+	snippet, rest, _ := strings.Cut(caddyRecipe(t, 1), "api.example.com {")
+	_, onError, _ := strings.Cut(rest, handler)
+	site := replaceOnce(t, caddyRecipe(t, 0), check, "vars stint asked\n"+check)
+	site = replaceOnce(t, site, application, "vars stint answered\n"+application)
+	return snippet + strings.TrimSuffix(site, "}\n") + handler + onError
+}
 
 // Before 2.11.5, Caddy reads the address of a new connection from a variable of the request. If the
 // check gets an idle connection first, the variable may already name the application. That
@@ -30,11 +82,8 @@ func TestCaddySendsNoCheckToTheApplication(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			program := prereq.Program(t, "caddy")
 			// With one idle connection, Caddy dials as often as it does in a burst.
-			site := replaceOnce(t, kit.RecipeBlock(t, "caddy.md", "caddyfile", block),
-				"transport http {", "transport http {\nkeepalive_idle_conns_per_host 1")
-			// The page's timeouts assume an idle machine.
-			site = strings.NewReplacer("/v1/auth?", "/v1/auth?timeout_ms=9000",
-				"dial_timeout 250ms", "dial_timeout 10s", "response_header_timeout 2s", "response_header_timeout 10s").Replace(site)
+			site := replaceOnce(t, caddyRecipe(t, block), "transport http {", "transport http {\nkeepalive_idle_conns_per_host 1")
+			site = replaceOnce(t, kit.RelaxCaddyTimeouts(site), "/v1/auth?", "/v1/auth?timeout_ms=9000")
 			p := kit.RecipeWith(t, policy, site, "api.example.com {", "http://%s {", func(dir, site string) proc.Spec {
 				spec := kit.CaddySpec(t, program, dir, site)
 				// With more threads than cores, the kernel delays some dials, as on a busy machine.

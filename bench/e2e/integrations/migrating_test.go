@@ -118,7 +118,7 @@ denied: { accept: { text/html: { status: 302, headers: { Location: "https://exam
 	}{
 		"nginx": {strings.NewReplacer("?deny_status=403", "?deny_status=403"+nginxSize, "?denial=1?", "?denial=1"+nginxSize+"?").
 			Replace(kit.RecipeBlock(t, "nginx.md", "nginx", 0)), "listen 80;", "listen %s;", kit.NginxSpec},
-		"caddy": {replaceOnce(t, kit.RecipeBlock(t, "caddy.md", "caddyfile", 0), "/v1/auth?", "/v1/auth?size={header.Content-Length}"),
+		"caddy": {replaceOnce(t, kit.RelaxCaddyTimeouts(caddyRecipe(t, 0)), "/v1/auth?", "/v1/auth?size={header.Content-Length}"),
 			"api.example.com {", "http://%s {", kit.CaddySpec},
 		"haproxy": {haproxy, "bind :80", "bind %s", kit.HaproxySpec},
 	} {

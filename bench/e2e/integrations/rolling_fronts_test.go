@@ -83,7 +83,7 @@ func (f *front) configure(t *testing.T, path string, port int, app string) proc.
 		// The page's timeouts assume an idle machine. Here a node may stall for longer.
 		"/v1/auth?deny_status=403;", "/v1/auth?deny_status=403&timeout_ms=9000;", "proxy_read_timeout 2s;", "proxy_read_timeout 10s;", "rewrite /v1/auth?", "rewrite /v1/auth?timeout_ms=9000",
 	).Replace(site)
-	spec := f.start(t, path, dir, site)
+	spec := f.start(t, path, dir, kit.RelaxCaddyTimeouts(site))
 	spec.Name = f.name // processes with one name share a log
 	return spec
 }

@@ -5,6 +5,7 @@ package kit
 import (
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/proc"
@@ -30,6 +31,12 @@ func CaddySpec(t *testing.T, path, dir, site string) proc.Spec {
 		Name: "caddy", Path: path, Args: []string{"run", "--adapter", "caddyfile", "--config", filepath.Join(dir, "Caddyfile")},
 		Env: []string{"HOME=" + dir, "XDG_CONFIG_HOME=" + dir, "XDG_DATA_HOME=" + dir},
 	}
+}
+
+// RelaxCaddyTimeouts raises the timeouts of the guide's configurations. They assume an idle machine,
+// and a test's node may stall for longer.
+func RelaxCaddyTimeouts(site string) string {
+	return strings.NewReplacer("dial_timeout 250ms", "dial_timeout 10s", "response_header_timeout 2s", "response_header_timeout 10s").Replace(site)
 }
 
 func HaproxySpec(t *testing.T, path, dir, site string) proc.Spec {

@@ -27,6 +27,7 @@ import (
 type Proxied struct {
 	URL     string        // of the proxy
 	Reached *RequestsSeen // by the application behind it
+	Node    *proc.Node
 }
 
 // Recipe starts an application, a node with the web3market policy, and the proxy, whose
@@ -58,10 +59,10 @@ func RecipeWith(t *testing.T, src, site, listen, with string, configure func(dir
 		t.Fatal(err)
 	}
 	addr := "127.0.0.1:" + strconv.Itoa(port)
-	p.URL = "http://" + addr
+	p.URL, p.Node = "http://"+addr, cl.Nodes[0]
 	for _, old := range []string{listen, "127.0.0.1:7070", "127.0.0.1:3000"} {
-		if strings.Count(site, old) != 1 {
-			t.Fatalf("the recipe has %q %d times, want once:\n%s", old, strings.Count(site, old), site)
+		if !strings.Contains(site, old) {
+			t.Fatalf("the recipe has no %q:\n%s", old, site)
 		}
 	}
 	site = strings.NewReplacer(
