@@ -114,7 +114,7 @@ func (m *Members) resolveNameConflict() bool {
 	if m.established() {
 		if responds {
 			m.logOnce(slog.LevelError, r.addr.String(), "duplicate node name", "name", m.cfg.Name, "addr", r.addr,
-				"hint", "the other node should exit; give it a different --name")
+				"hint", "one of the two nodes will exit; give that one a different --name")
 		}
 		return false
 	}
