@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
@@ -265,23 +266,27 @@ func TestShutdownHasAnEnd(t *testing.T) {
 	})
 }
 
-// At the limit, a new connection evicts the one that has been idle longest. That client notices
-// nothing, because gRPC reconnects.
+// At the limit, a new connection evicts the one that has been idle longest. That client's next call
+// succeeds, because gRPC reconnects.
 func TestTooManyConnections(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, client := serve(t, Config{Concurrency: 1}, func(_ context.Context, text string) string { return text })
 		second := dial(t, client.Target()[len("passthrough:///"):])
 		defer second.Close()
-		for range 3 {
-			for _, c := range []*grpc.ClientConn{client, second} {
-				out := new(wrapperspb.StringValue)
-				if err := c.Invoke(t.Context(), "/test.Echo/Say", wrapperspb.String("a"), out, grpc.WaitForReady(true)); err != nil || out.Value != "a" {
-					t.Errorf("Invoke() = %q, %v; want an echo", out.Value, err)
-				}
+		caller, other := client, second
+		for range 6 {
+			if text, err := say(t.Context(), caller, "a"); err != nil || text != "a" {
+				t.Errorf("say() = %q, %v; want an echo", text, err)
 			}
+			// A call that is sent before the client has read the end of its connection fails.
+			synctest.Wait()
+			if state := other.GetState(); state != connectivity.Idle {
+				t.Errorf("the other client is %v, want IDLE", state)
+			}
+			caller, other = other, caller
 		}
-		if ended := s.Config.Connections.Stats().Ended; ended < 5 {
-			t.Errorf("%d connections have ended for others", ended)
+		if ended := s.Config.Connections.Stats().Ended; ended != 5 {
+			t.Errorf("%d connections were evicted, want 5", ended)
 		}
 	})
 }
