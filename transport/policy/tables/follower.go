@@ -110,6 +110,7 @@ func newFollower(k *Keeper, s subject, policy string, t *callers.Table) *followe
 	f := &follower{
 		subject: s, keeper: k, policy: policy, reader: t, log: k.config.Log.With("policy", policy, "table", t.Name),
 		synced: make(chan struct{}), hurried: make(chan struct{}, 1), offered: make(chan struct{}, 1), settled: make(chan struct{}),
+		refreshes: refreshes{oneRun: make(chan struct{}, 1)},
 	}
 	f.running, f.stop = context.WithCancel(k.running)
 	return f

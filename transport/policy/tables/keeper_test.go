@@ -12,6 +12,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stint-limiter/stint/transport/policy"
@@ -50,16 +51,18 @@ func TestRefreshReachesAllNodesBeforeItReturns(t *testing.T) {
 
 		before, _ := w.counts()
 		w.set(customers(12), nil)
-		runs := []*refreshRun{}
-		for range 50 {
+		runs := []*refreshRun{nodes[1].active()[0].demand(demanded)}
+		synctest.Wait() // the source is working on its response
+		w.set(customers(13), nil)
+		for range 49 {
 			runs = append(runs, nodes[1].active()[0].demand(demanded))
 		}
 		for _, run := range runs {
 			<-run.done
 		}
-		wantRule(t, "secret-11", "pro", nodes...)
-		if after, _ := w.counts(); after-before > 2 {
-			t.Errorf("50 refreshes caused %d requests, want at most 2", after-before)
+		wantRule(t, "secret-12", "pro", nodes...)
+		if after, _ := w.counts(); after-before != 2 {
+			t.Errorf("50 refreshes caused %d requests, want 2", after-before)
 		}
 	})
 }

@@ -234,7 +234,9 @@ func (k *Keeper) Refresh(ctx context.Context, policy, table string, acceptShrink
 // refreshes makes a burst of sign-ups cost the source two fetches: the one in progress, which may have begun too
 // early for them, and the next.
 type refreshes struct {
-	oneRun  sync.Mutex // held while a run fetches
+	// oneRun is full while a run fetches. It is not a mutex, because simulated time stands still while a
+	// goroutine waits for one.
+	oneRun  chan struct{}
 	joining sync.Mutex // protects next and its motive
 	next    *refreshRun
 }
@@ -259,7 +261,7 @@ func (f *follower) demand(why motive) *refreshRun {
 
 func (f *follower) runRefresh(run *refreshRun) {
 	defer close(run.done)
-	f.oneRun.Lock()
+	f.oneRun <- struct{}{}
 	f.joining.Lock()
 	f.next = nil
 	f.joining.Unlock()
@@ -268,7 +270,7 @@ func (f *follower) runRefresh(run *refreshRun) {
 	}
 	wasFailing := f.status().Err != nil
 	run.result.IsChanged, run.result.Err = f.fetch(run.why)
-	f.oneRun.Unlock()
+	<-f.oneRun
 	if run.result.Err == nil {
 		run.result.Rows, run.result.Missed = f.head().Rows, f.spread()
 		return
