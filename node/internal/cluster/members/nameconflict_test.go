@@ -2,6 +2,7 @@ package members
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -198,33 +199,35 @@ func TestNameIsTakenTwiceAtOnce(t *testing.T) {
 			simulate(t, func(w *simulation) {
 				n0 := w.start("n0", 0, nil, seeds...)
 				a, b := w.start("n1", 1, nil, seeds...), w.start("n1", 2, nil, seeds...)
-				gone := 0
 				time.Sleep(500 * time.Millisecond)
 				if a.Admitted() && b.Admitted() {
 					t.Error("both n1 are admitted, want at most one")
 				}
-				late := time.After(time.Minute)
-				for gone == 0 {
-					var loser *Members
-					var err error
-					select {
-					case err = <-a.Fatal():
-						loser = a
-					case err = <-b.Fatal():
-						loser = b
-					case <-late:
-						t.Fatal("both n1 keep running, want one to stop")
+				survivor, host := a, 1
+				select {
+				case <-a.Fatal():
+					a.Close()
+					survivor, host = b, 2
+				case <-b.Fatal():
+					b.Close()
+				case <-time.After(time.Minute):
+					t.Fatal("both n1 keep running, want one to stop")
+				}
+				select {
+				case err := <-survivor.Fatal():
+					// If n0 had listed the later run, the survivor restarts, as stint serve does.
+					var later *LaterStartError
+					if !errors.As(err, &later) {
+						t.Fatalf("both n1 stop, want only one: %v", err)
 					}
-					gone++
-					loser.Close()
-					t.Log(err)
+					survivor.Close()
+					survivor = w.start("n1", host, func(c *Config) { c.StartID = later.StartID + 1 }, seeds...)
+				case <-time.After(time.Minute):
 				}
-				time.Sleep(2 * time.Minute)
-				if len(a.Fatal())+len(b.Fatal()) > 0 {
-					t.Error("both n1 stop, want only one")
-				}
-				if live(n0.View()) != 2 {
-					t.Errorf("n0 sees %v, want one n1", n0.View().Members)
+				time.Sleep(time.Minute)
+				wantRunning(t, n0, survivor)
+				if n1, _ := n0.View().Get("n1"); live(n0.View()) != 2 || n1.Addr != at(host).String() || !survivor.Admitted() {
+					t.Errorf("n0 sees %v, want the n1 at %v", n0.View().Members, at(host))
 				}
 			})
 		})
