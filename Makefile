@@ -38,10 +38,11 @@ run: build ## start three nodes on loopback, show that they share a limit, and k
 	@$(GO) build -o bin/demo ./bench/demo/run
 	@bin/demo -stint bin/stint
 
+# make lint runs vet. Here it would first analyze every dependency, which is slow with an empty cache.
 test: ## unit tests, models and simulations, then a smoke test of three real nodes
-	$(GO) test $(FEW) -timeout 20m $(SIMULATED)
-	@$(GO) test -timeout 20m $(UNSIMULATED)
-	$(GO) test -count=1 -tags e2e ./bench/e2e/smoke
+	$(GO) test -vet=off $(FEW) -timeout 20m $(SIMULATED)
+	@$(GO) test -vet=off -timeout 20m $(UNSIMULATED)
+	$(GO) test -vet=off -count=1 -tags e2e ./bench/e2e/smoke
 
 e2e: ## end-to-end tests with real processes
 	$(GO) test -count=1 -tags e2e -p 1 -timeout 20m ./bench/...
