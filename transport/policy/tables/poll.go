@@ -234,8 +234,7 @@ func (k *Keeper) Refresh(ctx context.Context, policy, table string, acceptShrink
 // refreshes makes a burst of sign-ups cost the source two fetches: the one in progress, which may have begun too
 // early for them, and the next.
 type refreshes struct {
-	// oneRun is full while a run fetches. It is not a mutex, because simulated time stands still while a
-	// goroutine waits for one.
+	// oneRun is a semaphore that is held during a fetch. Waiting for a mutex would block simulated time.
 	oneRun  chan struct{}
 	joining sync.Mutex // protects next and its motive
 	next    *refreshRun
