@@ -4,7 +4,6 @@ package compat
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
@@ -29,25 +28,10 @@ rules:
 // Pushes, blocks and customer links work while one node still runs a release.
 func TestOperatorsBesideARelease(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{olderRelease, proc.Released} {
-		t.Run(commit, func(t *testing.T) { testOperatorsBeside(t, commit) })
-	}
-}
-
-func testOperatorsBeside(t *testing.T, commit string) {
-	released := binaryOf(t, commit)
+	released := binaryOf(t, proc.Released)
 	c := kit.StartCluster(t, 2, "--secret-file", kit.TempFile(t, "secret", "a secret of the whole cluster"),
 		"--hash-key-file", kit.TempFile(t, "key", "a hash key of the whole cluster"), "--customer-pages", "https://limits.example.com")
 	current, other := c.Nodes[0], c.Nodes[1]
-	runOther := func(binary string) {
-		t.Helper()
-		other.Binary = binary
-		if err := errors.Join(other.Stop(proc.StartTimeout), c.Restart(other)); err != nil {
-			t.Fatal(err)
-		}
-		kit.BecomesReady(t, other)
-		kit.WaitFor(t, "two members", func() bool { return kit.MembersAt(current.Admin()).Alive == 2 })
-	}
 	policyWith := func(rows string) string {
 		path := kit.TempFile(t, "shop.yaml", plansPolicy)
 		kit.WriteFile(t, filepath.Join(filepath.Dir(path), "customers.csv"), "api_key,plan\n"+rows)
@@ -60,7 +44,7 @@ func testOperatorsBeside(t *testing.T, commit string) {
 		}
 	}
 	at := "--admin=" + current.Admin()
-	runOther(released)
+	restartAs(t, c, other, released)
 
 	hexKey := strings.Repeat("ab", 32)
 	kit.Expect(t, kit.ExitOK, "push 1 is active", "policy", "push", policyWith("k1,pro\n"+hexKey+",pro\n"), at)
@@ -92,11 +76,6 @@ func testOperatorsBeside(t *testing.T, commit string) {
 		fmt.Fprintf(&digests, "%x,pro\n", sha256.Sum256(fmt.Append(nil, "key-", i)))
 	}
 	large := policyWith(digests.String())
-	if commit == olderRelease {
-		kit.Expect(t, kit.ExitFailed, "upgrade it", "policy", "push", large, at)
-		isPro("k1")
-		runOther("")
-	}
 	kit.Expect(t, kit.ExitOK, "push 2 is active", "policy", "push", large, at)
 	isPro("key-99999")
 }

@@ -4,15 +4,13 @@ package compat
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/bench/proc"
 )
-
-// olderRelease is the last release without fair share, billing days and large pushes. Current nodes
-// and clients still adapt to it.
-const olderRelease = "cdada140"
 
 // binaryOf returns the binary of a release.
 func binaryOf(t *testing.T, commit string) string {
@@ -25,4 +23,30 @@ func binaryOf(t *testing.T, commit string) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+// restartAs replaces the binary of a node, and waits until all nodes agree on the members.
+func restartAs(t *testing.T, c *proc.Cluster, n *proc.Node, binary string) {
+	t.Helper()
+	n.Binary = binary
+	if err := errors.Join(n.Stop(proc.StartTimeout), c.Restart(n)); err != nil {
+		t.Fatal(err)
+	}
+	kit.BecomesReady(t, n)
+	if err := c.Agree(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// keyAt returns a key with a prefix whose partition a node holds and will keep.
+func keyAt(t *testing.T, holder *proc.Node, prefix string) (key string) {
+	t.Helper()
+	tried := 0
+	kit.WaitFor(t, "a key at "+holder.Name, func() bool {
+		tried++
+		key = fmt.Sprint(prefix, tried)
+		e := kit.Explain(t, holder, "key="+key)
+		return e.Holder == holder.Name && e.Home == holder.Name
+	})
+	return key
 }

@@ -48,7 +48,7 @@ func TestOracle(t *testing.T) {
 		matched:  map[*difference]bool{},
 		statuses: map[integration]map[string]int{},
 	}
-	for _, d := range slices.Concat(differencesFrom040, differences) {
+	for _, d := range slices.Concat(differencesFrom040, differencesFrom050, differences) {
 		if !o.older.isAfter(t, d.after) && o.newer.isAfter(t, d.after) {
 			o.known = append(o.known, d)
 		}
