@@ -25,7 +25,7 @@ const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last
 const MAX_HITS = 2 ** 32 - 1
 const PROBE_PAUSE = 250 // between two probes of a node that has failed
 const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
-const OLD_NODE_FOR = 10_000 // how long a node is taken to lack a feature that it has refused
+const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
 const TICKS = 20 // of a timeout; each is a turn of the event loop
 const DENIAL_FOR = 1000 // bounds how late the client notices a raised limit, or a refund through another client
 const MAX_DENIALS = 4096
@@ -697,9 +697,7 @@ class Cluster {
       this.warnOnce(`onError decides the checks: ${reason}`) // the operator's mistake, not the caller's
       return this.undecided(reason)
     }
-    if (!message.includes('unknown field "pause_ms"')) return invalid(message)
-    const error = "the key is not paused, because the node runs an older release: upgrade all nodes"
-    return new Decision({ never: true, error })
+    return invalid(message)
   }
 
   /** @param {Batch} batch */
@@ -736,7 +734,7 @@ class Cluster {
     node.listenedUntil = performance.now() + LISTEN_FOR
     if (node.isPolled) return
     node.isPolled = true
-    while (performance.now() < node.listenedUntil && node.knownFields().includes("listener")) {
+    while (performance.now() < node.listenedUntil) {
       const next = performance.now() + TURN_PAUSE // a node that fails or shuts down responds at once
       const woken = await node.poll(this.listener, this.headers, this.timeout + TURN_PAUSE)
       for (const wait of this.waits) if (woken.has(wait.id)) wait.wake()
@@ -776,18 +774,14 @@ class Wait {
     cluster.waits.add(this)
   }
 
-  /**
-   * Returns the check for an attempt that starts now.
-   * @param {string[]} knownFields
-   */
-  encode(knownFields) {
-    if (!knownFields.includes("turn")) return this.item.json
+  /** Returns the check for an attempt that starts now. */
+  encode() {
     const now = performance.now()
     const turn = {
       id: this.id,
       wait_ms: Math.ceil(Math.min(Math.max(this.#deadline - now, 0), MAX_WAIT_MS)),
       waited_ms: Math.floor(Math.min(now - this.#arrived, MAX_WAITED_MS)),
-      listener: knownFields.includes("listener") ? this.#cluster.listener : undefined,
+      listener: this.#cluster.listener,
     }
     return JSON.stringify({ ...this.item.fields, turn })
   }
@@ -862,7 +856,6 @@ class Batch {
   isBusy = false // a node has had no room for the call
   /** @type {Decision[]} */
   #answers = []
-  #hasOldNode = false
   #retried = false
   #cluster
   #route
@@ -892,9 +885,7 @@ class Batch {
 
   /** Tries the nodes for as long as items are pending and time remains. */
   async send() {
-    const all = this.#cluster.order(this.#options.first)
-    const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now())
-    this.#hasOldNode = nodes.length < all.length
+    const nodes = this.#cluster.order(this.#options.first)
     let left = this.#cluster.timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
     for (const node of nodes) {
       const share = node === nodes.at(-1) ? 1 : node.failures ? 0.25 : 0.75 // leave time for failover
@@ -909,30 +900,21 @@ class Batch {
    * @returns {Promise<number>} the time that it took
    */
   async #attempt(node, time) {
-    const newFields = this.pending.some((n) => this.#items[n].wait) ? node.knownFields() : []
     const clock = { timeout: time, spent: 0 }
     const headers = { ...this.#options.trace, ...this.#cluster.headers }
     try {
-      this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time, newFields), headers, clock))
+      this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time), headers, clock))
     } catch (error) {
-      const rejected = error instanceof Invalid && newFields.find((field) => error.message.includes(`unknown field "${field}"`))
-      if (rejected) {
-        node.lacksFieldUntil[rejected] = performance.now() + OLD_NODE_FOR
-        return this.#attempt(node, time)
-      }
       if (!(error instanceof Failure)) throw error
       this.#recordFailure(node, error)
     }
     return clock.spent
   }
 
-  /**
-   * @param {number} time
-   * @param {string[]} knownFields
-   */
-  #encode(time, knownFields) {
+  /** @param {number} time */
+  #encode(time) {
     const items = this.pending.map((n) => this.#items[n])
-    const texts = items.map(({ wait, json }) => (wait instanceof Wait ? wait.encode(knownFields) : json))
+    const texts = items.map(({ wait, json }) => (wait instanceof Wait ? wait.encode() : json))
     const timeout = Math.min(Math.max(Math.floor(time * 0.9), 1), 10_000) // the node must time out before the client
     const text = `{"${this.#route.items}":[${texts.join(",")}],"timeout_ms":${timeout}}\n`
     const attached = items.flatMap((item) => item.attached ?? [])
@@ -965,10 +947,7 @@ class Batch {
    */
   #recordFailure(node, failure) {
     this.#error = `${node.address} failed: ${failure.message}`
-    if (failure.kind === "unsupported") {
-      node.lacksTicketsUntil = performance.now() + OLD_NODE_FOR
-      this.#hasOldNode = true
-    } else if (failure.kind === "busy") {
+    if (failure.kind === "busy") {
       this.isBusy = true
     } else {
       node.fail(this.#error)
@@ -991,7 +970,7 @@ class Batch {
       const headers = { "Retry-After": "1", "Content-Type": "text/plain" }
       return new Decision({ error: this.#error, status: 503, headers, body: "try again later\n" })
     }
-    return Object.assign(this.#cluster.undecided(this.#error), this.#hasOldNode && { unsupported: true })
+    return this.#cluster.undecided(this.#error)
   }
 }
 
@@ -1002,7 +981,7 @@ class Invalid extends TypeError {}
 class Failure extends Error {
   /**
    * @param {string} message
-   * @param {"unknown" | "unsent" | "busy" | "unsupported"} kind the last two are no fault of the node
+   * @param {"unknown" | "unsent" | "busy"} kind "busy" is no fault of the node
    */
   constructor(message, kind) {
     super(message)
@@ -1019,8 +998,6 @@ class Node {
   isProbed = false
   downUntil = 0 // it lapses if the probes stop
   drainingUntil = 0
-  lacksTicketsUntil = 0
-  lacksFieldUntil = { turn: 0, listener: 0 }
   listenedUntil = 0
   isPolled = false
 
@@ -1055,19 +1032,12 @@ class Node {
       throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
     }
     const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
-    if (response.headers.connection === "close") this.drainingUntil = performance.now() + OLD_NODE_FOR // it is shutting down
+    if (response.headers.connection === "close") this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
     if (Array.isArray(answers) && answers.length === count) return answers
     const problem = String(detail ?? `unexpected status ${status} ${http.STATUS_CODES[status]}`)
     if (status === 400 || status === 413) throw new Invalid(problem)
-    if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")
     if (status === 408 || (status === 503 && problem.includes("large requests"))) throw new Failure(problem, "busy")
     throw new Failure(problem, (status >= 300 && status < 500) || status === 503 ? "unsent" : "unknown")
-  }
-
-  /** Returns the fields of a waiting check that the node has not rejected lately. */
-  knownFields() {
-    const fields = /** @type {const} */ (["turn", "listener"])
-    return fields.filter((field) => this.lacksFieldUntil[field] <= performance.now())
   }
 
   /**

@@ -44,7 +44,7 @@ _SETTLE_SECONDS = 60  # how long a failed settlement is retried
 _MAX_SETTLING = 100  # settlements that are retried at once
 _PROBE_PAUSE = 0.25  # seconds between two probes of a node that has failed
 _PROBE_SECONDS = 60  # how long the probes go on after the application's last call
-_OLD_NODE_SECONDS = 10  # how long a node is taken to lack a feature that it has refused
+_DRAINING_SECONDS = 10  # how long other nodes are preferred to one that shuts down
 _MAX_WAIT_SECONDS = 300  # the longest wait that a node accepts in a turn
 _MAX_WAITED_SECONDS = 3600
 _TURN_PAUSE = 0.25  # the longest pause between two checks that keep a place, and how long a node holds a poll for wakes
@@ -334,7 +334,7 @@ class _Pool:
         connection = self._reuse() or self._connect(seconds)
         seconds = max(seconds - (time.monotonic() - began), seconds / 2)  # this thread may have been the slow one
         try:
-            body = batch.encode(self.node, seconds)
+            body = batch.encode(seconds)
             connection.sock.settimeout(seconds)
             connection.request("POST", batch.route.path, body, batch.headers)
             response = connection.getresponse()
@@ -392,10 +392,6 @@ class _NothingSpent(OSError):
 
 class _Busy(_NothingSpent):
     """The node is healthy, but has no memory for a call of this size."""
-
-
-class _Unsupported(_NothingSpent):
-    """The node runs a release without this route."""
 
 
 class _Route(NamedTuple):
@@ -508,8 +504,6 @@ class _Response(NamedTuple):
         problem = str(fields.get("detail") or f"unexpected status {self.status} {http.client.responses.get(self.status, '')}")
         if self.status in (400, 413):
             raise ValueError(problem)
-        if self.status == 404 and route is not _CHECK:
-            raise _Unsupported(problem)
         if self.status == 408 or (self.status == 503 and "large requests" in problem):
             raise _Busy(problem)
         if 300 <= self.status < 500 or self.status == 503:
@@ -535,15 +529,10 @@ class _Node:
         self.last_error = ""
         self.down_until = 0.0  # it lapses if the probes stop, as they do after a fork
         self.draining_until = 0.0
-        self.lacks_tickets_until = 0.0
-        self.lacks_field_until = {"turn": 0.0, "listener": 0.0}
         self.listened_until = 0.0
 
-    def knows(self, field: str) -> bool:
-        return self.lacks_field_until[field] <= time.monotonic()
-
     def needs_poll(self) -> bool:
-        return time.monotonic() < self.listened_until and self.knows("listener")
+        return time.monotonic() < self.listened_until
 
     def fail(self, error: Exception) -> None:
         self.last_error = f"{self.address} failed: {str(error) or type(error).__name__}"
@@ -618,9 +607,6 @@ class _Cluster:
             reason = str(error).partition(": ")[2]
             self.warn_once(f"on_error decides the checks: {reason}")  # the operator's mistake, not the caller's
             return self.undecided(reason)
-        if 'unknown field "pause_ms"' in str(error):
-            reason = "the key is not paused, because the node runs an older release: upgrade all nodes"
-            return Decision(allowed=False, never=True, error=reason)
         return _invalid(error)
 
     def warn_once(self, text: str) -> None:
@@ -689,10 +675,7 @@ class _Batch:
         self._answers: dict[int, Decision] = {}
         self._error = cluster.nodes[0].last_error
         self._first = first
-        self._new_fields: list[str] = []  # those of the latest attempt that an older node rejects
         self._retried = False
-        self._has_old_node = False
-        self._repeats_attempt = False
 
     @property
     def decisions(self) -> list[Decision]:
@@ -702,17 +685,11 @@ class _Batch:
         if self.is_busy and self.route is _BEGIN:  # otherwise large requests could switch the limits off
             headers = {"Retry-After": "1", "Content-Type": "text/plain"}
             return Decision(allowed=False, error=self._error, status=503, headers=headers, body="try again later\n")
-        decision = self.cluster.undecided(self._error)
-        if self._has_old_node:
-            decision["unsupported"] = True
-        return decision
+        return self.cluster.undecided(self._error)
 
     def attempts(self) -> Iterator[tuple[_Node, float]]:
         """Yields a node and its seconds for as long as items are pending and time remains."""
         nodes = self.cluster.order(self._first)
-        if self.route is _BEGIN:
-            current = [node for node in nodes if node.lacks_tickets_until <= time.monotonic()]
-            self._has_old_node, nodes = len(current) < len(nodes), current
         for node in nodes:
             seconds = self.time_left
             if node is not nodes[-1]:
@@ -720,31 +697,20 @@ class _Batch:
             if not self.pending or seconds < 0.001:
                 return
             yield node, seconds
-            while self._repeats_attempt:
-                self._repeats_attempt = False
-                yield node, seconds
 
-    def encode(self, node: _Node, seconds: float) -> bytes:
+    def encode(self, seconds: float) -> bytes:
         """Returns the body of an attempt."""
         items = [self.items[n] for n in self.pending]
-        self._new_fields = [f for f in node.lacks_field_until if node.knows(f)] if any(item.wait for item in items) else []
-        texts = (item.wait.encode(self._new_fields) if item.wait else item.json for item in items)
+        texts = (item.wait.encode() if item.wait else item.json for item in items)
         timeout_ms = min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
         text = b'{"%s":[%s],"timeout_ms":%d}\n' % (self.route.items.encode(), b",".join(texts), timeout_ms)
         return b"".join([text, *(item.attached for item in items)])
 
     def record_response(self, node: _Node, response: _Response) -> None:
-        try:
-            answers = response.answers(self.route, len(self.pending))
-        except ValueError as error:
-            field = next((f for f in self._new_fields if f'unknown field "{f}"' in str(error)), None)
-            if field is None:
-                raise
-            node.lacks_field_until[field], self._repeats_attempt = time.monotonic() + _OLD_NODE_SECONDS, True
-            return
+        answers = response.answers(self.route, len(self.pending))
         node.recover()
         if response.closes:
-            node.draining_until = time.monotonic() + _OLD_NODE_SECONDS
+            node.draining_until = time.monotonic() + _DRAINING_SECONDS
         answered, self.pending = zip(self.pending, answers), []
         for n, answer in answered:
             if self.route is _BEGIN and answer["error"]:  # nothing was spent
@@ -761,9 +727,7 @@ class _Batch:
             self._drop_unsafe_retries()
 
     def record_failure(self, node: _Node, error: Exception) -> None:
-        if isinstance(error, _Unsupported):
-            node.lacks_tickets_until, self._has_old_node = time.monotonic() + _OLD_NODE_SECONDS, True
-        elif isinstance(error, _Busy):
+        if isinstance(error, _Busy):
             self.is_busy = True
         else:
             node.fail(error)
@@ -819,18 +783,15 @@ class _Wait:
         self._failures = 0  # attempts in a row that no node has decided
         cluster.waits.add(self)
 
-    def encode(self, known_fields: Sequence[str]) -> bytes:
+    def encode(self) -> bytes:
         """Returns the check for an attempt that starts now."""
-        if "turn" not in known_fields:
-            return self.item.json
         now = time.monotonic()
         turn: dict[str, object] = {
             "id": self.id,
             "wait_ms": math.ceil(min(max(self._deadline - now, 0), _MAX_WAIT_SECONDS) * 1000),
             "waited_ms": int(min(now - self._arrived, _MAX_WAITED_SECONDS) * 1000),
+            "listener": self._cluster.listener,
         }
-        if "listener" in known_fields:
-            turn["listener"] = self._cluster.listener
         return _encode_json({**self.item.fields, "turn": turn}).encode()
 
     def complete(self, decision: Decision) -> Decision:
@@ -888,7 +849,7 @@ class _Poll(_Batch):
         self.time_left += _TURN_PAUSE
         self._next_at = time.monotonic() + _TURN_PAUSE  # a node that fails or shuts down responds at once
 
-    def encode(self, node: _Node, seconds: float) -> bytes:
+    def encode(self, seconds: float) -> bytes:
         return _encode_json({"listener": self.cluster.listener}).encode()
 
     def record_response(self, node: _Node, response: _Response) -> None:

@@ -4,9 +4,7 @@ package clients
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -103,39 +101,6 @@ func TestFloodAllowsExactlyTheLimit(t *testing.T) {
 		t.Logf("%s: 1000 connections, %d allowed, %d denied", app.Name, allowed.Load(), denied.Load())
 		if failed := failedOpen(t, c.url); allowed.Load() != 100 || denied.Load() != 2900 || failed != 0 {
 			t.Errorf("%s allowed %d, denied %d and failed open %d times; want 100, 2900 and 0", app.Name, allowed.Load(), denied.Load(), failed)
-		}
-	}
-}
-
-// The middleware was written for nodes with /v1/begin, but must enforce what it did on older ones.
-func TestMiddlewareWithOlderNode(t *testing.T) {
-	t.Parallel()
-	const lastWithoutBegin = "9ba4bdf0"
-	g, dir := installApps(t)
-	released, err := proc.BuildSharedRelease(t.Context(), lastWithoutBegin)
-	if err != nil {
-		prereq.Missing(t, "%v", err)
-	}
-	policy := kit.TempFile(t, "api.yaml", "name: api\nrules: { all: { match: GET /items, key: [ip], limits: 100/1h } }\n")
-	cluster, err := g.StartCluster(t.Context(), proc.ClusterConfig{Binary: released, Nodes: 1, Args: []string{"--patience", "5", "--policy", policy}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	left := 100
-	for _, app := range apps.All {
-		url, p, err := app.Start(t.Context(), g, dir, apps.Options{Nodes: cluster.Checks(), Timeout: patience})
-		if err != nil {
-			t.Fatal(err)
-		}
-		c := &caller{t: t, url: url}
-		for range 3 {
-			left--
-			if c.note(c.get("/items")); c.notes[len(c.notes)-1] != fmt.Sprint("200 ", left) {
-				t.Errorf("%s responded with %q, want 200 and %d remaining last", app.Name, c.notes, left)
-			}
-		}
-		if log, _ := os.ReadFile(p.Log); strings.Count(string(log), "older than 0.5.0") != 1 {
-			t.Errorf("%s logged\n%s\nwant one warning about the old node", app.Name, log)
 		}
 	}
 }

@@ -68,11 +68,6 @@ class Admission {
       verdict = await cluster.call("wait", { ticket: verdict.ticket }, { first: verdict.owner })
       if (verdict.error && newTurns++ < MAX_NEW_TURNS) verdict = await cluster.call("begin", request, content)
     }
-    if (verdict.unsupported) {
-      cluster.warnOnce("a node is older than 0.5.0, so its policy sees no headers, bodies or responses: " +
-        "outcomes, concurrency limits, costs from responses, tokens, delay and quota_page need an upgrade")
-      return this.#check(incoming, returned)
-    }
     for (const text of verdict.warnings ?? []) cluster.warnOnce(text)
     return cluster.count({}, this.#fallback?.complete(incoming, valuesOf(returned), verdict) ?? verdict)
   }

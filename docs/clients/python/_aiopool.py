@@ -55,7 +55,7 @@ class Pool:
         connection = self._reuse() or await self._connect(seconds, stopwatch)
         try:
             seconds = max(seconds - stopwatch.seconds, seconds / 2)
-            body = batch.encode(self._node, seconds)
+            body = batch.encode(seconds)
             response = await stopwatch.limit(connection.exchange(self._encode(batch, body)), seconds)
         except BaseException:  # including cancellation: the next caller must not read this response
             connection.close()

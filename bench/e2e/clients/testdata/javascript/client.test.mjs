@@ -210,20 +210,6 @@ test("a missing policy is not the caller's fault", async () => {
 const QUEUED = { allowed: false, via: "holder", queued: true, retry_ms: 3_600_000 }
 const TWO_HOURS = 7_200_000
 
-test("a waiter omits the fields that an older node rejects", async () => {
-  for (const [field, want] of Object.entries({ listener: [4, 3, 3], turn: [4, 0, 0] })) {
-    /** @type {number[]} */
-    const sent = []
-    const node = await fakeNode((check) => {
-      sent.push(Object.keys(check.turn ?? {}).length)
-      return field in { ...check, ...check.turn } ? { detail: `checks[0]: unknown field "${field}"` } : { allowed: true }
-    })
-    const client = new Client([node], { timeout: PATIENCE })
-    for (let i = 0; i < 2; i++) assert.equal((await client.allow("a", "1/1m", { wait: 60_000 })).allowed, true)
-    assert.deepEqual(sent, want)
-  }
-})
-
 test("a wake ends the pause of a waiter", { timeout: PATIENCE }, async (t) => {
   /** @type {Record<string, string>} */
   const turns = {}
@@ -232,7 +218,7 @@ test("a wake ends the pause of a waiter", { timeout: PATIENCE }, async (t) => {
     turns[turn.listener] = turn.id
     return isPolled ? { allowed: true } : QUEUED
   }
-  const node = await fakeNode(decide, false, (listener) => {
+  const node = await fakeNode(decide, (listener) => {
     const woken = isPolled ? [] : [turns[listener]]
     isPolled = true
     return woken

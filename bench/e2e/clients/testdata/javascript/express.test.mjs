@@ -29,7 +29,7 @@ test("a handler sees the decision", async () => {
 })
 
 test("the check has the whole path, and the denial keeps its text", async () => {
-  /** @type {import("stint-limiter").Check} */
+  /** @type {import("stint-limiter").Check & { path?: string }} */
   let seen = {}
   const node = await fakeNode((check) => {
     seen = check
@@ -37,7 +37,7 @@ test("the check has the whole path, and the denial keeps its text", async () => 
   })
   const client = new Client([node], { timeout: PATIENCE })
   const { status, headers, body } = await get(rateLimit(client, { policy: "p", attributes: async () => ({ ip: "192.0.2.1" }) }))
-  assert.deepEqual([seen.policy, seen.attributes?.path, seen.attributes?.ip], ["p", "/v1/a?q=1", "192.0.2.1"])
+  assert.deepEqual([seen.policy, seen.path, seen.attributes?.ip], ["p", "/v1/a?q=1", "192.0.2.1"])
   assert.deepEqual([status, Buffer.from(headers["x-plan"], "latin1").toString(), body], [420, "€", "€"])
 })
 
@@ -79,7 +79,7 @@ async function withVerdicts(...verdicts) {
   const node = await fakeNode((item, req, { attachment }) => {
     calls.push({ ...item, attachment })
     return req.url === "/v1/end" ? { state: "ended" } : verdicts.shift()
-  }, true)
+  })
   return { limit: rateLimit(new Client([node], { timeout: PATIENCE })), calls }
 }
 

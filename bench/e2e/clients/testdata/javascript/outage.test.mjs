@@ -120,7 +120,7 @@ test("the fallback counts by the attribute, or else by the address", async () =>
 
 test("a denied route stays denied", async () => {
   const replies = [{ ...DENIAL, status: 429 }]
-  const get = await serve(rateLimit(quarter(await fakeNode(() => replies.pop(), true)), { fallback: "100/1m" }))
+  const get = await serve(rateLimit(quarter(await fakeNode(() => replies.pop())), { fallback: "100/1m" }))
   assert.deepEqual([await get("/login"), await get("/login?again"), await get("/")], [429, 429, 200])
 })
 

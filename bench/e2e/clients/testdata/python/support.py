@@ -74,7 +74,6 @@ class FakeNode(http.server.ThreadingHTTPServer):
         self.checks: queue.Queue[dict[str, Any]] = queue.Queue()  # each with its request's token, timeout and client port
         self.probes: queue.Queue[dict[str, Any]] = queue.Queue()
         self.requests = 0
-        self.has_tickets = False  # whether it has the routes of /v1/begin
         self.woken: Callable[[str], list[str]] = lambda _: []  # the response to a listener's poll
         self.closed = threading.Semaphore(0)  # released for each closed connection
         self.address = f"127.0.0.1:{self.server_port}"
@@ -114,9 +113,6 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             "timeout_ms": request["timeout_ms"], "port": self.client_address[1], "attachment": attached,
         }
         checks = [{**(item if isinstance(item, dict) else {"ticket": item}), **details} for item in items]
-        if self.path != "/v1/check" and not self.server.has_tickets:
-            self.wfile.write(response(b'{"detail":"no route"}', 404))
-            return
         self.server.requests += 1
         for check in checks:
             (self.server.probes if check.get("key", "").startswith("stint-client-probe") else self.server.checks).put(check)
@@ -140,7 +136,6 @@ def ticket_node(test: unittest.TestCase, *verdicts: dict[str, Any]) -> FakeNode:
         return response(json.dumps(answer).encode())
 
     node = FakeNode(test, respond)
-    node.has_tickets = True
     return node
 
 

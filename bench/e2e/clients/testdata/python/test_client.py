@@ -101,14 +101,6 @@ class ValuesTest(unittest.TestCase):
 
 
 class WaitTest(unittest.TestCase):
-    def test_omits_the_fields_that_an_older_node_rejects(self) -> None:
-        for field, sent in (("listener", [4, 3, 3]), ("turn", [4, 0, 0])):
-            refusal = response(b'{"detail":"checks[0]: unknown field \\"%s\\"; it has others"}' % field.encode(), 400)
-            node = FakeNode(self, lambda check: refusal if field in {*check, *check.get("turn", ())} else response(ALLOWED))
-            limiter = stint.Client([node.address], timeout=PATIENCE)
-            self.assertEqual([limiter.allow("a", "1/1m", wait=60)["via"] for _ in range(2)], ["holder", "holder"])
-            self.assertEqual([len(node.next_check().get("turn", ())) for _ in range(3)], sent)
-
     def test_wake_ends_the_pause(self) -> None:
         limiter = stint.Client([waking_node(self).address], timeout=PATIENCE)
         decisions: queue.Queue[stint.Decision] = queue.Queue()

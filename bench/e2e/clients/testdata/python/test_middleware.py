@@ -20,7 +20,7 @@ from support import NODE, PATIENCE, FakeNode, refusing_node, response, ticket_no
 Message = MutableMapping[str, Any]
 
 # A status without a standard phrase, and text outside Latin-1.
-UNUSUAL_DENIAL = response('{"decisions":[{"allowed":false,"status":420,"headers":{"Content-Type":"a/€"},"body":"€"}]}'.encode())
+UNUSUAL_DENIAL = response('{"verdicts":[{"allowed":false,"status":420,"headers":{"Content-Type":"a/€"},"body":"€"}]}'.encode())
 
 TICKET = {"allowed": True, "ticket": "t", "renew_ms": 20_000, "via": "holder"}
 
@@ -63,7 +63,7 @@ class WSGITest(unittest.TestCase):
         self.assertEqual((status, body), ("420 Denied", "€".encode()))
         self.assertEqual(dict(headers)["Content-Type"].encode("latin-1"), "a/€".encode())
         check = node.next_check()
-        self.assertEqual(check["attributes"]["path"], "/v1/a%3F%25%FF?q=%41%FF")
+        self.assertEqual(check["path"], "/v1/a%3F%25%FF?q=%41%FF")
         self.assertEqual((check["policy"], check["attributes"]["ip"]), ("p", "192.0.2.1"))
         self.assertEqual(call_wsgi(app, REQUEST_METHOD="HEAD")[2], b"")
 
@@ -103,7 +103,6 @@ class WSGITest(unittest.TestCase):
 
     def test_a_node_without_room_does_not_fail_open(self) -> None:
         node = FakeNode(self, lambda _: response(b'{"detail":"too many concurrent large requests"}', 503))
-        node.has_tickets = True
         app = stint.wsgi.RateLimitMiddleware(wsgi_app, stint.Client([node.address], timeout=PATIENCE))
         self.assertEqual(call_wsgi(app)[0], "503 Service Unavailable")
 
@@ -151,7 +150,7 @@ class ASGITest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((start["status"], body["body"]), (420, "€".encode()))
         self.assertIn((b"content-type", "a/€".encode()), start["headers"])
         check = node.next_check()
-        self.assertEqual((check["policy"], check["attributes"]["path"]), ("p", "/a%3F%25%C3%A9?q=%41%FF"))
+        self.assertEqual((check["policy"], check["path"]), ("p", "/a%3F%25%C3%A9?q=%41%FF"))
 
     async def test_denied_websocket(self) -> None:
         app = self.middleware(FakeNode(self, lambda _: UNUSUAL_DENIAL).address)

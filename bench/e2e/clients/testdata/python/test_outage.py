@@ -100,12 +100,6 @@ class LocalTest(unittest.TestCase):
         decision = limiter.allow(key, "5/1h")
         self.assertEqual((bool(decision), decision["paused"], limiter.stats()), (False, True, (1, 0, 0)))
 
-    def test_an_older_node_cannot_pause(self) -> None:
-        node = FakeNode(self, lambda _: response(b'{"detail":"checks[0]: unknown field \\"pause_ms\\""}', 400))
-        with self.assertLogs("stint") as logs:
-            self.assertFalse(stint.Client([node.address], timeout=PATIENCE).pause("k", 5))
-        self.assertIn("older release", logs.output[0])
-
 
 class FallbackTest(unittest.TestCase):
     def test_it_counts_by_the_attribute_or_else_the_address(self) -> None:
@@ -123,7 +117,6 @@ class FallbackTest(unittest.TestCase):
     def test_a_denied_route_stays_denied(self) -> None:
         replies = [response(json.dumps({"verdicts": [DENIAL]}).encode())]
         node = FakeNode(self, lambda _: replies.pop() if replies else b"")
-        node.has_tickets = True
         app = stint.wsgi.RateLimitMiddleware(wsgi_app, stint.Client([node.address], timeout=PATIENCE), fallback="100/1m")
         self.assertEqual([call_wsgi(app, PATH_INFO=path)[0][:3] for path in ("/login", "/login", "/")], ["429", "429", "200"])
 
