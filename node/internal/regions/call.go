@@ -23,7 +23,8 @@ import (
 // maxResponse fits the largest record, which has pushed policies.
 const maxResponse = 16 << 20
 
-var errUnknownRoute = errors.New("it runs an earlier release: upgrade that region")
+// errUnknownRoute keeps the link to a region down that is too old to work with this one.
+var errUnknownRoute = errors.New("its release is too old for this one: upgrade that region, one release at a time")
 
 func (s *Service) newTransport() *http.Transport {
 	return &http.Transport{DialTLSContext: s.dial, DisableCompression: true, MaxIdleConnsPerHost: 8, MaxResponseHeaderBytes: 16 << 10}

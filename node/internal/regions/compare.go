@@ -2,7 +2,6 @@ package regions
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -105,7 +104,7 @@ func (l *link) watchRules() {
 			return false
 		}
 		here, there, err := l.profiles(l.service.running, &profileRequest{RulesOnly: true})
-		if err != nil && !errors.Is(err, errUnknownRoute) {
+		if err != nil {
 			return false
 		}
 		found := compareRules(l.service.config.Region, l.Name, here.Rules, there.Rules)

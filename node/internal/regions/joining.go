@@ -2,7 +2,6 @@ package regions
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -60,7 +59,7 @@ func (s *Service) profileFor(region string, q *profileRequest) (profile, error) 
 	return p, nil
 }
 
-// profiles returns that of this region and of the link's. The error is errUnknownRoute for an earlier release.
+// profiles returns that of this region and of the link's.
 func (l *link) profiles(ctx context.Context, q *profileRequest) (here, there profile, err error) {
 	if err := l.callJSON(ctx, profileRoute, q, &there, callTimeout); err != nil {
 		return here, there, err
@@ -84,7 +83,6 @@ func needsConsent(a, b *profile) bool {
 func (l *link) checkJoin() error {
 	here, there, err := l.profiles(l.service.running, &profileRequest{})
 	switch {
-	case errors.Is(err, errUnknownRoute): // an earlier release merges in any case
 	case err != nil:
 		return err
 	case needsConsent(&here, &there):

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -27,9 +26,8 @@ func (s *Service) Settings() string {
 
 // watchMembers keeps s.differing up to date until the service stops.
 func (s *Service) watchMembers() {
-	known, older := map[peer.Member]string{}, map[string]time.Time{}
+	known := map[peer.Member]string{}
 	for s.sleep(heartbeatInterval) {
-		s.watchOlderMembers(older)
 		current := s.askMembers(known)
 		for run := range known {
 			if current[run] == "" { // its charges may be gone with it
@@ -48,23 +46,6 @@ func (s *Service) watchMembers() {
 				"hint", "give all nodes of a cluster the same --region and --regions")
 		}
 	}
-}
-
-// watchOlderMembers sets s.absentOlder while a member of an earlier release is away. Unlike this release, it would send
-// its saved charges although a comparison of totals has conveyed them. seenAt has when each such member was last live.
-func (s *Service) watchOlderMembers(seenAt map[string]time.Time) {
-	var absent *string
-	for _, m := range s.config.Node.Gossip().View().Members {
-		switch {
-		case m.Live() && !peer.KnowsRoster(m.Wire):
-			seenAt[m.Name] = time.Now()
-		case m.Live() || time.Since(seenAt[m.Name]) > totalsInterval:
-			delete(seenAt, m.Name)
-		default:
-			absent = &m.Name
-		}
-	}
-	s.absentOlder.Store(absent)
 }
 
 // askMembers returns the settings of the live members. It queries those that are not known yet.

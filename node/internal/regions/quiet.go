@@ -39,8 +39,8 @@ type pollResult struct {
 
 func (r *pollResult) add(from string, other pollResult, err error) {
 	switch {
-	case errors.Is(err, errUnknownRoute), errors.Is(err, peer.ErrRefused):
-		other.Obstacle = "it has no --regions, or runs a release before 0.6.0"
+	case errors.Is(err, peer.ErrRefused):
+		other.Obstacle = "it has no --regions"
 	case err != nil:
 		other.Obstacle = err.Error()
 	}
@@ -107,9 +107,6 @@ func (s *Service) answerPoll(q poll) pollResult {
 func (s *Service) obstacle() string {
 	if s.config.Node.Phase() != node.Serving || s.isRestoring.Load() || s.isStopping.Load() {
 		return "it is starting or stopping"
-	}
-	if name := s.absentOlder.Load(); name != nil {
-		return *name + " ran a release before 0.6.0, and may return with charges that it has saved"
 	}
 	s.collect()
 	for _, l := range s.links {

@@ -61,7 +61,6 @@ type Service struct {
 	// mayLackHits means that this node should.
 	mayHaveLost, mayLackHits atomic.Bool
 	isCatchingUp             atomic.Bool               // a round that those have asked for is running
-	absentOlder              atomic.Pointer[string]    // see watchOlderMembers
 	raisedAt                 atomic.Pointer[time.Time] // when the latest poll with Raises came, or nil
 	waiting                  atomic.Pointer[obstacle]  // why the comparison cannot start, or nil
 
