@@ -163,10 +163,11 @@ func planFor(memory, files int64, c *Config) plan {
 	return out
 }
 
-// entriesIn returns the capacity of a table that has so many bytes.
-func entriesIn(bytes int64) int {
-	return int(min(max(bytes/100*tablePercent/entryBytes, minEntries), table.DefaultMaxEntries))
-}
+// entriesIn returns the default capacity of a table that has so many bytes.
+func entriesIn(bytes int64) int { return int(min(entriesThatFit(bytes), table.DefaultMaxEntries)) }
+
+// entriesThatFit returns how far --max-counters can raise the capacity of a table that has so many bytes.
+func entriesThatFit(bytes int64) int64 { return max(bytes/100*tablePercent/entryBytes, minEntries) }
 
 // bytesFor is the inverse of entriesIn.
 func bytesFor(entries int64) int64 { return entries*entryBytes*100/tablePercent + 100 }

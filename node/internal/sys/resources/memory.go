@@ -117,9 +117,10 @@ func (w *Watch) observeLimit(limit int64) bool {
 		w.cfg.Log.Warn("memory limit is too low", "memory_mb", limit>>20, "needs_mb", minMemoryBytes>>20,
 			"hint", "the process may be OOM-killed and lose its counters; raise the memory limit")
 	}
-	if w.cfg.MaxEntries > w.plan.maxEntries && int64(w.cfg.MaxEntries-w.plan.maxEntries)*entryBytes > limit/10 {
+	fits := entriesThatFit(w.plan.tableBytes)
+	if excess := int64(w.cfg.MaxEntries) - fits; excess*entryBytes > limit/10 {
 		w.cfg.Log.Warn("max-counters exceeds the memory limit",
-			"max_lines", w.cfg.MaxEntries, "fits", w.plan.maxEntries, "memory_mb", limit>>20,
+			"max_lines", w.cfg.MaxEntries, "fits", fits, "memory_mb", limit>>20,
 			"hint", "the process may be OOM-killed and lose its counters; lower --max-counters or raise the memory limit")
 	}
 	return true
