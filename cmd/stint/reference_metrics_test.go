@@ -168,8 +168,11 @@ func alertsTable(t *testing.T) string {
 			t.Errorf("no fault is known for %s", rule.Alert)
 		}
 		labels := strings.NewReplacer("{{ $labels.instance }}", "a node", "{{ $labels.issuer }}", "an issuer", "policy {{ $labels.policy }}", "a policy",
-			"{{ $labels.door }}", "an integration", "their {{ $labels.cause }}", "their token or their form")
+			"{{ $labels.door }}", "an integration", "their {{ $labels.cause }}", "their token or their form", "the table {{ $labels.table }}", "a table")
 		summary := labels.Replace(rule.Annotations.Summary)
+		if strings.Contains(summary, "{{") {
+			t.Errorf("the summary of %s is %q, want words in place of each label", rule.Alert, summary)
+		}
 		rows = append(rows, fmt.Sprintf("| `%s` | %s%s. |", rule.Alert, strings.ToUpper(summary[:1]), summary[1:]))
 	}
 	return manualTable("alert | meaning", rows)

@@ -36,8 +36,8 @@ func TestReference(t *testing.T) {
 		old := manual.Page(t, name)
 		text := place.ReplaceAllStringFunc(old, func(found string) string {
 			m := place.FindStringSubmatch(found)
-			if m[2] == "shares" || m[2] == "capacity" {
-				return found // package resources has them
+			if m[2] == "shares" {
+				return found // package resources has it
 			}
 			table, known := tables[m[2]]
 			if !known {

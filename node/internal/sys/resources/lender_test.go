@@ -206,7 +206,7 @@ func TestCapacityIsDocumented(t *testing.T) {
 			streams(proxy, 0, backendWindow), streams(proxy, 0, backendWindow+http2Window), streams(proxy, counters, 0),
 			roundedDown(extProcStreams(mib<<20)))
 	}
-	checkTable(t, "capacity", table)
+	checkTable(t, "docs/guides/sizing.md", "capacity", table)
 }
 
 // extProcStreams returns how many streams `stint serve --grpc` can hold, as package extproc counts them.
@@ -232,9 +232,10 @@ func roundedDown(n int64) string {
 }
 
 // checkTable compares a table of the manual. With STINT_REFERENCE=write it writes it (make reference).
-func checkTable(t *testing.T, name, table string) {
+func checkTable(t *testing.T, file, name, table string) {
 	t.Helper()
-	const path, end = "../../../../docs/reference/node.md", "<!-- end -->"
+	const end = "<!-- end -->"
+	path := "../../../../" + file
 	mark := "<!-- made by make reference: " + name + " -->\n"
 	page, err := os.ReadFile(path)
 	if err != nil {
