@@ -43,9 +43,6 @@ var metricGroups = []metricGroup{
 	{"Tokens, secrets and TLS", []string{"requests_refused_total", "token_*", "secret*", "tls_*"}},
 }
 
-// diagnosticGroups are about the inside of a cluster. The page only names their metrics.
-var diagnosticGroups = []string{"Cluster membership", "Partitions and replication", "Traffic between nodes", "Leases and cached denials", "Persistence"}
-
 func (g metricGroup) has(metric string) bool {
 	return slices.ContainsFunc(g.names, func(pattern string) bool {
 		matched, _ := path.Match("stint_"+pattern, metric) // a bad pattern leaves its metrics without a group
@@ -82,9 +79,6 @@ func metricsTable(t *testing.T) string {
 			labels = "`" + strings.Join(m.Labels, "`, `") + "`"
 		}
 		row := fmt.Sprintf("| `%s` | %s | %s | %s |", m.Name, kind, labels, links(inCell(m.Help)))
-		if slices.Contains(diagnosticGroups, headings[0]) {
-			row = "`" + m.Name + "`"
-		}
 		rows[headings[0]] = append(rows[headings[0]], row)
 	}
 
@@ -94,9 +88,6 @@ func metricsTable(t *testing.T) string {
 			t.Errorf("the group %q has no metrics: remove it from metricGroups", g.heading)
 		}
 		table := manualTable("metric | type | labels | description", rows[g.heading])
-		if slices.Contains(diagnosticGroups, g.heading) {
-			table = strings.Join(rows[g.heading], ", ") + "\n"
-		}
 		sections = append(sections, "### "+g.heading+"\n\n"+table)
 	}
 	return strings.Join(sections, "\n")

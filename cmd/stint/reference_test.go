@@ -67,48 +67,17 @@ func referenceTables(t *testing.T) map[string]string {
 		"settings": settingsTable(node, nil), "proxy": settingsTable(serve.ProxyCommand(""), node.Flags()),
 		"metrics": metricsTable(t), "routes": routesTable(), "alerts": alertsTable(t), "commands": commandsReference(),
 	}
-	for _, schema := range []struct {
-		text   []byte
-		tables map[string]string // where their fields are
-	}{
-		{[]byte(manual.Page(t, "docs/policy.schema.json")), map[string]string{
-			"policy": "", "rule": "definitions/rule", "source": "definitions/source", "cost": "definitions/cost",
-			"override": "definitions/override", "issuer": "definitions/issuer",
-			"denied": "definitions/denied", "notify": "properties/notify/items",
-		}},
-		{openapi.Checks, map[string]string{
-			"request": "components/schemas/Request", "check by key": "components/schemas/KeyCheck",
-			"check by policy": "components/schemas/PolicyCheck",
-			"decision":        "components/schemas/Decision",
-			"begin":           "components/schemas/BeginRequest", "verdict": "components/schemas/Verdict",
-			"report": "components/schemas/Report", "result": "components/schemas/Result",
-		}},
+	var doc yaml.Node // YAML, because that keeps the order of the fields
+	if err := yaml.Unmarshal(openapi.Checks, &doc); err != nil {
+		t.Fatal(err)
+	}
+	fields := fieldTable{doc.Content[0]}
+	for name, schema := range map[string]string{
+		"request": "Request", "direct check": "KeyCheck", "policy check": "PolicyCheck", "decision": "Decision",
 	} {
-		var doc yaml.Node // YAML, because that keeps the order of the fields
-		if err := yaml.Unmarshal(schema.text, &doc); err != nil {
-			t.Fatal(err)
-		}
-		fields := fieldTable{doc.Content[0]}
-		for name, path := range schema.tables {
-			tables[name] = manualTable("field | meaning", joinAlike(fields.rows(fields.at(path), "")))
-		}
+		tables[name] = manualTable("field | meaning", fields.rows(fields.at("components/schemas/"+schema)))
 	}
 	return tables
-}
-
-// joinAlike joins consecutive rows of two cells if their second cells are equal.
-func joinAlike(rows []string) (joined []string) {
-	var names, meaning string
-	for _, row := range rows {
-		name, text, _ := strings.Cut(strings.TrimPrefix(row, "| "), " | ")
-		if text == meaning {
-			names, joined = names+", "+name, joined[:len(joined)-1]
-		} else {
-			names, meaning = name, text
-		}
-		joined = append(joined, "| "+names+" | "+meaning)
-	}
-	return joined
 }
 
 func manualTable(head string, rows []string) string {
@@ -160,14 +129,10 @@ func (s fieldTable) at(path string) *yaml.Node {
 	return part
 }
 
-func (s fieldTable) rows(object *yaml.Node, prefix string) (rows []string) {
+func (s fieldTable) rows(object *yaml.Node) (rows []string) {
 	fields := member(object, "properties")
 	for i := 0; i < len(fields.Content); i += 2 {
-		name, field := prefix+fields.Content[i].Value, fields.Content[i+1]
-		if name == "client_ip" {
-			rows = append(rows, s.rows(field, name+".")...)
-			continue
-		}
+		name, field := fields.Content[i].Value, fields.Content[i+1]
 		meaning := s.text(field, "description")
 		if !strings.HasSuffix(meaning, ".") {
 			meaning += "."

@@ -19,11 +19,11 @@ var (
 	codeSpan  = regexp.MustCompile("`[^`]+`")
 )
 
-// Every complete policy in the manual parses without warnings, and behaves as the table after it
+// Every complete policy in these guides parses without warnings, and behaves as the table after it
 // says, if there is one.
 func TestPoliciesOfTheManual(t *testing.T) {
 	for page, want := range map[string]struct{ policies, requestsEach int }{
-		"reference/policy.md": {3, 0}, "reference/costs.md": {1, 0}, "guides/messages.md": {1, 0},
+		"guides/messages.md": {1, 0},
 		"guides/identity.md": {2, 0}, "guides/fair-share.md": {1, 0}, "guides/ai-tokens.md": {2, 0}, "guides/migrating.md": {3, 0},
 		"guides/plans.md": {5, 2}, "guides/logins.md": {3, 2}, "guides/concurrency.md": {1, 2}, "guides/policy-examples.md": {9, 2},
 		"guides/overload.md": {1, 2},

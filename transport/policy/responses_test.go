@@ -174,27 +174,8 @@ func TestMessagesSense(t *testing.T) {
 	})
 }
 
-// The manual's examples parse without warnings, once they have a name and a rule.
-func TestManualOfAnswers(t *testing.T) {
+func TestManualHasEveryTemplateValue(t *testing.T) {
 	page := string(read(t, "../../docs/reference/responses.md"))
-	examples := append(strings.Split(page, "```yaml\n")[1:], strings.Split(string(read(t, "../../docs/reference/callers.md")), "```yaml\n")[1:]...)
-	if len(examples) < 5 {
-		t.Fatalf("found %d examples, want at least 5", len(examples))
-	}
-	for _, example := range examples {
-		example, _, _ = strings.Cut(example, "```")
-		src := "name: a\nkey: [ip]\n" + example
-		if !strings.Contains(src, "\nclient_ip:") {
-			src += "client_ip: { trusted_proxies: [private] }\n"
-		}
-		if !strings.Contains(src, "\nrules:") {
-			src += "rules: { all: { limits: 5/1m } }\n"
-		}
-		if _, ps := ParseAt(testDay, "a.yaml", []byte(src)); ps.Err() || ps.Count(Warning) > 0 {
-			t.Errorf("%s\nwant no errors or warnings, got:\n%s", src, text(ps))
-		}
-	}
-	// The table has every value.
 	for _, name := range response.ValueNames() {
 		if !strings.Contains(page, "`${"+name+"}`") {
 			t.Errorf("the page does not have ${%s}", name)

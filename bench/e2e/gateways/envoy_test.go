@@ -22,7 +22,11 @@ const (
 	blockPerRoute
 	blockHTTPFilter
 	blockHTTPCluster
-	blockEnvoyGateway
+)
+
+// The YAML blocks of envoy-controllers.md.
+const (
+	blockEnvoyGateway = iota
 	blockIstioMesh
 	blockIstioPolicy
 	blockContour

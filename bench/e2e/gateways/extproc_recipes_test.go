@@ -9,10 +9,12 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The YAML blocks of envoy-ext-proc.md.
+// The YAML block of envoy-ext-proc.md.
+const blockFilters = 0
+
+// The YAML blocks of envoy-controllers-ext-proc.md.
 const (
-	blockFilters = iota
-	blockPatchPolicy
+	blockPatchPolicy = iota
 	blockEnvoyFilter
 )
 

@@ -201,7 +201,7 @@ func TestALimitOfALaterReleaseHoldsUpNoOther(t *testing.T) {
 	}
 }
 
-// docs/benchmarks.md has these figures.
+// docs/reference/feature-benchmarks.md has these figures.
 func TestBytesOfACharge(t *testing.T) {
 	l := limitOf(t, "9/1h")
 	for hits, want := range map[int64]int{1: 21, bucket.MaxHits: 25} {
