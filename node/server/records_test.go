@@ -102,7 +102,7 @@ func TestARequestIsRecordedOnce(t *testing.T) {
 					"node": s, "wrapped node": checkerFunc(s.Check), "copied for the node": copying(s, ""),
 					"client": remote, "wrapped client": checkerFunc(remote.Check),
 				}[way], c.rules)
-				_ = remote.Close() // it sends the last records
+				defer remote.Close()
 				checkUsage(t, s, c.want)
 				if c.denied >= 0 { // over a client, a request without a check is only in the usage of its rule
 					checkRequests(t, s, usage.Requests{Allowed: 10 - c.denied, Denied: c.denied})

@@ -35,8 +35,8 @@ type part struct {
 var _ transport.Checker = (*Client)(nil)
 
 // Remote reports true. It tells package middleware that nodes see only the keys of its checks, so
-// it must query them separately for other blocks. A Checker that wraps a Client should have this
-// method too.
+// it must query them separately for other blocks. Behind a Checker without this method, the middleware
+// learns that from its first check.
 func (c *Client) Remote() bool { return true }
 
 // Check implements [transport.Checker]. If no node can decide a check, the check's own failure mode
@@ -53,7 +53,8 @@ func (c *Client) checkAtNodes(r *transport.Request) {
 	r.Decisions = slices.Grow(r.Decisions[:0], len(r.Checks))[:len(r.Checks)]
 	deadline := int64(r.Deadline.Sub(c.startedAt))
 	k, now := c.getCall(), c.now()
-	isUnrecorded, wantsRecord := c.leavesUnrecorded(r)
+	booking := c.bookingToAccept(r)
+	isUnrecorded := r.Unrecorded || booking != nil
 	hasSent := false
 	var held []int // indexes of the checks in k that have several parts, and so may need a refund
 	for i := range r.Checks {
@@ -79,7 +80,7 @@ func (c *Client) checkAtNodes(r *transport.Request) {
 			k.addPause(check)
 		case simple:
 			job, hits := c.jobOfCheck(check, isUnrecorded)
-			job.value, job.tenant = valueOf(check, check.Limits), c.tenantOf(check, check.Limits)
+			job.value, job.tenant = valueOf(check, check.Limits), tenantOf(check, check.Limits)
 			job.waiter = c.waiterOf(check, 1<<len(check.Limits)-1)
 			item := k.addCheck(c, check.Key, check.Limits, hits, check.Receipt, check.Hits > 0, job)
 			known, is = c.findDenial(k, item, now)
@@ -98,8 +99,8 @@ func (c *Client) checkAtNodes(r *transport.Request) {
 	}
 	hasSent = hasSent || len(k.items) > 0 // a cached denial costs the nodes nothing, not even a record
 	c.putCall(c.flushCall(r, k, deadline, isUnrecorded))
-	if wantsRecord && hasSent && c.isKnown(recordField) {
-		r.Source.Entrust(&c.records)
+	if booking != nil && hasSent {
+		booking.Accept(&c.records)
 	}
 }
 
@@ -135,7 +136,7 @@ func (c *Client) addParts(k *call, check *transport.Check, isUnrecorded bool, no
 		todo, p.shadow = todo&^p.limits, limits[0].Shadow
 		key = appendRuleKey(key[:0], &limits[0], check.Key)
 		job, hits := c.jobOfCheck(check, isUnrecorded)
-		job.value, job.tenant = valueOf(check, limits), c.tenantOf(check, limits)
+		job.value, job.tenant = valueOf(check, limits), tenantOf(check, limits)
 		if !p.shadow {
 			job.waiter = c.waiterOf(check, p.limits)
 		}
@@ -159,7 +160,7 @@ func (c *Client) addParts(k *call, check *transport.Check, isUnrecorded bool, no
 			key = appendRuleKey(key[:0], &check.Limits[i], check.Key)
 			one := check.Limits[i : i+1 : i+1]
 			// With the waiter, the peek does not count the check's own place as ahead of it.
-			peek := jobOf{tenant: c.tenantOf(check, one), waiter: c.waiterOf(check, 1<<i)}
+			peek := jobOf{tenant: tenantOf(check, one), waiter: c.waiterOf(check, 1<<i)}
 			k.addCheck(c, key, one, 0, 0, false, peek).part = part{limits: 1 << i, peek: true}
 		}
 	}
@@ -226,7 +227,7 @@ func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit,
 	if requests == nil {
 		return nil
 	}
-	refund := jobOf{numericID: max(^uint64(check.Job), 1), fromCaller: true, tenant: c.tenantOf(check, requests), isUnrecorded: isUnrecorded}
+	refund := jobOf{numericID: max(^uint64(check.Job), 1), fromCaller: true, tenant: tenantOf(check, requests), isUnrecorded: isUnrecorded}
 	return k.addCheck(c, key, requests, -1, 0, false, refund)
 }
 
@@ -246,8 +247,7 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnre
 	k.deadline = deadline
 	mine, err := c.roundTrip(context.Background(), k, c.now())
 	var back []transport.Check
-	isResent := err != nil && c.resendWithoutField(r, k, err, isUnrecorded)
-	for i := 0; i < len(k.items) && !isResent; {
+	for i := 0; i < len(k.items); {
 		of := k.items[i].index
 		n := 1
 		for i+n < len(k.items) && k.items[i+n].index == of {

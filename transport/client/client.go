@@ -94,22 +94,21 @@ const MaxConns = 64
 // A Client sends checks to a Stint cluster. Create one with [New] and release it with
 // [Client.Close]. It is safe for concurrent use.
 type Client struct {
-	cfg          Config    // with defaults; never changes
-	startedAt    time.Time // the origin of client time; see now
-	nodes        []*node   // as in Config.Addrs, in the same order; never changes
-	streams      []*stream // one per connection; never changes
-	limitCache   *transport.LimitCache
-	denied       *denialCache  // nil if the cache is disabled
-	local        *localLimiter // nil unless Config.OnError is Local
-	callPool     sync.Pool     // of *call
-	stats        counters
-	firstID      uint64                  // see nextID
-	ids          atomic.Uint64           // number of IDs generated
-	unknownUntil [newFields]atomic.Int64 // in client time; see fieldRetry
-	settling     atomic.Int32            // jobs pending in settleLater
-	listener     string                  // names this client in its turns and its polls for wakes
-	records      recordSender
-	sleepers     sleepers.Set // the waiters that expect a wake
+	cfg        Config    // with defaults; never changes
+	startedAt  time.Time // the origin of client time; see now
+	nodes      []*node   // as in Config.Addrs, in the same order; never changes
+	streams    []*stream // one per connection; never changes
+	limitCache *transport.LimitCache
+	denied     *denialCache  // nil if the cache is disabled
+	local      *localLimiter // nil unless Config.OnError is Local
+	callPool   sync.Pool     // of *call
+	stats      counters
+	firstID    uint64        // see nextID
+	ids        atomic.Uint64 // number of IDs generated
+	settling   atomic.Int32  // jobs pending in settleLater
+	listener   string        // names this client in its turns and its polls for wakes
+	records    recordSender
+	sleepers   sleepers.Set // the waiters that expect a wake
 
 	healthMu  sync.Mutex            // held while the state of a node changes
 	noNodeErr atomic.Pointer[Error] // cached error for when all nodes are down; reset when a node changes state
@@ -128,7 +127,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("create stint client: %w", err)
 	}
 	c := &Client{cfg: cfg, startedAt: time.Now(), limitCache: transport.NewLimitCache(), firstID: rand.Uint64()}
-	c.records.c, c.records.added, c.records.running = c, make(chan struct{}, 1), map[uint64][]byte{}
+	c.records.init(c)
 	c.listener = fmt.Sprintf("%016x", rand.Uint64())
 	// The pool is per client because, under synctest, a call's channel works only in the bubble
 	// that created it.
@@ -223,10 +222,9 @@ func orDefault[T time.Duration | int](v, otherwise T) T {
 	return otherwise
 }
 
-// Close sends the middleware's last records, for at most Config.Timeout. It then closes all connections
-// and waits for the client's goroutines to exit. Calls in flight
-// return with [ErrClosed], although a node may still count their checks. Close is
-// idempotent and always returns nil.
+// Close closes all connections and waits for the client's goroutines to exit. If an outage has left records
+// of the middleware, it first tries to send them, for at most Config.Timeout. Calls in flight return with
+// [ErrClosed], although a node may still count their checks. Close is idempotent and always returns nil.
 func (c *Client) Close() error {
 	c.records.flush()
 	c.mu.Lock()

@@ -76,17 +76,30 @@ var errClosedIdle = errors.New("the node closed the idle connection")
 
 // exchange sends a request and reads the response, whose body is limited to maxBody bytes.
 func (ln *nodeConn) exchange(request []byte, maxBody int, until time.Time, now int64) (r reply, err error) {
-	if err := ln.conn.SetDeadline(until); err != nil {
+	if err := ln.write(request, until, now); err != nil {
 		return r, err
+	}
+	return ln.read(maxBody)
+}
+
+// write is the first half of exchange.
+func (ln *nodeConn) write(request []byte, until time.Time, now int64) error {
+	if err := ln.conn.SetDeadline(until); err != nil {
+		return err
 	}
 	// Finding out before sending proves that no node has decided the request.
 	if ln.used && now-ln.usedAt > int64(checkAfterIdle) && socket.HasEnded(ln.conn) {
-		return r, errClosedIdle
+		return errClosedIdle
 	}
 	if _, err := ln.conn.Write(request); err != nil {
 		socket.Abort(ln.conn)
-		return r, fmt.Errorf("send: %w", err)
+		return fmt.Errorf("send: %w", err)
 	}
+	return nil
+}
+
+// read is the second half of exchange.
+func (ln *nodeConn) read(maxBody int) (r reply, err error) {
 	r.sent = true
 	if err := ln.resp.ReadLimitBody(ln.br, maxBody); err != nil {
 		// Discard unsent data. A delayed refund could otherwise undo hits that were spent after it.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/maphash"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
@@ -43,10 +42,7 @@ func (c *Client) Pause(ctx context.Context, key string, d time.Duration) error {
 	if mine {
 		c.putCall(k)
 	}
-	switch {
-	case errors.Is(err, ErrInvalid) && strings.Contains(err.Error(), `unknown field "pause_ms"`):
-		return fmt.Errorf("%w: the node runs an older release: upgrade all nodes", ErrNotPaused)
-	case err == nil && !decision.Paused:
+	if err == nil && !decision.Paused {
 		return fmt.Errorf("%w: %s", ErrNotPaused, decision.failure)
 	}
 	return err

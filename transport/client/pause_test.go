@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"sync"
@@ -16,14 +15,14 @@ import (
 	"github.com/stint-limiter/stint/transport/pace"
 )
 
-// rejectPauses makes the nodes respond to a pause as release 0.5.0 does.
+// rejectPauses makes the nodes refuse every pause.
 func (nw *network) rejectPauses() {
 	for _, f := range nw.nodes {
 		f.set(func(f *fakeNode) {
 			f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
 				isPause := contains(ctx.Request.Body(), "pause_ms")
 				if isPause {
-					door.Refuse(ctx, &transport.Problem{Status: http.StatusBadRequest, Detail: `checks[0]: unknown field "pause_ms"; a check has key`})
+					door.Refuse(ctx, &transport.Problem{Status: http.StatusBadRequest, Detail: "refused"})
 				}
 				return isPause
 			}
@@ -41,24 +40,20 @@ func TestPause(t *testing.T) {
 		if d := denied(t, c, "k", "1/1s"); !d.Paused || d.Retry != transport.MaxPause {
 			t.Errorf("Allow() = %+v, want the longest pause", d)
 		}
-		nw.rejectPauses()
-		if err := c.Pause(t.Context(), "k", time.Second); !errors.Is(err, ErrNotPaused) {
-			t.Errorf("at an older node, Pause() = %v, want ErrNotPaused", err)
-		}
 	})
 }
 
 func TestTransportsPauseTogether(t *testing.T) {
 	for name, c := range map[string]struct {
-		isOld bool
-		want  []int // the seconds at which the API is called, in order
+		isRefused bool
+		want      []int // the seconds at which the API is called, in order
 	}{
-		"all wait":                          {false, []int{0, 5, 5, 5}},
-		"at older nodes, one program waits": {true, []int{0, 1, 5, 5}},
+		"all wait":                              {false, []int{0, 5, 5, 5}},
+		"if the pause fails, one program waits": {true, []int{0, 1, 5, 5}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inNetwork(t, Config{}, func(t *testing.T, nw *network, nodes *Client) {
-				if c.isOld {
+				if c.isRefused {
 					nw.rejectPauses()
 				}
 				var mu sync.Mutex

@@ -13,33 +13,21 @@ import (
 )
 
 // A request of the middleware may take several checks: one for each rule, stages, retries, a rollback, a
-// settlement. Even a single check may be sent to two nodes. Nodes cannot tell what belongs together. So the
-// checks are sent unrecorded, and the request's record follows at wire.RecordsPath.
+// settlement. Even a single check may be sent to two nodes, and both would book it. So the checks are sent
+// unrecorded, and the request's record goes to wire.RecordsPath, where it counts once.
 
-// leavesUnrecorded reports whether the nodes must keep the checks of r out of their records.
-// wantsRecord means that this is because the client will send the record of their source.
-func (c *Client) leavesUnrecorded(r *transport.Request) (isUnrecorded, wantsRecord bool) {
-	switch s := r.Source; {
-	case !r.Unrecorded && s == nil, !c.isKnown(recordField):
-		return false, false
-	case r.Unrecorded:
-		return true, false
-	case !s.IsOneRequest() || !s.Owns(r):
-		return false, false
+// bookingToAccept returns the booking of r if the client will send its record, or else nil.
+func (c *Client) bookingToAccept(r *transport.Request) *lifetime.Booking {
+	booking := lifetime.BookingOf(r)
+	if booking == nil || r.Unrecorded {
+		return nil
 	}
-	isTaken := c.records.areTaken()
-	return isTaken, isTaken
-}
-
-// Record implements lifetime.Keeper.
-func (s *recordSender) Record(r *lifetime.Record) {
-	if len(r.Checks) > 0 || len(r.Unlimited) > 0 { // a request that no rule counts costs the nodes nothing
-		s.add(r.ID, r.Scope == lifetime.Running, appendRecord(make([]byte, 0, 256), r))
+	booking.NoteRemote()
+	if !booking.OneRequest || !booking.Owns(r) || !c.records.route.isOpen() {
+		return nil
 	}
+	return booking
 }
-
-// Running implements lifetime.Keeper. A record with the scope Running says more.
-func (*recordSender) Running(int) {}
 
 // appendRecord appends a record, with a check for each part.
 func appendRecord(b []byte, r *lifetime.Record) []byte {
@@ -81,8 +69,8 @@ func appendRecord(b []byte, r *lifetime.Record) []byte {
 	return b
 }
 
-// asAnnounced returns an encoded record with lifetime.Record.WasAnnounced. Only the sender knows whether a node
-// has taken the announcement.
+// asAnnounced returns an encoded record with lifetime.Record.WasAnnounced. Only the queue knows whether it
+// had room for the announcement.
 func asAnnounced(record []byte) []byte {
 	return append(appendField(slices.Clone(record), 0, "\xa9announced"), 0xc3) // true
 }

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -143,13 +144,140 @@ func TestAStoppingNodeReportsOnlyDeadPrograms(t *testing.T) {
 	})
 }
 
-func TestCloseSendsTheLastRecords(t *testing.T) {
-	withBooks(t, func(b *books, c *Client, serve func(time.Duration)) {
-		serve(0)
-		serve(0)
-		_ = c.Close()
-		b.want("request of 3", "request of 3")
+// slowRecords makes the nodes take their time over each batch of records.
+func (b *books) slowRecords(delay time.Duration) {
+	for _, f := range b.nodes {
+		f.set(func(f *fakeNode) {
+			f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
+				if contains(ctx.Request.Body(), "\xa6ending") {
+					time.Sleep(delay)
+				}
+				return false
+			}
+		})
+	}
+}
+
+func (b *books) refuseConnections(refuse bool) {
+	for _, f := range b.nodes {
+		f.set(func(f *fakeNode) { f.refuse = refuse })
+	}
+	b.cut()
+}
+
+// plainRequest returns a function that serves one request whose cost is known at its start.
+func plainRequest(t *testing.T, c *Client, handle func()) func() {
+	p := doortest.Policy(t, "name: api\nrules: { a: { key: [ip], limits: 9999/1h } }")
+	h := middleware.New(c, p)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { handle() }))
+	return func() { h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)) }
+}
+
+func TestARequestEndsWhenANodeHasItsRecord(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	for _, runsFor := range []time.Duration{0, 3 * roundTrip} {
+		withBooks(t, func(b *books, c *Client, _ func(time.Duration)) {
+			b.slowRecords(roundTrip)
+			takes := max(runsFor, roundTrip) // the handler runs meanwhile
+			within(b.t, takes, takes, plainRequest(b.t, c, func() { time.Sleep(runsFor) }))
+			b.want("request of 1")
+		})
+	}
+}
+
+// A handler may flush its whole response, and the program may die before the handler returns.
+func TestAHandlerStartsWhenItsRecordIsSent(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	withBooks(t, func(b *books, c *Client, _ func(time.Duration)) {
+		b.slowRecords(roundTrip)
+		var started atomic.Int64
+		serve := plainRequest(b.t, c, func() { started.Add(1) })
+		go serve()
+		synctest.Wait()
+		for range transport.MaxChecks + 1 {
+			go serve()
+		}
+		for batches, want := range []int64{1, 1 + transport.MaxChecks, 2 + transport.MaxChecks} {
+			synctest.Wait()
+			if got := started.Load(); got != want {
+				b.t.Errorf("after %d batches, %d handlers have started, want %d", batches+1, got, want)
+			}
+			time.Sleep(roundTrip)
+		}
+		synctest.Wait()
+		b.want(slices.Repeat([]string{"request of 1"}, 2+transport.MaxChecks)...)
 	})
+}
+
+func TestRequestsDoNotWaitForRecordsThatHang(t *testing.T) {
+	withBooks(t, func(b *books, c *Client, _ func(time.Duration)) {
+		serve := plainRequest(b.t, c, func() {})
+		b.slowRecords(5 * time.Second)
+		within(b.t, c.cfg.Attempt, c.cfg.Attempt, serve)
+		within(b.t, 0, 0, serve)
+
+		b.slowRecords(time.Millisecond)
+		time.Sleep(time.Minute)
+		within(b.t, time.Millisecond, time.Millisecond, serve)
+		b.want("request of 1", "request of 1", "request of 1")
+	})
+}
+
+func TestRequestsDoNotWaitInAnOutage(t *testing.T) {
+	withBooks(t, func(b *books, c *Client, _ func(time.Duration)) {
+		serve := plainRequest(b.t, c, func() {})
+		serve()
+		synctest.Wait()
+		b.refuseConnections(true)
+		within(b.t, 0, 0, serve)
+		within(b.t, 0, 0, serve)
+		b.want("request of 1")
+
+		b.refuseConnections(false)
+		_ = c.Close() // it sends what the outage has left
+		b.want("request of 1", "request of 1", "request of 1")
+	})
+}
+
+// The first node must not report a gap for a request whose record goes to the second.
+func TestRunningRequestsMoveWithTheSession(t *testing.T) {
+	withBooks(t, func(b *books, _ *Client, serve func(time.Duration)) {
+		serve(time.Minute)
+		first := b.nodes["a:1"]
+		first.set(func(f *fakeNode) { f.silent = true })
+		b.cut()
+		time.Sleep(5 * time.Second)
+		first.set(func(f *fakeNode) { f.silent = false })
+		time.Sleep(5 * time.Minute)
+		b.want("request of 3")
+	})
+}
+
+func TestTheQueueOfRecordsIsBounded(t *testing.T) {
+	q := recordQueue{running: map[uint64][]byte{}}
+	record := append([]byte{0x81}, make([]byte, 1023)...)
+	q.add(7, true, record)
+	for range 100 {
+		q.announceAgain()
+	}
+	if len(q.batches) != 2 || len(q.last().records) != 1 {
+		t.Errorf("one running request takes %d batches, want its announcement and one repeat", len(q.batches))
+	}
+	for range maxQueuedRecordBytes / len(record) {
+		q.add(0, false, record)
+	}
+	if room := maxQueuedRecordBytes - q.bytes; room < 0 || room >= len(record) {
+		t.Errorf("a full queue has %d bytes, want just under %d", q.bytes, maxQueuedRecordBytes)
+	}
+	for len(q.batches) > 0 {
+		batch := q.seal()
+		if batch.bytes > maxRecordBatchBytes {
+			t.Fatalf("a batch has %d bytes, want at most %d", batch.bytes, maxRecordBatchBytes)
+		}
+		q.remove(batch)
+	}
+	if q.bytes != 0 {
+		t.Errorf("an empty queue counts %d bytes", q.bytes)
+	}
 }
 
 func TestARecordWhoseResponseIsLostCountsOnce(t *testing.T) {
@@ -179,55 +307,35 @@ func TestARecordWhoseResponseIsLostCountsOnce(t *testing.T) {
 
 func TestRecordsOutlastAnOutage(t *testing.T) {
 	withBooks(t, func(b *books, _ *Client, serve func(time.Duration)) {
-		refuse := func(refuse bool) {
-			for _, f := range b.nodes {
-				f.set(func(f *fakeNode) { f.refuse = refuse })
-			}
-		}
-		refuse(true)
+		b.refuseConnections(true)
 		serve(0)
 		time.Sleep(10 * time.Second)
-		refuse(false)
+		b.refuseConnections(false)
 		time.Sleep(3 * time.Minute)
 		b.want("request of 3")
 	})
 }
 
 // Without records the nodes record the checks as they come, so nothing is lost and nothing counts twice.
-func TestNodesThatTakeNoRecords(t *testing.T) {
-	for name, refuse := range map[string]func(*fasthttp.RequestCtx) *transport.Problem{
-		"the node for the checks runs 0.5.0": func(ctx *fasthttp.RequestCtx) *transport.Problem {
-			if string(ctx.Path()) == wire.Path && contains(ctx.Request.Body(), "\xa6record") {
-				return &transport.Problem{Status: http.StatusBadRequest, Detail: `checks[0]: unknown field "record"`}
-			}
-			return nil
-		},
-		"a gateway passes only checks": func(ctx *fasthttp.RequestCtx) *transport.Problem {
-			if string(ctx.Path()) != wire.Path {
-				return &transport.Problem{Status: http.StatusForbidden}
-			}
-			return nil
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withBooks(t, func(b *books, _ *Client, serve func(time.Duration)) {
-				for _, f := range b.nodes {
-					f.set(func(f *fakeNode) {
-						f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
-							p := refuse(ctx)
-							if p != nil {
-								door.Refuse(ctx, p)
-							}
-							return p != nil
-						}
-					})
+func TestAGatewayThatPassesOnlyChecks(t *testing.T) {
+	withBooks(t, func(b *books, _ *Client, serve func(time.Duration)) {
+		var passesRecords atomic.Bool
+		for _, f := range b.nodes {
+			f.set(func(f *fakeNode) {
+				f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
+					isRefused := string(ctx.Path()) != wire.Path && !passesRecords.Load()
+					if isRefused {
+						door.Refuse(ctx, &transport.Problem{Status: http.StatusForbidden})
+					}
+					return isRefused
 				}
-				for range 2 {
-					serve(0)
-					time.Sleep(2 * fieldRetry)
-				}
-				b.want("batch of 50", "batch of 3", "batch of 50", "batch of 3")
 			})
-		})
-	}
+		}
+		for _, passes := range []bool{false, false, true} {
+			passesRecords.Store(passes)
+			serve(0)
+			time.Sleep(2 * routeRetry)
+		}
+		b.want("batch of 50", "batch of 3", "batch of 50", "batch of 3", "request of 3")
+	})
 }

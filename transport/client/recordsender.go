@@ -3,93 +3,102 @@ package client
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/sleep"
+	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Records go to one node, in the background and in batches. The batches of a session are numbered, so the
-// node books each once, however often it is sent. Only that node knows the numbers. So a batch that it may
-// have booked never goes to another.
+// Records are batched like checks: one is sent at once, and those that arrive meanwhile share the next
+// request. A request of the middleware waits for its record, so a program needs no Close before it exits.
+// Only in an outage do records outlast their requests.
+//
+// The batches of a session go to one node and are numbered, so the node books each once, however often it
+// is sent. Only that node knows the numbers. So a batch that it may have booked never goes to another.
 //
 // A session also tells the node which requests are running. If the program dies, the session falls silent,
 // and the node reports a gap for them.
 
 const (
-	// recordPause is the time between two batches.
-	recordPause = 10 * time.Millisecond
 	// recordRetry is the pause after no node has taken a batch.
 	recordRetry = 250 * time.Millisecond
 	// confirmFor is how long a batch is repeated to a node that may have booked it.
 	confirmFor = time.Minute
-	// maxQueuedRecordBytes bounds the records that wait for a node.
-	maxQueuedRecordBytes = 16 << 20
-	maxRecordBatchBytes  = 256 << 10
 )
 
 // A recordSender is the lifetime.Keeper of a client.
 type recordSender struct {
 	c     *Client
-	added chan struct{} // has a value when there may be something to send
-
-	// probe is closed when it is known whether the nodes take records. It is nil before anyone has asked.
-	probe       atomic.Pointer[chan struct{}]
-	warnRefused sync.Once
+	due   chan struct{} // has a value when there may be something to send
+	route recordRoute
 
 	mu        sync.Mutex // protects the following fields
 	isStarted bool
-	queue     []queuedRecord    // the final records that no node has yet, oldest first
-	bytes     int               // of queue
-	running   map[uint64][]byte // the records of running requests, by ID
-	unsent    []uint64          // the IDs in running that the session's node may not know
-	flushed   []chan struct{}   // are closed when the queue is empty
-	// announced has the IDs whose record with the scope Running a node has taken, until one takes the final
-	// record. announcing has those of the latest batch.
-	announced  map[uint64]bool
-	announcing []uint64
+	queue     recordQueue
+	// hasFailed means that no node has confirmed the last attempt to send a batch.
+	hasFailed bool
+	// stalledUntil is set, in client time, if that attempt has timed out. If requests waited for the next
+	// one, each could take as long.
+	stalledUntil int64
+	// emptied are closed when the queue is empty.
+	emptied []chan struct{}
 
 	session *recordSession // only the sender's goroutine uses it; nil until it needs one
 }
 
-type queuedRecord struct {
-	id      uint64
-	encoded []byte
+func (s *recordSender) init(c *Client) {
+	s.c = c
+	s.route.c = c
+	s.due = make(chan struct{}, 1)
+	s.queue.running = map[uint64][]byte{}
 }
 
-// add queues an encoded record.
-func (s *recordSender) add(id uint64, isRunning bool, encoded []byte) {
+// Record implements lifetime.Keeper.
+func (s *recordSender) Record(r *lifetime.Record) {
+	if len(r.Checks) == 0 && len(r.Unlimited) == 0 {
+		return // a request that no rule counts costs the nodes nothing
+	}
+	encoded := appendRecord(make([]byte, 0, 256), r)
+	isAnnouncement := r.Scope == lifetime.Running
+	hasNode := s.c.bestState() != down && s.c.ctx.Err() == nil
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch delete(s.running, id); {
-	case isRunning:
-		s.running[id], s.unsent = encoded, append(s.unsent, id)
-	case s.bytes+len(encoded) > maxQueuedRecordBytes:
+	batch := s.queue.add(r.ID, isAnnouncement, encoded)
+	if batch == nil && !isAnnouncement {
 		s.c.stats.lostRecords.Add(1)
-		delete(s.announced, id)
-	default:
-		s.queue, s.bytes = append(s.queue, queuedRecord{id, encoded}), s.bytes+len(encoded)
 	}
+	if batch != nil && hasNode && s.c.now() >= s.stalledUntil {
+		r.Delivery = batch.delivery(s.c.cfg.Timeout)
+	}
+	if hasNode || !s.hasFailed { // in an outage, the sender keeps its own pace
+		s.wake()
+	}
+}
+
+// Running implements lifetime.Keeper. A record with the scope Running says more.
+func (*recordSender) Running(int) {}
+
+// wake makes the sender look at the queue. The caller must hold mu.
+func (s *recordSender) wake() {
 	if !s.isStarted {
 		s.isStarted = s.c.goUntilClose(s.run)
 	}
 	select {
-	case s.added <- struct{}{}:
+	case s.due <- struct{}{}:
 	default:
 	}
 }
 
-// flush waits until the final records are sent, for at most Config.Timeout.
+// flush waits until the records that an outage has left are sent, for at most Config.Timeout.
 func (s *recordSender) flush() {
 	s.mu.Lock()
-	if len(s.queue) == 0 || !s.isStarted {
+	if len(s.queue.batches) == 0 {
 		s.mu.Unlock()
 		return
 	}
 	done := make(chan struct{})
-	s.flushed = append(s.flushed, done)
+	s.emptied = append(s.emptied, done)
 	s.mu.Unlock()
 	select {
 	case <-done:
@@ -100,94 +109,85 @@ func (s *recordSender) flush() {
 }
 
 func (s *recordSender) run() {
-	defer s.endSession()
-	lost := uint64(0)
+	reported := uint64(0)
 	for s.awaitWork() {
-		pause := recordPause
+		began := time.Now()
 		if !s.sendBatch() {
-			pause = recordRetry
+			s.fail(time.Since(began))
+		} else if lost := s.c.stats.lostRecords.Load(); lost > reported {
+			s.c.cfg.Log.Warn("records of requests were lost", "count", lost-reported, "hint", "usage reports lack these requests")
+			reported = lost
 		}
-		if now := s.c.stats.lostRecords.Load(); now > lost && pause == recordPause {
-			s.c.cfg.Log.Warn("records of requests were lost", "count", now-lost, "hint", "usage reports lack these requests")
-			lost = now
-		}
-		if sleep.For(s.c.ctx, pause) != nil {
-			return
-		}
+	}
+	s.fail(0)
+	if s.session != nil {
+		s.session.conn.close()
 	}
 }
 
 // awaitWork returns when there is something to send, or when the node must hear that requests still run.
 // It returns false if the client is closed.
 func (s *recordSender) awaitWork() bool {
-	for {
+	for isWoken := false; s.c.ctx.Err() == nil; isWoken = true {
 		s.mu.Lock()
-		s.unsent = slices.DeleteFunc(s.unsent, func(id uint64) bool { return s.running[id] == nil })
-		hasWork, isRunning := len(s.queue) > 0 || len(s.unsent) > 0, len(s.running) > 0
+		hasBatch := len(s.queue.batches) > 0
+		hasRunning := len(s.queue.running) > 0
+		mustPause := s.hasFailed && !isWoken
 		s.mu.Unlock()
-		if hasWork {
+
+		var over <-chan time.Time
+		switch {
+		case hasBatch && !mustPause:
 			return true
-		}
-		var heartbeat <-chan time.Time
-		if isRunning {
-			heartbeat = time.After(wire.RecordsHeartbeat)
+		case hasBatch, hasRunning && mustPause:
+			over = time.After(recordRetry)
+		case hasRunning:
+			over = time.After(wire.RecordsHeartbeat)
 		}
 		select {
-		case <-s.added:
-		case <-heartbeat:
-			return true
+		case <-s.due:
 		case <-s.c.ctx.Done():
-			return false
+		case <-over:
+			return true
 		}
 	}
+	return false
 }
 
-// sendBatch sends the oldest records to the session's node, or else to another. It returns false if they remain.
+// sendBatch sends the oldest batch to the session's node, or else to another. It reports whether one has
+// confirmed it.
 func (s *recordSender) sendBatch() bool {
 	refusals := 0
 	for _, n := range s.candidates() {
-		if s.session != nil && s.session.node != n {
-			s.endSession()
-		}
-		if s.session == nil {
-			s.session = &recordSession{id: s.c.newID(), node: n}
-		}
-		isNew, err := s.session.connect()
-		if err != nil {
+		if !s.connect(n) {
 			continue
 		}
-		if isNew { // the node may have restarted
-			s.announceRunning()
-		}
-		records, finals, running := s.nextBatch()
+		batch, markSent := s.nextBatch()
 		s.session.sequence++
-		request := s.session.request(records, false)
-		switch s.session.send(request) {
-		case batchBooked:
-			s.remove(finals, running)
-			return true
-		case batchInDoubt:
-			old := s.session
-			s.session = nil
-			s.remove(finals, running)
-			s.c.goUntilClose(func() { old.confirm(request, finals) })
-			return true
-		case batchRefused:
+		request := s.session.request(batch.records, false)
+		result := s.session.send(request, markSent)
+		if result == batchRefused {
 			refusals++
-		case batchNotSent:
+		}
+		switch {
+		case result == batchBooked:
+			s.remove(batch)
+			return true
+		case result == batchInDoubt:
+			s.retireSession(request, batch.finals)
+			s.remove(batch)
+			return false
+		case refusals == len(s.c.nodes):
+			s.route.markBlocked()
+			s.c.stats.lostRecords.Add(uint64(batch.finals))
+			s.remove(batch)
 		}
 	}
-	if refusals < len(s.c.nodes) {
-		return false
-	}
-	s.doWithout()
-	_, finals, running := s.nextBatch()
-	s.remove(finals, running)
-	s.c.stats.lostRecords.Add(uint64(finals))
-	return true
+	return false
 }
 
 // candidates returns the nodes that are not down, starting with that of the session or of the last check.
+// The session's node is a last resort, because it expects heartbeats.
 func (s *recordSender) candidates() []*node {
 	first := s.c.streams[0].lastNode.Load()
 	if s.session != nil {
@@ -195,70 +195,80 @@ func (s *recordSender) candidates() []*node {
 	}
 	at := max(slices.Index(s.c.nodes, first), 0)
 	nodes := slices.Concat(s.c.nodes[at:], s.c.nodes[:at])
-	return slices.DeleteFunc(nodes, func(n *node) bool { return n.state.Load() == down && (s.session == nil || n != first) })
+	nodes = slices.DeleteFunc(nodes, func(n *node) bool { return n.state.Load() == down })
+	if s.session != nil && len(nodes) == 0 {
+		return append(nodes, first)
+	}
+	return nodes
 }
 
-// announceRunning queues all running requests again.
-func (s *recordSender) announceRunning() {
+// connect gives the sender a session with a connection to a node, and reports whether that was possible.
+func (s *recordSender) connect(n *node) bool {
+	session := s.session
+	if session == nil || session.node != n {
+		session = &recordSession{id: s.c.newID(), node: n}
+	}
+	isNew, err := session.connect()
+	if err != nil {
+		return false
+	}
+	if s.session != nil && s.session != session {
+		s.retireSession(nil, 0)
+	}
+	s.session = session
+	if isNew { // also the same node may have restarted
+		s.mu.Lock()
+		s.queue.announceAgain()
+		s.mu.Unlock()
+	}
+	return true
+}
+
+// retireSession ends the session in the background. inDoubt is its last request if the node may have booked
+// that, or else nil.
+func (s *recordSender) retireSession(inDoubt []byte, finals int) {
+	old := s.session
+	s.session = nil
+	isKnownToNode := old.hasBooked || inDoubt != nil
+	if !isKnownToNode || !s.c.goUntilClose(func() { old.end(inDoubt, finals) }) {
+		old.conn.close()
+	}
+}
+
+// nextBatch returns the batch to send, and the function to call once it is written. That may be nil.
+func (s *recordSender) nextBatch() (batch *recordBatch, markSent func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unsent = s.unsent[:0]
-	for id := range s.running {
-		s.unsent = append(s.unsent, id)
+	batch = s.queue.seal()
+	if batch.waiters != nil {
+		markSent = batch.waiters.markSent
 	}
+	return batch, markSent
 }
 
-func (s *recordSender) endSession() {
-	if s.session != nil {
-		s.session.conn.close()
-		s.session = nil
-	}
-}
-
-// nextBatch returns the records to send, and how many entries of queue and of unsent they cover.
-func (s *recordSender) nextBatch() (records [][]byte, finals, running int) {
+func (s *recordSender) remove(batch *recordBatch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	size := 0
-	s.announcing = s.announcing[:0]
-	add := func(id uint64, record []byte) {
-		if s.announced[id] {
-			record = asAnnounced(record)
-		}
-		records, size = append(records, record), size+len(record)
-	}
-	hasRoom := func() bool { return len(records) < transport.MaxChecks && size < maxRecordBatchBytes }
-	for ; finals < len(s.queue) && hasRoom(); finals++ {
-		add(s.queue[finals].id, s.queue[finals].encoded)
-	}
-	for ; running < len(s.unsent) && hasRoom(); running++ {
-		if id := s.unsent[running]; s.running[id] != nil {
-			add(id, s.running[id])
-			s.announcing = append(s.announcing, id)
-		}
-	}
-	return records, finals, running
-}
-
-// remove removes what nextBatch has returned.
-func (s *recordSender) remove(finals, running int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, record := range s.queue[:finals] {
-		s.bytes -= len(record.encoded)
-		delete(s.announced, record.id)
-	}
-	if s.announced == nil {
-		s.announced = map[uint64]bool{}
-	}
-	for _, id := range s.announcing {
-		s.announced[id] = true
-	}
-	s.queue, s.unsent = slices.Delete(s.queue, 0, finals), slices.Delete(s.unsent, 0, running)
-	if len(s.queue) == 0 {
-		for _, done := range s.flushed {
+	s.hasFailed = false
+	s.stalledUntil = 0
+	s.queue.remove(batch)
+	if len(s.queue.batches) == 0 {
+		for _, done := range s.emptied {
 			close(done)
 		}
-		s.flushed = nil
+		s.emptied = nil
+	}
+}
+
+// fail notes a failed attempt and how long it took. The requests go on without their records.
+func (s *recordSender) fail(took time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hasFailed = true
+	if took >= min(healthyResponseTime, s.c.cfg.Attempt) {
+		s.stalledUntil = s.c.now() + int64(2*s.c.cfg.Attempt)
+	}
+	for _, batch := range s.queue.batches {
+		batch.releaseWaiters()
 	}
 }

@@ -17,10 +17,11 @@ import (
 
 // A recordSession is a sequence of batches to one node.
 type recordSession struct {
-	id       string
-	node     *node
-	conn     *nodeConn
-	sequence uint64
+	id        string
+	node      *node
+	conn      *nodeConn
+	sequence  uint64
+	hasBooked bool // the node has confirmed a batch
 }
 
 // request returns the HTTP request for the session's current batch. isLast ends the session.
@@ -57,11 +58,18 @@ func (s *recordSession) connect() (isNew bool, err error) {
 	return true, err
 }
 
-// send sends a batch on the session's connection.
-func (s *recordSession) send(request []byte) batchResult {
+// send sends a batch on the session's connection. Unless markSent is nil, it is called once the batch is written.
+func (s *recordSession) send(request []byte, markSent func()) batchResult {
 	c, ln := s.node.c, s.conn
 	defer context.AfterFunc(c.ctx, ln.close)()
-	r, err := ln.exchange(request, maxProblemBytes, time.Now().Add(c.cfg.Attempt), c.now())
+	var r reply
+	err := ln.write(request, time.Now().Add(c.cfg.Attempt), c.now())
+	if err == nil {
+		if markSent != nil {
+			markSent()
+		}
+		r, err = ln.read(maxProblemBytes)
+	}
 	ln.used, ln.usedAt = true, c.now()
 	if err != nil || !r.keepAlive {
 		ln.close()
@@ -71,6 +79,7 @@ func (s *recordSession) send(request []byte) batchResult {
 	case err != nil && r.sent, err == nil && r.status >= 500 && r.status != http.StatusServiceUnavailable:
 		return batchInDoubt
 	case err == nil && r.status == http.StatusNoContent:
+		s.hasBooked = true
 		return batchBooked
 	case err == nil && r.status < 500 && !slices.Contains(passingStatuses, r.status):
 		c.cfg.Log.Debug("a node has refused records", "node", s.node.addr, "status", r.status, "response", string(r.body))
@@ -85,24 +94,29 @@ var passingStatuses = []int{http.StatusUnauthorized, http.StatusRequestTimeout, 
 // maxProblemBytes bounds the response to a batch.
 const maxProblemBytes = 64 << 10
 
-// confirm repeats a batch to the node that may have booked it, and then ends the session. Another session
-// has taken over the running requests.
-func (s *recordSession) confirm(request []byte, records int) {
-	c := s.node.c
+// end tells the node that another session has taken over the running requests. If inDoubt is not nil, the
+// node may have booked that request, so it is repeated first. It has a number of final records.
+func (s *recordSession) end(inDoubt []byte, finals int) {
 	defer func() { s.conn.close() }()
+	if inDoubt != nil && !s.repeat(inDoubt) {
+		s.node.c.stats.lostRecords.Add(uint64(finals))
+		return
+	}
+	s.sequence++
+	s.repeat(s.request(nil, true))
+}
+
+// repeat sends a batch until the node confirms it, and reports whether it has.
+func (s *recordSession) repeat(request []byte) bool {
 	for until := time.Now().Add(confirmFor); time.Now().Before(until); {
 		_, err := s.connect()
-		if err == nil && s.send(request) == batchBooked {
-			s.sequence++
-			if _, err := s.connect(); err == nil {
-				s.send(s.request(nil, true))
-			}
-			return
+		if err == nil && s.send(request, nil) == batchBooked {
+			return true
 		}
 		// A node that refuses connections has crashed, and reports a gap. Its next run would not know the batch.
-		if errors.Is(err, syscall.ECONNREFUSED) || sleep.For(c.ctx, recordRetry) != nil {
+		if errors.Is(err, syscall.ECONNREFUSED) || sleep.For(s.node.c.ctx, recordRetry) != nil {
 			break
 		}
 	}
-	c.stats.lostRecords.Add(uint64(records))
+	return false
 }

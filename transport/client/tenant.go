@@ -13,15 +13,12 @@ import (
 
 // tenantOf returns the tenant to send with some limits of a check, or nil. The API cannot express a
 // probe, so that is sent as a plain check.
-func (c *Client) tenantOf(check *transport.Check, limits []transport.Limit) *transport.Tenant {
-	if check.Tenant == nil || check.Tenant.Probe || !c.isKnown(tenantField) {
+func tenantOf(check *transport.Check, limits []transport.Limit) *transport.Tenant {
+	if check.Tenant == nil || check.Tenant.Probe {
 		return nil
 	}
 	if !slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.CanBeFair() }) {
 		return nil
-	}
-	if t := check.Tenant; t.Headroom != 0 && !c.isKnown(headroomField) {
-		return &transport.Tenant{Name: t.Name, Weight: t.Weight}
 	}
 	return check.Tenant
 }

@@ -30,8 +30,6 @@ const (
 // The waiters of a key pass in order of arrival, at whichever node and whatever they cost. If the turn
 // would come after the deadline of ctx, Wait returns the denial at once. It returns the latest denial too
 // if ctx ends first, so the error means what it does for Do. Each attempt takes at most Config.Timeout.
-//
-// Nodes of a release without queues keep no order. Wait then retries after Decision.Retry.
 func (c *Client) Wait(ctx context.Context, check Check) (Decision, error) {
 	w := c.newWait(check)
 	d, err := w.until(ctx)
@@ -160,13 +158,7 @@ func (w *wait) ask(ctx context.Context) (Decision, error) {
 	ctx, done := context.WithTimeout(ctx, w.client.cfg.Timeout)
 	defer done()
 	w.sentAt, w.waiter = time.Now(), waiter
-	d, err := w.client.askNodes(ctx, &w.check, waiter)
-	for range 2 { // one node may lack listeners, and the next one turns
-		if f := w.client.learnUnknownField(err); f == turnField || f == listenerField {
-			d, err = w.client.askNodes(ctx, &w.check, waiter)
-		}
-	}
-	return d, err
+	return w.client.askNodes(ctx, &w.check, waiter)
 }
 
 // leave gives up the place in the background. If that fails, it expires within a second.

@@ -12,10 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/pace"
@@ -73,29 +70,6 @@ func TestAWaitThatCannotEndInTimeIsDeniedAtOnce(t *testing.T) {
 		within(t, 10*time.Second, 10*time.Second+time.Millisecond, func() {
 			if d := waitFor(t, c, 15*time.Second, check); !d.Allowed {
 				t.Errorf("after the waiter has left, Wait() = %+v, want its turn", d)
-			}
-		})
-	})
-}
-
-func TestWaitRetriesAtANodeWithoutQueues(t *testing.T) {
-	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
-		for _, f := range nw.nodes {
-			f.set(func(f *fakeNode) {
-				f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
-					hasTurn := contains(ctx.Request.Body(), "\xa4turn")
-					if hasTurn {
-						door.Refuse(ctx, &transport.Problem{Status: http.StatusBadRequest, Detail: `checks[0]: unknown field "turn"; a check has key`})
-					}
-					return hasTurn
-				}
-			})
-		}
-		within(t, 2*time.Second, 2*time.Second+10*time.Millisecond, func() {
-			for range 3 {
-				if d := waitFor(t, c, time.Minute, Check{Key: "k", Limits: []string{"1/1s"}}); !d.Allowed {
-					t.Errorf("Wait() = %+v, want it allowed", d)
-				}
 			}
 		})
 	})

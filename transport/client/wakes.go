@@ -28,16 +28,16 @@ const (
 // A turn is the waiter of a check as the API has it.
 type turn struct {
 	transport.Waiter
-	listener string // "" if it needs no wake, or if a node does not know the field
+	listener string // "" if it needs no wake
 }
 
-// turnOf returns the turn for a waiter. It is nil for none, and while a node does not know the field.
+// turnOf returns the turn for a waiter. It is nil for none.
 func (c *Client) turnOf(w *transport.Waiter) *turn {
-	if w == nil || !c.isKnown(turnField) {
+	if w == nil {
 		return nil
 	}
 	t := &turn{Waiter: *w}
-	if w.Wake != nil && c.isKnown(listenerField) {
+	if w.Wake != nil {
 		t.listener = c.listener
 	}
 	return t

@@ -2,17 +2,13 @@ package client
 
 import (
 	"context"
-	"net/http"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/door"
 )
 
 // runJobs runs 24 jobs of 7 ms at once, under a limit of one slot.
@@ -37,30 +33,6 @@ func TestAReleasedSlotGoesToTheNextWaiterAtOnce(t *testing.T) {
 		within(t, 24*7*time.Millisecond, 24*7*time.Millisecond, func() { runJobs(t, c) })
 		if dials := c.Stats().Dials; dials != 2 {
 			t.Errorf("the client has opened %d connections, want one for checks and one for wakes", dials)
-		}
-	})
-}
-
-func TestWaitersKeepTheirTurnsAtANodeWithoutListeners(t *testing.T) {
-	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
-		for _, f := range nw.nodes {
-			f.set(func(f *fakeNode) {
-				f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
-					body := ctx.Request.Body()
-					if contains(body, "\xa7reserve") && !contains(body, "\xa4turn") {
-						t.Errorf("the request %q has no turn", body)
-					}
-					hasListener := contains(body, "\xa8listener")
-					if hasListener {
-						door.Refuse(ctx, &transport.Problem{Status: http.StatusBadRequest, Detail: `checks[0]: turn: unknown field "listener"`, Check: -1})
-					}
-					return hasListener
-				}
-			})
-		}
-		runJobs(t, c)
-		if dials := c.Stats().Dials; dials != 1 {
-			t.Errorf("the client has opened %d connections, want none for wakes", dials)
 		}
 	})
 }

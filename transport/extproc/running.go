@@ -225,7 +225,7 @@ func (x *exchange) tend() {
 	if c == nil {
 		return
 	}
-	if watcher, seesBlocks := g.Checker.(transport.BlockWatcher); seesBlocks && x.unwatch == nil {
+	if watcher := g.BlockWatcher(); watcher != nil && x.unwatch == nil {
 		x.unwatch = g.WatchBlocks(c, x.request.Header, func() { go x.cut(lifetime.Blocked, &blocked) })
 		if watcher.Blocks(c.Round().Checks) {
 			go x.cut(lifetime.Blocked, &blocked)

@@ -10,5 +10,6 @@
 // only change counters. Everything that reports reads the [Record], which is made once, when the
 // verdict and the cost are final.
 //
+// A [Booking] takes the checks and the record to the same node or client.
 // [Ending] names every way to end, and what each costs.
 package lifetime

@@ -53,6 +53,9 @@ type Record struct {
 	// FoundQueueFull means that a request could not wait, because its integration has too many waiters.
 	// Such a record is CostOnly, and has nothing else.
 	FoundQueueFull bool
+
+	// Delivery is set by a keeper that sends the record to another process, if the request should wait for that.
+	Delivery *Delivery
 }
 
 // An Unlimited is the usage of a key under a rule that has `limits: unlimited` for it.

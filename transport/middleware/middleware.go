@@ -53,7 +53,6 @@ func With(c Config) func(http.Handler) http.Handler {
 		c.Log.Warn("no policy is loaded: requests are not limited")
 	}
 	l := &limiter{Gate: gate.NewSettling(c, bucket.RenewedByNode)}
-	_, seesBlocks := c.Checker.(transport.BlockWatcher)
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if l.serveQuotaPage(w, r) {
@@ -81,7 +80,7 @@ func With(c Config) func(http.Handler) http.Handler {
 			} else {
 				c.Run()
 			}
-			if seesBlocks {
+			if l.BlockWatcher() != nil {
 				l.serveStream(next, w, r, c)
 			} else {
 				l.serve(next, w, r, c)

@@ -8,6 +8,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -28,8 +29,9 @@ var neverExceeded = []transport.Limit{transport.NewLimit("", transport.Inline, b
 
 // remoteBlocks is the Checker and the policy.Blocks of a middleware over a client.
 type remoteBlocks struct {
-	client transport.Checker
-	source func() []*policy.Policy
+	client  transport.Checker
+	decider *lifetime.Decider
+	source  func() []*policy.Policy
 
 	attached   atomic.Pointer[[]*policy.Policy] // these use this value as their blocks
 	known      atomic.Pointer[blockedAttributes]
@@ -41,27 +43,21 @@ type blockedAttributes struct {
 	asOf  time.Time
 }
 
-// withRemoteBlocks returns c unchanged unless its Checker is a client.
+// withRemoteBlocks makes a middleware poll for blocks, once its Checker has turned out to be a client.
 func withRemoteBlocks(c Config) Config {
-	// Package client cannot be imported, because its tests use the middleware.
-	remote, ok := c.Checker.(interface{ Remote() bool })
-	if !ok || !remote.Remote() {
-		return c
-	}
-	b := &remoteBlocks{client: c.Checker, source: c.Policies}
+	b := &remoteBlocks{client: c.Checker, decider: lifetime.DeciderOf(c.Checker), source: c.Policies}
 	b.attached.Store(new([]*policy.Policy))
 	b.known.Store(new(blockedAttributes))
-	c.Checker, c.Policies = b, b.policies
+	b.decider.RemoteBlocks = b
+	c.Checker = b.decider
+	c.Policies = b.policies
 	return c
 }
-
-// Remote reports true, as the client does.
-func (b *remoteBlocks) Remote() bool { return true }
 
 // policies returns the active policies, which may have been reloaded.
 func (b *remoteBlocks) policies() []*policy.Policy {
 	active := b.source()
-	if !slices.Equal(active, *b.attached.Load()) {
+	if b.decider.IsRemote() && !slices.Equal(active, *b.attached.Load()) {
 		for _, p := range active {
 			p.SetBlocks(b)
 		}

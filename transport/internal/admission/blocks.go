@@ -9,11 +9,17 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine"
 )
 
+// BlockWatcher returns who reports blocks, or nil.
+func (d *Driver) BlockWatcher() transport.BlockWatcher { return d.decider.Watcher() }
+
 // WatchBlocks calls blocked when an operator blocks the caller of an allowed request, until stop is
 // called. It may call blocked more than once, and shortly after stop. header returns the request's
 // headers, which must no longer change. c may be released while the watch continues.
 func (d *Driver) WatchBlocks(c *Call, header func(name string) []string, blocked func()) (stop func()) {
-	watcher := d.config.Checker.(transport.BlockWatcher)
+	watcher := d.BlockWatcher()
+	if watcher == nil {
+		return func() {}
+	}
 	request := c.Request
 	request.Header = header
 	request.Stream = nil

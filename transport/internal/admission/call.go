@@ -264,7 +264,11 @@ func (c *Call) performResults(effects machine.Effects) {
 		c.record()
 		c.tell(Listener.Recorded)
 	}
+	// The program may exit as soon as it has responded, so the records must be on their way by then. The
+	// node's confirmation is awaited only at the end, so that the round trip overlaps with the handler.
+	c.round.booking.AwaitSent()
 	if effects.Has(machine.Close) {
+		c.round.booking.AwaitBooked()
 		c.tell(Listener.Ended)
 	}
 }

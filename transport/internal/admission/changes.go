@@ -4,7 +4,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 )
 
@@ -24,7 +23,7 @@ func (d *Driver) watchChanges(policies ...*engine.Policy) *changes {
 		return nil
 	}
 	c := &changes{policies: slices.Clone(policies)}
-	if watcher, ok := d.config.Checker.(transport.BlockWatcher); ok { // it reports overrides too
+	if watcher := d.decider.Watcher(); watcher != nil { // it reports overrides too
 		c.stopWatching = watcher.WatchBlocks(func() { c.hasNewOverride.Store(true) })
 		c.hasNewOverride.Store(false) // it has reported those that exist already
 	}

@@ -26,7 +26,7 @@ func (d *Driver) DecideWithCharges(r *Round, isCharge func(check int) bool) (all
 	start := time.Since(epoch)
 	r.isDeadlineStrict = true
 	r.AllOrNothing(0)
-	sent := r.send(d, r.batchOf(d, 0, n), 0, r.groups)
+	sent := r.send(d, r.batchOf(0, n), 0, r.groups)
 	r.completePeeks(d)
 	r.latency += time.Since(epoch) - start
 	ending := endingOf(r.Decisions)
@@ -41,7 +41,7 @@ func (d *Driver) DecideWithCharges(r *Round, isCharge func(check int) bool) (all
 	for i := range sent {
 		switch k, was := &r.Checks[i], &r.Decisions[i]; {
 		case !isCharge(i):
-			r.rollback.add(d, sent[i:i+1], r.Decisions[i:i+1])
+			r.rollback.add(sent[i:i+1], r.Decisions[i:i+1])
 		case was.Allowed:
 			r.recordAs(d, lifetime.CostOnly, lifetime.Admitted, i, i+1)
 		case isDenial(*was) && k.Limits[was.By].Text != transport.Blocked:
@@ -72,9 +72,9 @@ func (r *Round) finishByDeadline(d *Driver, overdrafts *transport.Request) bool 
 	go func() {
 		defer close(done)
 		if len(overdrafts.Checks) > 0 {
-			overdrafts.Deadline, overdrafts.Unrecorded = transport.GiveBackBy(r.Deadline), r.keeper != nil
-			d.config.Checker.Check(overdrafts)
-			r.passOn(d, &lifetime.Record{Scope: lifetime.Fragment, Checks: overdrafts.Checks, Decisions: overdrafts.Decisions})
+			overdrafts.Deadline = transport.GiveBackBy(r.Deadline)
+			r.bookingAt(d).Ends().Check(overdrafts)
+			r.bookingAt(d).Record(&lifetime.Record{Scope: lifetime.Fragment, Checks: overdrafts.Checks, Decisions: overdrafts.Decisions})
 		}
 		r.rollback.send(d, r)
 	}()

@@ -29,7 +29,7 @@
 //	staging.go     orders a group's checks, so that only final hits start a lockout
 //	rollback.go    takes back what a request has spent
 //	settler.go     retries the settlements and rollbacks that no node has acknowledged
-//	record.go      finds who keeps the records, and makes those of a round
+//	record.go      makes the records of a round
 //	route.go       names the route of a recorded request
 //	charges.go     decides the calls of Envoy's rate limit service, whose charges may overdraw a limit
 //	place.go       gets, renews and gives up a place in the queue of a key's holder

@@ -53,10 +53,10 @@ type Listener interface {
 
 // A Driver admits the requests of one integration, in real time. It is safe for concurrent use.
 type Driver struct {
-	config Config
-	now    func() time.Time
+	config  Config
+	decider *lifetime.Decider
+	now     func() time.Time
 
-	keepers      keepers
 	queues       waitQueues
 	keyWaiters   keyWaiters
 	settler      settler
@@ -69,9 +69,7 @@ func NewDriver(c Config) *Driver {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	d := &Driver{config: c, now: time.Now}
-	d.keepers.own, _ = c.Checker.(lifetime.Keeper)
-	return d
+	return &Driver{config: c, decider: lifetime.DeciderOf(c.Checker), now: time.Now}
 }
 
 // Begin decides c.Request under the policies that were added to the call, and sets the response. The

@@ -17,11 +17,8 @@ var BodyRequired = transport.Problem{Status: http.StatusUnprocessableEntity, Det
 // decision must follow.
 func (c *Call) screen() (isDenied bool, o machine.Outlook) {
 	l, checks := &c.life, c.round.Checks
-	checker := l.driver.config.Checker
+	checker := l.driver.decider
 	c.screenedAt = l.driver.now()
-	if b, ok := checker.(transport.Blocker); ok && b.Blocks(checks) {
-		return true, o
-	}
 	peek := transport.Request{Checks: transport.AppendLooks(nil, checks), Deadline: c.screenedAt.Add(l.timeout / 2)}
 	checker.Check(&peek)
 	transport.LookCosts(checker, checks, peek.Decisions, peek.Deadline)

@@ -89,8 +89,8 @@ func (l *life) peekAll() []transport.Decision {
 	for i := range r.Checks {
 		r.Checks[i].Each = true
 	}
-	l.driver.config.Checker.Check(&r)
-	transport.LookCosts(l.driver.config.Checker, l.checks(), r.Decisions, r.Deadline)
+	l.driver.decider.Check(&r)
+	transport.LookCosts(l.driver.decider, l.checks(), r.Decisions, r.Deadline)
 	return r.Decisions
 }
 
@@ -218,7 +218,7 @@ func (l *life) takePlaces(kept int) (peeks []transport.Check) {
 // giveUp sends the peeks from takePlaces.
 func (l *life) giveUp(peeks []transport.Check) {
 	if len(peeks) > 0 {
-		l.driver.config.Checker.Check(&transport.Request{Checks: peeks, Deadline: transport.GiveBackBy(l.deadline())})
+		l.driver.decider.Check(&transport.Request{Checks: peeks, Deadline: transport.GiveBackBy(l.deadline())})
 	}
 }
 
@@ -236,7 +236,7 @@ func (l *life) peekTurn() (wait time.Duration, isKnown bool) {
 		}
 	}
 	peek.Waiter.Except = 0
-	l.driver.config.Checker.Check(&r)
+	l.driver.decider.Check(&r)
 	d := &r.Decisions[0]
 	switch {
 	case d.By < 0:

@@ -101,7 +101,7 @@ func (c *Call) addPlans(headFirst bool) (head engine.Head, isRejected bool) {
 	if c.RepeatDenial {
 		requests = 0
 	}
-	c.round.isOneRequest = true
+	c.round.booking.OneRequest = true
 	for _, p := range c.policies {
 		part := c.appendPart()
 		part.policy = p

@@ -3,95 +3,25 @@ package admission
 import (
 	"bytes"
 	"slices"
-	"sync/atomic"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/lifetime"
 )
 
-// Checks only change counters. A request is recorded once, by the keeper: the node or the client that
-// has decided its checks. That may be hidden behind a program's own Checker, so each round names itself as
-// the transport.Source of its checks, and the keeper answers.
+// Checks only change counters. A request is recorded once, through the booking that its checks have carried.
 
-// keepers are where the records of requests without checks go.
-type keepers struct {
-	own    lifetime.Keeper                 // the driver's Checker, if that is one
-	latest atomic.Pointer[lifetime.Keeper] // otherwise, the last that has answered
-	// hasProbed means that a peek has looked for one.
-	hasProbed atomic.Bool
+// bookingAt returns the round's booking.
+func (r *Round) bookingAt(d *Driver) *lifetime.Booking {
+	r.booking.Open(d.decider)
+	return &r.booking
 }
 
-// A source is a Round as a transport.Source.
-type source Round
-
-// offerRecord prepares a request with checks of the round, so that they are not recorded one by one.
-func (r *Round) offerRecord(d *Driver, request *transport.Request) {
-	if r.keeper == nil {
-		r.keeper = d.keepers.own
-	}
-	request.Unrecorded, request.Source = r.keeper != nil, nil
-	if r.keeper == nil {
-		r.sending, request.Source = request, (*source)(r)
-	}
-}
-
-func (s *source) Owns(r *transport.Request) bool {
-	isSame := func(a, b transport.Check) bool { return a.Hits == b.Hits && bytes.Equal(a.Key, b.Key) }
-	return r == s.sending || slices.EqualFunc(r.Checks, s.sending.Checks, isSame)
-}
-
-func (s *source) IsOneRequest() bool { return s.isOneRequest }
-
-func (s *source) Entrust(keeper any) { s.keeper = keeper.(lifetime.Keeper) }
-
-// keeperOf returns who gets the round's records, or nil.
-func (r *Round) keeperOf(d *Driver) lifetime.Keeper {
-	k := &d.keepers
-	switch {
-	case k.own != nil:
-		return k.own
-	case r.keeper == nil && r.sending != nil: // the checks were recorded as they were decided
-		return nil
-	case r.keeper == nil && len(r.unlimited) > 0 && k.latest.Load() == nil && !k.hasProbed.Load():
-		r.probeForKeeper(d)
-		k.hasProbed.Store(true)
-	}
-	latest := k.latest.Load()
-	switch {
-	case r.keeper != nil && (latest == nil || *latest != r.keeper):
-		k.latest.Store(new(r.keeper))
-	case r.keeper == nil && latest != nil:
-		return *latest
-	}
-	return r.keeper
-}
-
-// probeLimit is the limit of a peek whose decision does not matter.
-var probeLimit = []transport.Limit{transport.NewLimit("", transport.Inline, bucket.Limit{Count: 1, Window: 1000})}
-
-// probeForKeeper sends a peek, because usage under an unlimited rule must be recorded although it has no check.
-func (r *Round) probeForKeeper(d *Driver) {
-	peek := transport.Request{
-		Checks:   []transport.Check{{Key: r.unlimited[0].uses[0].Key, Limits: probeLimit}},
-		Deadline: d.now().Add(transport.DefaultTimeout),
-	}
-	r.offerRecord(d, &peek)
-	d.config.Checker.Check(&peek)
-}
-
-// PassOn passes on a record that a client has made. It is dropped unless the driver's Checker keeps records.
+// PassOn passes on a record that a client has made.
 func (d *Driver) PassOn(record *lifetime.Record) {
-	if d.keepers.own != nil {
-		d.keepers.own.Record(record)
-	}
-}
-
-// passOn passes a record to the round's keeper.
-func (r *Round) passOn(d *Driver, record *lifetime.Record) {
-	if keeper := r.keeperOf(d); keeper != nil {
-		keeper.Record(record)
-	}
+	var booking lifetime.Booking
+	booking.Open(d.decider)
+	booking.Record(record)
 }
 
 // Record records the requests of a round that Try has decided.
@@ -129,7 +59,7 @@ func (r *Round) recordUnlimited(d *Driver, ending lifetime.Ending, isFree bool) 
 			}
 		}
 		r.record = lifetime.Record{Scope: lifetime.CostOnly, Ending: ending, Unlimited: plan.uses}
-		r.passOn(d, &r.record)
+		r.bookingAt(d).Record(&r.record)
 	}
 }
 
@@ -172,7 +102,7 @@ func (d *Driver) RecordCounters(r *Round, from, to int) {
 // recordAs records Checks[from:to]. r.recorded must have their plans.
 func (r *Round) recordAs(d *Driver, scope lifetime.Scope, ending lifetime.Ending, from, to int) {
 	r.record = lifetime.Record{Scope: scope, Ending: ending, Routes: r, Checks: r.Checks[from:to], Decisions: r.Decisions[from:to]}
-	r.passOn(d, &r.record)
+	r.bookingAt(d).Record(&r.record)
 }
 
 // endingOf returns the ending of a request that ends with its decisions.

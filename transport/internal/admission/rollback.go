@@ -18,14 +18,13 @@ type rollback struct {
 
 // rollBack takes back what a round of one group has spent, although it was allowed.
 func (r *Round) rollBack(d *Driver) {
-	r.rollback.add(d, r.Checks, r.Decisions)
+	r.rollback.add(r.Checks, r.Decisions)
 	r.rollback.send(d, r)
 }
 
 // add collects the checks of one request, as they were sent.
-func (b *rollback) add(d *Driver, checks []transport.Check, decisions []transport.Decision) {
+func (b *rollback) add(checks []transport.Check, decisions []transport.Decision) {
 	b.refunds.Checks = transport.AppendGiveBack(b.refunds.Checks, checks, decisions)
-	transport.Unrecord(d.config.Checker, checks, decisions) // for a program's own Checker
 	for i := range checks {
 		if checks[i].Op == bucket.Reserve && decisions[i].Via == transport.ViaUnavailable {
 			b.cancellations = appendCancellation(b.cancellations, checks[i], &decisions[i])
@@ -47,10 +46,13 @@ func (b *rollback) isEmpty() bool { return len(b.refunds.Checks) == 0 && len(b.c
 // respond are canceled in the background. Other refunds are not retried, because they could count
 // twice.
 func (b *rollback) send(d *Driver, of *Round) {
-	isUnrecorded := of.keeper != nil
+	if b.isEmpty() {
+		return
+	}
+	ends := of.bookingAt(d).Ends()
 	if r := &b.refunds; len(r.Checks) > 0 {
-		r.Deadline, r.Unrecorded, r.Undo = transport.GiveBackBy(of.Deadline), isUnrecorded, true
-		d.config.Checker.Check(r)
+		*r = transport.Request{Checks: r.Checks, Decisions: r.Decisions, Deadline: transport.GiveBackBy(of.Deadline), Undo: true}
+		ends.Check(r)
 		b.hasSent = true
 		for i := range r.Decisions {
 			if r.Checks[i].Op == bucket.Undo && r.Decisions[i].Via == transport.ViaUnavailable {
@@ -60,7 +62,7 @@ func (b *rollback) send(d *Driver, of *Round) {
 		r.Checks = r.Checks[:0]
 	}
 	if len(b.cancellations) > 0 {
-		d.settler.retry(d, isUnrecorded, b.cancellations...)
+		d.settler.retry(d, ends, b.cancellations...)
 		b.cancellations = nil
 	}
 }

@@ -34,19 +34,13 @@ type Round struct {
 	unlimited      []unlimitedPlan     // the plans that have unlimited rules
 	refundableKeys map[uint64]struct{} // hashes of the keys in this batch whose hits may be refunded
 
-	// isOneRequest means that the round is that of a Call.
-	isOneRequest bool
 	// mayRetry means that the request may wait, and be checked again if it is denied.
 	mayRetry bool
 	// isDeadlineStrict means that a late response is as bad as none.
 	isDeadlineStrict bool
 	latency          time.Duration // spent in try since Reset
 
-	// keeper has left the checks unrecorded, and gets the records. If it is nil after they were sent, the
-	// Checker has recorded each of them, or keeps no records.
-	keeper lifetime.Keeper
-	// sending is the latest request with the checks.
-	sending *transport.Request
+	booking lifetime.Booking // see bookingAt
 	// notRecorded are the checks whose client sends the record itself, in order.
 	notRecorded []int
 
@@ -109,8 +103,10 @@ func (r *Round) Reset() {
 	r.staging.reset()
 	r.rollback.reset()
 	r.record = lifetime.Record{}
-	r.isOneRequest, r.mayRetry, r.isDeadlineStrict = false, false, false
-	r.keeper, r.sending, r.notRecorded = nil, nil, r.notRecorded[:0]
+	r.mayRetry = false
+	r.isDeadlineStrict = false
+	r.booking = lifetime.Booking{}
+	r.notRecorded = r.notRecorded[:0]
 	r.latency = 0
 }
 
@@ -213,29 +209,28 @@ func (r *Round) tryInBatches(d *Driver, all group, groups []group) {
 
 // tryBatch decides Checks[from:to], and rolls back those of its groups that are denied.
 func (r *Round) tryBatch(d *Driver, from, to int, groups []group) {
-	b := r.batchOf(d, from, to)
-	if r.isOneGroup(from, to, groups) && transport.KnownDenied(d.config.Checker, b) {
+	b := r.batchOf(from, to)
+	if r.isOneGroup(from, to, groups) && r.bookingAt(d).KnownDenied(b) {
 		copy(r.Decisions[from:to], b.Decisions) // needed only if the Checker replaced the slice
 		return
 	}
 	sent := r.send(d, b, from, groups)
 	for _, group := range groups {
 		if decisions := r.Decisions[group.from:group.to]; !transport.AllAllowed(decisions) {
-			r.rollback.add(d, sent[group.from-from:group.to-from], decisions)
+			r.rollback.add(sent[group.from-from:group.to-from], decisions)
 		}
 	}
 	r.rollback.send(d, r)
 }
 
 // batchOf returns the request for Checks[from:to].
-func (r *Round) batchOf(d *Driver, from, to int) *transport.Request {
+func (r *Round) batchOf(from, to int) *transport.Request {
 	r.batch = transport.Request{
 		Checks:    r.Checks[from:to],
 		Decisions: r.Decisions[from:to:to],
 		Deadline:  r.Deadline,
 		Waits:     r.mayRetry,
 	}
-	r.offerRecord(d, &r.batch)
 	if r.mayRetry {
 		r.batch.Checks = withoutCountDenied(r.batch.Checks)
 	}
@@ -251,7 +246,7 @@ func (r *Round) completePeeks(d *Driver) {
 	for _, peek := range r.peekPlans {
 		copy(costs[peek.from:], peek.plan.Checks)
 	}
-	transport.LookCosts(d.config.Checker, costs, r.Decisions, r.Deadline)
+	transport.LookCosts(d.decider, costs, r.Decisions, r.Deadline)
 }
 
 var keySeed = maphash.MakeSeed()

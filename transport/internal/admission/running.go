@@ -23,12 +23,12 @@ type outcome struct {
 	status int
 	// response is what the integration has reported last.
 	response     work.Response
-	isRevised    bool            // the response has changed the call's headers
-	hasResponse  bool            // Respond was called
-	isUnreported bool            // see Call.LoseReport
-	runsAt       lifetime.Keeper // it knows that a record will follow; may be nil
-	isAnnounced  bool            // see lifetime.Record.WasAnnounced
-	id           uint64          // see lifetime.Record.ID
+	isRevised    bool   // the response has changed the call's headers
+	hasResponse  bool   // Respond was called
+	isUnreported bool   // see Call.LoseReport
+	isCounted    bool   // the keeper counts it as running
+	isAnnounced  bool   // see lifetime.Record.WasAnnounced
+	id           uint64 // see lifetime.Record.ID
 
 	// These are the fields of the same names in lifetime.Record.
 	costs       []int64
@@ -86,27 +86,29 @@ func (c *Call) setResponse(status int, header func(name string) []string) {
 	c.outcome.response = work.Response{Status: status, Header: header, IsUnknown: c.life.machine.Price() == lifetime.AtLeastReserved}
 }
 
+func (c *Call) booking() *lifetime.Booking { return c.round.bookingAt(c.life.driver) }
+
 func (c *Call) countRunning() {
 	if len(c.round.Checks) == 0 && len(c.round.unlimited) == 0 {
 		return // it has no usage
 	}
 	o, r := &c.outcome, &c.round
-	o.runsAt = r.keeperOf(c.life.driver)
-	if o.runsAt == nil {
-		return
+	booking := c.booking()
+	if len(r.unlimited) > 0 {
+		booking.Introduce(r.unlimited[0].uses[0].Key)
 	}
-	o.runsAt.Running(1)
+	o.isCounted = booking.Running(1)
 	if !c.isRendered || o.isAnnounced {
 		return
 	}
-	if c.life.driver.keepers.own == nil { // it may be a client, whose node cannot tell if this process dies
+	if c.life.driver.decider.IsRemote() { // the node cannot tell if this process dies
 		o.id = uint64(newJob())>>1 | 1
 	}
 	o.isAnnounced = true
 	r.record = lifetime.Record{
 		Scope: lifetime.Running, ID: o.id, Ending: c.Ending(), DecidedAt: c.life.triedAt, Checks: r.Checks, Decisions: r.Decisions,
 	}
-	o.runsAt.Record(&r.record)
+	booking.Record(&r.record)
 }
 
 // settleStatus settles what depends only on the status, and reports whether the cost is then final.
@@ -148,15 +150,15 @@ func (c *Call) settle(checks []transport.Check) {
 	if len(checks) == 0 {
 		return
 	}
-	isUnrecorded := c.round.keeper != nil
+	ends := c.booking().Ends()
 	if !c.Work.Decided() { // no node responded a moment ago, so the response does not wait for one
-		d.settler.retry(d, isUnrecorded, checks...)
+		d.settler.retry(d, ends, checks...)
 		return
 	}
-	for i, decision := range d.sendEnds(checks, isUnrecorded) {
+	for i, decision := range d.sendEnds(checks, ends) {
 		switch {
 		case mustRepeat(&checks[i], &decision):
-			d.settler.retry(d, isUnrecorded, checks[i])
+			d.settler.retry(d, ends, checks[i])
 		case decision.Via != transport.ViaUnavailable && checks[i].Op == bucket.Settle:
 			o.settlements = append(o.settlements, checks[i])
 			o.settled = append(o.settled, decision)
@@ -167,9 +169,9 @@ func (c *Call) settle(checks []transport.Check) {
 // record passes the request's record to its keeper.
 func (c *Call) record() {
 	d, o, r := c.life.driver, &c.outcome, &c.round
-	if o.runsAt != nil {
-		defer o.runsAt.Running(-1)
-		o.runsAt = nil
+	if o.isCounted {
+		defer c.booking().Running(-1)
+		o.isCounted = false
 	}
 	if !c.Allowed {
 		o.status = c.Status
@@ -189,7 +191,7 @@ func (c *Call) record() {
 		r.record.Costs, r.record.IsEstimate = o.costs, o.isEstimate
 		r.record.Settlements, r.record.Settled = o.settlements, o.settled
 	}
-	r.passOn(d, &r.record)
+	c.booking().Record(&r.record)
 	if o.isUnreported && c.Work != nil {
 		c.recordLoss()
 	}
@@ -206,7 +208,7 @@ func (c *Call) recordLoss() {
 		}
 	}
 	if len(lost.Checks) > 0 {
-		c.round.passOn(c.life.driver, &lost)
+		c.booking().Record(&lost)
 	}
 }
 

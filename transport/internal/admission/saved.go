@@ -116,9 +116,9 @@ func (c *Call) Moved() { c.life.run(c.life.machine.Moved()) }
 // letGo performs machine.LetGo.
 func (c *Call) letGo() {
 	c.Work.Close()
-	if keeper := c.outcome.runsAt; keeper != nil {
+	if c.outcome.isCounted {
 		c.Tally() // only this process has the rules
-		keeper.Running(-1)
+		c.booking().Running(-1)
 	}
 }
 
@@ -145,7 +145,7 @@ func (d *Driver) Restore(s *SavedCall) (c *Call, err error) {
 		c.Work = c.Work.Add(reservation)
 	}
 	*c.Work.Body() = s.Body
-	r.isOneRequest, r.keeper = true, d.keepers.own
+	r.booking.OneRequest = true
 	r.AllOrNothing(0)
 	if len(s.Unlimited) > 0 {
 		r.unlimited = append(r.unlimited, unlimitedPlan{r.groups[0], s.Unlimited})

@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -27,9 +26,9 @@ type settler struct {
 }
 
 type pendingSettlement struct {
-	check        transport.Check
-	isUnrecorded bool
-	until        time.Time
+	check transport.Check
+	to    transport.Checker // see lifetime.Booking.Ends
+	until time.Time
 }
 
 // mustRepeat reports whether the end of a job is undecided, and nobody else sends it again. A plain refund
@@ -39,22 +38,22 @@ func mustRepeat(k *transport.Check, d *transport.Decision) bool {
 }
 
 // sendEnds sends checks that end reservations, once.
-func (d *Driver) sendEnds(checks []transport.Check, isUnrecorded bool) []transport.Decision {
-	r := transport.Request{Checks: checks, Deadline: d.now().Add(transport.DefaultTimeout), Unrecorded: isUnrecorded}
-	d.config.Checker.Check(&r)
+func (d *Driver) sendEnds(checks []transport.Check, to transport.Checker) []transport.Decision {
+	r := transport.Request{Checks: checks, Deadline: d.now().Add(transport.DefaultTimeout)}
+	to.Check(&r)
 	return r.Decisions
 }
 
 // retry sends checks in the background, after RetryAfter, until a node takes them or settleFor has passed.
-func (s *settler) retry(d *Driver, isUnrecorded bool, checks ...transport.Check) {
-	if dropped := s.add(d, isUnrecorded, checks); dropped > 0 {
+func (s *settler) retry(d *Driver, to transport.Checker, checks ...transport.Check) {
+	if dropped := s.add(d, to, checks); dropped > 0 {
 		d.config.Log.Warn("settlement queue is full; dropping settlements", "checks", dropped,
 			"hint", "no node is reachable; reserved hits stay spent and concurrency slots expire on their own")
 	}
 }
 
 // add queues checks, and returns how many it dropped because the queue is full.
-func (s *settler) add(d *Driver, isUnrecorded bool, checks []transport.Check) (dropped int) {
+func (s *settler) add(d *Driver, to transport.Checker, checks []transport.Check) (dropped int) {
 	if len(checks) == 0 {
 		return 0
 	}
@@ -65,7 +64,7 @@ func (s *settler) add(d *Driver, isUnrecorded bool, checks []transport.Check) (d
 		if len(s.pending) >= maxPendingSettlements { // a requeued batch may exceed it
 			return len(checks) - i
 		}
-		s.pending = append(s.pending, pendingSettlement{checks[i], isUnrecorded, until})
+		s.pending = append(s.pending, pendingSettlement{checks[i], to, until})
 	}
 	if !s.running {
 		s.running = true
@@ -86,23 +85,23 @@ func (s *settler) retryLoop(d *Driver) {
 		if len(batch) == 0 {
 			return
 		}
-		s.retryBatch(d, batch, true)
-		s.retryBatch(d, batch, false)
+		byChecker := map[transport.Checker][]pendingSettlement{}
+		for _, p := range batch {
+			byChecker[p.to] = append(byChecker[p.to], p)
+		}
+		for to, part := range byChecker {
+			s.retryBatch(d, part, to)
+		}
 	}
 }
 
-// retryBatch sends those checks of a batch that have the given flag. It requeues the unacknowledged ones that
-// have not expired.
-func (s *settler) retryBatch(d *Driver, batch []pendingSettlement, isUnrecorded bool) {
-	batch = slices.DeleteFunc(slices.Clone(batch), func(p pendingSettlement) bool { return p.isUnrecorded != isUnrecorded })
-	if len(batch) == 0 {
-		return
-	}
+// retryBatch sends a batch. It requeues the unacknowledged checks that have not expired.
+func (s *settler) retryBatch(d *Driver, batch []pendingSettlement, to transport.Checker) {
 	checks := make([]transport.Check, len(batch))
 	for i := range batch {
 		checks[i] = batch[i].check
 	}
-	decisions := d.sendEnds(checks, isUnrecorded)
+	decisions := d.sendEnds(checks, to)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range decisions {

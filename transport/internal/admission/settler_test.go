@@ -24,13 +24,13 @@ func TestSettlementsThatWaitAreBounded(t *testing.T) {
 		var d *Driver
 		d = NewDriver(Config{Checker: checkerFunc(func(r *transport.Request) {
 			r.Decisions = slices.Repeat([]transport.Decision{{Via: transport.ViaUnavailable}}, len(r.Checks))
-			d.settler.add(d, false, settlements(len(r.Checks)))
+			d.settler.add(d, d.decider, settlements(len(r.Checks)))
 		})})
 		s := &d.settler
-		s.add(d, false, settlements(maxPendingSettlements))
+		s.add(d, d.decider, settlements(maxPendingSettlements))
 		for range 10 {
 			time.Sleep(RetryAfter + time.Millisecond)
-			s.add(d, false, settlements(1))
+			s.add(d, d.decider, settlements(1))
 		}
 		s.mu.Lock()
 		if len(s.pending) > maxPendingSettlements+transport.MaxChecks {

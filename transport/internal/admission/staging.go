@@ -56,7 +56,7 @@ func (s *staging) reset() {
 func (r *Round) send(d *Driver, b *transport.Request, from int, groups []group) (sent []transport.Check) {
 	isStaged := slices.ContainsFunc(groups, func(of group) bool { return needsStages(d, r.Checks[of.from:of.to]) })
 	if !isStaged {
-		d.config.Checker.Check(b)
+		r.bookingAt(d).Check(b)
 		copy(r.Decisions[from:], b.Decisions) // needed only if the Checker replaced the slice
 		return b.Checks
 	}
@@ -113,8 +113,7 @@ func isExposed(k *transport.Check) bool {
 // isSplit reports whether the check is a group in itself. A client sends each rule separately.
 func isSplit(d *Driver, k *transport.Check) bool {
 	hasSeveralRules := k.Limits[0].Rule != k.Limits[len(k.Limits)-1].Rule
-	client, ok := d.config.Checker.(interface{ Remote() bool })
-	return hasSeveralRules && ok && client.Remote()
+	return hasSeveralRules && d.decider.IsRemote()
 }
 
 // guardOf returns a reservation that spends what the check would, and can be undone.
@@ -246,17 +245,17 @@ func (r *Round) flush(d *Driver, deadline time.Time) {
 		return
 	}
 	stage.Deadline, stage.Waits = deadline, s.batch.Waits
-	r.offerRecord(d, stage)
-	d.config.Checker.Check(stage)
+	booking := r.bookingAt(d)
+	booking.Check(stage)
 	for n, i := range s.targets {
 		if i >= 0 { // swapped, because each decision owns the memory of its Each
 			s.batch.Decisions[i], stage.Decisions[n] = stage.Decisions[n], s.batch.Decisions[i]
 		} else if mustRepeat(&stage.Checks[n], &stage.Decisions[n]) {
-			d.settler.retry(d, r.keeper != nil, detached(stage.Checks[n]))
+			d.settler.retry(d, booking.Ends(), detached(stage.Checks[n]))
 		}
 	}
 	if len(s.cancellations) > 0 {
-		d.settler.retry(d, r.keeper != nil, s.cancellations...)
+		d.settler.retry(d, booking.Ends(), s.cancellations...)
 		s.cancellations = nil
 	}
 	stage.Checks, s.targets = stage.Checks[:0], s.targets[:0]
