@@ -197,9 +197,10 @@ func (s *Server) policyAndReloadFaults() []admin.Fault {
 	return append(s.policyFaults(), status.ReloadFaults(s.c.Name, s.failedReloads())...)
 }
 
-// policyFaults returns the operators' changes that keep the policy files from applying as written.
+// policyFaults returns what keeps the policy files from applying as written.
 func (s *Server) policyFaults() []admin.Fault {
 	faults := admin.ShadowFaults(s.manager, s.policies.All())
+	faults = append(faults, admin.ApplicationFaults(s.policies.All(), time.Now())...)
 	if text := s.policies.IgnoredEdit(); text != "" {
 		faults = append(faults, admin.Fault{Cause: "pushed", Now: true, Count: 1, Text: text})
 	}

@@ -183,6 +183,7 @@ func (d *Door) warnings(r *Request, request *policy.Request, policies []*policy.
 	}
 	for _, p := range policies {
 		if text := (*engine.Policy)(p).CallbackWarning(request); text != "" {
+			(*engine.Policy)(p).NoteCallbackWarning(text, time.Now())
 			all = append(all, text)
 		}
 		if p.ReadsCertificate() {

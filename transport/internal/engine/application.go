@@ -36,8 +36,8 @@ func (p *Policy) CallbackWarning(r *request.Request) string {
 	}
 	if header := p.identity.DoubtedHeader(r); header != "" {
 		return fmt.Sprintf("policy %s does not accept the header %s until the application's attributes function has returned a name, "+
-			"because the function may be responsible for its value: have it return its names even without a value, "+
-			"or declare them with { application: true }",
+			"because the function may be responsible for its value: for each name that it supplies, "+
+			"add a line such as user: { application: true } under attributes, or have it return its names even without a value",
 			p.Name, header)
 	}
 	if attribute := p.identity.UndefinedAttribute(r); attribute != "" {

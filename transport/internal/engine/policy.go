@@ -45,6 +45,8 @@ type Policy struct {
 	exempt       []callers.Exemption
 	bytes        int64 // see Bytes
 
+	applicationWarnings applicationWarnings
+
 	compiled
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport/internal/engine"
@@ -76,4 +77,9 @@ func SharedRules(policies []*policy.Policy) map[string]string {
 // ApplicationAttributes returns the names of the attributes that have `application: true`.
 func ApplicationAttributes(p *policy.Policy) []string {
 	return (*engine.Policy)(p).ApplicationAttributes()
+}
+
+// CallbackWarnings says where the policy and the attributes function of middleware have disagreed, and when last.
+func CallbackWarnings(p *policy.Policy) map[string]time.Time {
+	return (*engine.Policy)(p).CallbackWarnings()
 }
