@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,12 +70,20 @@ func deniedBy(d *Decision) error {
 type wait struct {
 	client  *Client
 	check   Check
-	id      uint64
+	id      uint64 // names its place in the queue
 	arrived time.Time
-	sentAt  time.Time // of the latest attempt
-	denial  *Decision // the latest, or nil
-	wake    chan struct{}
-	waiter  *transport.Waiter // of the latest attempt
+	wake    chan struct{} // receives a value when the turn comes early
+
+	// These describe the latest attempt.
+	sentAt time.Time
+	waiter *transport.Waiter
+
+	// denial is the latest that the check has waited out, or nil.
+	denial *Decision
+	// turnAt is the turn that this denial has predicted. It is zero unless the check has a place.
+	turnAt time.Time
+	// failures counts the attempts in a row that no node has decided.
+	failures int
 }
 
 func (c *Client) newWait(check Check) *wait {
@@ -89,52 +96,94 @@ func (c *Client) newWait(check Check) *wait {
 
 // until repeats the check until it is allowed, it cannot be in time, or ctx is done. It returns the
 // result of the last attempt.
-func (w *wait) until(ctx context.Context) (d Decision, err error) {
-	var due time.Time // the predicted turn, while the check has a place
-	for failures := 0; ; {
-		d, err = w.ask(ctx)
-		if failures++; err == nil {
-			failures = 0
+func (w *wait) until(ctx context.Context) (Decision, error) {
+	for {
+		d, err := w.ask(ctx)
+		var pause time.Duration
+		var triesAgain bool
+		if err == nil {
+			w.failures = 0
+			w.client.completeLocally(&w.check, w.waiter, &d, nil)
+			pause, triesAgain = w.afterDecision(ctx, &d)
+		} else {
+			w.failures++
+			pause, triesAgain = w.afterFailure(ctx, &d, err)
 		}
-		pause := min(time.Until(due), pollInterval)
-		mayRecover := err != nil && contextErr(ctx) == nil && !errors.Is(err, ErrInvalid) && !errors.Is(err, ErrClosed)
-		hasPlace := mayRecover && !due.IsZero() && w.denial.Via != transport.ViaLocal // at a node
-		keepsPlace := hasPlace && (failures == 1 || pause > 0)
-		if !keepsPlace && (err == nil || mayRecover || w.denial == nil) {
-			w.client.completeLocally(&w.check, w.waiter, &d, err)
-		}
-		isDecided := err == nil || d.Via == transport.ViaLocal
-		switch {
-		case keepsPlace && failures == 1:
-			// If its node was also the holder, the attempt has ended during the failover.
-			pause = 0
-		case keepsPlace:
-			// The failure mode applies at the predicted turn. Earlier, it would release all waiters at once.
-		case !isDecided && !errors.Is(err, ErrInvalid):
-			w.leave()
+		if !triesAgain {
 			return d, err
-		case !isDecided || d.Allowed:
-			return d, err
-		case d.turn == bucket.Queued:
-			w.denial, due, pause = new(d), time.Now().Add(d.Retry), min(d.Retry, pollInterval)
-		default:
-			w.denial, due = new(d), time.Time{}
-			pause = cmp.Or(d.Retry, time.Second) // a node that is out of memory gives no retry delay
-			if end, ok := ctx.Deadline(); d.Never || (ok && pause >= time.Until(end)) {
-				return d, err
-			}
-			if d.Via == transport.ViaLocal {
-				pause = min(pause, time.Second) // a node may allow it sooner
-			}
-			if pause > transport.MaxWait {
-				pause -= transport.MaxWait - time.Second // it can then get a place
-			}
 		}
 		if !w.sleep(ctx, pause) {
 			w.leave()
 			return *w.denial, nil
 		}
 	}
+}
+
+// afterDecision says whether and when to repeat a check that a node or the local limits have decided.
+func (w *wait) afterDecision(ctx context.Context, d *Decision) (pause time.Duration, triesAgain bool) {
+	if d.Allowed {
+		return 0, false
+	}
+	w.denial = new(*d)
+	if d.turn == bucket.Queued {
+		w.turnAt = time.Now().Add(d.Retry)
+		return min(d.Retry, pollInterval), true
+	}
+
+	// The check has no place to keep, so it sleeps until the limit has room.
+	w.turnAt = time.Time{}
+	pause = d.Retry
+	if pause == 0 { // a node that is out of memory gives no retry delay
+		pause = time.Second
+	}
+	deadline, hasDeadline := ctx.Deadline()
+	isTooLate := hasDeadline && pause >= time.Until(deadline)
+	switch {
+	case d.Never || isTooLate:
+		return 0, false
+	case d.Via == transport.ViaLocal: // a node may be back, and allow it sooner
+		return min(pause, time.Second), true
+	case pause > transport.MaxWait: // it returns as soon as its turn is near enough for a place
+		return pause - transport.MaxWait + time.Second, true
+	}
+	return pause, true
+}
+
+// afterFailure says whether and when to repeat a check that no node has decided. If the local limits decide
+// it instead, they replace d.
+//
+// The failure mode applies to a waiter only at its predicted turn. Under 1/10s, three waiters have their turns
+// at 10, 20 and 30 s. If the nodes fail at 1 s, they pass at those times, and not all at once.
+func (w *wait) afterFailure(ctx context.Context, d *Decision, err error) (pause time.Duration, triesAgain bool) {
+	isInvalid := errors.Is(err, ErrInvalid)
+	isCanceled := contextErr(ctx) != nil || errors.Is(err, ErrClosed)
+	isOutage := !isInvalid && !isCanceled
+
+	if isOutage && w.hasPlaceAtNode() {
+		if w.failures == 1 { // if its node was also the holder, the attempt has ended during the failover
+			return 0, true
+		}
+		if untilTurn := time.Until(w.turnAt); untilTurn > 0 {
+			return min(untilTurn, pollInterval), true
+		}
+	}
+
+	// The local limits must not allow a check only because its wait was canceled.
+	hasWaited := w.denial != nil
+	if isOutage || !hasWaited {
+		w.client.completeLocally(&w.check, w.waiter, d, err)
+	}
+	if d.Via == transport.ViaLocal {
+		return w.afterDecision(ctx, d)
+	}
+	if !isInvalid {
+		w.leave()
+	}
+	return 0, false
+}
+
+func (w *wait) hasPlaceAtNode() bool {
+	return !w.turnAt.IsZero() && w.denial.Via != transport.ViaLocal
 }
 
 // sleep waits for a wake, or until the pause is over. It returns false if ctx is done first.
@@ -157,7 +206,8 @@ func (w *wait) ask(ctx context.Context) (Decision, error) {
 	}
 	ctx, done := context.WithTimeout(ctx, w.client.cfg.Timeout)
 	defer done()
-	w.sentAt, w.waiter = time.Now(), waiter
+	w.sentAt = time.Now()
+	w.waiter = waiter
 	return w.client.askNodes(ctx, &w.check, waiter)
 }
 
