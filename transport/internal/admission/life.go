@@ -79,7 +79,7 @@ func (l *life) run(effects machine.Effects) {
 // replan performs LeaveQueue and Replan together, and returns the next effects. It keeps a place that the new
 // plan asks for again. A request often notices a change at its turn, and the next waiter would take that.
 func (l *life) replan(effects machine.Effects) machine.Effects {
-	places := l.takePlaces(-1)
+	places := l.takePlaces(noCheck)
 	for i := range places { // the new plan reuses their memory
 		places[i].Key, places[i].Limits = slices.Clone(places[i].Key), slices.Clone(places[i].Limits)
 	}
