@@ -61,13 +61,20 @@ func newProjectWith(t *testing.T, policy string) *project {
 // examples returns the code blocks of one language between each of the headings and the next one.
 func examples(t *testing.T, page, language string, headings ...string) string {
 	t.Helper()
+	return examplesIn(t, manual.Page(t, page), language, headings...)
+}
+
+// examplesIn is examples for the text of a page.
+func examplesIn(t *testing.T, page, language string, headings ...string) string {
+	t.Helper()
+	title, _, _ := strings.Cut(page, "\n")
 	var code strings.Builder
 	for _, heading := range headings {
-		_, text, _ := strings.Cut("\n"+manual.Page(t, page), "\n"+heading+"\n")
+		_, text, _ := strings.Cut("\n"+page, "\n"+heading+"\n")
 		text, _, _ = strings.Cut(text, "\n##")
 		blocks := regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```").FindAllStringSubmatch(text, -1)
 		if len(blocks) == 0 {
-			t.Fatalf("%s has no %s example under %q", page, language, heading)
+			t.Fatalf("%q has no %s example under %q", title, language, heading)
 		}
 		for _, block := range blocks {
 			code.WriteString(block[1])
@@ -133,12 +140,14 @@ func (p *project) run(script string) string {
 }
 
 // serve starts a server in the project, and waits until it listens at addr.
-func (p *project) serve(addr, command string) {
+func (p *project) serve(addr, command string) *proc.Process {
 	p.t.Helper()
 	spec := proc.Spec{Name: "app", Path: "/bin/sh", Args: []string{"-c", "exec " + command}, Env: p.env, Dir: p.dir}
-	if _, err := kit.NewGroup(p.t).Serve(p.t.Context(), spec, addr); err != nil {
+	server, err := kit.NewGroup(p.t).Serve(p.t.Context(), spec, addr)
+	if err != nil {
 		p.t.Fatal(err)
 	}
+	return server
 }
 
 // expectSpent fails unless the node has counted the hits under a key and a limit of the examples.

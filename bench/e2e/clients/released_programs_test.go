@@ -1,0 +1,223 @@
+//go:build e2e
+
+package clients
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// This file completes the programs that the manuals of the releases print. It adds only what an example calls
+// but does not show, and the timeout for a busy machine.
+
+// A program is an example, and what each run of it must add to the usage.
+type program struct {
+	name string
+	// files has its source, api.yaml and any table.
+	files map[string]string
+	// setup runs once. command runs a script to its end, or starts a server on port 8080.
+	setup, command string
+	prints         string    // for a script
+	requests       []request // for a server; they are sent in each run
+	usage          map[string]used
+}
+
+type request struct {
+	line    string // such as "GET /"
+	times   int
+	status  int
+	headers []string
+}
+
+// A used is the usage of a rule.
+type used struct{ Allowed, Denied, Hits int }
+
+func allowed(n int) used { return used{Allowed: n, Hits: n} }
+
+// A releasedManual reads the manual of a commit.
+type releasedManual struct {
+	t      *testing.T
+	commit string
+}
+
+func (m releasedManual) code(page, language string, headings ...string) string {
+	m.t.Helper()
+	return examplesIn(m.t, m.file(page), language, headings...)
+}
+
+func (m releasedManual) python(page string, headings ...string) string {
+	return withTestTimeout(m.code(page, "python", headings...), "timeout=30")
+}
+
+func (m releasedManual) javaScript(page string, headings ...string) string {
+	return javaScriptStubs + withTestTimeout(m.code(page, "js", headings...), "{ timeout: 30_000 }")
+}
+
+const (
+	runPython     = "python3 -W error example.py"
+	runJavaScript = "node example.mjs"
+	buildGo       = `go -C "$CHECKOUT" build -o "$PWD/example" "$PWD/main.go"`
+)
+
+var (
+	// The guides' policies allow five logins, so there is one in each run.
+	loginAndTwenty      = []request{{"GET /missing", 20, http.StatusNotFound, nil}, {"POST /login", 1, http.StatusOK, nil}}
+	loginAndTwentyUsage = map[string]used{"all": allowed(21), "login": allowed(1)}
+)
+
+// commonPrograms are in the manuals of 0.5.0 and 0.6.0.
+func (m releasedManual) commonPrograms() []program {
+	policy := m.code(pythonGuide, "yaml", "## ASGI middleware")
+	with := func(name, source string) map[string]string {
+		return map[string]string{name: source, "api.yaml": policy}
+	}
+	checkAndJobs := used{Allowed: 3, Hits: 1 + 812 + 1}
+	clientUsage := map[string]used{"inline": checkAndJobs, "all": allowed(1), "login": allowed(1)}
+	exports, chat, _ := strings.Cut(m.code(goGuide, "go", "## Jobs"), "\n\n")
+	return []program{
+		{
+			name: "Go server", setup: buildGo, command: "./example",
+			files: map[string]string{"main.go": m.file("docs/clients/server/main.go"), "api.yaml": m.code(goGuide, "yaml", "## Go middleware")},
+			requests: []request{
+				{"POST /login", 1, http.StatusUnauthorized, nil}, {"POST /login?password=right", 4, http.StatusOK, nil},
+				{"POST /chat", 45, http.StatusOK, nil}, {"GET /missing", 50, http.StatusNotFound, nil},
+			},
+			usage: map[string]used{"all": allowed(100), "login": {Allowed: 5, Hits: 1}, "tokens": {Allowed: 45, Hits: 45 * 42}},
+		},
+		{
+			name: "Go client", setup: buildGo, command: "./example", usage: map[string]used{"inline": checkAndJobs},
+			files: with("main.go", m.goClient("{\n"+exports+"\nmust(err)\n}\n{\n"+chat+"must(err)\n}\n"+
+				m.code(goGuide, "go", "## Pacing outbound calls")+callAPIInGo)),
+		},
+		{
+			name: "embedded node", setup: buildGo, command: "./example", prints: "true 1\ntrue 0\nfalse 0\n",
+			files: with("main.go", m.code(goGuide, "go", "## Embedding a node")),
+		},
+		{
+			name: "Python client", command: runPython, usage: clientUsage,
+			files: with("example.py", pythonStubs+m.python(pythonGuide, "## The client", "## Jobs")),
+		},
+		{
+			name: "asyncio", command: runPython, prints: "True ", usage: map[string]used{"inline": {Allowed: 2, Hits: 1 + 812}},
+			files: with("example.py", m.python(pythonGuide, "## asyncio")),
+		},
+		{
+			name: "ASGI", command: "python3 -m uvicorn example:app --port 8080", requests: loginAndTwenty, usage: loginAndTwentyUsage,
+			files: with("example.py", m.python(pythonGuide, "## ASGI middleware")),
+		},
+		{
+			name: "WSGI", command: "python3 -m flask --app example run --port 8080", requests: loginAndTwenty, usage: loginAndTwentyUsage,
+			files: with("example.py", m.python(pythonGuide, "## WSGI middleware")),
+		},
+		{
+			name: "JavaScript client", command: runJavaScript, usage: clientUsage,
+			files: with("example.mjs", m.javaScript(javaScriptGuide, "## The client", "## Jobs")),
+		},
+	}
+}
+
+const callAPIInGo = "_, err = api.Get(os.Getenv(\"API_URL\"))\nmust(err)\n"
+
+// goClient returns a program that runs the first example of the Go guide, and then more statements.
+func (m releasedManual) goClient(more string) string {
+	first := strings.NewReplacer("…", "panic(err)", "200 * time.Millisecond", "time.Minute").Replace(m.code(goGuide, "go", "## The client"))
+	return `package main
+
+import (
+	"context"
+	"log"
+	"math"
+	"net/http"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/client"
+	"github.com/stint-limiter/stint/transport/pace"
+)
+
+var (
+	_        pace.Transport
+	w        http.ResponseWriter
+	ctx      = context.Background()
+	question = "How are you?"
+)
+
+type reply struct{ Tokens int64 }
+
+func ask(context.Context, string) (reply, error) { return reply{812}, nil }
+func export(context.Context) error               { return nil }
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func main() {
+` + first + more + "}\n"
+}
+
+func programsOf050(m releasedManual) []program {
+	return append(m.commonPrograms(), program{
+		name: "Express", command: runJavaScript, requests: loginAndTwenty, usage: loginAndTwentyUsage,
+		files: map[string]string{
+			"example.mjs": m.javaScript(javaScriptGuide, "## Express middleware"),
+			"api.yaml":    m.code(javaScriptGuide, "yaml", "## Express middleware"),
+		},
+	})
+}
+
+func programsOf060(m releasedManual) []program {
+	all := m.commonPrograms()
+	policy := m.code(javaScriptGuide, "yaml", "## Express middleware")
+	with := func(name, source string) map[string]string {
+		return map[string]string{name: source, "api.yaml": policy}
+	}
+
+	page := request{"GET /", 20, http.StatusOK, []string{"Authorization", "ann"}}
+	handshake := request{"GET /chat", 20, http.StatusSwitchingProtocols, []string{
+		"Connection", "Upgrade", "Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ==",
+	}}
+	for heading, r := range map[string]request{"Fastify": page, "Hono": page, "WebSockets": handshake} {
+		all = append(all, program{
+			name: heading, command: runJavaScript, requests: []request{r}, usage: map[string]used{"all": allowed(20)},
+			files: with("example.mjs", m.javaScript(javaScriptGuide, "## "+heading)),
+		})
+	}
+	failedLogin := request{"POST /login", 1, http.StatusUnauthorized, []string{"Content-Type", "application/json"}}
+	all = append(all, program{
+		name: "Express", command: runJavaScript, requests: []request{page, failedLogin}, usage: loginAndTwentyUsage,
+		files: with("example.mjs", m.javaScript(javaScriptGuide, "## Express middleware")),
+	})
+
+	const login = "## An application with a login"
+	for _, app := range loginApps {
+		all = append(all, program{
+			name: app.name, command: "python3 -m " + strings.Replace(app.server, "PORT", "8080", 1),
+			requests: []request{{"GET /items", 1, http.StatusOK, nil}}, usage: map[string]used{"free": allowed(1)},
+			files: map[string]string{
+				"example.py": app.before + m.python(pythonGuide, app.heading) + app.after, "urls.py": djangoURLs,
+				"api.yaml": m.code(pythonGuide, "yaml", login), "plans.csv": m.code(pythonGuide, "csv", login),
+			},
+		})
+	}
+
+	oneCall := map[string]used{"inline": allowed(1)}
+	return append(all,
+		program{
+			name: "outbound Python", command: "python3 example.py", usage: oneCall,
+			files: with("example.py", m.python(outboundGuide, "## Python")+"ai.models.list()\n"),
+		},
+		program{
+			name: "outbound JavaScript", command: runJavaScript, usage: oneCall,
+			files: with("example.mjs", m.javaScript(outboundGuide, "## JavaScript")+"await ai.models.list()\n"),
+		},
+		program{
+			name: "outbound Go", setup: buildGo, command: "./example", usage: map[string]used{"inline": allowed(2)},
+			files: with("main.go", m.goClient(m.code(outboundGuide, "go", "## Go")+callAPIInGo)),
+		},
+	)
+}
