@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxResponseBytes is the largest message that earlier releases read, minus the header.
+	// maxResponseBytes keeps a response with its header within a mebibyte.
 	maxResponseBytes = 1<<20 - 4096
 	// localTimeout bounds a request to this node, whose disk may hang.
 	localTimeout = 5 * time.Second

@@ -177,7 +177,7 @@ func (g *reporter) sumWindows(ctx context.Context, keys part, windows map[accoun
 func (g *reporter) sum(ctx context.Context, w window, keys part) (usage.Sums, error) {
 	from, to := w.times()
 	spans := spansOf(from, minTime(to, g.now), g.now)
-	if !g.plan.keeps(spans, g.now) {
+	if !g.plan.keeps(spans) {
 		return usage.Sums{}, fmt.Errorf("a billing period needs usage that has expired: %s is no longer kept in such detail. "+
 			"Report it with since and until, which give the nearest period", describeRange(from, to))
 	}

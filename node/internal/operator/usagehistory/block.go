@@ -22,17 +22,15 @@ import (
 //
 // The first list repeats for each rule, and the second for each key. Responses and the shards of
 // stored blocks use this encoding. Format 2 has no bounds for customers, and in format 1 a key also
-// ends with the hits error. Files of earlier releases contain these formats, and nodes of those
-// releases get their responses in them.
+// ends with the hits error. Files of earlier releases contain these formats.
 //
-// A second zlib stream may follow. Earlier releases stop reading before it, so they can still store
-// and report these blocks:
+// A second zlib stream may follow:
 //
 //	[index of a rule with inexact customers, …]   empty: all rules
 //	[estimated hits of each rule, …]
 //	[key index, estimated hits, …]
 //
-// It goes on if a key has a calendar. Releases before 0.6.0 skip these lists:
+// It goes on if a key has a calendar:
 //
 //	[day, time zone, …]                           the calendars
 //	[calendar index + 1 of each key, …]           0: it has none
@@ -68,7 +66,7 @@ var compressors = sync.Pool{New: func() any {
 }}
 
 // encode returns the block of some sums.
-func encode(s *usage.Sums, format int) []byte {
+func encode(s *usage.Sums) []byte {
 	ruleIndex := make(map[usage.Rule]int64, len(s.Rules))
 	for i := range s.Rules {
 		ruleIndex[s.Rules[i].Rule] = int64(i)
@@ -81,11 +79,9 @@ func encode(s *usage.Sums, format int) []byte {
 			_ = e.EncodeInt(n)
 		}
 	}
-	_ = e.EncodeArrayLen(blockFields[format])
-	ints(int64(format), s.Unseen, s.UnseenHits)
-	if format > 2 {
-		ints(s.CustomerBound().Requests, s.CustomerBound().Hits)
-	}
+	_ = e.EncodeArrayLen(blockFields[blockFormat])
+	ints(blockFormat, s.Unseen, s.UnseenHits)
+	ints(s.CustomerBound().Requests, s.CustomerBound().Hits)
 	_ = e.EncodeArrayLen(len(s.Rules) * ruleFields)
 	for i := range s.Rules {
 		r := &s.Rules[i]
@@ -93,7 +89,7 @@ func encode(s *usage.Sums, format int) []byte {
 		_ = e.EncodeString(r.Rule.Rule)
 		ints(r.Allowed, r.Denied, r.Hits)
 	}
-	_ = e.EncodeArrayLen(len(s.Entries) * keyFields[format])
+	_ = e.EncodeArrayLen(len(s.Entries) * keyFields[blockFormat])
 	var rule int64
 	for i := range s.Entries {
 		k := &s.Entries[i]
@@ -101,10 +97,7 @@ func encode(s *usage.Sums, format int) []byte {
 			rule = ruleIndex[k.Rule]
 		}
 		_ = e.EncodeString(k.Key)
-		ints(rule, k.Allowed, k.Denied, k.Hits, k.Error, k.HitsError)
-		if format > 1 {
-			ints(k.WouldDeny, k.Since)
-		}
+		ints(rule, k.Allowed, k.Denied, k.Hits, k.Error, k.HitsError, k.WouldDeny, k.Since)
 	}
 	return append(compress(out.Bytes()), encodeAppendix(s, ruleIndex)...)
 }

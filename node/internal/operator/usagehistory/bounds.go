@@ -56,7 +56,7 @@ func (e *Export) available(p *plan, from, to, now time.Time) (nearFrom, nearTo t
 	nearFrom = from
 	for _, u := range unitsUpTo(coarsest) {
 		t, end := u.begin(from), minTime(u.end(to), now) // the end can move too
-		if p.keeps(spansOf(t, minTime(Day.end(t), end), now), now) {
+		if p.keeps(spansOf(t, minTime(Day.end(t), end), now)) {
 			nearFrom = t
 			break
 		}
@@ -67,7 +67,7 @@ func (e *Export) available(p *plan, from, to, now time.Time) (nearFrom, nearTo t
 		if e.isToExact() || !t.After(nearFrom) || !to.Before(now) {
 			t = minTime(u.end(to), now).UTC()
 		}
-		if p.keeps(spansOf(maxTime(Day.begin(t), nearFrom), t, now), now) {
+		if p.keeps(spansOf(maxTime(Day.begin(t), nearFrom), t, now)) {
 			nearTo = t
 			break
 		}
@@ -76,7 +76,7 @@ func (e *Export) available(p *plan, from, to, now time.Time) (nearFrom, nearTo t
 		return nearFrom, nearTo, true
 	}
 	for _, in := range e.intervals(nearFrom, nearTo, now) {
-		if p.keeps(in.spans, now) {
+		if p.keeps(in.spans) {
 			continue
 		}
 		if e.isFromExact() {

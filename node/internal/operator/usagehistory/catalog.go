@@ -14,9 +14,9 @@ type catalog struct {
 	Held []holding `json:"held"`
 	// IsLoading is set while the blocks and runs in the node's file are not known.
 	IsLoading bool `json:"loading,omitempty"`
-	// HasQuarters is set by releases that keep quarters of an hour.
+	// HasQuarters is always set. Without it, a node of 0.6.0 would ask for minutes instead.
 	HasQuarters bool `json:"quarters,omitempty"`
-	// Since is when the first run began that the node knows, in any range. It is 0 in earlier releases.
+	// Since is when the first run began that the node knows, in any range.
 	Since int64 `json:"since,omitempty"`
 }
 
@@ -101,8 +101,8 @@ func (h *History) holdings(from, to int64) []holding {
 	return list
 }
 
-// hoursWithoutQuarters returns the hours that cannot be split. A node of an earlier release passes
-// on no quarters, so these need not be the oldest.
+// hoursWithoutQuarters returns the hours that cannot be split. Earlier releases have stored and
+// passed on no quarters, so these need not be the oldest.
 func (h *History) hoursWithoutQuarters(from, to int64) (hours []blockID) {
 	all := func(RunID) bool { return true }
 	held := map[blockID]int{}

@@ -96,16 +96,8 @@ func (g *reporter) fetch(ctx context.Context, in interval, keys part) (map[int64
 
 func (f *fetching) queryNode(ctx context.Context, name string, source Source) error {
 	for _, s := range f.interval.spans {
-		s.Unit = f.plan.unitFor(name, s.Unit)
-		step := s.To.Sub(s.From)
-		if f.plan.older[name] != nil {
-			step = f.step(s.Unit, 8*maxKeysPerPeriod)
-		}
-		for from := s.From; from.Before(s.To); from = from.Add(step) {
-			to := minTime(from.Add(step), s.To)
-			if err := f.querySpan(ctx, name, source, Span{s.Unit, from, to}); err != nil {
-				return err
-			}
+		if err := f.querySpan(ctx, name, source, s); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -160,7 +152,6 @@ func (f *fetching) merge(name string, a *Response, s Span) error {
 		} else if start < s.From.Unix() || start >= s.To.Unix() || s.Unit.startOf(start) != start {
 			return fmt.Errorf("the response from %s covers a different time range", name)
 		}
-		// The first releases know no parts, and send all keys each time.
 		sums, err := decode(p.Block, func(key string, _ usage.Rule) bool { return f.keys.has(key) }, limits)
 		if err != nil {
 			return fmt.Errorf("response from %s: %w", name, err)

@@ -112,7 +112,7 @@ func (p *plan) gaps(spans []Span, now time.Time) []Gap {
 		for from, to := range r.Unidentified {
 			adder("")(from, to, reasonNoKeys, nil) // nothing of the node's own usage is absent
 		}
-		if isRolledBack := r.isLegacy() && p.older[r.Node] != nil; !r.Silent && !isRolledBack {
+		if !r.Silent {
 			p.findMissingBlocks(r, spans, adder(r.Node))
 		}
 	}
@@ -181,13 +181,9 @@ func (c *catalog) ownRun(id RunID) *run {
 	return c.runOf(id)
 }
 
-// isOnDisk reports whether the responses include the usage of a run of an earlier release: because
-// the node still runs that release, or because a later run has found its file.
+// isOnDisk reports whether the responses include the usage of a run of an earlier release, because
+// a later run has found its file.
 func (p *plan) isOnDisk(r *run) bool {
-	if older := p.older[r.Node]; older != nil {
-		isRunning := !p.hasRun(func(other *run) bool { return other.Node == r.Node && other.Start > r.Start })
-		return isRunning || (older.OnDisk && older.Begins <= r.Through)
-	}
 	legacy := p.runs[RunID{Node: r.Node}]
 	return legacy != nil && legacy.Began <= r.Through && legacy.Through >= r.Began
 }

@@ -34,8 +34,7 @@ func (r *Replicator) HandOver(ctx context.Context, members []Member, now time.Ti
 	members, err := r.sendAll(first, members, 0, tries, now)
 	// When a whole cluster stops, the others may be gone already. This node is then the last one.
 	isLast := errors.Is(err, errEnded) || errors.Is(err, peer.ErrUnreachable) || errors.Is(err, peer.ErrHungUp)
-	isExpected := isLast || errors.Is(err, errOlder)
-	if left := r.history.backlogUntil(now); err != nil && !isExpected && left > 0 {
+	if left := r.history.backlogUntil(now); err != nil && !isLast && left > 0 {
 		return fmt.Errorf("%w: up to %d bytes are left: %w", ErrBacklog, left, err)
 	}
 	if err == nil && r.replicas > 0 {

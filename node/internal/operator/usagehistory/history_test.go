@@ -60,19 +60,9 @@ func sourceOf(h *History) Source {
 	})
 }
 
-// asEarlierRelease returns a source that ignores what releases without replicas do not read.
-func asEarlierRelease(h *History, format int) Source {
-	return func(ctx context.Context, q Request) (Response, error) {
-		q.Format = format
-		q.Runs = nil
-		q.Sync = nil
-		q.CatalogFrom = 0
-		q.CatalogTo = 0
-		if format < 2 {
-			q.Parts = 0
-		}
-		return h.Handle(ctx, q, responseLimit)
-	}
+// ownRun returns the value of Request.Runs that selects what a history has counted itself.
+func ownRun(h *History) []byte {
+	return fmt.Appendf(nil, `[{"node":%q,"start":%d}]`, h.Self.Node, h.Self.Start)
 }
 
 // runQuery queries some histories as the nodes of one cluster.
@@ -393,7 +383,7 @@ func TestLargeResponses(t *testing.T) {
 	}
 	// One hour alone is too long for 1,000 bytes: the heaviest keys are there, and the error says
 	// what may be missing.
-	a, err := h.Handle(t.Context(), Request{Unit: Hour, From: monday.Unix(), To: monday.Unix() + 1}, 1000)
+	a, err := h.Handle(t.Context(), Request{Unit: Hour, From: monday.Unix(), To: monday.Unix() + 1, Runs: ownRun(h)}, 1000)
 	if err != nil || len(a.Periods) != 1 {
 		t.Fatalf("response = %+v, %v; want one period", a, err)
 	}
@@ -407,14 +397,14 @@ func TestLargeResponses(t *testing.T) {
 func TestBlock(t *testing.T) {
 	s := usage.Sums{Unseen: 3, UnseenHits: 9, Inexact: []usage.Rule{login}, Rules: []usage.RuleTotal{{Rule: login, Counts: usage.Counts{Allowed: 1}}, {Rule: search, Counts: usage.Counts{Allowed: 1 << 40, Denied: -1, Hits: 7, Estimated: 4}}},
 		Entries: []usage.Entry{{Key: "k\x00\"é", Rule: search, Counts: usage.Counts{Allowed: 5, Denied: 6, Hits: 7, Estimated: -2}, Error: 8, HitsError: 9}}}
-	block := encode(&s, blockFormat)
+	block := encode(&s)
 	everything := func(string, usage.Rule) bool { return true }
 	if got, err := decode(block, everything, newDecodeLimits()); err != nil || !reflect.DeepEqual(got, s) {
 		t.Errorf("%+v, %v\nwant %+v", got, err, s)
 	}
 	plain := s.Clone()
 	plain.Inexact, plain.Rules, plain.Entries[0].Estimated = nil, []usage.RuleTotal{s.Rules[0], {Rule: search, Counts: usage.Counts{Allowed: 1 << 40, Denied: -1, Hits: 7}}}, 0
-	ofEarlierRelease := encode(&plain, blockFormat)
+	ofEarlierRelease := encode(&plain)
 	if !bytes.HasPrefix(block, ofEarlierRelease) {
 		t.Error("the block does not begin with what an earlier release reads")
 	}

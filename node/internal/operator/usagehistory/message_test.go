@@ -83,7 +83,7 @@ func TestDecompressedBlocksAreBounded(t *testing.T) {
 }
 
 func FuzzMessage(f *testing.F) {
-	b, _ := msgpack.Marshal(&Response{Periods: []Period{{60, encode(&usage.Sums{}, blockFormat)}}})
+	b, _ := msgpack.Marshal(&Response{Periods: []Period{{60, encode(&usage.Sums{})}}})
 	f.Add(b)
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		var a Response

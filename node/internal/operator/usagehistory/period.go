@@ -93,7 +93,7 @@ func (q *Query) intervals(from, to, now time.Time) (list []interval) {
 		if q.Each && q.Unit != Month && isWhole && q.Unit.begin(from).Equal(from) && end.Sub(from) <= q.Unit.Length() {
 			one.isBatch, one.spans = true, []Span{{q.Unit, from, from.Add(q.Unit.Length())}}
 		}
-		if n := len(list); one.isBatch && n > 0 && list[n-1].isBatch && end.Sub(list[n-1].from) <= q.step(q.Unit, 3*maxKeysPerPeriod) {
+		if n := len(list); one.isBatch && n > 0 && list[n-1].isBatch && end.Sub(list[n-1].from) <= q.batchLength() {
 			list[n-1].to, list[n-1].spans[0].To = end, one.spans[0].To
 		} else {
 			list = append(list, one)
@@ -103,10 +103,10 @@ func (q *Query) intervals(from, to, now time.Time) (list []interval) {
 	return list
 }
 
-// step returns for how long a span a node of an earlier release reads or sends at most this many
-// keys. Later releases ask for a split when they need one.
-func (q *Query) step(u Unit, keys int) time.Duration {
-	return time.Duration(max(keys/u.olderKeys(q.DayKeys), 1)) * u.Length()
+// batchLength returns the span whose periods usually fit in one response. If they do not, the node
+// asks for a split.
+func (q *Query) batchLength() time.Duration {
+	return time.Duration(max(maxEntriesHeld/q.Unit.usualKeys(q.DayKeys), 1)) * q.Unit.Length()
 }
 
 // halves splits a span of several units.

@@ -1,8 +1,6 @@
 package usagehistory
 
 import (
-	"context"
-	"encoding/json"
 	"math"
 	"math/rand/v2"
 	"path/filepath"
@@ -185,31 +183,6 @@ func TestReportsByDurationAddUp(t *testing.T) {
 	}
 	if want := sent.hits(monday, now); total != want {
 		t.Errorf("consecutive reports have %d hits, want %d", total, want)
-	}
-}
-
-// A node of the previous release has no quarters. Its minutes stand in while they last.
-func TestQuartersInAMixedCluster(t *testing.T) {
-	h, sent, now := steadyHistory(t, 10, "user=1")
-	previous := func(ctx context.Context, q Request) (Response, error) {
-		if q.Unit == quarter {
-			t.Error("a node without quarters was asked for them")
-		}
-		a, err := h.Handle(ctx, q, responseLimit)
-		if a.Catalog != nil {
-			var c catalog
-			_ = json.Unmarshal(a.Catalog, &c)
-			c.HasQuarters = false
-			a.Catalog, _ = json.Marshal(&c)
-		}
-		return a, err
-	}
-	for daysAgo, isKept := range map[int]bool{0: true, 5: false} {
-		q := Query{From: Day.begin(now).AddDate(0, 0, -daysAgo).Add(-330 * time.Minute), To: now}
-		r := q.Ask(t.Context(), now, map[string]Source{"n0": previous}, nil)
-		if !r.Complete || r.Inexact == isKept || r.From.Equal(q.From) != isKept || r.Periods[0].Entries[0].Hits != sent.hits(r.From, now) {
-			t.Errorf("since %v: %+v; want it exact: %v, or else for a longer range", q.From, r, isKept)
-		}
 	}
 }
 

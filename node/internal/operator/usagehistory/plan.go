@@ -16,9 +16,7 @@ import (
 type plan struct {
 	from, to int64               // Unix seconds
 	catalogs map[string]*catalog // what each node stores, by its name
-	// older has the nodes of earlier releases. Each reports everything that it stores.
-	older map[string]*Response
-	runs  runSet
+	runs     runSet
 	// sources has the node that reports each run.
 	sources map[RunID]string
 }
@@ -29,7 +27,6 @@ func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) 
 		from:     from.Unix(),
 		to:       to.Unix() + 1,
 		catalogs: map[string]*catalog{},
-		older:    map[string]*Response{},
 		runs:     runSet{},
 		sources:  map[RunID]string{},
 	}
@@ -37,27 +34,18 @@ func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) 
 	var all sync.WaitGroup
 	for name, source := range nodes {
 		all.Go(func() {
-			// An earlier release ignores these fields, and responds for an empty time range.
 			response, err := source(ctx, Request{CatalogFrom: p.from, CatalogTo: p.to})
 			var c catalog
-			if err == nil && response.Catalog != nil {
+			if err == nil {
 				err = json.Unmarshal(response.Catalog, &c)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			switch {
-			case err != nil:
+			if err != nil {
 				failed = append(failed, name)
-			case response.Catalog == nil:
-				p.older[name] = &response
-			default:
-				for i := range c.Held {
-					if !c.HasQuarters { // the node adds up its minutes instead
-						c.Held[i].Horizons[quarter] = c.Held[i].Horizons[Minute]
-					}
-				}
-				p.catalogs[name] = &c
+				return
 			}
+			p.catalogs[name] = &c
 		})
 	}
 	all.Wait()
@@ -84,9 +72,6 @@ func (p *plan) chooseSources() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.catalogs)) {
 		for _, held := range p.catalogs[name].Held {
-			if held.Run.isLegacy() && p.older[held.Run.Node] != nil {
-				continue // the node was rolled back, and reports these blocks itself
-			}
 			n, best := sumOf(held.Slices), p.sources[held.Run]
 			// On a tie, prefer the node whose finer blocks go back further.
 			keepsLonger := n == maxSlices[held.Run] && best != "" && held.Horizons.isBefore(p.catalogs[best].holdingOf(held.Run).Horizons)
@@ -112,36 +97,15 @@ func (p *plan) expiredPart(r *run, s Span) (from, to int64) {
 }
 
 // keeps reports whether the nodes still have the units of these spans.
-func (p *plan) keeps(spans []Span, now time.Time) bool {
+func (p *plan) keeps(spans []Span) bool {
 	for _, s := range spans {
 		for _, r := range p.runs {
 			if from, to := p.expiredPart(r, s); from < to {
 				return false
 			}
 		}
-		for name, older := range p.older { // they do not say what they have, so go by their retention
-			unit := units[p.unitFor(name, s.Unit)]
-			retention := unit.inMemory + unit.length + maxRequestDelay
-			if older.OnDisk {
-				retention = min(unit.onDisk, olderHourRetention)
-			}
-			if s.Unit != Day && older.Begins > 0 && older.Begins < s.To.Unix() && now.Sub(s.From) > retention {
-				return false
-			}
-		}
 	}
 	return true
-}
-
-// olderHourRetention is how long earlier releases keep hours on disk.
-const olderHourRetention = 62 * day
-
-// unitFor returns the unit in which a node is asked for a span.
-func (p *plan) unitFor(name string, u Unit) Unit {
-	if c := p.catalogs[name]; u == quarter && (c == nil || !c.HasQuarters) {
-		return Minute
-	}
-	return u
 }
 
 func sumOf(byDay map[int64]int) int {
@@ -172,9 +136,6 @@ func (c *catalog) runOf(id RunID) *run {
 
 // runsFor returns the value of Request.Runs for a node.
 func (p *plan) runsFor(name string) []byte {
-	if p.older[name] != nil {
-		return nil
-	}
 	runs := []RunID{}
 	for id, source := range p.sources {
 		if source == name {

@@ -42,8 +42,6 @@ type peerState struct {
 	knowsAll bool
 	// knowsIdle is set if the member was last told that this run is idle.
 	knowsIdle bool
-	// isOlder is set if the member's release has no replicas of usage.
-	isOlder bool
 }
 
 // announceEvery is how often this run's progress is announced to members without a replica.
@@ -80,10 +78,10 @@ func (r *Replicator) Replicate(ctx context.Context, members []Member, now time.T
 	failed := r.send(ctx, members, r.replicas, now)
 	for id, peer := range r.peers {
 		err := failed[id]
-		result.IsDone = result.IsDone && (err == nil || peer.isOlder)
+		result.IsDone = result.IsDone && err == nil
 		result.HasMore = result.HasMore || errors.Is(err, errPaused) || errors.Is(err, errBusy)
 		switch {
-		case err == nil || peer.isOlder || errors.Is(err, errPaused):
+		case err == nil || errors.Is(err, errPaused):
 			peer.failingSince = time.Time{}
 		case peer.failingSince.IsZero():
 			peer.failingSince = now
@@ -109,7 +107,6 @@ const busyPause = 50 * time.Millisecond
 var (
 	errBusy   = errors.New("the node has not saved the previous blocks yet")
 	errPaused = errors.New("more blocks remain to be sent")
-	errOlder  = errors.New("its release keeps no replicas of usage")
 	errEnded  = errors.New("the node is stopping too")
 )
 
@@ -131,13 +128,7 @@ func (r *Replicator) send(ctx context.Context, members []Member, replicas int, n
 	for _, m := range live {
 		peer := r.peers[m.RunID]
 		isDue := len(due[m.RunID]) > 0 || now.Sub(peer.announcedAt) >= announceEvery || (peer.knowsIdle && !isIdle)
-		switch {
-		case m.RunID == r.history.Self || !isDue:
-		case peer.isOlder:
-			mu.Lock()
-			failed[m.RunID] = errOlder
-			mu.Unlock()
-		default:
+		if isDue && m.RunID != r.history.Self {
 			all.Go(func() {
 				if err := r.update(ctx, m, peer, due[m.RunID], now); err != nil {
 					mu.Lock()
@@ -155,7 +146,7 @@ func (r *Replicator) send(ctx context.Context, members []Member, replicas int, n
 func (r *Replicator) assign(live []Member, replicas int) map[RunID][]RunID {
 	self := r.history.Self
 	candidates := slices.DeleteFunc(slices.Clone(live), func(m Member) bool {
-		return r.peers[m.RunID].isOlder || (m.IsLeaving && m.RunID != self)
+		return m.IsLeaving && m.RunID != self
 	})
 	isLeaving := !slices.ContainsFunc(live, func(m Member) bool { return m.RunID == self })
 	due := map[RunID][]RunID{}
@@ -240,7 +231,6 @@ func (r *Replicator) update(ctx context.Context, m Member, peer *peerState, due 
 			time.Sleep(busyPause)
 			reply, err = callSync(ctx, m.Source, request)
 		}
-		peer.isOlder = errors.Is(err, errOlder)
 		return reply, err
 	}
 	if !peer.knowsAll {
@@ -352,9 +342,6 @@ func callSync(ctx context.Context, source Source, request *syncRequest) (reply s
 	response, err := source(ctx, Request{Sync: encoded})
 	if err != nil {
 		return reply, err
-	}
-	if response.Sync == nil {
-		return reply, errOlder
 	}
 	if err := json.Unmarshal(response.Sync, &reply); err != nil {
 		return reply, err

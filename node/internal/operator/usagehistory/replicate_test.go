@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -210,28 +209,16 @@ func TestLargeBlocksAreReplicatedInChunks(t *testing.T) {
 	}
 }
 
-func TestAnEarlierReleaseIsCountedOrNamed(t *testing.T) {
-	c := newCluster(t, "a", "b")
-	old := newRun("old", "", DayKeys)
-	old.add(slice(c.now, "user=1", search, 7))
-	c.sent += 7
-	c.nodes = append(c.nodes, &clusterNode{History: old, source: asEarlierRelease(old, 2)})
-	for range 2 { // the first round learns that it keeps no replicas
-		for _, n := range c.nodes[:2] {
-			n.add(slice(c.now, "user=1", search, 1))
-			c.sent++
-			n.Replicate(t.Context(), c.members(), c.now.Add(usage.SliceTime))
-		}
-		c.now = c.now.Add(usage.SliceTime)
-	}
+func TestAMemberThatNeverAnnouncedItselfIsAGap(t *testing.T) {
+	c := newCluster(t, "a", "mute")
+	c.now = c.now.Add(usage.SliceTime)
+	c.nodes[0].Replicate(t.Context(), c.members(), c.now)
 	c.expect(0)
-	c.stop("a")
-	c.expect(0)
-	c.remove("old")
+	c.remove("mute")
 	c.serve(1)
 	r := runQuery(t, c.now, Query{From: monday.Add(-time.Hour), To: c.now}, c.nodes[0].History)
-	if len(r.Gaps) != 1 || r.Gaps[0].Node != "old" || !strings.Contains(r.Gaps[0].Reason, "earlier release") {
-		t.Errorf("the gaps are %+v, want one for the node of the earlier release", r.Gaps)
+	if len(r.Gaps) != 1 || r.Gaps[0].Node != "mute" {
+		t.Errorf("the gaps are %+v, want one for that member", r.Gaps)
 	}
 }
 
@@ -242,7 +229,7 @@ func TestBlocksOfAnEarlierReleaseAreHandedOver(t *testing.T) {
 	var blocks []block
 	for u := range unitCount {
 		id := blockID{Run: RunID{Node: "a"}, Unit: u, Start: u.startOf(c.now.Unix() - 60), Serial: 7}
-		blocks = append(blocks, block{blockID: id, data: encode(&slice(c.now, "user=1", search, 5).Sums, 2)})
+		blocks = append(blocks, block{blockID: id, data: encode(&slice(c.now, "user=1", search, 5).Sums)})
 	}
 	if err := file.write(nil, blocks, &state{}, c.now); err != nil {
 		t.Fatal(err)

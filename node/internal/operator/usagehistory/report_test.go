@@ -2,7 +2,6 @@ package usagehistory
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -101,8 +100,7 @@ func TestAddressesDoNotPushCustomersOut(t *testing.T) {
 	}
 }
 
-// Denials and would-be denials are kept with the time when they began. Nodes of an earlier release
-// get responses in their own format.
+// Denials and would-be denials are kept with the time when they began.
 func TestWhoWouldBeDenied(t *testing.T) {
 	h := newHistory("", DayKeys)
 	r := h.Recorder
@@ -118,17 +116,5 @@ func TestWhoWouldBeDenied(t *testing.T) {
 	e := runQuery(t, now, Query{From: monday, To: now, Denied: true}, h).Periods[0].Entries
 	if len(e) != 1 || e[0].Key != "user=1" || e[0].WouldDeny != 8 || e[0].Since != monday.Add(usage.SliceTime).UnixMilli() {
 		t.Errorf("entries = %+v; want user=1 with 8 would-be denials since the second slice", e)
-	}
-	a, err := h.Handle(t.Context(), Request{Unit: Hour, From: monday.Unix(), To: now.Unix()}, responseLimit)
-	if err != nil || len(a.Periods) != 1 {
-		t.Fatalf("response = %+v, %v; want one period", a, err)
-	}
-	s, err := decode(a.Periods[0].Block, func(string, usage.Rule) bool { return true }, newDecodeLimits())
-	if err != nil || len(s.Entries) != 2 || s.Entries[0].Allowed != 12 || s.Entries[0].WouldDeny != 0 {
-		t.Errorf("response to a request without a format = %+v, %v; want two entries without would-be denials", s, err)
-	}
-	q := Query{From: monday, To: now}
-	if got := rows(q.Ask(t.Context(), now, map[string]Source{"early": asEarlierRelease(h, 0)}, nil), "15"); strings.Count(got, "12/0/12") != 2 {
-		t.Errorf("from an earlier node: %s; want two rows of 12/0/12", got)
 	}
 }

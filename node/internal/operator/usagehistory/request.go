@@ -15,13 +15,13 @@ import (
 
 // A Request queries one node's history. The tags are the names on the wire.
 type Request struct {
-	Format int   `msgpack:"Format"` // the newest block format that the sender reads; 0 means 1
+	Format int   `msgpack:"Format"` // always blockFormat; a node of 0.6.0 responds in this one
 	Unit   Unit  `msgpack:"Unit"`
 	From   int64 `msgpack:"From"`   // Unix seconds, inclusive
 	To     int64 `msgpack:"To"`     // Unix seconds, exclusive
 	Each   bool  `msgpack:"Each"`   // one period per unit instead of one total
 	ByRule bool  `msgpack:"ByRule"` // only the totals of rules
-	// ByCalendar asks for an entry for each calendar of a key. Earlier releases ignore it, and send none.
+	// ByCalendar asks for an entry for each calendar of a key.
 	ByCalendar bool `msgpack:"ByCalendar,omitempty"`
 	// Key, Policy and Rule filter the usage. An empty one matches everything.
 	Key    string `msgpack:"Key"`
@@ -31,7 +31,7 @@ type Request struct {
 	// dropping keys.
 	Part  int `msgpack:"Part"`
 	Parts int `msgpack:"Parts"`
-	// Runs lists the runs to count, as JSON. An earlier release sends none, and gets this node's own.
+	// Runs lists the runs to count, as JSON.
 	Runs []byte `msgpack:"Runs"`
 
 	// With CatalogTo, the request is instead for the node's catalog of that range (plan.go).
@@ -51,7 +51,7 @@ type Response struct {
 	ManyKeys bool     `msgpack:"ManyKeys"`
 	Periods  []Period `msgpack:"Periods"`
 
-	// Catalog and Sync respond to those kinds of requests, as JSON. An earlier release sends neither.
+	// Catalog and Sync respond to those kinds of requests, as JSON.
 	Catalog []byte `msgpack:"Catalog"`
 	Sync    []byte `msgpack:"Sync"`
 }
@@ -134,10 +134,7 @@ func (q *Request) selection() selection {
 }
 
 // hasRun returns a function that reports whether the request selects a run.
-func (q *Request) hasRun(self RunID) (func(RunID) bool, error) {
-	if q.Runs == nil {
-		return func(id RunID) bool { return id.Node == self.Node }, nil
-	}
+func (q *Request) hasRun() (func(RunID) bool, error) {
 	var list []RunID
 	err := json.Unmarshal(q.Runs, &list)
 	set := map[RunID]bool{}
@@ -167,7 +164,7 @@ func (h *History) blocksFor(q *Request, hasRun func(RunID) bool, now time.Time) 
 
 // isTooMuchWork reports whether the sender should split the request.
 func (q *Request) isTooMuchWork(blocks []block) bool {
-	if q.Key != "" || q.ByRule || q.Runs == nil {
+	if q.Key != "" || q.ByRule {
 		return false
 	}
 	entries, largest := 0, 0
@@ -182,7 +179,7 @@ func (q *Request) isTooMuchWork(blocks []block) bool {
 }
 
 func (h *History) respond(q *Request, maxBytes int) (a Response, err error) {
-	hasRun, err := q.hasRun(h.Self)
+	hasRun, err := q.hasRun()
 	isValidPart := q.Parts >= 0 && q.Parts <= maxParts && q.Part >= 0 && q.Part < max(q.Parts, 1)
 	if err != nil || !slices.Contains(levels[1:], q.Unit) || q.To < q.From || !isValidPart {
 		return a, errors.New("invalid usage query; it may come from a newer release")
@@ -262,7 +259,7 @@ func (a *Response) pack(periods map[int64]*summed, keys int, q *Request) (size i
 		} else {
 			s.CutAddressesFirst(keys)
 		}
-		p := Period{start, encode(&s.Sums, min(max(q.Format, 1), blockFormat))}
+		p := Period{start, encode(&s.Sums)}
 		a.Periods = append(a.Periods, p)
 		size += len(p.Block) + 64 // with the period's framing
 	}

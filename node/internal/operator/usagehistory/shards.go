@@ -74,7 +74,7 @@ func pack(s *usage.Sums, sliceCount int) []byte {
 		for _, e := range entries {
 			shard.Entries = append(shard.Entries, *e)
 		}
-		encoded := encode(&shard, blockFormat)
+		encoded := encode(&shard)
 		data = append(binary.AppendUvarint(data, uint64(len(encoded))), encoded...)
 	}
 	return data

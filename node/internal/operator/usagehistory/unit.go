@@ -28,16 +28,16 @@ const (
 // levels are the units of stored blocks. Each is summed from the one before.
 var levels = []Unit{sliceUnit, Minute, quarter, Hour, Day}
 
-// horizons says for each unit before which time blocks may be missing. Earlier releases read and
-// write only the first three.
+// horizons says for each unit before which time blocks may be missing. Files of earlier releases
+// have only the first three.
 type horizons [quarter + 1]int64
 
 // units says how long blocks are kept.
 var units = [...]struct {
 	name   string
 	length time.Duration
-	// olderKeys is how many keys nodes of earlier releases keep in a block.
-	olderKeys        int
+	// usualKeys is how many keys a report expects in a block.
+	usualKeys        int
 	onDisk, inMemory time.Duration
 }{
 	Minute:    {"minute", time.Minute, 1000, 2 * day, 2 * time.Hour},
@@ -71,12 +71,12 @@ func (u Unit) Length() time.Duration { return units[u].length }
 // begin returns the start of the unit that contains t.
 func (u Unit) begin(t time.Time) time.Time { return t.UTC().Truncate(units[u].length) }
 
-// olderKeys returns how many keys of a unit an earlier release keeps, if those of a day are dayKeys.
-func (u Unit) olderKeys(dayKeys int) int {
+// usualKeys returns how many keys of a unit a report expects, if those of a day are dayKeys.
+func (u Unit) usualKeys(dayKeys int) int {
 	if u == Day {
 		return max(dayKeys, DayKeys)
 	}
-	return units[u].olderKeys
+	return units[u].usualKeys
 }
 
 // coarser returns the levels above u, up to and including last.

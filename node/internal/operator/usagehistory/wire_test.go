@@ -5,6 +5,7 @@ import (
 	"compress/zlib"
 	"fmt"
 	"io"
+	"os"
 	"reflect"
 	"testing"
 
@@ -38,16 +39,35 @@ func sampleSums() usage.Sums {
 
 // The output of zlib may change with the Go release, so the recordings are decompressed.
 func TestRecordedBlocks(t *testing.T) {
+	z, err := zlib.NewReader(bytes.NewReader(encode(new(sampleSums()))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain, err := io.ReadAll(z)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wiretest.Bytes(t, fmt.Sprintf("block-format%d.msgpack", blockFormat), plain)
+}
+
+func TestBlocksOfEveryFormatAreRead(t *testing.T) {
 	for format := 1; format <= blockFormat; format++ {
-		z, err := zlib.NewReader(bytes.NewReader(encode(new(sampleSums()), format)))
+		plain, err := os.ReadFile(fmt.Sprintf("testdata/wire/block-format%d.msgpack", format))
 		if err != nil {
 			t.Fatal(err)
 		}
-		plain, err := io.ReadAll(z)
-		if err != nil {
-			t.Fatal(err)
+		want := sampleSums()
+		if format < 3 {
+			want.UnseenCustomers = nil
 		}
-		wiretest.Bytes(t, fmt.Sprintf("block-format%d.msgpack", format), plain)
+		if format < 2 {
+			want.Entries[0].WouldDeny = 0
+			want.Entries[0].Since = 0
+		}
+		got, err := decode(compress(plain), func(string, usage.Rule) bool { return true }, newDecodeLimits())
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("format %d: decode() = %+v, %v; want %+v", format, got, err, want)
+		}
 	}
 }
 
