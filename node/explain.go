@@ -87,9 +87,8 @@ type LimitState struct {
 	Tenant  string `json:"tenant,omitempty"`
 	Share   uint32 `json:"share,omitempty"`
 	CutBack bool   `json:"cut_back,omitempty"`
-	// CountsOnly: the holder runs an older release, which has no lockouts and no time zones, and
-	// counts each request instead of distinct values. Only nodes of cdada140 set it.
-	CountsOnly bool `json:"counts_only,omitempty"`
+
+	CountsOnly bool `json:"counts_only,omitempty"` // released, but no longer set
 
 	entry entryRef // the entry that counts the hits: see reserved.go
 }

@@ -17,7 +17,7 @@ import (
 type ReplicationReport struct {
 	// Pending is the number of under-replicated partitions.
 	Pending int `json:"pending"`
-	// Unheld is how many partitions have no holder that this node knows of. Older releases omit it.
+	// Unheld is how many partitions have no holder that this node knows of.
 	Unheld int `json:"unheld,omitempty"`
 	// Ring identifies the members that this node sees.
 	Ring string `json:"ring"`
@@ -39,7 +39,7 @@ func (n *Node) ReplicationReport() *ReplicationReport {
 
 // Unsettled returns the reasons why another crash might lose more than the last moments of hits. It
 // is empty if each counter is on two nodes. reports has the reports of this node and of those that
-// responded, by name. A report is nil if the node's release does not send one.
+// responded, by name.
 func (n *Node) Unsettled(reports map[string]*ReplicationReport) []string {
 	why := []string{}
 	for _, o := range n.Obstacles() { // this node may not know the others yet
@@ -62,8 +62,6 @@ func (n *Node) Unsettled(reports map[string]*ReplicationReport) []string {
 	}
 	for _, name := range slices.Sorted(maps.Keys(reports)) {
 		switch r := reports[name]; {
-		case r == nil:
-			why = append(why, name+" runs a release that does not report its replication status")
 		case r.Unheld > 0:
 			why = append(why, fmt.Sprintf("%s sees %d partitions without a holder", name, r.Unheld))
 		case r.Pending > 0:

@@ -257,12 +257,6 @@ func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*Ch
 		}
 		r.Stamp = result.Stamp
 		response.Missed = append([]string{}, result.Missed...)
-		switch {
-		case !r.Removed && s.needsRevision(r):
-			response.Older = result.Outdated
-		case s.Group:
-			response.Older = result.NoGroups
-		}
 		if result.Newer != nil {
 			response.Note = "not applied: another operator changed it at the same time. Now active: " + describe(result.Newer)
 		}
@@ -281,12 +275,6 @@ func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*Ch
 		response.addNote(a.shadowNote(&records[0], s))
 	}
 	return response, nil
-}
-
-// needsRevision reports whether older releases do not apply a record. See overrides.Revision.
-func (s *subject) needsRevision(r *overrides.Record) bool {
-	byOtherAttribute := s.isUncounted() && !strings.HasPrefix(r.Key, "ip=")
-	return r.NeededRevision() > 1 || r.KeepOthers || byOtherAttribute || len(s.PlainKeys) > 0 || s.unconfirmed != ""
 }
 
 // findActive returns the active records that an operator wants to remove. They may have other keys

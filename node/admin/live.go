@@ -13,9 +13,8 @@ import (
 type Live struct {
 	Now     int64    `json:"now_ms"`
 	Nodes   int      `json:"nodes"`             // nodes that responded
-	Missing []string `json:"missing,omitempty"` // members that have not, or that run an older release
-	// Older has the members whose requests are estimated from their rules, and that report no targets.
-	Older []string `json:"older,omitempty"`
+	Missing []string `json:"missing,omitempty"` // members that have not
+	Older   []string `json:"older,omitempty"`   // released, but no longer set
 	usage.Live
 	Senders []senders.Sender `json:"senders"`
 	// Targets covers all requests, whatever the key.

@@ -95,7 +95,7 @@ func (r *lockoutResult) failure() string {
 		return fmt.Sprintf("the lockout of %s may still be active because its holder did not respond: try again",
 			keysOf(r.unknown))
 	case len(r.refused) > 0:
-		return fmt.Sprintf("the lockout of %s is still active because its holder runs an older release: "+
+		return fmt.Sprintf("the lockout of %s is still active, or has begun again: "+
 			"stint reset ends it, and clears the counters too", keysOf(r.refused))
 	}
 	return ""

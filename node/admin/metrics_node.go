@@ -53,7 +53,7 @@ func (a *api) collectNode(to scrape) {
 		"Hits of allowed checks that had an ID or an operation. reserve counts estimates, and settle counts actual costs.",
 		s.JobHits, "op")
 	to.metric("key_pauses_total",
-		"Checks with pause_ms that clients sent to this node. result is applied, unsupported (the holder runs an older release) "+
+		"Checks with pause_ms that clients sent to this node. result is applied, unsupported (always 0) "+
 			"or unavailable.", s.KeyPauses, "result")
 	to.metric("settlements_waiting",
 		"Settlements and rollbacks that this node is retrying, because no node decided them in time or their holder disappeared.", s.EndsWaiting)

@@ -88,9 +88,6 @@ func (a *api) revoke(o *ChangeRequest, s *subject, err error) (any, error) {
 			return nil, err
 		}
 		response.Missed = append([]string{}, result.Missed...)
-		if !slices.Contains(keys, shown) {
-			response.Older = result.Outdated
-		}
 	}
 	if none := uncounted(""); errors.As(err, &none) {
 		response.Note = err.Error() + ": check its spelling, because only links with exactly this key are revoked"

@@ -158,7 +158,7 @@ func (a *api) shareOf(ctx context.Context, s *subject, live *Live) float64 {
 		for _, caller := range u.ByCaller() {
 			own += float64(caller.Requests())
 		}
-		all = float64(u.Total().Allowed + u.Total().Denied)
+		all = float64(u.Requests.Allowed + u.Requests.Denied)
 	}
 	if all <= 0 {
 		return 0

@@ -48,7 +48,7 @@ type Member struct {
 	Peers      string `json:"peers,omitempty"`  // the address for other members
 	Version    string `json:"version,omitempty"`
 	Zone       string `json:"zone,omitempty"`
-	// TZData is the release of the member's time zone database. Older releases of Stint omit it.
+	// TZData is the release of the member's time zone database.
 	TZData string `json:"tzdata,omitempty"`
 	// Patience should be the same for all members. It is omitted if the member does not publish it.
 	Patience float64 `json:"patience,omitempty"`
@@ -56,10 +56,7 @@ type Member struct {
 	Policies *MemberPolicies `json:"policies,omitempty"`
 	// Incompatible means that this node and the member cannot decode each other's messages.
 	Incompatible bool `json:"misread,omitempty"`
-	// CountsOnly: the member runs an older release. Where it is the holder, limits have no lockouts
-	// and no time zones, and count each request instead of distinct values. Only nodes of
-	// cdada140 set it.
-	CountsOnly bool `json:"counts_only,omitempty"`
+	CountsOnly   bool `json:"counts_only,omitempty"` // released, but no longer set
 	// RoundTrip is the network round-trip time from this node, in microseconds. Omitted if it is
 	// not known.
 	RoundTrip int64 `json:"round_trip_us,omitempty"`
@@ -97,8 +94,7 @@ type Usage struct {
 	usage.Report
 	Nodes   int      `json:"nodes"`             // nodes that responded
 	Missing []string `json:"missing,omitempty"` // members that have not
-	// Conditions has the condition of each node, by name. It lacks nodes that have not responded,
-	// and those of older releases.
+	// Conditions has the condition of each node, by name. It lacks nodes that have not responded.
 	Conditions map[string]*Condition `json:"conditions"`
 	// Unsettled has the reasons why no node should be killed now. It is empty if each counter is on
 	// two nodes.
@@ -139,7 +135,7 @@ type Condition struct {
 	// Move is a sentence about the move in progress, or else about the last one. "": there was none.
 	Move   string  `json:"move,omitempty"`
 	Faults []Fault `json:"faults"`
-	// Copies is the replication status. It is omitted by older releases.
+	// Copies is the replication status.
 	Copies *node.ReplicationReport `json:"copies,omitempty"`
 }
 
@@ -198,7 +194,7 @@ type ChangeResult struct {
 	// because no rule counts by the key.
 	Reached *int     `json:"reached,omitempty"`
 	Missed  []string `json:"missed"`          // nodes that did not respond
-	Older   []string `json:"older,omitempty"` // nodes of a release that is too old
+	Older   []string `json:"older,omitempty"` // released, but no longer set
 	Note    string   `json:"note,omitempty"`  // what the operator may not expect
 	// Region is where Reached was counted, if the cluster is joined with other regions.
 	Region string `json:"region,omitempty"`
@@ -220,7 +216,7 @@ type Reset struct {
 type Revoked struct {
 	Key    string   `json:"key"`
 	Missed []string `json:"missed"`          // nodes that did not respond
-	Older  []string `json:"older,omitempty"` // nodes of a release that is too old
+	Older  []string `json:"older,omitempty"` // released, but no longer set
 	Note   string   `json:"note,omitempty"`  // what the operator may not expect
 }
 
@@ -242,7 +238,7 @@ type PolicyFile struct {
 type Pushed struct {
 	Push   int64    `json:"push"`            // its number
 	Missed []string `json:"missed"`          // nodes that did not respond
-	Older  []string `json:"older,omitempty"` // sent only by older releases
+	Older  []string `json:"older,omitempty"` // released, but no longer set
 	Newer  string   `json:"newer,omitempty"` // a concurrent push by another operator, which is now active
 	Note   string   `json:"note,omitempty"`  // what the operator may not expect
 }

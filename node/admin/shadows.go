@@ -120,9 +120,6 @@ func (a *api) putShadows(records []Record, o *ShadowRequest) (*ChangeResult, err
 		}
 		r.Stamp = result.Stamp
 		response.Missed = append([]string{}, result.Missed...)
-		if !r.Removed {
-			response.Older = result.Outdated
-		}
 		if result.Newer != nil {
 			response.Note = "not applied: another operator changed it at the same time. Now active: " + describe(result.Newer)
 		}

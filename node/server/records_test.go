@@ -54,7 +54,7 @@ func serveThrough(t *testing.T, checker transport.Checker, rules string) {
 
 func checkRequests(t *testing.T, s *Server, want usage.Requests) {
 	t.Helper()
-	if got := s.usage.Report(time.Now(), nil).Requests; got == nil || *got != want {
+	if got := s.usage.Report(time.Now(), nil).Requests; got != want {
 		t.Errorf("the node has counted the requests %+v, want %+v", got, want)
 	}
 }

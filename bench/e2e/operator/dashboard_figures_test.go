@@ -41,7 +41,7 @@ rules:
 	if err := proc.Call(t.Context(), http.MethodGet, n.AdminURL()+"/v1/top", nil, &top); err != nil {
 		t.Fatal(err)
 	}
-	if all, ann := top.Total(), top.ByCaller()[0]; all.Allowed != 7 || all.Denied != 1 || ann.Allowed != 5 || ann.Denied != 1 {
+	if all, ann := top.Requests, top.ByCaller()[0]; all.Allowed != 7 || all.Denied != 1 || ann.Allowed != 5 || ann.Denied != 1 {
 		t.Errorf("/v1/top has %+v and the caller %+v, want 7 allowed and 1 denied, and of these 5 and 1", all, ann)
 	}
 

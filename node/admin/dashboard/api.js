@@ -48,6 +48,6 @@ function send(method, path, change) {
 
 // caveatsOf returns what the response to a change says that an operator may not expect, or "".
 function caveatsOf(result) {
-  const behind = [...(result.missed ?? []), ...(result.older ?? [])];
+  const behind = result.missed ?? [];
   return (behind.length ? ` Not yet active on ${behind.join(", ")}.` : "") + (result.note ? ` Note: ${result.note}.` : "");
 }

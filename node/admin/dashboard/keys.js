@@ -110,8 +110,7 @@ function drawKeys(snapshot) {
   keysTable.showInOrder(shownKeys.flatMap(withUnfolded), filter ? noMatch : "No requests in the last minute.");
   const count = rows.length > shownKeys.length ? `Showing ${shownKeys.length} of ${formatCount(rows.length)} rows. ` : "";
   const paused = held ? " Sorting is paused while you use the list." : "";
-  const estimated = snapshot.rates.older ? ` Those of ${formatNames(snapshot.rates.older)} are estimates, because of an older release.` : "";
-  $("top-note").textContent = `${count}Rates cover ${snapshot.rates.period}.${estimated}${paused}`;
+  $("top-note").textContent = `${count}Rates cover ${snapshot.rates.period}.${paused}`;
 }
 
 function reorderKeys() {

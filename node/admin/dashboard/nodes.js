@@ -139,7 +139,7 @@ function drawFaults(reporting, silent) {
   }
   if (silent.length) {
     const names = formatNames(silent.map(node => node.name));
-    parts.push(note(`No report from ${names} (not responding, or running an older release).`));
+    parts.push(note(`No report from ${names} (not responding).`));
   }
   render($("faults"), ...parts);
 }

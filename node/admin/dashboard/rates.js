@@ -5,9 +5,9 @@ const sumOf = (rows, value) => rows.reduce((sum, row) => sum + value(row), 0);
 const requestRate = flow => flow.allowed_per_s + flow.denied_per_s;
 const flowID = flow => JSON.stringify([flow.key, ruleName(flow)]);
 
-// currentRates returns the figures of /v1/live. In its field requests, a request counts once. During
-// a rolling upgrade some nodes lack that route, so it falls back to the averages of /v1/top, which
-// cover all nodes.
+// currentRates returns the figures of /v1/live. In its field requests, a request counts once. If
+// a node has answered only for /v1/top, it falls back to the averages of that route, which cover all
+// nodes.
 function currentRates(top, live) {
   const isComplete = live && (live.missing ?? []).every(name => top.missing?.includes(name));
   if (isComplete) return { ...live, now: live.now_ms, period: "the last 5 to 10 seconds" };

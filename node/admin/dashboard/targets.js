@@ -65,12 +65,11 @@ function denialID(denial) {
   return flowID(denial) + (denial.tenant ?? "");
 }
 
-function drawTargets({ targets, older }) {
+function drawTargets({ targets }) {
   const { routes = [], statuses = [], status_unreported: unreported, denials = [] } = targets ?? {};
   routesTable.show(routes.slice(0, MAX_TARGET_ROWS), "No request with a path in the last 10 seconds.");
   statusesTable.show(statusRows(statuses, unreported), "No request in the last 10 seconds.");
   $("statuses-note").textContent = unreported ? "Gateways and direct checks report no responses. Middleware reports those that a rule needs." : "";
-  $("routes-note").textContent = older ? `${formatNames(older)} must be upgraded to report routes, statuses and denials.` : "";
 
   // The nodes forget a denial after 10 seconds, so the page keeps it. Rows do not move under the pointer.
   if (!$("denials").matches(":hover") || shownDenials.length === 0) {

@@ -33,22 +33,14 @@ func (s *Service) eachLink(f func(*link) string) []string {
 }
 
 // Push implements manage.Regions.
-func (s *Service) Push(raw []byte, revision int) (missed, outdated []string) {
+func (s *Service) Push(raw []byte) (missed []string) {
 	timeout := min(callTimeout/2+time.Duration(len(raw))*time.Microsecond, largeCallTimeout) // a megabyte a second
-	responses := make([]overrides.Response, len(s.links))
-	missed = s.eachLink(func(l *link) string {
-		response := &responses[slices.Index(s.links, l)]
-		if l.isCut() || !l.mayMerge.Load() || l.callJSON(s.running, recordsRoute, overrides.Push(raw), response, timeout) != nil {
+	return s.eachLink(func(l *link) string {
+		if l.isCut() || !l.mayMerge.Load() || l.callJSON(s.running, recordsRoute, overrides.Push(raw), new(overrides.Response), timeout) != nil {
 			return "region " + l.Name
 		}
 		return ""
 	})
-	for i, r := range responses {
-		if 0 < r.Revision && r.Revision < revision { // every release with regions states its revision
-			outdated = append(outdated, "region "+s.links[i].Name)
-		}
-	}
-	return missed, outdated
 }
 
 // A trial asks a region whether all its nodes can load some files.

@@ -38,7 +38,7 @@ func AuthorOr(given string) string {
 }
 
 // WriteNotes prints the node's note about a change, and lists the nodes that have not applied it.
-func WriteNotes(w io.Writer, note string, missed, older []string) {
+func WriteNotes(w io.Writer, note string, missed []string) {
 	if note != "" {
 		fmt.Fprintf(w, "note: %s\n", show.Plain(note))
 	}
@@ -53,8 +53,5 @@ func WriteNotes(w io.Writer, note string, missed, older []string) {
 	if len(nodes) > 0 {
 		fmt.Fprintf(w, "not yet active on %s: no response. A node that returns applies the change before it becomes ready\n",
 			strings.Join(nodes, ", "))
-	}
-	if len(older) > 0 {
-		fmt.Fprintf(w, "not active on %s: the release is too old to support this\n", strings.Join(older, ", "))
 	}
 }

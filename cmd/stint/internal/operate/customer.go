@@ -44,7 +44,7 @@ link can open it, on any node, until it expires or is revoked.` + singleKeyHelp,
 		fmt.Fprintf(cmd.ErrOrStderr(),
 			"the link for %s expires at %s. To revoke it earlier, run: stint customer revoke KEY\n",
 			show.Plain(made.Key), show.Timestamp(made.Until))
-		nodeapi.WriteNotes(cmd.ErrOrStderr(), made.Note, nil, nil)
+		nodeapi.WriteNotes(cmd.ErrOrStderr(), made.Note, nil)
 		return nil
 	}
 	cmd.Flags().StringVar(&o.duration, "for", "30d",

@@ -69,8 +69,7 @@ func nextDecision(l *node.LimitState) string {
 		show.If(l.Cost > 1, fmt.Sprintf(" (costs %d)", l.Cost)) +
 		show.If(l.NewValue, " (for a new value; counted values pass)") +
 		show.If(l.Conditional && !l.Allowed, " (if the rule's condition holds)") +
-		show.If(l.Shadow, " (shadow rule: not enforced)") +
-		show.If(l.CountsOnly, " (its holder runs an older release, which only counts requests and uses UTC days)")
+		show.If(l.Shadow, " (shadow rule: not enforced)")
 }
 
 func writeExplanation(e *admin.Explanation, w io.Writer) error {

@@ -32,7 +32,7 @@ func newMembers() *cobra.Command {
 				return err
 			}
 			var top admin.Usage
-			// An older release does not have this route.
+			// The list is of use without the conditions.
 			if _, err := nodeapi.JSON(nodeapi.ShortWait, http.MethodGet, "/v1/top", nil, &top); err == nil {
 				writeConditions(&top, cmd.OutOrStdout())
 			}
@@ -79,12 +79,6 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 		}
 	}
 	writeMissing(v, w)
-	for _, m := range v.Members {
-		if m.CountsOnly {
-			fmt.Fprintf(w, "%s runs an older release: it does not enforce lockouts, "+
-				"counts every request under limits on distinct values, and uses UTC days\n", show.Plain(m.Name))
-		}
-	}
 	writeDisagreements(v, w)
 	for _, o := range v.Open {
 		fmt.Fprintf(w, "unprotected: %s\n", show.Plain(o))

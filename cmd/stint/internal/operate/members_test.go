@@ -81,7 +81,7 @@ refused to admit "n\x1b[2J" at 10.0.0.9:7072: "clock is \x1b]0;x\a there"
 	}
 }
 
-// Handoffs in progress come first. A node of an older release reports no conditions, and gets no line.
+// Handoffs in progress come first.
 func TestMembersReportFaults(t *testing.T) {
 	var c admin.Usage
 	if err := json.Unmarshal([]byte(`{"conditions":{

@@ -3,7 +3,6 @@ package operate
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -16,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
-	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
@@ -158,7 +156,7 @@ func newOverrideList() *cobra.Command {
 	return cmd
 }
 
-// listRecords prints all pages as one list. An older release sends all records on the first page.
+// listRecords prints all pages as one list.
 func listRecords(w io.Writer) error {
 	records := []json.RawMessage{} // kept raw, to preserve the fields of newer releases
 	for after := ""; ; {
@@ -288,22 +286,6 @@ func (o *change) call(method, path string, response any) error {
 	}
 	o.Author, o.Groups = nodeapi.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
 	_, err := nodeapi.JSON(nodeapi.LongWait, method, path, &o.ChangeRequest, response)
-	if err != nil && o.Groups && strings.Contains(err.Error(), `unknown field "groups"`) {
-		return exit.Usage.With(fmt.Errorf("%s: this node's release does not support CIDR ranges or wildcards; "+
-			"point --admin at a newer node, or upgrade this one", o.Key))
-	}
-	if err != nil && o.KeepOthers && strings.Contains(err.Error(), `unknown field "keep_others"`) {
-		return exit.Usage.With(errors.New("this node's release does not support --keep-others; " +
-			"point --admin at a newer node, or upgrade this one"))
-	}
-	if err != nil && slices.Equal(o.Limits, []string{"unlimited"}) && strings.Contains(err.Error(), "between count and window") {
-		return exit.Usage.With(errors.New("this node's release does not support unlimited overrides; " +
-			"point --admin at a newer node, or upgrade this one"))
-	}
-	if err != nil && o.Slots && strings.Contains(err.Error(), `unknown field "slots"`) {
-		return exit.Usage.With(errors.New("nothing was reset: this node's release does not support --slots; " +
-			"point --admin at a newer node, or upgrade this one"))
-	}
 	return err
 }
 
@@ -311,9 +293,9 @@ func (o *change) call(method, path string, response any) error {
 func (o *change) send(w io.Writer, method, path, done string) error {
 	var response struct {
 		admin.ChangeResult
-		// These are the fields of a reset. Older releases do not count slots.
+		// These are the fields of a reset.
 		Key        string
-		SlotsFreed *int `json:"slots_freed"`
+		SlotsFreed int `json:"slots_freed"`
 	}
 	if err := o.call(method, path, &response); err != nil {
 		return err
@@ -330,14 +312,10 @@ func (o *change) send(w io.Writer, method, path, done string) error {
 		fmt.Fprint(w, describeMatches(*response.Reached, o.sampledCallers, response.Region))
 	}
 	fmt.Fprintln(w)
-	switch {
-	case path != resetPath:
-	case response.SlotsFreed == nil:
-		nodeapi.WriteNotes(w, "this node's release does not report concurrency slots, so some may stay taken", nil, nil)
-	case o.Slots:
-		fmt.Fprintf(w, "freed %s\n", show.Plural(uint64(*response.SlotsFreed), "concurrency slot"))
+	if o.Slots {
+		fmt.Fprintf(w, "freed %s\n", show.Plural(uint64(response.SlotsFreed), "concurrency slot"))
 	}
-	nodeapi.WriteNotes(w, response.Note, response.Missed, response.Older)
+	nodeapi.WriteNotes(w, response.Note, response.Missed)
 	return nil
 }
 

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,23 +37,20 @@ func (o *change) withReach(cmd *cobra.Command, kind string) *cobra.Command {
 				return err
 			}
 			_, err := nodeapi.JSON(nodeapi.LongWait, http.MethodGet, path, nil, &reach)
-			if err != nil && strings.Contains(err.Error(), "404 Not Found") {
-				return fmt.Errorf("--dry-run, which needs a node of 0.5.0 or later: %w", err)
-			}
 			if err != nil {
 				return err
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), describeReach(&reach))
-			nodeapi.WriteNotes(cmd.OutOrStdout(), reach.Note, nil, nil)
+			nodeapi.WriteNotes(cmd.OutOrStdout(), reach.Note, nil)
 			fmt.Fprintln(cmd.OutOrStdout(), "nothing was changed")
 			return nil
 		}
-		// An older or a slow node must not prevent the change.
+		// A slow node must not prevent the change.
 		if _, err := nodeapi.JSON(reachWait, http.MethodGet, path, nil, &reach); err == nil && reach.Several {
 			fmt.Fprintln(cmd.ErrOrStderr(), describeReach(&reach))
 			o.sampledCallers = reach.Callers
 		}
-		nodeapi.WriteNotes(cmd.ErrOrStderr(), reach.Note, nil, nil)
+		nodeapi.WriteNotes(cmd.ErrOrStderr(), reach.Note, nil)
 		return apply(cmd, args)
 	}
 	return cmd

@@ -138,7 +138,7 @@ func regionChange(cmd *cobra.Command, route string) func(method, region, result 
 			return nodeapi.PrintJSON(cmd.OutOrStdout(), text)
 		}
 		fmt.Fprintf(cmd.OutOrStdout(), "region %s %s\n", show.Plain(region), result)
-		nodeapi.WriteNotes(cmd.OutOrStdout(), response.Note, response.Missed, nil)
+		nodeapi.WriteNotes(cmd.OutOrStdout(), response.Note, response.Missed)
 		return nil
 	}
 }

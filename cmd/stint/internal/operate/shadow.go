@@ -82,6 +82,6 @@ func sendShadow(w io.Writer, method string, o *admin.ShadowRequest, done string)
 	for _, r := range response.Records {
 		fmt.Fprintln(w, show.Plain(admin.ShadowScope(r.Policy, r.Rule)), done)
 	}
-	nodeapi.WriteNotes(w, response.Note, response.Missed, response.Older)
+	nodeapi.WriteNotes(w, response.Note, response.Missed)
 	return nil
 }

@@ -126,7 +126,7 @@ func writeTop(u *admin.Usage, rows []admin.Entry, w io.Writer) error {
 		}
 		return fmt.Sprintf("%.0f", r)
 	}
-	total := u.Total()
+	total := u.Requests
 	fmt.Fprintf(w, "last %.0f s, %s: %s requests allowed and %s denied per second\n\n",
 		seconds, show.Plural(uint64(u.Nodes), "node"), rate(total.Allowed), rate(total.Denied))
 	t := show.NewTable("KEY", "RULE", "REQUESTS/S", "DENIED/S", "REMAINING", "SINCE")
@@ -146,7 +146,7 @@ func writeTop(u *admin.Usage, rows []admin.Entry, w io.Writer) error {
 		return err
 	}
 	if len(u.Missing) > 0 {
-		fmt.Fprintf(w, "\nnodes not included (no response, or an older release): %s\n", strings.Join(u.Missing, ", "))
+		fmt.Fprintf(w, "\nnodes not included (no response): %s\n", strings.Join(u.Missing, ", "))
 	}
 	return nil
 }

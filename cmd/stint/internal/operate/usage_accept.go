@@ -35,7 +35,7 @@ time range, and nothing that happens later.`,
 					return err
 				}
 				fmt.Fprintf(cmd.OutOrStdout(), "the gap %s is %s\n", show.Plain(id), state)
-				nodeapi.WriteNotes(cmd.OutOrStdout(), "", response.Missed, nil)
+				nodeapi.WriteNotes(cmd.OutOrStdout(), "", response.Missed)
 			}
 			return nil
 		},

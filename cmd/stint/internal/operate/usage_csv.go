@@ -50,7 +50,7 @@ func (u *usageTable) writeCSV(w io.Writer) error {
 	}
 	periods := make([]csvPeriod, len(u.Periods))
 	for i, p := range u.Periods {
-		periods[i] = u.newCSVPeriod(p.From, u.endOf(&p), u.Gaps)
+		periods[i] = u.newCSVPeriod(p.From, p.To, u.Gaps)
 		periods[i].unseen, periods[i].unseenHits = p.Unseen, p.UnseenHits
 	}
 	ended := 0
@@ -94,24 +94,7 @@ func (u *usageTable) newCSVPeriod(from, to time.Time, gaps []admin.HistoryGap) c
 			p.gaps = append(p.gaps, gap)
 		}
 	}
-	if len(u.Gaps) == 0 && !u.Complete { // a node of an earlier release names only nodes
-		p.absent = strings.Join(append(slices.Sorted(maps.Keys(u.Failed)), u.Absent...), ", ")
-	}
 	return p
-}
-
-// endOf returns the end of a period. Earlier releases send only its start.
-func (u *usageTable) endOf(p *server.HistoryPeriod) time.Time {
-	lengths := map[string]time.Duration{"minute": time.Minute, "hour": time.Hour, "day": 24 * time.Hour}
-	switch {
-	case !p.To.IsZero():
-		return p.To
-	case u.Per == "":
-		return u.To
-	case u.Per == "month":
-		return p.From.AddDate(0, 1, 0)
-	}
-	return p.From.Add(lengths[u.Per])
 }
 
 // missing returns the value of the column missing for a row.

@@ -112,7 +112,7 @@ func sendPush(w io.Writer, p *admin.Push, method, done string) error {
 			"Now active: %s", show.Plain(response.Newer)))
 	}
 	fmt.Fprintln(w, strings.Replace(done, "%d", fmt.Sprint(response.Push), 1))
-	nodeapi.WriteNotes(w, response.Note, response.Missed, response.Older)
+	nodeapi.WriteNotes(w, response.Note, response.Missed)
 	return nil
 }
 

@@ -165,7 +165,7 @@ func (k *Keeper) Pull(ctx context.Context) {
 	for _, set := range own {
 		q.Known[set.ID] = set.FetchedMS
 	}
-	// A peer that fails, or that runs a release without this query, has an empty response.
+	// A peer that fails has an empty response.
 	responses, _ := peerjson.QueryAll[keySets](ctx, k.query, peers[:min(len(peers), peersPerPull)], peer.QueryKeys, q, peerjson.MaxValues)
 	for _, response := range responses {
 		k.config.Store.Merge(response.Sets)

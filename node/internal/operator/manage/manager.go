@@ -230,12 +230,6 @@ func (s *Manager) Put(r overrides.Record) (result overrides.PutResult, err error
 				"hint", "the peer synchronizes within seconds once it responds again")
 			continue
 		}
-		if !replies[i].Groups {
-			result.NoGroups = append(result.NoGroups, others[i])
-		}
-		if replies[i].Revision < r.NeededRevision() {
-			result.Outdated = append(result.Outdated, others[i])
-		}
 		accepted, err := s.table.Merge(time.Now(), replies[i].Records)
 		if err != nil {
 			s.log.Warn("peer sent an unreadable record", "member", others[i], "error", err)
@@ -243,8 +237,7 @@ func (s *Manager) Put(r overrides.Record) (result overrides.PutResult, err error
 		s.applyAccepted(accepted, others[i])
 	}
 	if s.regions != nil {
-		missed, outdated := s.regions.Push(raw, r.NeededRevision())
-		result.Missed, result.Outdated = append(result.Missed, missed...), append(result.Outdated, outdated...)
+		result.Missed = append(result.Missed, s.regions.Push(raw)...)
 	}
 	result.Newer = s.table.Newer(raw)
 	return result, nil

@@ -44,7 +44,7 @@ const (
 // are active.
 type trial struct {
 	Files overrides.Files `json:"files,omitempty"`
-	// Compared says that the sender has checked the tables for a shrink, which releases before 0.6.0 do not.
+	// Compared is always set. Without it, a node of 0.6.0 would check the tables for a shrink again.
 	Compared bool `json:"compared,omitempty"`
 }
 
@@ -53,7 +53,7 @@ type trialResponse struct {
 	overrides.Running
 	// Rejection says why the member cannot load the files. It is empty if it can.
 	Rejection string `json:"no,omitempty"`
-	// Large says that the member reads pushes up to overrides.MaxPolicies.
+	// Large is always set. Without it, a node of 0.6.0 would refuse a large push.
 	Large bool `json:"large,omitempty"`
 	// Regions is Regions.Settings, or empty if the member is not joined with other regions.
 	Regions string `json:"regions,omitempty"`
@@ -67,11 +67,7 @@ func (s *Manager) handleTrial(_ peer.Member, q *trial) (trialResponse, error) {
 	if len(q.Files) == 0 {
 		return a, nil
 	}
-	try := s.policies.TryAndCompare
-	if q.Compared {
-		try = s.policies.Try
-	}
-	if err := s.trials.result(q.Files, q.Compared, try); err != nil {
+	if err := s.trials.result(q.Files, s.policies.Try); err != nil {
 		a.Rejection = err.Error()
 	}
 	return a, nil
@@ -89,9 +85,8 @@ type trialCache struct {
 // slowTrial is the time from which the result of a trial may have come too late for its sender.
 const slowTrial = 500 * time.Millisecond
 
-func (c *trialCache) result(files overrides.Files, isCompared bool, try func([]overrides.File) error) error {
+func (c *trialCache) result(files overrides.Files, try func([]overrides.File) error) error {
 	h := sha256.New()
-	fmt.Fprintln(h, isCompared)
 	for _, f := range files {
 		fmt.Fprintf(h, "%q %d\n", f.Name, len(f.Text))
 		h.Write(f.Text)
@@ -148,14 +143,7 @@ func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
 	defer cancel()
 	rejections := make([]string, len(others))
 	wait.All(len(others), maxParallelPushes, func(i int) {
-		why := ""
-		if !files.FitOlderReleases(len(question)) {
-			why = s.tryAt(ctx, others[i], json.RawMessage("{}"), true)
-		}
-		if why == "" {
-			why = s.tryAt(ctx, others[i], question, false)
-		}
-		if why != "" {
+		if why := s.tryAt(ctx, others[i], question); why != "" {
 			rejections[i] = others[i] + ": " + why
 		}
 	})
@@ -166,17 +154,13 @@ func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
 	return nil
 }
 
-// tryAt returns why a member cannot load the files, or "" if it can or is gone. With large, the
-// member's release must also accept large pushes.
-func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMessage, large bool) (why string) {
+// tryAt returns why a member cannot load the files, or "" if it can or is gone.
+func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMessage) (why string) {
 	responded := wait.Until(ctx, trialRetryInterval, func() bool {
 		var a trialResponse
 		err := s.query.Query(ctx, member, peer.QueryTrial, question, &a, maxTrialValues)
 		if err == nil {
 			why = a.Rejection
-			if large && !a.Large {
-				why = "its older release accepts at most 4 MiB of files that compress to about 1 MiB: upgrade it, or push less"
-			}
 			return true
 		}
 		if errors.Is(err, peer.ErrRefused) {

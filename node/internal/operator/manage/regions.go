@@ -20,9 +20,8 @@ import (
 type Regions interface {
 	// Settings describes --region and --regions. All members should have the same.
 	Settings() string
-	// Push sends an encoded record to each region, and returns those that did not respond, and those
-	// that lack a revision.
-	Push(raw []byte, revision int) (missed, outdated []string)
+	// Push sends an encoded record to each region, and returns those that did not respond.
+	Push(raw []byte) (missed []string)
 	// Try returns why regions cannot load some files. One that does not respond rejects nothing.
 	Try(ctx context.Context, files overrides.Files) (rejections []string)
 	// Resets returns the records that reset counters in the other regions.
@@ -105,7 +104,7 @@ func (s *Manager) tryEverywhere(ctx context.Context, files overrides.Files) erro
 
 // TryInRegion returns why a node of this region cannot load the files of another region's push, or "".
 func (s *Manager) TryInRegion(ctx context.Context, files overrides.Files) (rejection string) {
-	if err := s.trials.result(files, true, s.policies.Try); err != nil {
+	if err := s.trials.result(files, s.policies.Try); err != nil {
 		return s.node.Name() + ": " + err.Error()
 	}
 	err := s.tryAtPeers(ctx, files)

@@ -18,10 +18,7 @@ import (
 const (
 	// MaxPolicies is the maximum total size of the files and their names, in bytes.
 	MaxPolicies = 8 << 20
-	// Releases up to cdada140 have these lower bounds for the files and for their record.
-	olderMaxPolicies, olderMaxRecord = 4 << 20, 1536 << 10
-	// maxUncompressed is the size above which a file is compressed. Older releases read only
-	// uncompressed files, and push at most this much.
+	// maxUncompressed is the size above which a file is compressed.
 	maxUncompressed = 512 << 10
 	maxFiles        = 100
 	maxFileName     = 64
@@ -68,18 +65,6 @@ func (files Files) Size() (size int) {
 		size += len(f.Name) + len(f.Text)
 	}
 	return size
-}
-
-// FitOlderReleases reports whether releases up to cdada140 can read a record with the files.
-// encoded is the size of their JSON.
-func (files Files) FitOlderReleases(encoded int) bool {
-	const otherFields = 4 << 10
-	for _, f := range files {
-		if bytes.Contains(f.Text, []byte("+sha256:")) { // they would mistake two hashes in one cell for a secret
-			return false
-		}
-	}
-	return files.Size() <= olderMaxPolicies && encoded+otherFields <= olderMaxRecord
 }
 
 // UnmarshalJSON rejects files that decompress to more than MaxPolicies in total.

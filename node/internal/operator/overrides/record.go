@@ -49,8 +49,7 @@ type Record struct {
 	Kind string `json:"kind"`
 	// Key is written as `stint policy key` and /v1/explain write it: user=42.
 	Key string `json:"key"`
-	// Group says that Key matches many callers: ip=203.0.113.0/24, user=corp-*. Releases without
-	// groups treat Key as a literal, which matches nobody.
+	// Group says that Key matches many callers: ip=203.0.113.0/24, user=corp-*.
 	Group bool `json:"group,omitempty"`
 	// Policy and Rule select the rules to which an override applies. Empty means all that count by
 	// the key.
@@ -106,10 +105,6 @@ type PutResult struct {
 	Push   int64    // the number of pushed policies
 	Stamp  int64    // of the stored record
 	Missed []string // members that did not respond
-	// NoGroups are members of a release that does not know groups of callers.
-	NoGroups []string
-	// Outdated are members and regions that lack the Revision that the record needs.
-	Outdated []string
 	// Refused describes the checks that the new policies reject. It is empty if there are none.
 	Refused string
 	// InClear names the columns of pushed tables that have secrets and could not be hashed.
@@ -172,8 +167,7 @@ func (r *Record) Valid() error {
 	return err
 }
 
-// unlimited is the only limit of an override that lifts all limits. Older releases cannot parse it,
-// so they ignore the override.
+// unlimited is the only limit of an override that lifts all limits.
 const unlimited = "unlimited"
 
 // IsUnlimited reports whether the record is an override that lifts all limits.
@@ -209,16 +203,6 @@ func (r *Record) ParseLimits() (limits []bucket.Limit, err error) {
 }
 
 func isConcurrencyLimit(l bucket.Limit) bool { return l.Unit == bucket.Places }
-
-// NeededRevision returns the first Revision that applies everything in the record, and at least 1.
-func (r *Record) NeededRevision() int {
-	limits, _ := r.ParseLimits() // an invalid record is never sent
-	resets := func(l bucket.Limit) bool { return l.Lockout.Resets() }
-	if r.Kind == Shadow || r.IsUnlimited() || slices.ContainsFunc(limits, isConcurrencyLimit) || slices.ContainsFunc(limits, resets) {
-		return 2
-	}
-	return 1
-}
 
 // An entry is a record in the table.
 type entry struct {

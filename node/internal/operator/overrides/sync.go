@@ -52,17 +52,15 @@ type Response struct {
 	Records  []json.RawMessage `json:"records,omitempty"` // that the sender lacks
 	Wanted   []uint64          `json:"wanted,omitempty"`  // IDs of the records that the receiver lacks
 	Accepted int               `json:"news,omitempty"`    // how many of the request's records were new
-	Groups   bool              `json:"groups,omitempty"`  // the receiver supports Record.Group
-	// Revision is the receiver's. Releases before the first revision omit it.
-	Revision int `json:"revision,omitempty"`
+	// Groups and Revision are constant. Without them, a node of 0.6.0 would report the receiver as too old.
+	Groups   bool `json:"groups,omitempty"`
+	Revision int  `json:"revision,omitempty"`
 	// Starting says that the receiver has not finished its own initial sync, so its table may be outdated.
 	Starting bool `json:"starting,omitempty"`
 }
 
-// Revision rises when records get a meaning that older releases do not apply. Revision 1 has
-// Record.KeepOthers, blocks of attributes by which no rule counts, and blocks of hashed keys.
-// Revision 2 has shadow mode, and overrides that are unlimited, set slots, or have a lockout that resets.
-const Revision = 2
+// revision is the value of Response.Revision.
+const revision = 2
 
 // Push returns a request that makes a peer merge records.
 func Push(raws ...json.RawMessage) Request { return Request{Records: raws} }
@@ -74,7 +72,7 @@ func (t *Table) HandleRequest(now time.Time, q *Request) (r Response, accepted [
 		r.Accepted = len(accepted)
 		r.Records = t.newerThan(q.Records)
 		r.Groups = true
-		r.Revision = Revision
+		r.Revision = revision
 		return r, accepted, err
 	}
 	t.mu.Lock()

@@ -38,10 +38,8 @@ func QueryAll[A any](ctx context.Context, client Client, members []string, kind 
 func Handler[Q, A any](maxValues int, response func(from peer.Member, q *Q) (A, error)) func(peer.Member, []byte) ([]byte, error) {
 	return func(from peer.Member, request []byte) ([]byte, error) {
 		var q Q
-		if len(request) > 0 { // older releases send the usage query without a body
-			if err := unmarshal(request, &q, maxValues); err != nil {
-				return nil, err
-			}
+		if err := unmarshal(request, &q, maxValues); err != nil {
+			return nil, err
 		}
 		a, err := response(from, &q)
 		if err != nil {

@@ -1,7 +1,6 @@
 package policyset
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
@@ -93,12 +92,7 @@ func (s *Set) readPushed(files []overrides.File, reserved int64) ([]*policy.Poli
 }
 
 // Try returns an error if this node could not apply the files.
-func (s *Set) Try(files []overrides.File) error { return s.try(files, false) }
-
-// TryAndCompare is like Try, and also refuses a table that has lost many of its rows.
-func (s *Set) TryAndCompare(files []overrides.File) error { return s.try(files, true) }
-
-func (s *Set) try(files []overrides.File, compares bool) error {
+func (s *Set) Try(files []overrides.File) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	policies, err := s.readPushed(files, recordBytes(files))
@@ -110,9 +104,6 @@ func (s *Set) try(files []overrides.File, compares bool) error {
 	}
 	if err := s.prepareTables(policies, true, pushTableTimeout); err != nil {
 		return err
-	}
-	if err := s.checkShrink(policies); err != nil && compares {
-		return fmt.Errorf("%w through an upgraded node", err)
 	}
 	return s.admitPush(policies, files)
 }

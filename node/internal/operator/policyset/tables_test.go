@@ -48,7 +48,7 @@ rules: { pro: { key: [api_key], when: { plan: pro }, limits: 5/1m } }
 		t.Error("a push without the table is accepted")
 	}
 	emptied := []overrides.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\n")}}
-	if tried, compared := s.Try(emptied), s.TryAndCompare(emptied); tried != nil || compared == nil {
-		t.Errorf("with an emptied table, Try = %v and TryAndCompare = %v, want only the second to fail", tried, compared)
+	if err := s.Try(emptied); err != nil {
+		t.Errorf("with an emptied table, Try() = %v, want nil: only the node that gets the push compares", err)
 	}
 }

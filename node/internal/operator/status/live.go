@@ -17,7 +17,7 @@ import (
 type liveReport struct {
 	usage.Live
 	Senders []senders.Sender `json:"senders"`
-	Targets *targets.Report  `json:"targets,omitempty"` // nil from releases before 0.5.0
+	Targets targets.Report   `json:"targets"`
 }
 
 func (s *Reporter) handleLiveRequest(_ peer.Member, of *[]overrides.Record) (liveReport, error) {
@@ -26,7 +26,7 @@ func (s *Reporter) handleLiveRequest(_ peer.Member, of *[]overrides.Record) (liv
 
 func (s *Reporter) localLive(of []overrides.Record) liveReport {
 	now, applies := time.Now(), overrides.Applies(of)
-	return liveReport{s.Recorder.Live(now, applies), s.Senders.Report(now, applies), new(s.Targets.Report(now))}
+	return liveReport{s.Recorder.Live(now, applies), s.Senders.Report(now, applies), s.Targets.Report(now)}
 }
 
 // Live returns the cluster's current rates, and the senders behind its keys. With records, it covers
@@ -38,8 +38,8 @@ func (s *Reporter) Live(ctx context.Context, of []overrides.Record) admin.Live {
 	reports, errs := peerjson.QueryAll[liveReport](ctx, s.Node.Query, others, peer.QueryLive, of, peerjson.MaxValues)
 	here := s.localLive(of)
 	rates, sampled := []usage.Live{here.Live}, here.Senders
-	hit := []targets.Report{*here.Targets}
-	var missing, older []string
+	hit := []targets.Report{here.Targets}
+	var missing []string
 	for i, report := range reports {
 		if errs[i] != nil {
 			missing = append(missing, others[i])
@@ -47,17 +47,12 @@ func (s *Reporter) Live(ctx context.Context, of []overrides.Record) admin.Live {
 		}
 		rates = append(rates, report.Live)
 		sampled = append(sampled, report.Senders...)
-		if report.Targets == nil {
-			older = append(older, others[i])
-		} else {
-			hit = append(hit, *report.Targets)
-		}
+		hit = append(hit, report.Targets)
 	}
 	return admin.Live{
 		Now:     time.Now().UnixMilli(),
 		Nodes:   len(rates),
 		Missing: missing,
-		Older:   older,
 		Targets: targets.Merge(hit),
 		Live:    usage.MergeLive(rates),
 		Senders: senders.Merge(sampled),

@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/node"
@@ -19,7 +18,7 @@ const queryTimeout = time.Second
 // A nodeReport is the response to peer.QueryUsage.
 type nodeReport struct {
 	usage.Report
-	Condition *admin.Condition `json:"condition,omitempty"` // nil from older releases
+	Condition *admin.Condition `json:"condition,omitempty"`
 	// Programs are the rules of clients that evaluate policies themselves.
 	Programs []admin.Program `json:"programs,omitempty"`
 	// IsCopyingHistory is set while other members lack replicas of the node's usage history.
@@ -27,7 +26,7 @@ type nodeReport struct {
 }
 
 // handleRequest reports to a peer. If the request has records, only keys that match one are
-// reported. Older releases ignore that filter.
+// reported.
 func (s *Reporter) handleRequest(_ peer.Member, of *[]overrides.Record) (nodeReport, error) {
 	return s.localReport(*of), nil
 }
@@ -52,7 +51,7 @@ func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage
 	}
 	for i, r := range responses {
 		name := others[i]
-		if errs[i] != nil {
+		if errs[i] != nil || r.Condition == nil || r.Condition.Copies == nil {
 			missing = append(missing, name)
 			continue
 		}
@@ -60,10 +59,8 @@ func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage
 		if r.IsCopyingHistory {
 			copying = append(copying, name)
 		}
-		replication[name] = nil
-		if r.Condition != nil {
-			conditions[name], replication[name] = r.Condition, r.Condition.Copies
-		}
+		conditions[name] = r.Condition
+		replication[name] = r.Condition.Copies
 	}
 	u := admin.Usage{
 		Report:     usage.Merge(reports),
@@ -75,9 +72,6 @@ func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage
 	}
 	for _, name := range copying {
 		u.Unsettled = append(u.Unsettled, name+" has not replicated all its usage history yet")
-	}
-	if applies := overrides.Applies(of); applies != nil {
-		u.Entries = slices.DeleteFunc(u.Entries, func(e usage.Entry) bool { return !applies(e.Key) })
 	}
 	return u
 }

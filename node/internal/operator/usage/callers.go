@@ -35,28 +35,7 @@ func (all repeatCounts) of(counter int) Requests {
 // ByCaller returns one entry for each key, the busiest first. It has the key's requests, and the rule
 // and the state of its tightest limit.
 func (r *Report) ByCaller() []Entry {
-	if r.Requests == nil {
-		return byCaller(withEstimatedRepeats(r.Entries))
-	}
 	return byCaller(r.Entries)
-}
-
-// Total returns the number of all requests. A release before 0.5.0 does not report it, so it is then
-// estimated from the busiest rule.
-func (r *Report) Total() Requests {
-	if r.Requests != nil {
-		return *r.Requests
-	}
-	total, byRule := Requests{Denied: r.Denied}, map[Rule]int64{}
-	for i := range r.Entries {
-		e := &r.Entries[i]
-		byRule[e.Rule] += e.Allowed
-		total.Allowed = max(total.Allowed, byRule[e.Rule])
-	}
-	if len(byRule) <= 1 { // then the sum is exact, and includes the keys without an entry
-		total.Allowed = r.Allowed
-	}
-	return total
 }
 
 func byCaller(entries []Entry) []Entry {
@@ -102,19 +81,4 @@ func (e *Entry) RemainingShare() float64 {
 		return 2
 	}
 	return float64(e.Remaining) / float64(e.Limit)
-}
-
-// withEstimatedRepeats completes the entries of a release before 0.5.0. It assumes that a key's
-// busiest rule has counted all of its allowed requests.
-func withEstimatedRepeats(entries []Entry) []Entry {
-	entries = slices.Clone(entries)
-	for _, rules := range groupByKey(entries) {
-		busiest := slices.MaxFunc(rules, func(a, b *Entry) int { return cmp.Compare(a.Allowed, b.Allowed) })
-		for _, e := range rules {
-			if e != busiest {
-				e.Repeats.Allowed = e.Allowed
-			}
-		}
-	}
-	return entries
 }

@@ -59,8 +59,8 @@ type Live struct {
 	Networks []Flow `json:"networks"`
 	// Points has the ended slices of the last minute. A rule without traffic in a slice has none.
 	Points []Point `json:"points"`
-	// Traffic counts each request once. It is nil from releases before 0.5.0.
-	Traffic *Traffic `json:"requests,omitempty"`
+	// Traffic counts each request once.
+	Traffic Traffic `json:"requests"`
 }
 
 // Live returns the current rates. If of is not nil, all figures cover only the keys that it selects.
@@ -71,8 +71,8 @@ func (r *Recorder) Live(now time.Time, of func(key string) bool) (live Live) {
 	requests, past := r.requests.current(), r.requests.ended
 	r.mu.Unlock()
 
-	traffic := &Traffic{Usual: usualRate(past)}
-	live.Traffic = traffic
+	traffic := &live.Traffic
+	traffic.Usual = usualRate(past)
 	recent, began := NewTotal(0), current.Begins
 	for i := range ended {
 		s := &ended[i]

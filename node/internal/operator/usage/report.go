@@ -21,8 +21,8 @@ type Report struct {
 	// Rules are the totals of all rules since their nodes started, sorted by name. The difference
 	// of two reports is the load between them.
 	Rules []RuleTotal `json:"rules"`
-	// Requests counts each request once, unlike Allowed and Denied. It is nil from releases before 0.5.0.
-	Requests *Requests `json:"requests,omitempty"`
+	// Requests counts each request once, unlike Allowed and Denied.
+	Requests Requests `json:"requests"`
 }
 
 // Report returns the heaviest keys of the last minute. If of is not nil, it selects the keys.
@@ -53,7 +53,7 @@ func (r *Recorder) Report(now time.Time, of func(key string) bool) Report {
 		Unseen:     s.Unseen,
 		UnseenHits: s.UnseenHits,
 		Rules:      addRules(r.totals, present.Rules),
-		Requests:   new(r.requests.since(began)),
+		Requests:   r.requests.since(began),
 	}
 	for i := range s.Rules {
 		out.Allowed += s.Rules[i].Allowed
@@ -67,13 +67,9 @@ func Merge(reports []Report) (out Report) {
 	recent := NewTotal(0)
 	recent.useMinRemaining = true
 	var since [][]RuleTotal
-	out.Requests = new(Requests)
 	for i := range reports {
 		r := reports[i]
-		out.Requests.add(r.Total())
-		if r.Requests == nil {
-			r.Entries = withEstimatedRepeats(r.Entries)
-		}
+		out.Requests.add(r.Requests)
 		out.Seconds = max(out.Seconds, r.Seconds)
 		out.Allowed += r.Allowed
 		out.Denied += r.Denied

@@ -2,7 +2,6 @@ package usage
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -114,55 +113,11 @@ func (t *Traffic) setPast(ended []requestSlice, now time.Time) {
 	t.Minutes = mergePoints(t.Minutes)
 }
 
-// estimatedTraffic returns the traffic of a release before 0.5.0, which has only rates by rule. It
-// assumes that the busiest rule has counted all allowed requests.
-func estimatedTraffic(live *Live) *Traffic {
-	t := &Traffic{Callers: busiestRules(live.Keys), Networks: busiestRules(live.Networks)}
-	for _, rule := range live.Rules {
-		t.Rate.addRule(rule.Rate)
-	}
-	t.All = t.Rate
-	steps := map[int64]Rate{}
-	for _, p := range live.Points {
-		step := steps[p.From]
-		step.addRule(p.Rate)
-		steps[p.From] = step
-	}
-	for from, rate := range steps {
-		t.Steps = append(t.Steps, Point{From: from, Rate: rate})
-	}
-	return t
-}
-
-// addRule includes the rate of another rule in an estimate. Only one rule counts a denial.
-func (r *Rate) addRule(other Rate) {
-	r.Allowed = max(r.Allowed, other.Allowed)
-	r.Denied += other.Denied
-}
-
-// busiestRules estimates one flow for each key. byRule has the busiest first.
-func busiestRules(byRule []Flow) []Flow {
-	byKey := map[string]Flow{}
-	for _, flow := range byRule {
-		all, ok := byKey[flow.Key]
-		if !ok {
-			all = Flow{Key: flow.Key, Onset: flow.Onset}
-		}
-		all.addRule(flow.Rate)
-		all.Addresses.Add(flow.Addresses)
-		byKey[flow.Key] = all
-	}
-	return slices.Collect(maps.Values(byKey))
-}
-
 // mergeTraffic adds up the traffic of several nodes.
-func mergeTraffic(nodes []Live) *Traffic {
-	all, knowsUsual := new(Traffic), false
+func mergeTraffic(nodes []Live) (all Traffic) {
+	knowsUsual := false
 	for i := range nodes {
-		t := nodes[i].Traffic
-		if t == nil {
-			t = estimatedTraffic(&nodes[i])
-		}
+		t := &nodes[i].Traffic
 		all.Rate.Add(t.Rate)
 		all.All.Add(t.All)
 		// The traffic of a node that has just started is not a rise.

@@ -35,8 +35,8 @@ func TestARequestCountsOnce(t *testing.T) {
 		t.Errorf("one caller has %+v, want 10 of 20 per second", one)
 	}
 	report := Merge([]Report{r.Report(now, nil)})
-	if callers := report.ByCaller(); report.Total().Allowed != 100 || len(callers) != 2 || callers[0].Allowed != 50 {
-		t.Errorf("the report has %+v and the callers %+v, want 100 requests of two callers with 50", report.Total(), callers)
+	if callers := report.ByCaller(); report.Requests.Allowed != 100 || len(callers) != 2 || callers[0].Allowed != 50 {
+		t.Errorf("the report has %+v and the callers %+v, want 100 requests of two callers with 50", report.Requests, callers)
 	}
 
 	sendUnder(r, 5, "user=3", "search") // it gets the counter of an earlier key
@@ -45,27 +45,6 @@ func TestARequestCountsOnce(t *testing.T) {
 	sendUnder(r, 5, "user=2", "reads")
 	if got := byCaller(r.Current(now).Entries)[0].Allowed; got != 10 {
 		t.Errorf("with reused counters a caller has %d requests, want 10", got)
-	}
-}
-
-func TestAnOlderNodeCountsItsBusiestRule(t *testing.T) {
-	r := NewRecorder(trafficStart, 1000)
-	sendUnder(r, 50, "user=1", "all", "month", "search")
-	now := trafficStart.Add(SliceTime)
-	r.Rotate(now)
-	olderLive, olderReport := r.Live(now, nil), r.Report(now, nil)
-	olderLive.Traffic, olderReport.Requests = nil, nil
-	for i := range olderReport.Entries {
-		olderReport.Entries[i].Repeats = Requests{}
-	}
-
-	all := MergeLive([]Live{r.Live(now, nil), olderLive}).Traffic
-	if all.Allowed != 20 || all.Steps[0].Allowed != 20 || len(all.Callers) != 1 || all.Callers[0].Allowed != 20 {
-		t.Errorf("a mixed cluster has %+v, want one caller with 20 per second", all)
-	}
-	report := Merge([]Report{r.Report(now, nil), olderReport})
-	if callers := report.ByCaller(); report.Total().Allowed != 100 || callers[0].Allowed != 100 {
-		t.Errorf("a mixed cluster reports %+v and the callers %+v, want 100 requests", report.Total(), callers)
 	}
 }
 

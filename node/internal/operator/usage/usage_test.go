@@ -246,11 +246,11 @@ func TestSinceWhen(t *testing.T) {
 func TestMerge(t *testing.T) {
 	// b may have had 1 more request before it was counted, and a up to 2 at the node that does not
 	// have it.
-	one := Report{Rules: []RuleTotal{{search, Counts{Allowed: 4, Denied: 1, Hits: 4}}}, Seconds: 10, Allowed: 3, Denied: 1, Entries: []Entry{
+	one := Report{Rules: []RuleTotal{{search, Counts{Allowed: 4, Denied: 1, Hits: 4}}}, Seconds: 10, Allowed: 3, Denied: 1, Requests: Requests{3, 1}, Entries: []Entry{
 		{Key: "a", Counts: Counts{Allowed: 2, Denied: 1, Hits: 2}, Limit: 5, Remaining: 3}, {Key: "b", Counts: Counts{Allowed: 1, Denied: 0, Hits: 1}, Error: 1, HitsError: 4, WouldDeny: 1, Since: 60}}}
-	two := Report{Rules: []RuleTotal{{search, Counts{Allowed: 6, Denied: 2, Hits: 6}}}, Seconds: 20, Allowed: 4, Unseen: 2, UnseenHits: 7, Entries: []Entry{{Key: "b", Counts: Counts{Allowed: 4, Denied: 0, Hits: 4}, Limit: 9, Remaining: 1, WouldDeny: 2, Since: 50}}}
+	two := Report{Rules: []RuleTotal{{search, Counts{Allowed: 6, Denied: 2, Hits: 6}}}, Seconds: 20, Allowed: 4, Requests: Requests{4, 0}, Unseen: 2, UnseenHits: 7, Entries: []Entry{{Key: "b", Counts: Counts{Allowed: 4, Denied: 0, Hits: 4}, Limit: 9, Remaining: 1, WouldDeny: 2, Since: 50}}}
 	want := Report{
-		Seconds: 20, Allowed: 7, Denied: 1, Requests: &Requests{7, 1}, Unseen: 2, UnseenHits: 7,
+		Seconds: 20, Allowed: 7, Denied: 1, Requests: Requests{7, 1}, Unseen: 2, UnseenHits: 7,
 		Rules: []RuleTotal{{search, Counts{Allowed: 10, Denied: 3, Hits: 10}}},
 		Entries: []Entry{
 			{Key: "b", Counts: Counts{Allowed: 5, Denied: 0, Hits: 5}, Error: 1, HitsError: 4, Limit: 9, Remaining: 1, WouldDeny: 3, Since: 50},
