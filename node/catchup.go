@@ -7,7 +7,6 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/ring"
-	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // A rejoining node (rejoin.go) gets no entries for a partition that the other side has not held: the
@@ -35,11 +34,6 @@ func (lp *loop) catchUp() {
 	}
 	m.round = nil
 	members := lp.respondingMembers()
-	for _, name := range members {
-		if member, _ := lp.view.Get(name); !peer.KnowsCatchUp(member.Wire) {
-			return // the checks wait for the end of the healing
-		}
-	}
 	round := &catchUpRound{sentAt: lp.lastTick, responding: uint64(1 + len(members)), awaited: members, epochs: map[int]uint64{}}
 	query := &control.CatchUp{Round: uint64(round.sentAt)}
 	for p := range ring.Partitions {

@@ -10,7 +10,6 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/sys/textlist"
-	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // A member that is silent may only be behind a failed link. Its checks are then relayed, and limits
@@ -20,8 +19,8 @@ import (
 //	a ──Seek b──► c      b has not responded to a for half the time that makes it missing
 //	a ◄──Seen b── c      only if b responds to c
 //
-// The member that has replied also relays returns (relay.go). If one of the three nodes is too old for
-// that, the entries wait until the link works. So the nodes expect merges for as long as it does not.
+// The member that has replied also relays returns (relay.go). A relay may drop them, so the nodes
+// expect merges until the link works.
 
 // maxSeekHelpers is how many members are asked about a silent one at a time. They are picked anew
 // each time.
@@ -72,7 +71,7 @@ func (lp *loop) seekQuietMembers() {
 		switch {
 		case isQuiet(m):
 			quiet = append(quiet, m.Name)
-		case m.Name != lp.cfg.Name && m.Live() && m.Serving && peer.KnowsSeek(m.Wire):
+		case m.Name != lp.cfg.Name && m.Live() && m.Serving:
 			helpers = append(helpers, m.Name)
 		}
 	}
@@ -144,26 +143,6 @@ func (lp *loop) linkWarning() string {
 		return ""
 	}
 	slices.Sort(list)
-	effect := "Those checks take longer"
-	if holders := lp.holdersBeyondRelays(); len(holders) > 0 {
-		effect += fmt.Sprintf(". This node's counters cannot reach %s, so their limits can be exceeded: "+
-			"a node on the way runs a release that does not relay counters", textlist.Names(holders))
-	}
-	return fmt.Sprintf("A network link has failed: %s. %s. Check the routes and the firewall between these nodes.",
-		textlist.Join(list, 3, "; "), effect)
-}
-
-// holdersBeyondRelays returns the members behind a failed link for which this node has entries, and no
-// relay that can carry them.
-func (lp *loop) holdersBeyondRelays() (names []string) {
-	for link, f := range lp.failedLinks {
-		if link.from != lp.cfg.Name || !f.persists() || !lp.machine.ReturnsTo(link.to) || !lp.isQuiet(link.to) {
-			continue
-		}
-		if relay, _ := lp.relayTo(link.to); relay == nil {
-			names = append(names, link.to)
-		}
-	}
-	slices.Sort(names)
-	return names
+	return fmt.Sprintf("A network link has failed: %s. Those checks take longer. Check the routes and the firewall between these nodes.",
+		textlist.Join(list, 3, "; "))
 }

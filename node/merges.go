@@ -7,7 +7,6 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/ring"
-	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // After a claim, a split or a link failure, other members may have entries of this node's partitions.
@@ -47,11 +46,6 @@ func (lp *loop) askForMerges() {
 	for _, m := range lp.view.Members {
 		if m.Name != lp.cfg.Name && m.Live() && !slices.Contains(members, m.Name) {
 			return // it is about to count as missing
-		}
-	}
-	for _, name := range members {
-		if member, _ := lp.view.Get(name); !peer.KnowsCatchUp(member.Wire) {
-			return // it cannot be asked until it is upgraded
 		}
 	}
 	query := &control.CatchUp{Round: uint64(lp.lastTick)}

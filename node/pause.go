@@ -21,25 +21,19 @@ func hitsOf(c *transport.Check) int64 {
 
 // The results of a check that pauses a key.
 const (
-	pauseApplied = iota
-	pauseUnsupported
+	pauseApplied     = iota
+	pauseUnsupported // never counted, but its label is released
 	pauseUnavailable
 	pauseResults
 )
 
 var pauseResultNames = [pauseResults]string{"applied", "unsupported", "unavailable"}
 
-// countPause counts the response to a pause, and warns once of a holder that cannot pause.
+// countPause counts the response to a pause.
 func (n *Node) countPause(d *transport.Decision) {
-	switch {
-	case d.Paused:
-		n.stats.keyPauses[pauseApplied].Add(1)
-	case d.Via == transport.ViaUnavailable || d.Via == transport.ViaFull:
-		n.stats.keyPauses[pauseUnavailable].Add(1)
-	default:
-		n.stats.keyPauses[pauseUnsupported].Add(1)
-		n.stats.oldHolderWarning.Do(func() {
-			n.log.Warn("cannot pause a key, because its holder runs an older release", "member", d.Holder, "hint", "upgrade all nodes")
-		})
+	result := pauseUnavailable
+	if d.Paused {
+		result = pauseApplied
 	}
+	n.stats.keyPauses[result].Add(1)
 }

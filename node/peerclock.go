@@ -38,7 +38,7 @@ func (c *peerClock) observe(startID uint64, sentAt, now bucket.Instant) {
 
 // transit returns how long a message has at least been in transit. sentAt is 0 if the message does not say.
 func (c *peerClock) transit(startID uint64, sentAt, now bucket.Instant) time.Duration {
-	if startID != c.startID || sentAt <= 0 {
+	if startID != c.startID {
 		return 0
 	}
 	late := min(max(now-sentAt-c.behindAt(now), 0), bucket.Instant(0).Add(maxTransit))

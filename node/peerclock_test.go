@@ -25,7 +25,6 @@ func TestTransitOfAReturn(t *testing.T) {
 			{"on time", 7, sentAt(10 * time.Second), 0},
 			{"from a clock that stood still", 7, sentAt(-10 * time.Minute), maxTransit},
 			{"of another run", 8, sentAt(8 * time.Second), 0},
-			{"of release 0.5.0", 7, 0, 0},
 		} {
 			if got := c.transit(x.startID, x.sentAt, now).Round(time.Millisecond); got != x.want {
 				t.Errorf("skew %v, %s: transit() = %v, want %v", skew, x.name, got, x.want)

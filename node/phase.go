@@ -67,7 +67,7 @@ func (lp *loop) beginServing(how startup.Mode) {
 	lp.cannotDecide.Store(false)
 	lp.servingSince = time.Now()
 	lp.beganAlone, lp.beganFirst = how == startup.Alone, how == startup.First
-	lp.replaceStaleRoster(how)
+	lp.replaceStaleRoster()
 	lp.updateSplit()
 	if lp.beganAlone {
 		lp.log.Warn("no seed reachable, serving alone", "on_split", lp.cfg.OnSplit.String(),

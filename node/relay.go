@@ -34,11 +34,10 @@ type RelayCounts struct {
 	Dropped  uint64 // this node could not pass them on, or they were for an earlier run of it
 }
 
-// linkForRelayed returns the link to a member, or nil if its current run may be unable to decode a
-// control.Relayed. The member may have been rolled back since gossip reported its versions.
+// linkForRelayed returns the link to the run of a member that gossip lists, or nil.
 func (lp *loop) linkForRelayed(name string) *peerLink {
 	m, known := lp.view.Get(name)
-	if !known || !peer.KnowsRelay(m.Wire) {
+	if !known {
 		return nil
 	}
 	return lp.contacts.find(peer.Member{Name: name, StartID: m.StartID})
@@ -59,7 +58,7 @@ func (lp *loop) relayTo(name string) (*peerLink, peer.Member) {
 		return nil, peer.Member{}
 	}
 	m, known := lp.view.Get(name)
-	if !known || !peer.KnowsRelay(m.Wire) {
+	if !known {
 		return nil, peer.Member{}
 	}
 	return lp.linkForRelayed(route.through), peer.Member{Name: name, StartID: m.StartID}

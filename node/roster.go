@@ -11,9 +11,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/roster"
-	"github.com/stint-limiter/stint/node/internal/cluster/startup"
 	"github.com/stint-limiter/stint/node/internal/sys/condtimer"
-	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // This file connects package roster to gossip and to the peer clients. split.go counts against the
@@ -102,14 +100,13 @@ func (lp *loop) describeMembers() {
 			Dead:     m.State == members.Dead,
 			Serving:  m.Live() && m.Serving && !m.Unreached,
 			Leaving:  m.Leaving,
-			Legacy:   !peer.KnowsRoster(m.Wire),
 			Exited:   c.exitedRun == m.StartID,
 			Left:     m.State == members.Left,
 			Removed:  c.removed || (m.State == members.Left && lp.lastTick-c.goneAt > removeAfter),
 		}
 		if l := c.link.Load(); l != nil && l.StartID != m.StartID { // gossip does not list this run yet
-			member.Serving, member.Legacy = false, false
-			member.Responds = false // its release is unknown, so it gets no roster
+			member.Serving = false
+			member.Responds = false
 		}
 		all[m.Name] = member
 	}
@@ -195,10 +192,10 @@ func (lp *loop) hearsMostServingMembers() bool {
 // Other members do not count, because they may have joined a minority.
 func (lp *loop) outnumbersSilentSeeds() bool { return 1+lp.view.LiveSeeds > lp.view.SilentSeeds }
 
-// haveAllReported reports whether each member that responds has told its roster, or has none to tell.
+// haveAllReported reports whether each member that responds has told its roster, or that it has none.
 func (lp *loop) haveAllReported() bool {
 	for name, m := range lp.roster.members {
-		if name != lp.cfg.Name && m.Responds && !m.Legacy && !lp.roster.HasReported(name) {
+		if name != lp.cfg.Name && m.Responds && !lp.roster.HasReported(name) {
 			return false
 		}
 	}
@@ -219,12 +216,9 @@ func (lp *loop) hasInheritedRoster() bool {
 
 // replaceStaleRoster founds a roster when the node begins to serve, if the stored ones cannot describe
 // the cluster.
-func (lp *loop) replaceStaleRoster(how startup.Mode) {
+func (lp *loop) replaceStaleRoster() {
 	r, v, serving := &lp.roster, lp.view, lp.servingMembers()
-	keepsRoster := func(name string) bool { return name != lp.cfg.Name && !r.members[name].Legacy }
 	switch {
-	case how == startup.Joined && len(serving) > 1 && !slices.ContainsFunc(serving, keepsRoster):
-		r.Found(serving) // this is the first node that is upgraded
 	case !r.isColdStart:
 	case !r.Exists():
 		r.guessedUntil = lp.lastTick + roster.RemoveAfter

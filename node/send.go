@@ -2,7 +2,6 @@ package node
 
 import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // This file attaches entries to the state machine's messages, and sends them. replication.go
@@ -48,9 +47,7 @@ func (lp *loop) sendReturn(to string, m *hold.Return) {
 		now := lp.clock.Now()
 		entries := lp.table.Partition(m.Partition()).ExportAll(now, true)
 		m.Entries = entries
-		if member, _ := lp.view.Get(to); peer.KnowsReturnTimes(member.Wire) {
-			m.SentAt = uint64(now)
-		}
+		m.SentAt = uint64(now)
 		lp.loopStats.EntriesSent += uint64(entries.Len())
 		lp.postByAnyRoute(to, m)
 	}

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -73,41 +71,6 @@ func TestAFailedLinkOfAnIdleClusterIsNoPartition(t *testing.T) {
 			s.heal()
 		}
 	})
-}
-
-// A network partition heals except for one link, and a node on the way around it is too old to relay
-// returns. They arrive only when the link works again, however much later that is.
-func TestEndsSurviveAReturnOverARepairedLink(t *testing.T) {
-	for name, c := range map[string]struct {
-		stillCut [][2]string
-		old      string
-	}{
-		"both ways":       {[][2]string{{"a", "c"}, {"c", "a"}}, "b"},
-		"to the holder":   {[][2]string{{"a", "c"}}, "c"},
-		"from the holder": {[][2]string{{"c", "a"}}, "b"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inSimOfThree(t, func(s *sim, a, b, _ *simNode) {
-				s.actAsRelease050(c.old)
-				keys, limits := s.keysHeldBy(a, 60), jobLimits(s.t)
-				s.isolate(a)
-				eachAtOnce(keys, 0, func(key string) { s.request(a, jobCheck(key, bucket.Reserve, 500, limits)) })
-				eachAtOnce(keys, 0, func(key string) { s.request(b, check(key, 1, limits[1])) })
-				time.Sleep(2 * time.Second)
-				s.healExcept(c.stillCut...)
-				time.Sleep(80 * time.Second)
-				s.wantWarning(a, "link", "a cannot reach c", "cannot reach c, so their limits can be exceeded", "release")
-				if n := s.get(c.old).controlStats.In[control.KindRelayed].Load(); n > 0 {
-					s.t.Errorf("%s got %d messages that its release cannot decode, want none", c.old, n)
-				}
-				eachAtOnce(keys, 0, func(key string) { s.request(b, jobCheck(key, bucket.Settle, 10, limits)) })
-				time.Sleep(5 * time.Second)
-				s.heal()
-				s.settle(maxSettleTime)
-				s.wantEnded(b, keys, 11)
-			})
-		})
-	}
 }
 
 func TestWarningsNameMissingMembers(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -92,33 +91,6 @@ func (s *sim) wantSameHolds() {
 		if differing > 0 {
 			s.t.Errorf("%s and %s know different holds of %d partitions, want none", nodes[0].name, x.name, differing)
 		}
-	}
-}
-
-// gossipOf050 reports some members with the protocol versions of release 0.5.0.
-type gossipOf050 struct {
-	*members.Members
-	isOld func(name string) bool
-}
-
-func (g gossipOf050) View() *members.View {
-	v := *g.Members.View()
-	v.Members = slices.Clone(v.Members)
-	for i := range v.Members {
-		if g.isOld(v.Members[i].Name) {
-			v.Members[i].Wire = 11 | (11-7)<<5 // see peer.WireVersions
-		}
-	}
-	return &v
-}
-
-// actAsRelease050 makes a node and its peers use the protocol of release 0.5.0 with each other.
-func (s *sim) actAsRelease050(old string) {
-	for _, x := range s.live() {
-		x.callInLoop(loopTimeout, func(lp *loop) {
-			lp.cfg.Gossip = gossipOf050{x.members, func(name string) bool { return name == old || x.name == old }}
-			lp.updateView()
-		})
 	}
 }
 

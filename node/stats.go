@@ -2,7 +2,6 @@ package node
 
 import (
 	"maps"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,7 +23,6 @@ type sharedStats struct {
 	jobs                                      [bucket.Ops][jobResults]atomic.Uint64
 	jobHits                                   [bucket.Ops]atomic.Uint64
 	keyPauses                                 [pauseResults]atomic.Uint64
-	oldHolderWarning                          sync.Once // see countPause
 	retried, moved, relayed, relayedForOthers atomic.Uint64
 	extended                                  atomic.Uint64
 	leasesGranted, hitsLeased, hitsReturned   atomic.Uint64

@@ -30,7 +30,7 @@ func setOrigin(e *peer.Entry) {
 // wakeRemote wakes a waiter of another member. It does not block.
 func (cs *contacts) wakeRemote(origin table.Origin, waiter uint64) {
 	cs.eachLink(func(c *contact, l *peerLink) {
-		if c.origin == origin && l.client.KnowsWakes() {
+		if c.origin == origin {
 			l.post(&control.Wake{Waiter: waiter})
 		}
 	})

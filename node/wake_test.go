@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -45,15 +44,4 @@ func TestReleaseWakesTheFirstWaiterAtAnyNode(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestMemberOfRelease050GetsNoWake(t *testing.T) {
-	inSim(t, func(s *sim) {
-		old, holder := s.otherAndHolder("k")
-		s.actAsRelease050(old.name)
-		releaseBeforeTwoWaiters(s, old, holder)
-		if wakes, sent := holder.table.Stats().Wakes, holder.controlStats.Out[control.KindWake].Load(); wakes != 1 || sent != 0 {
-			t.Errorf("the holder has sent %d of %d wakes, want 0 of 1", sent, wakes)
-		}
-	})
 }

@@ -46,7 +46,7 @@ func (c *call) viewPause(it *item, v *view) bool {
 		v.by, v.reset, v.retry = &k.Limits[0], milliseconds(d.Reset), milliseconds(d.Retry)
 	} else {
 		v.failure = whyNotPaused(k.Pause, d)
-		v.allowed = d.Allowed && v.failure == "" // an older holder has allowed what it took for a peek
+		v.allowed = d.Allowed && v.failure == "" // a Checker without pauses has allowed what it took for a peek
 	}
 	return d.Via == transport.ViaUnavailable
 }
@@ -60,5 +60,5 @@ func whyNotPaused(wanted time.Duration, d *transport.Decision) string {
 	case d.Via == transport.ViaFull:
 		return "the key is not paused, because its holder's memory is full: raise --max-counters"
 	}
-	return "the key is not paused, because its holder runs an older release: upgrade all nodes"
+	return "the key is not paused, because this server does not support pauses"
 }

@@ -24,7 +24,7 @@ func TestAPauseSpendsNothing(t *testing.T) {
 
 func TestAPauseThatFailsSaysSo(t *testing.T) {
 	expectResponse(t, New(Config{Checker: allowAll{}}), request(`{"key":"k","pause_ms":5000}`), 200, `{"decisions":[{"allowed":false,"via":"holder",`+
-		`"paused":false,"error":"the key is not paused, because its holder runs an older release: upgrade all nodes"}]}`)
+		`"paused":false,"error":"the key is not paused, because this server does not support pauses"}]}`)
 }
 
 func TestInvalidPauses(t *testing.T) {

@@ -19,7 +19,6 @@ const (
 	// ServerConfig.Messages.
 	smallBody = 64 << 10
 	// MaxQuery bounds the body of a query and of its response. Pushed policies are the largest.
-	// Release cdada140 accepts 3 MiB.
 	MaxQuery = 12 << 20
 )
 

@@ -48,12 +48,12 @@ var wireExchanges = []wireExchange{
 	{name: "query-refused", domain: seal.QueryRequest, run: func(t *testing.T, p *Client) { p.Query(t.Context(), 200, []byte("body")) }},
 }
 
-// In a rolling upgrade, nodes of two releases exchange these messages. testdata/cdada140.txt has
-// the bytes that release cdada140 sent and received: name, mode, request and response on each line.
+// In a rolling upgrade, nodes of two releases exchange these messages. testdata/3430809e.txt has
+// the bytes that release 0.6.0 sent and received: name, mode, request and response on each line.
 // This build must produce the same bytes. Nonces are random, so sealed messages are compared after
 // decryption.
 func TestMessagesMatchThePreviousRelease(t *testing.T) {
-	file, err := os.ReadFile("testdata/cdada140.txt")
+	file, err := os.ReadFile("testdata/3430809e.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,8 +123,8 @@ func (x wireExchange) record(t *testing.T, secret string) *recording {
 			x.server(sc)
 		}
 	})
-	p.client.SetWireVersions(speaks(7, 8)) // those of the recorded release
-	synctest.Wait()                        // the streams are idle, so all checks go into one batch
+	p.client.SetWireVersions(speaks(7, 13)) // those of the recorded release
+	synctest.Wait()                         // the streams are idle, so all checks go into one batch
 	if x.run != nil {
 		x.run(t, p.client)
 	}

@@ -238,7 +238,6 @@ func (s *stream) buildBatch() (end int) {
 	now := s.client.now()
 	b := &s.batch
 	b.reset(&s.template, s.pacer.maxEntries)
-	version := s.client.version.Load()
 	b.id = frame.BatchID(s.senderID, s.sequence+1)
 	b.builtAt, b.stalls = now, s.client.stalls.Load()
 	b.stalled = s.client.stalled(now)
@@ -257,7 +256,7 @@ func (s *stream) buildBatch() (end int) {
 		if check.Relay && check.ID.Batch == 0 && len(b.entries) < b.maxEntries {
 			check.ID = frame.CheckID{Batch: b.id, Index: uint16(len(b.entries)) | frame.ExplicitID}
 		}
-		if !b.add(forVersion(version, check), end, queued.deadline, left) {
+		if !b.add(check, end, queued.deadline, left) {
 			break
 		}
 	}

@@ -1,9 +1,6 @@
 package peer
 
 import (
-	"slices"
-
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
@@ -73,68 +70,4 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	b.entries = append(b.entries, batchEntry{index, limitsAt, denialHits, expected})
 	b.latest = max(b.latest, deadline)
 	return true
-}
-
-// forVersion downgrades a check for a member of an older protocol version. It does not modify check.
-// Version 12 never resets a counter on a lockout, counts the late hits of another region from now, and gets
-// a peek in place of a pause.
-// Version 11 also keeps every concurrency slot for its max.
-// Version 9 also keeps no queues, has only the default headroom, and records each job of a series by itself.
-// Version 8 also takes a retry for a new check. Version 7 also treats every reservation as an estimated
-// cost, and enforces a fair limit as a plain one.
-func forVersion(version int32, check *Check) *Check {
-	if version >= newestWire {
-		return check
-	}
-	isNewer := func(w table.LimitRequest) bool { return limitForVersion(version, w) != w }
-	limitsFit := !slices.ContainsFunc(check.Limits, isNewer)
-	job := jobForVersion(version, check)
-	jobFits := job == check.Job
-	if limitsFit && jobFits && (version >= versionOfCheckIDs || check.ID.Batch == 0) {
-		return check
-	}
-	older := &Check{Request: check.Request, Relayed: check.Relayed}
-	older.Job = job
-	if !jobFits && check.Job.Op == table.Pause {
-		older.Hits = 0 // they are milliseconds
-	}
-	if version < versionOfCheckIDs {
-		older.ID = frame.CheckID{}
-	}
-	if limitsFit {
-		return older
-	}
-	older.Limits = slices.Clone(check.Limits)
-	for i, w := range older.Limits {
-		older.Limits[i] = limitForVersion(version, w)
-	}
-	return older
-}
-
-func jobForVersion(version int32, check *Check) table.Job {
-	switch job := check.Job; {
-	case version < versionOfPauses && job.Op == table.Pause:
-		return table.Job{}
-	case version < versionOfWaiters:
-		return job.WithoutSeries(check.Hits)
-	case version < versionOfLateness && job.IsInSeries():
-		return table.Job{Op: table.InSeries, ID: job.ID}
-	}
-	return check.Job
-}
-
-func limitForVersion(version int32, w table.LimitRequest) table.LimitRequest {
-	if version < versionOfLockoutResets {
-		w.Limit.Lockout = w.Limit.Lockout.WithoutReset()
-	}
-	if version < versionOfRenewers {
-		w.Renewer = bucket.RenewedByCaller
-	}
-	if version < versionOfWaiters {
-		w.Waiter, w.Tenant.Headroom = table.Waiter{}, 0
-	}
-	if version < versionOfTenants {
-		w.Refundable, w.Tenant = bucket.RefundableHits, table.Tenant{}
-	}
-	return w
 }

@@ -18,8 +18,7 @@ type relayed struct {
 	Bytes []byte `json:"bytes,omitempty"`
 	// Collects asks for the verdict of a queued request, instead of reporting.
 	Collects bool `json:"collects,omitempty"`
-	// Offers hands over a request, and Finds asks whether a node has it. Releases before 0.6.0 take either for
-	// the renewal of a ticket that they do not have.
+	// Offers hands over a request, and Finds asks whether a node has it.
 	Offers *savedRequest `json:"offers,omitempty"`
 	Finds  bool          `json:"finds,omitempty"`
 }

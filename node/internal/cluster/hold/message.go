@@ -237,7 +237,7 @@ type Return struct {
 	Hold   Hold // of the holder that receives the entries
 	Number uint64
 	Entries
-	// SentAt is when package node exported the entries, by its clock. It is 0 before wire version 12.
+	// SentAt is when package node exported the entries, by its clock.
 	SentAt uint64
 }
 

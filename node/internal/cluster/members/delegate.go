@@ -215,7 +215,7 @@ func (d delegate) NotifyMsg(b []byte) {
 
 // LocalState and MergeRemoteState write and read what members add to a full state exchange.
 func (d delegate) LocalState(bool) []byte            { return encodeEndedRuns(d.table.endedRuns()) }
-func (d delegate) MergeRemoteState(b []byte, _ bool) { d.checkOwnLeave(d.handleEndedRuns(b)) }
+func (d delegate) MergeRemoteState(b []byte, _ bool) { d.handleEndedRuns(b) }
 
 // GetBroadcasts returns nothing, because the package gossips only membership.
 func (d delegate) GetBroadcasts(int, int) [][]byte { return nil }

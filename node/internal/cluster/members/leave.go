@@ -70,12 +70,12 @@ func decodeEndedRuns(b []byte) ([]endedRun, error) {
 	return list, nil
 }
 
-// handleEndedRuns records the runs in a message, and returns them. The message comes from the
+// handleEndedRuns records the runs in a message. The message comes from the
 // network, so it may contain anything.
-func (m *Members) handleEndedRuns(b []byte) []endedRun {
+func (m *Members) handleEndedRuns(b []byte) {
 	list, err := decodeEndedRuns(b)
 	if err != nil {
-		return nil
+		return
 	}
 	for _, run := range list {
 		if run.name == m.cfg.Name {
@@ -85,7 +85,6 @@ func (m *Members) handleEndedRuns(b []byte) []endedRun {
 			signal(m.tableChanged)
 		}
 	}
-	return list
 }
 
 // announceLeave sends the leave message to the other members, and then lets memberlist leave.
@@ -96,7 +95,6 @@ func (m *Members) handleEndedRuns(b []byte) []endedRun {
 // timeout. So the wait is no longer than sending takes. If all members got the leave message, the
 // failure does not matter: they know that this node left, and will notice that its probes fail.
 func (m *Members) announceLeave(timeout time.Duration) error {
-	m.leaving.Store(true)
 	start := time.Now()
 	missed := m.sendToAll(encodeEndedRuns([]endedRun{{name: m.cfg.Name, startID: m.cfg.StartID}}), timeout/2)
 	wait := min(timeout-time.Since(start), leaveIntervals*m.cfg.Timing.GossipInterval)

@@ -49,7 +49,6 @@ type Members struct {
 	respondsAtOwnAddr atomic.Bool
 
 	heardUDP, heardTCP atomic.Bool // gossip of other members has arrived at addr by this protocol (greet.go)
-	leaving            atomic.Bool // Leave has begun to notify the members
 
 	// Each of these channels buffers one signal, which may stand for several events.
 	viewChanged  chan struct{} // to the reader of Changed

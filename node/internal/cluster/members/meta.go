@@ -23,7 +23,7 @@ type meta struct {
 	patience  uint32 // Config.Patience in thousandths
 	wire      uint8  // Config.Wire
 	zone      string // Config.Zone
-	tzdata    string // Config.TZData; cdada140 has none
+	tzdata    string // Config.TZData
 }
 
 type metaHeader struct {

@@ -60,7 +60,8 @@ func TestMetaIsSmall(t *testing.T) {
 	}
 }
 
-// The metadata of cdada140 ends after the zone, with or without padding.
+// The metadata of cdada140 ends after the zone, with or without padding. It must be readable, so that
+// such a node is refused with the right reason.
 func TestMetaWithoutTZData(t *testing.T) {
 	m := meta{startID: 1, hashKey: publicHashKey, constants: testConstants, version: "v1", zone: "z"}
 	b := m.encode()

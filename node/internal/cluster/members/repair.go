@@ -68,8 +68,7 @@ type comparison struct {
 	differs bool
 }
 
-// compareChecksum passes the result for one probe reply to repairLoop. It never blocks. Releases
-// before 0.5.0 send no checksum.
+// compareChecksum passes the result for one probe reply to repairLoop. It never blocks.
 func (m *Members) compareChecksum(addr netip.AddrPort, payload []byte) {
 	var theirs uint64
 	if _, err := binary.Decode(payload[binary.Size(probeReply{}):], binary.BigEndian, &theirs); err != nil {

@@ -100,7 +100,7 @@ func TestChecksumDependsOnlyOnLiveMembers(t *testing.T) {
 	}
 }
 
-// A member of 0.4.0 sends no checksum. That is no difference.
+// A truncated reply is no difference.
 func TestReplyWithoutChecksumIsNotCompared(t *testing.T) {
 	m := &Members{compared: make(chan comparison, 1)}
 	m.checksum.set("n0", []byte("x"))

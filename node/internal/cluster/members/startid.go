@@ -2,7 +2,6 @@ package members
 
 import (
 	"fmt"
-	"slices"
 )
 
 // Members ignore messages from an earlier run of a node. Start IDs, which identify runs, are
@@ -14,38 +13,20 @@ import (
 // start ID above StartID.
 type LaterStartError struct {
 	StartID uint64
-	// hasLeft: StartID is that of this run, which the members list as having left. Otherwise it is that
-	// of a later run.
-	hasLeft bool
 }
 
 func (e *LaterStartError) Error() string {
-	if e.hasLeft {
-		return fmt.Sprintf("the cluster lists this start of the node (start ID %d) as having left", e.StartID)
-	}
 	return fmt.Sprintf("the cluster knows a later start of this node (start ID %d): "+
 		"another node has had its name, or the clock has moved backward", e.StartID)
 }
 
 // checkOwnRun handles a run of this node that another member knows. It never blocks.
 func (m *Members) checkOwnRun(startID uint64) {
-	if startID > m.cfg.StartID {
-		m.askForRestart(&LaterStartError{StartID: startID})
+	if startID <= m.cfg.StartID {
+		return
 	}
-}
-
-// checkOwnLeave handles the ended runs of a full state exchange. Release 0.5.0 may list a live run
-// there. A leave is final, so only a new run can be a member again.
-func (m *Members) checkOwnLeave(ended []endedRun) {
-	if !m.leaving.Load() && slices.Contains(ended, endedRun{name: m.cfg.Name, startID: m.cfg.StartID}) {
-		m.askForRestart(&LaterStartError{StartID: m.cfg.StartID, hasLeft: true})
-	}
-}
-
-// askForRestart never blocks.
-func (m *Members) askForRestart(err *LaterStartError) {
 	select {
-	case m.fatal <- err:
+	case m.fatal <- &LaterStartError{StartID: startID}:
 	default:
 	}
 }

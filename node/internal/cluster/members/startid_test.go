@@ -97,26 +97,6 @@ func TestNodesThatRestartTogetherAreAllMembers(t *testing.T) {
 	})
 }
 
-// Release 0.5.0 may tell the members that a live run has left.
-func TestARunThatIsListedAsLeftRestarts(t *testing.T) {
-	simulate(t, func(w *simulation) {
-		all := w.cluster(3)
-		delegate{all[0]}.MergeRemoteState(encodeEndedRuns([]endedRun{{name: "n2", startID: all[2].cfg.StartID}}), false)
-		var later *LaterStartError
-		select {
-		case err := <-all[2].Fatal():
-			if !errors.As(err, &later) || later.StartID != all[2].cfg.StartID {
-				t.Fatalf("want a restart after this run, got %v", err)
-			}
-		case <-time.After(30 * time.Minute): // each exchange is with a random member
-			t.Fatal("it does not learn that the members ignore it")
-		}
-		all[2].Close()
-		w.start("n2", 2, nil, 0, 1)
-		await(t, all[0], 5*time.Second, hasState("n2", Alive))
-	})
-}
-
 // The members list a run as left before it has closed, and as removed after a network partition.
 func TestARunThatLeavesOrWasRemovedDoesNotRestart(t *testing.T) {
 	simulate(t, func(w *simulation) {

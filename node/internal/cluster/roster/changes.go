@@ -145,13 +145,11 @@ func (k *Keeper) mayKeepSeat(members Members) bool {
 }
 
 // heir returns the member that stays and has the fewest seats, or "". It picks a member that the others
-// may not hear yet only if there is no other. A member whose release has no roster could not pass a
-// seat on.
+// may not hear yet only if there is no other.
 func (k *Keeper) heir(members Members) string {
 	candidates := slices.DeleteFunc(slices.Sorted(maps.Keys(members)), func(name string) bool {
 		isAway := slices.ContainsFunc(k.roster.Seats, func(seat Seat) bool { return seat.Holder == name && seat.Away })
-		m := members[name]
-		return !k.mayTakeSeat(name, members) || !m.Responds || m.Legacy || isAway
+		return !k.mayTakeSeat(name, members) || !members[name].Responds || isAway
 	})
 	if len(candidates) == 0 {
 		return ""

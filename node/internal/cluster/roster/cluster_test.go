@@ -31,8 +31,8 @@ type cluster struct {
 
 type node struct {
 	*Keeper
-	startID           uint64
-	leaving, isLegacy bool
+	startID uint64
+	leaving bool
 }
 
 type packet struct {
@@ -86,7 +86,7 @@ func (c *cluster) membersOf(self string) Members {
 	}
 	for name, n := range c.nodes {
 		reaches := c.sides[name] == c.sides[self]
-		members[name] = Member{StartID: n.startID, Responds: reaches, Heard: reaches, Serving: true, Leaving: n.leaving && name == self, Legacy: n.isLegacy,
+		members[name] = Member{StartID: n.startID, Responds: reaches, Heard: reaches, Serving: true, Leaving: n.leaving && name == self,
 			Dead: c.dead[name] != c.dead[self]}
 	}
 	return members
@@ -106,9 +106,8 @@ func (c *cluster) step() {
 		}
 	}
 	for _, name := range c.names() {
-		if n := c.nodes[name]; !n.isLegacy {
-			n.Step(c.now, c.membersOf(name), func(to string, m *Message) { c.packets = append(c.packets, packet{name, to, n.startID, m}) })
-		}
+		n := c.nodes[name]
+		n.Step(c.now, c.membersOf(name), func(to string, m *Message) { c.packets = append(c.packets, packet{name, to, n.startID, m}) })
 	}
 }
 

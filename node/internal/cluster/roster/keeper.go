@@ -15,7 +15,6 @@ type Member struct {
 	Dead     bool   // gossip lists it as dead, so it counts for the other side even if it is heard
 	Serving  bool   // it may hold partitions
 	Leaving  bool
-	Legacy   bool // its release has no roster
 	Exited   bool // its process has certainly ended, but may restart
 	Left     bool // it has left gracefully
 	Removed  bool // by an operator, or because its process has not restarted
@@ -217,7 +216,7 @@ func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m
 		return !known || m.StartID > e.startID
 	})
 	for name, m := range members {
-		if name != k.cfg.Self && m.Responds && !m.Legacy {
+		if name != k.cfg.Self && m.Responds {
 			k.exchangeWith(name, m.StartID)
 		}
 	}
@@ -225,7 +224,7 @@ func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m
 		k.hasQuorum = k.roster.isQuorum(members.responds)
 		k.advanceTimers(elapsed, members)
 		k.change(members)
-		k.agreeIfConfirmed(members)
+		k.agreeIfConfirmed()
 	}
 	k.sendRoster(now, members, send)
 	hasTimers := len(k.absentFor)+len(k.waitingFor) > 0 || k.spareFor > 0 || k.quietFor > 0
@@ -236,17 +235,16 @@ func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m
 // IsAtRest reports whether Step has nothing to do until a member changes.
 func (k *Keeper) IsAtRest() bool { return k.isAtRest }
 
-// hasSameRoster reports whether a member is known to have this node's roster. A member whose release
-// has no roster counts as long as it responds, because it could never confirm a change.
-func (k *Keeper) hasSameRoster(name string, members Members) bool {
-	if m := members[name]; name == k.cfg.Self || m.Legacy {
-		return m.Responds
+// hasSameRoster reports whether a member is known to have this node's roster.
+func (k *Keeper) hasSameRoster(name string) bool {
+	if name == k.cfg.Self {
+		return true
 	}
 	return k.HasReported(name) && k.exchanges[name].reported == k.digest
 }
 
-func (k *Keeper) agreeIfConfirmed(members Members) {
-	if len(k.roster.Proposals) > 0 && k.roster.isQuorum(func(name string) bool { return k.hasSameRoster(name, members) }) {
+func (k *Keeper) agreeIfConfirmed() {
+	if len(k.roster.Proposals) > 0 && k.roster.isQuorum(k.hasSameRoster) {
 		k.set(k.roster.agree())
 	}
 }
@@ -254,7 +252,7 @@ func (k *Keeper) agreeIfConfirmed(members Members) {
 // IsKnownToAll reports whether all members that respond have this node's roster.
 func (k *Keeper) IsKnownToAll(members Members) bool {
 	for name, m := range members {
-		if m.Responds && !k.hasSameRoster(name, members) {
+		if m.Responds && !k.hasSameRoster(name) {
 			return false
 		}
 	}
@@ -266,11 +264,11 @@ const resendsPerSettle = 4
 
 func (k *Keeper) sendRoster(now time.Duration, members Members, send func(to string, m *Message)) {
 	for name, e := range k.exchanges {
-		if m := members[name]; !m.Responds || m.Legacy {
+		if !members[name].Responds {
 			continue
 		}
 		isDue := e.sent != k.digest || now-e.sentAt >= k.cfg.Settle/resendsPerSettle
-		if !e.needsReply && (!isDue || k.hasSameRoster(name, members)) {
+		if !e.needsReply && (!isDue || k.hasSameRoster(name)) {
 			continue
 		}
 		e.needsReply, e.sent, e.sentAt = false, k.digest, now

@@ -124,19 +124,6 @@ func TestTwoRostersBecomeOne(t *testing.T) {
 	c.expect("abcxy", 5, 5)
 }
 
-func TestMembersWithoutARosterCount(t *testing.T) {
-	c := newCluster(t, "abc")
-	c.nodes["b"].isLegacy, c.nodes["c"].isLegacy = true, true
-	c.start("d", Roster{})
-	c.nodes["d"].isLegacy = true
-	c.run(time.Second)
-	c.expect("a", 4, 4)
-	c.stop("b", Member{Left: true})
-	c.run(time.Second)
-	c.cutOff("c")
-	c.expect("a", 2, 3, "c")
-}
-
 func TestAQuietClusterSendsNothing(t *testing.T) {
 	c := newCluster(t, "abcde")
 	for range 100 {
@@ -220,19 +207,6 @@ func (c *cluster) majorities() (names []string) {
 		}
 	}
 	return names
-}
-
-func TestMembersThatAreRolledBackKeepCounting(t *testing.T) {
-	c := newCluster(t, "abc")
-	for _, name := range []string{"a", "b"} {
-		c.leave(name)
-		c.start(name, Roster{})
-		c.nodes[name].isLegacy = true
-		c.run(time.Second)
-	}
-	c.expect("c", 3, 3)
-	c.cutOff("c")
-	c.expect("c", 1, 3, "a", "b")
 }
 
 // When a network partition heals, the members respond seconds before gossip lists them again.

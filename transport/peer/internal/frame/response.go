@@ -46,7 +46,6 @@ const (
 	byNone = 255
 
 	// receiptOfPause is the receipt of a denial that has Outcome.Paused. A denial has no other receipt.
-	// Members of an older release would reject a new flag, but they ignore this.
 	receiptOfPause = 1<<64 - 1
 )
 
@@ -140,7 +139,7 @@ func AppendResult(b []byte, e *Entry, r *Result) []byte {
 			flags |= flagLease
 		}
 	}
-	if code == Decided && len(e.Limits) > 0 && e.Limits[0].Waiter.ID != 0 { // an older member would reject the flag
+	if code == Decided && len(e.Limits) > 0 && e.Limits[0].Waiter.ID != 0 { // only a waiter has a turn
 		flags |= byte(min(r.Outcome.Turn, bucket.Refused)) << turnShift
 	}
 	b = append(b, byte(code), byte(r.Via), flags, byte(len(holder)))
