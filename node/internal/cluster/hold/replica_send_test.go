@@ -396,7 +396,7 @@ func TestFullSyncsAreLimitedInLargeCluster(t *testing.T) {
 	}
 	m.Step(now, view)
 	copied := 0
-	for range 1000 {
+	for round := 0; round < 1000 && (long || copied < parts); round++ {
 		now += 10 * ms
 		m.Step(now, hold.Tick{})
 		for _, e := range slices.Clone(m.Step(now, hold.ReplicationDue{Seq: func(int) uint64 { return 1 }})) {

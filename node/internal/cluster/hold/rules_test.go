@@ -43,23 +43,26 @@ var ruleNames = []struct {
 }
 
 // ruleWitnesses lists the rules whose absence a class of fault schedules reveals: the class, and
-// how many of its seeds are enough.
+// a seed that does. After a change to the simulation, a later seed may be needed.
 var ruleWitnesses = []struct {
 	rule, class string
-	seeds       uint64
+	seed        uint64
 }{
-	{"start ID", "restart", 20},
-	{"ask first", "link", 4},
-	{"probe target", "link", 20},
-	{"ask after pause", "pause1", 12},
-	{"step down", "pause1", 8},
-	{"freeze", "blip", 30},
-	{"keep stale copy", "twocrash", 60},
-	{"newest copy claims", "reboot", 30},
-	{"whole copy first", "crash", 6},
-	{"await leases", "join", 6},
-	{"presence", "closed", 6},
+	{"start ID", "restart", 13},
+	{"ask first", "link", 1},
+	{"probe target", "link", 2},
+	{"ask after pause", "pause1", 6},
+	{"step down", "pause1", 0},
+	{"freeze", "blip", 0},
+	{"keep stale copy", "twocrash", 36},
+	{"newest copy claims", "reboot", 2},
+	{"whole copy first", "crash", 1},
+	{"await leases", "join", 2},
+	{"presence", "closed", 1},
 }
+
+// maxWitnessSeeds is how many seeds are tried for one rule.
+const maxWitnessSeeds = 60
 
 // TestRules turns each rule off and expects something to break: in a class of fault schedules here,
 // or in a scenario of TestScenarios.
@@ -69,13 +72,13 @@ func TestRules(t *testing.T) {
 		seen[x.rule] = true
 		c := classes[slices.IndexFunc(classes, func(c class) bool { return c.name == x.class })]
 		t.Run(x.rule, func(t *testing.T) {
-			for seed := range x.seeds {
+			for seed := x.seed; seed < x.seed+maxWitnessSeeds; seed++ {
 				if wrong := verify(c, plan(c, seed, ruleNamed(t, x.rule))); len(wrong) > 0 {
 					t.Logf("%s, seed %d: %s", x.class, seed, wrong[0])
 					return
 				}
 			}
-			t.Errorf("%d seeds of %s pass without the rule, want a failure", x.seeds, x.class)
+			t.Errorf("%d seeds of %s pass without the rule, want a failure", maxWitnessSeeds, x.class)
 		})
 	}
 	files, err := filepath.Glob("testdata/scenarios/*.txt")

@@ -29,11 +29,15 @@ func TestScenarios(t *testing.T) {
 		if filepath.Base(file) == "README.txt" {
 			continue
 		}
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		name := strings.TrimSuffix(filepath.Base(file), ".txt")
+		if name == "two_crashes_an_hour_apart" && !long { // simulating the hour takes seconds
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
 			s := readScenario(t, string(text))
 			for _, wrong := range s.play(0) {
 				t.Error(wrong)

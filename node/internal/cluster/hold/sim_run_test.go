@@ -20,12 +20,17 @@ var (
 	simTrace = flag.Bool("sim.trace", false, "print each step")
 )
 
+// seedsPerClass returns how many seeds of each class TestSimulation runs.
+func seedsPerClass() int {
+	if long {
+		return cmp.Or(*simSeeds, 300)
+	}
+	return cmp.Or(*simSeeds, 3)
+}
+
 // TestSimulation runs some seeds of every class of faults, and verifies the guarantees.
 func TestSimulation(t *testing.T) {
-	seeds := *simSeeds
-	if seeds == 0 {
-		seeds = defaultSeeds
-	}
+	seeds := seedsPerClass()
 	for _, c := range classes {
 		if *simClass != "" && !slices.Contains(strings.Split(*simClass, ","), c.name) {
 			continue
@@ -35,11 +40,15 @@ func TestSimulation(t *testing.T) {
 }
 
 // TestSimulationAtDistance runs every class with latency, jitter and packet loss, each with a fifth of
-// the seeds.
+// the seeds. A quick run has each class at one distance.
 func TestSimulationAtDistance(t *testing.T) {
-	seeds := max(cmp.Or(*simSeeds, defaultSeeds)/5, 1)
-	for _, d := range distances {
-		for _, c := range classes {
+	seeds := max(seedsPerClass()/5, 1)
+	isQuick := !long && *simSeeds == 0
+	for i, d := range distances {
+		for j, c := range classes {
+			if isQuick && j%len(distances) != i {
+				continue
+			}
 			if *simClass == "" || slices.Contains(strings.Split(*simClass, ","), c.name) {
 				t.Run(d.name+"/"+c.name, func(t *testing.T) { runClass(t, d, c, seeds) })
 			}

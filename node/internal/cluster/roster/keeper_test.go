@@ -137,7 +137,7 @@ func TestAQuietClusterSendsNothing(t *testing.T) {
 // messages. So changes are concurrent, and are cut off at any point. Whenever each side has compared
 // its rosters, at most one may be the majority.
 func TestAtMostOneSideIsTheMajority(t *testing.T) {
-	const seeds, rounds = 300, 40
+	const rounds = 40
 	changes := 0
 	for seed := range uint64(seeds) {
 		c := newCluster(t, "abcde"[:3+seed%3])

@@ -196,8 +196,8 @@ func TestAGapHasASizeAndCanBeAccepted(t *testing.T) {
 }
 
 func TestAFloodUnderOneRuleLeavesTheOthersExact(t *testing.T) {
-	const customers, names = 3000, 130_000
-	h := newHistory("", DayKeys)
+	const customers, names = 3000 / shrink, 130_000 / shrink
+	h := shrunk(newHistory("", DayKeys))
 	for i := range names {
 		for range 2 { // each is busier than a customer
 			h.Recorder.Add(&usage.Decision{Key: fmt.Append(nil, "name=", i), Rule: login, Allowed: true, Hits: 1})
@@ -205,12 +205,12 @@ func TestAFloodUnderOneRuleLeavesTheOthersExact(t *testing.T) {
 		if i%40 == 0 && i/40 < customers {
 			h.Recorder.Add(&usage.Decision{Key: fmt.Append(nil, "user=", i/40), Rule: search, Allowed: true, Hits: 1})
 		}
-		if i%65_000 == 0 {
-			h.Rotate(monday.Add(time.Duration(i/65_000+1) * usage.SliceTime))
+		if i%(names/2) == 0 {
+			h.Rotate(monday.Add(time.Duration(i/(names/2)+1) * usage.SliceTime))
 		}
 	}
 	h.Recorder.Add(&usage.Decision{Key: []byte("name=refunded"), Rule: login, Corrects: true, Hits: -7})
-	for i := range 20_000 {
+	for i := range 20_000 / shrink {
 		h.Recorder.Add(&usage.Decision{Key: fmt.Append(nil, "name=x", i), Rule: login, Allowed: true, Hits: 1})
 	}
 	h.Rotate(monday.Add(time.Minute))
@@ -224,7 +224,7 @@ func TestAFloodUnderOneRuleLeavesTheOthersExact(t *testing.T) {
 	}
 	r = runQuery(t, now, Query{From: monday, To: now}, h)
 	listed, _ := hits(&r.Periods[0])
-	missing := customers + 2*names + 20_000 - 7 - listed
+	missing := customers + 2*names + 20_000/shrink - 7 - listed
 	if len(r.Gaps) != 1 || !slices.Equal(r.Gaps[0].Size.Rules, []string{"shop/login"}) || r.Gaps[0].Size.Hits != missing {
 		t.Errorf("the gaps are %+v, want one of %d hits under shop/login", r.Gaps, missing)
 	}
@@ -234,12 +234,12 @@ func TestAFloodUnderOneRuleLeavesTheOthersExact(t *testing.T) {
 }
 
 func TestOverflowIsAWarningBeforeTheDayEnds(t *testing.T) {
-	h := newHistory("", DayKeys)
+	h := shrunk(newHistory("", DayKeys))
 	for hour := range 3 { // each fits
 		if warning := h.Overflow().Warning(monday); warning != "" {
-			t.Fatalf("after %d customers: %s", hour*40_000, warning)
+			t.Fatalf("after %d customers: %s", hour*40_000/shrink, warning)
 		}
-		s := sliceWithKeys(monday.Add(time.Duration(hour)*time.Hour), 40_000)
+		s := sliceWithKeys(monday.Add(time.Duration(hour)*time.Hour), 40_000/shrink)
 		for i := range s.Entries {
 			s.Entries[i].Key += fmt.Sprint("-", hour)
 		}
@@ -332,8 +332,8 @@ func TestARemovedRowIsAGapAndAnUnknownOneAWarning(t *testing.T) {
 
 // overflowed returns a history that has dropped customers under login.
 func overflowed() *History {
-	h := newHistory("", DayKeys)
-	for i := range 130_000 {
+	h := shrunk(newHistory("", DayKeys))
+	for i := range 130_000 / shrink {
 		h.Recorder.Add(&usage.Decision{Key: fmt.Append(nil, "name=", i), Rule: login, Allowed: true, Hits: 1})
 	}
 	h.Rotate(monday.Add(usage.SliceTime))

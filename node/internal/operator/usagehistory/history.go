@@ -66,6 +66,10 @@ type History struct {
 	inFlight chan struct{} // a semaphore for the requests that are being handled
 	saveDue  chan struct{}
 
+	// These bounds follow from Config.Keys.
+	capacity usage.Capacity // of one block
+	memory   int64          // for the blocks that are not on disk, in bytes
+
 	// unidentifiedUntil is the end of the last second that RecordUnidentified has recorded.
 	unidentifiedUntil atomic.Int64
 
@@ -96,6 +100,8 @@ func New(c Config, now time.Time) *History {
 		incoming: map[blockID][]byte{},
 		seenLive: map[RunID]bool{},
 	}
+	h.capacity = Capacity(c.Keys)
+	h.memory = h.scaled(maxMemory)
 	h.runs[c.Self] = &run{RunID: c.Self, Began: now.Unix(), Through: now.Unix()}
 	if c.Path != "" {
 		size := h.scaled(MaxFile) * int64(1+c.Replicas)

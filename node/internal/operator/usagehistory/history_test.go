@@ -54,6 +54,15 @@ func newRun(node, path string, keys int) *History {
 	return New(Config{Self: self, Path: path, Keys: keys, Recorder: usage.NewRecorder(monday, Capacity(keys).Customers), Log: quiet}, began)
 }
 
+// shrunk divides the bounds of a new history by shrink.
+func shrunk(h *History) *History {
+	h.capacity.Customers /= shrink
+	h.capacity.Addresses /= shrink
+	h.memory /= shrink
+	h.Recorder = usage.NewRecorder(monday, h.capacity.Customers)
+	return h
+}
+
 func sourceOf(h *History) Source {
 	return RemoteSource(func(ctx context.Context, question []byte) ([]byte, error) {
 		return h.HandleEncoded(ctx, question, responseLimit)
@@ -321,11 +330,13 @@ func TestBrokenDisk(t *testing.T) {
 func TestFileIsBounded(t *testing.T) {
 	h := newHistory(filepath.Join(t.TempDir(), "n0.usage"), DayKeys)
 	defer h.Close()
-	h.disk.max = 2 << 20
-	rng := rand.New(rand.NewPCG(1, 1))
-	keys := make([]string, 1500)
+	h.disk.max = 2 << 20 / min(shrink, 2)
+	rng := rand.NewChaCha8([32]byte{})
+	keys := make([]string, 60/min(shrink, 2))
 	for i := range keys {
-		keys[i] = fmt.Sprintf("user=%x%x", rng.Uint64(), rng.Uint64())
+		key := make([]byte, 500) // random bytes do not compress
+		_, _ = rng.Read(key)
+		keys[i] = string(key)
 	}
 	const hours = 4 * 24
 	for i := range hours {

@@ -58,23 +58,27 @@ func compressed(text []byte) []byte {
 // A few bytes of a block can decompress to a megabyte, so all blocks of a response share one bound.
 func TestDecompressedBlocksAreBounded(t *testing.T) {
 	everything := func(string, usage.Rule) bool { return true }
+	limits := func() *decodeLimits {
+		full := newDecodeLimits()
+		return &decodeLimits{full.bytes / shrink, full.totals / shrink}
+	}
 	head := []byte{0x95, 1, 0, 0, 0x95, 0xa1, 'p', 0xa1, 'r', 1, 1, 1} // one rule
 	entry := []byte{0xa0, 0, 1, 1, 1, 0, 0}
 	many := func(n int) []byte {
 		keys := n * keyFields[1]
 		return compressed(append(append(head[:len(head):len(head)], 0xdd, byte(keys>>24), byte(keys>>16), byte(keys>>8), byte(keys)), bytes.Repeat(entry, n)...))
 	}
-	if s, err := decode(many(1000), everything, newDecodeLimits()); err != nil || len(s.Entries) != 1000 {
+	if s, err := decode(many(1000), everything, limits()); err != nil || len(s.Entries) != 1000 {
 		t.Fatalf("decode() = %d keys, %v; want 1000", len(s.Entries), err)
 	}
-	if _, err := decode(many(maxTotals), everything, newDecodeLimits()); !errors.Is(err, errTooLarge) {
+	if _, err := decode(many(maxTotals/shrink), everything, limits()); !errors.Is(err, errTooLarge) {
 		t.Errorf("too many keys: %v; want errTooLarge", err)
 	}
-	long := compressed(append([]byte{0x95, 1, 0, 0, 0x95, 0xdb, 0x7f, 0xff, 0xff, 0xff}, make([]byte, maxInflated)...))
-	if _, err := decode(long, everything, newDecodeLimits()); !errors.Is(err, errTooLarge) {
-		t.Errorf("a name of %d bytes from %d: %v; want errTooLarge", maxInflated, len(long), err)
+	long := compressed(append([]byte{0x95, 1, 0, 0, 0x95, 0xdb, 0x7f, 0xff, 0xff, 0xff}, make([]byte, maxInflated/shrink)...))
+	if _, err := decode(long, everything, limits()); !errors.Is(err, errTooLarge) {
+		t.Errorf("a name of %d bytes from %d: %v; want errTooLarge", maxInflated/shrink, len(long), err)
 	}
-	all, fifth := newDecodeLimits(), many(maxTotals/5)
+	all, fifth := limits(), many(maxTotals/shrink/5)
 	for i := range 10 {
 		if _, err := decode(fifth, everything, all); (err == nil) != (i < 4) {
 			t.Errorf("block %d: %v; want only the first four to fit", i, err)

@@ -63,11 +63,10 @@ func (h *History) checkToday(now time.Time) {
 	today := Day.startOf(now.Unix())
 	blocks := h.cover(Day, today, today+1, func(id RunID) bool { return id == h.Self })
 	h.mu.Unlock()
-	capacity := Capacity(h.Keys)
 	sample, _ := h.sum(blocks, selection{ // queries report a block that cannot be read
 		hasShard: func(shard int) bool { return shard == 0 },
 		hasEntry: func(key string, _ usage.Rule) bool { return shardOf(key) == 0 },
-		capacity: usage.Capacity{Addresses: 1, Customers: capacity.Customers/shardCount + 1},
+		capacity: usage.Capacity{Addresses: 1, Customers: h.capacity.Customers/shardCount + 1},
 	})
 	if sample.dropped {
 		h.mu.Lock()

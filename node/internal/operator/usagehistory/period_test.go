@@ -25,12 +25,15 @@ func (l ledger) hits(from, to time.Time) (hits int64) {
 	return hits
 }
 
-// steadyHistory returns a history on disk in which each key had a request every 53 minutes.
+// steadyPause shares no factor with an hour, so requests fall into every minute of it.
+const steadyPause = (53 + (shrink-1)*20) * time.Minute
+
+// steadyHistory returns a history on disk in which each key had a request after each steadyPause.
 func steadyHistory(t *testing.T, days int, keys ...string) (h *History, sent ledger, now time.Time) {
 	h = newHistory(filepath.Join(t.TempDir(), "n0.usage"), DayKeys)
 	t.Cleanup(func() { _ = h.Close() })
 	now = monday.AddDate(0, 0, days).Add(10*time.Hour + 7*time.Second)
-	for at := monday; at.Before(now); at = at.Add(53 * time.Minute) {
+	for at := monday; at.Before(now); at = at.Add(steadyPause) {
 		for _, key := range keys {
 			h.addSlice(slice(at, key, search, 1))
 		}
@@ -149,7 +152,7 @@ func TestEveryRangeGivesAReport(t *testing.T) {
 	upTo := func() time.Duration { // as often seconds as months
 		return time.Duration(math.Pow((80*day).Seconds(), random.Float64())) * time.Second
 	}
-	for range 300 {
+	for range 300 / shrink {
 		e := Export{IsFromExact: random.IntN(2) == 0, IsToExact: random.IntN(2) == 0}
 		e.To = now.Add(-upTo())
 		e.From = e.To.Add(-upTo())

@@ -108,7 +108,7 @@ func (h *History) receive(c chunk) error {
 	if c.Offset == 0 {
 		before = nil
 	}
-	if c.Offset+len(c.Data) > int(min(maxBlock, h.scaled(maxMemory)/2)) {
+	if c.Offset+len(c.Data) > int(min(maxBlock, h.memory/2)) {
 		if c.IsLast {
 			h.Log.Warn("usage replica is too large", "node", c.ID.Run.Node, "hint", "set the same --usage-keys on every node")
 		}

@@ -195,14 +195,14 @@ func TestReplicasAndGapsSurviveARestartOfAll(t *testing.T) {
 
 func TestLargeBlocksAreReplicatedInChunks(t *testing.T) {
 	c := newCluster(t, "a", "b")
-	const keys = 50_000
-	c.nodes[0].add(sliceWithKeys(c.now, keys))
+	data, sent := bulk(bulkKeys)
+	c.nodes[0].addBlock(t, Minute, c.now, data)
 	c.now = c.now.Add(time.Minute)
 	if size := c.nodes[0].bytes; size <= maxChunk {
 		t.Fatalf("the block has %d bytes, want more than a chunk", size)
 	}
 	c.stop("a")
-	c.sent = keys * (keys + 1) / 2
+	c.sent = sent
 	r := runQuery(t, c.now, Query{From: monday.Add(-time.Hour), To: c.now}, c.nodes[0].History)
 	if listed, _ := hits(&r.Periods[0]); listed != c.sent || !r.Complete {
 		t.Errorf("the replica has %d hits and the gaps %v, want %d and none", listed, r.Gaps, c.sent)

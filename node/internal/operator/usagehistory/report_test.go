@@ -55,15 +55,15 @@ func TestMonths(t *testing.T) {
 // how much may be missing.
 func TestMoreKeysOfADay(t *testing.T) {
 	now := monday.Add(day)
-	for keys, isExact := range map[int]bool{45_000: true, 130_000: false} {
-		h := newHistory("", DayKeys)
+	for keys, isExact := range map[int]bool{45_000 / shrink: true, 130_000 / shrink: false} {
+		h := shrunk(newHistory("", DayKeys))
 		h.add(sliceWithKeys(monday, keys))
 		h.add(slice(now, "user=1", login, 1)) // ends the day
 		r := runQuery(t, now, Query{From: monday, To: now, Each: true, Unit: Month}, h)
 		p := &r.Periods[0]
 		listed, unlisted := hits(p)
-		if listed+unlisted != int64(keys)*int64(keys+1)/2 || len(p.Entries) < min(keys, 40_000) {
-			t.Errorf("of %d keys, %d are listed, with %d hits and %d of others; want all hits, and every key up to 40,000", keys, len(p.Entries), listed, unlisted)
+		if listed+unlisted != int64(keys)*int64(keys+1)/2 || len(p.Entries) < min(keys, 40_000/shrink) {
+			t.Errorf("of %d keys, %d are listed, with %d hits and %d of others; want all hits, and every key that fits", keys, len(p.Entries), listed, unlisted)
 		}
 		if r.Complete != isExact || (p.Unseen == 0) != isExact || (unlisted == 0) != isExact {
 			t.Errorf("with %d keys: gaps %v, unseen %d, %d hits unlisted; want exact: %v", keys, r.Gaps, p.Unseen, unlisted, isExact)
@@ -72,8 +72,8 @@ func TestMoreKeysOfADay(t *testing.T) {
 }
 
 func TestAddressesDoNotPushCustomersOut(t *testing.T) {
-	const customers, addresses = 3000, 60_000
-	h := newHistory("", DayKeys)
+	const customers, addresses = 3000 / shrink, 60_000 / shrink
+	h := shrunk(newHistory("", DayKeys))
 	rules := []usage.Rule{search, login, {Policy: "shop", Rule: "all"}}
 	for i := range addresses {
 		for range 2 { // each is busier than a customer

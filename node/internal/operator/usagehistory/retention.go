@@ -64,9 +64,9 @@ const maxMemory = 24 << 20
 func (h *History) evictToFit(fromDisk bool) {
 	exceedsMemory := func() bool {
 		if h.disk != nil && !h.saving.isFailing {
-			return h.unsavedBytes > 2*h.scaled(maxMemory) // the disk hangs
+			return h.unsavedBytes > 2*h.memory // the disk hangs
 		}
-		return h.unsavedBytes > h.scaled(maxMemory)
+		return h.unsavedBytes > h.memory
 	}
 	exceedsFile := func() bool { return fromDisk && h.disk != nil && h.bytes > h.disk.max/4*3-h.saving.fragmentation }
 	if !exceedsMemory() && !exceedsFile() {

@@ -84,7 +84,7 @@ func (h *History) rollUp(finer, u Unit, now time.Time) (made int, isAll bool) {
 	everything := selection{
 		hasShard:   func(int) bool { return true },
 		hasEntry:   func(string, usage.Rule) bool { return true },
-		capacity:   Capacity(h.Keys),
+		capacity:   h.capacity,
 		byCalendar: true,
 	}
 	for parent, blocks := range children {

@@ -65,13 +65,13 @@ func (h *History) waitsForDisk() bool {
 	if h.disk == nil || h.saving.isFailing {
 		return false
 	}
-	if h.unsavedBytes > h.scaled(maxMemory)/2 {
+	if h.unsavedBytes > h.memory/2 {
 		select {
 		case h.saveDue <- struct{}{}:
 		default:
 		}
 	}
-	return !h.saving.isLoaded || h.unsavedBytes > h.scaled(maxMemory)
+	return !h.saving.isLoaded || h.unsavedBytes > h.memory
 }
 
 // Save writes all unsaved changes. It blocks for as long as the disk does, so only one goroutine

@@ -44,7 +44,7 @@ func (h *History) addBlock(t testing.TB, u Unit, start time.Time, data []byte) {
 	self.addSlices(Day.startOf(start.Unix()), 1)
 	self.Through = max(self.Through, start.Add(u.Length()).Unix())
 	h.mu.Unlock()
-	if h.UnsavedBytes() > maxMemory/2 {
+	if h.UnsavedBytes() > h.memory/2 {
 		if err := h.Save(start); err != nil {
 			t.Fatal(err)
 		}
@@ -117,7 +117,7 @@ func exportAll(t testing.TB, customers, rules, days int, q Query) func() {
 }
 
 func TestReportsStream(t *testing.T) {
-	exportAll(t, 21_000, 1, 3, Query{Each: true, Unit: Day})()
+	exportAll(t, 21_000, 1, max(3/shrink, 1), Query{Each: true, Unit: Day})()
 }
 
 // BenchmarkExport reports the largest histories that the manual promises. Use -benchtime 1x.
@@ -139,9 +139,10 @@ func BenchmarkExport(b *testing.B) {
 	}
 }
 
-// bulk returns a block of about a megabyte with one hit for each key.
-func bulk() (data []byte, hits int64) {
-	const keys = 4000
+const bulkKeys = 4000
+
+// bulk returns a block with one hit for each key. bulkKeys take about a megabyte.
+func bulk(keys int64) (data []byte, hits int64) {
 	rng, s := rand.NewChaCha8([32]byte{}), usage.Sums{Rules: []usage.RuleTotal{{Rule: search, Counts: usage.Counts{Allowed: keys, Hits: keys}}}}
 	for range keys {
 		key := make([]byte, 250)
@@ -162,9 +163,9 @@ func totalHits(t *testing.T, h *History, days int) (int64, Result) {
 
 func TestABacklogIsRolledUpWithoutLoss(t *testing.T) {
 	const days = 60 // more than fits in memory
-	h := newHistory(filepath.Join(t.TempDir(), "n0.usage"), DayKeys)
+	h := shrunk(newHistory(filepath.Join(t.TempDir(), "n0.usage"), DayKeys))
 	defer h.Close()
-	data, each := bulk()
+	data, each := bulk(bulkKeys / shrink)
 	for i := range days {
 		h.addBlock(t, Hour, monday.AddDate(0, 0, i), data)
 	}
@@ -187,9 +188,9 @@ func TestABacklogIsRolledUpWithoutLoss(t *testing.T) {
 }
 
 // leaver returns a stopped history with some days, and a finer block of each.
-func leaver(t *testing.T, days int) (h *History, hitsPerDay int64) {
+func leaver(t *testing.T, days int, keys int64) (h *History, hitsPerDay int64) {
 	h = newRun("old", "", MaxDayKeys)
-	data, hitsPerDay := bulk()
+	data, hitsPerDay := bulk(keys)
 	for i := range days {
 		h.addBlock(t, Day, monday.AddDate(0, 0, i), data)
 		h.put(blockID{Run: h.Self, Unit: Hour, Start: monday.AddDate(0, 0, i).Unix()}, data)
@@ -200,8 +201,8 @@ func leaver(t *testing.T, days int) (h *History, hitsPerDay int64) {
 
 func TestAHandoverOutlastsItsTimeout(t *testing.T) {
 	const days = 20 // the receiver must save in between
-	old, each := leaver(t, days)
-	next := newRun("next", filepath.Join(t.TempDir(), "next.usage"), DayKeys)
+	old, each := leaver(t, days, bulkKeys/shrink)
+	next := shrunk(newRun("next", filepath.Join(t.TempDir(), "next.usage"), DayKeys))
 	defer next.Close()
 	if err := next.Save(monday); err != nil {
 		t.Fatal(err)
@@ -224,7 +225,7 @@ func TestAHandoverOutlastsItsTimeout(t *testing.T) {
 func TestAnInterruptedHandoverSendsDaysFirstAndFails(t *testing.T) {
 	const days = 4
 	for messages, wantDays := range map[int]int64{13: days, 7: 2} { // a day takes two or three messages
-		old, each := leaver(t, days)
+		old, each := leaver(t, days, bulkKeys)
 		next := newRun("next", "", DayKeys)
 		source := func(ctx context.Context, q Request) (Response, error) {
 			if messages--; messages < 0 {
@@ -253,7 +254,7 @@ func TestANewNameImportsTheOldFile(t *testing.T) {
 
 // When all nodes stop at once, each may find the others gone. That is no failure of its own.
 func TestTheLastNodeHasNoFailedHandover(t *testing.T) {
-	old, _ := leaver(t, 1)
+	old, _ := leaver(t, 1, 1)
 	gone := func(context.Context, Request) (Response, error) { return Response{}, peer.ErrUnreachable }
 	members := []Member{{RunID: newRun("next", "", DayKeys).Self, IsLive: true, Source: gone}}
 	if err := NewReplicator(old, 1).HandOver(t.Context(), members, monday.AddDate(0, 0, 1)); errors.Is(err, ErrBacklog) {
