@@ -62,6 +62,7 @@ type seen struct {
 
 type partition struct {
 	accessState accessState
+	route       hold.Route // as of the last RouteChanged
 	entries     *entries
 	frozenAt    time.Duration
 	decisions   map[uint64]bool   // by ask, what this node decided, for asks that come twice
@@ -160,11 +161,15 @@ func (n *node) step(e hold.Event) {
 	if n.w.trace != nil && !isTimer(e) {
 		n.w.tracef("%s%d ← %s", n.name, n.start, brief(e))
 	}
-	for _, x := range slices.Clone(n.machine.Step(n.w.now+n.clockOffset, e)) {
+	effects := slices.Clone(n.machine.Step(n.w.now+n.clockOffset, e))
+	for _, x := range effects {
 		if _, ok := x.(hold.RouteChanged); !ok && n.w.trace != nil {
 			n.w.tracef("    %s%d → %s", n.name, n.start, brief(x))
 		}
 		n.applyEffect(x, e)
+	}
+	if len(effects) > 0 || !isTimer(e) {
+		n.checkContract(e)
 	}
 	if n.machine.HasTimers() && !n.timersSet {
 		n.timersSet = true
@@ -222,6 +227,8 @@ func (n *node) applyEffect(x hold.Effect, e hold.Event) {
 		w.generations = max(w.generations, len(p.entries.past))
 		w.claims[x.Reason]++
 		w.tracef("    %s%d holds partition %d as %v (%v): %v", n.name, n.start, x.Partition, x.Hold, x.Reason, p.entries.copy())
+	case hold.RouteChanged:
+		n.partitions[x.Partition].route = n.machine.Route(x.Partition)
 	case hold.Freeze:
 		p := &n.partitions[x.Partition]
 		p.accessState, p.frozenAt = frozen, w.now

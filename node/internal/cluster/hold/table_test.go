@@ -21,11 +21,15 @@ type fixture struct {
 	members []hold.Peer
 	gone    map[string]uint64
 	sent    []hold.Send
+
+	isStarting bool // in the next view
+	withholds  bool // the result of Config.Withholds
 }
 
 func newFixture(t *testing.T) *fixture {
 	b := &fixture{t: t, now: time.Hour, home: "a", gone: map[string]uint64{}, members: []hold.Peer{{Name: "a", StartID: 1, Serving: true}, {Name: "c", StartID: 3, Serving: true}}}
-	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch})
+	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch,
+		Withholds: func(int, hold.Peer) bool { return b.withholds }})
 	b.do(hold.Tick{})
 	b.view()
 	return b
@@ -48,6 +52,9 @@ func (b *fixture) do(e hold.Event) []string {
 			out = append(out, s)
 		}
 	}
+	if err := b.m.CheckInvariants(); err != nil {
+		b.t.Errorf("after %s: %v", brief(e), err)
+	}
 	return out
 }
 
@@ -55,7 +62,7 @@ func (b *fixture) view() []string {
 	return b.do(hold.ViewChanged{
 		Home:       func(int) string { return b.home },
 		Successors: func(int) [2]string { return [2]string{"b"} },
-		Members:    b.members, Left: b.gone, MayHold: true,
+		Members:    b.members, Left: b.gone, MayHold: !b.isStarting,
 	})
 }
 
@@ -236,7 +243,7 @@ type row struct {
 }
 
 func TestTable(t *testing.T) {
-	for _, r := range slices.Concat(holdRows, replicaRows, handoffs, rounds) {
+	for _, r := range slices.Concat(holdRows, replicaRows, handoffs, rounds, startingRows, memberRows, relayRows, nextRoundRows, lateReplyRows, transferRows) {
 		t.Run(r.event+"/"+r.state, func(t *testing.T) {
 			b := newFixture(t)
 			b.bringTo(r.state)
