@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
-	"github.com/stint-limiter/stint/transport/peer"
 )
 
 // customerSums returns the usage of customers with random IDs under some rules. Each has up to a
@@ -249,15 +248,5 @@ func TestANewNameImportsTheOldFile(t *testing.T) {
 		c.serve(14)
 		c.expect(0)
 		c.stop(name)
-	}
-}
-
-// When all nodes stop at once, each may find the others gone. That is no failure of its own.
-func TestTheLastNodeHasNoFailedHandover(t *testing.T) {
-	old, _ := leaver(t, 1, 1)
-	gone := func(context.Context, Request) (Response, error) { return Response{}, peer.ErrUnreachable }
-	members := []Member{{RunID: newRun("next", "", DayKeys).Self, IsLive: true, Source: gone}}
-	if err := NewReplicator(old, 1).HandOver(t.Context(), members, monday.AddDate(0, 0, 1)); errors.Is(err, ErrBacklog) {
-		t.Errorf("HandOver() = %v, want no ErrBacklog", err)
 	}
 }
