@@ -69,7 +69,7 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	var refused error
 	for _, n := range nodes {
 		addr := hostPort(n.Addr, n.Port)
-		live := n.State == memberlist.StateAlive || n.State == memberlist.StateSuspect
+		live := isLive(n)
 		m, err := decodeMeta(n.Meta)
 		switch {
 		case n.Name == d.cfg.Name && live && addr != d.addr:
@@ -88,7 +88,38 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 			refused = d.admit(n)
 		}
 	}
+	return cmp.Or(d.checkReleases(nodes), refused)
+}
+
+// checkReleases returns an error if this node would harm the cluster with these members by serving,
+// because one that serves has no peer protocol in common with it:
+//
+//   - In a cluster that is half upgraded, the others would give it partitions that this member cannot reach.
+//   - With other nodes that are refused, it would found a second cluster.
+//
+// A stray node that no compatible member has admitted keeps nobody from joining a cluster that serves.
+func (d delegate) checkReleases(nodes []*memberlist.Node) error {
+	var refused error
+	hasCompatible := false
+	for _, n := range nodes {
+		m, err := decodeMeta(n.Meta)
+		if err != nil || !isLive(n) || !m.Serving || n.Name == d.cfg.Name {
+			continue
+		}
+		if _, err := peers.CommonWireVersion(d.cfg.Wire, m.wire); err != nil {
+			refused = refusal(SeedRelease, "this node and %.64q reject each other: %v", n.Name, err)
+		} else {
+			hasCompatible = true
+		}
+	}
+	if !hasCompatible && d.table.hasServingPeer() {
+		return nil
+	}
 	return refused
+}
+
+func isLive(n *memberlist.Node) bool {
+	return n.State == memberlist.StateAlive || n.State == memberlist.StateSuspect
 }
 
 // admit returns an error if the node must not be a member. A member must agree with this node on

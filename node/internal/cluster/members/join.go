@@ -49,7 +49,7 @@ func (m *Members) joinMissing() {
 	liveToo := !m.Admitted() || (hasRival && m.mayBeReplacedBy(r))
 	missing := func(a netip.AddrPort) bool {
 		// Gossip can report a member that still lists this node's last run. Only a join shows when that ends.
-		return m.isOther(a) && (liveToo || m.table.memberAt(a) == "" || m.isNameTakenAt(a))
+		return m.isOther(a) && (liveToo || m.table.memberAt(a) == "" || m.isBarredAt(a))
 	}
 	if m.isOther(m.addr) {
 		m.wg.Go(m.probeOwnAddr)

@@ -266,12 +266,12 @@ func TestViewShowsThatTheClusterListsTheLastRun(t *testing.T) {
 			back := []*Members{w.start("n3", 13, change, 0, 1, 2, 13, 14), w.start("n4", 14, change, 0, 1, 2, 13, 14)}
 			time.Sleep(2 * time.Second)
 			for _, m := range back {
-				if v := m.View(); live(v) != 2 || !strings.Contains(v.NameTaken, "already has a member "+v.Self) {
-					t.Errorf("%s sees %d members, and NameTaken is %q; want 2, and its last run", v.Self, live(v), v.NameTaken)
+				if v := m.View(); live(v) != 2 || !strings.Contains(v.Barred, "already has a member "+v.Self) {
+					t.Errorf("%s sees %d members, and Barred is %q; want 2, and its last run", v.Self, live(v), v.Barred)
 				}
 			}
 			for _, m := range back {
-				await(w, m, 30*time.Second, func(v *View) bool { return live(v) == 5 && v.NameTaken == "" })
+				await(w, m, 30*time.Second, func(v *View) bool { return live(v) == 5 && v.Barred == "" })
 			}
 		})
 	}

@@ -210,3 +210,35 @@ func TestWire(t *testing.T) {
 		})
 	}
 }
+
+// The node n2 has the seeds n0, which is two releases behind, and n1.
+func TestAMemberThatIsTooOldBarsANewNode(t *testing.T) {
+	const old, previous, current = 1, 2 | 1<<5, 2 // see peer.WireVersions
+	wire := func(v uint8) func(*Config) { return func(c *Config) { c.Wire = v } }
+	for _, c := range []struct {
+		what     string
+		second   uint8
+		serving  []int
+		isBarred bool
+	}{
+		{"the cluster is half upgraded", previous, []int{0, 1}, true},
+		{"n1 is refused too", current, []int{0}, true},
+		{"n0 serves beside the cluster", current, []int{0, 1}, false},
+		{"n0 waits too", current, nil, false},
+	} {
+		simulate(t, func(w *simulation) {
+			seeds := []*Members{w.start("n0", 0, wire(old)), w.start("n1", 1, wire(c.second), 0)}
+			for _, i := range c.serving {
+				seeds[i].SetLocal(Local{Serving: true})
+			}
+			time.Sleep(10 * time.Second)
+			m := w.start("n2", 2, wire(current), 0, 1)
+			time.Sleep(30 * time.Second)
+			if got := m.View().Barred; strings.Contains(got, "upgrade all older nodes") != c.isBarred {
+				t.Errorf("%s: Barred = %q, want it to ask for an upgrade: %v", c.what, got, c.isBarred)
+			}
+			seeds[0].Close()
+			await(t, m, time.Minute, func(v *View) bool { return v.Barred == "" && live(v) == 2 })
+		})
+	}
+}

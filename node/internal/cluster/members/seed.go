@@ -123,7 +123,7 @@ func (m *Members) describeSeeds(v *View) {
 		}
 	}
 	v.SilentSeeds, v.LiveSeeds = m.countSeeds()
-	v.NameTaken = m.describeNameTaken()
+	v.Barred = m.describeBar()
 	if !known {
 		return
 	}
@@ -153,12 +153,12 @@ func (m *Members) countSeeds() (silent, live int) {
 	return silent, live
 }
 
-// describeNameTaken returns View.NameTaken. It looks at each address, because a seed's state is that
+// describeBar returns View.Barred. It looks at each address, because a seed's state is that
 // of its best one. The caller holds seedsMu.
-func (m *Members) describeNameTaken() string {
+func (m *Members) describeBar() string {
 	for _, s := range m.seeds {
 		for _, a := range s.addrs {
-			if o := s.outcomes[a]; o.State == SeedNameTaken {
+			if o := s.outcomes[a]; o.State.bars() {
 				return o.Why
 			}
 		}
@@ -166,11 +166,11 @@ func (m *Members) describeNameTaken() string {
 	return ""
 }
 
-// isNameTakenAt reports whether the last join with this address of a seed failed for this node's name.
-func (m *Members) isNameTakenAt(a netip.AddrPort) bool {
+// isBarredAt reports whether the last join with this address of a seed has barred this node.
+func (m *Members) isBarredAt(a netip.AddrPort) bool {
 	m.seedsMu.Lock()
 	defer m.seedsMu.Unlock()
-	return slices.ContainsFunc(m.seeds, func(s *seed) bool { return s.outcomes[a].State == SeedNameTaken })
+	return slices.ContainsFunc(m.seeds, func(s *seed) bool { return s.outcomes[a].State.bars() })
 }
 
 // seedState returns the state of a seed for the view. The caller holds seedsMu.

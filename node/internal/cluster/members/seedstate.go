@@ -23,6 +23,7 @@ const (
 	SeedHashKey     // the hash keys differ
 	SeedAddrTaken   // another member responds at the address that this node advertises
 	SeedNameTaken   // another member has this node's name
+	SeedRelease     // a member that serves has no peer protocol in common with this node
 	SeedNotAdmitted // any other reason
 	SeedAdmitted    // it admitted this node
 	seedStateCount  = iota
@@ -30,7 +31,7 @@ const (
 
 var seedStateNames = [seedStateCount]string{
 	"untried", "self", "no-such-name", "dns-fails", "refused", "silent",
-	"foreign", "secret-differs", "constants-differ", "hash-key-differs", "address-taken", "name-taken", "not-let-in", "let-in",
+	"foreign", "secret-differs", "constants-differ", "hash-key-differs", "address-taken", "name-taken", "release-differs", "not-let-in", "let-in",
 }
 
 // String returns the state in one word, for logs.
@@ -40,6 +41,9 @@ func (s SeedState) String() string { return seedStateNames[s] }
 // start serving alone, because there may be a cluster. Either the cluster admits the node, or an
 // operator has to correct a setting.
 func (s SeedState) Responded() bool { return s >= SeedForeign }
+
+// bars reports whether a starting node must wait, even if it has found other members.
+func (s SeedState) bars() bool { return s == SeedNameTaken || s == SeedRelease }
 
 // A Seed is one entry of Config.Seeds and the outcome of the last attempt to join it.
 type Seed struct {

@@ -219,6 +219,18 @@ func (t *table) full(name string) bool {
 	return (p == nil || p.gone) && t.live+1 >= maxMembers // with this node
 }
 
+// hasServingPeer reports whether another live member serves.
+func (t *table) hasServingPeer() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.peers {
+		if p.state.live() && p.meta.Serving {
+			return true
+		}
+	}
+	return false
+}
+
 // snapshot returns the members and refusals for a view. Until another member has admitted this
 // node, it returns only self, and a node that sees no member waits to be admitted. One whose name
 // is in use never is, so it does not start serving beside the member that has the name.

@@ -80,9 +80,10 @@ type View struct {
 	SilentSeeds int
 	// LiveSeeds is how many have a live member other than this node.
 	LiveSeeds int
-	// NameTaken says for an operator which seed lists a live member with this node's name, at another
-	// address. That is usually this node's last run. "": no seed does.
-	NameTaken string
+	// Barred says for an operator why this node must not begin to serve, or is "". A seed lists a live
+	// member with this node's name at another address, which is usually this node's last run. Or it
+	// lists a member whose release does not work with this one.
+	Barred string
 	// IsSeed says that a seed has an address of this node.
 	IsSeed bool
 	// Alone: this node has no other node to join. It has no seeds, or each seed is an address of
@@ -102,7 +103,7 @@ type View struct {
 func (v *View) equal(o *View) bool {
 	return slices.Equal(v.Members, o.Members) && slices.Equal(v.Refused, o.Refused) && slices.Equal(v.Seeds, o.Seeds) &&
 		v.OtherSeeds == o.OtherSeeds && v.FormerSeeds == o.FormerSeeds && v.SilentSeeds == o.SilentSeeds && v.LiveSeeds == o.LiveSeeds &&
-		v.NameTaken == o.NameTaken && v.IsSeed == o.IsSeed &&
+		v.Barred == o.Barred && v.IsSeed == o.IsSeed &&
 		v.Alone == o.Alone && v.NoGossip == o.NoGossip && v.HashKey == o.HashKey
 }
 

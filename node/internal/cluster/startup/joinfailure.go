@@ -15,7 +15,7 @@ const maxReasons = 3
 func JoinFailure(v *members.View) string {
 	for _, m := range v.Members {
 		if m.Name != v.Self && m.Live() {
-			return v.NameTaken
+			return v.Barred
 		}
 	}
 	var seeds []members.Seed

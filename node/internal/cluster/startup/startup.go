@@ -95,7 +95,7 @@ func (s *Decider) Decide(now time.Duration, v *members.View, ringID uint64) Mode
 	late := waited >= maxAgreeWait
 	switch {
 	case others == 0:
-	case v.NameTaken != "": // the members in view may all be waiting for the same cluster to admit them
+	case v.Barred != "": // the members in view may all be waiting for the same cluster to admit them
 	case serving && (agree || late):
 		return Joined
 	case !serving && s.Restored && others < v.OtherSeeds-v.FormerSeeds && waited < wait:

@@ -28,7 +28,7 @@ func viewWithSeeds(states ...members.SeedState) *members.View {
 
 // withNameTaken marks the view of a node that a cluster does not admit yet.
 func withNameTaken(v *members.View) *members.View {
-	v.NameTaken = "name-taken"
+	v.Barred = "name-taken"
 	return v
 }
 
