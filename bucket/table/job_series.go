@@ -90,6 +90,9 @@ func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job J
 		p.refundAndReport(now, reqs, uint64(-hits), 0, job.ID, out)
 		p.backdateReset(now, &reqs[0], job.Op)
 		return
+	case hits == 0 && (job.Op == raiseRefunded || job.Op == lowerRefunded):
+		p.correctRefunded(now, &reqs[0], job.Op)
+		p.reportAllowed(now, reqs, out)
 	case job.Op > InSeries && hits > 0 && len(reqs) == 1 && reqs[0].Limit.Unit == bucket.Hits:
 		p.chargeLate(now, reqs, job, uint64(hits), out)
 	default:

@@ -10,6 +10,10 @@ import (
 // A region can miss a refund or a reset, as it can miss hits. Its total is then the higher one, but must not raise
 // the others. So each region keeps the time of a counter's reset (aux_resets.go), and an auxiliary entry with the
 // sum of the refunds since. A region that lacks either takes the hits back itself.
+//
+// So two regions that lack nothing must have the same sum. Take a caller at 10 who spends 40 in one region and gets
+// them back at once. The other region is charged nothing. If its sum stayed 0, and it later counted 50 alone, it would
+// seem to have missed the refund. It therefore gets a correction of 40.
 
 // RefundsEverywhere is the Refundable of a refund that joined regions send to each other: its hits were final, so
 // they have been sent too. A rollback has the zero value.
@@ -86,11 +90,50 @@ func (p *Partition) addRefunded(now bucket.Instant, req *LimitRequest, hits uint
 	}
 }
 
+// These jobs of a series correct the sum of a counter's refunds. They have no hits, and the COUNT of their limit
+// is the amount, so a holder that does not know them only peeks.
+const (
+	raiseRefunded = InSeries + 1
+	lowerRefunded = InSeries + 2
+)
+
+// RefundCorrection returns the operation and the limit of a job without hits that changes the sum of a counter's
+// refunds. The counter stays as it is.
+func RefundCorrection(l bucket.Limit, change int64) (bucket.Op, bucket.Limit) {
+	op := raiseRefunded
+	if change < 0 {
+		op = lowerRefunded
+		change = -change
+	}
+	if l.Algorithm == bucket.TokenBucket { // keep its Lifetime, for which the sum lasts
+		burst := uint64(change) * uint64(l.Burst) / uint64(l.Count)
+		l.Burst = uint32(min(max(burst, 1), math.MaxUint32))
+	}
+	l.Count = uint32(change)
+	return op, l
+}
+
+// correctRefunded applies a job from RefundCorrection.
+func (p *Partition) correctRefunded(now bucket.Instant, req *LimitRequest, op bucket.Op) {
+	amount := uint64(req.Limit.Count)
+	if op == raiseRefunded {
+		p.addRefunded(now, req, amount)
+		return
+	}
+	rest := subSat(p.endsOf(now, req.ID).Refunded, amount)
+	p.dropAux(now, refundedID(req.ID))
+	p.addRefunded(now, req, rest)
+}
+
 // endOfHits returns by when all hits that a counter has now, or has just had, will have expired.
 func (p *Partition) endOfHits(now bucket.Instant, req *LimitRequest) bucket.Instant {
 	var ev evaluation
 	p.findEntries(req, &ev)
 	if end := ev.fixedEnd(now); end != 0 {
+		return end
+	}
+	if req.Limit.Algorithm == bucket.FixedWindow {
+		_, end := req.Bounds(now)
 		return end
 	}
 	return now + Lifetime(&req.Limit)

@@ -15,7 +15,7 @@ type Comparison uint8
 const (
 	// Sufficient means that the counter lacks nothing, or that the total says nothing about it.
 	Sufficient Comparison = iota
-	// Lacking means that the counter has fewer hits.
+	// Lacking means that the counter has fewer hits, or as many with a lower sum of refunds.
 	Lacking
 	// TakenBack means that it has fewer because of a refund or a reset, which the other region lacks.
 	TakenBack
@@ -62,7 +62,13 @@ func (t *Table) CompareTotal(now bucket.Instant, total *Total, raises bool) Stan
 	own := p.endsOf(now, req.ID)
 	end, isSameWindow := total.endHere(now, &ev)
 	predatesReset := total.hasMissedReset(own) && total.Age+resetTolerance > own.ResetAgo
+	lacksOnlyRefunds := isSameWindow && ev.used == total.Hits && total.hasMoreRefunds(own)
 	switch {
+	case lacksOnlyRefunds && !raises:
+		return Standing{Comparison: Lacking, Had: ev.used}
+	case lacksOnlyRefunds && total.Had == total.Hits: // both were equal before too, so no refund is under way
+		p.adoptEnds(now, &req, total.Ends)
+		return Standing{}
 	case ev.used >= total.Hits || !isSameWindow:
 		return Standing{}
 	case predatesReset && !p.wasResetEverywhere(now, req.ID):
@@ -82,6 +88,14 @@ func (t *Table) CompareTotal(now bucket.Instant, total *Total, raises bool) Stan
 	p.raise(now, end, total, &req, &ev)
 	p.adoptEnds(now, &req, total.Ends)
 	return Standing{Comparison: Raised}
+}
+
+// hasMoreRefunds reports whether a counter with as many hits should adopt the total's sum of refunds, because it has
+// missed some together with their hits. Only the sum of a fixed window ends at the same time in all regions. They
+// would hand any other back and forth.
+func (t *Total) hasMoreRefunds(own Ends) bool {
+	isSameReset := !t.hasMissedReset(own) && !own.hasMissedReset(t.Ends)
+	return familyOf(t.Algorithm) == fixedFamily && isSameReset && t.Refunded > own.Refunded
 }
 
 // refilledMeanwhile bounds what a token bucket refills between a comparison and its raise.

@@ -289,6 +289,41 @@ func TestAnOlderSnapshotUndoesNoEnd(t *testing.T) {
 	})
 }
 
+// A refund cancels its hits before they are sent. Later the other region loses the queue with as many hits.
+func TestAQuickRefundIsNotTakenBackAgain(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		time.Sleep(12 * time.Hour)
+		data := t.TempDir()
+		w := startWorld(t, 2, 2, regionPolicy, http.NotFoundHandler(), data)
+		defer w.stop()
+		const eu, us, secondOfUS = 0, 1, 3
+		limits := []string{"100/month fixed_window", "100/1d", "100/1d first_hit_window", "100/366d token_bucket"}
+		each := func(do func(key, limit string)) {
+			for key := range 4 { // so that each node holds some
+				for _, limit := range limits {
+					do(fmt.Sprint("k", key), limit)
+				}
+			}
+			time.Sleep(time.Second)
+		}
+		each(func(key, limit string) {
+			for _, hits := range []int{10, 40, -40} {
+				w.check(eu, key, limit, fields{"hits": hits})
+			}
+		})
+		time.Sleep(healTime)
+		w.isCut.Store(true)
+		each(func(key, limit string) { w.check(secondOfUS, key, limit, fields{"hits": 40}) })
+		w.crash(w.nodes[secondOfUS])
+		time.Sleep(30 * time.Second) // until gossip has declared it dead
+		w.operate(us, http.MethodPost, "/v1/forget?name=n1", fields{}, nil)
+		w.isCut.Store(false)
+		time.Sleep(catchUpTime)
+		each(func(key, limit string) { w.wantRemaining("after catching up", key, limit, 50) })
+	})
+}
+
 // The window is too short for a comparison of totals.
 func TestAStoppingNodeHandsOverItsCharges(t *testing.T) {
 	t.Parallel()

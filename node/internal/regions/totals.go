@@ -227,7 +227,8 @@ func (r *round) current(before []table.Total) (totals []table.Total) {
 		t := found[counter{was.ID, uint8(was.Algorithm)}]
 		t.Reduce(was.Hits)
 		t.Had = was.Had
-		if t.Hits > t.Had {
+		isStillLevel := t.Hits == t.Had && t.Refunded == was.Refunded // the region lacks only the sum of refunds
+		if t.Hits > t.Had || (isStillLevel && t.Hits > 0) {
 			totals = append(totals, t)
 		}
 	}

@@ -168,6 +168,12 @@ func (b *batch) add(key table.KeyHash, c transport.Check, position int) {
 // addCharge adds the checks of a charge.
 func (b *batch) addCharge(c *Charge, limit []transport.Limit, of *Block, position int) {
 	sender := of.Sender
+	if c.IsCorrection {
+		check := transport.Check{Limits: limit, Job: c.Serial.job(sender)}
+		check.Op, limit[0].Limit = table.RefundCorrection(c.Limit, c.Hits)
+		b.add(c.Key, check, position)
+		return
+	}
 	if c.Clears {
 		limits := []transport.Limit{limit[0].WithAnyLockout()}
 		b.add(c.Key, transport.Check{Limits: limits, Op: table.LateReset(of.Age), Job: c.Serial.clearJob(sender), Hits: -transport.MaxHits}, position)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -19,13 +20,16 @@ type Charge struct {
 	Clears bool
 	// Hits are negative for a refund.
 	Hits int64
+	// IsCorrection says that Hits change only the sum of the counter's refunds, by which regions recognize one that
+	// they have missed. See table.RefundCorrection.
+	IsCorrection bool
 	// Expires is when the charge no longer counts, by the sender's clock. That also says when its hits were spent.
 	Expires bucket.Instant
 	Serial  Serial
 }
 
 func (c *Charge) isEmpty() bool  { return c.Hits == 0 && !c.Clears }
-func (c *Charge) isRefund() bool { return c.Hits < 0 && !c.Clears }
+func (c *Charge) isRefund() bool { return c.Hits < 0 && !c.Clears && !c.IsCorrection }
 
 // lockoutResetLife is for how long a reset is worth applying if it also ends a lockout.
 const lockoutResetLife = 31 * 24 * time.Hour
@@ -74,11 +78,16 @@ const (
 //
 // Terms that are new in the block follow their charge: u scope, u expires, u length, the limit's text.
 
+// correctionPrefix precedes the limit's text in a correction. A release without corrections skips such a charge.
+const correctionPrefix = "refunded "
+
 // terms are what many charges have in common.
 type terms struct {
 	scope   uint64
 	expires bucket.Instant
 	limit   bucket.Limit
+
+	isCorrection bool
 }
 
 // Encode returns the block as a message.
@@ -91,7 +100,7 @@ func (b *Block) Encode() []byte {
 	indexes := map[terms]uint64{}
 	for i := range b.Charges {
 		c := &b.Charges[i]
-		t := terms{c.Scope, c.Expires, c.Limit}
+		t := terms{c.Scope, c.Expires, c.Limit, c.IsCorrection}
 		index, isKnown := indexes[t]
 		if !isKnown {
 			index = uint64(len(indexes))
@@ -109,6 +118,9 @@ func (b *Block) Encode() []byte {
 		out = binary.LittleEndian.AppendUint16(out, c.Serial.Number)
 		if !isKnown {
 			text := c.Limit.String()
+			if c.IsCorrection {
+				text = correctionPrefix + text
+			}
 			out = binary.AppendUvarint(out, c.Scope)
 			out = binary.AppendUvarint(out, uint64(c.Expires))
 			out = binary.AppendUvarint(out, uint64(len(text)))
@@ -155,7 +167,7 @@ func Decode(message []byte) (*Block, error) {
 		}
 		of := Counter{table.KeyHashOf(key), t.scope}
 		b.Charges = append(b.Charges, Charge{
-			Counter: of, Limit: t.limit, Clears: reference%2 == 1, Hits: hits, Expires: t.expires, Serial: serial,
+			Counter: of, Limit: t.limit, Clears: reference%2 == 1, Hits: hits, IsCorrection: t.isCorrection, Expires: t.expires, Serial: serial,
 		})
 	}
 	if r.err == nil && len(r.rest) > 0 {
@@ -216,7 +228,9 @@ func (r *reader) serial() Serial {
 
 func (r *reader) terms() terms {
 	t := terms{scope: r.uint(), expires: r.instant()}
-	if limit, err := bucket.Parse(string(r.bytes(r.uint()))); err == nil {
+	text, isCorrection := strings.CutPrefix(string(r.bytes(r.uint())), correctionPrefix)
+	t.isCorrection = isCorrection
+	if limit, err := bucket.Parse(text); err == nil {
 		t.limit = limit
 	}
 	return t

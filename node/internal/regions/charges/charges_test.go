@@ -35,7 +35,7 @@ func limitOf(t testing.TB, text string) transport.Limit {
 // sumOf returns hits that the key with a number has spent at an instant.
 func sumOf(key int, l *transport.Limit, hits int64, at bucket.Instant) Sum {
 	of := Counter{hasher.Key(binary.AppendVarint(nil, int64(key))), l.Scope}
-	return Sum{of: of, limit: l.Limit, since: at, part: part{hits, expiry(&l.Limit, at)}}
+	return Sum{of: of, limit: l.Limit, since: at, part: part{hits, expiry(&l.Limit, at)}, refunded: max(-hits, 0)}
 }
 
 // chargeOf returns the charge that a queue makes of one sum.

@@ -86,6 +86,8 @@ func isReset(c *transport.Check) bool { return c.Hits == -transport.MaxHits && c
 type amount struct {
 	hits, requests int64
 	clears         bool
+	// isRefund tells a direct refund from a rollback.
+	isRefund bool
 }
 
 // knownAmount returns what an allowed check costs, whatever the response to its request.
@@ -142,7 +144,7 @@ func settledCost(c *transport.Check, d *transport.Decision) int64 {
 // only reserved, and so never sent. They stay spent.
 func (c *Collector) collectRefund(check *transport.Check, d *transport.Decision) {
 	refunded, _ := d.Replaced()
-	a := amount{hits: -refunded, requests: -min(refunded, 1)}
+	a := amount{hits: -refunded, requests: -min(refunded, 1), isRefund: refunded > 0}
 	if check.Op == bucket.Undo && check.Hits != bucket.EndLockouts {
 		a = amount{requests: -1}
 	}
@@ -181,6 +183,9 @@ func (c *Collector) collect(check *transport.Check, d *transport.Decision, a amo
 			change.clearsUntil = now.Add(ClearLife)
 		case hits < 0:
 			change.part = part{hits, refundExpiry(&l.Limit, at)}
+			if a.isRefund {
+				change.refunded = -hits
+			}
 		default:
 			change.part = part{hits, expiry(&l.Limit, countsFrom(check, d, i, at))}
 		}
@@ -205,6 +210,7 @@ func countsFrom(check *transport.Check, d *transport.Decision, limit int, decide
 func (s *shard) add(change *Sum) bool {
 	if i, found := s.index[change.of]; found && change.clearsUntil == 0 && s.sums[i].expires == change.expires {
 		s.sums[i].hits += change.hits
+		s.sums[i].refunded += change.refunded
 		s.sums[i].limit = change.limit
 		return true
 	}

@@ -30,4 +30,6 @@
 // # Lost charges
 //
 // Regions also compare the totals of long windows, which totals.go encodes. Package regions decides when.
+// That needs the same sum of each counter's refunds everywhere. So a refund that cancels its hits in the queue
+// travels as a correction of that sum.
 package charges

@@ -26,7 +26,7 @@ const (
 	classes = 37 // a bucket.Window has 36 bits
 	// BacklogBytes is the memory of one counter in a Queue, and partBytes that of each of its parts.
 	// TestQueueBytesCoverTheHeap verifies them.
-	BacklogBytes, partBytes = 170, 32
+	BacklogBytes, partBytes = 186, 32
 	// RefundDelay is how long a refund waits for the hits that it refunds.
 	RefundDelay = time.Second
 )
@@ -151,6 +151,13 @@ func (q *Queue) RemoveCompared() {
 func SumsOf(list []Charge, at bucket.Instant) (sums []Sum) {
 	for _, c := range list {
 		s := Sum{of: c.Counter, limit: c.Limit, since: at, part: part{c.Hits, c.Expires}}
+		switch {
+		case c.IsCorrection:
+			s.refunded = c.Hits
+			s.hits = 0
+		case c.Hits < 0:
+			s.refunded = -c.Hits
+		}
 		if c.Clears {
 			s.clearsUntil = at.Add(ClearLife)
 		}

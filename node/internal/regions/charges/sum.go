@@ -20,6 +20,8 @@ type Sum struct {
 	of    Counter
 	limit bucket.Limit // the latest one
 	part
+	// refunded is what the counter's holder has added to the sum of its refunds. A rollback adds nothing.
+	refunded int64
 	// since is when the oldest of this happened.
 	since bucket.Instant
 	// clearsUntil, unless it is 0, says that the counter was reset before the hits were spent. After
@@ -37,6 +39,7 @@ type part struct {
 type backlog struct {
 	limit              bucket.Limit
 	parts              []part // by their expiry
+	refunded           part   // all of Sum.refunded, with the latest expiry
 	since, clearsUntil bucket.Instant
 }
 
@@ -83,6 +86,13 @@ func (b *backlog) add(now bucket.Instant, s *Sum) {
 	b.limit = s.limit
 	if s.clearsUntil != 0 { // a reset cancels the hits before it
 		b.parts, b.clearsUntil = b.parts[:0], s.clearsUntil
+		b.refunded = part{}
+	}
+	if b.refunded.expires <= now {
+		b.refunded = part{}
+	}
+	if s.refunded != 0 && s.expires > now {
+		b.refunded = part{b.refunded.hits + s.refunded, max(b.refunded.expires, s.expires)}
 	}
 	b.parts = slices.DeleteFunc(b.parts, func(p part) bool { return p.expires <= now })
 	i, found := slices.BinarySearchFunc(b.parts, s.expires, func(p part, t bucket.Instant) int { return cmp.Compare(p.expires, t) })
@@ -97,7 +107,7 @@ func (b *backlog) add(now bucket.Instant, s *Sum) {
 }
 
 func (b *backlog) hasExpired(now bucket.Instant) bool {
-	return b.clearsUntil <= now && (len(b.parts) == 0 || b.parts[len(b.parts)-1].expires <= now)
+	return max(b.clearsUntil, b.refunded.expires) <= now && (len(b.parts) == 0 || b.parts[len(b.parts)-1].expires <= now)
 }
 
 // appendCharges appends what still counts of the backlog, oldest first. Its refunds cancel its oldest hits,
@@ -132,5 +142,20 @@ func (b *backlog) appendCharges(to []Charge, now bucket.Instant, of Counter) []C
 	if isCleared {
 		to[first].Clears, to[first].Expires = true, max(to[first].Expires, b.clearsUntil)
 	}
-	return to
+	return b.appendCorrection(to, now, refund)
+}
+
+// appendCorrection makes the receiver's sum of refunds grow by as much as this region's has. The receiver adds the
+// refund that it is sent, which lacks what has canceled hits, and which includes rollbacks.
+func (b *backlog) appendCorrection(to []Charge, now bucket.Instant, refund Charge) []Charge {
+	correction := refund
+	correction.IsCorrection = true
+	if b.refunded.expires > now {
+		correction.Hits = min(max(refund.Hits+b.refunded.hits, -maxRefund), maxRefund)
+		correction.Expires = max(refund.Expires, b.refunded.expires)
+	}
+	if correction.Hits == 0 || !table.IsCompared(b.limit.Window, b.limit.Algorithm) {
+		return to
+	}
+	return append(to, correction)
 }
