@@ -44,6 +44,7 @@ _SETTLE_SECONDS = 60  # how long a failed settlement is retried
 _MAX_SETTLING = 100  # settlements that are retried at once
 _PROBE_PAUSE = 0.25  # seconds between two probes of a node that has failed
 _PROBE_SECONDS = 60  # how long the probes go on after the application's last call
+_OLD_NODE_SECONDS = 5  # after which a node may have been upgraded
 _DRAINING_SECONDS = 10  # how long other nodes are preferred to one that shuts down
 _MAX_WAIT_SECONDS = 300  # the longest wait that a node accepts in a turn
 _MAX_WAITED_SECONDS = 3600
@@ -529,6 +530,7 @@ class _Node:
         self.last_error = ""
         self.down_until = 0.0  # it lapses if the probes stop, as they do after a fork
         self.draining_until = 0.0
+        self.lacks_aliases_until = 0.0  # it runs 0.6.0, which rejects path_alias
         self.listened_until = 0.0
 
     def needs_poll(self) -> bool:
@@ -676,6 +678,8 @@ class _Batch:
         self._error = cluster.nodes[0].last_error
         self._first = first
         self._retried = False
+        self._sends_aliases = True  # in the current attempt
+        self._repeats_attempt = False  # without them
 
     @property
     def decisions(self) -> list[Decision]:
@@ -696,18 +700,42 @@ class _Batch:
                 seconds *= 0.25 if node.failures else 0.75  # leave time for failover
             if not self.pending or seconds < 0.001:
                 return
+            self._sends_aliases = node.lacks_aliases_until <= time.monotonic()
             yield node, seconds
+            if self._repeats_attempt:
+                self._repeats_attempt = self._sends_aliases = False
+                yield node, seconds
 
     def encode(self, seconds: float) -> bytes:
         """Returns the body of an attempt."""
         items = [self.items[n] for n in self.pending]
+        if not self._sends_aliases:
+            items = [self._without_alias(item) for item in items]
         texts = (item.wait.encode() if item.wait else item.json for item in items)
         timeout_ms = min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
         text = b'{"%s":[%s],"timeout_ms":%d}\n' % (self.route.items.encode(), b",".join(texts), timeout_ms)
         return b"".join([text, *(item.attached for item in items)])
 
+    def _without_alias(self, item: _Item) -> _Item:
+        if "path_alias" not in item.fields:
+            return item
+        fields = json.loads(item.json)
+        alias = fields.pop("path_alias")
+        needed = "omit" if len(alias) > len(fields["path"]) else "include"
+        self.cluster.warn_once(
+            f"a node is older than 0.7.0, so its patterns match only if they {needed} the root path: upgrade all nodes"
+        )
+        return item._replace(json=_encode_json(fields).encode())
+
     def record_response(self, node: _Node, response: _Response) -> None:
-        answers = response.answers(self.route, len(self.pending))
+        try:
+            answers = response.answers(self.route, len(self.pending))
+        except ValueError as error:
+            if self.route is not _BEGIN or 'unknown field "path_alias"' not in str(error):
+                raise
+            node.lacks_aliases_until = time.monotonic() + _OLD_NODE_SECONDS
+            self._repeats_attempt = True
+            return
         node.recover()
         if response.closes:
             node.draining_until = time.monotonic() + _DRAINING_SECONDS

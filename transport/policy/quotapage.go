@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
@@ -20,8 +21,13 @@ import (
 
 // ShowsQuota reports whether r is a request for the policy's quota_page.
 func (p *Policy) ShowsQuota(r *Request) bool {
+	page := p.own().QuotaPath()
+	if page == "" || (r.Method != http.MethodGet && r.Method != http.MethodHead) {
+		return false
+	}
 	path, _, _ := strings.Cut(r.URI, "?")
-	return p.own().QuotaPath() != "" && path == p.own().QuotaPath() && (r.Method == http.MethodGet || r.Method == http.MethodHead)
+	alias, _, _ := strings.Cut(request.AliasOf(r), "?")
+	return path == page || alias == page
 }
 
 // maxQuotaRules bounds the work per request, because requests for the page are not rate limited.

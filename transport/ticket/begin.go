@@ -34,6 +34,9 @@ func (r *Request) validate() error {
 		return fmt.Errorf("attributes has more than %d entries", wire.MaxAttributes)
 	}
 	r.Method, r.Path = cmp.Or(r.Attributes["method"], r.Method), cmp.Or(r.Attributes["path"], r.Path)
+	if r.Attributes["path"] != "" {
+		r.PathAlias = ""
+	}
 	if r.Headers == nil {
 		r.Headers = Headers{}
 	}
@@ -52,6 +55,8 @@ func (r *Request) validate() error {
 		return errors.New("method is missing")
 	case !strings.HasPrefix(r.Path, "/") && !strings.Contains(r.Path, "://"): // no pattern would match it
 		return fmt.Errorf("path is %s; it must start with /", door.Quote(r.Path))
+	case r.PathAlias != "" && !strings.HasPrefix(r.PathAlias, "/"):
+		return fmt.Errorf("path_alias is %s; it must start with /", door.Quote(r.PathAlias))
 	case r.Size < -1:
 		return errors.New("size must be the length of the body, or -1 if it is not known")
 	}
@@ -159,6 +164,7 @@ func (d *Door) requestOf(r *Request, policies []*policy.Policy) policy.Request {
 		Method: r.Method, URI: r.Path, Host: r.Headers.first("Host"), Header: r.Headers.values,
 		Peer: caller.ParseAddr(r.Peer), Attributes: r.Attributes, Callback: r.callback, Edge: true,
 	}
+	request.SetAlias(&out, r.PathAlias)
 	_, hasIP := r.Attributes["ip"]
 	switch {
 	case out.Peer.IsValid() || hasIP:

@@ -20,8 +20,10 @@ const (
 type Request struct {
 	Method string `json:"method"`
 	// Path is the path and the query, still escaped.
-	Path    string  `json:"path"`
-	Headers Headers `json:"headers,omitempty"`
+	Path string `json:"path"`
+	// PathAlias is Path with the application's root path if Path lacks that, or else without it.
+	PathAlias string  `json:"path_alias,omitempty"`
+	Headers   Headers `json:"headers,omitempty"`
 	// Peer is the remote address of the connection.
 	Peer string `json:"peer,omitempty"`
 	// Size is the length of the body, or -1 if it is not declared.

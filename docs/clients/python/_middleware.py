@@ -208,13 +208,16 @@ def target_of(path: bytes, raw_path: bytes | None, query: bytes) -> str:
     return target + "?" + quote(query, safe="/:@!$&'()*+,;=?%[]") if query else target
 
 
-def describe(method: str, target: str, headers: Headers, peer: str | None, may_stream: bool) -> dict[str, Any]:
+def describe(
+    method: str, target: str, headers: Headers, peer: str | None, may_stream: bool, alias: str | None = None
+) -> dict[str, Any]:
     """Returns a request for /v1/begin."""
     by_name = header_object(headers)
     size = content_length(by_name.get("content-length"))
     if "transfer-encoding" in by_name or (size is None and may_stream):
         size = -1
-    return {"method": method, "path": target, "headers": by_name, "peer": peer, "size": size or 0}
+    request = {"method": method, "path": target, "headers": by_name, "peer": peer, "size": size or 0}
+    return {**request, "path_alias": alias} if alias else request
 
 
 def header_object(headers: Iterable[tuple[str, str]]) -> dict[str, Any]:

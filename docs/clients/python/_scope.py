@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterable, MutableMapping
 from typing import Any
 from urllib.parse import quote, unquote
@@ -12,13 +11,13 @@ from stint._middleware import Headers, describe, target_of
 Scope = MutableMapping[str, Any]
 
 _MAX_WRAPPERS = 32  # of middleware around an application
-_UVICORN_PROTOCOLS = ("uvicorn.protocols.http.h11_impl", "uvicorn.protocols.http.httptools_impl")
 
 
 def describe_scope(scope: Scope, own_root_path: str) -> dict[str, Any]:
     method = scope.get("method", "GET")
     peer = scope["client"][0] if scope.get("client") else None
-    return describe(method, target_in(scope, own_root_path), decode_headers(scope["headers"]), peer, may_stream(scope))
+    target, alias = targets_in(scope, own_root_path)
+    return describe(method, target, decode_headers(scope["headers"]), peer, may_stream(scope), alias)
 
 
 def may_stream(scope: Scope) -> bool:
@@ -40,30 +39,35 @@ def root_path_of(app: object) -> str:
     return ""
 
 
-def target_in(scope: Scope, own_root_path: str) -> str:
-    """Returns the path and the query. One route has one path, which has the prefixes of mounts.
+def targets_in(scope: Scope, own_root_path: str) -> tuple[str, str | None]:
+    """Returns the path and the query, with the prefixes of mounts, and their alias under a root path.
 
-    A router removes the root path if a request has it, so a client reaches a route with it and without it. The path
-    therefore never has such a prefix. Only Uvicorn's --root-path stays, because Uvicorn adds it to every request.
+    A router removes the root path if a request has it, so a client reaches a route with it and without it. Policies
+    match both. A node of 0.6.0 gets only the first: that lacks the application's own root path, and has the server's
+    if the scope's path has it.
     """
     path, raw_path = scope["path"], scope.get("raw_path")
     root = scope.get("root_path", "")
     top = scope.get("app_root_path", root)  # the root path outside all mounts
-    if root != top and raw_path:  # Starlette before 0.33 has removed the mounts from the path
-        mounted = root[len(top):] + path
-        if unquote(raw_path.decode("latin-1")).endswith(mounted):
-            path = mounted
-    prefix = own_root_path or _optional_root_path(scope, top)
-    if prefix and (path + "/").startswith(prefix + "/"):
-        path = path[len(prefix):]
-        raw_path = raw_path and raw_path.removeprefix(quote(prefix).encode())
-    return target_of(path.encode(errors="replace"), raw_path, scope.get("query_string", b""))
+
+    def target(path: str, raw_path: bytes | None) -> str:
+        return target_of(path.encode(errors="replace"), raw_path, scope.get("query_string", b""))
+
+    prefix = (own_root_path or top).rstrip("/")
+    is_own = bool(own_root_path or (top and _outermost_root_path(scope) == top))
+    mounts = root[len(top):]
+    if mounts and raw_path and unquote(raw_path.decode("latin-1")).endswith(mounts + path):
+        # Starlette before 0.33 removes the mounts from the path, so they are the root path of the mounted application.
+        path, prefix, is_own = mounts + path, mounts, False
+    as_given = target(path, raw_path)
+    if not prefix.startswith("/") or not path.startswith("/"):
+        return as_given, None
+    if not (path + "/").startswith(prefix + "/"):
+        return as_given, quote(prefix) + as_given
+    without = target(path[len(prefix):], raw_path and raw_path.removeprefix(quote(prefix).encode()))
+    return (without, as_given) if is_own else (as_given, without)
 
 
-def _optional_root_path(scope: Scope, root_path: str) -> str:
-    if not root_path:
-        return ""
-    outermost = getattr(scope.get("router"), "dependency_overrides_provider", scope.get("app"))  # in a mount, "app" is the inner
-    is_own = root_path_of(outermost) == root_path
-    is_uvicorn = any(name in sys.modules for name in _UVICORN_PROTOCOLS)
-    return root_path if is_own or not is_uvicorn else ""
+def _outermost_root_path(scope: Scope) -> str:
+    """In a mount, scope["app"] is the inner application."""
+    return root_path_of(getattr(scope.get("router"), "dependency_overrides_provider", scope.get("app")))

@@ -216,11 +216,13 @@ class _Exchange:
 
 
 def _describe(request: Any) -> dict[str, Any]:
-    """Reads META, which earlier middleware may have corrected. FORCE_SCRIPT_NAME is not a part of the path."""
+    """Reads META, which earlier middleware may have corrected. FORCE_SCRIPT_NAME is a root path."""
     meta, may_stream = request.META, False
+    root_path = (settings.FORCE_SCRIPT_NAME or "").rstrip("/")
     if hasattr(request, "scope") and not hasattr(request, "environ"):
-        target = _scope.target_in(request.scope, (settings.FORCE_SCRIPT_NAME or "").rstrip("/"))
+        target, alias = _scope.targets_in(request.scope, root_path)
         may_stream = _scope.may_stream(request.scope)
     else:
         target = _environ.target_in(meta, request.path if settings.FORCE_SCRIPT_NAME is None else request.path_info, "utf-8")
-    return describe(request.method, target, _environ.headers_in(meta), meta.get("REMOTE_ADDR"), may_stream)
+        alias = _environ.target_in(meta, root_path + request.path_info, "utf-8") if root_path.startswith("/") else None
+    return describe(request.method, target, _environ.headers_in(meta), meta.get("REMOTE_ADDR"), may_stream, alias)

@@ -223,7 +223,7 @@ func (plan *Plan) Begin(p *Policy, r *request.Request, seesResponse int) {
 	}
 	plan.settlings = plan.settlings[:0]
 	plan.concurrencyErr, plan.tokenErr, plan.tableErr = nil, nil, nil
-	plan.route = route{method: r.Method, uri: r.URI}
+	plan.route = route{method: r.Method, uri: r.URI, alias: request.AliasOf(r)}
 	plan.descriptorRule, plan.stream = nil, nil
 	plan.claimed = 0
 	plan.Looks = false

@@ -8,7 +8,7 @@ import (
 
 // A route is what a plan keeps to name the endpoint of its request.
 type route struct {
-	method, uri string
+	method, uri, alias string
 	// pattern is the most specific one that has matched a whole path, or nil.
 	pattern *pattern.Pattern
 }
@@ -31,5 +31,8 @@ func (plan *Plan) Route() (method, path string, isPattern bool) {
 		return r.method, "", false
 	}
 	path, _, _ = strings.Cut(r.uri, "?")
+	if alias, _, _ := strings.Cut(r.alias, "?"); alias != "" && plan.policy.PathForLog(alias) != alias {
+		path = alias // the policy finds a secret in this spelling
+	}
 	return r.method, pattern.Guess(plan.policy.PathForLog(path)), false
 }

@@ -144,13 +144,16 @@ func (in *inputs) builtIn(name string) any {
 	case "request.host":
 		return absentIfEmpty(strings.ToLower(pattern.PlainHost(in.Matched.Host)))
 	case "request.path":
-		if path, whole := in.Matched.Path(); whole {
+		if path, whole := in.Matched.SpellingFor(in.source.Name).Path(); whole {
 			return path
 		}
 		return expr.Unclear
 	case expr.MessageSize:
 		return in.MessageSize
 	case expr.URI:
+		if in.Matched.SpellingFor(in.source.Name) != in.Matched {
+			return request.AliasOf(in.Request)
+		}
 		return absentIfEmpty(in.Request.URI)
 	case "source.address":
 		ip := in.ClientIP.Address(in.Request)

@@ -13,7 +13,7 @@ import (
 
 // Match reports whether the pattern matches a request's method, host and path.
 func (p *Pattern) Match(t *Target, ignoreCase bool) bool {
-	return t.hasPath && p.matchMethod(t.Method) && (p.Host == "" || sameHost(t.Host, p.Host)) && p.matchPath(t, ignoreCase)
+	return t.hasPath && p.matchMethod(t.Method) && (p.Host == "" || sameHost(t.Host, p.Host)) && p.matchPath(p.spellingOf(t, ignoreCase), ignoreCase)
 }
 
 // matchMethod ignores the case of the method, because some frameworks do. GET includes HEAD.
@@ -41,6 +41,12 @@ func (p *Pattern) matchPath(t *Target, ignoreCase bool) bool {
 
 // AppendWildcard appends the value of {name} in a request that the pattern matched.
 func (p *Pattern) AppendWildcard(dst []byte, name string, t *Target) ([]byte, bool) {
+	// A pattern that has matched only without regard to case has matched no spelling with it.
+	if exact := p.spellingOf(t, false); t.alias == nil || p.matchPath(exact, false) {
+		t = exact
+	} else {
+		t = p.spellingOf(t, true)
+	}
 	for i := range p.Segments {
 		if s := &p.Segments[i]; s.Wild && s.Text == name {
 			return append(dst, t.segs[i][len(s.Before):len(t.segs[i])-len(s.After)]...), true

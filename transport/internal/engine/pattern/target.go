@@ -33,6 +33,7 @@ type Target struct {
 	HasDotDot     bool   // a `..` was resolved
 	Host          string // from an absolute URI, or else from the Host header
 	Query         string
+	alias         *Target // see ParseAlias; usually nil
 }
 
 // keptSegments is the number of segments that a target keeps: as many as a pattern can have, and
@@ -119,6 +120,7 @@ func (t *Target) Parse(uri, host string, as Interpretation) {
 	host = hostAs(host, as)
 	t.Host = host
 	t.Query = ""
+	t.alias = nil
 	if uri == "" {
 		return
 	}
@@ -192,6 +194,7 @@ func (t *Target) Path() (path string, whole bool) {
 func (t *Target) Reset() {
 	clear(t.segs[:cap(t.segs)])
 	t.Host, t.Query = "", ""
+	t.alias = nil
 }
 
 // AppendUnescaped appends s, percent-decoded. With plus, + decodes to a space. An invalid escape is

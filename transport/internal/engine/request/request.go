@@ -75,7 +75,16 @@ type Request struct {
 	// Recorded is set if the request comes from an access log of stint proxy. Attributes takes
 	// precedence.
 	Recorded *Recorded
+
+	alias string // see SetAlias
 }
+
+// SetAlias gives a request a second URI, which differs from its own by the application's root path. It is no method,
+// because package policy exports those of a Request.
+func SetAlias(r *Request, uri string) { r.alias = uri }
+
+// AliasOf returns the URI from SetAlias, or "".
+func AliasOf(r *Request) string { return r.alias }
 
 // A Callback is what is known of the function with which an application supplies attributes.
 type Callback struct {
@@ -211,6 +220,9 @@ func (l *Reader) readPaths(r *Request, method string) {
 		t := &l.Targets[len(l.Targets)-1]
 		t.Method = method
 		t.Parse(r.URI, r.Host, as)
+		if r.alias != "" {
+			t.ParseAlias(r.alias, as)
+		}
 		up = up || t.HasDotDot
 	}
 }

@@ -1,12 +1,9 @@
 """What the shared scenarios do not show of the middleware in Django and FastAPI."""
 
 import asyncio
-import sys
-import types
 import unittest
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Annotated, Any
-from unittest import mock
 
 import django
 import stint
@@ -31,7 +28,6 @@ django.setup()
 
 ALLOWED = {"allowed": True, "via": "holder", "headers": {"X-Left": "4"}}
 DENIED = {"allowed": False, "status": 402, "headers": {"Content-Type": "text/plain"}, "body": "pay"}
-UVICORN = {"uvicorn.protocols.http.h11_impl": types.ModuleType("h11_impl")}  # the modules that show that it runs
 
 
 def allowing_node(test: unittest.TestCase) -> FakeNode:
@@ -95,10 +91,14 @@ class SuppliedTest(unittest.TestCase):
 
 
 class PathTest(unittest.TestCase):
-    """A route has one path, whatever a client sends to reach it."""
+    """A route has the same two paths, whatever a client sends to reach it."""
 
-    def expect(self, node: FakeNode, client: TestClient, sent: str, want: str) -> None:
-        self.assertEqual((client.get(sent).status_code, node.next_check()["path"]), (200, want), sent)
+    def paths(self, node: FakeNode) -> tuple[str, str]:
+        request = node.next_check()
+        return request["path"], request.get("path_alias", "")
+
+    def expect(self, node: FakeNode, client: TestClient, sent: str, want: str, alias: str) -> None:
+        self.assertEqual((client.get(sent).status_code, *self.paths(node)), (200, want, alias), sent)
 
     def limited(self, node: FakeNode, way: str, **options: Any) -> Any:
         app = FastAPI(**options)
@@ -114,30 +114,29 @@ class PathTest(unittest.TestCase):
 
     def test_root_path_of_the_application(self) -> None:
         for way in ("added", "wrapped", "dependency"):
-            with self.subTest(way), mock.patch.dict(sys.modules, UVICORN):
+            with self.subTest(way):
                 node = allowing_node(self)
                 client = TestClient(self.limited(node, way, root_path="/api"))
                 paths = {"/login": "/login", "/api/login": "/login", "/api/a%2Fb?q": "/a%2Fb?q", "/apis": "/apis"}
                 for sent, want in paths.items():
-                    self.expect(node, client, sent, want)
+                    self.expect(node, client, sent, want, "/api" + want)
                 outer = FastAPI(root_path="/api")
                 outer.mount("/v1", self.limited(node, way))
-                self.expect(node, TestClient(outer), "/api/v1/login", "/v1/login")
+                self.expect(node, TestClient(outer), "/api/v1/login", "/v1/login", "/api/v1/login")
 
     def test_root_path_of_the_server(self) -> None:
         node = allowing_node(self)
         client = TestClient(self.limited(node, "added"), root_path="/api")
-        self.expect(node, client, "/login", "/login")
-        self.expect(node, client, "/api/login", "/login")
-        with mock.patch.dict(sys.modules, UVICORN):  # it adds the prefix to every request
-            self.expect(node, client, "/api/login", "/api/login")
+        self.expect(node, client, "/login", "/login", "/api/login")
+        self.expect(node, client, "/api/login", "/api/login", "/login")
+        self.expect(node, TestClient(self.limited(node, "added")), "/login", "/login", "")
 
     def test_mounts_of_old_and_new_starlette(self) -> None:
         node = allowing_node(self)
         app = stint.asgi.RateLimitMiddleware(asgi_app, async_client(node))
-        for path in ("/v1/v1/login", "/v1/login"):
+        for path, alias in {"/v1/v1/login": "", "/v1/login": "/v1/login"}.items():
             asyncio.run(call_asgi(app, path=path, raw_path=b"/v1/v1/login", root_path="/v1", app_root_path=""))
-            self.assertEqual(node.next_check()["path"], "/v1/v1/login")
+            self.assertEqual(self.paths(node), ("/v1/v1/login", alias))
 
     def test_forced_script_name_of_django(self) -> None:
         node = allowing_node(self)
@@ -145,7 +144,7 @@ class PathTest(unittest.TestCase):
         with override_settings(FORCE_SCRIPT_NAME="/api"):
             for request in (RequestFactory().get("/login"), *map(AsyncRequestFactory().get, ("/login", "/api/login"))):
                 middleware(request)
-                self.assertEqual(node.next_check()["path"], "/login")
+                self.assertEqual(self.paths(node), ("/login", "/api/login"))
 
 
 class DependencyTest(unittest.TestCase):

@@ -1,0 +1,76 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+)
+
+const rootPathPolicy = `name: api
+ignore_case: true
+quota_page: ROOT/quota
+exempt: [GET ROOT/healthz]
+attributes: { id: { path: id }, token: { path: token, secret: true } }
+key: everyone
+rules:
+  login:   { match: ROOT/login, limits: 9/1h, cost: { ROOT/login: 3 } }
+  item:    { match: "ROOT/items/{id}", key: [id], limits: 9/1h }
+  repo:    { match: "ROOT/{org}/{id}/{file}", key: [id], limits: 9/1h }
+  version: { match: "/{version}/signup", limits: 9/1h }
+  hook:    { match: "PUT ROOT/hooks/{token}", key: [token], limits: 9/1h }
+  admin:   { when: 'request.path.matches("^ROOT/admin")', limits: 9/1h }
+  search:  { when: 'request.headers[":path"] == "ROOT/search?q"', limits: 9/1h }
+  rest:    { match: otherwise, limits: 9/1h }
+`
+
+func TestPoliciesMeanTheSameWithAndWithoutTheRootPath(t *testing.T) {
+	type count struct {
+		rule, key string
+		hits      int64
+	}
+	for _, root := range []string{"", "/api"} {
+		p, problems := Parse("api.yaml", []byte(strings.ReplaceAll(rootPathPolicy, "ROOT", root)))
+		if p == nil {
+			t.Fatal(problems)
+		}
+		var plan Plan
+		for path, want := range map[string][]count{
+			"/healthz":      nil,
+			"/login":        {{"login", "everyone", 3}},
+			"/items/7":      {{"item", "id=7", 1}},
+			"/ITEMS/7":      {{"item", "id=7", 1}},
+			"/acme/web/a":   {{"repo", "id=web", 1}},
+			"/signup":       {{"version", "everyone", 1}},
+			"/admin":        {{"admin", "everyone", 1}},
+			"/search?q":     {{"search", "everyone", 1}},
+			"/quota?q":      {{"rest", "everyone", 1}},
+			"/hooks/hidden": {{"rest", "everyone", 1}},
+			"/healthz;x":    {{"rest", "everyone", 1}}, // only one of its interpretations is exempt
+		} {
+			for uri, alias := range map[string]string{path: "/api" + path, "/api" + path: path} {
+				r := &Request{Method: "GET", URI: uri}
+				request.SetAlias(r, alias)
+				if err := p.Plan(r, 1, &plan); err != nil {
+					t.Fatal(err)
+				}
+				var got []count
+				for _, c := range plan.Checks {
+					for _, l := range c.Limits {
+						got = append(got, count{l.Rule, string(c.Key), c.Hits})
+					}
+				}
+				if !slices.Equal(got, want) {
+					t.Errorf("with patterns below %q, %s counts as %v, want %v", root, uri, got, want)
+				}
+				if got, want := p.ShowsQuota(r), path == "/quota?q"; got != want {
+					t.Errorf("with patterns below %q, ShowsQuota(%s) = %t, want %t", root, uri, got, want)
+				}
+				if _, route, _ := plan.own().Route(); strings.Contains(route, "hidden") {
+					t.Errorf("with patterns below %q, the route of %s is %s, want no secret", root, uri, route)
+				}
+			}
+		}
+	}
+}
