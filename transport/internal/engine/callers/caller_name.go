@@ -116,7 +116,7 @@ func parseLooseNetwork(s string) (netip.Prefix, bool) {
 	if ip := caller.ParseAddr(s); ip.IsValid() {
 		return netip.PrefixFrom(ip, ip.BitLen()), true
 	}
-	if fields := strings.Split(s, "."); strings.HasSuffix(s, ".*") && len(fields) <= 4 {
+	if strings.HasSuffix(s, ".*") && strings.Count(s, ".") < 4 {
 		known := strings.TrimRight(s, ".*")
 		bits := 8 * (strings.Count(known, ".") + 1)
 		s = fmt.Sprintf("%s%s/%d", known, strings.Repeat(".0", 4-bits/8), bits)

@@ -140,7 +140,7 @@ func (r *tableReader) findColumns(s *tableSource) *tableColumn {
 	}
 	if s.column != "" {
 		heading, ok := table.ColumnOf(c.Header, s.column), false
-		c.path = table.PathOf(s.column[len(heading):])
+		c.path = table.PathOf(s.column[len(heading):], r.budget)
 		c.value, ok = c.find(s.columnAt, heading)
 		if !ok {
 			return nil
@@ -255,7 +255,8 @@ func (c *tableColumn) find(at *yaml.Node, name string) (int, bool) {
 
 // columnHint says what to write instead of an unknown column. Without a header, the headings are a row's cells.
 func (c *tableColumn) columnHint(name string) string {
-	headings := c.Header.Cells[:c.Header.Width()]
+	const maxHeadings, maxListBytes = 1000, 2000 // a file without line ends has nothing but headings
+	headings := c.Header.Cells[:min(c.Header.Width(), maxHeadings)]
 	if hint := yamlfile.DidYouMean(name, headings); hint != "" {
 		return hint
 	}
@@ -264,7 +265,15 @@ func (c *tableColumn) columnHint(name string) string {
 	if c.file.hidesCells() || (!isHeader && (c.hasSecretKey(c.file.policy) || c.file.hasSecretKeys())) {
 		return "the first row must name the columns; it is not shown, because it may have a secret"
 	}
-	return "available columns: " + yamlfile.Printable(strings.Join(headings, ", "))
+	list := yamlfile.Join(headings, ", ", func(heading *string) string { return shortened(*heading, maxListBytes) })
+	return "available columns: " + yamlfile.Printable(shortened(list, maxListBytes))
+}
+
+func shortened(text string, maxBytes int) string {
+	if len(text) <= maxBytes {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxBytes], "") + "..."
 }
 
 func (s *tableSource) hasSecretKey(p *Config) bool {

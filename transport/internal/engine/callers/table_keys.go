@@ -66,6 +66,11 @@ func (c *tableColumn) reserve() error {
 		if row.Comment {
 			continue
 		}
+		if c.value != noColumn {
+			if err := c.path.Reserve(row.Cell(c.value)); err != nil {
+				return err
+			}
+		}
 		rows++
 		for i, column := range c.keys {
 			cell, isSecret := row.Cell(column), c.part(i).Secret
@@ -266,6 +271,9 @@ func parseRange(cell string) (first, last netip.Addr, ok bool) {
 }
 
 func isNetworkOrRange(cell string) bool {
+	if !strings.ContainsAny(cell, ".:") { // each failure to parse allocates an error
+		return false
+	}
 	_, isNetwork := parseLooseNetwork(cell)
 	_, _, isRange := parseRange(cell)
 	return isNetwork || isRange

@@ -159,7 +159,7 @@ func (h *tableHasher) measure(spareRows int) (size int, isNumbered bool) {
 	if h.Separator == 0 { // the quotes and brackets of JSON
 		perCell, perRow = 3, 3
 	}
-	next, hasMoved, isRagged := len(h.Titles())+2, false, false
+	next, hasMoved, isRagged := h.CountTitles()+2, false, false
 	for row := range h.Rows() {
 		if !h.keeps(row) {
 			continue

@@ -89,12 +89,16 @@ func (f *File) readJSONRows() error {
 	if err != nil {
 		return err
 	}
-	o := objects{columns: map[string]int{}}
-	var parser fastjson.Parser
+	o := objects{columns: map[string]int{}, budget: f.budget}
+	parser := recordParser{budget: f.budget}
+	defer parser.release()
 	var row Row
 	f.jsonRows.text.Grow(len(f.text))
 	for record := range records {
 		row.Number, row.Cells = row.Number+1, row.Cells[:0]
+		if err := parser.reserve(viewOf(record)); err != nil {
+			return err
+		}
 		value, err := parser.ParseBytes(record)
 		if err != nil {
 			return fmt.Errorf("row %d is nested too deeply", row.Number)
@@ -109,6 +113,9 @@ func (f *File) readJSONRows() error {
 			}
 		default:
 			return fmt.Errorf("row %d: %w", row.Number, ErrShape)
+		}
+		if o.err != nil {
+			return o.err
 		}
 		if len(o.names)*row.Number > maxCells {
 			return tooManyFields(row.Number)
@@ -130,6 +137,20 @@ func (f *File) readJSONRows() error {
 type objects struct {
 	names   []string
 	columns map[string]int
+
+	budget *Budget
+	taken  int   // of budget
+	err    error // the budget is exhausted, so fields are missing
+}
+
+// take reserves memory, or sets o.err.
+func (o *objects) take(bytes int) {
+	if o.err == nil {
+		o.err = o.budget.Take(bytes)
+	}
+	if o.err == nil {
+		o.taken += bytes
+	}
 }
 
 // threeDecimals matches a number whose point would be ambiguous in a spreadsheet.
@@ -138,16 +159,25 @@ var threeDecimals = regexp.MustCompile(`^-?\d{1,3}\.\d{3}$`)
 // appendFields adds the fields of an object to a row. Those of a nested object are called plan.name.
 func (o *objects) appendFields(cells []string, prefix string, object *fastjson.Value) []string {
 	object.GetObject().Visit(func(key []byte, value *fastjson.Value) {
+		if o.err != nil {
+			return
+		}
 		name := prefix + string(key)
 		if key := string(key); key == "<<" || (prefix != "" && strings.HasPrefix(key, "$")) { // YAML's merge, and MongoDB's {"$oid": …}
 			name = strings.TrimSuffix(prefix, ".")
 		}
 		if value.Type() == fastjson.TypeObject {
-			cells = o.appendFields(cells, strings.TrimPrefix(name+".", "."), value)
+			prefixBytes := 2 * len(name) // each level repeats the names of those around it
+			o.err = o.budget.Take(prefixBytes)
+			if o.err == nil {
+				cells = o.appendFields(cells, strings.TrimPrefix(name+".", "."), value)
+				o.budget.Release(prefixBytes)
+			}
 			return
 		}
 		column, known := o.columns[name]
 		if !known {
+			o.take(fieldBytes + len(name))
 			column = len(o.names)
 			o.columns[name], o.names = column, append(o.names, name)
 		}

@@ -90,16 +90,29 @@ type mapReader struct {
 	objects
 	keys     []string
 	rows     packedRows
-	parser   fastjson.Parser
+	parser   recordParser
 	hasBare  bool // an entry has a value instead of fields
 	isMapped bool // false: the object turned out to be something else
 }
 
 func (f *File) mapIn(object json.RawMessage, keys []string, column string) (*Table, error) {
-	m := &mapReader{objects: objects{columns: map[string]int{}}, keys: keys, isMapped: true}
+	m := &mapReader{objects: objects{columns: map[string]int{}, budget: f.budget}, keys: keys, isMapped: true}
+	m.parser.budget = f.budget
 	m.read(object, nil)
-	headings := append(slices.Clone(keys), m.names...)
+	m.parser.release()
+	t, err := m.table(column)
+	if t == nil {
+		f.budget.Release(m.taken)
+	}
+	return t, err
+}
+
+// table returns the rows that were read, or nil if they are no map with the column.
+func (m *mapReader) table(column string) (*Table, error) {
+	headings := append(slices.Clone(m.keys), m.names...)
 	switch {
+	case m.err != nil:
+		return nil, m.err
 	case !m.isMapped || m.rows.count == 0 || (m.hasBare && len(m.names) > 0):
 		return nil, nil
 	case m.hasBare:
@@ -109,9 +122,6 @@ func (f *File) mapIn(object json.RawMessage, keys []string, column string) (*Tab
 	}
 	if len(m.names)*m.rows.count > maxCells {
 		return nil, tooManyFields(m.rows.count)
-	}
-	if err := f.budget.Take(2 * m.rows.text.Len()); err != nil {
-		return nil, err
 	}
 	t, err := m.rows.table(0, headings...)
 	if err == nil {
@@ -133,7 +143,7 @@ func (m *mapReader) read(object json.RawMessage, key []string) {
 		default:
 			m.addRow(key, value)
 		}
-		if !m.isMapped || len(m.names)*m.rows.count > maxCells {
+		if m.err != nil || !m.isMapped || len(m.names)*m.rows.count > maxCells {
 			return
 		}
 	}
@@ -158,6 +168,10 @@ func (m *mapReader) fieldsOf(entry *fastjson.Value) []string {
 }
 
 func (m *mapReader) addRow(key []string, text json.RawMessage) {
+	m.err = m.parser.reserve(viewOf(text))
+	if m.err != nil {
+		return
+	}
 	value, err := m.parser.ParseBytes(text)
 	if err != nil {
 		m.isMapped = false
@@ -173,5 +187,8 @@ func (m *mapReader) addRow(key []string, text json.RawMessage) {
 		m.hasBare = true
 		row.Cells = append(key, fieldOf(value))
 	}
-	m.rows.add(row)
+	m.take(packedBytes(row))
+	if m.err == nil {
+		m.rows.add(row)
+	}
 }

@@ -83,7 +83,7 @@ func (n *networkFinder) value(name string, isInList bool) []member {
 // list reads the rest of a list. mayBeRange says that two addresses in it may stand for a range.
 func (n *networkFinder) list(mayBeRange bool) {
 	var addresses []netip.Addr // the first three
-	for n.in.More() {
+	for n.err == nil && n.in.More() {
 		members := n.value("", true)
 		n.keep(members)
 		if len(members) == 1 && members[0].address.IsValid() && len(addresses) < 3 {
@@ -100,9 +100,16 @@ func (n *networkFinder) list(mayBeRange bool) {
 func (n *networkFinder) object(name string) []member {
 	var members []member
 	first := len(n.found)
-	for n.in.More() {
+	taken := 0
+	defer func() { n.budget.Release(taken) }()
+	for n.err == nil && n.in.More() {
 		token, _ := n.in.Token()
 		key, _ := token.(string)
+		n.err = n.budget.Take(fieldBytes)
+		if n.err != nil {
+			return nil
+		}
+		taken += fieldBytes
 		n.keep([]member{{text: trim(key)}})
 		before := len(n.found)
 		members = append(members, n.value(key, false)...)

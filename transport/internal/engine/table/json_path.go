@@ -1,10 +1,6 @@
 package table
 
-import (
-	"strings"
-
-	"github.com/valyala/fastjson"
-)
+import "strings"
 
 // A list in a row is one cell with its JSON. This file reads columns such as items.data[0].price.id,
 // which are a part of such a cell.
@@ -20,12 +16,21 @@ func ColumnOf(header Row, name string) string {
 // A Path selects a part of a cell. The zero Path selects all of it.
 type Path struct {
 	steps  []string
-	parser fastjson.Parser
+	parser recordParser
 }
 
 // PathOf returns the path for what a column's name has beyond its heading, such as [0].price.id.
-func PathOf(rest string) Path {
-	return Path{steps: strings.FieldsFunc(rest, func(r rune) bool { return r == '[' || r == ']' || r == '.' })}
+func PathOf(rest string, budget *Budget) Path {
+	steps := strings.FieldsFunc(rest, func(r rune) bool { return r == '[' || r == ']' || r == '.' })
+	return Path{steps: steps, parser: recordParser{budget: budget}}
+}
+
+// Reserve takes the memory that In needs for a cell.
+func (p *Path) Reserve(cell string) error {
+	if p.IsWhole() {
+		return nil
+	}
+	return p.parser.reserve(cell)
 }
 
 // IsWhole reports whether the path selects the whole cell.

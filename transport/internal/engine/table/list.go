@@ -25,7 +25,10 @@ func (f *File) Networks(name string, isNetwork func(cell string) bool) (*Table, 
 	hasHeading, doubt := false, ""
 	for i, line := range lines {
 		line = trim(listComment.ReplaceAllString(line, ""))
-		words := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;|"'`, r) })
+		words, err := f.wordsOf(line)
+		if err != nil {
+			return nil, err
+		}
 		found := slices.DeleteFunc(slices.Clone(words), func(word string) bool { return !isNetwork(word) })
 		switch {
 		case len(words) == 0:
@@ -51,6 +54,20 @@ func (f *File) Networks(name string, isNetwork func(cell string) bool) (*Table, 
 		list.Doubt = doubt
 	}
 	return list, err
+}
+
+// wordsOf splits a line of a list, if the budget has room for its words and for a copy of them.
+func (f *File) wordsOf(line string) ([]string, error) {
+	words := strings.FieldsFuncSeq(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;|"'`, r) })
+	count := 0
+	for range words {
+		count++
+	}
+	if err := f.budget.Take(2 * cellBytes * count); err != nil {
+		return nil, err
+	}
+	f.budget.Release(2 * cellBytes * count) // the next line replaces them
+	return slices.AppendSeq(make([]string, 0, count), words), nil
 }
 
 // LabeledNetworks is Networks for JSON and YAML. Unless column is "", the table has a second column with
@@ -142,9 +159,14 @@ func (f *File) jsonKeys(name string) (*Table, error) {
 		default:
 			text = string(item)
 		}
-		if text != "" {
-			rows.add(Row{Number: rows.count + 1, Cells: []string{text}})
+		if text == "" {
+			continue
 		}
+		row := Row{Number: rows.count + 1, Cells: []string{text}}
+		if err := f.budget.Take(packedBytes(row)); err != nil {
+			return nil, err
+		}
+		rows.add(row)
 	}
 	return rows.table(0, name)
 }

@@ -34,6 +34,15 @@ type packedRows struct {
 	count int
 }
 
+// packedBytes estimates the memory for one more row, whose text is copied as it grows.
+func packedBytes(row Row) int {
+	size := 4 + len(row.Cells)
+	for _, cell := range row.Cells {
+		size += len(cell)
+	}
+	return 2 * size
+}
+
 func (p *packedRows) add(row Row) {
 	p.count++
 	p.addNumber(row.Number)

@@ -15,7 +15,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-	"unsafe"
 
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/unicode/norm"
@@ -134,7 +133,7 @@ func Open(name string, src []byte, budget *Budget) (*File, error) {
 		}
 		src, f.GuessedEncoding = fromWindows1252(src), true
 	}
-	f.text = unsafe.String(unsafe.SliceData(src), len(src)) // a copy could take 128 MiB
+	f.text = viewOf(src)
 	if trim(f.text) == "" {
 		return nil, errors.New("the file is empty: the first row must contain the column names")
 	}
@@ -170,6 +169,13 @@ func (f *File) readStructured(src []byte, orYAML bool) error {
 	}
 	f.json, f.separators = values, []byte{0}
 	f.shapeErr = f.readJSONRows()
+	if errors.Is(f.shapeErr, errMemory) { // reading it as another shape would be a misreading
+		return f.shapeErr
+	}
+	if f.shapeErr != nil {
+		f.jsonRows = packedRows{}
+		f.budget.Release(len(f.text))
+	}
 	return nil
 }
 
@@ -291,8 +297,12 @@ func find(row Row, name string) []int {
 	return similar
 }
 
-// Fold reduces a text to its letters and digits, in lowercase.
+// Fold reduces a text to its letters and digits, in lowercase. One that is far too long for a name stays as it is.
 func Fold(text string) string {
+	const maxName = 4 << 10
+	if len(text) > maxName {
+		return text
+	}
 	return strings.Map(func(r rune) rune {
 		if unicode.IsLetter(r) || unicode.IsDigit(r) {
 			return unicode.ToLower(r)

@@ -18,26 +18,30 @@ type Writer struct {
 func (t *Table) NewWriter(size int, more ...string) *Writer {
 	w := &Writer{separator: t.Separator}
 	w.text.Grow(size)
-	for _, row := range t.Titles() {
+	for row := range t.titles {
 		w.Row(row.Cells)
 	}
 	w.Row(slices.Concat(t.Header.Cells, more))
 	return w
 }
 
-// Titles returns the rows above the header, without comments.
-func (t *Table) Titles() (titles []Row) {
+// titles yields the rows above the header, without comments.
+func (t *Table) titles(yield func(Row) bool) {
 	left := t.skipped - 1
 	for row := range t.all {
-		if left <= 0 {
-			break
+		if left <= 0 || (!row.Comment && !yield(row)) {
+			return
 		}
 		left--
-		if !row.Comment {
-			titles = append(titles, Row{Number: row.Number, Cells: slices.Clone(row.Cells)})
-		}
 	}
-	return titles
+}
+
+// CountTitles returns the number of rows above the header, without comments.
+func (t *Table) CountTitles() (n int) {
+	for range t.titles {
+		n++
+	}
+	return n
 }
 
 // Row appends a row.

@@ -52,6 +52,8 @@ func Nearest(word string, candidates []string) string {
 	if word == "" || len(word) > maxWord {
 		return ""
 	}
+	// The candidates can be the cells of a table, of any length.
+	candidates = slices.DeleteFunc(slices.Clone(candidates), func(c string) bool { return len(c) > 2*maxWord })
 	plain := func(s string) string { return strings.ReplaceAll(strings.ToLower(s), "-", "_") }
 	w := plain(word)
 	if i := slices.IndexFunc(candidates, func(c string) bool { return plain(c) == w }); i >= 0 {
