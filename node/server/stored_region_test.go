@@ -19,7 +19,7 @@ import (
 
 // storedRegions are the directories of a node in the region eu, which stopped while the region us was
 // away. It had fetched the keys of storedIssuerPolicy.
-var storedRegions = []string{"add7aed7-region"}
+var storedRegions = []string{"add7aed7-region", "3430809e-region"}
 
 const storedIssuerPolicy = `name: api
 jwt: [{ issuer: "https://id.example.com/", audience: api, jwks_url: "http://127.0.0.1:7930/keys.json" }]
@@ -33,8 +33,8 @@ const storedIssuerToken = "eyJhbGciOiJFZERTQSIsImtpZCI6ImsxIiwidHlwIjoiSldUIn0."
 	"xvm7iZVjSRXwznkQVON7zeeZ6GSKgl2WC3bu8ChKhjvgxjwY2Zuu1UzFBgfZWQqMNLra5ZcYYIZ91xPzbIS7AA"
 
 // withStoredRegions starts the stored node and a new one in the region us, on a network without the issuer.
-func withStoredRegions(t *testing.T, test func(t *testing.T, eu, us *Server)) {
-	for _, directory := range storedRegions {
+func withStoredRegions(t *testing.T, directories []string, test func(t *testing.T, eu, us *Server)) {
+	for _, directory := range directories {
 		t.Run(directory, func(t *testing.T) {
 			both, _ := regionConfig(t, "eu=https://10.0.0.1:7070", "us=https://10.0.0.2:7070")
 			both.Name, both.Port = "n0", 7070
@@ -72,7 +72,7 @@ func withStoredRegions(t *testing.T, test func(t *testing.T, eu, us *Server)) {
 }
 
 func TestRegionQueuesOfReleasesAreSent(t *testing.T) {
-	withStoredRegions(t, func(t *testing.T, eu, us *Server) {
+	withStoredRegions(t, storedRegions, func(t *testing.T, eu, us *Server) {
 		time.Sleep(10 * time.Second)
 		for _, c := range []struct {
 			what, key string
@@ -98,7 +98,7 @@ func TestRegionQueuesOfReleasesAreSent(t *testing.T) {
 }
 
 func TestIssuerKeysOfReleasesOpen(t *testing.T) {
-	withStoredRegions(t, func(t *testing.T, eu, _ *Server) {
+	withStoredRegions(t, storedRegions, func(t *testing.T, eu, _ *Server) {
 		api := middleware.With(middleware.Config{Checker: eu, Policies: eu.Policies})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		var got []int
 		for range 4 {
@@ -109,6 +109,24 @@ func TestIssuerKeysOfReleasesOpen(t *testing.T) {
 		}
 		if want := []int{200, 200, 200, 429}; !slices.Equal(got, want) {
 			t.Errorf("requests with a token under 3/1d, while the issuer is away: statuses %v, want %v", got, want)
+		}
+	})
+}
+
+func TestRegionRecordsOfReleasesOpen(t *testing.T) {
+	withStoredRegions(t, storedRegions[1:], func(t *testing.T, eu, us *Server) { // the first has none
+		started := time.Now().Truncate(time.Minute)
+		time.Sleep(10 * time.Second)
+		for _, s := range []*Server{eu, us} {
+			all := s.manager.Table().Memberships()
+			for region, isRetired := range map[string]bool{"eu": false, "us": false, "ap": true} {
+				if m, ok := all[region]; !ok || !m.Joined.Before(started) || m.Retired.IsZero() == isRetired {
+					t.Errorf("%s has %+v for %s, want a join before %v, and retired=%t", s.c.Region, m, region, started, isRetired)
+				}
+			}
+		}
+		if !eu.manager.Table().IsAdmitted("us", time.Now()) {
+			t.Error("the consent to a join with us is gone")
 		}
 	})
 }

@@ -48,6 +48,12 @@ var storedReleases = []storedRelease{
 		revokedLink: "BleO1FB7YLBGPIV8j-ZpZ_zirIOUtSHAo-crsejupp7Epk1bnVu0rpF7aXWclcOcbwR1iCDEjop_xw",
 		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
 	},
+	{ // It added pauses, lockouts that reset, shadow mode, unlimited overrides and billing periods.
+		commit:      "3430809e",
+		validLink:   "BleO1FB7YLDVInJJ0YLYshAqIoG-zXNZlPJSMVAMf1xhwlMbaHQchRN0EKHBFUjhkTUd_bec9nZCJA",
+		revokedLink: "BleO1FB7YLDuc_BKRUcXpQPF3uXu4Ny-Y90PLp2LSclgpk-G0198VmgUOOhPry_eCvW03v77ppDTgg",
+		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
+	},
 }
 
 func withDataOf(t *testing.T, commit string, test func(t *testing.T, s *Server)) {
@@ -170,23 +176,10 @@ func TestPolicyDataOfReleasesOpens(t *testing.T) {
 
 func testPolicyDataOf(t *testing.T, commit string) {
 	withDataOf(t, commit, func(t *testing.T, s *Server) {
-		api := middleware.With(middleware.Config{Checker: s, Policies: s.Policies})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-		// send returns how many of ten requests pass.
-		send := func(header, value string) (passed int) {
-			for range 10 {
-				request, response := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
-				request.Header.Set(header, value)
-				api.ServeHTTP(response, request)
-				if response.Code == http.StatusOK {
-					passed++
-				}
-			}
-			return passed
-		}
-		if passed := send("X-User", "9"); passed != 5 {
+		if passed := passing(s, "X-User", "9"); passed != 5 {
 			t.Errorf("user 9, whose override of 50/1m keeps 5/30d: %d of 10 requests pass, want 5", passed)
 		}
-		if passed := send("X-Api-Key", "sk-live-1"); passed != 1 {
+		if passed := passing(s, "X-Api-Key", "sk-live-1"); passed != 1 {
 			t.Errorf("an API key that has spent 2 of 3: %d of 10 requests pass, want 1", passed)
 		}
 		// The pushed table has only the hash of the key.
@@ -203,8 +196,16 @@ func testPolicyDataOf(t *testing.T, commit string) {
 	})
 }
 
-func TestARefundOfAdd7aed7Opens(t *testing.T) {
-	withDataOf(t, "add7aed7", func(t *testing.T, s *Server) {
+func TestEndsQuartersAndGapsOfReleasesOpen(t *testing.T) {
+	for _, release := range storedReleases[2:] { // the earlier ones have none
+		t.Run(release.commit+"/refund", func(t *testing.T) { testRefundOf(t, release.commit) })
+		t.Run(release.commit+"/quarters", func(t *testing.T) { testQuartersOf(t, release.commit) })
+		t.Run(release.commit+"/gap", func(t *testing.T) { testAcceptedGapOf(t, release.commit) })
+	}
+}
+
+func testRefundOf(t *testing.T, commit string) {
+	withDataOf(t, commit, func(t *testing.T, s *Server) {
 		limits, err := s.limits.LimitsOf([]string{"10/1d"})
 		if err != nil {
 			t.Fatal(err)
@@ -217,16 +218,16 @@ func TestARefundOfAdd7aed7Opens(t *testing.T) {
 	})
 }
 
-func TestQuartersOfAdd7aed7Open(t *testing.T) {
+func testQuartersOf(t *testing.T, commit string) {
 	bubble.Test(t, func(t *testing.T) {
 		// The minutes have expired by then, so only the quarters can split the hour.
-		time.Sleep(time.Until(storedAt["add7aed7"].AddDate(0, 0, 3)))
-		s := openStored(t, "add7aed7", Config{Secret: []byte("a secret of these tests alone")})
+		time.Sleep(time.Until(storedAt[commit].AddDate(0, 0, 3)))
+		s := openStored(t, commit, Config{Secret: []byte("a secret of these tests alone")})
 		defer s.Close()
 		time.Sleep(2 * time.Minute)
-		busy := time.Date(2026, 12, 29, 13, 0, 0, 0, time.UTC)
-		if got := s.History(t.Context(), &usagehistory.Query{From: busy, To: busy.Add(8 * time.Minute)}); !got.Inexact {
-			t.Fatalf("the usage of eight minutes is %+v, want that no minute is left", got)
+		busy := storedAt[commit].Add(-15 * time.Minute).Truncate(15 * time.Minute)
+		if got := s.History(t.Context(), &usagehistory.Query{From: busy, To: busy.Add(14 * time.Minute)}); !got.Inexact {
+			t.Fatalf("the usage of 14 minutes is %+v, want that no minute is left", got)
 		}
 		for from, want := range map[time.Time]int{busy: 3, busy.Add(15 * time.Minute): 0} {
 			to := from.Add(15 * time.Minute)
@@ -242,11 +243,46 @@ func TestQuartersOfAdd7aed7Open(t *testing.T) {
 	})
 }
 
-func TestAnAcceptedGapOfAdd7aed7Opens(t *testing.T) {
-	withDataOf(t, "add7aed7", func(t *testing.T, s *Server) {
+func testAcceptedGapOf(t *testing.T, commit string) {
+	withDataOf(t, commit, func(t *testing.T, s *Server) {
 		got := s.History(t.Context(), &usagehistory.Query{From: time.Now().Add(-time.Hour), To: time.Now()})
 		if !got.Complete || len(got.Accepted) != 1 {
 			t.Errorf("the report has the gaps %+v and the accepted gaps %+v, want only the accepted one of a crash", got.Gaps, got.Accepted)
 		}
 	})
+}
+
+func TestSuspensionsOfReleasesOpen(t *testing.T) {
+	withDataOf(t, "3430809e", func(t *testing.T, s *Server) {
+		for user, why := range map[string]string{"7": "whose rule is in shadow mode", "10": "who is unlimited"} {
+			if passed := passing(s, "X-User", user); passed != 10 {
+				t.Errorf("user %s, %s: %d of 10 requests pass, want all", user, why, passed)
+			}
+		}
+		wantAllowed := func(want bool) {
+			t.Helper()
+			for key, limit := range map[string]string{"paused": "5/1h", "attempts": "2/30d lockout=1h+reset"} {
+				if got := allowed(t, s, key, limit); got != want {
+					t.Errorf("at %v, a check of %s is allowed: %t, want %t", time.Now(), key, got, want)
+				}
+			}
+		}
+		wantAllowed(false)
+		time.Sleep(time.Hour)
+		wantAllowed(true)
+	})
+}
+
+// passing returns how many of ten requests with a header pass.
+func passing(s *Server, header, value string) (passed int) {
+	api := middleware.With(middleware.Config{Checker: s, Policies: s.Policies})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	for range 10 {
+		request, response := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
+		request.Header.Set(header, value)
+		api.ServeHTTP(response, request)
+		if response.Code == http.StatusOK {
+			passed++
+		}
+	}
+	return passed
 }

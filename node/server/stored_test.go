@@ -2,6 +2,7 @@ package server
 
 import (
 	"compress/gzip"
+	"errors"
 	"io"
 	"maps"
 	"os"
@@ -33,8 +34,12 @@ var storedAt = map[string]time.Time{
 	"cdada140": time.Date(2026, 12, 25, 23, 30, 0, 0, time.UTC),
 	"9ba4bdf0": time.Date(2026, 12, 26, 11, 53, 0, 0, time.UTC),
 	"add7aed7": time.Date(2026, 12, 29, 13, 17, 0, 0, time.UTC),
+	"3430809e": time.Date(2026, 12, 31, 15, 47, 0, 0, time.UTC),
 
-	"add7aed7-region": time.Date(2026, 12, 29, 13, 7, 0, 0, time.UTC),
+	"add7aed7-region":  time.Date(2026, 12, 29, 13, 7, 0, 0, time.UTC),
+	"3430809e-region":  time.Date(2026, 12, 31, 15, 43, 0, 0, time.UTC),
+	"3430809e-roster":  time.Date(2026, 12, 31, 15, 43, 0, 0, time.UTC),
+	"3430809e-billing": time.Date(2026, 12, 31, 15, 43, 0, 0, time.UTC),
 }
 
 // openStored starts a node on the files of a format, on the day on which they were written.
@@ -49,11 +54,13 @@ func openStored(t *testing.T, format string, c Config) *Server {
 func unpackStored(t *testing.T, format string) string {
 	t.Helper()
 	data := t.TempDir()
-	files, err := filepath.Glob(filepath.Join("testdata", "stored", format, "*.gz"))
+	stored := filepath.Join("testdata", "stored", format)
+	files, err := filepath.Glob(filepath.Join(stored, "*.gz"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("stored files = %v, %v; want at least one", files, err)
 	}
-	for _, path := range files {
+	nested, _ := filepath.Glob(filepath.Join(stored, "*", "*.gz"))
+	for _, path := range append(files, nested...) {
 		packed, err := os.Open(path)
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +74,8 @@ func unpackStored(t *testing.T, format string) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(filepath.Join(data, strings.TrimSuffix(filepath.Base(path), ".gz")), b, 0o600); err != nil {
+		target := filepath.Join(data, strings.TrimSuffix(strings.TrimPrefix(path, stored), ".gz"))
+		if err := errors.Join(os.MkdirAll(filepath.Dir(target), 0o700), os.WriteFile(target, b, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,10 +1,16 @@
 #!/usr/bin/env bash
-# record.sh BINARY COMMIT lets the binary of a release write the files that stored_releases_test.go
-# opens: COMMIT/ for a single node, and COMMIT-region/ for a node whose other region is away. It prints
-# what the test needs to know. It runs until the quarter of an hour has ended, so that the usage has one.
+# record.sh BINARY COMMIT lets the binary of a release write the files that stored*_test.go open:
+#
+#   COMMIT/          a single node with counters, usage and operators' records
+#   COMMIT-region/   a node whose other region is away
+#   COMMIT-roster/   one of three nodes that have crashed together
+#   COMMIT-billing/  a node with a table from a URL, a changed billing day and a running request
+#
+# It prints what the tests need to know. It runs until the quarter of an hour has ended, so that the
+# usage has one.
 set -euo pipefail
 stint=$(realpath "$1") commit=$2 out=$(realpath "$(dirname "$0")")
-port=7900 eu=7910 us=7920 provider=7930 # the test knows the provider's
+port=7900 eu=7910 us=7920 ap=7940 provider=7930 # the test knows the provider's
 work=$(mktemp -d)
 trap 'jobs -p | xargs -r kill; wait; rm -r "$work"' EXIT
 cd "$work"
@@ -20,25 +26,33 @@ serve() {
 stop() { kill "$1" && wait "$1"; }
 # keep DATA DIRECTORY compresses the files of a node that has stopped.
 keep() {
-  mkdir -p "$out/$2"
-  for file in "$1"/n0.{snapshot,steering,notices,usage,jwks,regions}; do
-    [[ ! -e $file ]] || gzip -9n < "$file" > "$out/$2/${file##*/}.gz"
-  done
+  local file
+  rm -rf "${out:?}/$2"
+  while read -r file; do
+    mkdir -p "$(dirname "$out/$2/$file")"
+    gzip -9n < "$1/$file" > "$out/$2/$file.gz"
+  done < <(find "$1" -type f -size +0 ! -name '*.lock' -printf '%P\n')
+  echo "$2 was stored at $(date -u +%FT%TZ)"
 }
 check() { curl -fsS -o /dev/null "127.0.0.1:$port/v1/check" -d "{\"checks\":[{$1}]}"; }
 spend() { check "\"key\":\"$1\",\"limits\":[\"$2\"]${3:+,$3}"; }
 request() { check "\"attributes\":{\"method\":\"GET\",\"path\":\"/\",\"$1\":\"$2\"}"; }
 operate() { "$stint" "$@" --admin "127.0.0.1:$((port + 3))"; }
 
-record_region() {
-  printf 'the hash key of all regions' > hash-key
-  "$stint" token regions region --out region.token > tokens 2> /dev/null
-  "$stint" token shop check --out shop.token >> tokens 2> /dev/null
-  openssl req -x509 -newkey ed25519 -nodes -subj /CN=node -addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out cert.pem 2> /dev/null
+# start_provider serves an issuer's keys, and later a table.
+start_provider() {
   mkdir provider
   echo '{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"k1","x":"kYx5dlw7-h0unU7zsxOLGDGZ2ianBozKtRxniTnoHTc"}]}' > provider/keys.json
   python3 -m http.server --bind 127.0.0.1 --directory provider "$provider" &> /dev/null &
   curl -fs -o /dev/null --retry 30 --retry-connrefused "127.0.0.1:$provider/keys.json"
+}
+
+record_region() {
+  printf 'the hash key of all regions' > hash-key
+  "$stint" token regions region --out region.token > tokens 2> /dev/null
+  "$stint" token shop check --out shop.token >> tokens 2> /dev/null
+  "$stint" token ann admin --out admin.token >> tokens 2> /dev/null
+  openssl req -x509 -newkey ed25519 -nodes -subj /CN=node -addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out cert.pem 2> /dev/null
   cat > api.yaml << END
 name: api
 jwt: [{ issuer: "https://id.example.com/", audience: api, jwks_url: "http://127.0.0.1:$provider/keys.json" }]
@@ -48,9 +62,19 @@ END
   local flags=(--policy api.yaml --hash-key-file hash-key --token-file tokens --tls-cert cert.pem --tls-key key.pem
     --region-token-file region.token --region-ca cert.pem --regions "eu=https://127.0.0.1:$eu,us=https://127.0.0.1:$us")
   spend_at() { "$stint" check "$2" 100/1d --hits "$3" --addr "127.0.0.1:$1" --token-from shop.token --tls-ca cert.pem > /dev/null; }
+  operate_eu() { "$stint" "$@" --admin "127.0.0.1:$((eu + 3))" --token-from admin.token --tls-ca cert.pem > /dev/null; }
   serve us "$us" --region us "${flags[@]}"
   local other=$node
+  # A third region joins, and is retired.
+  serve ap "$ap" --region ap "${flags[@]}"
+  local third=$node
+  serve eu "$eu" --region eu "${flags[@]}" --regions "ap=https://127.0.0.1:$ap"
+  sleep 5
+  stop "$third"
+  stop "$node"
   serve eu "$eu" --region eu "${flags[@]}"
+  operate_eu region retire ap
+  operate_eu region join us
   spend_at "$us" received 7
   sleep 10
   stop "$other"
@@ -61,6 +85,43 @@ END
   done
   stop "$node"
   keep eu "$commit-region"
+}
+
+record_roster() {
+  local i nodes
+  serve n0 "$port"
+  nodes=("$node")
+  for i in 1 2; do
+    serve "n$i" "$((port + 10 * i))" --name "n$i" --first=false --join "127.0.0.1:$((port + 2))"
+    nodes+=("$node")
+  done
+  sleep 15 # until each has a seat
+  kill -KILL "${nodes[@]}"
+  wait "${nodes[@]}" 2> /dev/null || true
+  keep n0 "$commit-roster"
+}
+
+record_billing() {
+  cat > chat.yaml << END
+name: chat
+tables: { customers: { url: "http://127.0.0.1:$provider/customers.csv" } }
+attributes:
+  api_key: { header: X-Api-Key, secret: true }
+  day: { table: customers, by: api_key, column: day }
+key: [api_key]
+rules:
+  tokens: { limits: 1000/month fixed_window, renews_on: day, cost: { default: 100, answer: { header: X-Cost } } }
+END
+  printf 'api_key,day\nsk-live-1,15\nsk-live-2,7\n' > provider/customers.csv
+  serve billing "$port" --policy chat.yaml --leave-timeout 4s
+  for _ in 1 2 3; do request api_key sk-live-1; done
+  sleep 12 # until they are booked
+  sed -i s/,15/,20/ provider/customers.csv
+  operate table refresh customers > /dev/null
+  curl -fsS "127.0.0.1:$port/v1/begin" -d '{"requests":[{"method":"GET","path":"/","headers":{"X-Api-Key":"sk-live-2"}}]}' |
+    grep -o '"ticket":"[^"]*"'
+  stop "$node"
+  keep billing "$commit-billing"
 }
 
 record_counters() {
@@ -86,6 +147,8 @@ END
   spend tokens 1000/1d '"reserve":true,"id":"chat","hits":800'
   spend refunded 10/1d '"hits":10'
   spend refunded 10/1d '"hits":-3,"id":"refund"'
+  check '"key":"paused","pause_ms":3600000'
+  for _ in 1 2 3; do spend attempts '2/30d lockout=1h+reset'; done
 }
 
 record_operator_data() {
@@ -104,7 +167,7 @@ rules:
   pro: { when: { plan: pro }, limits: 5/30d }
   monthly: { key: [api_key], limits: 3/month fixed_window, renews_on: day }
 END
-  printf 'user,plan\n7,free\n8,pro\n9,pro\n' > plans.csv
+  printf 'user,plan\n7,free\n8,pro\n9,pro\n10,pro\n' > plans.csv
   printf 'api_key,day\n# a comment, which a push drops\nsk-live-1,15\n' > keys.csv
   operate policy push shop.yaml > /dev/null
   sleep 2 # until the webhook's triggers are active
@@ -113,6 +176,8 @@ END
   operate block user=13 --reason "guesses passwords" --author bob > /dev/null
   operate block ip=203.0.113.0/24 --author bob > /dev/null
   operate override set user=9 50/1m --rule pro --keep-others > /dev/null
+  operate override set user=10 unlimited --for 30d > /dev/null
+  operate shadow start --rule free --for 1h > /dev/null
   echo "valid link:   $(operate customer link user=7 | grep -o 'link=.*')"
   echo "revoked link: $(operate customer link user=8 | grep -o 'link=.*')"
   operate customer revoke user=8 > /dev/null
@@ -132,7 +197,10 @@ record_gap() {
   operate usage accept "$(operate usage --json | grep -o -m1 'n0@[0-9-]*' | head -1)" --reason "kernel panic" > /dev/null
 }
 
+start_provider
 record_region
+record_roster
+record_billing
 record_gap --notify-private --customer-pages https://limits.example.com
 began=$(date +%s)
 record_counters
@@ -143,4 +211,3 @@ echo "the quarter began at $(date -u -d "@$quarter" +%FT%TZ); waiting for its en
 sleep $((quarter + 900 + 30 - $(date +%s)))
 stop "$node"
 keep single "$commit"
-echo "stored at $(date -u +%FT%TZ)"

@@ -1,0 +1,126 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/simnet"
+	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
+)
+
+// These stored files are read only by a node with a network.
+
+// withStoredNode starts a node on the files of a directory, alone on a simulated network.
+func withStoredNode(t *testing.T, directory string, c Config, test func(t *testing.T, s *Server)) {
+	bubble.Test(t, func(t *testing.T) {
+		const ip = "10.0.0.1"
+		c.Name = "n0"
+		c.Port = 7070
+		c.Secret = []byte("a secret of these tests alone")
+		c.Data = unpackStored(t, directory)
+		c.Network, c.Bind, c.AdminBind = simnet.New(1).Host(ip), ip, ip
+		time.Sleep(time.Until(storedAt[directory]))
+		defer time.Sleep(time.Minute) // for the HTTP servers' idle goroutines
+		s := start(t, c)
+		defer s.Close()
+		test(t, s)
+	})
+}
+
+// callStored calls a node of withStoredNode, and decodes its response.
+func callStored(t *testing.T, s *Server, method, url, body string, into any) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return s.c.Network.Dial(ctx, address) }
+	response, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if err := json.NewDecoder(response.Body).Decode(into); err != nil || response.StatusCode != http.StatusOK {
+		t.Fatalf("%s %s = %s, %v; want 200 with JSON", method, url, response.Status, err)
+	}
+}
+
+func TestRostersOfReleasesOpen(t *testing.T) {
+	c := Config{Join: []string{"10.0.0.2"}, JoinWait: time.Second}
+	withStoredNode(t, "3430809e-roster", c, func(t *testing.T, s *Server) {
+		time.Sleep(10 * time.Second)
+		var missing []string
+		for _, m := range s.node.Stats().Missing {
+			missing = append(missing, m.Name)
+		}
+		if want := []string{"n1", "n2"}; !slices.Equal(missing, want) {
+			t.Errorf("the node misses the members %v, want %v", missing, want)
+		}
+	})
+}
+
+const storedBillingPolicy = `name: chat
+tables: { customers: { url: "http://127.0.0.1:7930/customers.csv" } }
+attributes:
+  api_key: { header: X-Api-Key, secret: true }
+  day: { table: customers, by: api_key, column: day }
+key: [api_key]
+rules:
+  tokens: { limits: 1000/month fixed_window, renews_on: day, cost: { default: 100, answer: { header: X-Cost } } }
+`
+
+// The first customer spent 300 before their billing day changed from 15 to 20. The second has a running request.
+func TestTablesTicketsAndBillingPeriodsOfReleasesOpen(t *testing.T) {
+	c := Config{Policies: []string{filepath.Join(t.TempDir(), "chat.yaml")}}
+	if err := os.WriteFile(c.Policies[0], []byte(storedBillingPolicy), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	withStoredNode(t, "3430809e-billing", c, func(t *testing.T, s *Server) {
+		for key, day := range map[string]uint8{"api_key=sk-live-1": 20, "api_key=sk-live-2": 7} {
+			rows := policy.Callers(s.Policies(), key, bucket.Instant(time.Now().UnixMicro()))
+			if len(rows) != 1 || len(rows[0].Own) != 1 || rows[0].Own[0].Limits[0].RenewsOn != day {
+				t.Errorf("while the table's URL is away, %s has the limits %+v, want one that renews on day %d", key, rows, day)
+			}
+		}
+
+		const report = `{"reports":[{"ticket":"SxyESld_cg1FCqD6PBpvzaAqxW0Y9mECWEfVpQACbjA","status":200,"headers":{"X-Cost":"42"}}]}`
+		var ended struct{ Results []struct{ State string } }
+		callStored(t, s, http.MethodPost, "http://10.0.0.1:7070/v1/end", report, &ended)
+		const peek = `{"checks":[{"attributes":{"api_key":"sk-live-2"},"hits":0}]}`
+		var peeked struct{ Decisions []struct{ Remaining int } }
+		callStored(t, s, http.MethodPost, "http://10.0.0.1:7070/v1/check", peek, &peeked)
+		if state, left := ended.Results[0].State, peeked.Decisions[0].Remaining; state != "ended" || left != 958 {
+			t.Errorf("after its report, the running request is %s and %d hits remain, want it ended and 958", state, left)
+		}
+
+		time.Sleep(10 * time.Second)
+		var usage struct {
+			Complete bool
+			Periods  []struct {
+				From    time.Time
+				Entries []struct{ Hits int }
+			}
+		}
+		callStored(t, s, http.MethodGet, "http://10.0.0.1:7073/v1/usage?billing=current", "", &usage)
+		hits := map[string]int{}
+		for _, period := range usage.Periods {
+			for _, e := range period.Entries {
+				hits[period.From.Format(time.DateOnly)] += e.Hits
+			}
+		}
+		if want := map[string]int{"2026-12-15": 300, "2026-12-07": 42}; !maps.Equal(hits, want) || !usage.Complete {
+			t.Errorf("the hits by the start of their period are %v, complete=%t; want %v and no gap", hits, usage.Complete, want)
+		}
+	})
+}
