@@ -13,8 +13,6 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node"
-	"github.com/stint-limiter/stint/node/internal/operator/historyservice"
-	"github.com/stint-limiter/stint/node/internal/operator/manage"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
@@ -28,8 +26,8 @@ type Config struct {
 	Certificate func() *tls.Certificate
 	Dial        func(ctx context.Context, address string) (net.Conn, error)
 
-	Node    *node.Node
-	Manager *manage.Manager
+	Node    Node
+	Manager Manager
 	// IsLocal reports whether a rule has `regions: local`.
 	IsLocal func(policy, rule string) bool
 	// SharedRules returns the limits that regions count together, by POLICY/RULE.
@@ -49,7 +47,7 @@ type Service struct {
 	config      Config
 	credentials atomic.Pointer[Credentials]
 	collector   *charges.Collector
-	history     *historyservice.Service
+	history     History
 	links       []*link
 	// differing has the settings of the members whose own differ, by their names. It is never nil.
 	differing atomic.Pointer[map[string]string]
@@ -109,7 +107,7 @@ func (s *Service) Collector() *charges.Collector { return s.collector }
 func (s *Service) SetCredentials(c *Credentials) { s.credentials.Store(c) }
 
 // Start opens the links. Other regions get their usage reports from history.
-func (s *Service) Start(history *historyservice.Service) {
+func (s *Service) Start(history History) {
 	s.history = history
 	s.working.Go(s.watchMembers)
 	s.working.Go(s.recordJoins)
