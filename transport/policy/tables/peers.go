@@ -19,12 +19,9 @@ import (
 type Cluster interface {
 	// Members returns the name of this node, and those of its live peers.
 	Members() (self string, peers []string)
-	// Ask returns what a peer's [Keeper.Answer] returns. The error wraps ErrNoAnswer if its release has none.
+	// Ask returns what a peer's [Keeper.Answer] returns.
 	Ask(ctx context.Context, peer string, q *Query) (*Reply, error)
 }
-
-// ErrNoAnswer means that a peer does not know tables from URLs.
-var ErrNoAnswer = errors.New("its release cannot take tables from URLs")
 
 // A Query asks a peer which copy of a table it has.
 type Query struct {
@@ -204,8 +201,6 @@ func (f *follower) spread() (missed []string) {
 		for failures := 0; ; {
 			r, err := f.askStatus(peer, &have)
 			switch {
-			case errors.Is(err, ErrNoAnswer):
-				return peer + ": " + ErrNoAnswer.Error()
 			case err != nil:
 				failures++
 				if failures == 2 {

@@ -2,8 +2,6 @@ package tablestore
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -27,9 +25,6 @@ func (p *Peers) Members() (self string, peers []string) { return p.Self, p.Live(
 func (p *Peers) Ask(ctx context.Context, member string, q *tables.Query) (*tables.Reply, error) {
 	reply := new(tables.Reply)
 	err := p.Query.Query(ctx, member, peer.QueryTables, q, reply, maxValues)
-	if errors.Is(err, peer.ErrRefused) {
-		return nil, fmt.Errorf("%w: %w", tables.ErrNoAnswer, err)
-	}
 	return reply, err
 }
 
