@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
@@ -141,6 +143,124 @@ func TestLogHasNoCellOfATableWithSecrets(t *testing.T) {
 		time.Sleep(time.Minute) // the source's handler ends
 		if got := log.String(); !strings.Contains(got, "row 2, column plan") || strings.Contains(got, "secret-1") {
 			t.Errorf("the log is %q, want the row without its cell", got)
+		}
+	})
+}
+
+func TestWhatCountsAsAShrink(t *testing.T) {
+	version := func(rows, filled int) *callers.TableVersion {
+		return &callers.TableVersion{Rows: rows, Fills: []callers.Fill{{Attribute: "plan", Column: "plan", Rows: filled}}}
+	}
+	for _, c := range []struct {
+		rows, from, to int // from and to have a value
+		want           bool
+	}{
+		{0, 0, 0, false}, {1, 1, 0, true}, {5, 5, 1, false}, {6, 6, 1, true}, {100, 100, 80, false}, {100, 100, 79, true},
+		{100, 4, 0, false}, {100, 5, 0, true}, {100, 21, 1, false}, {100, 22, 1, true},
+	} {
+		if err := checkValues(version(c.rows, c.from), version(c.rows, c.to)); (err != nil) != c.want {
+			t.Errorf("from %d to %d values in %d rows: checkValues = %v, want a shrink: %t", c.from, c.to, c.rows, err, c.want)
+		}
+		if err := checkShrink(c.from, c.to); c.rows == c.from && (err != nil) != c.want {
+			t.Errorf("checkShrink(%d, %d) = %v, want a shrink: %t", c.from, c.to, err, c.want)
+		}
+	}
+}
+
+func TestAPushIsComparedWithTheTableThatItReplaces(t *testing.T) {
+	of := func(name, column string, rows int) *policy.Policy {
+		p := parse(t, strings.NewReplacer("name: api", "name: "+name, "column: plan", "column: "+column).Replace(policyText))
+		if table := identityOf(p).Tables[0]; rows > 0 {
+			version, _ := table.Read("t.csv", []byte(strings.Replace(customers(rows), "plan", column, 1)), nil)
+			table.Use(version)
+		}
+		return p
+	}
+	active := of("api", "plan", 100)
+	for name, c := range map[string]struct {
+		next []*policy.Policy
+		want string
+	}{
+		"another column":            {[]*policy.Policy{of("api", "tier", 100)}, ""},
+		"another column, cut short": {[]*policy.Policy{of("api", "tier", 4)}, "from 100 to 4"},
+		"not loaded":                {[]*policy.Policy{of("api", "plan", 0)}, ""},
+		"a second policy":           {[]*policy.Policy{active, of("web", "plan", 4)}, ""},
+	} {
+		wantError(t, "CheckShrink with "+name, CheckShrink([]*policy.Policy{active}, c.next), c.want)
+	}
+}
+
+func TestPrepareDuringAnOutage(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set("", unavailable)
+		n := w.create("a", nil)
+		other := parse(t, strings.Replace(policyText, "name: api", "name: web", 1))
+		prepare := func(p *policy.Policy) error { return n.Prepare(t.Context(), []*policy.Policy{p}, true) }
+		wantError(t, "Prepare before Start", prepare(other), "")
+		n.Start(n, nil)
+		wantError(t, "Prepare for a table that the node lacks anyway", prepare(parse(t, policyText)), "")
+		wantError(t, "Prepare for a new table", prepare(other), "503")
+		time.Sleep(time.Millisecond)
+
+		w.set("", send(customers(10)))
+		began := time.Now()
+		wantError(t, "Prepare after a repair", prepare(other), "")
+		if got := ruleOf(other, "secret-1"); got != "pro" || time.Since(began) > 0 {
+			t.Errorf("after %v the prepared policy has the rule %s, want pro without waiting for a retry", time.Since(began), got)
+		}
+		time.Sleep(standbyTime / 2)
+		wantError(t, "Prepare again", prepare(other), "")
+		for _, want := range []int{2, 1} {
+			time.Sleep(standbyTime * 3 / 4)
+			if got := len(n.all()); got != want {
+				t.Errorf("%d tables are followed after %v, want %d", got, time.Since(began), want)
+			}
+		}
+
+		w.set("", send(customers(1)))
+		wantError(t, "Prepare for a new URL whose shrink can be accepted later", prepare(parse(t, otherURL)), "")
+		w.set("", unavailable)
+		n.refresh(false)
+		wantError(t, "Prepare for a new URL while the old one fails too", prepare(parse(t, strings.Replace(otherURL, "other", "third", 1))), "")
+	})
+}
+
+func TestRefreshSelectsTablesByName(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		n := w.create("a", nil)
+		_, err := n.Refresh(t.Context(), "", "", false)
+		wantError(t, "Refresh before Start", err, "still starting")
+		n.Start(n, nil)
+		for names, want := range map[[2]string]string{{"api", ""}: "", {"web", ""}: "no such table", {"api", "plans"}: "no such table"} {
+			_, err := n.Refresh(t.Context(), names[0], names[1], false)
+			wantError(t, fmt.Sprint("Refresh of ", names), err, want)
+		}
+		w.set(customers(11), nil)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if got, _ := n.Refresh(ctx, "", "", false); got[0].Err == nil || got[0].Policy != "api" || got[0].Table != "customers" {
+			t.Errorf("Refresh = %+v, want a timeout for api/customers", got)
+		}
+		time.Sleep(2 * time.Second)
+		wantRule(t, "secret-10", "pro", n)
+	})
+}
+
+func TestAProgramFollowsOnlyItsOwnPolicies(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		n := w.start(nil, "a")[0]
+		s := &standalone{keeper: NewKeeper(Config{Dial: w.dial, Log: slog.New(slog.DiscardHandler)})}
+		s.keeper.Start(nil, nil)
+		first, second := parse(t, policyText), parse(t, hourly)
+		for _, p := range []*policy.Policy{first, second} {
+			s.follow([]*policy.Policy{n.policy, p})
+			if got := ruleOf(p, "secret-1"); got != "pro" || len(StatusOf(p)) != 1 {
+				t.Errorf("the first request has the rule %s and the status %v, want pro from a followed table", got, StatusOf(p))
+			}
+		}
+		s.close()
+		if len(StatusOf(first))+len(StatusOf(second)) > 0 || len(StatusOf(n.policy)) != 1 {
+			t.Error("want that the program has released both of its policies, and has left that of the node alone")
 		}
 	})
 }

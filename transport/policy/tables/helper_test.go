@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 const policyText = `name: api
@@ -70,6 +71,9 @@ type world struct {
 	requests []*http.Request
 	sent     int // the responses with a body
 	nodes    map[string]*node
+	// meddle can change the reply of a peer, or lose it.
+	meddle func(peer string, q *Query, r *Reply) error
+	log    strings.Builder // of all nodes
 }
 
 type node struct {
@@ -142,7 +146,7 @@ func (w *world) dial(context.Context, string) (net.Conn, error) {
 // create returns a node that has not started.
 func (w *world) create(name string, disk Disk) *node {
 	n := &node{w: w, name: name, policy: parse(w, w.policy)}
-	n.Keeper = NewKeeper(Config{Dial: w.dial, Disk: disk, Log: slog.New(slog.DiscardHandler)})
+	n.Keeper = NewKeeper(Config{Dial: w.dial, Disk: disk, Log: slog.New(slog.NewTextHandler(w, nil))})
 	n.Activate([]*policy.Policy{n.policy}, false)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -183,14 +187,81 @@ func (n *node) Members() (string, []string) {
 
 func (n *node) Ask(_ context.Context, peer string, q *Query) (*Reply, error) {
 	n.w.mu.Lock()
-	other := n.w.nodes[peer]
+	other, meddle := n.w.nodes[peer], n.w.meddle
 	n.w.mu.Unlock()
 	if other == nil {
 		return nil, net.ErrClosed
 	}
 	text, _ := json.Marshal(other.Answer(n.name, q))
 	reply := new(Reply)
-	return reply, json.Unmarshal(text, reply)
+	if err := json.Unmarshal(text, reply); err != nil || meddle == nil {
+		return reply, err
+	}
+	return reply, meddle(peer, q, reply)
+}
+
+func (w *world) setMeddle(f func(peer string, q *Query, r *Reply) error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.meddle = f
+}
+
+func (w *world) Write(line []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.log.Write(line)
+}
+
+func (w *world) wantLogged(times int, text string) {
+	w.Helper()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if got := strings.Count(w.log.String(), text); got != times {
+		w.Errorf("the log has %q %d times, want %d:\n%s", text, got, times, &w.log)
+	}
+}
+
+func (w *world) wantRequests(want int) {
+	w.Helper()
+	if got, _ := w.counts(); got != want {
+		w.Errorf("the source has got %d requests, want %d", got, want)
+	}
+}
+
+// lastHeader returns a header of the latest request to the source.
+func (w *world) lastHeader(name string) []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.requests[len(w.requests)-1].Header.Values(name)
+}
+
+// inWorld runs a test with a source that has ten customers.
+func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
+	bubble.Test(t, func(t *testing.T) { test(t, newWorld(t, customers(10))) })
+}
+
+func wantError(t *testing.T, call string, err error, want string) {
+	t.Helper()
+	if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("%s = %v, want the error %q", call, err, want)
+	}
+}
+
+// send responds with a body, and with headers as pairs of a name and a value.
+func send(body string, header ...string) http.HandlerFunc {
+	return func(out http.ResponseWriter, _ *http.Request) {
+		for i := 0; i < len(header); i += 2 {
+			out.Header().Set(header[i], header[i+1])
+		}
+		fmt.Fprint(out, body)
+	}
+}
+
+func slowly(d time.Duration, body string) http.HandlerFunc {
+	return func(out http.ResponseWriter, _ *http.Request) {
+		time.Sleep(d)
+		fmt.Fprint(out, body)
+	}
 }
 
 func (n *node) problem() string {

@@ -84,14 +84,6 @@ func TestSlowPollDoesNotUndoARefresh(t *testing.T) {
 }
 
 func TestLastGoodVersionStays(t *testing.T) {
-	send := func(body string, header ...string) http.HandlerFunc {
-		return func(out http.ResponseWriter, _ *http.Request) {
-			for i := 0; i < len(header); i += 2 {
-				out.Header().Set(header[i], header[i+1])
-			}
-			fmt.Fprint(out, body)
-		}
-	}
 	for want, fault := range map[string]http.HandlerFunc{
 		"500 Internal Server Error":  func(out http.ResponseWriter, _ *http.Request) { out.WriteHeader(http.StatusInternalServerError) },
 		"redirects are not followed": func(out http.ResponseWriter, r *http.Request) { http.Redirect(out, r, "/login", http.StatusFound) },
