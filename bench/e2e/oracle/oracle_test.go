@@ -33,11 +33,13 @@ var (
 type oracle struct {
 	older, newer *side
 	known        []*difference // those that lie between the two sides
+	has060       bool          // see generate
 
 	mu sync.Mutex
 	// protects following fields
 	matched  map[*difference]bool
 	ran      int
+	features map[string]int                 // in how many scenarios each of featuresOf060 has reached a node
 	statuses map[integration]map[string]int // of the requests that were compared
 }
 
@@ -46,8 +48,10 @@ func TestOracle(t *testing.T) {
 		older:    startSide(t, *oldCommit),
 		newer:    startSide(t, *newCommit),
 		matched:  map[*difference]bool{},
+		features: map[string]int{},
 		statuses: map[integration]map[string]int{},
 	}
+	o.has060 = o.older.isAfter(t, "3430809e~")
 	for _, d := range slices.Concat(differencesFrom040, differencesFrom050, differences) {
 		if !o.older.isAfter(t, d.after) && o.newer.isAfter(t, d.after) {
 			o.known = append(o.known, d)
@@ -99,7 +103,7 @@ func (o *oracle) test(t *testing.T, number int) {
 func (o *oracle) run(t *testing.T, number int, known []*difference) *result {
 	for {
 		began := time.Now().UTC()
-		fresh := func() *scenario { return generate(*seed, number, began) }
+		fresh := func() *scenario { return generate(*seed, number, began, o.has060) }
 		forOlder, forNewer := fresh(), fresh()
 		r := &result{scenario: forNewer}
 		for _, d := range known {
@@ -148,6 +152,11 @@ func (o *oracle) record(r *result, accepted []*difference, compared int) {
 	for _, d := range accepted {
 		o.matched[d] = true
 	}
+	for _, text := range featuresOf060 {
+		if compared > 1 && r.scenario.mentions(text) {
+			o.features[text]++
+		}
+	}
 	via := r.scenario.via
 	if o.statuses[via] == nil {
 		o.statuses[via] = map[string]int{}
@@ -170,6 +179,11 @@ func (o *oracle) checkCoverage(t *testing.T) {
 	for _, via := range integrations {
 		if n := o.statuses[via]; n["200"] < enough || n["429"] < enough {
 			t.Errorf("the statuses at %s are %v, want at least %d allowed and denied requests", via, n, enough)
+		}
+	}
+	for _, text := range featuresOf060 {
+		if o.has060 && o.features[text] == 0 {
+			t.Errorf("no scenario with %s has run; the others are %v", text, o.features)
 		}
 	}
 	for _, d := range o.known {

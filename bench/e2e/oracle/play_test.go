@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,7 +51,9 @@ func (s *side) play(ctx context.Context, sc *scenario) (answers []answer, err er
 	group := try.Get(proc.NewGroup())
 	defer group.Close()
 	files := sc.allFiles()
-	files[servedFile] = toYAML(sc.servedPolicy())
+	tables := httptest.NewServer(http.FileServer(http.Dir(group.Dir)))
+	defer tables.Close()
+	files[servedFile] = strings.ReplaceAll(toYAML(sc.servedPolicy()), tableServer, tables.URL)
 	for name, text := range files {
 		try.To(os.WriteFile(filepath.Join(group.Dir, name), []byte(text), 0o600))
 	}
@@ -168,11 +171,13 @@ func (p *player) send(r *request) answer {
 	return a
 }
 
+var awaitsResponse = regexp.MustCompile(`"outcomes"|"answer"| concurrent`)
+
 var runningRequests = regexp.MustCompile(`(?m)^stint_rule_running\{.*\} [^0]`)
 
 // awaitSettlement waits until the cost of the last request is final, which may be after its client has the response.
 func (p *player) awaitSettlement() {
-	if rules := toJSON(p.scenario.rules()); !strings.Contains(rules, `"outcomes"`) && !strings.Contains(rules, `"answer"`) {
+	if !awaitsResponse.MatchString(toJSON(p.scenario.rules())) {
 		return
 	}
 	try.To(proc.Until(p.ctx, func() error {

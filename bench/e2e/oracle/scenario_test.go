@@ -192,7 +192,8 @@ type generator struct {
 }
 
 // generate returns the same scenario for the same seed and number. Only the periods of usage reports depend on now.
-func generate(seed uint64, number int, now time.Time) *scenario {
+// has060 says that both sides have the features of 0.6.0.
+func generate(seed uint64, number int, now time.Time, has060 bool) *scenario {
 	g := &generator{
 		scenario: &scenario{files: map[string]string{}, asCSV: map[string]string{}, via: integrations[number%len(integrations)]},
 		random:   rand.New(rand.NewPCG(seed, uint64(number))),
@@ -202,6 +203,9 @@ func generate(seed uint64, number int, now time.Time) *scenario {
 	}
 	g.generatePolicy()
 	g.generateSteps()
+	if has060 {
+		g.addFeaturesOf060()
+	}
 	return g.scenario
 }
 
