@@ -10,26 +10,20 @@ import (
 // gave an ID, has three kinds:
 //
 //	kind        ID.Key          window           hash in ID.Entry     value
-//	job record  the job's hash  1 minute         jobRecordHash        jobCounted, jobEnded or jobSettled
+//	job record  the job's hash  1 minute         a constant           jobCounted, jobEnded or jobSettled
 //	ticket      the job's hash  1 hour and 1 ms  of the limit's ID    the reserved hits
 //	permit      of the limit    max + 0–1023 ms  28 bits of the job   1
 //
-// Distinct values (aux_values.go), violations (aux_lockouts.go), resets (aux_resets.go), pauses
-// (aux_pauses.go), end records (end_record.go) and marks (job_series.go) are auxiliary entries too.
+// aux_kinds.go lists all kinds.
 //
-// They are ordinary entries, so they count against the table's capacity, move with their partition,
-// and can be stored by older releases. Each is laid out as an unaligned fixed window that starts
-// when it is written. The time of a reservation therefore stays exact across a handoff.
+// They are ordinary entries, so they count against the table's capacity and move with their partition.
+// Each is laid out as an unaligned fixed window that starts when it is written. The time of a
+// reservation therefore stays exact across a handoff.
 //
 // A permit keeps ten more bits of the job's hash in its window. With only 28 bits, two of 300
 // concurrent jobs collided in one of 300 trials.
 
 const (
-	jobRecordWindow bucket.Window = 60 * 1000
-	jobRecordHash                 = 0x3a7c9e1
-	// ticketWindow is unlikely to be the window of a limit, which distinguishes tickets from counters.
-	ticketWindow bucket.Window = 60*60*1000 + 1
-
 	// The states of a job record. Compare them with >=, because compaction adds up the values of
 	// several records.
 	jobCounted = 1       // the job has spent something
@@ -56,7 +50,7 @@ const (
 )
 
 func jobRecordID(job bucket.JobID) ID {
-	return ID{uint64(job), uint64(jobRecordWindow)<<hashBits | jobRecordHash}
+	return ID{uint64(job), jobRecordEntry}
 }
 
 func ticketID(job bucket.JobID, limit ID) ID {
@@ -99,10 +93,6 @@ func (p *Partition) auxWrittenAt(e *entry, req *LimitRequest) (at bucket.Instant
 // epochOfAux returns what auxEpoch stores for the current epoch. It is never 0.
 func (p *Partition) epochOfAux() uint64 { return p.epoch&(auxEpochMask>>1) + 1 }
 
-func (e *entry) isTicket() bool {
-	return e.kind() == fixed && e.id.Window() == ticketWindow && e.param() == 0
-}
-
 // ticketWindowLeft returns how much of its aligned window was left when a ticket was written. That tells
 // the window from the next one on any node. It is 0 if unknown.
 func (e *entry) ticketWindowLeft() bucket.Instant {
@@ -142,8 +132,8 @@ func (gs *generationSet) eachAux(now bucket.Instant, id ID, f func(gen *generati
 	}
 }
 
-// auxEnd returns the latest end of an auxiliary entry across all generations.
-func (gs *generationSet) auxEnd(now bucket.Instant, e *entry) bucket.Instant {
+// latestEnd returns the latest end of an auxiliary entry across all generations.
+func (gs *generationSet) latestEnd(now bucket.Instant, e *entry) bucket.Instant {
 	end := e.fixedEnd()
 	if len(gs.others) > 0 {
 		gs.eachAux(now, e.id, func(_ *generation, o *entry) { end = max(end, o.fixedEnd()) })
@@ -283,16 +273,6 @@ func (p *Partition) limitJobEntries(now bucket.Instant) {
 	}
 }
 
-// isJobAux reports whether the entry is a job record, a ticket or an end record. The window alone is
-// ambiguous, because a permit or a value may have the window of a ticket. Those have the param
-// firstHit, except for permits from earlier releases, which are recognized by their denying bit.
-func (e *entry) isJobAux() bool {
-	if e.isEnd() {
-		return true
-	}
-	return e.kind() == fixed && e.param() == 0 && !e.denying() && (e.id.Entry == jobRecordID(0).Entry || e.id.Window() == ticketWindow)
-}
-
 // evictJobAux samples the largest generation, and drops an expired entry or else the oldest job
 // record or ticket. If most sampled entries are of other kinds it drops none, because jobs are not
 // what fills the partition.
@@ -336,7 +316,7 @@ func (p *Partition) evictJobAux(now bucket.Instant) {
 	if oldest.auxActive(now) {
 		p.table.jobsEvicted.Add(1)
 	}
-	if oldest.isEnd() && oldest.auxActive(now) {
+	if oldest.auxKind() == auxEnd && oldest.auxActive(now) {
 		p.dropAux(now, oldest.id) // in all generations, because an incomplete account would apply twice
 		return
 	}

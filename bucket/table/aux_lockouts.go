@@ -28,17 +28,13 @@ import (
 // It cannot be evicted during the lockout, but it can afterward. An entry imported from another
 // node lacks the end of the lockout, so it stays until it expires.
 
-// lockoutWindow is unlikely to be the window of a limit. An entry may last for two windows, which
-// covers the longest lockout plus its Memory.
-const lockoutWindow = bucket.MaxWindow - 1
-
 // lockoutEnds is the index in data of the end of the lockout. It is not exported.
 const lockoutEnds = 3
 
 // lockoutEnd returns when the entry's lockout ends. It returns 0 if that is unknown, or if the
 // entry does not record violations.
 func (e *entry) lockoutEnd() bucket.Instant {
-	if e.kind() != fixed || e.id.Window() != lockoutWindow {
+	if e.auxKind() != auxLockout {
 		return 0
 	}
 	return bucket.Instant(e.data[lockoutEnds])
@@ -184,8 +180,8 @@ func (p *Partition) resetViolations(now bucket.Instant, req *LimitRequest) {
 }
 
 // A lockout does not apply to a limit that is higher than the exceeded one, as when a customer buys
-// a larger quota. The exceeded limit is a second auxiliary entry, because older releases read the
-// whole value of the first as the number of violations. Without capacity for it, the lockout
+// a larger quota. The exceeded limit is a second auxiliary entry, because the whole
+// value of the first is the number of violations. Without capacity for it, the lockout
 // applies to any limit.
 
 const exceededSalt = 0x5a5a5a5

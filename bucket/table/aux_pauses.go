@@ -10,7 +10,7 @@ import (
 //
 // Like a lockout, it is an auxiliary entry (aux_entries.go) that cannot be evicted. It has the key's
 // ID.Key, and ends at the deadline. The latest deadline of all generations applies, so pauses never add
-// up, in whichever order they arrive or merge. Older releases store and transfer it, but do not obey it.
+// up, in whichever order they arrive or merge.
 //
 // Unlike a lockout, it is no fault of the caller: a paused check is held back as if by waiters. It keeps
 // its place in the queue, and is no violation.
@@ -23,14 +23,9 @@ const (
 	EndPause = -1
 
 	maxPause = bucket.Window(bucket.MaxPause / time.Millisecond)
-	// pauseWindow is unlikely to be the window of a limit.
-	pauseWindow = maxPause + 2
-	pauseEntry  = uint64(pauseWindow)<<hashBits | 0x4b9e35d
 )
 
 func pauseID(limit ID) ID { return ID{limit.Key, pauseEntry} }
-
-func (e *entry) isPause() bool { return e.id.Entry == pauseEntry && e.kind() == fixed }
 
 // pausedUntil returns when the pause of a limit's key ends, or 0 if there is none.
 func (p *Partition) pausedUntil(now bucket.Instant, limit ID) (until bucket.Instant) {
@@ -69,7 +64,7 @@ func (p *Partition) writePause(now bucket.Instant, id ID, lasts bucket.Window) (
 func (pr *Prepared) hasPause() bool {
 	for _, gen := range pr.generations {
 		for i := range gen.entries {
-			if gen.entries[i].isPause() {
+			if gen.entries[i].auxKind() == auxPause {
 				return true
 			}
 		}

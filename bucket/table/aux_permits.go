@@ -44,7 +44,7 @@ func (gs *generationSet) countPermits(now bucket.Instant, req *LimitRequest, job
 		for i := range permits {
 			if e := &permits[i]; e.auxActive(now) && e.id != own && !gs.countedBefore(now, gen, e.id) {
 				ev.used++
-				ev.ends = min(ev.ends, gs.auxEnd(now, e))
+				ev.ends = min(ev.ends, gs.latestEnd(now, e))
 			}
 		}
 		if gen == &gs.own && len(permits) >= maxKeyEntries && ev.used < uint64(req.Limit.Count) {
@@ -128,7 +128,7 @@ func countNewPermits(now bucket.Instant, reqs []LimitRequest, evs []evaluation, 
 // writePermit grants the job a permit, or restarts its timeout. It reports whether it added an entry.
 func (p *Partition) writePermit(now bucket.Instant, req *LimitRequest, job bucket.JobID) (added bool) {
 	e, added := p.writeAux(now, permitID(job, req), req.term(), 1)
-	e.setParam(firstHit) // see isJobAux
+	e.setParam(firstHit) // see markedKind
 	e.data[permitTenant] = uint64(req.Tenant.ID)
 	e.setDenying()
 	p.dropExpiredPermits(now, req)

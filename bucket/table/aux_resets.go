@@ -6,9 +6,6 @@ import "github.com/stint-limiter/stint/bucket"
 // (aux_entries.go) records when it was reset, until the earlier hits would have expired. Their refund then takes
 // no later ones, and the total of another region does not bring them back (region_ends.go).
 
-// resetWindow is unlikely to be the window of a limit.
-const resetWindow = bucket.MaxWindow - 16
-
 func resetID(counter ID) ID {
 	return ID{counter.Key, uint64(resetWindow)<<hashBits | counter.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
 }

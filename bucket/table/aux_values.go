@@ -43,7 +43,7 @@ func (p *Partition) writeValue(now bucket.Instant, req *LimitRequest, ev *evalua
 	}
 	recent.add(s)
 	e, added := p.writeAux(now, s.value, req.Limit.Window, sources)
-	e.setParam(firstHit) // see isJobAux
+	e.setParam(firstHit) // see markedKind
 	p.dropExpiredPermits(now, req)
 	if ev.used >= uint64(req.Limit.Count) {
 		p.markValuesDenying(req)
@@ -158,7 +158,7 @@ func (gs *generationSet) valueFitsAt(now bucket.Instant, req *LimitRequest) buck
 		auxEntries := gen.ofKey(own.Key)
 		for i := range auxEntries {
 			if e := &auxEntries[i]; e.auxActive(now) && e.id != own && !gs.countedBefore(now, gen, e.id) {
-				ends = append(ends, gs.auxEnd(now, e))
+				ends = append(ends, gs.latestEnd(now, e))
 			}
 		}
 	}

@@ -30,7 +30,7 @@
 //	region_*.go          other regions: their late hits, their totals, and races with them
 //	lease.go, refund*.go leases and refunds; pending*.go tracks what may be refunded
 //	entry*.go            the layout of an entry, the algorithms, and the hash table
-//	aux_*.go             auxiliary entries
+//	aux_*.go             auxiliary entries; aux_kinds.go lists them
 //	generation*.go       adding up, compacting, merging and retiring generations
 //	end_*.go             keeping releases, settlements, refunds and resets final across merges
 //	export*.go           change tracking and encoding

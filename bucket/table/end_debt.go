@@ -18,7 +18,7 @@ func addDebts(debts map[ID]debt, now bucket.Instant, side [][]entry) {
 	found, targets := map[ID]int64{}, map[ID]ID{}
 	for _, entries := range side {
 		for i := range entries {
-			if e := &entries[i]; e.isEnd() && e.auxActive(now) && noteOf(e).kind == endRefund {
+			if e := &entries[i]; e.auxKind() == auxEnd && e.auxActive(now) && noteOf(e).kind == endRefund {
 				n := noteOf(e)
 				found[n.id] -= n.changed
 				targets[n.id] = n.target()
@@ -48,7 +48,7 @@ func addDebts(debts map[ID]debt, now bucket.Instant, side [][]entry) {
 
 // usedAlone returns what counts in a counter's entry, without regard to other generations.
 func (e *entry) usedAlone(now bucket.Instant) uint64 {
-	if e.empty() || e.isEnd() || e.kind() == attempts || now >= e.expiry() {
+	if e.empty() || e.auxKind() == auxEnd || e.kind() == attempts || now >= e.expiry() {
 		return 0
 	}
 	return e.used(now, e.limitRequest().Limit.Count)

@@ -33,7 +33,7 @@ func (s endSet) has(id ID, written bucket.Instant) bool {
 func (s endSet) addFrom(now bucket.Instant, entries []entry) {
 	for i := range entries {
 		e := &entries[i]
-		if !e.isEnd() || !e.auxActive(now) {
+		if e.auxKind() != auxEnd || !e.auxActive(now) {
 			continue
 		}
 		var written bucket.Instant
@@ -183,7 +183,7 @@ func (m *endMerge) voidTickets(records []note, known endSet, side []*generation)
 	}
 	for _, gen := range side {
 		for i := range gen.size() {
-			if e := gen.at(i); e.isTicket() && e.fixedStart() <= resets[e.id.Entry] {
+			if e := gen.at(i); e.auxKind() == auxTicket && e.fixedStart() <= resets[e.id.Entry] {
 				e.data[ticketVoid] = 1
 			}
 		}
@@ -381,7 +381,7 @@ func (gs *generationSet) counterOf(now bucket.Instant, n note) (req *LimitReques
 	for gen := range gs.generations {
 		gen.eachWithPrefix(n.keyPrefix, func(e *entry) {
 			switch {
-			case e.isEnd():
+			case e.auxKind() == auxEnd:
 				if stub := noteOf(e); req == nil && stub.has(isStub) && e.id.Entry == n.id.Entry {
 					req = limitOfStub(e)
 				}
@@ -396,7 +396,7 @@ func (gs *generationSet) counterOf(now bucket.Instant, n note) (req *LimitReques
 
 // appliesTo reports whether an entry with the record's keyPrefix is its target.
 func (n *note) appliesTo(e *entry) bool {
-	return !e.isEnd() && targetHash(n.kind, e.id) == n.id.Entry&hashMask
+	return e.auxKind() != auxEnd && targetHash(n.kind, e.id) == n.id.Entry&hashMask
 }
 
 // targetsOf returns copies of the entries that an end record applies to.

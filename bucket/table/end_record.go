@@ -25,14 +25,10 @@ import (
 // expects a merge (Table.ExpectMerges), the end resets permits, or it is a refund that may be retried.
 // They use spare capacity, and are evicted before counters.
 //
-// A record is an auxiliary entry (aux_entries.go) with the window endWindow, so older releases store
-// and transfer it. Its ID.Key comes from the job if the end may be retried, and is otherwise unique. It is
+// A record is an auxiliary entry (aux_entries.go) of the kind auxEnd.
+// Its ID.Key comes from the job if the end may be retried, and is otherwise unique. It is
 // too small for the ID of the entry that it applies to, its target. So it has 28 bits that hash the
 // target's ID.Entry in its own ID, and the first bits of the target's ID.Key in its value.
-
-// endWindow is unlikely to be the window of a limit. An entry may last for two windows, which covers
-// every target.
-const endWindow = bucket.MaxWindow - 2
 
 // An endKind says what an end does to its target. The values are stored.
 type endKind uint8
@@ -84,15 +80,6 @@ func endOf(value uint64) end {
 		kind:      endKind(value >> 32 & (1<<endKindBits - 1)),
 		hits:      uint32(value),
 	}
-}
-
-// isEnd reports whether the entry is an end record.
-func (e *entry) isEnd() bool { return e.kind() == fixed && e.id.Window() == endWindow }
-
-// isSpare reports whether the entry only makes an end more exact, and is therefore evicted before counters.
-func (e *entry) isSpare() bool {
-	w := e.id.Window()
-	return (w == endWindow || w == sightingWindow || w == stepWindow || w == resetWindow) && e.kind() == fixed
 }
 
 func (n GenerationName) hash() uint64 { return permitKey(ID{n.StartID, n.Epoch}) }
@@ -202,7 +189,7 @@ func (gs *generationSet) hasEndOf(now bucket.Instant, target ID) bool {
 	for gen := range gs.generations {
 		for i := range gen.size() {
 			e := gen.at(i)
-			if !e.isEnd() || !e.auxActive(now) {
+			if e.auxKind() != auxEnd || !e.auxActive(now) {
 				continue
 			}
 			x := endOf(e.data[fixedHits])

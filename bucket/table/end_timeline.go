@@ -23,8 +23,6 @@ const (
 	maxSteps = 32
 	// firstShift makes the steps of a new timeline 16 ms long.
 	firstShift = 14
-
-	stepWindow = bucket.MaxWindow - 4
 )
 
 // A counterTimeline says when a counter has spent its hits in the own generation.
@@ -133,8 +131,6 @@ func (p *Partition) dropTimelines(all bool) {
 // stepsKey returns the ID.Key that all saved steps of a counter share.
 func stepsKey(counter ID) uint64 { return permitKey(ID{permitKey(counter), 1}) }
 
-func (e *entry) isStep() bool { return e.kind() == fixed && e.id.Window() == stepWindow }
-
 // saveTimelines turns the timelines into entries, as far as there is spare capacity.
 func (p *Partition) saveTimelines() {
 	if p.pending == nil {
@@ -169,7 +165,7 @@ func (p *Partition) saveSteps(counter ID, steps []timedHits, until bucket.Instan
 // stepsAfter returns the saved steps of a counter that are later than an instant, oldest first.
 func (gen *generation) stepsAfter(now bucket.Instant, counter ID, after bucket.Instant) (steps []timedHits) {
 	for _, e := range gen.ofKey(stepsKey(counter)) {
-		if e.isStep() && e.auxActive(now) && e.fixedStart() > after {
+		if e.auxKind() == auxStep && e.auxActive(now) && e.fixedStart() > after {
 			steps = append(steps, timedHits{e.fixedStart(), e.data[fixedHits]})
 		}
 	}

@@ -32,7 +32,7 @@ func (e *entry) setOriginal(at bucket.Instant) {
 
 // exportOriginal returns the last word of the Record of a fixed window, or 0 if nothing needs it.
 func (e *entry) exportOriginal() uint64 {
-	if e.param() != firstHit && !e.isTicket() && e.id.Entry != jobRecordID(0).Entry {
+	if e.param() != firstHit && e.auxKind() != auxTicket && e.auxKind() != auxJob {
 		return 0
 	}
 	moved := *e

@@ -150,7 +150,7 @@ func (p *Partition) evict(now bucket.Instant, reqs []LimitRequest) (dropped, see
 	switch {
 	case v.dropped > 0:
 		p.table.expired.Add(uint64(v.dropped))
-	case v.candidate != nil && v.candidate.isEnd():
+	case v.candidate != nil && v.candidate.auxKind() == auxEnd:
 		v.dropped = p.removeEverywhere(v.candidate.id) // an incomplete account would apply twice
 		p.table.evicted.Add(uint64(v.dropped))
 	case v.candidate != nil:
@@ -221,7 +221,7 @@ func (v *eviction) scan(t *entryTable, cursor *int) {
 			v.skippedRequested = true
 		case e.denying() && (e.lockoutEnd() == 0 || v.now < e.lockoutEnd()):
 			v.nextExpiry = min(v.nextExpiry, cmp.Or(e.lockoutEnd(), e.expiry()))
-		case e.isMark():
+		case e.auxKind() == auxMark:
 			v.marks++
 			v.mark, v.markTable = e, t
 			v.nextExpiry = min(v.nextExpiry, e.expiry())

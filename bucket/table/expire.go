@@ -52,10 +52,10 @@ func (p *Partition) expireIn(gen *generation, now bucket.Instant) int {
 
 // isObsolete reports whether an auxiliary entry was kept for a merge that can no longer come.
 func (p *Partition) isObsolete(now bucket.Instant, gen *generation, e *entry) bool {
-	if e.isStep() {
+	if e.auxKind() == auxStep {
 		return e.auxActive(now) && p.access == Open && !p.keepsTimelines
 	}
-	return e.isEnd() && p.outlivedRetries(now, gen, e)
+	return e.auxKind() == auxEnd && p.outlivedRetries(now, gen, e)
 }
 
 // SetMaxEntries changes how many entries the table may have. If it has more, they stay until Trim drops

@@ -83,13 +83,15 @@ func (e *entry) record(now bucket.Instant) Record {
 	case fixed:
 		param = e.param()
 		r.Data = [5]uint64{e.data[fixedHits], uint64(e.clampToTwoWindows(e.fixedEnd() - now)), uint64(e.clampToTwoWindows(now - e.fixedStart()))}
-		switch {
-		case e.isTicket(), e.isSighting():
+		switch e.auxKind() {
+		case auxTicket, auxSighting:
 			r.Data[3], r.Data[auxEpoch] = e.data[3], e.exportOriginal()
-		case !e.isEnd():
+		case auxEnd:
+			if noteFlags(e.data[noteChange])&isAccounted != 0 {
+				r.Data[noteChange], r.Data[noteOrigin] = e.data[noteChange], e.data[noteOrigin]
+			}
+		default:
 			r.Data[auxEpoch] = e.exportOriginal()
-		case noteFlags(e.data[noteChange])&isAccounted != 0:
-			r.Data[noteChange], r.Data[noteOrigin] = e.data[noteChange], e.data[noteOrigin]
 		}
 	}
 	r.Header = uint64(max(e.expiry()-now, 0))<<expiryShift | param<<recordParamShift | e.header&(denyingMask|kindMask)
@@ -255,7 +257,7 @@ func (e *entry) fixedFromRecord(now bucket.Instant, param uint64) {
 	switch start, next := e.id.Window().Bounds(end); {
 	case param == firstHit:
 		e.setParam(param)
-		if e.data[auxEpoch] == 0 && !e.isEnd() { // release 0.5.0 does not say how far it has moved
+		if e.data[auxEpoch] == 0 && e.auxKind() != auxEnd { // release 0.5.0 does not say how far it has moved
 			e.setOriginal(e.localWindowStart() - toleranceOf(e.id))
 		}
 	case param == inZone: // the boundary is not known here, but the two clocks do not differ by an hour

@@ -136,18 +136,19 @@ func laterPhase(a, b uint64) uint64 {
 }
 
 func (e *entry) compactFixed(o *entry) {
-	if e.id.Window() == lockoutWindow {
+	switch e.auxKind() {
+	case auxLockout:
 		e.compactViolations(o)
-		return
-	}
-	if e.isMark() {
+	case auxMark:
 		e.compactMarks(o)
-		return
-	}
-	if e.isEnd() {
+	case auxEnd:
 		e.compactEnds(o)
-		return
+	default:
+		e.compactWindows(o)
 	}
+}
+
+func (e *entry) compactWindows(o *entry) {
 	earlier, later := *e, *o
 	if earlier.fixedEnd() > later.fixedEnd() {
 		earlier, later = later, earlier

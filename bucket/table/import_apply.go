@@ -76,7 +76,7 @@ func (p *Partition) Apply(pr *Prepared) {
 // it added. If newer is false, the changes have the partition's Seq. It then only adds missing
 // entries: those of short windows, which the previous export omitted.
 func (p *Partition) applyEntry(gen *generation, e *entry, now bucket.Instant, newer bool) int {
-	p.mayHavePauses = p.mayHavePauses || e.isPause()
+	p.mayHavePauses = p.mayHavePauses || e.auxKind() == auxPause
 	existing, expired := gen.find(e.id, e.family()), now >= e.expiry()
 	switch {
 	case existing == nil && !expired:

@@ -15,9 +15,6 @@ const (
 	SeriesWindow = 64 - numberBits
 
 	numberBits = 16
-	// markWindow is unlikely to be the window of a limit, which distinguishes marks from counters.
-	markWindow bucket.Window = jobRecordWindow + 1
-	markEntry                = uint64(markWindow)<<hashBits | 0x6d1b24f
 	// entriesPerMark leaves marks half of a partition of a full table. Partitions differ in size, so
 	// that is what it takes to keep them all while they are an eighth of the table.
 	entriesPerMark = 2
@@ -38,8 +35,6 @@ func markID(job bucket.JobID) ID {
 	// The multiplication spreads consecutive series over the partition's range of keys.
 	return ID{uint64(job>>numberBits) * 0x9e3779b97f4a7c15, markEntry}
 }
-
-func (e *entry) isMark() bool { return e.kind() == fixed && e.id.Entry == markEntry }
 
 // A mark has the highest number in its low bits. Bit numberBits+i says that the number i below it was
 // counted. The zero mark has no number.

@@ -19,8 +19,7 @@ import (
 //	original instant     checkedAt
 
 const (
-	sightingWindow = bucket.MaxWindow - 3
-	savedSighting  = 3
+	savedSighting = 3
 	// The fields of data[savedSighting]. Release 0.5.0 exports it as 0, without isSaved.
 	isSaved          = 1
 	isOpenSighting   = 2
@@ -30,8 +29,6 @@ const (
 
 // This does not compile if a position does not fit.
 const _ = uint(1<<positionBits - maxSightings)
-
-func (e *entry) isSighting() bool { return e.kind() == fixed && e.id.Window() == sightingWindow }
 
 // saveSightings turns the sightings into entries. One that finds no spare capacity becomes final.
 func (p *Partition) saveSightings() {
@@ -97,7 +94,7 @@ func (p *Partition) loadSightings(now bucket.Instant) {
 	p.clearEvictHint()
 	for gen := range p.generations {
 		for i := range gen.size() {
-			if e := gen.at(i); e.isSighting() && e.auxActive(now) {
+			if e := gen.at(i); e.auxKind() == auxSighting && e.auxActive(now) {
 				saved = append(saved, *e)
 				e.end(now) // removing it would move entries that the check has found
 				p.recordChange(e)

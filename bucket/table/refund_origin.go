@@ -68,7 +68,7 @@ func (p *Partition) originOfAux(e *entry, req *LimitRequest) origin {
 	}
 	original, isKnown := e.original()
 	switch algorithm := req.Limit.Algorithm; {
-	case algorithm == bucket.FixedWindow && e.isTicket() && e.ticketWindowLeft() > 0:
+	case algorithm == bucket.FixedWindow && e.auxKind() == auxTicket && e.ticketWindowLeft() > 0:
 		o.window = alignedWindowEnding(e.fixedStart()+e.ticketWindowLeft(), req)
 	case algorithm == bucket.FixedWindow && isKnown && max(original-e.fixedStart(), e.fixedStart()-original) <= maxTransferSkew:
 		o.window = originAt(original, req).window

@@ -98,7 +98,7 @@ func (gs *generationSet) reservedByTicket(now bucket.Instant) map[uint64]uint64 
 	reserved := map[uint64]uint64{}
 	for gen := range gs.generations {
 		for i := range gen.size() {
-			if e := gen.at(i); e.isTicket() && e.auxActive(now) {
+			if e := gen.at(i); e.auxKind() == auxTicket && e.auxActive(now) {
 				reserved[e.id.Entry] += e.data[fixedHits]
 			}
 		}

@@ -1,0 +1,107 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// An auxKind says what an auxiliary entry (aux_entries.go) records.
+//
+// The format has no field for it. Every auxiliary entry is laid out as a fixed window, and the window in its
+// ID marks its kind. A release therefore stores and transfers even the kinds that it does not know.
+//
+// Permits (aux_permits.go) and distinct values (aux_values.go) have no mark, because their window is that of
+// their limit. They are found by permitKey.
+type auxKind uint8
+
+const (
+	auxUnmarked auxKind = iota // a counter, a permit, a distinct value, or no entry
+	auxJob                     // a job was counted or settled (job.go)
+	auxTicket                  // what a job has reserved under one limit (job_settle.go)
+	auxMark                    // which jobs of a series were counted (job_series.go)
+	auxPause                   // the pause of a key (aux_pauses.go)
+	auxLockout                 // the violations of a limit, or the size that was exceeded (aux_lockouts.go)
+	auxEnd                     // an end that a merge must not undo (end_record.go)
+	auxSighting                // a recent check of a distinct value, during a move (pending_values_move.go)
+	auxStep                    // when a counter has spent hits, until a merge (end_timeline.go)
+	auxReset                   // when a counter was reset (aux_resets.go), or its refunds since (region_ends.go)
+)
+
+// The windows that mark the kinds, in milliseconds. They are stored, so they never change. A new kind needs
+// one that is no whole number of seconds, which makes it unlikely to be the window of a limit.
+//
+// An entry can last for two of its windows. Those near MaxWindow thus cover any counter, and the longest
+// lockout plus its Memory.
+const (
+	jobRecordWindow bucket.Window = 60 * 1000
+	markWindow      bucket.Window = jobRecordWindow + 1
+	ticketWindow    bucket.Window = 60*60*1000 + 1
+	pauseWindow     bucket.Window = maxPause + 2
+	lockoutWindow   bucket.Window = bucket.MaxWindow - 1
+	endWindow       bucket.Window = bucket.MaxWindow - 2
+	sightingWindow  bucket.Window = bucket.MaxWindow - 3
+	stepWindow      bucket.Window = bucket.MaxWindow - 4
+	resetWindow     bucket.Window = bucket.MaxWindow - 16
+)
+
+// These kinds belong to no limit, so all their entries have the same ID.Entry.
+const (
+	jobRecordEntry = uint64(jobRecordWindow)<<hashBits | 0x3a7c9e1
+	markEntry      = uint64(markWindow)<<hashBits | 0x6d1b24f
+	pauseEntry     = uint64(pauseWindow)<<hashBits | 0x4b9e35d
+)
+
+// auxKind returns what the entry records. It is short enough to be inlined into scans of all entries.
+func (e *entry) auxKind() auxKind {
+	if e.kind() != fixed {
+		return auxUnmarked
+	}
+	return e.markedKind()
+}
+
+// markedKind is auxKind for an entry that is laid out as a fixed window.
+func (e *entry) markedKind() auxKind {
+	switch e.id.Entry {
+	case jobRecordEntry:
+		return auxJob
+	case markEntry:
+		return auxMark
+	case pauseEntry:
+		return auxPause
+	}
+	switch e.id.Window() {
+	case ticketWindow:
+		if e.param() == 0 { // a permit or a value may have this window too, but has the param firstHit
+			return auxTicket
+		}
+	case lockoutWindow:
+		return auxLockout
+	case endWindow:
+		return auxEnd
+	case sightingWindow:
+		return auxSighting
+	case stepWindow:
+		return auxStep
+	case resetWindow:
+		return auxReset
+	}
+	return auxUnmarked
+}
+
+// isSpare reports whether the entry only makes an end more exact, and is therefore evicted before counters.
+func (e *entry) isSpare() bool {
+	switch e.auxKind() {
+	case auxEnd, auxSighting, auxStep, auxReset:
+		return true
+	}
+	return false
+}
+
+// isJobAux reports whether the entry is one of those that maxJobEntries bounds.
+func (e *entry) isJobAux() bool {
+	switch e.auxKind() {
+	case auxEnd:
+		return true
+	case auxJob, auxTicket:
+		// In the snapshot of an early release, only the denying bit tells a permit from a ticket.
+		return e.param() == 0 && !e.denying()
+	}
+	return false
+}
