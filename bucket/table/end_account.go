@@ -39,8 +39,7 @@ type note struct {
 type noteFlags uint8
 
 const (
-	// isAccounted is missing if release 0.5.0 or earlier has written or transferred the record. Such an
-	// account cannot be balanced.
+	// isAccounted is set in every note. It tells a note from the records of release 0.5.0 (import_earlier.go).
 	isAccounted noteFlags = 1 << iota
 	replacesTicket
 	// isProvisional marks the note of an end that only a retry could apply again. See outlivedRetries.
@@ -252,8 +251,6 @@ func (e *entry) compactEnds(o *entry) {
 	case later.has(isStub):
 		both.ends = max(earlier.ends, later.ends)
 	case !later.kind.hasAccount(), later.has(replacesTicket) && earlier.isOfJobBefore(later.written):
-	case !earlier.has(isAccounted) || !later.has(isAccounted):
-		both.flags = 0
 	default:
 		if earlier.has(replacesTicket) {
 			both.origin = earlier.origin

@@ -6,6 +6,11 @@ import "github.com/stint-limiter/stint/bucket"
 // rest. But its caller may simply have refunded too much, and a counter cannot tell its later hits from earlier
 // ones. So a debt is paid only with hits that a merge brings: those of a side that did not know the refund, and
 // those that the counter gains in the merge. If that side has given its hits to another refund, any hits pay.
+//
+// For example, n2 has 2 hits and refunds 5, so 3 are owed. It then spends 4.
+//
+//   - If n1 returns 10 other hits, they pay the 3. The count is 7 + 4.
+//   - If n1 returns 1 other hit, it pays 1. The count is 4: n2's later hits pay nothing.
 
 // A debt is the state of a refund's account before a merge.
 type debt struct {
@@ -13,81 +18,102 @@ type debt struct {
 	used  uint64 // the highest count of its counter on a side that knew the refund
 }
 
-// addDebts adds the refunds of one side, which is given as the entries of its generations.
-func addDebts(debts map[ID]debt, now bucket.Instant, side [][]entry) {
-	found, targets := map[ID]int64{}, map[ID]ID{}
-	for _, entries := range side {
-		for i := range entries {
-			if e := &entries[i]; e.auxKind() == auxEnd && e.auxActive(now) && noteOf(e).kind == endRefund {
-				n := noteOf(e)
-				found[n.id] -= n.changed
-				targets[n.id] = n.target()
-			}
+// addDebts adds the refunds of one side.
+func (m *endMerge) addDebts(side mergeSide) {
+	found := map[ID]int64{} // by refund
+	targets := map[ID]ID{}  // by refund
+	used := map[ID]uint64{} // by target
+	for e := range side.entries {
+		if e.auxKind() != auxEnd || !e.auxActive(m.now) {
+			continue
+		}
+		if n := noteOf(e); n.kind == endRefund {
+			found[n.id] -= n.changed // the changes of a refund are negative
+			targets[n.id] = n.target()
+			used[n.target()] = 0
 		}
 	}
 	if len(found) == 0 {
 		return
 	}
-	used := map[ID]uint64{}
-	for _, target := range targets {
-		used[target] = 0
-	}
-	for _, entries := range side {
-		for i := range entries {
-			e := &entries[i]
-			target := ID{uint64(keyPrefixOf(e.id)), endID(0, endRefund, e.id).Entry}
-			if sum, isTarget := used[target]; isTarget {
-				used[target] = addSat(sum, e.usedAlone(now))
-			}
+	for e := range side.entries {
+		target := refundTarget(e.id)
+		if sum, isRefunded := used[target]; isRefunded {
+			used[target] = addSat(sum, e.usedAlone(m.now))
 		}
 	}
-	for id, hits := range found {
-		debts[id] = debt{max(debts[id].found, hits), max(debts[id].used, used[targets[id]])}
+	for refund, hits := range found {
+		d := m.debts[refund]
+		d.found = max(d.found, hits)
+		d.used = max(d.used, used[targets[refund]])
+		m.debts[refund] = d
 	}
+}
+
+// refundTarget returns note.target for the refunds of a counter.
+func refundTarget(counter ID) ID {
+	return ID{uint64(keyPrefixOf(counter)), endID(0, endRefund, counter).Entry}
 }
 
 // usedAlone returns what counts in a counter's entry, without regard to other generations.
 func (e *entry) usedAlone(now bucket.Instant) uint64 {
-	if e.empty() || e.auxKind() == auxEnd || e.kind() == attempts || now >= e.expiry() {
+	isCounter := !e.empty() && e.auxKind() != auxEnd && e.kind() != attempts
+	if !isCounter || now >= e.expiry() {
 		return 0
 	}
 	return e.used(now, e.limitRequest().Limit.Count)
 }
 
 // completeRefund takes the hits that the account of a refund lacks, as far as they are the refund's.
-func (m *endMerge) completeRefund(t *note, req *LimitRequest, lacking int64, sh *shares) {
-	d, o, before := m.debts[t.id], t.originOf(req), sh.sum()
-	owed := min(lacking, max(int64(t.hits)-d.found, 0))
-	m.p.takeBackFrom(m.now, req, o, uint64(lacking), m.unaware(t.id), sh)
-	lacking += sh.sum() - before
-	var used uint64
+func (m *endMerge) completeRefund(refund *note, req *LimitRequest, lacking int64, changes *shares) {
+	d := m.debts[refund.id]
+	o := refund.originOf(req)
+	neverFound := min(lacking, max(int64(refund.hits)-d.found, 0))
+
+	// The side that did not know the refund pays first.
+	before := changes.sum()
+	m.p.takeBackFrom(m.now, req, o, uint64(lacking), m.unaware(refund.id), changes)
+	paid := before - changes.sum()
+	lacking -= paid
+
+	// Any generation pays the rest, as far as those hits are known to exist.
+	due := uint64(lacking)
+	if !m.hasRival(refund) {
+		// What it had found once is certain, even if the merge has dropped the copies that it took that from.
+		foundOnce := uint64(max(lacking-neverFound, 0))
+		gained := subSat(m.usedNow(req), d.used)
+		due = min(due, max(foundOnce, gained))
+	}
+	m.p.takeBack(m.now, req, o, due, nil, changes)
+}
+
+// usedNow is debt.used for the merged counter.
+func (m *endMerge) usedNow(req *LimitRequest) (used uint64) {
 	for _, x := range m.p.partsOf(m.now, req, nil, nil) {
 		used = addSat(used, x.e.usedAlone(m.now))
 	}
-	// What it had found once is certain, even if the merge has dropped the copies that it took that from.
-	due := max(uint64(max(lacking-owed, 0)), min(uint64(lacking), subSat(used, d.used)))
-	if m.hasRival(t) {
-		due = uint64(lacking)
-	}
-	m.p.takeBack(m.now, req, o, due, nil, sh)
+	return used
 }
 
 // hasRival reports whether each side has an end of the refund's counter that the other lacks. One may then have
 // taken the refund's hits in place of its own.
-func (m *endMerge) hasRival(t *note) bool {
-	return m.onlyLocal[t.target()] && m.onlyImported[t.target()]
+//
+// For example, both sides have 3 hits. n1 refunds them. n2 spends 3 more and refunds those without a receipt,
+// which takes the older 3 too. In the merge, n2's refund must take its newer hits, although n2 knew of it.
+func (m *endMerge) hasRival(refund *note) bool {
+	return m.onlyLocal[refund.target()] && m.onlyImported[refund.target()]
 }
 
 // noteRivals finds the counters that have a refund or a settlement which only one side knows.
 func (m *endMerge) noteRivals(records []note) {
-	m.onlyLocal, m.onlyImported = map[ID]bool{}, map[ID]bool{}
 	for _, n := range records {
-		_, isLocal := m.local[n.id]
-		switch _, isImported := m.imported[n.id]; {
-		case !n.kind.hasAccount():
-		case !isImported:
+		if !n.kind.hasAccount() {
+			continue
+		}
+		if _, isImported := m.imported[n.id]; !isImported {
 			m.onlyLocal[n.target()] = true
-		case !isLocal:
+		}
+		if _, isLocal := m.local[n.id]; !isLocal {
 			m.onlyImported[n.target()] = true
 		}
 	}

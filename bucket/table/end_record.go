@@ -68,8 +68,7 @@ const (
 	endKindBits   = 3
 )
 
-// value encodes the end. keyPrefix comes first: if an older release adds up two records while it
-// compacts generations, the sum matches no target.
+// value encodes the end.
 func (x end) value() uint64 {
 	return uint64(x.keyPrefix)<<(64-keyPrefixBits) | uint64(x.kind)<<32 | uint64(x.hits)
 }

@@ -13,7 +13,7 @@ import "github.com/stint-limiter/stint/bucket"
 const originalBits = 64 - auxEpochBits
 
 // original returns when the entry began, by the clock of the holder that began it. It is unknown
-// for a ticket or a job record that has passed through release 0.5.0.
+// for a ticket or a job record from a snapshot of release 0.5.0 or earlier.
 func (e *entry) original() (at bucket.Instant, isKnown bool) {
 	word := e.data[auxEpoch]
 	switch {

@@ -28,7 +28,7 @@ type Record struct {
 	//     export is already subtracted, at the COUNT of the entry's last write. Then what a refund
 	//     needs, or 0 (exportHistory).
 	//
-	// Releases up to 0.5.0 accept the last two words of these, and export them as 0.
+	// In snapshots of releases up to 0.5.0, the last two words of these are 0 (import_earlier.go).
 	Data [5]uint64
 }
 
@@ -257,9 +257,7 @@ func (e *entry) fixedFromRecord(now bucket.Instant, param uint64) {
 	switch start, next := e.id.Window().Bounds(end); {
 	case param == firstHit:
 		e.setParam(param)
-		if e.data[auxEpoch] == 0 && e.auxKind() != auxEnd { // release 0.5.0 does not say how far it has moved
-			e.setOriginal(e.localWindowStart() - toleranceOf(e.id))
-		}
+		e.completeEarlierFormat()
 	case param == inZone: // the boundary is not known here, but the two clocks do not differ by an hour
 		e.setParam(param)
 		expiry = end.Add(time.Hour)

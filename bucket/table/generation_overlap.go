@@ -5,45 +5,76 @@ import "slices"
 // The sides of a merge compact independently, so generations with different names can have the same
 // hits. One side may still have a and b, which the other has compacted into c.
 //
-// A name does not tell whether a generation is compacted. But that has the epoch of its later part,
-// which is retired. So the past of a side are its other generations up to the last epoch that it has
-// compacted. Only those can contain other generations, and the retired names tell which. If the past
-// of an import overlaps with the partition, the merge keeps whichever has more changes. Hits that
-// only the other one has are lost.
+// A name does not tell whether a generation is the result of a compaction. But a result has the epoch of its
+// later part, and both parts are retired. So only the generations up to the last compacted epoch can contain
+// others. They are the past of a side. The own generation never belongs to it.
+//
+// A result cannot be split again. If the past of an import overlaps with the partition, the merge therefore
+// keeps whichever has more changes, by Seq. Hits that only the other one has are lost. For example:
+//
+//	the partition has         the import has              the merge keeps
+//	a (Seq 10), b (Seq 20)    c (Seq 35); a, b retired    c, because 35 > 10 + 20
+//	a (Seq 10), b (Seq 30)    c (Seq 35); a, b retired    a and b
+//	c; a, b retired           a, b                        c, whatever their Seq
 
 // An overlap is how a merge avoids counting a hit twice.
 type overlap struct {
-	ignored   []GenerationName // of the import
-	replaced  []*generation    // of the partition
+	// ignored are generations of the import whose hits the partition has under another name.
+	ignored []GenerationName
+	// takesPast means that the past of the import has more changes than the partition has of it.
 	takesPast bool
+	// replaced are the generations of the partition that this past contains. It is empty without takesPast.
+	replaced []*generation
 }
 
-func (p *Partition) overlapWith(pr *Prepared) (o overlap) {
-	var past []GenerationName
-	var importedSeq, localSeq uint64 // the Seq of a compacted generation is the sum of those of its parts
-	for i, c := range pr.generations {
+// overlapWith decides which generations a merge leaves out. It changes nothing.
+func (p *Partition) overlapWith(pr *Prepared) overlap {
+	contained, past, importedSeq := p.classifyImport(pr)
+	overlapping, localSeq := p.containedIn(pr)
+	if importedSeq <= localSeq || slices.Contains(overlapping, &p.own) { // no merge replaces the own generation
+		return overlap{ignored: append(contained, past...)}
+	}
+	return overlap{ignored: contained, takesPast: true, replaced: overlapping}
+}
+
+// classifyImport looks at the generations that only the import has. It returns those that the partition has
+// compacted, and those of the rest that are the import's past. pastSeq is the sum of the Seqs of that past,
+// which a compaction preserves.
+func (p *Partition) classifyImport(pr *Prepared) (contained, past []GenerationName, pastSeq uint64) {
+	for i, gen := range pr.generations {
+		if p.generationNamed(gen.name) != nil || len(gen.entries) == 0 {
+			continue
+		}
+		isOwn := i == 0
+		isPast := !isOwn && pr.retired.reaches(gen.name)
 		switch {
-		case p.generationNamed(c.name) != nil || len(c.entries) == 0:
-		case p.retired.mayHaveCompacted(c.name), i > 0 && pr.retired.reaches(c.name) && p.retired.isBelowWatermark(c.name):
-			o.ignored = append(o.ignored, c.name)
-		case i > 0 && c.seq > p.retired.seq(c.name) && pr.retired.reaches(c.name):
-			past, importedSeq = append(past, c.name), addSat(importedSeq, c.seq)
+		case p.retired.mayHaveCompacted(gen.name):
+			contained = append(contained, gen.name)
+		case isPast && p.retired.isBelowWatermark(gen.name): // its name may be a hash, which only looks like a newcomer's
+			contained = append(contained, gen.name)
+		case isPast && gen.seq > p.retired.seq(gen.name):
+			past = append(past, gen.name)
+			pastSeq = addSat(pastSeq, gen.seq)
 		}
 	}
-	commonPast := p.retired.overlaps(pr.retired) || pr.retired.overlaps(p.retired)
-	var overlapping []*generation
+	return contained, past, pastSeq
+}
+
+// containedIn returns the generations whose hits the import may have under another name, and the sum of their Seqs.
+func (p *Partition) containedIn(pr *Prepared) (overlapping []*generation, seq uint64) {
+	// If both sides have compacted the same generation, their results may have different names.
+	hasCommonPast := p.retired.overlaps(pr.retired) || pr.retired.overlaps(p.retired)
 	for gen := range p.generations {
-		inImport := !pr.has(gen.name) && (pr.retired.mayHaveCompacted(gen.name) || commonPast && p.isPast(gen))
-		if inImport {
-			overlapping, localSeq = append(overlapping, gen), addSat(localSeq, gen.seq)
+		if pr.has(gen.name) {
+			continue
+		}
+		isCommonPast := hasCommonPast && p.isPast(gen)
+		if isCommonPast || pr.retired.mayHaveCompacted(gen.name) {
+			overlapping = append(overlapping, gen)
+			seq = addSat(seq, gen.seq)
 		}
 	}
-	if importedSeq <= localSeq || slices.Contains(overlapping, &p.own) {
-		o.ignored = append(o.ignored, past...)
-		return o
-	}
-	o.takesPast, o.replaced = true, overlapping
-	return o
+	return overlapping, seq
 }
 
 // isPast reports whether the generation may be the result of a compaction.

@@ -50,8 +50,6 @@ type history struct {
 	epoch      uint64
 	jobs       int
 	log        []string
-	// meetsRelease050 makes some transfers drop what that release does not export.
-	meetsRelease050 bool
 
 	// claimsApart counts the generations begun while there were several holders. A partition has room
 	// for only so many whose writer may still return.
@@ -84,9 +82,6 @@ func (h *history) copyOf(p *Partition) *Partition {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	if h.meetsRelease050 && h.r.IntN(3) == 0 {
-		dropLastWords(export)
-	}
 	q := openPartition(10000)
 	q.Replace(prepare(h.t, q, h.now, export))
 	h.epoch += 2
@@ -101,16 +96,6 @@ func returnOf(p *Partition, now bucket.Instant) *Export {
 	p.SetState(Closed, epoch)
 	defer p.SetState(access, epoch)
 	return p.Snapshot(now, true)
-}
-
-func dropLastWords(export *Export) {
-	for _, c := range export.Generations {
-		for i := range c.Records {
-			if r := &c.Records[i]; r.kind() == fixed || r.kind() == token {
-				r.Data[3], r.Data[4] = 0, 0
-			}
-		}
-	}
 }
 
 func (h *history) claim(p *Partition) *Partition {
@@ -139,10 +124,6 @@ func (h *history) end(job Job, hits int64, reqs ...LimitRequest) {
 
 func (h *history) endAt(i int, p *Partition, job Job, hits int64, reqs ...LimitRequest) {
 	var claimer *Partition
-	if h.meetsRelease050 {
-		do(h.t, p, h.now, job, hits, reqs...) // with that release, a retry at another holder may apply twice
-		return
-	}
 	if h.maySplit() && h.r.IntN(3) == 0 {
 		claimer = h.claim(p)
 	}
@@ -163,7 +144,7 @@ func (h *history) endAt(i int, p *Partition, job Job, hits int64, reqs ...LimitR
 }
 
 func (h *history) maySplit() bool {
-	return h.claimsApart == 0 || (h.claimsApart < maxGenerations-2 && !h.meetsRelease050 && !h.staysTwoSides)
+	return h.claimsApart == 0 || (h.claimsApart < maxGenerations-2 && !h.staysTwoSides)
 }
 
 func (h *history) addHolder(from int, p *Partition) {
@@ -179,7 +160,7 @@ func (h *history) operate() {
 	n := 1 + h.r.Uint32N(4)
 	fits := h.used+int(n) <= 200
 	switch op := h.r.IntN(22); {
-	case op == 0 && fits && !h.meetsRelease050 && h.claimsApart == 1 && len(h.late) == 0:
+	case op == 0 && fits && h.claimsApart == 1 && len(h.late) == 0:
 		// If a third side is merged first, a refund whose own hits are missing may take these.
 		h.staysTwoSides = true
 		i := h.r.IntN(len(h.holders))
@@ -205,7 +186,7 @@ func (h *history) operate() {
 		h.reserveTwice(n)
 	case op == 20 && fits:
 		h.rollBack(n)
-	case op == 21 && !h.meetsRelease050: // which forgets that a reservation was reset
+	case op == 21:
 		i, p := h.decider()
 		h.logf("%d: reset", i)
 		refund(h.t, p, h.now, bucket.MaxHits, 0, h.hits)
@@ -316,7 +297,7 @@ func (h *history) move() {
 		h.logf("%d: merge %d", i, k)
 		h.merge(x.p, h.holders[k].p)
 		x.resets = max(x.resets, h.holders[k].resets)
-		if op == 5 && !h.meetsRelease050 {
+		if op == 5 {
 			return // the other holder goes on, and returns again
 		}
 		h.logf("%d steps down", k)
@@ -347,8 +328,7 @@ func (h *history) verify() {
 		}
 	}
 	used, slots := take(h.t, p, h.now, 0, h.hits).Current, take(h.t, p, h.now, 0, h.slot).Current
-	isRight := countsAbout(h.hits, used, uint64(h.used)) || h.meetsRelease050 && used > uint64(h.used)
-	if !isRight || slots != uint64(len(h.reservations)) {
+	if !countsAbout(h.hits, used, uint64(h.used)) || slots != uint64(len(h.reservations)) {
 		h.t.Fatalf("%s\nmerged into %d: %d hits and %d slots count, want %d and %d",
 			strings.Join(h.log, "\n"), order[0], used, slots, h.used, len(h.reservations))
 	}
@@ -357,17 +337,11 @@ func (h *history) verify() {
 	}
 }
 
-func TestMergesEqualOneCounter(t *testing.T) { runHistories(t, 2000, false) }
-
-// An account that has passed through release 0.5.0 is incomplete. The merge of two holders may then
-// lose a refund, but must not repeat one.
-func TestMergesWithRelease050RefundNothingTwice(t *testing.T) { runHistories(t, 400, true) }
-
-func runHistories(t *testing.T, n int, meetsRelease050 bool) {
+func TestMergesEqualOneCounter(t *testing.T) {
 	for _, l := range historyLimits {
 		t.Run(l.String(), func(t *testing.T) {
-			for seed := range seeds(n, 3334, 4417) {
-				h := &history{t: t, r: rand.New(rand.NewPCG(uint64(seed), 7)), now: noon, epoch: 3, meetsRelease050: meetsRelease050}
+			for seed := range seeds(2000, 3334, 4417) {
+				h := &history{t: t, r: rand.New(rand.NewPCG(uint64(seed), 7)), now: noon, epoch: 3}
 				h.hits, h.slot = scoped(l, "k"), scoped(concurrencyLimit(100, 2*time.Hour), "k")
 				h.holders = []*holder{{p: h.claim(openPartition(1))}}
 				h.begin(h.holders[0].p)

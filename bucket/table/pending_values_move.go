@@ -20,7 +20,7 @@ import (
 
 const (
 	savedSighting = 3
-	// The fields of data[savedSighting]. Release 0.5.0 exports it as 0, without isSaved.
+	// The fields of data[savedSighting]. A snapshot of release 0.5.0 has it as 0, without isSaved.
 	isSaved          = 1
 	isOpenSighting   = 2
 	sightingFlagBits = 2
