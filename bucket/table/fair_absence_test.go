@@ -31,9 +31,9 @@ func passedIn(from, to int, senders ...*sender) float64 {
 // The crowd comes and goes in window 5. Those of it that were denied might still return in the first
 // second of a fixed window, so a little is lost there.
 func TestTheSharesOfACrowdThatHasLeftAreLent(t *testing.T) {
-	for _, algorithm := range algorithmNames {
-		for _, c := range []struct{ tenants, requests int }{{150, 1}, {300, 1}, {1000, 1}, {100, 3}, {10, 30}} {
-			for _, trickle := range []int{0, 10} { // further visitors per window
+	for i, algorithm := range algorithmNames {
+		for _, c := range variants(i, []struct{ tenants, requests int }{{150, 1}, {300, 1}, {1000, 1}, {100, 3}, {10, 30}}...) {
+			for _, trickle := range variants(i, 0, 10) { // further visitors per window
 				t.Run(fmt.Sprintf("%s, %+v, then %d", algorithm, c, trickle), func(t *testing.T) {
 					run := func(s *sender) *sender {
 						s.until = 10
@@ -55,8 +55,8 @@ func TestTheSharesOfACrowdThatHasLeftAreLent(t *testing.T) {
 }
 
 func TestTheShareOfATenantThatHasLeftIsLent(t *testing.T) {
-	for _, algorithm := range algorithmNames {
-		for _, rate := range []float64{0.4, 3} {
+	for i, algorithm := range algorithmNames {
+		for _, rate := range variants(i, 0.4, 3) {
 			stays := &sender{rate: 5, until: 8}
 			simulate(t, "1000/1m "+algorithm, "", stays, &sender{rate: rate, until: 5.9})
 			if got := stays.got(6, 7); got < 0.8 {
@@ -68,8 +68,8 @@ func TestTheShareOfATenantThatHasLeftIsLent(t *testing.T) {
 
 // Each visitor is gone at once, but together they are a steady demand. It must count once.
 func TestAStreamOfVisitorsKeepsWhatItUses(t *testing.T) {
-	for _, algorithm := range algorithmNames {
-		for _, c := range []struct{ perWindow, requests int }{{5, 1}, {60, 1}, {20, 3}} {
+	for i, algorithm := range algorithmNames {
+		for _, c := range variants(i, []struct{ perWindow, requests int }{{5, 1}, {60, 1}, {20, 3}}...) {
 			stream := visitors(c.perWindow*simulatedWindows, c.requests, 0, simulatedWindows)
 			random := rand.New(rand.NewPCG(3, 4))
 			for _, s := range stream {
@@ -86,7 +86,7 @@ func TestAStreamOfVisitorsKeepsWhatItUses(t *testing.T) {
 }
 
 func TestSlowTenantsAreNotTakenForAbsent(t *testing.T) {
-	for _, algorithm := range algorithmNames {
+	for _, algorithm := range variants(1, algorithmNames...) {
 		for name, slow := range map[string][]*sender{
 			"one request in two windows": repeatSender(100, sender{rate: 0.0025}),
 			"two requests a window":      repeatSender(40, sender{rate: 0.01}),

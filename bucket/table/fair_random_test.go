@@ -12,7 +12,7 @@ import (
 func TestAFairLimitStaysExactWhileItsCountChanges(t *testing.T) {
 	algorithms := []bucket.Algorithm{bucket.SlidingWindow, bucket.FixedWindow, bucket.FirstHitWindow, bucket.TokenBucket}
 	counts := []uint32{1, 2, 5, 11, 100, 5000, 70_000, 4_000_000_000}
-	for seed := range uint64(100) {
+	for seed := range uint64(randomRuns(320)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		p, now := openPartition(1<<16), noon
 		limit := withAlgorithm(sliding(100, 10*time.Second), algorithms[seed%4], 0)

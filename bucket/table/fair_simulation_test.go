@@ -15,7 +15,7 @@ var fairLimits = []string{
 }
 
 func TestLoudTenantsCannotStarveQuietOnes(t *testing.T) {
-	for _, c := range []struct {
+	for i, c := range []struct {
 		limit              string
 		cost               uint32
 		minPassed, minUsed float64
@@ -28,8 +28,8 @@ func TestLoudTenantsCannotStarveQuietOnes(t *testing.T) {
 		{"300/1s token_bucket burst=30", 1, 0.97, 0.85},
 		{"1000000/1m", 4000, 0.97, 0.8},
 	} {
-		for _, pairs := range []int{1, 5} {
-			for _, quietTenants := range []int{1, 4} {
+		for _, pairs := range variants(i, 1, 5) {
+			for _, quietTenants := range variants(i/2, 1, 4) {
 				t.Run(fmt.Sprintf("%s, %d loud, %d quiet", c.limit, 2*pairs, quietTenants), func(t *testing.T) {
 					share := 1 / float64(3*pairs+quietTenants)
 					light := repeatSender(pairs, sender{rate: 8 * share, weight: 1, cost: c.cost})
@@ -73,6 +73,9 @@ func TestFairShareUnderOtherTraffic(t *testing.T) {
 		{"rare large requests", "200000/1m", repeatSender(1, sender{rate: 3, cost: 500}),
 			repeatSender(1, sender{rate: 0.1, cost: 20000, burstEvery: 4}), 0.97, 0.7},
 	} {
+		if len(c.loud)+len(c.quiet) > randomRuns(1200) {
+			continue // a crowd takes seconds
+		}
 		t.Run(c.name, func(t *testing.T) {
 			all := join(c.loud, c.quiet)
 			simulate(t, c.limit, "", all...)
@@ -87,7 +90,7 @@ func TestFairShareUnderOtherTraffic(t *testing.T) {
 func TestANewcomerThatObeysGetsAsMuchAsOneThatHammers(t *testing.T) {
 	const joins = 5
 	for _, limit := range fairLimits {
-		for _, rate := range []float64{1, 20} {
+		for _, rate := range variants(0, 1.0, 20) {
 			t.Run(fmt.Sprintf("%s, sending %v times the limit", limit, rate), func(t *testing.T) {
 				run := func(newcomer sender) *sender {
 					newcomer.rate, newcomer.from, newcomer.until = rate, joins, joins+8
@@ -120,9 +123,9 @@ func TestWeightsHoldAmongTenantsThatObey(t *testing.T) {
 }
 
 func TestABurstWithinTheHeadroomPassesWhole(t *testing.T) {
-	for _, limit := range []string{"1000/1m", "1000/1m fixed_window", "1000/1m first_hit_window", "1000/1m token_bucket"} {
-		for _, headroom := range []string{"25%", "200"} {
-			for _, floods := range []int{1, 8} {
+	for _, limit := range variants(0, "1000/1m", "1000/1m fixed_window", "1000/1m first_hit_window", "1000/1m token_bucket") {
+		for i, headroom := range []string{"25%", "200"} {
+			for _, floods := range variants(i, 1, 8) {
 				bursty := &sender{rate: 0.2, from: 0.7, burstEvery: 5}
 				simulate(t, limit, headroom, append(repeatSender(floods, sender{rate: 3 / float64(floods)}), bursty)...)
 				if passed(bursty) < 1-1e-9 {
@@ -136,7 +139,7 @@ func TestABurstWithinTheHeadroomPassesWhole(t *testing.T) {
 // The tenants change every ten windows. Three windows later, each must have its ideal share of 85% of the limit.
 func TestRandomTenantsGetTheirMaxMinShares(t *testing.T) {
 	const phase = 10
-	for seed := range uint64(2 * len(fairLimits)) {
+	for seed := range uint64(max(randomRuns(2*len(fairLimits)), 2)) {
 		random, limit := rand.New(rand.NewPCG(seed, 3)), fairLimits[int(seed)%len(fairLimits)]
 		senders := []*sender{{rate: 2}}
 		for range 2 + random.IntN(5) {

@@ -17,10 +17,11 @@ func TestASeriesCountsEachJobOnce(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	p, w := openPartition(100), scoped(sliding(1e9, time.Hour), "k")
 	counted, now := map[int]bool{}, noon
-	for newest := SeriesWindow; newest < 70_000; newest++ {
+	first := 70_001 - max(randomRuns(70_000), 6000) // the numbers wrap around at 65,536
+	for newest := first + SeriesWindow - 1; newest < 70_000; newest++ {
 		now += second / 1000
 		oldest := newest - SeriesWindow + 1
-		for _, number := range []int{oldest + random.IntN(SeriesWindow), oldest, max(oldest-random.IntN(1000), 1)} {
+		for _, number := range []int{oldest + random.IntN(SeriesWindow), oldest, max(oldest-random.IntN(1000), first)} {
 			if out := do(t, p, now, inSeries(7, number), 1, w); out.Repeat != counted[number] {
 				t.Fatalf("job %d of %d: Repeat = %v, want %v", number, newest, out.Repeat, counted[number])
 			}

@@ -138,9 +138,9 @@ func runWorkers(t *testing.T, limit string, workers []int, windows int, random *
 
 func TestWorkersInSeveralRegionsStayNearTheLimit(t *testing.T) {
 	const windows = 20
-	for _, algorithm := range []string{"sliding_window", "fixed_window", "first_hit_window", "token_bucket"} {
-		for _, rate := range []struct{ count, seconds int }{{10, 2}, {1, 2}, {5, 3}, {100, 1}, {300, 6}} {
-			for _, workers := range [][]int{{8, 8, 8}, {8, 8, 0}, {8, 8}, {20, 1, 1}, {8, 0, 0}} {
+	for i, algorithm := range []string{"sliding_window", "fixed_window", "first_hit_window", "token_bucket"} {
+		for k, rate := range []struct{ count, seconds int }{{10, 2}, {1, 2}, {5, 3}, {100, 1}, {300, 6}} {
+			for _, workers := range variants(i+k, [][]int{{8, 8, 8}, {8, 8, 0}, {8, 8}, {20, 1, 1}, {8, 0, 0}}...) {
 				limit := fmt.Sprintf("%d/%ds %s", rate.count, rate.seconds, algorithm)
 				admitted := runWorkers(t, limit, workers, windows, rand.New(rand.NewPCG(1, uint64(rate.count))))
 				sum, least := 0, 0.65 // another region's hit counts from its arrival, which is a fifth of the shortest window

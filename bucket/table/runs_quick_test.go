@@ -3,5 +3,5 @@
 package table
 
 // randomRuns returns how many of its n random scenarios a test runs.
-// It runs a quarter of them; the tag long runs all.
-func randomRuns(n int) int { return n / 4 }
+// It runs a sixteenth of them; the tag long runs all.
+func randomRuns(n int) int { return max(n/16, 1) }

@@ -4,4 +4,4 @@ package table
 
 // randomRuns returns how many of its n random scenarios a test runs.
 // The race detector makes each twenty times as slow.
-func randomRuns(n int) int { return n / 20 }
+func randomRuns(n int) int { return max(n/20, 1) }

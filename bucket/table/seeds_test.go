@@ -32,3 +32,12 @@ func seeds(usual int, failed ...int) iter.Seq[int] {
 		}
 	}
 }
+
+// variants returns the variants of a slow simulation that its i-th case runs: all with the tag long, and
+// otherwise one, in rotation.
+func variants[T any](i int, all ...T) []T {
+	if randomRuns(len(all)) == len(all) {
+		return all
+	}
+	return []T{all[i%len(all)]}
+}
