@@ -198,6 +198,7 @@ func (req *LimitRequest) hasTicket(op bucket.Op) bool {
 func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucket.JobID, amount uint64) (added bool) {
 	if amount > 0 {
 		p.ensurePending().addReserved(now, req.ID, amount)
+		p.expectSettlement(now, req)
 	}
 	var left uint64 // see ticketWindowLeft
 	if req.Limit.Algorithm == bucket.FixedWindow {

@@ -22,6 +22,7 @@ const (
 	auxSighting                // a recent check of a distinct value, during a move (pending_values_move.go)
 	auxStep                    // when a counter has spent hits, until a merge (end_timeline.go)
 	auxReset                   // when a counter was reset (aux_resets.go), or its refunds since (region_ends.go)
+	auxLayer                   // missing tokens of a bucket, only in an export (token_history_move.go)
 )
 
 // The windows that mark the kinds, in milliseconds. They are stored, so they never change. A new kind needs
@@ -38,6 +39,7 @@ const (
 	endWindow       bucket.Window = bucket.MaxWindow - 2
 	sightingWindow  bucket.Window = bucket.MaxWindow - 3
 	stepWindow      bucket.Window = bucket.MaxWindow - 4
+	layerWindow     bucket.Window = bucket.MaxWindow - 5
 	resetWindow     bucket.Window = bucket.MaxWindow - 16
 )
 
@@ -79,6 +81,8 @@ func (e *entry) markedKind() auxKind {
 		return auxSighting
 	case stepWindow:
 		return auxStep
+	case layerWindow:
+		return auxLayer
 	case resetWindow:
 		return auxReset
 	}

@@ -30,6 +30,7 @@
 //	region_*.go          other regions: their late hits, their totals, and races with them
 //	lease.go, refund*.go leases and refunds; pending*.go tracks what may be refunded
 //	entry*.go            the layout of an entry, the algorithms, and the hash table
+//	token_*.go           how much a refund returns to a token bucket
 //	aux_*.go             auxiliary entries; aux_kinds.go lists them
 //	generation*.go       adding up, compacting, merging and retiring generations
 //	end_*.go             keeping releases, settlements, refunds and resets final across merges
@@ -83,6 +84,9 @@
 //     1/9 beyond. A caller that stays within 90% of its limit is therefore never denied. If COUNT is
 //     raised on a live counter, the old slots also count until it expires. The other algorithms are
 //     exact.
+//   - A settlement leaves a token bucket as if the job had reserved only its cost. With more than 256
+//     spends during a job, all settlements together may return 1/32 of the burst too little. A failover or
+//     a merge also costs some tokens, once (token_history_recover.go).
 //   - The retry time of a denial is accurate to the microsecond if nothing else is spent meanwhile.
 //     For windows it never exceeds the window. If hits are leased, it is the time at which they may
 //     be returned, and the retry may be denied again.

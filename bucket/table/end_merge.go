@@ -137,6 +137,9 @@ func (m *endMerge) finish(taken []*generation) {
 	m.voidTickets(records, m.local, m.kept)
 	m.voidTickets(records, m.imported, m.taken)
 
+	if m.p.mustRecoverHistories {
+		m.p.recoverHistories(m.now)
+	}
 	for _, n := range records {
 		if n.kind.hasAccount() {
 			m.balance(n)

@@ -1,7 +1,6 @@
 package table
 
 import (
-	"cmp"
 	"math/bits"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -195,25 +194,15 @@ func (e *entry) refillStartLeased(count uint32) bucket.Instant {
 	return at
 }
 
-// tokenRefund returns the tokens that are still missing because of these hits. Leased hits count as
-// spent at the end of the lease, which is the instant in their receipt.
-func (e *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bool {
-	if at >= 0 && at < e.notFullSince() {
-		return true // the bucket has been full since, so they were refilled
-	}
-	asOf := e.refillStart(count)
-	now = max(now, asOf)
+// tokenReturn subtracts refunded tokens from the missing ones. It returns false if the bucket is then full.
+func (e *entry) tokenReturn(now bucket.Instant, count uint32, back tokenAmount) bool {
 	whole, frac := e.tokenSpent(now, count)
-	back, part := e.tokenRefundable(now, at, count, hits)
-	if back > whole || (back == whole && part >= frac) {
+	if !back.less(tokenAmount{whole, frac}) {
 		return false
 	}
 	// Keep the time of the write, which must remain that of the last spend.
-	whole, frac = e.data[tokenWhole]-back, e.data[tokenPart]
-	if part > frac {
-		whole, frac = whole-1, frac+uint64(e.span())
-	}
-	e.tokenWrite(asOf, whole, frac-part, count)
+	missing := e.missingAtWrite().minus(back, uint64(e.span()))
+	e.tokenWrite(e.refillStart(count), missing.whole, missing.frac, count)
 	return true
 }
 
@@ -223,11 +212,25 @@ type tokenAmount struct{ whole, frac uint64 }
 // rounded returns the nearest whole number. span is the denominator of the fraction.
 func (t tokenAmount) rounded(span uint64) uint64 { return t.whole + 2*t.frac/span }
 
+func (t tokenAmount) less(o tokenAmount) bool {
+	if t.whole == o.whole {
+		return t.frac < o.frac
+	}
+	return t.whole < o.whole
+}
+
 func (t tokenAmount) min(o tokenAmount) tokenAmount {
-	if cmp.Or(cmp.Compare(t.whole, o.whole), cmp.Compare(t.frac, o.frac)) < 0 {
+	if t.less(o) {
 		return t
 	}
 	return o
+}
+
+func (t tokenAmount) max(o tokenAmount) tokenAmount {
+	if t.less(o) {
+		return o
+	}
+	return t
 }
 
 func (t tokenAmount) plus(o tokenAmount, span uint64) tokenAmount {

@@ -29,6 +29,7 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 	}
 	p.dropEmptyGenerations()
 	p.dropTimelines(false)
+	p.expireHistories(now)
 	p.expireTenants(now)
 	p.expireWaiters(now)
 	p.expireRaces(now)

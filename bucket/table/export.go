@@ -78,22 +78,31 @@ func (p *Partition) ExportAll(now bucket.Instant, shortWindows bool) *Export {
 	return p.changesLocked(new(Export), clamp(now), shortWindows)
 }
 
-// Snapshot is ExportAll without the reset of change tracking, for a reader that is not a replica.
+// Snapshot is ExportAll without the reset of change tracking, for a reader that is not a replica. It
+// includes the histories of token buckets.
 func (p *Partition) Snapshot(now bucket.Instant, shortWindows bool) *Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.export(new(Export), clamp(now), true, shortWindows, false)
+	export := p.export(new(Export), clamp(now), true, shortWindows, false)
+	p.exportHistories(export, clamp(now), shortWindows)
+	return export
 }
 
 // ExportChanges exports the entries that changed since the last ExportChanges or ExportAll. That
 // includes those that have expired since, so that the replica drops them too.
 //
-// If shortWindows is true, it also exports all entries of windows below MinReplicatedWindow, as the
-// end of a handoff requires. After a merge it exports everything, and sets Export.Full.
+// If shortWindows is true, it also exports all entries of windows below MinReplicatedWindow and the
+// histories of token buckets, as the end of a handoff requires.
+//
+// After a merge it exports everything, and sets Export.Full.
 func (p *Partition) ExportChanges(now bucket.Instant, shortWindows bool) *Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.changesLocked(new(Export), clamp(now), shortWindows)
+	export := p.changesLocked(new(Export), clamp(now), shortWindows)
+	if shortWindows {
+		p.exportHistories(export, clamp(now), true)
+	}
+	return export
 }
 
 // changesLocked is ExportChanges into the memory of export.

@@ -217,6 +217,7 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 	}
 	p.table.release(reserved)
 	p.own.seq = seq
+	p.forgetHistories()
 	p.clearEvictHint()
 	return true
 }

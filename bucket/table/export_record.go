@@ -26,7 +26,7 @@ type Record struct {
 	//     last two words. Others may have an original instant in the last (entry_original.go).
 	//   - token: whole missing tokens; the fraction; µs since the bucket was full. The refill up to the
 	//     export is already subtracted, at the COUNT of the entry's last write. Then what a refund
-	//     needs, or 0 (exportHistory).
+	//     needs, or 0 (exportSummary).
 	//
 	// In snapshots of releases up to 0.5.0, the last two words of these are 0 (import_earlier.go).
 	Data [5]uint64
@@ -125,14 +125,14 @@ func (gs *generationSet) tokenRecord(e *entry, now bucket.Instant, r *Record) {
 	left := min(end-now, refills)
 	whole, frac := portion(e.data[tokenWhole], e.data[tokenPart], left, refills, uint64(e.span()))
 	r.Data = [5]uint64{whole, frac, uint64(max(now-e.notFullSince(), 0))}
-	// The importer may refill the generations in another order, so each gets the history of all.
-	r.Data[3], r.Data[4] = e.exportHistory(now)
+	// The importer may refill the generations in another order, so each gets the summary of all.
+	r.Data[3], r.Data[4] = e.exportSummary(now)
 	if len(entries) > 1 {
 		var all entry
 		all.data[tokenWritten] = uint64(now)
-		all.continueHistory(now, entries)
+		all.continueSummary(now, entries)
 		r.Data[2] = uint64(max(now-all.notFullSince(), 0))
-		r.Data[3], r.Data[4] = all.exportHistory(now)
+		r.Data[3], r.Data[4] = all.exportSummary(now)
 	}
 	r.Header = r.Header&(1<<expiryShift-1) | uint64(max(left, 0))<<expiryShift
 }
@@ -187,7 +187,7 @@ func (r *Record) entry(now bucket.Instant) (entry, bool) {
 		since := bucket.Instant(r.Data[2])
 		ok = e.data[tokenWhole] <= maxMissing && e.data[tokenPart] < uint64(span) && 0 <= since && since <= maxExpiry
 		e.data[tokenWritten], e.data[tokenNotFullSince] = uint64(now), uint64(max(now-since, 0))
-		e.importHistory(now, r.Data[3], r.Data[4])
+		e.importSummary(now, r.Data[3], r.Data[4])
 	default:
 		ok = false
 	}

@@ -27,6 +27,7 @@ func (p *Partition) recordTenants(now bucket.Instant, reqs []LimitRequest, evs [
 			t.rate, t.usedUntil = rate, 0
 			if ev.turn.hasNoSavings {
 				t.spent = ev.turn.scaled.spent
+				t.refilledAt = t.spent.expiry()
 			}
 		}
 		t.rank = addSat(t.rank, req.amount(n))
@@ -43,7 +44,9 @@ func (p *Partition) recordTenants(now bucket.Instant, reqs []LimitRequest, evs [
 			t.spend(now, req, ev)
 			if req.hasTicket(op) {
 				t.reserved += ev.amount
-			} else if ev.amount > ev.turn.share && req.Limit.Algorithm != bucket.TokenBucket {
+			} else if req.Limit.Algorithm == bucket.TokenBucket {
+				t.addFinalTokens(now, ev.amount)
+			} else if ev.amount > ev.turn.share {
 				windows := min(float64(ev.amount)/float64(ev.turn.share), maxRest)
 				t.restsUntil = now + bucket.Instant(windows*float64(req.Limit.Window.Micros()))
 			}
@@ -113,6 +116,7 @@ func (p *Partition) chargeTenants(now bucket.Instant, reqs []LimitRequest, evs [
 		}
 		if t := p.trackTenant(now, req); t != nil {
 			t.spend(now, req, ev)
+			t.addFinalTokens(now, ev.amount)
 		}
 	}
 }
@@ -134,6 +138,33 @@ func (p *Partition) refundTenant(now, at bucket.Instant, req *LimitRequest, hits
 	case age == 1:
 		t.earlier = subSat(t.earlier, hits)
 	}
+}
+
+// addFinalTokens adds hits that no settlement will refund to refilledAt.
+func (t *tenant) addFinalTokens(now bucket.Instant, hits uint64) {
+	if t.spent.kind() == token {
+		refilledAt := max(t.refilledAt, now) + refillTime(hits, 0, t.rate, uint64(t.spent.span()))
+		t.refilledAt = min(refilledAt, t.spent.expiry())
+	}
+}
+
+// settleTenant is called after a settlement has refunded all but `kept` of the reserved hits.
+//
+// A tenant's token bucket has no history, because its rate changes with every share. Overlapping settlements
+// therefore return too little. But it cannot lack more than its open reservations, plus what is left of its
+// final costs if those are spent at their settlements. So that loss does not add up.
+func (p *Partition) settleTenant(now bucket.Instant, req *LimitRequest, reserved, kept uint64) {
+	t := p.tenantOf(req, reserved)
+	if t == nil || t.spent.kind() != token {
+		return
+	}
+	t.addFinalTokens(now, kept)
+	final := math.Ceil(float64(max(t.refilledAt-now, 0)) * float64(t.rate) / float64(t.spent.span()))
+	excess := subSat(t.spent.used(now, t.rate), t.reserved+uint64(final))
+	if excess > 0 && !t.spent.refund(now, -1, t.rate, excess) {
+		t.spent = entry{id: req.ID}
+	}
+	t.usedUntil = 0
 }
 
 // endTenantReservation records that reserved hits can no longer be refunded.

@@ -66,6 +66,8 @@ type tenant struct {
 	used      uint64
 	usedUntil bucket.Instant
 	reserved  uint64 // the part of used that settlements may refund
+	// refilledAt is when a token bucket has refilled the hits that are final. See settleTenant.
+	refilledAt bucket.Instant
 	// These are the hits spent in this period and in the one before it. Under a concurrency limit they
 	// are the most permits held at once.
 	recent, earlier uint64

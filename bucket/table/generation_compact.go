@@ -193,7 +193,7 @@ func (gs *generationSet) compactToken(m, e *entry) {
 			whole, frac = whole+1, frac-span
 		}
 		newer.data[tokenWhole], newer.data[tokenPart] = min(addSat(newer.data[tokenWhole], whole), maxMissing), frac
-		newer.addHistory(&older)
+		newer.addSummary(&older)
 		newer.setExpiry(newer.expiry() + left)
 	}
 	*m = newer

@@ -144,7 +144,7 @@ func (ev *evaluation) spendTokenSum(now bucket.Instant, limit *bucket.Limit) {
 	all := ev.all
 	others := slices.DeleteFunc(all[:ev.generations], func(e *entry) bool { return e == ev.own })
 	if !ev.own.lacksTokens() {
-		ev.own.continueHistory(now, others)
+		ev.own.continueSummary(now, others)
 	}
 	if whole == 0 && frac == 0 {
 		ev.own.data[tokenNotFullSince] = uint64(now)
@@ -160,13 +160,35 @@ func (ev *evaluation) spendTokenSum(now bucket.Instant, limit *bucket.Limit) {
 	ev.own.tokenWrite(now, whole, frac, count)
 }
 
-// continueHistory gives an unused entry the history of the bucket's other entries.
-func (e *entry) continueHistory(now bucket.Instant, others []*entry) {
+// continueSummary gives an unused entry the summary of the bucket's other entries.
+func (e *entry) continueSummary(now bucket.Instant, others []*entry) {
 	e.data[tokenNotFullSince], e.data[tokenMissing] = uint64(now), missingMask
 	e.setIdle(maxExpiry)
 	for _, o := range others {
 		if o.lacksTokens() {
-			e.addHistory(o)
+			e.addSummary(o)
+		}
+	}
+}
+
+// applyRefill subtracts from each entry of a token bucket what it has been refilled until now. A merge calls it
+// before it replaces one of them. The imported copy counts as written now, so the others would move ahead of it
+// in the sequence, and get the refill that it has already had.
+func (gs *generationSet) applyRefill(now bucket.Instant, counter ID) {
+	var buf [maxGenerations]*entry
+	entries := gs.entriesOf(counter, tokenFamily, buf[:0])
+	if len(entries) < 2 {
+		return
+	}
+	records := make([]Record, len(entries))
+	for i, e := range entries {
+		records[i] = gs.record(e, now)
+	}
+	for i, e := range entries {
+		if records[i].left() == 0 {
+			e.end(now)
+		} else if refilled, ok := records[i].entry(max(now, e.writtenAt())); ok {
+			*e = refilled
 		}
 	}
 }

@@ -35,6 +35,7 @@ func (p *Partition) replaceLocked(pr *Prepared) {
 	p.retired = pr.retired
 	p.own.seq = pr.seq
 	p.hasReplica = true
+	p.importHistories(pr.layers)
 	p.finishPrepared(pr, added)
 	p.clearEvictHint()
 }
@@ -67,6 +68,7 @@ func (p *Partition) Apply(pr *Prepared) {
 		}
 	}
 	p.own.seq = pr.seq
+	p.importHistories(pr.layers)
 	p.finishPrepared(pr, added)
 	p.limitGenerations()
 	p.clearEvictHint()
@@ -126,6 +128,11 @@ func (p *Partition) Merge(pr *Prepared) {
 			gen = &generation{name: c.name}
 			p.others = append(p.others, gen)
 		}
+		for i := range gen.size() {
+			if e := gen.at(i); e.kind() == token {
+				p.applyRefill(pr.asOf, e.id)
+			}
+		}
 		p.release(gen.count)
 		p.freeEntries(gen)
 		gen.entryTable, gen.seq = newEntryTable(c.entries), c.seq
@@ -138,10 +145,15 @@ func (p *Partition) Merge(pr *Prepared) {
 	if overlap.takesPast {
 		p.adoptPast(pr, overlap.replaced)
 	}
+	hasChanged := len(taken) > 0 || removed || len(overlap.replaced) > 0
+	if hasChanged {
+		p.forgetHistories()
+	}
 	ends.finish(taken)
-	if len(taken) == 0 && !removed && len(overlap.replaced) == 0 {
+	if !hasChanged {
 		return
 	}
+	p.mustRecoverHistories = true // the merge may have settled reservations
 	p.limitGenerations()
 	p.own.seq++
 	p.exportAllNext = true

@@ -26,6 +26,7 @@ type Prepared struct {
 	seq         uint64         // the sender's sequence number
 	full        bool           // see Export.Full
 	generations []preparedGeneration
+	layers      []entry // of the histories of token buckets; they need no capacity
 	retired     retiredList
 	reserved    int // entries that the table counts for this Prepared
 }
@@ -66,7 +67,7 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, wh
 		}
 		x := pr.add(c)
 		var err error
-		x.entries, err = c.appendEntries(x.entries, clamp(now.Add(-export.Age)), export.Full)
+		x.entries, err = c.appendEntries(x.entries, &pr.layers, clamp(now.Add(-export.Age)), export.Full)
 		if err != nil {
 			return err
 		}
@@ -107,8 +108,8 @@ func (pr *Prepared) add(c *GenerationExport) *preparedGeneration {
 }
 
 // appendEntries appends the entries as of now, omitting expired ones from a full export. It
-// verifies that the records are sorted and unique, and that no key has too many.
-func (c *GenerationExport) appendEntries(list []entry, now bucket.Instant, whole bool) ([]entry, error) {
+// verifies that the records are sorted and unique, and that no key has too many. Layers go to their own list.
+func (c *GenerationExport) appendEntries(list []entry, layers *[]entry, now bucket.Instant, whole bool) ([]entry, error) {
 	list = slices.Grow(list, len(c.Records))
 	run := 0 // entries of the current key
 	for i := range c.Records {
@@ -129,7 +130,10 @@ func (c *GenerationExport) appendEntries(list []entry, now bucket.Instant, whole
 		if !ok {
 			return nil, fmt.Errorf("record %d of generation %v: %w", i, c.Name, ErrBadRecord)
 		}
-		if !whole || now < e.expiry() {
+		switch {
+		case e.auxKind() == auxLayer:
+			*layers = append(*layers, e)
+		case !whole || now < e.expiry():
 			list = append(list, e)
 		}
 	}

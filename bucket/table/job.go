@@ -62,6 +62,9 @@ func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id
 	}
 	defer p.mu.Unlock()
 	now = clamp(now)
+	if p.mustRecoverHistories {
+		p.recoverHistories(now)
+	}
 	if p.mayHaveQueues && (hits < 0 || job.Op == bucket.Settle || job.Op == bucket.Undo) {
 		defer p.wakeAfterRefund(now, reqs)
 	}
@@ -195,6 +198,7 @@ func (p *Partition) undoLimit(now bucket.Instant, req *LimitRequest, job bucket.
 		p.settleTicket(now, req, job, 0)
 	case req.spends(hits) > 0:
 		o := p.originOfAux(&records[0], req)
+		p.expectRefunds(now, req, o, req.spends(hits))
 		p.refundHits(now, req, o, req.spends(hits)*uint64(len(records)), job)
 		p.refundTenant(now, o.at, req, req.spends(hits))
 		p.endTenantReservation(req, req.spends(hits))

@@ -102,10 +102,12 @@ func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job buck
 	p.eachAux(now, ticketID(job, req.ID), func(gen *generation, e *entry) {
 		reserved, isVoid, o := e.data[fixedHits], e.data[ticketVoid] != 0, p.originOfAux(e, req)
 		p.dropTicket(now, o.at, req, gen, e)
+		defer p.afterSettlement(o.at, req, reserved)
 		unused := reserved
 		if !found {
 			unused, more = differenceTo(reserved, cost)
 		}
+		defer p.settleTenant(now, req, reserved, reserved-unused)
 		found = true
 		s := sh.of(gen)
 		s.hits, s.ticket, s.hasTicket = s.hits+int64(reserved), o, true
@@ -132,13 +134,16 @@ func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job buck
 // settleOwnTicket is settleTicket for the usual case, which needs no account: the only ticket was
 // written under this hold, at the given instant.
 func (p *Partition) settleOwnTicket(now, at bucket.Instant, req *LimitRequest, ticket *entry, cost int64) (more uint64) {
-	unused, more := differenceTo(ticket.data[fixedHits], cost)
+	reserved := ticket.data[fixedHits]
+	unused, more := differenceTo(reserved, cost)
 	isVoid := ticket.data[ticketVoid] != 0
 	p.dropTicket(now, at, req, &p.own, ticket)
 	if !isVoid && unused > 0 {
 		p.refundTenant(now, at, req, unused)
 		p.refundOwn(now, req, at, unused)
 	}
+	p.settleTenant(now, req, reserved, reserved-unused)
+	p.afterSettlement(at, req, reserved)
 	return more
 }
 

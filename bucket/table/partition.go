@@ -55,6 +55,8 @@ type Partition struct {
 	keepsTimelines bool
 	// mayHavePauses is set once the partition has had a pause. It spares the checks of others a lookup.
 	mayHavePauses bool
+	// mustRecoverHistories is set from an import until the next job or refund (token_history_recover.go).
+	mustRecoverHistories bool
 	generationSet
 	epoch uint64 // of this node's hold; receipts carry its low bits
 	// nothingToEvictUntil is the instant until which all entries are denying, or 0 if unknown. Code
@@ -91,7 +93,7 @@ func (p *Partition) SetState(g AccessState, epoch uint64) {
 		// Unused hits of these leases are returned under the old epoch, or not at all.
 		p.expireWaiters(maxExpiry)
 		p.expireRaces(maxExpiry)
-		p.pending = nil
+		p.pending = p.pending.forNextEpoch()
 		p.expireTenants(maxExpiry)
 	}
 	p.access, p.epoch = g, epoch
@@ -139,6 +141,7 @@ func (p *Partition) clearLocked() int {
 	p.expireWaiters(maxExpiry)
 	p.expireRaces(maxExpiry)
 	p.dropTimelines(true)
+	p.forgetHistories()
 	p.pending = nil
 	p.clearEvictHint()
 	p.expireTenants(maxExpiry)

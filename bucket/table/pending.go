@@ -50,6 +50,8 @@ type pendingRefunds struct {
 	// hasLoadedSightings means that the partition has no saved sightings (pending_values_move.go).
 	hasLoadedSightings bool
 	timelines          map[ID]*counterTimeline // of counters, while merges are expected (end_timeline.go)
+	// histories describe the entries, not the hold, so only they outlast the epoch (token_history.go).
+	histories map[ID]*tokenHistory
 
 	queues map[ID]*queue // of the counters that have waiters
 	races  map[ID]*race  // of the counters that several regions exhaust; nil if there are none
@@ -62,6 +64,14 @@ func (p *Partition) ensurePending() *pendingRefunds {
 		p.pending = new(pendingRefunds)
 	}
 	return p.pending
+}
+
+// forNextEpoch returns what remains when the epoch changes. Both r and the result may be nil.
+func (r *pendingRefunds) forNextEpoch() *pendingRefunds {
+	if r == nil || len(r.histories) == 0 {
+		return nil
+	}
+	return &pendingRefunds{histories: r.histories}
 }
 
 func (item *pendingHits) overdue(now bucket.Instant) bool { return now >= item.ends+leaseGracePeriod }

@@ -28,8 +28,13 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 	}
 	defer p.mu.Unlock()
 	now = clamp(now)
+	if p.mustRecoverHistories {
+		p.recoverHistories(now)
+	}
 	if isLease {
 		p.pending.removeLease(receiptInstant(r, p.epoch), reqs, uint64(hits))
+	} else {
+		p.expectReceipts(now, reqs, uint64(hits), r)
 	}
 	p.refundAndReport(now, reqs, uint64(hits), r, 0, out)
 	p.wakeAfterRefund(now, reqs)

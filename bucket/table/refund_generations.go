@@ -52,9 +52,35 @@ func (p *Partition) isPlain(req *LimitRequest, o origin) bool {
 
 // refundOwn refunds hits from the own entry of a plain counter.
 func (p *Partition) refundOwn(now bucket.Instant, req *LimitRequest, at bucket.Instant, hits uint64) {
-	if e := p.own.find(req.ID, familyOf(req.Limit.Algorithm)); e != nil {
+	switch e := p.own.find(req.ID, familyOf(req.Limit.Algorithm)); {
+	case e == nil:
+	case e.kind() == token:
+		p.refundOwnTokens(now, at, req, hits, e)
+	default:
 		p.refundEntry(now, at, req, hits, &p.own, e)
 	}
+}
+
+// refundOwnTokens refunds the tokens that are still missing because of these hits. Leased hits count as
+// spent at the end of the lease, which is the instant in their receipt.
+func (p *Partition) refundOwnTokens(now, at bucket.Instant, req *LimitRequest, hits uint64, e *entry) {
+	if hasBeenFull := now >= e.expiry() || (0 <= at && at < e.notFullSince()); !hasBeenFull {
+		back := p.takeFromLayers(now, at, req, hits, []part{{&p.own, e}})
+		if !e.tokenReturn(now, req.Limit.Count, back) {
+			p.dropEntry(now, &p.own, e)
+			return
+		}
+	}
+	p.afterRefund(e)
+}
+
+// notFullSince returns when the bucket with these parts was last full.
+func notFullSince(parts []part) bucket.Instant {
+	since := maxExpiry
+	for _, x := range parts {
+		since = min(since, x.e.notFullSince())
+	}
+	return since
 }
 
 // takeBack refunds hits from all generations, preferably from `first`, and subtracts them from the
@@ -158,18 +184,11 @@ func (p *Partition) refundTimed(now bucket.Instant, req *LimitRequest, gen *gene
 // takeBackTokens refunds the tokens that are still missing because of the hits.
 func (p *Partition) takeBackTokens(now bucket.Instant, req *LimitRequest, o origin, hits uint64, parts []part, sh *shares) (expired uint64) {
 	count, span := req.Limit.Count, uint64(req.ID.Window().Micros())
-	began := maxExpiry
-	for _, x := range parts {
-		began = min(began, x.e.notFullSince())
-	}
+	began := notFullSince(parts)
 	if !o.isOldest() && o.at+o.slack < began || o.before != 0 && o.before < began {
 		return hits // the bucket has been full since
 	}
-	back := tokenAmount{whole: hits}
-	for _, x := range parts {
-		whole, frac := x.e.tokenRefundable(max(now, x.e.writtenAt()), o.at, count, hits)
-		back = back.min(tokenAmount{whole, frac})
-	}
+	back := p.takeFromLayers(now, o.at, req, hits, parts)
 	expired = hits - back.rounded(span)
 	latest := orderForRefund(parts, back, count)
 	total := tokenAmount{}
@@ -184,7 +203,7 @@ func (p *Partition) takeBackTokens(now bucket.Instant, req *LimitRequest, o orig
 		missing := x.e.missingAtWrite()
 		taken, before := back.min(missing), back.rounded(span)
 		if x.gen == latest && taken == missing && !empties {
-			taken = taken.minus(tokenAmount{frac: 1}, span) // it has the latest history, so it must stay
+			taken = taken.minus(tokenAmount{frac: 1}, span) // it has the latest summary, so it must stay
 		}
 		back = back.minus(taken, span)
 		sh.add(x.gen, -int64(before-back.rounded(span)))
@@ -218,6 +237,7 @@ func orderForRefund(parts []part, back tokenAmount, count uint32) (latest *gener
 func (p *Partition) putBack(now, at bucket.Instant, req *LimitRequest, hits uint64, sh *shares) {
 	var buf [maxGenerations]part
 	parts := p.partsOf(now, req, nil, buf[:0])
+	p.addLayer(now, req)
 	if len(parts) == 0 {
 		p.putBackFirst(now, at, req, hits, sh)
 		return

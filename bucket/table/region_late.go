@@ -79,6 +79,7 @@ func (p *Partition) spendEarlier(now, at bucket.Instant, req *LimitRequest, ev *
 	if p.keepsTimelines {
 		p.addToTimeline(now, req, ev.amount)
 	}
+	p.addLayer(now, req)
 	switch e := ev.own; {
 	case req.Limit.Algorithm == bucket.SlidingWindow:
 		e.slidingSpendEarlier(now, at, req, ev.amount)

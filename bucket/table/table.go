@@ -24,10 +24,12 @@ type Table struct {
 	compacted, jobsEvicted atomic.Uint64
 	skipped                atomic.Uint64
 	tenantsRefused         atomic.Uint64
+	historiesRefused       atomic.Uint64
 	waitersRefused, wakes  atomic.Uint64
 
 	expectsMerges atomic.Bool  // see ExpectMerges
 	timelines     atomic.Int64 // in all partitions; see maxTimelines
+	historyLayers atomic.Int64 // the capacity of all histories; see maxHistoryLayers
 	peerLead      atomic.Int64 // in µs; see ObservePeerClock
 
 	// expireCursor counts the partitions that Expire has visited, so the next call resumes there.
@@ -87,6 +89,8 @@ type Stats struct {
 	// JobsEvicted counts job records and tickets that were evicted early, because a partition had
 	// too many (maxJobEntries).
 	JobsEvicted uint64
+	// HistoriesRefused counts the times that the history of a token bucket could not be created or grown.
+	HistoriesRefused uint64
 	// TenantsRefused counts the times that a tenant table could not be created or grown.
 	TenantsRefused uint64
 	Waiters        int64  // checks that have a place in a queue, once for each limit
@@ -99,20 +103,21 @@ type Stats struct {
 // Stats returns the table's counters.
 func (t *Table) Stats() Stats {
 	return Stats{
-		Entries:        t.entries.Load(),
-		Max:            t.maxEntries.Load(),
-		Bytes:          t.bytes.Load(),
-		Expired:        t.expired.Load(),
-		Evicted:        t.evicted.Load(),
-		Full:           t.full.Load(),
-		Skipped:        t.skipped.Load(),
-		Compacted:      t.compacted.Load(),
-		JobsEvicted:    t.jobsEvicted.Load(),
-		Waiters:        t.waiters.Load(),
-		WaitersRefused: t.waitersRefused.Load(),
-		Wakes:          t.wakes.Load(),
-		RaceDenials:    t.raceDenials.Load(),
-		TenantsRefused: t.tenantsRefused.Load(),
+		Entries:          t.entries.Load(),
+		Max:              t.maxEntries.Load(),
+		Bytes:            t.bytes.Load(),
+		Expired:          t.expired.Load(),
+		Evicted:          t.evicted.Load(),
+		Full:             t.full.Load(),
+		Skipped:          t.skipped.Load(),
+		Compacted:        t.compacted.Load(),
+		JobsEvicted:      t.jobsEvicted.Load(),
+		Waiters:          t.waiters.Load(),
+		WaitersRefused:   t.waitersRefused.Load(),
+		Wakes:            t.wakes.Load(),
+		RaceDenials:      t.raceDenials.Load(),
+		HistoriesRefused: t.historiesRefused.Load(),
+		TenantsRefused:   t.tenantsRefused.Load(),
 	}
 }
 

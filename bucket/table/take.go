@@ -174,6 +174,7 @@ func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, 
 			p.addToTimeline(max(now, leasedUntil), req, ev.amount)
 		}
 		if leasedUntil > 0 {
+			p.addLayer(leasedUntil, req)
 			ev.spendLeased(now, leasedUntil, req)
 			p.afterSpend(req, ev)
 		} else {
@@ -184,6 +185,7 @@ func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, 
 
 // spendEvaluated spends the amount of one evaluation on its entry.
 func (p *Partition) spendEvaluated(now bucket.Instant, req *LimitRequest, ev *evaluation) {
+	p.addLayer(now, req)
 	switch {
 	case ev.slots.valid:
 		ev.own.slotsAdd(&ev.slots, now, ev.amount)

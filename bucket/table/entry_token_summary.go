@@ -6,8 +6,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A token bucket keeps a little of its history, to tell how many tokens of a refund it has refilled
-// already. That history moves with the entry, so that a handoff or a restart changes no refund.
+// The entry of a token bucket has a summary of its layers (token_layers.go): one lower layer, and the time of
+// the top one. It costs no memory and is replicated. It serves the refunds of a bucket without a history
+// (token_history.go), such as rollbacks and the returns of leases.
 
 // data[tokenMissing] packs a number of tokens into its low 22 bits, and a time in steps of 1,024 µs
 // into the rest. See recordMissing.
@@ -19,10 +20,8 @@ const (
 
 // recordMissing records how many tokens are missing at a spend.
 //
-// A refund must not return tokens that were already refilled, which is the case if the bucket would
-// have been full without the refunded hits. The entry cannot store every spend, so it tracks the
-// minimum of missing tokens over all spends since a start time. If that minimum is at least the
-// refund, the bucket was never full without these hits, and all of them are returned.
+// The entry tracks the minimum of missing tokens over all spends since a start time. So many tokens from
+// before that time were never refilled, and form the lower layer.
 //
 // Tracking restarts when the bucket is nearly full.
 func (e *entry) recordMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
@@ -43,38 +42,48 @@ func (e *entry) resetMissing(at bucket.Instant) {
 	e.data[tokenMissing] = (uint64(at)>>missingStep+1)<<missingBits | missingMask
 }
 
-// tokenRefundable returns how many of the hits are still missing. It takes the larger of two lower
-// bounds. One is what cannot have been refilled between `at` and the last spend. The other is what
-// was left of them when recordMissing began to track, up to its minimum. If at < 0, the hits count as
-// the latest ones.
-//
-// It also lowers that minimum, since fewer tokens would have been missing without these hits.
-// Tracking restarts when the minimum reaches 0.
-func (e *entry) tokenRefundable(now, at bucket.Instant, count uint32, hits uint64) (whole, frac uint64) {
-	last := max(e.refillStart(count), e.leasedUntil()) - e.idle()
-	if at < 0 {
-		at = now
+// lastSpend returns the instant of the top layer.
+func (e *entry) lastSpend(count uint32) bucket.Instant {
+	return max(e.refillStart(count), e.leasedUntil()) - e.idle()
+}
+
+// summaryOf returns the layers that all these parts of a bucket agree on, in the memory of buf.
+func summaryOf(parts []part, count uint32, buf *[2]layer) tokenLayers {
+	lower := layer{height: tokenAmount{whole: missingMask}}
+	top := layer{height: allMissing}
+	for _, x := range parts {
+		lower.at = max(lower.at, x.e.trackedSince())
+		lower.height.whole = min(lower.height.whole, x.e.data[tokenMissing]&missingMask)
+		top.at = max(top.at, x.e.lastSpend(count))
 	}
-	whole = hits
-	deep := e.data[tokenMissing] & missingMask
-	if at < last {
-		whole, frac = spentAfter(hits, 0, uint64(last-at), count, uint64(e.span()))
-		var tracked tokenAmount
-		tracked.whole, tracked.frac = spentAfter(hits, 0, uint64(max(e.trackedSince()-at, 0)), count, uint64(e.span()))
-		if tracked = tracked.min(tokenAmount{whole: deep}); tracked.min(tokenAmount{whole, frac}) != tracked {
-			whole, frac = tracked.whole, tracked.frac
-		}
+	if lower.at >= top.at || lower.height.whole == 0 {
+		return append(buf[:0], top)
 	}
-	less := whole
-	if frac > 0 {
+	return append(buf[:0], lower, top)
+}
+
+// refundableBySummary returns how many tokens a refund gets from a bucket without a history.
+func refundableBySummary(at bucket.Instant, req *LimitRequest, hits uint64, parts []part) tokenAmount {
+	all := tokenAmount{whole: hits}
+	back := all
+	for i := range parts {
+		var buf [2]layer
+		back = back.min(summaryOf(parts[i:i+1], req.Limit.Count, &buf).reach(at, all, req.refillRate()))
+	}
+	return back
+}
+
+// lowerSummary takes refunded tokens from the lower layer. Tracking restarts when nothing is left of it.
+func (e *entry) lowerSummary(back tokenAmount, count uint32) {
+	less := back.whole
+	if back.frac > 0 {
 		less++
 	}
-	if less >= deep {
-		e.resetMissing(last)
+	if less >= e.data[tokenMissing]&missingMask {
+		e.resetMissing(e.lastSpend(count))
 	} else {
 		e.data[tokenMissing] -= less
 	}
-	return whole, frac
 }
 
 // trackedSince returns the instant from which recordMissing has seen all spends.
@@ -105,9 +114,9 @@ func (e *entry) setIdle(d bucket.Instant) {
 // minExportedIdle spares replication a word for each change. It exports them sooner than this.
 const minExportedIdle = 100_000
 
-// exportHistory returns the last two words of a Record: data[tokenMissing] with an age in place of its
+// exportSummary returns the last two words of a Record: data[tokenMissing] with an age in place of its
 // time, and the µs since the last spend. Either is 0 if it says nothing of use.
-func (e *entry) exportHistory(now bucket.Instant) (missing, idle uint64) {
+func (e *entry) exportSummary(now bucket.Instant) (missing, idle uint64) {
 	if since := e.trackedSince(); since <= now {
 		missing = uint64(now-since)>>missingStep<<missingBits | e.data[tokenMissing]&missingMask
 	}
@@ -117,8 +126,8 @@ func (e *entry) exportHistory(now bucket.Instant) (missing, idle uint64) {
 	return missing, idle
 }
 
-// importHistory is the reverse of exportHistory.
-func (e *entry) importHistory(now bucket.Instant, missing, idle uint64) {
+// importSummary is the reverse of exportSummary.
+func (e *entry) importSummary(now bucket.Instant, missing, idle uint64) {
 	e.resetMissing(now)
 	if missing&missingMask != 0 {
 		e.data[tokenMissing] = subSat(e.data[tokenMissing]>>missingBits, missing>>missingBits)<<missingBits | missing&missingMask
@@ -126,11 +135,24 @@ func (e *entry) importHistory(now bucket.Instant, missing, idle uint64) {
 	e.setIdle(bucket.Instant(idle))
 }
 
-// addHistory makes the entry's history cover the spends of another entry of the same bucket.
-func (e *entry) addHistory(o *entry) {
+// addSummary makes the entry's summary cover the spends of another entry of the same bucket.
+func (e *entry) addSummary(o *entry) {
 	since := max(e.data[tokenMissing]>>missingBits, o.data[tokenMissing]>>missingBits)
 	e.data[tokenMissing] = since<<missingBits | min(e.data[tokenMissing]&missingMask, o.data[tokenMissing]&missingMask)
 	lastSpend := max(e.writtenAt()-e.idle(), o.writtenAt()-o.idle())
 	e.data[tokenNotFullSince] = uint64(min(e.notFullSince(), o.notFullSince()))
 	e.setIdle(e.writtenAt() - lastSpend)
+}
+
+// tokenRefund is a refund to a bucket that is only this entry, such as a tenant's (fair_record.go).
+func (e *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bool {
+	if at < 0 {
+		at = max(now, e.refillStart(count))
+	}
+	if at < e.notFullSince() {
+		return true // the bucket has been full since, so they were refilled
+	}
+	back := refundableBySummary(at, &LimitRequest{ID: e.id, Limit: bucket.Limit{Count: count}}, hits, []part{{e: e}})
+	e.lowerSummary(back, count)
+	return e.tokenReturn(now, count, back)
 }
