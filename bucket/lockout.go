@@ -9,7 +9,8 @@ import (
 // durations that escalate with each violation, such as 2m/1h/3d. The zero value means no lockout.
 //
 // With the suffix +reset, as in 15m+reset, a violation also resets the counter. The caller then has
-// the whole limit when the lockout ends.
+// the whole limit when the lockout ends. Such a lockout runs from the hit that has used up the limit,
+// even if no check is denied during it.
 //
 // It packs up to four durations into 12 bits each, 2 for the unit and 10 for the number, so that it
 // does not make a Limit larger. No bit is left for +reset, so that reverses the four positions.

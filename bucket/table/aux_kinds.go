@@ -17,7 +17,7 @@ const (
 	auxTicket                  // what a job has reserved under one limit (job_settle.go)
 	auxMark                    // which jobs of a series were counted (job_series.go)
 	auxPause                   // the pause of a key (aux_pauses.go)
-	auxLockout                 // the violations of a limit, or the size that was exceeded (aux_lockouts.go)
+	auxLockout                 // a limit's violations, its exceeded size, or its last attempt (aux_lockouts.go)
 	auxEnd                     // an end that a merge must not undo (end_record.go)
 	auxSighting                // a recent check of a distinct value, during a move (pending_values_move.go)
 	auxStep                    // when a counter has spent hits, until a merge (end_timeline.go)

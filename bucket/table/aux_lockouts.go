@@ -23,7 +23,8 @@ import (
 //
 // If the Lockout resets, the violation resets the counter at once. Nothing is spent during a lockout,
 // so the whole limit is available when it ends, however it ends. A shadow limit resets nothing: it
-// shares the counter with the enforced limit, whose lockout the caller would not have served.
+// shares the counter with the enforced limit, whose lockout the caller would not have served. Such a
+// lockout runs from the last attempt (aux_last_attempt.go).
 //
 // It cannot be evicted during the lockout, but it can afterward. An entry imported from another
 // node lacks the end of the lockout, so it stays until it expires.
@@ -95,28 +96,42 @@ func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ev
 		if excess := ev.used + req.amount(n) - uint64(req.Limit.Most()); p.reservedAtLeast(now, req, ev, op, excess) {
 			continue
 		}
-		if len(p.own.ofKey(req.ID.Key)) >= maxKeyEntries || !p.reserveEvicting(now, reqs, 1) {
+		cause := p.lastAttemptOf(now, req)
+		if !cause.appliesTo(req) || cause.lockoutEnd(req) <= now {
+			before, _ := p.violations(now, req)
+			cause = lastAttempt{now, req.Limit.Most(), uint32(min(before+1, math.MaxUint32))}
+		}
+		if !p.lockOut(now, cause, req, reqs) {
 			continue
 		}
-		before, _ := p.violations(now, req)
-		lasts := req.Limit.Lockout.After(before + 1)
-		e, added := p.writeAux(now, req.lockoutID(), lasts+req.Limit.Lockout.Memory(), before+1)
-		if !added {
-			p.table.release(1)
-		}
-		e.setDenying()
-		e.setParam(firstHit) // prevents an import from extending the entry to the end of an aligned window
-		ev.lockoutEnd = now + lasts.Micros()
-		e.data[lockoutEnds] = uint64(ev.lockoutEnd)
-		p.recordExceeded(now, req, lasts)
 		if req.Limit.Lockout.Resets() && !req.Shadow {
-			p.resetHits(now, req, resetHere)
 			p.evaluate(now, req, 0, ev)
 		}
+		ev.lockoutEnd = cause.lockoutEnd(req)
 	}
 	for i := range reqs {
 		p.findEntries(&reqs[i], &evs[i]) // evicting and inserting has moved entries
 	}
+}
+
+// lockOut records a violation under one of the limits of a check. It reports whether there was capacity for it.
+func (p *Partition) lockOut(now bucket.Instant, cause lastAttempt, req *LimitRequest, reqs []LimitRequest) bool {
+	if len(p.own.ofKey(req.ID.Key)) >= maxKeyEntries || !p.reserveEvicting(now, reqs, 1) {
+		return false
+	}
+	lasts := req.Limit.Lockout.After(uint64(cause.violation))
+	e, added := p.writeAux(cause.at, req.lockoutID(), lasts+req.Limit.Lockout.Memory(), uint64(cause.violation))
+	if !added {
+		p.table.release(1)
+	}
+	e.setDenying()
+	e.setParam(firstHit) // prevents an import from extending the entry to the end of an aligned window
+	e.data[lockoutEnds] = uint64(cause.lockoutEnd(req))
+	p.recordExceeded(cause.at, req, lasts)
+	if req.Limit.Lockout.Resets() && !req.Shadow {
+		p.resetHits(now, req, resetHere)
+	}
+	return true
 }
 
 // justLowered reports whether the limit is used up although its entry is not denying. COUNT was
@@ -162,6 +177,7 @@ func (e *entry) compactViolations(o *entry) {
 
 // endLockouts resets the violations of all limits.
 func (p *Partition) endLockouts(now bucket.Instant, reqs []LimitRequest) {
+	p.returnAttempts(now, maxExpiry, reqs)
 	for i := range reqs {
 		p.resetViolations(now, &reqs[i])
 	}

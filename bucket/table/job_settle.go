@@ -273,5 +273,6 @@ func (p *Partition) charge(now bucket.Instant, reqs []LimitRequest, evs []evalua
 		return
 	}
 	p.spend(now, 0, reqs, evs)
+	p.recordLastAttempts(now, reqs, evs)
 	p.chargeTenants(now, reqs, evs)
 }

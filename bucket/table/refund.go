@@ -31,6 +31,7 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 	if p.mustRecoverHistories {
 		p.recoverHistories(now)
 	}
+	p.returnAttempts(now, now, reqs)
 	if isLease {
 		p.pending.removeLease(receiptInstant(r, p.epoch), reqs, uint64(hits))
 	} else {
@@ -119,6 +120,7 @@ func (p *Partition) resetHits(now bucket.Instant, req *LimitRequest, reach uint6
 		}
 	}
 	p.voidTickets(now, req)
+	p.dropAux(now, req.lastAttemptID())
 	p.dropTenants(req.ID)
 }
 

@@ -31,6 +31,7 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, evs []evalua
 		default:
 			p.state(now, req, ev, n, &s)
 		}
+		awaitsAttempts := req.tracksLastAttempt() && p.usedUpState(now, req, ev, &s)
 		if ev.withheld > 0 && ev.fits && s.Remaining == 0 {
 			s.Reset = max(s.Reset, ev.turn.nextRoom)
 		}
@@ -56,7 +57,7 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, evs []evalua
 		if better {
 			out.By = i
 			out.Never = never && !ev.fits
-			out.LockedOut = ev.lockoutEnd != 0 && !ev.fits
+			out.LockedOut = awaitsAttempts || (ev.lockoutEnd != 0 && !ev.fits)
 			out.Paused = ev.pauseEnd != 0 && !ev.fits && !never
 			out.State = s
 		}

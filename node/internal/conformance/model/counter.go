@@ -46,6 +46,7 @@ type counter struct {
 	violations int
 	lockedSize int64 // of the limit at the last violation
 	lockedAt   time.Time
+	last       *lastAttempt // nil unless a lockout that resets may be running
 	// exhaustedSize is the size of the limit if the last response reported that nothing remains.
 	exhaustedSize int64
 }

@@ -189,6 +189,7 @@ func (m *Model) Decide(request Request, via Integration, now time.Time) Decision
 func (m *Model) decide(limitRequests []limitRequest, via Integration, now time.Time) Decision {
 	decision := Decision{Allowed: true}
 	for _, d := range limitRequests {
+		m.returnAttempts(d, now)
 		decision.Allowed = decision.Allowed && d.passes(now)
 		if reason := d.counter.ambiguity(d.limit, now); reason != "" {
 			m.Undetermined = reason
@@ -267,6 +268,9 @@ func (m *Model) spend(limitRequests []limitRequest, via Integration, now time.Ti
 			job.limitRequests = append(job.limitRequests, d)
 		}
 		d.counter.add(d.limit, s, m.policy.TimeZone)
+		if s.hits > 0 {
+			m.recordLastAttempt(d, now)
+		}
 		if d.limit.Size() != d.counter.deniedSize {
 			d.counter.hasChangedSinceDenial = true
 		}
@@ -293,11 +297,7 @@ func (m *Model) recordDenial(limitRequests []limitRequest, now time.Time) bool {
 		d.counter.exhaustedSize = d.limit.Size()
 		isLockedOut := d.counter.lockout(d.limit, d.rule.Lockout, now) > 0
 		if !isLockedOut && !wasLowered && !d.canNeverPass() && !d.isHeldByReservations(now) {
-			d.counter.lockOut(d.limit, d.rule.Lockout, now)
-			if d.rule.LockoutResets {
-				m.checkReset(d.counter)
-				d.counter.spends, d.counter.exhaustedSize = nil, 0
-			}
+			m.lockOut(d, d.lockoutStart(now))
 			if d.counter.mayBeCached(now) {
 				m.Undetermined = "a cached denial may hide a violation"
 			}

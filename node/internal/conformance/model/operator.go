@@ -113,6 +113,7 @@ func (m *Model) reset(c Command) {
 		}
 		counter.spends, counter.tenants = nil, nil
 		counter.violations = 0
+		counter.last = nil
 		counter.exhaustedSize = 0
 		counter.hasChangedSinceDenial = true
 	}
@@ -149,6 +150,10 @@ func (m *Model) checkReset(c *counter) {
 func (m *Model) endLockouts(c Command) {
 	for _, counter := range m.counters {
 		if m.reaches(c, counter.rule, counter.caller) {
+			if counter.last != nil && counter.last.outlastsLockout() {
+				m.resetByLockout(counter)
+				counter.hasChangedSinceDenial = true
+			}
 			counter.endLockout()
 		}
 	}

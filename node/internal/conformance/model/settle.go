@@ -26,6 +26,7 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 	m.recordSettled(job, response)
 	for _, d := range job.limitRequests {
 		c := d.counter
+		m.returnAttempts(d, now)
 		i := slices.IndexFunc(c.spends, func(s spend) bool { return s.job == job })
 		if i < 0 {
 			continue // the counter was reset
@@ -39,17 +40,16 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 				d.seeTenant(now)
 			}
 			c.add(d.limit, spend{hits: actual - reserved.hits, at: now, tenant: d.tenant}, m.policy.TimeZone)
+			m.recordLastAttempt(d, now)
 		} else if actual < reserved.hits {
 			reserved.hits = actual
-			if d.limit.Algorithm == TokenBucket && c.spends[len(c.spends)-1].at.After(reserved.at) {
-				m.Undetermined = "a token bucket has refilled between a reservation and later hits"
-			}
 		}
 		if d.rule.Outcomes != nil && d.limit.Unit != Concurrent && hasStatus(d.rule.Outcomes.Clear, response.Status) {
 			m.checkReset(c)
 			c.spends, c.violations = nil, 0
 			c.tenants = nil
 		}
+		c.forgetRefundedAttempt(d.limit, now)
 		c.recordExhaustion(d.limit, now)
 	}
 }

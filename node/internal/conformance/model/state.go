@@ -45,7 +45,7 @@ func (s State) minRemaining() int64 {
 const retryHint = time.Second
 
 func (d limitRequest) state(now time.Time, isAllowed bool) State {
-	s := d.plainState(now, isAllowed)
+	s := d.untilAttemptsReturn(d.plainState(now, isAllowed), now)
 	if d.hasOtherTenants(now) {
 		return d.sharedState(s, isAllowed, now)
 	}
@@ -106,6 +106,7 @@ func (m *Model) Peek(request Request, via Integration, now time.Time) (states []
 	for _, d := range m.limitRequests(request, via, now) {
 		d.inShadow = false // views show the limits as they will apply again
 		if d.lifted == nil {
+			m.returnAttempts(d, now)
 			states = append(states, d.state(now, false))
 		}
 	}

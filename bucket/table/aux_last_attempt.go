@@ -1,0 +1,152 @@
+package table
+
+import (
+	"math"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// A lockout that resets runs from the attempt that has used up the limit, so waiting ends it. Under
+// 5/1d lockout=15m+reset, five attempts at 12:00 are back at 12:15, whether or not a sixth was denied.
+//
+// That attempt is no violation yet. It may be refunded, or the limit may have room again before the lockout
+// would end, and a caller within its limit must not be denied. So an auxiliary entry only records it. It becomes a
+// violation (aux_lockouts.go), dated back, when a check is denied, or when the lockout has passed while the limit
+// was used up. Without the entry, the lockout runs from the first denial.
+//
+// A limit on distinct values has no last attempt, because the values that count stay allowed.
+
+// A lastAttempt is the spend that has used up a limit. The zero value means that there is none.
+type lastAttempt struct {
+	at        bucket.Instant
+	size      uint32 // of the limit at that time
+	violation uint32 // the number that it will have, from 1
+}
+
+func (a lastAttempt) lockoutEnd(req *LimitRequest) bucket.Instant {
+	return a.at + req.Limit.Lockout.After(uint64(a.violation)).Micros()
+}
+
+const lastAttemptSalt = 0x1e1e1e1
+
+func (req *LimitRequest) lastAttemptID() ID {
+	id := lockoutID(req.ID)
+	id.Entry ^= lastAttemptSalt
+	return id
+}
+
+// tracksLastAttempt is on the path of every check, and short enough to be inlined.
+func (req *LimitRequest) tracksLastAttempt() bool {
+	return req.Limit.LocksOut() && req.returnsAttempts()
+}
+
+func (req *LimitRequest) returnsAttempts() bool {
+	isCounter := req.Limit.Unit < bucket.Places
+	return isCounter && !req.Shadow && req.Limit.Lockout.Resets()
+}
+
+// lastAttemptOf returns the last attempt under a limit, unless it was reset since.
+func (gs *generationSet) lastAttemptOf(now bucket.Instant, req *LimitRequest) (last lastAttempt) {
+	if !req.tracksLastAttempt() {
+		return lastAttempt{}
+	}
+	gs.eachAux(now, req.lastAttemptID(), func(_ *generation, e *entry) {
+		// A merge may have brought it back.
+		if at := e.fixedStart(); at > last.at && at >= gs.resetAt(now, req.ID) {
+			last = lastAttempt{at, uint32(e.data[fixedHits]), uint32(e.data[fixedHits] >> 32)}
+		}
+	})
+	return last
+}
+
+// appliesTo reports whether there is a last attempt, and the limit has not been raised since.
+func (a lastAttempt) appliesTo(req *LimitRequest) bool {
+	return a.violation > 0 && req.Limit.Most() <= a.size
+}
+
+// recordLastAttempts is called after the evaluations were spent.
+func (p *Partition) recordLastAttempts(now bucket.Instant, reqs []LimitRequest, evs []evaluation) {
+	for i := range reqs {
+		if !reqs[i].tracksLastAttempt() || evs[i].amount == 0 {
+			continue
+		}
+		p.recordLastAttempt(now, &reqs[i], &evs[i])
+		for k := range reqs {
+			p.findEntries(&reqs[k], &evs[k]) // dropping and inserting has moved entries
+		}
+	}
+}
+
+func (p *Partition) recordLastAttempt(now bucket.Instant, req *LimitRequest, ev *evaluation) {
+	size := req.Limit.Most()
+	isUsedUp := ev.used >= uint64(size) && !req.Lowered
+	if !isUsedUp || p.lockedUntil(now, req) != 0 {
+		p.dropAux(now, req.lastAttemptID())
+		return
+	}
+	before, _ := p.violations(now, req)
+	last := lastAttempt{now, size, uint32(min(before+1, math.MaxUint32))}
+	until := now.Add(ev.timeUntil(req, now, ev.used-uint64(size)+1)) // then the limit has room again
+	if end := last.lockoutEnd(req); end < until {
+		until = max(now.Add(ev.timeUntil(req, now, ev.used)), end+req.Limit.Lockout.Memory().Micros())
+	}
+	p.dropAux(now, req.lastAttemptID())
+	if len(p.own.ofKey(req.ID.Key)) < maxKeyEntries {
+		p.writeSpare(now, req.lastAttemptID(), now, until, uint64(last.violation)<<32|uint64(size))
+	}
+}
+
+// forgetRefundedAttempts drops the last attempt under each limit in which a refund has made room.
+func (p *Partition) forgetRefundedAttempts(now bucket.Instant, reqs []LimitRequest) {
+	for i := range reqs {
+		req := &reqs[i]
+		if !req.tracksLastAttempt() {
+			continue
+		}
+		var ev evaluation
+		p.evaluate(now, req, 0, &ev)
+		if ev.used < uint64(p.lastAttemptOf(now, req).size) {
+			p.dropAux(now, req.lastAttemptID())
+		}
+	}
+}
+
+// returnAttempts resets each limit whose lockout has passed by an instant. It must precede every operation.
+func (p *Partition) returnAttempts(now, by bucket.Instant, reqs []LimitRequest) {
+	for i := range reqs {
+		req := &reqs[i]
+		if !req.tracksLastAttempt() {
+			continue
+		}
+		last := p.lastAttemptOf(now, req)
+		if !last.appliesTo(req) || by < last.lockoutEnd(req) {
+			continue
+		}
+		var ev evaluation
+		p.evaluate(now, req, 0, &ev)
+		if !p.mayBeRefunded(now, req, &ev) {
+			p.lockOut(now, last, req, reqs)
+		}
+	}
+}
+
+// mayBeRefunded reports whether settlements can still make room in a limit that was used up.
+func (p *Partition) mayBeRefunded(now bucket.Instant, req *LimitRequest, ev *evaluation) bool {
+	return p.reservedAtLeast(now, req, ev, bucket.Reserve, subSat(ev.used, uint64(req.Limit.Most()))+1)
+}
+
+// usedUpState shortens the waits of a limit to when its attempts return. It reports whether the caller is
+// waiting for that.
+func (p *Partition) usedUpState(now bucket.Instant, req *LimitRequest, ev *evaluation, s *bucket.State) (isLockedOut bool) {
+	last := p.lastAttemptOf(now, req)
+	if !last.appliesTo(req) || last.lockoutEnd(req) <= now {
+		return false
+	}
+	wait := last.lockoutEnd(req).Sub(now)
+	if wait >= s.Reset || ev.lockoutEnd != 0 {
+		return false
+	}
+	s.Reset = wait
+	s.Retry = min(s.Retry, wait)
+	return !ev.fits
+}
