@@ -172,6 +172,9 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("fair_memory_refused_total",
 		"Checks whose tenant could not be tracked as usual for lack of memory. The fair limit stays exact, but is less fair.",
 		s.Table.TenantsRefused)
+	to.metric("refund_memory_refused_total",
+		"Times that a token bucket lacked memory to track its reservations. Overlapping settlements may then return too little.",
+		s.Table.HistoriesRefused)
 	to.metric("waiters", "Requests that wait in the queues of the keys that this node holds, once for each limit.", s.Table.Waiters)
 	to.metric("waiters_woken_total", "Waiters that this node has woken, because a release, a refund or a departure made room.", s.Table.Wakes)
 	to.metric("waiters_refused_total", "Requests that could not wait, because a port or a holder had too many waiters.", s.Table.WaitersRefused)
