@@ -41,7 +41,9 @@ func TestALockoutThatItsLimitOutlastsHasAWarningAndATruePage(t *testing.T) {
 		{"limits: 5/1d lockout=15m", true, longer},
 		{"limits: 5/1d, lockout: { for: 15m, reset: false }", false, longer},
 		{"limits: 5/1d, lockout: { for: 15m, reset: true }", false, again},
-		{"limits: [2/1h, 3/1d], lockout: { for: 15m, reset: true }", false, onlyOne},
+		{"limits: [2/1h, 3/1d], lockout: { for: 15m, reset: true }", true, onlyOne},
+		{"limits: [5/15m, 20/1d], lockout: { for: 15m, reset: true }", true, onlyOne},
+		{"limits: [5/15m, 20/1d], lockout: { for: 1d, reset: true }", false, onlyOne},
 		{"limits: 5/15m, lockout: 15m", false, ""},
 		{"limits: 100/1d token_bucket, lockout: 15m", false, ""},
 	} {

@@ -19,6 +19,7 @@ func (d *parser) lintConflicts() {
 		d.lintGlobalLockout(r)
 		d.lintLockoutWithDelay(r)
 		d.lintShortLockout(r)
+		d.lintResetOfLongerLimit(r)
 		d.lintGlobalClear(r)
 		d.lintUnreservedUnits(r)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
-// This file parses a rule's `lockout`, and finds lockouts that last longer than they say.
+// This file parses a rule's `lockout`, and finds lockouts that last longer or return more than they say.
 
 const lockoutHint = "lockout: 1h, or lockout: [2m, 1h, 3d]"
 
@@ -88,4 +88,35 @@ func (d *parser) lintShortLockout(r *Rule) {
 	d.At(yamlfile.Warning, r.at.name, "to return the attempts when the lockout ends, write lockout: { for: "+durations+", reset: true }; "+
 		"to keep the longer wait, write reset: false",
 		"rule %s denies a caller for longer than its lockout of %s, because %s is still used up by then", yamlfile.Quote(r.Name), lockout.After(1), l)
+}
+
+// lintResetOfLongerLimit warns about a lockout that also resets a limit which is meant to cap a shorter one.
+// Under [5/15m, 20/1d], a lockout of 15m returns the 20 daily attempts whenever they are used up.
+func (d *parser) lintResetOfLongerLimit(r *Rule) {
+	lists := [][]transport.Limit{r.Limits}
+	for i := range r.Overrides {
+		lists = append(lists, r.Overrides[i].limits)
+	}
+	for _, limits := range lists {
+		i := slices.IndexFunc(limits, func(l transport.Limit) bool { return isResetEarly(l.Limit) && capsAnother(l, limits) })
+		if i < 0 {
+			continue
+		}
+		l := limits[i].Limit
+		lockout := l.Lockout.After(1)
+		l.Lockout = bucket.Lockout{}
+		d.At(yamlfile.Warning, r.at.name, "to keep "+l.String()+" as a maximum, move it to a rule of its own, without a lockout that resets",
+			"rule %s allows more than %s, because its lockout of %s resets that limit too", yamlfile.Quote(r.Name), l, lockout)
+		return
+	}
+}
+
+// isResetEarly reports whether a lockout returns a limit's hits before they would have expired.
+func isResetEarly(l bucket.Limit) bool {
+	return l.Lockout.Resets() && l.Lockout.After(1).Micros() < l.Window.Micros()
+}
+
+// capsAnother reports whether one of the limits counts the same as l in a shorter window.
+func capsAnother(l transport.Limit, limits []transport.Limit) bool {
+	return slices.ContainsFunc(limits, func(o transport.Limit) bool { return o.Unit == l.Unit && o.Window.Micros() < l.Window.Micros() })
 }
