@@ -20,6 +20,8 @@ import (
 type split struct {
 	visible int // the seats of the members that this node reaches, and its own; below whole, unless that is 0
 	whole   int // all seats; 0: unknown, because the node began alone and has no other member's address
+	// hasFirstSeat is true for at most one side. See share.
+	hasFirstSeat bool
 }
 
 // isMinority reports whether this side has at most half of the members. s may be nil.
@@ -105,8 +107,20 @@ func (s *split) lowerLimits(o transport.OnSplit, limits []table.LimitRequest) sp
 	return effect
 }
 
+// share returns this side's part of a COUNT or a burst, rounded down. Where that could leave every side with
+// nothing, one side gets 1, and the sum still stays within the limit:
+//
+//   - A count of 1 goes to the majority, or to the half with the first seat. A smaller side cannot take it,
+//     because the others may be a majority.
+//   - Of a higher count, the others leave at least 1 by rounding down. The side with the first seat may take it.
 func (s *split) share(count uint32) uint32 {
-	return uint32(uint64(count) * uint64(s.visible) / uint64(s.whole))
+	share := uint32(uint64(count) * uint64(s.visible) / uint64(s.whole))
+	isHalf := 2*s.visible == s.whole
+	winsTie := s.hasFirstSeat && (isHalf || count > 1)
+	if !s.isMinority() || winsTie {
+		return max(share, min(count, 1))
+	}
+	return share
 }
 
 // denyNoShare denies a check because this side's share of a limit is 0. The caller may try again in
@@ -139,7 +153,7 @@ func (lp *loop) countSide() roster.Count {
 func (lp *loop) findSplit() *split {
 	switch {
 	case !lp.side.IsWhole():
-		return &split{lp.side.Ours, lp.side.Whole}
+		return &split{visible: lp.side.Ours, whole: lp.side.Whole, hasFirstSeat: lp.side.HasFirstSeat}
 	case lp.beganAlone:
 		return splitAlone(lp.view.OtherSeeds)
 	case !lp.roster.Exists() && !lp.outnumbersSilentSeeds() && !lp.beganFirst:
@@ -147,7 +161,7 @@ func (lp *loop) findSplit() *split {
 		if lp.view.IsSeed { // otherwise it may be new, and the other side has kept no share for it
 			listed++
 		}
-		return &split{listed, listed + lp.view.SilentSeeds}
+		return &split{visible: listed, whole: listed + lp.view.SilentSeeds}
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 // returned entries come in any more.
 func TestSplitEndsAfterMerge(t *testing.T) {
 	var h healing
-	two, three, whole := &split{2, 5}, &split{3, 5}, (*split)(nil)
+	two, three, whole := &split{visible: 2, whole: 5}, &split{visible: 3, whole: 5}, (*split)(nil)
 	for _, step := range []struct {
 		at      time.Duration
 		s, was  *split
@@ -56,17 +56,19 @@ func TestSplitShares(t *testing.T) {
 		way          splitEffect
 		count, burst uint32
 	}{
-		{split{2, 3}, transport.SplitFull, "100/1m", splitDecide, 100, 0},
-		{split{2, 3}, transport.SplitShare, "100/1m", splitDecide, 66, 0},
-		{split{1, 3}, transport.SplitShare, "100/1m", splitDecide, 33, 0},
-		{split{1, 3}, transport.SplitShare, "2/1m", splitNoShare, 0, 0},
-		{split{1, 2}, transport.SplitShare, "4294967295/1m", splitDecide, 2147483647, 0},
-		{split{2, 3}, transport.SplitShare, "10/1s token_bucket burst=20", splitDecide, 6, 13},
-		{split{2, 3}, transport.SplitShare, "10/1s token_bucket burst=5", splitDecide, 6, 3},
-		{split{1, 3}, transport.SplitShare, "10/1s token_bucket burst=2", splitNoShare, 0, 0},
-		{split{2, 3}, transport.SplitDeny, "100/1m", splitDecide, 100, 0},
-		{split{2, 4}, transport.SplitDeny, "100/1m", splitUnavailable, 100, 0},
-		{split{1, 3}, transport.SplitDeny, "100/1m", splitUnavailable, 100, 0},
+		{split{visible: 2, whole: 3}, transport.SplitFull, "100/1m", splitDecide, 100, 0},
+		{split{visible: 2, whole: 3}, transport.SplitShare, "100/1m", splitDecide, 66, 0},
+		{split{visible: 1, whole: 3}, transport.SplitShare, "100/1m", splitDecide, 33, 0},
+		{split{visible: 1, whole: 3}, transport.SplitShare, "2/1m", splitNoShare, 0, 0},
+		{split{visible: 1, whole: 2}, transport.SplitShare, "4294967295/1m", splitDecide, 2147483647, 0},
+		{split{visible: 2, whole: 3}, transport.SplitShare, "10/1s token_bucket burst=20", splitDecide, 6, 13},
+		{split{visible: 2, whole: 3}, transport.SplitShare, "10/1s token_bucket burst=5", splitDecide, 6, 3},
+		{split{visible: 1, whole: 3}, transport.SplitShare, "10/1s token_bucket burst=2", splitNoShare, 0, 0},
+		{split{visible: 2, whole: 3}, transport.SplitShare, "1/3s token_bucket burst=15", splitDecide, 1, 10},
+		{split{visible: 2, whole: 3}, transport.SplitShare, "30/1m token_bucket burst=1", splitDecide, 20, 1},
+		{split{visible: 2, whole: 3}, transport.SplitDeny, "100/1m", splitDecide, 100, 0},
+		{split{visible: 2, whole: 4}, transport.SplitDeny, "100/1m", splitUnavailable, 100, 0},
+		{split{visible: 1, whole: 3}, transport.SplitDeny, "100/1m", splitUnavailable, 100, 0},
 	} {
 		wants := []table.LimitRequest{want(c.text)}
 		way := c.s.lowerLimits(c.o, wants)
@@ -77,16 +79,28 @@ func TestSplitShares(t *testing.T) {
 	}
 }
 
-// The shares of both sides never add up to more than the limit.
+// The shares of two or three sides never add up to more than the limit, and not to nothing either.
 func TestSplitSharesAddUp(t *testing.T) {
 	for whole := 2; whole < 9; whole++ {
-		for count := range uint32(40) {
-			for one := 1; one < whole; one++ {
-				a, b := split{one, whole}, split{whole - one, whole}
-				if a.share(count)+b.share(count) > count {
-					t.Errorf("%d of %d: %d and %d of %d; want a sum within the limit", one, whole, a.share(count), b.share(count), count)
-				}
+		for first := 1; first < whole; first++ {
+			for second := 1; first+second <= whole; second++ {
+				wantSharesToAddUp(t, whole, first, second, whole-first-second)
 			}
+		}
+	}
+}
+
+func wantSharesToAddUp(t *testing.T, whole int, sides ...int) {
+	for count := uint32(1); count < 40; count++ {
+		var sum uint32
+		isServed := count > 1 || 2*sides[0] == whole
+		for i, visible := range sides {
+			s := split{visible: visible, whole: whole, hasFirstSeat: i == 0}
+			sum += s.share(count)
+			isServed = isServed || !s.isMinority()
+		}
+		if sum > count || (isServed && sum == 0) {
+			t.Errorf("the shares of the sides %v add up to %d, want 1 to %d", sides, sum, count)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func (lp *loop) missingWarning() string {
 	if len(missing) == 0 {
 		return aboutSeeds
 	}
-	s := &split{lp.side.Ours, lp.side.Whole}
+	s := &split{visible: lp.side.Ours, whole: lp.side.Whole}
 	effect := "Each rule's on_split applies"
 	if s.isMinority() {
 		effect = "It is in the minority, so it decides no checks with on_split deny, and only a share with on_split share"

@@ -11,6 +11,8 @@ type Count struct {
 	// Missing has the members that may be on another side, sorted. A member that is away is in it
 	// only if this side is no majority.
 	Missing []string
+	// HasFirstSeat breaks a tie, because it is true for at most one side. It is set only if a member is missing.
+	HasFirstSeat bool
 }
 
 // IsWhole reports whether no member is missing.
@@ -37,8 +39,24 @@ func (k *Keeper) Count(members Members, isOnSide func(name string) bool) Count {
 	c.Missing = slices.Compact(c.Missing)
 	if c.IsWhole() {
 		c.Whole = c.Ours
+	} else {
+		c.HasFirstSeat = k.roster.hasFirstSeat(isOnSide, members.isGone)
 	}
 	return c
+}
+
+// hasFirstSeat reports whether a side holds the first seat that counts, whichever proposals take effect.
+func (r Roster) hasFirstSeat(isOnSide func(name string) bool, ignores func(Seat) bool) (has bool) {
+	counts := func(seat Seat) bool { return seat.Holder != "" && !ignores(seat) }
+	isNotOurs := func(seat Seat) bool { return !counts(seat) || !isOnSide(seat.Holder) }
+	isFound := false
+	r.eachSeat(func(versions []Seat) {
+		if !isFound && slices.ContainsFunc(versions, counts) {
+			isFound = true
+			has = !slices.ContainsFunc(versions, isNotOurs)
+		}
+	})
+	return has
 }
 
 // A Removal says when a missing member will lose its seat.
