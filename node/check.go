@@ -225,7 +225,7 @@ func decideOne(
 ) error {
 	switch {
 	case job.Op != bucket.Ask:
-		return part.DoCheck(now, limits, job, id, hits, out)
+		return part.DoCheck(now, limits, job, id, hits, r, out)
 	case hits < 0:
 		return part.Refund(now, limits, uint32(-hits), r, out)
 	}

@@ -38,8 +38,8 @@ func (c *Check) ValidJob() error {
 		return errors.New("the operation is not supported by this release")
 	case c.Job == 0 && c.Op != bucket.Charge:
 		return fmt.Errorf("%v needs an id", c.Op)
-	case c.Receipt != 0:
-		return errors.New("receipt and id are mutually exclusive: send only one; a refund's id must differ from the original check's")
+	case c.Receipt != 0 && (c.Op != bucket.Once || c.Hits >= 0):
+		return errors.New("a receipt is for refunds: send it with negative hits, and without charge, reserve, settle or renew")
 	case c.Hits < 0 && c.Op != bucket.Once && (c.Op != bucket.Settle || c.Hits != bucket.AsReserved):
 		return fmt.Errorf("%v does not accept negative hits; hits is the cost of the job", c.Op)
 	case c.Op == bucket.Renew && concurrency < 0:

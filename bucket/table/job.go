@@ -38,7 +38,7 @@ func (j Job) Valid(hits int64) bool {
 //
 // Errors are those of Take, and ErrBadJob.
 func (p *Partition) Do(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) error {
-	return p.DoCheck(now, reqs, job, 0, hits, out)
+	return p.DoCheck(now, reqs, job, 0, hits, 0, out)
 }
 
 // A CheckID is a hash that identifies a forwarded check through the retries of its node. 0 means
@@ -48,7 +48,9 @@ type CheckID uint64
 // DoCheck is Do for a check that its node may retry at the next holder. The job's record keeps a few
 // bits of the ID. If the job was counted by an earlier attempt of the same check, the caller has not
 // repeated anything, so Outcome.Repeat is not set.
-func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id CheckID, hits int64, out *bucket.Outcome) error {
+//
+// r is the receipt of the hits that Once refunds, or 0.
+func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id CheckID, hits int64, r bucket.Receipt, out *bucket.Outcome) error {
 	for i := range reqs {
 		if !reqs[i].Limit.Valid() {
 			return ErrBadLimits
@@ -87,7 +89,7 @@ func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id
 		}
 		p.undo(now, reqs, job.ID, uint64(hits), out)
 	default:
-		p.spendOnce(now, reqs, job, hits, out)
+		p.spendOnce(now, reqs, job, hits, r, out)
 	}
 	if id != 0 && out.Allowed && job.Op != bucket.Renew {
 		p.matchCheckID(now, job.ID, id, out)
@@ -110,7 +112,7 @@ func (p *Partition) matchCheckID(now bucket.Instant, job bucket.JobID, id CheckI
 }
 
 // spendOnce decides a check that spends, unless its job was counted before.
-func (p *Partition) spendOnce(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) {
+func (p *Partition) spendOnce(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, r bucket.Receipt, out *bucket.Outcome) {
 	if job.ID != 0 {
 		state, by := p.jobState(now, job.ID), -1
 		known := p.isRepeat(now, reqs, job, state)
@@ -135,7 +137,8 @@ func (p *Partition) spendOnce(now bucket.Instant, reqs []LimitRequest, job Job, 
 		p.reportFull(out)
 		return
 	}
-	p.refundAndReport(now, reqs, uint64(-hits), 0, job.ID, out)
+	p.expectReceipts(now, reqs, uint64(-hits), r)
+	p.refundAndReport(now, reqs, uint64(-hits), r, job.ID, out)
 	p.writeJobRecord(now, job.ID, jobCounted)
 }
 

@@ -140,3 +140,38 @@ func TestSecondRefundOfTokensAfterAClaim(t *testing.T) {
 		}
 	}
 }
+
+// refundOnce refunds the hits of a receipt under a job ID.
+func refundOnce(t *testing.T, p *Partition, now bucket.Instant, job bucket.JobID, hits int64, r bucket.Receipt, req LimitRequest) (out bucket.Outcome) {
+	t.Helper()
+	if err := p.DoCheck(now, []LimitRequest{req}, Job{bucket.Once, job}, 0, -hits, r, &out); err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func TestARefundWithAReceiptAndAnIDAppliesOnce(t *testing.T) {
+	for _, limit := range endLimits {
+		s, req := newSides(t), scoped(limit, "k")
+		allowed(t, s.old, s.now, 20, req)
+		r := allowed(t, s.old, s.now, 5, req).Receipt
+		s.cut()
+		for i, p := range []*Partition{s.old, s.old, s.claimer} {
+			if out := refundOnce(t, p, s.now, 1, 5, r, req); out.Current != 20 || out.Repeat != (i == 1) {
+				t.Errorf("%v: attempt %d got %+v, want Current 20", limit, i, out)
+			}
+		}
+		s.wantUsed(req, 20)
+	}
+}
+
+func TestARefundWithAnIDAndAnExpiredReceiptTakesNoOtherHits(t *testing.T) {
+	for _, text := range settleLimits {
+		p, req := openPartition(100), scoped(mustParse(t, text), "k")
+		r := allowed(t, p, noon, 5, req).Receipt
+		allowed(t, p, noon+hour, 20, req)
+		if got := refundOnce(t, p, noon+hour, 1, 5, r, req).Current; got != 20 {
+			t.Errorf("%s: %d hits count, want 20", text, got)
+		}
+	}
+}

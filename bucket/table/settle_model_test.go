@@ -160,7 +160,9 @@ func (s *settleRun) start(id bucket.JobID) {
 			spent.hits = min(cost, estimate)
 			s.ideal.spend(s.now, max(cost-estimate, 0))
 		case s.receipts && cost < estimate:
-			refund(s.t, s.p, s.now, uint32(estimate-cost), out.Receipt, s.req)
+			for range 2 {
+				refundOnce(s.t, s.p, s.now, id, estimate-cost, out.Receipt, s.req)
+			}
 			spent.hits = cost
 		}
 	})

@@ -42,6 +42,7 @@ _log = logging.getLogger("stint")
 _IDLE_SECONDS = 60  # an idle connection is not reused after this time
 _SETTLE_SECONDS = 60  # how long a failed settlement is retried
 _MAX_SETTLING = 100  # settlements that are retried at once
+_PAIR_REJECTION = b"receipt and id are mutually exclusive"  # from a node of 0.6.0
 _PROBE_PAUSE = 0.25  # seconds between two probes of a node that has failed
 _PROBE_SECONDS = 60  # how long the probes go on after the application's last call
 _OLD_NODE_SECONDS = 5  # after which a node may have been upgraded
@@ -419,6 +420,7 @@ class _Item(NamedTuple):
     attached: bytes = b""  # follows the call's JSON
     weight: int = 0  # the bytes of a body that the node has to read
     wait: _Wait | None = None  # adds a turn to each attempt
+    has_generated_id: bool = False
 
     @staticmethod
     def of(fields: dict[str, Any], attached: bytes | None = None, weight: int = 0) -> _Item:
@@ -438,8 +440,8 @@ class _Item(NamedTuple):
                 check[name] = _whole(check[name])
         if isinstance(check.get("attributes"), Mapping):
             check["attributes"] = _texts(check["attributes"])
-        if check.get("charge") and not check.get("id"):
-            check["id"] = uuid.uuid4().hex
+        if (check.get("charge") or _has_receipt(check)) and not check.get("id"):  # so that a retry counts once
+            return _Item.of({**check, "id": uuid.uuid4().hex})._replace(has_generated_id=True)
         return _Item.of(check)
 
 
@@ -679,7 +681,7 @@ class _Batch:
         self._first = first
         self._retried = False
         self._sends_aliases = True  # in the current attempt
-        self._repeats_attempt = False  # without them
+        self._repeats_attempt = False  # without what a node of 0.6.0 has rejected
 
     @property
     def decisions(self) -> list[Decision]:
@@ -728,6 +730,9 @@ class _Batch:
         return item._replace(json=_encode_json(fields).encode())
 
     def record_response(self, node: _Node, response: _Response) -> None:
+        if response.status == 400 and _PAIR_REJECTION in response.body and self._split_pairs():
+            self._repeats_attempt = True
+            return
         try:
             answers = response.answers(self.route, len(self.pending))
         except ValueError as error:
@@ -765,6 +770,17 @@ class _Batch:
                 self._answers[n]["error"] = self._error
         if not isinstance(error, _NothingSpent):
             self._drop_unsafe_retries()
+
+    def _split_pairs(self) -> bool:
+        """Leaves each refund with either its receipt or its id, for a node of 0.6.0. Reports whether one had both.
+
+        The id stays if it may be all that prevents a second refund.
+        """
+        pairs = [n for n in self.pending if _has_receipt(self.items[n].fields) and self.items[n].fields.get("id")]
+        for n in pairs:
+            omitted = "id" if self.items[n].has_generated_id and not self._retried else "receipt"
+            self.items[n] = _Item.of({name: value for name, value in self.items[n].fields.items() if name != omitted})
+        return bool(pairs)
 
     def _drop_unsafe_retries(self) -> None:
         self.pending = [n for n in self.pending if self._may_retry(self.items[n].fields)]
@@ -894,6 +910,10 @@ class _Poll(_Batch):
     def pause(self) -> float:
         """Returns the seconds until the next poll."""
         return max(self._next_at - time.monotonic(), 0)
+
+
+def _has_receipt(check: Mapping[str, Any]) -> bool:
+    return _is_refund(check) and isinstance(check.get("receipt"), str)
 
 
 def _is_refund(check: Mapping[str, Any]) -> bool:

@@ -32,6 +32,8 @@ type Check struct {
 	WantReceipt bool
 	// Receipt identifies the hits to refund when Hits is negative. Without it, the refund applies
 	// to the oldest slot of the window.
+	//
+	// With a Receipt, the client generates an ID if there is none, and retries the refund safely.
 	Receipt Receipt
 
 	// ID is an idempotency key for the job: 1 to 128 bytes, unique among the jobs of this Key.
@@ -293,7 +295,10 @@ func (c *Client) add(k *call, check *Check, waiter *transport.Waiter) error {
 	}
 	job := c.jobOf(check, hits)
 	job.waiter = c.turnOf(waiter)
-	k.addCheck(c, k.key, k.limits, hits, check.Receipt, check.WantReceipt, job)
+	k.addCheck(c, k.key, k.limits, hits, 0, check.WantReceipt && check.Receipt == 0, job)
+	if check.Receipt != 0 {
+		k.addReceipt(c, check.Receipt)
+	}
 	return nil
 }
 

@@ -64,13 +64,16 @@ func appendCheck(
 	b = appendHits(b, mapStart, hits, implied)
 	switch {
 	case receipt != 0:
-		b = appendField(b, mapStart, "\xa7receipt")
-		var hex [16]byte
-		b = msgpack.AppendString(b, strconv.AppendUint(hex[:0], uint64(receipt), 16))
+		b = appendReceipt(b, mapStart, receipt)
 	case wantReceipt:
 		b = appendField(b, mapStart, "\xa7receipt\xc3")
 	}
 	return b, keyEnd, limitsEnd
+}
+
+func appendReceipt(b []byte, mapStart int, receipt bucket.Receipt) []byte {
+	var hex [16]byte
+	return msgpack.AppendString(appendField(b, mapStart, "\xa7receipt"), strconv.AppendUint(hex[:0], uint64(receipt), 16))
 }
 
 // appendField appends a field name to the map that starts at b[mapStart], and increments the field

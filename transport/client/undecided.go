@@ -23,7 +23,7 @@ import (
 //	early           always retried                                      always retried
 //	at the timeout  retried once, may count twice; not with RetryNever  always retried
 //
-// A refund is never retried, because applying it twice would admit more hits than the limit. A
+// A refund without an ID is never retried, because applying it twice would admit more hits than the limit. A
 // check with an ID is idempotent, so it is retried like a peek.
 //
 // # Request amplification
@@ -147,7 +147,7 @@ func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 			continue
 		}
 		if r == nil {
-			r = &call{parent: k, deadline: k.deadline, retried: k.retried}
+			r = &call{parent: k, deadline: k.deadline, retried: k.retried, omitsFields: k.omitsFields}
 		}
 		from := len(r.buf)
 		r.buf = append(r.buf, k.buf[old.from:old.to]...)
@@ -159,6 +159,7 @@ func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 			limits:     old.limits,
 			job:        old.job,
 			idempotent: old.idempotent,
+			refund:     old.refund,
 		})
 		r.retried = r.retried || (late && old.hits > 0 && !old.idempotent)
 	}

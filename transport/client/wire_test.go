@@ -124,7 +124,7 @@ func TestEncode(t *testing.T) {
 		{Check{Key: strings.Repeat("k", 300), Limits: []string{"20/1m", "10/1m"}, Hits: 2}, check{Key: strings.Repeat("k", 300), Limits: []string{"10/1m"}, Hits: n(2)}},
 		{Check{Key: "k", Limits: []string{"1/1s"}, Peek: true}, check{Key: "k", Limits: []string{"1/1s"}, Hits: n(0)}},
 		{Check{Key: "k", Limits: []string{"1/1s"}, Hits: 4294967295, WantReceipt: true}, check{Key: "k", Limits: []string{"1/1s"}, Hits: n(4294967295), Receipt: true}},
-		{Check{Key: "k", Limits: []string{"1/1s"}, Hits: -4294967295, Receipt: 0xbeef}, check{Key: "k", Limits: []string{"1/1s"}, Hits: n(-4294967295), Receipt: "beef"}},
+		{Check{Key: "k", Limits: []string{"1/1s"}, Hits: -4294967295, Receipt: 0xbeef}, check{Key: "k", Limits: []string{"1/1s"}, Hits: n(-4294967295), Receipt: "beef", ID: "9e3779b97f4a7c15"}},
 		{Check{Attributes: long, Policy: "p", Render: true, Hits: 200}, check{Attributes: long, Policy: "p", Render: true, Hits: n(200)}},
 		{Check{Attributes: map[string]string{"a": "b"}}, check{Attributes: map[string]string{"a": "b"}}},
 		{Check{Key: "k", Limits: []string{"5/1h distinct"}, Value: "ann"}, check{Key: "k", Limits: []string{"5/1h distinct"}, Value: "ann"}},

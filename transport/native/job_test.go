@@ -84,7 +84,7 @@ func TestRefusedJobs(t *testing.T) {
 		{`"limits":["2/1m"],"id":"j","reserve":true,"hits":-1`, "reserve does not accept negative hits"},
 		{`"limits":["2/1m"],"id":"j","settle":true,"hits":-2`, "settle does not accept negative hits"},
 		{`"limits":["2/1m"],"id":"j","settle":true,"hits":-1`, "settle does not accept negative hits"},
-		{`"limits":["2/1m"],"id":"j","hits":-1,"receipt":"7"`, "receipt and id are mutually exclusive: send only one; a refund's id must differ"},
+		{`"limits":["2/1m"],"id":"j","charge":true,"hits":-1,"receipt":"7"`, "a receipt is for refunds"},
 		{`"limits":["2/1m"],"id":"j","renew":true`, "renew requires a concurrency limit"},
 		{concurrency + `"hits":1`, "send an id, with reserve to acquire"},
 		{concurrency + `"id":"j"`, "use reserve to acquire"},

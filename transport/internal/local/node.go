@@ -76,7 +76,7 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 		}
 		err = p.Do(n.Now, n.limits, table.Job{Op: table.Pause}, hits, &d.Outcome)
 	case c.Op != bucket.Ask:
-		err = p.Do(n.Now, n.limits, table.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, &d.Outcome)
+		err = p.DoCheck(n.Now, n.limits, table.Job{Op: c.Op, ID: key.Job(c.Job)}, 0, c.Hits, c.Receipt, &d.Outcome)
 	case c.Hits < 0:
 		err = p.Refund(n.Now, n.limits, uint32(-c.Hits), c.Receipt, &d.Outcome)
 	default:
