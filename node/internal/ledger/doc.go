@@ -28,6 +28,8 @@
 //
 // pause_test.go follows the pause of a key and its waiters, through leases, handoffs and failovers.
 //
+// refunds_test.go does the same for the settlements of a token bucket, a repeated refund and a lockout that resets.
+//
 // quarter_test.go bills three months of streams, through deploys, plan changes and renames.
 //
 // Scenarios also run on three joined regions, whose links repeat blocks, lose responses and are cut, and
