@@ -287,3 +287,20 @@ func TestLoweredCountIsNoViolationAtOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestALockoutInShadowModeIsNotEnforcedLater(t *testing.T) {
+	p, enforced := openPartition(100), scoped(mustParse(t, "2/1m lockout=1h"), "k")
+	shadow := enforced
+	shadow.Shadow = true
+	for range 3 {
+		allowed(t, p, noon, 1, shadow)
+	}
+	if out := take(t, p, noon+2*minute, 0, shadow); !out.LockedOut {
+		t.Errorf("a peek in shadow mode got %+v, want LockedOut", out)
+	}
+	allowed(t, p, noon+2*minute, 1, enforced)
+	do(t, p, noon+2*minute, Job{bucket.Undo, 1}, bucket.EndLockouts, enforced)
+	if out := take(t, p, noon+2*minute, 0, shadow); out.LockedOut {
+		t.Errorf("after the end of all lockouts, a peek in shadow mode got %+v", out)
+	}
+}

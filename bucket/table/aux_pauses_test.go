@@ -153,3 +153,11 @@ func TestPausesSurviveFailoversAndMerges(t *testing.T) {
 		})
 	}
 }
+
+func TestAPauseGivesNoRetryTimeToACheckThatCanNeverPass(t *testing.T) {
+	p, req := openPartition(100), scoped(mustParse(t, "2/1m"), "k")
+	do(t, p, noon, Job{Op: Pause}, 5000, req)
+	if out := denied(t, p, noon, 3, req); !out.Never || out.Paused || out.Retry != 0 {
+		t.Errorf("got %+v, want Never, without Paused and Retry", out)
+	}
+}

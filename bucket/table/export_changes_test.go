@@ -275,3 +275,21 @@ func TestKeyRanges(t *testing.T) {
 		}
 	}
 }
+
+func TestASnapshotHasWhatStillCounts(t *testing.T) {
+	p, tokens := openPartition(100), scoped(mustParse(t, "60/1m token_bucket"), "k")
+	for epoch := range uint64(2) { // the two generations refill one after the other, in 40 s
+		p.SetGeneration(GenerationName{epoch + 1, 1})
+		allowed(t, p, noon, 20, tokens)
+	}
+	allowed(t, p, noon, 1, scoped(mustParse(t, "5/2s"), "k"))
+	for age, want := range map[time.Duration]int{time.Second: 3, 30 * time.Second: 2, 40 * time.Second: 0} {
+		export := p.Snapshot(noon, true)
+		if export.DropExpired(age); export.Len() != want {
+			t.Errorf("%d entries are left after %v, want %d", export.Len(), age, want)
+		}
+		if got := p.HasShortWindows(noon.Add(age)); got != (want == 3) {
+			t.Errorf("HasShortWindows() = %v after %v", got, age)
+		}
+	}
+}

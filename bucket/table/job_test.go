@@ -254,3 +254,32 @@ func TestRecentIDsStayAfterAClaim(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyItsCallerRepeatsAJob(t *testing.T) {
+	const first, second CheckID = 1 << 60, 2 << 60
+	p, reqs := openPartition(100), []LimitRequest{scoped(sliding(10, time.Hour), "k")}
+	for i, id := range []CheckID{first, first, second, second, 0, first} {
+		var out bucket.Outcome
+		err := p.DoCheck(noon, reqs, Job{bucket.Once, 1}, id, 1, 0, &out)
+		if want := id != first; err != nil || out.Repeat != want || out.Current != 1 {
+			t.Errorf("check %d got %+v and error %v, want Current 1 and Repeat %v", i, out, err, want)
+		}
+		p = moved(t, p, noon, 0, false)
+	}
+}
+
+func TestAJobThatAFullTableCannotRecordChangesNothing(t *testing.T) {
+	for job, hits := range map[Job]int64{
+		{bucket.Once, 1}:              -1,
+		{bucket.Charge, 1}:            1,
+		{InSeries, JobInSeries(1, 1)}: 1,
+		{Op: Pause}:                   1000,
+	} {
+		p, req := openPartition(1), scoped(sliding(2, time.Hour), "k")
+		allowed(t, p, noon, 2, req)
+		out := do(t, p, noon, job, hits, req)
+		if used := take(t, p, noon, 0, req).Current; !out.Full || used != 2 || p.table.Stats().Entries != 1 {
+			t.Errorf("%+v got %+v and left %d hits in %d entries, want Full and 2 in 1", job, out, used, p.table.Stats().Entries)
+		}
+	}
+}
