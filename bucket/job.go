@@ -58,8 +58,8 @@ const (
 	// RefundableNothing is for a known cost. The job reserves only concurrency slots.
 	RefundableNothing
 	// RefundableAll is for a job that may not count at all. With Settle, it makes a cost of 0 refund
-	// limits on requests too. Older releases ignore it and need a separate refund with Once. That
-	// refund carries RefundableAll as well, and this release skips it.
+	// limits on requests too. A refund with Once that carries RefundableAll is skipped, because
+	// earlier releases send one beside such a settlement.
 	RefundableAll
 )
 
@@ -74,7 +74,4 @@ const MaxHits = 1<<32 - 1
 
 // EndLockouts is the number of hits of an [Undo] that ends the lockouts under its limits and resets
 // their violations. What is spent stays spent. Its job ID must be unused.
-//
-// It is an Undo because a holder of an older release ignores the Undo of an unknown job, while any
-// kind of refund would make it lose counts.
 const EndLockouts = MaxHits

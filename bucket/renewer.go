@@ -1,7 +1,7 @@
 package bucket
 
 // A Renewer says who renews the concurrency slots of a job, and so how long they outlast it if it
-// vanishes. A holder of an older release treats every job as [RenewedByCaller].
+// vanishes.
 //
 // Unstable: exported for Stint's own packages.
 type Renewer uint8

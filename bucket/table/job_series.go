@@ -98,18 +98,6 @@ func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job J
 	}
 }
 
-// WithoutSeries returns the job for a member of an earlier release, which keeps a record of it.
-func (j Job) WithoutSeries(hits int64) Job {
-	switch {
-	case !j.IsInSeries():
-	case hits < 0:
-		j.Op = bucket.Once
-	default:
-		j.Op = bucket.Charge
-	}
-	return j
-}
-
 // compactMarks adds the jobs of another generation's mark to e.
 func (e *entry) compactMarks(o *entry) {
 	both := mark(e.data[fixedHits]).union(mark(o.data[fixedHits]))

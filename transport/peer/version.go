@@ -6,6 +6,7 @@ import "fmt"
 //
 //	version  what a member understands
 //	13       everything that release 0.6.0 sends
+//	14       also a refund with both a receipt and a job ID
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -15,7 +16,9 @@ import "fmt"
 // So after a release, raise oldestWire to its version, and delete what only older ones need.
 const (
 	oldestWire = 13
-	newestWire = 13
+	newestWire = 14
+
+	versionOfReceiptsInJobs = 14
 
 	// oldestRelease is the first release that supports oldestWire.
 	oldestRelease = "0.6.0"

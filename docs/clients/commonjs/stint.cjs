@@ -19,6 +19,7 @@ const PROBE_PAUSE = 250 // between two probes of a node that has failed
 const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
 const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
 const TICKS = 20 // of a timeout; each is a turn of the event loop
+const PAIR_REJECTION = "receipt and id are mutually exclusive" // from a node of 0.6.0
 const DENIAL_FOR = 1000 // bounds how late the client notices a raised limit, or a refund through another client
 const MAX_DENIALS = 4096
 const MAX_PAUSE = 3_600_000
@@ -229,8 +230,13 @@ function itemOfCheck(check) {
   for (const name of ["key", "id", "tenant", "value"]) if (name in fields) fields[name] = textOf(fields[name])
   for (const name of ["hits", "weight", "pause_ms"]) if (name in fields) fields[name] = wholeOf(fields[name])
   if (fields.attributes) fields.attributes = textsOf(fields.attributes)
-  if (fields.charge) fields.id ??= randomUUID()
-  return { fields, json: JSON.stringify(fields), weight: 0 }
+  const hasGeneratedId = hasReceipt(fields) && !fields.id
+  if (fields.charge || hasGeneratedId) fields.id ??= randomUUID() // so that a retry counts once
+  return { fields, json: JSON.stringify(fields), weight: 0, hasGeneratedId }
+}
+
+function hasReceipt({ hits, receipt }) {
+  return hits < 0 && typeof receipt === "string"
 }
 
 function textOf(value) {
@@ -603,10 +609,22 @@ class Batch {
     try {
       this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time), headers, clock))
     } catch (error) {
+      if (error instanceof Invalid && error.message.includes(PAIR_REJECTION) && this.#splitPairs()) {
+        return clock.spent + await this.#attempt(node, Math.max(time - clock.spent, 1))
+      }
       if (!(error instanceof Failure)) throw error
       this.#recordFailure(node, error)
     }
     return clock.spent
+  }
+
+  #splitPairs() {
+    const pairs = this.pending.map((n) => this.#items[n]).filter(({ fields }) => hasReceipt(fields) && fields.id)
+    for (const item of pairs) {
+      delete item.fields[item.hasGeneratedId && !this.#retried ? "id" : "receipt"]
+      item.json = JSON.stringify(item.fields)
+    }
+    return pairs.length > 0
   }
 
   #encode(time) {

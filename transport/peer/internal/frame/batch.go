@@ -1,6 +1,7 @@
 package frame
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -21,11 +22,13 @@ import (
 //	extension  lockout 6, calendar 8, zero 3, flags 1
 //	tenant     tenant 4, weight 2, probe 1, headroom 4, zero 6, flags 1
 //	waiter     ID 8, microseconds waited 4, microseconds left 4, zero 1, flags 1
+//	receipt    receipt 8, zero 9, flags 1
 //	check ID   batch 8, index 2, zero 7, flags 1
 //
 // An extension, a tenant or a waiter is a limit record that adds rarely used fields to the limit before
 // it. No limit has both an extension and a tenant. A check ID is the last limit record of its entry. The
-// window of a limit is not sent, because the entry ID contains it.
+// window of a limit is not sent, because the entry ID contains it. A receipt has a limit record only if the
+// entry has a job ID in its place.
 const (
 	batchMagic = 'S' | 'p'<<8 | 'q'<<16 | frameVersion<<24
 	EntrySize  = 44
@@ -60,9 +63,10 @@ const (
 	flagTenant      = 128
 	flagCheckID     = flagTenant | flagExtension
 	flagWaiter      = flagTenant | flagShadow
+	flagReceipt     = flagTenant | flagCountDenied
 
-	// maxLimitRecords bounds the limits of an entry plus their extensions and its check ID.
-	maxLimitRecords = 3*bucket.MaxWants + 1
+	// maxLimitRecords bounds the limits of an entry plus their extensions, its receipt and its check ID.
+	maxLimitRecords = 3*bucket.MaxWants + 2
 )
 
 var (
@@ -117,7 +121,7 @@ func AppendEntry(b []byte, r *Request, left uint16) []byte {
 	e[entryLease] = leaseByte(r.LeaseWanted)
 	binary.LittleEndian.PutUint64(e[entryHits:], uint64(r.Hits))
 	binary.LittleEndian.PutUint64(e[entryEpoch:], r.Epoch)
-	binary.LittleEndian.PutUint64(e[entryReceipt:], uint64(r.Receipt)|uint64(r.Job.ID)) // one of them is 0
+	binary.LittleEndian.PutUint64(e[entryReceipt:], cmp.Or(uint64(r.Job.ID), uint64(r.Receipt)))
 	e[entryOp] = byte(r.Job.Op)
 	binary.LittleEndian.PutUint64(e[entryKey:], r.Limits[0].ID.Key)
 	b = append(b, e[:]...)
@@ -148,6 +152,11 @@ func AppendEntry(b []byte, r *Request, left uint16) []byte {
 			b = append(b, x[:]...)
 			b[at+2]++
 		}
+	}
+	if r.Receipt != 0 && r.Job.ID != 0 {
+		x := receiptRecord(r.Receipt)
+		b = append(b, x[:]...)
+		b[at+2]++
 	}
 	if r.ID.Batch != 0 {
 		x := checkIDRecord(r.ID)
@@ -226,6 +235,12 @@ func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) 
 			}
 			continue
 		}
+		if x[17] == flagReceipt {
+			if i == 0 || !readReceipt(x, e) {
+				return nil, errReceipt
+			}
+			continue
+		}
 		if x[17] == flagCheckID {
 			if i == 0 || left > 1 || !readCheckID(x, &e.ID) {
 				return nil, errCheckID
@@ -273,6 +288,19 @@ func readExtension(x []byte, w *table.LimitRequest) bool {
 	x = x[copy(w.Limit.Lockout[:], x):]
 	w.Calendar = bucket.Calendar(binary.LittleEndian.Uint64(x))
 	return (w.Limit.LocksOut() || w.Calendar != 0) && x[8]|x[9]|x[10] == 0
+}
+
+func receiptRecord(r bucket.Receipt) [LimitSize]byte {
+	x := [LimitSize]byte{LimitSize - 1: flagReceipt}
+	binary.LittleEndian.PutUint64(x[:], uint64(r))
+	return x
+}
+
+// readReceipt decodes the receipt of a job into e, and reports whether it is well-formed.
+func readReceipt(x []byte, e *Entry) bool {
+	isExpected := e.Job.ID != 0 && e.Receipt == 0
+	e.Receipt = bucket.Receipt(binary.LittleEndian.Uint64(x))
+	return isExpected && e.Receipt != 0 && [LimitSize]byte(x) == receiptRecord(e.Receipt)
 }
 
 func tenantRecord(t table.Tenant) [LimitSize]byte {

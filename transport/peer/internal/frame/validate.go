@@ -47,13 +47,16 @@ func (q *Request) Validate(partitions int) error {
 	if receipt != 0 && hits >= 0 {
 		return errReceipt
 	}
-	if job != (table.Job{}) && (!job.Valid(hits) || receipt != 0) {
+	if job != (table.Job{}) && !job.Valid(hits) {
+		return errJob
+	}
+	if receipt != 0 && job.Op > bucket.Once {
 		return errJob
 	}
 	if q.LeaseWanted > 0 && (hits <= 0 || receipt != 0 || job.Op != bucket.Ask || q.Relay) {
 		return errLeaseWanted
 	}
-	if q.ReturnsLease && (hits >= 0 || receipt == 0 || q.Relay) {
+	if q.ReturnsLease && (hits >= 0 || receipt == 0 || job.Op != bucket.Ask || q.Relay) {
 		return errLeaseReturn
 	}
 	key := limits[0].ID.Key
