@@ -172,7 +172,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("fair_memory_refused_total",
 		"Checks whose tenant could not be tracked as usual for lack of memory. The fair limit stays exact, but is less fair.",
 		s.Table.TenantsRefused)
-	to.metric("refund_memory_refused_total",
+	to.metric("job_memory_refused_total",
 		"Times that a token bucket lacked memory to track its reservations. Overlapping settlements may then return too little.",
 		s.Table.HistoriesRefused)
 	to.metric("waiters", "Requests that wait in the queues of the keys that this node holds, once for each limit.", s.Table.Waiters)

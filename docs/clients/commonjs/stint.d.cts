@@ -251,6 +251,7 @@ export type Item = {
     attached?: Buffer;
     weight: number;
     wait?: unknown;
+    hasGeneratedId?: boolean;
 };
 export type SendOptions = {
     trace?: Record<string, string>;
