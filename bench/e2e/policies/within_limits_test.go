@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
@@ -59,7 +61,7 @@ func TestTheAnthropicExampleServesParallelStreams(t *testing.T) {
 		send("message_stop", "")
 	}))
 	defer api.Close()
-	address, _ := kit.StartProxy(t, api.URL, "--policy", "../../../transport/policy/examples/anthropic.yaml")
+	address, _ := kit.StartProxy(t, api.URL, "--policy", filepath.Join(manual.Root(t), "transport/policy/examples/anthropic.yaml"))
 	body := `{"model":"claude-fable-5","stream":true,"system":"` + strings.Repeat("word", 10_000) + `"}`
 	var served atomic.Int32
 	var callers sync.WaitGroup
