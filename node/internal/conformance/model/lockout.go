@@ -65,6 +65,14 @@ func (m *Model) returnAttempts(d limitRequest, now time.Time) {
 	}
 }
 
+// returnAttemptsEarly is called when an operator ends a lockout.
+func (m *Model) returnAttemptsEarly(c *counter) {
+	if c.last != nil && c.last.outlastsLockout() {
+		m.resetByLockout(c)
+		c.hasChangedSinceDenial = true
+	}
+}
+
 // lockoutStart returns from when the lockout for a denial runs.
 func (d limitRequest) lockoutStart(now time.Time) time.Time {
 	if last := d.lastAttempt(); last != nil && now.Before(last.roomAt) && now.Before(last.lockoutEnd) {

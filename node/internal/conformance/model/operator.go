@@ -150,10 +150,7 @@ func (m *Model) checkReset(c *counter) {
 func (m *Model) endLockouts(c Command) {
 	for _, counter := range m.counters {
 		if m.reaches(c, counter.rule, counter.caller) {
-			if counter.last != nil && counter.last.outlastsLockout() {
-				m.resetByLockout(counter)
-				counter.hasChangedSinceDenial = true
-			}
+			m.returnAttemptsEarly(counter)
 			counter.endLockout()
 		}
 	}
@@ -161,10 +158,18 @@ func (m *Model) endLockouts(c Command) {
 
 func (m *Model) endLockoutsOfRaised(c Command) {
 	for id, counter := range m.counters {
-		isRaised := slices.ContainsFunc(c.Limits, func(l Limit) bool {
-			return l.Window == id.window && l.Algorithm == id.algorithm && l.Size() > counter.lockedSize
-		})
-		if (isRaised || len(c.Limits) == 0) && c.targets(counter.rule, counter.caller) {
+		if !c.targets(counter.rule, counter.caller) {
+			continue
+		}
+		raises := func(size int64) bool {
+			return len(c.Limits) == 0 || slices.ContainsFunc(c.Limits, func(l Limit) bool {
+				return l.Window == id.window && l.Algorithm == id.algorithm && l.Size() > size
+			})
+		}
+		if counter.last != nil && raises(counter.last.size) {
+			m.returnAttemptsEarly(counter)
+		}
+		if raises(counter.lockedSize) {
 			counter.endLockout()
 		}
 	}

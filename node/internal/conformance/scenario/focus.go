@@ -26,6 +26,8 @@ var focuses = []focus{
 	(*generator).focusOnDistinctValues,
 	(*generator).focusOnResponses,
 	(*generator).focusOnMessages,
+	(*generator).focusOnLastAttempt,
+	(*generator).focusOnOverlappingTokens,
 }
 
 // focusedClient is the address of the caller in a focused scenario.
@@ -193,6 +195,50 @@ func (g *generator) focusOnResponses() func() Step {
 		}
 		send := g.sendVia(gatewayRequest("/a"), model.Proxy, model.Middleware)
 		send.StaysInFlight, send.ChecksViews = g.chance(50), g.chance(25)
+		return Step{Send: send}
+	}
+}
+
+// focusOnLastAttempt uses up a limit that outlasts its lockout, which resets it. The caller may wait without
+// being denied, and an operator may step in.
+func (g *generator) focusOnLastAttempt() func() Step {
+	limit := g.rateOf(pick[int64](g, 1, 2, 2), 3600)
+	rule := model.Rule{Name: "login", Limits: []model.Limit{limit}, Lockout: pick(g, seconds(3), seconds(3, 5)), LockoutResets: true}
+	rule.Outcomes = sometimes(g, 40, &model.Outcomes{Count: []string{"2xx"}, NoReserve: g.chance(30)})
+	if limit.Count == 2 {
+		rule.Cost = sometimes(g, 30, &model.Cost{Hits: 2})
+	}
+	g.Policy.Rules = []model.Rule{rule}
+	raised := limit
+	raised.Count += 2
+	key := model.Field{Name: "ip", Value: focusedClient}
+	return func() Step {
+		switch {
+		case g.chance(35):
+			return Step{Pause: pick(g, seconds(2, 4)...)}
+		case g.chance(15):
+			raise := &model.Command{Verb: model.SetOverride, Key: key, Limits: []model.Limit{raised}}
+			return Step{Command: pick(g, raise, &model.Command{Verb: model.Unblock, Key: key})}
+		}
+		send := g.send(gatewayRequest("/a"))
+		send.ChecksViews = g.chance(30)
+		return Step{Send: send}
+	}
+}
+
+// focusOnOverlappingTokens lets a token bucket refill between reservations that are far above their costs.
+func (g *generator) focusOnOverlappingTokens() func() Step {
+	limit := model.Limit{Count: 300, Window: time.Minute, Algorithm: model.TokenBucket}
+	g.Policy.Rules = []model.Rule{{Name: "tokens", Limits: []model.Limit{limit}, Cost: &model.Cost{Default: 40, Answer: "header"}}}
+	return func() Step {
+		switch {
+		case g.chance(25):
+			return Step{Pause: pick(g, 300*time.Millisecond, time.Second)}
+		case g.chance(35):
+			return Step{Finish: true}
+		}
+		send := g.sendVia(gatewayRequest("/a"), model.Proxy, model.Middleware)
+		send.StaysInFlight = g.chance(80)
 		return Step{Send: send}
 	}
 }

@@ -248,7 +248,12 @@ func resetSecond(now bucket.Instant, reset time.Duration, by *transport.Limit, d
 
 func endsOnASecond(reset time.Duration, by *transport.Limit, d *transport.Decision) bool {
 	endsWithWindow := by.Algorithm == bucket.FixedWindow && !d.LockedOut && !d.Paused && !d.Blocked
-	return endsWithWindow && by.Window.Longest()%time.Second == 0 && reset > 0
+	return endsWithWindow && by.Window.Longest()%time.Second == 0 && reset > 0 && !beginsLockout(reset, by)
+}
+
+// beginsLockout reports whether the reset of an allowed request is the lockout that its last attempt begins.
+func beginsLockout(reset time.Duration, by *transport.Limit) bool {
+	return by.Lockout.Resets() && slices.Contains(by.Lockout.Durations(), bucket.Window(reset.Milliseconds()))
 }
 
 func costTooHighDetail(c *transport.Check, a *Answer) string {
