@@ -35,12 +35,17 @@ func (req *LimitRequest) lastAttemptID() ID {
 	return id
 }
 
-// tracksLastAttempt is on the path of every check, and short enough to be inlined.
-func (req *LimitRequest) tracksLastAttempt() bool {
-	return req.Limit.LocksOut() && req.returnsAttempts()
+// hasLockout spares most checks the functions of this file. It is short enough to be inlined.
+func hasLockout(reqs []LimitRequest) bool {
+	for i := range reqs {
+		if reqs[i].Limit.LocksOut() {
+			return true
+		}
+	}
+	return false
 }
 
-func (req *LimitRequest) returnsAttempts() bool {
+func (req *LimitRequest) tracksLastAttempt() bool {
 	isCounter := req.Limit.Unit < bucket.Places
 	return isCounter && !req.Shadow && req.Limit.Lockout.Resets()
 }

@@ -235,7 +235,10 @@ func (t tokenAmount) max(o tokenAmount) tokenAmount {
 
 func (t tokenAmount) plus(o tokenAmount, span uint64) tokenAmount {
 	frac := t.frac + o.frac
-	return tokenAmount{t.whole + o.whole + frac/span, frac % span}
+	if frac >= span {
+		return tokenAmount{t.whole + o.whole + 1, frac - span}
+	}
+	return tokenAmount{t.whole + o.whole, frac}
 }
 
 // minus subtracts o, which is at most t.

@@ -67,7 +67,9 @@ func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id
 	if p.mustRecoverHistories {
 		p.recoverHistories(now)
 	}
-	p.returnAttempts(now, now, reqs)
+	if hasLockout(reqs) {
+		p.returnAttempts(now, now, reqs)
+	}
 	if p.mayHaveQueues && (hits < 0 || job.Op == bucket.Settle || job.Op == bucket.Undo) {
 		defer p.wakeAfterRefund(now, reqs)
 	}
@@ -211,7 +213,9 @@ func (p *Partition) undoLimit(now bucket.Instant, req *LimitRequest, job bucket.
 
 // reportAllowed reports the state of the limits for an allowed check that may have refunded hits.
 func (p *Partition) reportAllowed(now bucket.Instant, reqs []LimitRequest, out *bucket.Outcome) {
-	p.forgetRefundedAttempts(now, reqs)
+	if hasLockout(reqs) {
+		p.forgetRefundedAttempts(now, reqs)
+	}
 	p.reportWithoutSpending(now, reqs, -1, out)
 	for i := range reqs {
 		if req, ev := &reqs[i], &p.evaluationBuf[i]; ev.used >= uint64(req.Limit.Most()) {

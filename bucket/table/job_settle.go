@@ -273,6 +273,8 @@ func (p *Partition) charge(now bucket.Instant, reqs []LimitRequest, evs []evalua
 		return
 	}
 	p.spend(now, 0, reqs, evs)
-	p.recordLastAttempts(now, reqs, evs)
+	if hasLockout(reqs) {
+		p.recordLastAttempts(now, reqs, evs)
+	}
 	p.chargeTenants(now, reqs, evs)
 }

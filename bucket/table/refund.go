@@ -31,7 +31,9 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 	if p.mustRecoverHistories {
 		p.recoverHistories(now)
 	}
-	p.returnAttempts(now, now, reqs)
+	if hasLockout(reqs) {
+		p.returnAttempts(now, now, reqs)
+	}
 	if isLease {
 		p.pending.removeLease(receiptInstant(r, p.epoch), reqs, uint64(hits))
 	} else {

@@ -23,7 +23,9 @@ func (p *Partition) takeLocked(now bucket.Instant, reqs []LimitRequest, hits uin
 	if len(reqs) == 1 && p.takeFast(now, &reqs[0], uint64(hits), out) {
 		return
 	}
-	p.returnAttempts(now, now, reqs)
+	if hasLockout(reqs) {
+		p.returnAttempts(now, now, reqs)
+	}
 	p.decide(now, reqs, Job{}, uint64(hits), out, p.evaluations(len(reqs)))
 }
 
@@ -83,7 +85,9 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 		return
 	default:
 		p.spend(now, 0, reqs, evs)
-		p.recordLastAttempts(now, reqs, evs)
+		if hasLockout(reqs) {
+			p.recordLastAttempts(now, reqs, evs)
+		}
 		if p.mayHaveRaces && job.Op != bucket.Charge {
 			p.noteOwnHits(now, reqs, evs)
 		}

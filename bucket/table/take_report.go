@@ -31,7 +31,7 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, evs []evalua
 		default:
 			p.state(now, req, ev, n, &s)
 		}
-		awaitsAttempts := req.tracksLastAttempt() && p.usedUpState(now, req, ev, &s)
+		awaitsAttempts := req.Limit.LocksOut() && p.usedUpState(now, req, ev, &s)
 		if ev.withheld > 0 && ev.fits && s.Remaining == 0 {
 			s.Reset = max(s.Reset, ev.turn.nextRoom)
 		}

@@ -199,6 +199,12 @@ func (p *Partition) addLayerToHistory(at bucket.Instant, req *LimitRequest) {
 
 // missingTokens returns what a token bucket lacks at an instant, in all generations.
 func (gs *generationSet) missingTokens(at bucket.Instant, req *LimitRequest) (missing tokenAmount) {
+	if len(gs.others) == 0 {
+		if e := gs.own.find(req.ID, tokenFamily); e != nil && at < e.expiry() {
+			missing.whole, missing.frac = e.tokenSpent(at, req.Limit.Count)
+		}
+		return missing
+	}
 	var buf [maxGenerations]*entry
 	missing.whole, missing.frac = unrefilled(gs.entriesOf(req.ID, tokenFamily, buf[:0]), at, req.Limit.Count)
 	return missing

@@ -102,17 +102,22 @@ func (l tokenLayers) reach(at bucket.Instant, hits tokenAmount, rate refillRate)
 
 // remove returns the layers without the tokens just below a height. Those above sink.
 func (l tokenLayers) remove(tokens, height tokenAmount, span uint64) tokenLayers {
-	floor := height.minus(tokens, span)
-	top := len(l) - 1
-	untouched := sort.Search(top, func(i int) bool { return floor.less(l[i].height) })
-	kept := l[:untouched]
-	for _, x := range l[untouched:top] {
-		x.height = x.height.max(height).minus(tokens, span)
-		if kept.height().less(x.height) {
-			kept = append(kept, x)
-		}
+	until := len(l) - 1
+	for until > 0 && height.less(l[until-1].height) {
+		until--
+		l[until].height = l[until].height.minus(tokens, span)
 	}
-	return append(kept, l[top])
+	// The layers in l[from:until] end among the removed tokens. Only the lowest can keep some.
+	floor := height.minus(tokens, span)
+	from := until
+	for from > 0 && floor.less(l[from-1].height) {
+		from--
+	}
+	if from < until && l[:from].height().less(floor) {
+		l[from].height = floor
+		from++
+	}
+	return slices.Delete(l, from, until)
 }
 
 // height returns that of the last layer, while layers are being collected.
