@@ -162,6 +162,10 @@ func (f *File) jsonKeys(name string) (*Table, error) {
 		if text == "" {
 			continue
 		}
+		if rows.count >= MaxRows { // the rest is only counted, for the error
+			rows.count++
+			continue
+		}
 		row := Row{Number: rows.count + 1, Cells: []string{text}}
 		if err := f.budget.Take(packedBytes(row)); err != nil {
 			return nil, err
