@@ -155,7 +155,7 @@ type Config struct {
 	Copies int
 
 	// MaxLines is the maximum number of counters in memory (--max-counters). A key has one counter
-	// per limit, and a counter takes 64 bytes plus overhead. Default: as many as fit in the memory
+	// per limit, and each needs 200 bytes of the memory limit. Default: as many as fit in the memory
 	// limit of the process.
 	MaxLines int
 	// MaxBody is the maximum number of bytes read from a request body to find the fields that

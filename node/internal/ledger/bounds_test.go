@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// This file says what docs/guarantees.md allows a request that has met a fault (exposure_test.go). It allows
+// This file says what docs/reference/failures.md allows a request that has met a fault (exposure_test.go). It allows
 // the others nothing.
 
 // appliedBy returns when an operator's command had taken effect, if it ever did.

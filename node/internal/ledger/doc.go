@@ -21,7 +21,7 @@
 // requests. A fault allows nothing by itself. The audit finds what happened to each request
 // (exposure_test.go): its verdict had via=unavailable, it ran on the crashed node, its holder crashed before
 // it could replicate it, or a cut came between its node and its holder. For that request it then allows what
-// docs/guarantees.md does (bounds_test.go). With -v, each run says how many counters would pass at zero.
+// docs/reference/failures.md does (bounds_test.go). With -v, each run says how many counters would pass at zero.
 //
 // slots_test.go follows the concurrency slots of streams that run for minutes, through handoffs and
 // failovers, the death of their node and a reset.

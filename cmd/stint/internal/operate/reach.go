@@ -23,7 +23,7 @@ const reachWait = 3 * time.Second
 func (o *change) withReach(cmd *cobra.Command, kind string) *cobra.Command {
 	isReset := kind == "reset"
 	var dryRun bool
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "Show how many callers and what share of the traffic this would hit, and change nothing.")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "Show how many callers and what fraction of the traffic this would hit, and change nothing.")
 	apply := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		query := url.Values{"key": args[:1], "counters": {strconv.FormatBool(isReset)}, "policy": {o.Policy}, "rule": {o.Rule}}

@@ -154,7 +154,7 @@ func (f *serveFlags) failureFlags(fl *pflag.FlagSet) {
 			"A rule can override this. (default: allow)",
 		parseInto(&f.FailureMode, transport.ParseMode))
 	fl.Func("on-split",
-		"`full|share|deny` During a network partition, let each side allow the full limit (full) or its share of the limit (share). "+
+		"`full|share|deny` During a network partition, let each side allow the full limit (full) or a fraction of it (share). "+
 			"With deny, only the majority side decides, and --failure-mode applies on the others. "+
 			"A rule can override this. (default: full)",
 		parseInto(&f.OnSplit, transport.ParseOnSplit))
@@ -171,7 +171,7 @@ func (f *serveFlags) failureFlags(fl *pflag.FlagSet) {
 func (f *serveFlags) resourceFlags(fl *pflag.FlagSet) {
 	fl.IntVar(&f.maxCounters, "max-counters", 0,
 		"`N` Keep at most this many counters in memory, including replicas. A key has one counter per limit, "+
-			"and a counter takes 64 bytes plus overhead. "+
+			"and each needs 200 bytes of the memory limit. "+
 			"(default: as many as fit in the process's memory limit, up to 8388608)")
 	fl.Func("max-body",
 		"`SIZE` Read request bodies up to this size when a policy uses fields of the body. "+

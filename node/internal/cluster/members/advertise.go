@@ -54,7 +54,7 @@ func chooseAdvertiseAddr(bind netip.Addr, sources []netip.Addr, local []localAdd
 	fits := func(a netip.Addr) bool { return a.Is4() || bind.Is6() }
 	for _, a := range sources {
 		if fits(a) && !a.IsLoopback() {
-			return a, "it is the source address of the route to the seeds"
+			return a, "it is the source address of the route to the --join addresses"
 		}
 	}
 	best := 0
@@ -66,12 +66,12 @@ func chooseAdvertiseAddr(bind netip.Addr, sources []netip.Addr, local []localAdd
 		if fits(l.ip) && l.rank() > 0 && rank > best {
 			best = rank
 			a = l.ip
-			why = "it is the best local address, and no seed is routable yet"
+			why = "it is the best local address, and no --join address is routable yet"
 		}
 	}
 	for _, s := range sources {
 		if !a.IsValid() && fits(s) {
-			return s, "all seeds are on this host"
+			return s, "all --join addresses are on this host"
 		}
 	}
 	return a, why

@@ -133,7 +133,7 @@ func (c *Config) validate() error {
 		return fmt.Errorf("invalid zone name %q", c.Zone)
 	}
 	if len(c.Seeds) > maxSeeds {
-		return fmt.Errorf("too many seeds (%d): the maximum is %d, and one or two running nodes are enough", len(c.Seeds), maxSeeds)
+		return fmt.Errorf("too many --join addresses (%d): the maximum is %d, and one or two running nodes are enough", len(c.Seeds), maxSeeds)
 	}
 	return nil
 }

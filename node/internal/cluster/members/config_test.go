@@ -18,7 +18,7 @@ func TestBadConfig(t *testing.T) {
 		{func(c *Config) { c.StartID = 0 }, "start ID"},
 		{func(c *Config) { c.Constants = strings.Repeat("x", maxConstants+1) }, "ring constants"},
 		{func(c *Config) { c.Version = "a\nb" }, "version"},
-		{func(c *Config) { c.Seeds = make([]string, maxSeeds+1) }, "too many seeds (65)"},
+		{func(c *Config) { c.Seeds = make([]string, maxSeeds+1) }, "too many --join addresses (65)"},
 		{func(c *Config) { c.Seeds = []string{"n0:x"} }, "HOST:PORT"},
 		{func(c *Config) { c.BindAddr = "no such host.invalid" }, "cannot bind gossip to"},
 		{func(c *Config) { c.BindAddr = "192.0.2.1" }, "cannot bind gossip to 192.0.2.1"},

@@ -218,7 +218,7 @@ func (m *Members) recordJoin(a netip.AddrPort, o Seed) {
 		case s.silentSince.IsZero():
 			s.silentSince = time.Now()
 		case time.Since(s.silentSince) >= seedWarnAfter && m.established():
-			m.warn("seed "+s.text, "cannot join through seed", "seed", s.text, "cause", o.State.String(), "why", o.Why)
+			m.warn("seed "+s.text, "cannot join through this --join address", "seed", s.text, "cause", o.State.String(), "why", o.Why)
 		}
 	}
 	signal(m.tableChanged)
@@ -239,13 +239,13 @@ func splitSeed(s string, port uint16) (string, uint16, error) {
 	host, text, err := net.SplitHostPort(s)
 	if err != nil {
 		if _, _, err2 := net.SplitHostPort(s + ":1"); err2 != nil || s == "" {
-			return "", 0, fmt.Errorf("invalid seed %q: want HOST:PORT", s)
+			return "", 0, fmt.Errorf("invalid --join address %q: want HOST:PORT", s)
 		}
 		return s, port, nil
 	}
 	n, err := strconv.ParseUint(text, 10, 16)
 	if err != nil || n == 0 || host == "" {
-		return "", 0, fmt.Errorf("invalid seed %q: want HOST:PORT, with the gossip port of a member", s)
+		return "", 0, fmt.Errorf("invalid --join address %q: want HOST:PORT, with the gossip port of a member", s)
 	}
 	return host, uint16(n), nil
 }

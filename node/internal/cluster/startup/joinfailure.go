@@ -25,7 +25,7 @@ func JoinFailure(v *members.View) string {
 		}
 	}
 	if len(seeds) == 0 {
-		return "there are no seeds other than this node"
+		return "--join names no other node"
 	}
 	slices.SortStableFunc(seeds, func(a, b members.Seed) int { return int(b.State) - int(a.State) })
 	var reasons []string

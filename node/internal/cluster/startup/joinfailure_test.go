@@ -17,7 +17,7 @@ func TestJoinFailure(t *testing.T) {
 		{viewWithSeeds(members.SeedSelf, members.SeedDown, members.SeedSecret), "secret-differs; refused"},
 		{viewWithSeeds(members.SeedDown, members.SeedDown, members.SeedDown), "refused"},
 		{viewWithSeeds(members.SeedDown, members.SeedNoDNS, members.SeedNoName, members.SeedSilent, members.SeedSecret), "secret-differs; silent; refused; and 2 more"},
-		{viewWithSeeds(), "there are no seeds other than this node"},
+		{viewWithSeeds(), "--join names no other node"},
 	} {
 		if got := JoinFailure(c.view); got != c.want {
 			t.Errorf("of %v: %q, want %q", c.view.Seeds, got, c.want)
