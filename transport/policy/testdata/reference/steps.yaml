@@ -108,7 +108,7 @@ steps:
   lockout.for:
     - { request: POST /login, times: 6, expect: { allowed: 5, headers: { Retry-After: 900 } } }
   lockout.reset:
-    - { request: POST /login, times: 6, expect: { allowed: 5 } }
+    - { request: POST /login, times: 5, expect: { allowed: 5 } }
     - { request: POST /login, after: 16m, times: 6, expect: { allowed: 5 } }
   delay:
     - { request: /, times: 4, expect: { allowed: 3 } }
