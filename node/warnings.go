@@ -103,7 +103,7 @@ func (lp *loop) missingWarning() string {
 	s := &split{visible: lp.side.Ours, whole: lp.side.Whole}
 	effect := "Each rule's on_split applies"
 	if s.isMinority() {
-		effect = "It is in the minority, so it decides no checks with on_split deny, and only a share with on_split share"
+		effect = "It is in the minority, so it decides no checks with on_split deny, and only a fraction of each limit with on_split share"
 	}
 	cause := "dead, or behind a network partition"
 	if !slices.ContainsFunc(missing, func(name string) bool { return lp.contacts.get(name).exitedRun == 0 }) {

@@ -86,7 +86,7 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 		HashKeyName: s.directory.HashKeyName(),
 		Policies:    s.policies,
 		Changed:     s.blockWatchers.Notify,
-		Log:         s.logger("steering"),
+		Log:         s.logger("overrides"),
 	})
 	if err == nil {
 		err = s.checkStoredHashes()
@@ -110,7 +110,7 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 		Private:            c.NotifyPrivate,
 		Policies:           s.policies,
 		CertificateWarning: func(now time.Time) string { return status.CertificateWarning(s.cert, c.TLSCert, now) },
-		Log:                s.logger("notices"),
+		Log:                s.logger("webhooks"),
 	})
 	return nil
 }
@@ -266,7 +266,7 @@ func (s *Server) openPortal() {
 		History:    s.History,
 		Customers:  func() customers.Lookup { return s.policies.All() },
 		Export:     s.history.Export,
-		Log:        s.logger("doors"),
+		Log:        s.logger("integrations"),
 	})
 }
 
