@@ -5,8 +5,77 @@ run:
 
 linters:
   default: standard
-  enable: [unconvert]
+  enable: [depguard, unconvert]
   settings:
+    depguard:
+      rules:
+        # A program that imports Stint must not inherit the dependencies of bench, also through a test.
+        module:
+          files:
+            - "$all"
+            - "!${base-path}/bench/**"
+            - "!${base-path}/.ci/**"
+          deny:
+            - { pkg: github.com/stint-limiter/stint/bench, desc: bench is a module of its own }
+        # cmd → node → transport → bucket, ring
+        base:
+          files:
+            - "${base-path}/bucket/**"
+            - "${base-path}/ring/**"
+            - "!$test"
+          deny:
+            - { pkg: github.com/stint-limiter/stint/cmd, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/node, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport, desc: imports point down }
+        # An integration works with any transport.Checker.
+        transport:
+          files:
+            - "${base-path}/transport/**"
+            - "!$test"
+          deny:
+            - { pkg: github.com/stint-limiter/stint/cmd, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/node, desc: imports point down }
+        # A node can be embedded.
+        node:
+          files:
+            - "${base-path}/node/**"
+            - "!$test"
+          deny:
+            - { pkg: github.com/stint-limiter/stint/cmd, desc: imports point down }
+        # The path of a check and the cluster know neither policies nor YAML.
+        cluster:
+          files:
+            - "${base-path}/node/*.go"
+            - "${base-path}/node/internal/cluster/**"
+            - "!$test"
+          deny:
+            - { pkg: github.com/stint-limiter/stint/node/admin, desc: connect it in node/server }
+            - { pkg: github.com/stint-limiter/stint/node/server, desc: connect it in node/server }
+            - { pkg: github.com/stint-limiter/stint/transport/policy, desc: connect it in node/server }
+            - { pkg: go.yaml.in/yaml, desc: connect it in node/server }
+        # integrations → policy, admission → engine
+        policy:
+          files:
+            - "${base-path}/transport/policy/**"
+            - "${base-path}/transport/internal/admission/**"
+            - "${base-path}/transport/internal/engine/**"
+            - "${base-path}/transport/lifetime/**"
+            - "!$test"
+          deny:
+            - { pkg: github.com/stint-limiter/stint/transport/client, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/door, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/envoy, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/extproc, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/forwardauth, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/grpcserver, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/gubernator, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/httpserver, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/middleware, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/native, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/proxy, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/resp, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/ticket, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/internal/gate, desc: imports point down }
     staticcheck:
       # The QF checks are an editor's refactorings, not findings. Staticcheck itself disables these ST checks.
       checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022]
