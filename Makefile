@@ -47,9 +47,11 @@ test: ## unit tests, models and simulations, then a smoke test of three real nod
 e2e: ## end-to-end tests with real processes
 	$(GO) test -count=1 -tags e2e -p 1 -timeout 20m ./bench/...
 
-containers: ## the deployment tests, including those that run the image, the Compose files and the chart in Docker
-	@docker info >/dev/null || { echo "make containers needs a Docker engine, and docker info has failed" >&2; exit 1; }
-	$(GO) test -count=1 -tags e2e,containers -timeout 20m ./bench/e2e/deploy
+containers: ## the deployment tests, including those that run the image, the Compose files and the chart in Docker or Podman
+	@.ci/engine true
+	@$(GO) list -deps -test -tags e2e,containers ./cmd/stint ./bench/e2e/deploy >/dev/null # it downloads what the tests compile
+	@$(GO) -C .ci/manifests build -o /dev/null .
+	.ci/engine --compose $(GO) test -count=1 -tags e2e,containers -timeout 20m ./bench/e2e/deploy $(ARGS)
 
 race: ## unit tests with the race detector (needs a C compiler)
 	CGO_ENABLED=1 $(GO) test -race $(FEW) -timeout 30m $(SIMULATED)
@@ -123,8 +125,8 @@ docs: ## build the manual into a searchable site in out/site, and check its link
 manifest: ## render docs/deploy/kubernetes.yaml from the Helm chart, then lint and check the chart (minutes, the first time)
 	cd .ci/manifests && $(GO) run . -plain && $(GO) test -count=1 .
 
-kubernetes: ## test the Helm chart under load on a real Kubernetes in one container (needs root, Docker and an idle core; the first build takes 16 CPU-minutes). ARGS go to go test
-	cd .ci/kubernetes && $(GO) test -count=1 -v -parallel 3 -timeout 2h $(ARGS)
+kubernetes: ## test the Helm chart under load on a real Kubernetes in one container (needs root, Docker or Podman, and an idle core; the first build takes 16 CPU-minutes). ARGS go to go test
+	cd .ci/kubernetes && ../engine $(GO) test -count=1 -v -parallel 3 -timeout 2h $(ARGS)
 
 release: ## build reproducible Linux binaries and packages of the last commit in out/release, with SBOMs (CycloneDX), licenses and checksums. GOOS and GOARCH select one platform
 	@VERSION='$(VERSION)' GO='$(GO)' .ci/release

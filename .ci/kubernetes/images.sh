@@ -4,6 +4,8 @@
 set -euo pipefail
 root=$1 commit=$2 dir=$3 name=$4
 export CGO_ENABLED=0
+# Kubernetes completes a short name with this registry, and Podman with another. Nothing is pulled or pushed.
+repository=docker.io/stint-test
 
 # stint_image SOURCE TAG builds an image with the source's own Dockerfile.
 stint_image() {
@@ -11,7 +13,7 @@ stint_image() {
   mkdir -p "$context/bin/data"
   touch "$context/bin/LICENSES"
   (cd "$1" && GOWORK=off go build -buildvcs=false -ldflags='-s -w' -o "$context/bin/stint" ./cmd/stint)
-  docker build --quiet --tag "stint-test/stint:$2" --file "$1/Dockerfile" "$context" > /dev/null
+  docker build --quiet --tag "$repository/stint:$2" --file "$1/Dockerfile" "$context" > /dev/null
   rm -r "$context"
 }
 
@@ -20,8 +22,8 @@ git -C "$root" archive "$commit" | tar -x -C "$dir/released"
 stint_image "$root" current
 stint_image "$dir/released" released
 go build -buildvcs=false -ldflags='-s -w' -o "$dir/testpod" ./programs/testpod
-tar -C "$dir" -c testpod | docker import -c 'ENTRYPOINT ["/testpod"]' -c 'USER 65534' - stint-test/pod:1 > /dev/null
-images=(stint-test/stint:current stint-test/stint:released stint-test/pod:1)
+tar -C "$dir" -c testpod | docker import -c 'ENTRYPOINT ["/testpod"]' -c 'USER 65534' - "$repository/pod:1" > /dev/null
+images=("$repository"/{stint:current,stint:released,pod:1})
 docker save --output "$dir/images.tar" "${images[@]}"
 docker rmi "${images[@]}" > /dev/null
 

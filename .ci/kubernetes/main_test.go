@@ -75,7 +75,7 @@ func missingRequirements() (needs []string) {
 		needs = append(needs, "root")
 	}
 	if exec.Command("docker", "info").Run() != nil {
-		needs = append(needs, "Docker, with a running daemon on this machine")
+		needs = append(needs, "Docker with a running daemon on this machine, or Podman through .ci/engine")
 	}
 	if _, err := os.Stat("/sys/fs/cgroup/freezer"); err != nil {
 		needs = append(needs, "Linux with cgroup v1: boot with systemd.unified_cgroup_hierarchy=0")

@@ -109,7 +109,13 @@ func testComposeFile(t *testing.T, d *kit.Docker, compose []string, file string)
 	}
 	checkSharedLimit(t, checks)
 	// `stint health` is the containers' health check.
+	containers := strings.Fields(up("ps", "-q"))
 	kit.Within(t, time.Minute, func() error {
+		if kit.IsPodman() { // without systemd, it has no timer for health checks
+			for _, id := range containers {
+				exec.CommandContext(d.Ctx, "docker", "healthcheck", "run", id).Run()
+			}
+		}
 		statuses := d.Run(t, "docker", "ps", "--filter", "name="+project, "--format", "{{.Status}}")
 		return kit.Unless(strings.Count(statuses, "(healthy)") == 3, "containers: got\n%s\nwant three healthy ones", statuses)
 	})
@@ -124,10 +130,20 @@ func testComposeFile(t *testing.T, d *kit.Docker, compose []string, file string)
 		t.Errorf("a container has exited, want all running:\n%s", out)
 	}
 	checkNoSecretWarning(t, up("logs", "--no-color"))
-	for _, id := range strings.Fields(up("ps", "-q")) {
-		const rights = "{{.HostConfig.ReadonlyRootfs}} {{.HostConfig.CapDrop}} {{.HostConfig.SecurityOpt}} {{.HostConfig.Privileged}} {{.Config.User}}"
-		if got := strings.TrimSpace(d.Run(t, "docker", "inspect", "-f", rights, id)); got != "true [ALL] [no-new-privileges:true] false 65534:65534" {
-			t.Errorf("a container has the privileges %s, want it read-only, unprivileged and without capabilities", got)
-		}
+	for _, id := range containers {
+		checkUnprivileged(t, d, id)
+	}
+}
+
+func checkUnprivileged(t *testing.T, d *kit.Docker, container string) {
+	t.Helper()
+	format := "{{.HostConfig.ReadonlyRootfs}} {{.HostConfig.CapDrop}} {{.HostConfig.SecurityOpt}} {{.HostConfig.Privileged}} {{.Config.User}}"
+	want := "true [ALL] [no-new-privileges:true] false 65534:65534"
+	if kit.IsPodman() { // it spells out ALL, but also lists the capabilities that remain
+		format = strings.Replace(format, ".HostConfig.CapDrop", ".BoundingCaps", 1)
+		want = "true [] [no-new-privileges] false 65534:65534"
+	}
+	if got := strings.TrimSpace(d.Run(t, "docker", "inspect", "-f", format, container)); got != want {
+		t.Errorf("a container has the privileges %s, want %s: read-only, unprivileged and without capabilities", got, want)
 	}
 }

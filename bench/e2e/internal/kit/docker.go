@@ -40,6 +40,9 @@ type Docker struct {
 	Env  []string
 }
 
+// IsPodman reports whether .ci/engine has put Podman in the place of the docker command.
+func IsPodman() bool { return os.Getenv("CONTAINER_ENGINE") == "podman" }
+
 // Image is the tag of the image that the container tests build.
 const Image = "stint:test"
 
