@@ -4,7 +4,7 @@ import "bytes"
 
 // A program that applies a policy itself must learn which attributes operators have blocked. It
 // peeks at one reserved key per attribute, which a node denies while it has a block of that
-// attribute. A node of an older release allows the peek like any other.
+// attribute.
 
 const blockProbePrefix = "\x02blocked\x1f"
 

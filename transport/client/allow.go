@@ -46,7 +46,7 @@ type Check struct {
 	// in a login attempt: 1 to 512 bytes.
 	Value string
 	// Tenant shares the limits fairly among the tenants of Key, in proportion to Weight: 1 to 1000,
-	// or 0 for 1. Nodes of a release without fair limits reject it.
+	// or 0 for 1.
 	Tenant string
 	Weight uint16
 	// Headroom is the part of each limit that stays free for the tenants within their share: a percentage

@@ -12,7 +12,7 @@ import (
 
 // The holders order the waiting requests of a cluster. This file lists those of one integration, for what
 // only it can do: bound them, see what they will spend under their other keys, and keep them in order if a
-// holder of an earlier release has no queues.
+// program's own Checker has no queues.
 
 // Each waiting request holds a connection, so their number is bounded per integration and per caller.
 const (

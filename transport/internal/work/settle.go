@@ -156,7 +156,7 @@ func (r *Reservation) appendSettlement(checks []transport.Check, limits []transp
 const refundJob = 8 * bucket.MaxWants
 
 // appendRequestRefund refunds the limits on requests. A settlement does not do that through a
-// client, or on an older release.
+// client.
 func (r *Reservation) appendRequestRefund(checks []transport.Check) []transport.Check {
 	refund := r.Check
 	refund.Op, refund.Job, refund.Hits = bucket.Once, DeriveJob(refund.Job, refundJob), -1

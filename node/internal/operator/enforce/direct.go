@@ -77,8 +77,8 @@ func (s *Checker) correctionOf(c *transport.Check, d *transport.Decision) (a usa
 			a.Hits = -1 // an outcome that does not count, under limits on requests
 		}
 	case d.Settled || d.Via == transport.ViaUnavailable || s.ExpectsMerges():
-		// No node has answered, the holder runs an earlier release, or the reservation may be at another
-		// holder. Otherwise a settlement that finds no reservation is no gap: it changes no quota, and an
+		// No node has said what was reserved, or the reservation may be at another holder.
+		// Otherwise a settlement that finds no reservation is no gap: it changes no quota, and an
 		// expired reservation stays an estimate.
 		a.Hits, a.IsUnknown = max(c.Hits, 1), true
 	}

@@ -46,7 +46,7 @@ type Outlook struct {
 	Due time.Duration
 	// GiveUp is the last moment at which it may pass.
 	GiveUp time.Duration
-	// HasPlace means that the key's holder has queued it. A holder of an earlier release keeps no queue.
+	// HasPlace means that the key's holder has queued it. A program's own Checker may keep no queue.
 	HasPlace bool
 	// IsBehind means that it has no place, and that an earlier request waits in the same integration. Only
 	// the first of those asks, which keeps them in order.
