@@ -25,6 +25,7 @@ const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last
 const MAX_HITS = 2 ** 32 - 1
 const PROBE_PAUSE = 250 // between two probes of a node that has failed
 const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
+const NO_ROUTE_FOR = 10_000 // how long a gateway in front of a node is taken to pass only checks
 const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
 const TICKS = 20 // of a timeout; each is a turn of the event loop
 const PAIR_REJECTION = "receipt and id are mutually exclusive" // from a node of 0.6.0
@@ -863,6 +864,7 @@ class Batch {
   isBusy = false // a node has had no room for the call
   /** @type {Decision[]} */
   #answers = []
+  #lacksRoute = false
   #retried = false
   #cluster
   #route
@@ -892,7 +894,9 @@ class Batch {
 
   /** Tries the nodes for as long as items are pending and time remains. */
   async send() {
-    const nodes = this.#cluster.order(this.#options.first)
+    const all = this.#cluster.order(this.#options.first)
+    const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now())
+    this.#lacksRoute = nodes.length < all.length
     let left = this.#cluster.timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
     for (const node of nodes) {
       const share = node === nodes.at(-1) ? 1 : node.failures ? 0.25 : 0.75 // leave time for failover
@@ -971,7 +975,10 @@ class Batch {
    */
   #recordFailure(node, failure) {
     this.#error = `${node.address} failed: ${failure.message}`
-    if (failure.kind === "busy") {
+    if (failure.kind === "unsupported") {
+      node.lacksTicketsUntil = performance.now() + NO_ROUTE_FOR
+      this.#lacksRoute = true
+    } else if (failure.kind === "busy") {
       this.isBusy = true
     } else {
       node.fail(this.#error)
@@ -994,7 +1001,7 @@ class Batch {
       const headers = { "Retry-After": "1", "Content-Type": "text/plain" }
       return new Decision({ error: this.#error, status: 503, headers, body: "try again later\n" })
     }
-    return this.#cluster.undecided(this.#error)
+    return Object.assign(this.#cluster.undecided(this.#error), this.#lacksRoute && { unsupported: true })
   }
 }
 
@@ -1005,7 +1012,7 @@ class Invalid extends TypeError {}
 class Failure extends Error {
   /**
    * @param {string} message
-   * @param {"unknown" | "unsent" | "busy"} kind "busy" is no fault of the node
+   * @param {"unknown" | "unsent" | "busy" | "unsupported"} kind the last two are no fault of the node
    */
   constructor(message, kind) {
     super(message)
@@ -1022,6 +1029,7 @@ class Node {
   isProbed = false
   downUntil = 0 // it lapses if the probes stop
   drainingUntil = 0
+  lacksTicketsUntil = 0
   listenedUntil = 0
   isPolled = false
 
@@ -1060,6 +1068,7 @@ class Node {
     if (Array.isArray(answers) && answers.length === count) return answers
     const problem = String(detail ?? `unexpected status ${status} ${http.STATUS_CODES[status]}`)
     if (status === 400 || status === 413) throw new Invalid(problem)
+    if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")
     if (status === 408 || (status === 503 && problem.includes("large requests"))) throw new Failure(problem, "busy")
     throw new Failure(problem, (status >= 300 && status < 500) || status === 503 ? "unsent" : "unknown")
   }

@@ -46,6 +46,7 @@ _PAIR_REJECTION = b"receipt and id are mutually exclusive"  # from a node of 0.6
 _PROBE_PAUSE = 0.25  # seconds between two probes of a node that has failed
 _PROBE_SECONDS = 60  # how long the probes go on after the application's last call
 _OLD_NODE_SECONDS = 5  # after which a node may have been upgraded
+_NO_ROUTE_SECONDS = 10  # how long a gateway in front of a node is taken to pass only checks
 _DRAINING_SECONDS = 10  # how long other nodes are preferred to one that shuts down
 _MAX_WAIT_SECONDS = 300  # the longest wait that a node accepts in a turn
 _MAX_WAITED_SECONDS = 3600
@@ -396,6 +397,10 @@ class _Busy(_NothingSpent):
     """The node is healthy, but has no memory for a call of this size."""
 
 
+class _Unsupported(_NothingSpent):
+    """A gateway in front of the node does not pass this route."""
+
+
 class _Route(NamedTuple):
     """A route that takes a list of items, and returns a list of answers."""
 
@@ -507,6 +512,8 @@ class _Response(NamedTuple):
         problem = str(fields.get("detail") or f"unexpected status {self.status} {http.client.responses.get(self.status, '')}")
         if self.status in (400, 413):
             raise ValueError(problem)
+        if self.status == 404 and route is not _CHECK:
+            raise _Unsupported(problem)
         if self.status == 408 or (self.status == 503 and "large requests" in problem):
             raise _Busy(problem)
         if 300 <= self.status < 500 or self.status == 503:
@@ -532,6 +539,7 @@ class _Node:
         self.last_error = ""
         self.down_until = 0.0  # it lapses if the probes stop, as they do after a fork
         self.draining_until = 0.0
+        self.lacks_tickets_until = 0.0
         self.lacks_aliases_until = 0.0  # it runs 0.6.0, which rejects path_alias
         self.listened_until = 0.0
 
@@ -680,6 +688,7 @@ class _Batch:
         self._error = cluster.nodes[0].last_error
         self._first = first
         self._retried = False
+        self._lacks_route = False
         self._sends_aliases = True  # in the current attempt
         self._repeats_attempt = False  # without what a node of 0.6.0 has rejected
 
@@ -691,11 +700,18 @@ class _Batch:
         if self.is_busy and self.route is _BEGIN:  # otherwise large requests could switch the limits off
             headers = {"Retry-After": "1", "Content-Type": "text/plain"}
             return Decision(allowed=False, error=self._error, status=503, headers=headers, body="try again later\n")
-        return self.cluster.undecided(self._error)
+        decision = self.cluster.undecided(self._error)
+        if self._lacks_route:
+            decision["unsupported"] = True
+        return decision
 
     def attempts(self) -> Iterator[tuple[_Node, float]]:
         """Yields a node and its seconds for as long as items are pending and time remains."""
         nodes = self.cluster.order(self._first)
+        if self.route is _BEGIN:
+            with_route = [node for node in nodes if node.lacks_tickets_until <= time.monotonic()]
+            self._lacks_route = len(with_route) < len(nodes)
+            nodes = with_route
         for node in nodes:
             seconds = self.time_left
             if node is not nodes[-1]:
@@ -760,7 +776,10 @@ class _Batch:
             self._drop_unsafe_retries()
 
     def record_failure(self, node: _Node, error: Exception) -> None:
-        if isinstance(error, _Busy):
+        if isinstance(error, _Unsupported):
+            node.lacks_tickets_until = time.monotonic() + _NO_ROUTE_SECONDS
+            self._lacks_route = True
+        elif isinstance(error, _Busy):
             self.is_busy = True
         else:
             node.fail(error)

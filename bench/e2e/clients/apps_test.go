@@ -5,6 +5,10 @@ package clients
 import (
 	"encoding/json"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -101,6 +105,35 @@ func TestFloodAllowsExactlyTheLimit(t *testing.T) {
 		t.Logf("%s: 1000 connections, %d allowed, %d denied", app.Name, allowed.Load(), denied.Load())
 		if failed := failedOpen(t, c.url); allowed.Load() != 100 || denied.Load() != 2900 || failed != 0 {
 			t.Errorf("%s allowed %d, denied %d and failed open %d times; want 100, 2900 and 0", app.Name, allowed.Load(), denied.Load(), failed)
+		}
+	}
+}
+
+// The first middleware used only /v1/check, so a gateway in front of the nodes may pass nothing else.
+func TestMiddlewareBehindAGatewayThatPassesOnlyChecks(t *testing.T) {
+	t.Parallel()
+	g, dir := installApps(t)
+	policy := kit.TempFile(t, "api.yaml", "name: api\nrules: { all: { match: GET /items, key: [ip], limits: 100/1h } }\n")
+	node := kit.StartCluster(t, 1, "--policy", policy).Nodes[0]
+	routes := http.NewServeMux()
+	routes.Handle("/v1/check", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: node.Checks()}))
+	gateway := httptest.NewServer(routes)
+	t.Cleanup(gateway.Close)
+	left := 100
+	for _, app := range apps.All {
+		url, p, err := app.Start(t.Context(), g, dir, apps.Options{Nodes: []string{gateway.Listener.Addr().String()}, Timeout: patience})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := &caller{t: t, url: url}
+		for range 3 {
+			left--
+			if c.note(c.get("/items")); c.notes[len(c.notes)-1] != fmt.Sprint("200 ", left) {
+				t.Errorf("%s responded with %q, want 200 and %d remaining last", app.Name, c.notes, left)
+			}
+		}
+		if log, _ := os.ReadFile(p.Log); strings.Count(string(log), "/v1/begin is not found") != 1 {
+			t.Errorf("%s logged\n%s\nwant one warning about the missing route", app.Name, log)
 		}
 	}
 }

@@ -68,6 +68,11 @@ class Admission {
       verdict = await cluster.call("wait", { ticket: verdict.ticket }, { first: verdict.owner })
       if (verdict.error && newTurns++ < MAX_NEW_TURNS) verdict = await cluster.call("begin", request, content)
     }
+    if (verdict.unsupported) {
+      cluster.warnOnce("/v1/begin is not found, so the policy sees no headers, bodies or responses: " +
+        "let the gateway in front of the nodes pass /v1/begin, /v1/wait and /v1/end")
+      return this.#check(incoming, returned)
+    }
     for (const text of verdict.warnings ?? []) cluster.warnOnce(text)
     return cluster.count({}, this.#fallback?.complete(incoming, valuesOf(returned), verdict) ?? verdict)
   }

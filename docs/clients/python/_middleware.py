@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
-from stint import _BEGIN, _WAIT, Decision, _Cluster, _encode_json, _Item, _Node, _Route, _texts
+from stint import _BEGIN, _CHECK, _WAIT, Decision, _Cluster, _encode_json, _Item, _Node, _Route, _texts
 from stint._fallback import Fallback
 
 MAX_DRAIN_SECONDS = 600  # how long a response that counts tokens goes on after its client has left
@@ -95,6 +95,8 @@ class Admission:
             self.call = self._begin
         elif answer.get("send_body") and not self._has_body:
             self.wanted_bytes = answer["send_body"] + 1  # the last byte shows whether it is longer
+        elif answer.get("unsupported") and call.route is _BEGIN:
+            self.call = self._check()
         else:
             self.call = None
             self._finish(answer)
@@ -107,6 +109,21 @@ class Admission:
             item = _Item.of(self._request, body, _COMPRESSED_BYTES if "content-encoding" in self._request["headers"] else 0)
         self.call = self._begin = Call(_BEGIN, item)
         self.wanted_bytes, self._has_body = 0, True
+
+    def _check(self) -> Call:
+        self._cluster.warn_once(
+            "/v1/begin is not found, so the policy sees no headers, bodies or responses: "
+            "let the gateway in front of the nodes pass /v1/begin, /v1/wait and /v1/end"
+        )
+        request = self._request
+        attributes = {"method": request["method"], "path": request["path"], "ip": request["peer"]}
+        for name in ("host", "origin", "content-type"):  # the last two shape a denial
+            value = request["headers"].get(name)
+            value = value[0] if isinstance(value, list) else value
+            attributes[name] = value["latin1"] if isinstance(value, dict) else value
+        attributes.update(request.get("attributes", {}))
+        attributes.pop(_LEFT_OUT, None)
+        return Call(_CHECK, _Item.of({"attributes": attributes, "policy": request.get("policy"), "render": True}))
 
     def _finish(self, verdict: Decision) -> None:
         for text in verdict.get("warnings", ()):

@@ -10,9 +10,9 @@ import { options, overHTTP1, serve, whole } from "./setup.mjs"
 import { PATIENCE, fakeNode } from "./support.mjs"
 
 /** Returns the attributes that the node gets for each result in turn. Without results, there is no callback. */
-async function sentFor(t, results) {
+async function sentFor(t, results, hasTickets = true) {
   const sent = []
-  const node = await fakeNode((request) => sent.push(request.attributes) && { allowed: true })
+  const node = await fakeNode((request) => sent.push(request.attributes) && { allowed: true }, undefined, hasTickets)
   const limit = rateLimit(new Client([node], { timeout: PATIENCE }), { attributes: results && (() => results[sent.length]) })
   const send = overHTTP1(await serve(t, http.createServer(express().use(limit, (req, res) => res.end()))))
   while (sent.length < (results?.length ?? 1)) assert.equal((await whole(send("/a", { headers: { host: "h" } }))).status, 200)
@@ -46,6 +46,12 @@ test("the lists never exceed the maximum of attributes", options, async (t) => {
   const sent = await sentFor(t, [numbered("a", 64, "1"), { ...numbered("b", 63, "1"), user: undefined }, {}])
   assert.deepEqual(sent.map((attributes) => Object.keys(attributes).length), [64, 64, 1])
   assert.equal(sent[2]["(left out)"], Object.keys(sent[0]).join(" "))
+})
+
+test("a gateway that passes only checks gets the values, with the request's own fields", options, async (t) => {
+  const own = { method: "GET", path: "/a", host: "h", ip: "127.0.0.1" }
+  const sent = await sentFor(t, [{ user: 7, ip: "192.0.2.1" }, { ip: undefined, plan: null }], false)
+  assert.deepEqual(sent, [{ ...own, user: "7", ip: "192.0.2.1" }, { ...own, plan: "" }])
 })
 
 test("a value without a text of its own is reported", options, async (t) => {

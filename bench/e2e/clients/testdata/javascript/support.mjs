@@ -33,13 +33,15 @@ export const isProbe = (check) => String(check.key).startsWith("stint-client-pro
  * Starts a node that answers each item as `decide` says. If that returns nothing, the node drops the connection.
  * @param {(item: any, req: http.IncomingMessage, call: any) => object | undefined | Promise<object | undefined>} decide
  * @param {(listener: string) => string[]} woken the response to a listener's poll
+ * @param {boolean} hasTickets whether it has the routes of /v1/begin
  */
-export function fakeNode(decide, woken = () => []) {
+export function fakeNode(decide, woken = () => [], hasTickets = true) {
   const server = http.createServer(async (req, res) => {
     let body = ""
     for await (const part of req) body += part
     res.setHeader("Content-Type", "application/json")
     if (req.url === "/v1/wakes") return res.end(JSON.stringify({ woken: woken(JSON.parse(body).listener) }))
+    if (req.url !== "/v1/check" && !hasTickets) return res.writeHead(404).end("{}")
     const call = { ...JSON.parse(body.split("\n")[0]), attachment: body.slice(body.indexOf("\n") + 1) }
     /** @type {object[]} */
     const items = call.checks ?? call.requests ?? call.tickets ?? call.reports
