@@ -236,7 +236,8 @@ func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) 
 			continue
 		}
 		if x[17] == flagReceipt {
-			if i == 0 || !readReceipt(x, e) {
+			followsLimits := left == 1 || b[LimitSize-1] == flagCheckID
+			if i == 0 || !followsLimits || !readReceipt(x, e) {
 				return nil, errReceipt
 			}
 			continue

@@ -197,7 +197,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"to be relayed, in another stream", func(a *Request) { a.Relay = true }, as, errRelayStream},
 		{"not to be relayed, in that stream", func(a *Request) {}, bytesAt(5, RelayStream), errRelayStream},
 		{"to be relayed", func(a *Request) { a.Relay = true }, bytesAt(5, RelayStream), nil},
-		{"flags of a limit", func(a *Request) {}, bytesAt(head+EntrySize+17, flagTenant|flagCountDenied), errFlags},
+		{"flags of a limit", func(a *Request) {}, bytesAt(head+EntrySize+17, flagTenant|flagShadow|flagCountDenied), errFlags},
 		{"what a limit may refund", func(a *Request) {}, bytesAt(head+EntrySize+17, 96), errFlags},
 		{"what else a limit has, without a limit", func(a *Request) {}, bytesAt(head+EntrySize+17, flagExtension), errExtension},
 		{"a lockout", func(a *Request) { a.Limits[0].Limit.Lockout = lockout }, as, nil},
