@@ -2,6 +2,7 @@ package table
 
 import (
 	"math"
+	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 )
@@ -11,8 +12,12 @@ import (
 //
 // That attempt is no violation yet. It may be refunded, or the limit may have room again before the lockout
 // would end, and a caller within its limit must not be denied. So an auxiliary entry only records it. It becomes a
-// violation (aux_lockouts.go), dated back, when a check is denied, or when the lockout has passed while the limit
-// was used up. Without the entry, the lockout runs from the first denial.
+// violation (aux_lockouts.go), dated back, when a check is denied. Without the entry, the lockout runs from the
+// first denial.
+//
+// If the lockout passes while the limit is used up, the attempts return, and a second entry keeps a *pending
+// violation* until the old hits would have expired. It counts if the caller spends in that time. So five attempts
+// every 15 minutes escalate, and five a day do not.
 //
 // A limit on distinct values has no last attempt, because the values that count stay allowed.
 
@@ -27,7 +32,28 @@ func (a lastAttempt) lockoutEnd(req *LimitRequest) bucket.Instant {
 	return a.at + req.Limit.Lockout.After(uint64(a.violation)).Micros()
 }
 
-const lastAttemptSalt = 0x1e1e1e1
+const (
+	lastAttemptSalt      = 0x1e1e1e1
+	pendingViolationSalt = 0x2d2d2d2
+)
+
+func (req *LimitRequest) pendingViolationID() ID {
+	id := lockoutID(req.ID)
+	id.Entry ^= pendingViolationSalt
+	return id
+}
+
+// writeAttempt stores an attempt in an auxiliary entry, if there is capacity for it. attemptIn reads it.
+func (p *Partition) writeAttempt(now bucket.Instant, id ID, a lastAttempt, until bucket.Instant) {
+	p.dropAux(now, id)
+	if len(p.own.ofKey(id.Key)) < maxKeyEntries {
+		p.writeSpare(now, id, a.at, until, uint64(a.violation)<<32|uint64(a.size))
+	}
+}
+
+func attemptIn(e *entry) lastAttempt {
+	return lastAttempt{e.fixedStart(), uint32(e.data[fixedHits]), uint32(e.data[fixedHits] >> 32)}
+}
 
 func (req *LimitRequest) lastAttemptID() ID {
 	id := lockoutID(req.ID)
@@ -58,7 +84,7 @@ func (gs *generationSet) lastAttemptOf(now bucket.Instant, req *LimitRequest) (l
 	gs.eachAux(now, req.lastAttemptID(), func(_ *generation, e *entry) {
 		// A merge may have brought it back.
 		if at := e.fixedStart(); at > last.at && at >= gs.resetAt(now, req.ID) {
-			last = lastAttempt{at, uint32(e.data[fixedHits]), uint32(e.data[fixedHits] >> 32)}
+			last = attemptIn(e)
 		}
 	})
 	return last
@@ -75,6 +101,8 @@ func (p *Partition) recordLastAttempts(now bucket.Instant, reqs []LimitRequest, 
 		if !reqs[i].tracksLastAttempt() || evs[i].amount == 0 {
 			continue
 		}
+		p.countPendingViolation(now, &reqs[i], reqs)
+		p.findEntries(&reqs[i], &evs[i])
 		p.recordLastAttempt(now, &reqs[i], &evs[i])
 		for k := range reqs {
 			p.findEntries(&reqs[k], &evs[k]) // dropping and inserting has moved entries
@@ -92,13 +120,10 @@ func (p *Partition) recordLastAttempt(now bucket.Instant, req *LimitRequest, ev 
 	before, _ := p.violations(now, req)
 	last := lastAttempt{now, size, uint32(min(before+1, math.MaxUint32))}
 	until := now.Add(ev.timeUntil(req, now, ev.used-uint64(size)+1)) // then the limit has room again
-	if end := last.lockoutEnd(req); end < until {
-		until = max(now.Add(ev.timeUntil(req, now, ev.used)), end+req.Limit.Lockout.Memory().Micros())
+	if last.lockoutEnd(req) < until {
+		until = now.Add(ev.timeUntilEmpty(req, now))
 	}
-	p.dropAux(now, req.lastAttemptID())
-	if len(p.own.ofKey(req.ID.Key)) < maxKeyEntries {
-		p.writeSpare(now, req.lastAttemptID(), now, until, uint64(last.violation)<<32|uint64(size))
-	}
+	p.writeAttempt(now, req.lastAttemptID(), last, until)
 }
 
 // forgetRefundedAttempts drops the last attempt under each limit in which a refund has made room.
@@ -130,8 +155,36 @@ func (p *Partition) returnAttempts(now, by bucket.Instant, reqs []LimitRequest) 
 		var ev evaluation
 		p.evaluate(now, req, 0, &ev)
 		if !p.mayBeRefunded(now, req, &ev) {
-			p.lockOut(now, last, req, reqs)
+			wouldBeEmptyAt := now.Add(ev.timeUntilEmpty(req, now))
+			p.resetHits(now, req, resetHere)
+			p.writeAttempt(now, req.pendingViolationID(), last, wouldBeEmptyAt)
 		}
+	}
+}
+
+func (ev *evaluation) timeUntilEmpty(req *LimitRequest, now bucket.Instant) time.Duration {
+	if ev.used == 0 {
+		return 0
+	}
+	return ev.timeUntil(req, now, ev.used)
+}
+
+// countPendingViolation is called after a spend under one of the limits of a check.
+func (p *Partition) countPendingViolation(now bucket.Instant, req *LimitRequest, reqs []LimitRequest) {
+	var pending lastAttempt
+	p.eachAux(now, req.pendingViolationID(), func(_ *generation, e *entry) {
+		if e.fixedStart() > pending.at {
+			pending = attemptIn(e)
+		}
+	})
+	if pending.violation == 0 {
+		return
+	}
+	p.dropAux(now, req.pendingViolationID())
+	_, latest := p.violations(now, req) // a merge may have brought back one that has counted
+	isRemembered := now < pending.lockoutEnd(req)+req.Limit.Lockout.Memory().Micros()
+	if isRemembered && latest < pending.at {
+		p.writeViolation(now, pending, req, reqs)
 	}
 }
 

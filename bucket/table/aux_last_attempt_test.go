@@ -131,3 +131,21 @@ func TestACallerThatStaysWithinItsLimitIsNotLockedOut(t *testing.T) {
 		t.Errorf("the first violation has Retry %v, want 1h", out.Retry)
 	}
 }
+
+func TestOnlyAttemptsThatReturnEarlyEscalate(t *testing.T) {
+	for wait, want := range map[bucket.Instant]time.Duration{20 * second: time.Hour, 3 * minute: 5 * time.Second} {
+		for _, isWatched := range []bool{false, true} {
+			p, req := openPartition(100), scoped(mustParse(t, "3/1m lockout=5s/1h+reset"), "k")
+			p.SetGeneration(GenerationName{1, 1})
+			allowed(t, p, noon, 3, req)
+			if isWatched {
+				wantRemaining(t, p, noon+10*second, req, 3)
+			}
+			p = moved(t, p, noon+11*second, 0, true)
+			allowed(t, p, noon+wait, 3, req)
+			if out := denied(t, p, noon+wait, 1, req); out.Retry != want {
+				t.Errorf("after %v, with a peek meanwhile: %v; Retry = %v, want %v", wait.Sub(0), isWatched, out.Retry, want)
+			}
+		}
+	}
+}

@@ -101,10 +101,11 @@ func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ev
 			before, _ := p.violations(now, req)
 			cause = lastAttempt{now, req.Limit.Most(), uint32(min(before+1, math.MaxUint32))}
 		}
-		if !p.lockOut(now, cause, req, reqs) {
+		if !p.writeViolation(now, cause, req, reqs) {
 			continue
 		}
 		if req.Limit.Lockout.Resets() && !req.Shadow {
+			p.resetHits(now, req, resetHere)
 			p.evaluate(now, req, 0, ev)
 		}
 		ev.lockoutEnd = cause.lockoutEnd(req)
@@ -114,8 +115,8 @@ func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ev
 	}
 }
 
-// lockOut records a violation under one of the limits of a check. It reports whether there was capacity for it.
-func (p *Partition) lockOut(now bucket.Instant, cause lastAttempt, req *LimitRequest, reqs []LimitRequest) bool {
+// writeViolation records a violation under one of the limits of a check. It reports whether there was capacity for it.
+func (p *Partition) writeViolation(now bucket.Instant, cause lastAttempt, req *LimitRequest, reqs []LimitRequest) bool {
 	if len(p.own.ofKey(req.ID.Key)) >= maxKeyEntries || !p.reserveEvicting(now, reqs, 1) {
 		return false
 	}
@@ -128,9 +129,6 @@ func (p *Partition) lockOut(now bucket.Instant, cause lastAttempt, req *LimitReq
 	e.setParam(firstHit) // prevents an import from extending the entry to the end of an aligned window
 	e.data[lockoutEnds] = uint64(cause.lockoutEnd(req))
 	p.recordExceeded(cause.at, req, lasts)
-	if req.Limit.Lockout.Resets() && !req.Shadow {
-		p.resetHits(now, req, resetHere)
-	}
 	return true
 }
 
@@ -188,6 +186,7 @@ func (p *Partition) resetViolations(now bucket.Instant, req *LimitRequest) {
 	if !req.Limit.LocksOut() {
 		return
 	}
+	p.dropAux(now, req.pendingViolationID())
 	either := *req
 	for _, either.Shadow = range [...]bool{false, true} {
 		p.endAux(now, either.lockoutID(), endVoid, req.Limit.Lockout.After(math.MaxUint64)+req.Limit.Lockout.Memory())

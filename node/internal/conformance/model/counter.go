@@ -46,7 +46,8 @@ type counter struct {
 	violations int
 	lockedSize int64 // of the limit at the last violation
 	lockedAt   time.Time
-	last       *lastAttempt // nil unless a lockout that resets may be running
+	last       *lastAttempt      // nil unless a lockout that resets may be running
+	pending    *pendingViolation // nil unless attempts have returned, and none was spent since
 	// exhaustedSize is the size of the limit if the last response reported that nothing remains.
 	exhaustedSize int64
 }
@@ -198,6 +199,7 @@ func (c *counter) lockOut(limit Limit, durations []time.Duration, now time.Time)
 }
 
 func (c *counter) endLockout() {
+	c.pending = nil
 	c.hasChangedSinceDenial = c.hasChangedSinceDenial || c.violations > 0
 	c.violations = 0
 }

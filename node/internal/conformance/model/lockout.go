@@ -11,6 +11,28 @@ type lastAttempt struct {
 	roomAt, lockoutEnd time.Time
 }
 
+// A pendingViolation counts if the caller uses the attempts that have returned before its hits would have expired.
+type pendingViolation struct {
+	at, until time.Time
+	slack     time.Duration // by which until may be later
+	// wasRolledBack means that a request has passed this limit in time, but not another.
+	wasRolledBack bool
+}
+
+func (m *Model) countPendingViolation(d limitRequest, now time.Time) {
+	p := d.counter.pending
+	d.counter.pending = nil
+	switch {
+	case p == nil:
+	case now.Before(p.until):
+		d.counter.lockOut(d.limit, d.rule.Lockout, p.at)
+	case p.wasRolledBack:
+		m.Undetermined = "a request that another rule denies has used a returned attempt"
+	case now.Before(p.until.Add(p.slack)):
+		m.Undetermined = "a hit is leaving a sliding window with time slots"
+	}
+}
+
 func (a *lastAttempt) outlastsLockout() bool { return a.roomAt.After(a.lockoutEnd) }
 
 func (d limitRequest) returnsAttempts() bool {
@@ -32,6 +54,7 @@ func (m *Model) recordLastAttempt(d limitRequest, now time.Time) {
 	if !d.returnsAttempts() {
 		return
 	}
+	m.countPendingViolation(d, now)
 	c := d.counter
 	c.last = nil
 	hasRoom := func(t time.Time) bool { return c.used(d.limit, t) < d.limit.Size() }
@@ -61,7 +84,10 @@ func (m *Model) returnAttempts(d limitRequest, now time.Time) {
 	}
 	final := d.counter.withoutReservations().used(d.limit, now)
 	if final >= d.limit.Size() || !d.counter.hasReservations(d.limit, now) {
-		m.lockOut(d, last.at)
+		c := d.counter
+		isEmpty := func(t time.Time) bool { return c.used(d.limit, t) == 0 }
+		c.pending = &pendingViolation{at: last.at, until: last.at.Add(timeUntil(last.at, isEmpty)), slack: c.slack}
+		m.resetByLockout(c)
 	}
 }
 

@@ -287,6 +287,9 @@ func (m *Model) recordDenial(limitRequests []limitRequest, now time.Time) bool {
 			continue
 		}
 		if d.fits(now) {
+			if p := d.counter.pending; p != nil && now.Before(p.until) {
+				p.wasRolledBack = true
+			}
 			if 0 < d.counter.exhaustedSize && d.counter.exhaustedSize < d.limit.Size() {
 				m.Undetermined = "a request that another rule denies has raised COUNT"
 			}

@@ -114,6 +114,7 @@ func (m *Model) reset(c Command) {
 		counter.spends, counter.tenants = nil, nil
 		counter.violations = 0
 		counter.last = nil
+		counter.pending = nil
 		counter.exhaustedSize = 0
 		counter.hasChangedSinceDenial = true
 	}

@@ -48,6 +48,7 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 			m.checkReset(c)
 			c.spends, c.violations = nil, 0
 			c.tenants = nil
+			c.pending = nil
 		}
 		c.forgetRefundedAttempt(d.limit, now)
 		c.recordExhaustion(d.limit, now)
