@@ -183,7 +183,9 @@ func (n *Node) decideHere(
 	part := n.table.Partition(partition)
 	rt.holdWaiter(now, w.limits)
 	d.Each = statesFor(d.Each, c)
+	fitsAfterSplit := false
 	if s := n.split.Load(); s != nil && c.Hits >= 0 && c.Op.Asks() && c.Pause == 0 {
+		fitsAfterSplit = fitsWholeLimits(c.Hits, w.limits)
 		switch n.rejoin.effectOf(s, n.onSplit(c.OnSplit), partition, w.limits) {
 		case splitWait:
 			return false
@@ -199,6 +201,9 @@ func (n *Node) decideHere(
 		}
 	}
 	err := decideOne(part, now, w.limits, w.jobOf(c, key), id, hitsOf(c), c.Receipt, &d.Outcome)
+	if fitsAfterSplit {
+		allowRetry(&d.Outcome)
+	}
 	if mayRefund(c) {
 		n.leases.ClearDenials(key.Key)
 	}

@@ -77,7 +77,9 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 	rt.holdWaiter(now, e.Limits)
 	setOrigin(e)
 	s := n.split.Load()
+	fitsAfterSplit := false
 	if s != nil && e.Hits >= 0 && e.Job.Op.Asks() {
+		fitsAfterSplit = fitsWholeLimits(e.Hits, e.Limits)
 		switch n.rejoin.effectOf(s, n.onSplit(e.OnSplit), int(e.Partition), e.Limits) {
 		case splitUnavailable, splitWait:
 			return false
@@ -98,6 +100,9 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 		}
 	default:
 		err = decideOne(part, now, e.Limits, e.Job, e.ID.Hash(), e.Hits, e.Receipt, &a.Outcome)
+	}
+	if fitsAfterSplit {
+		allowRetry(&a.Outcome)
 	}
 	if err == nil && e.LeaseWanted > 0 && a.Outcome.Allowed && s.allowsLeases(n.onSplit(e.OnSplit)) && a.Via == transport.ViaHolder && rt.mayGrantLease {
 		n.grantLease(now, part, e, a)

@@ -131,6 +131,21 @@ func (s *split) denyNoShare(limits []table.LimitRequest, o *bucket.Outcome) {
 	o.Retry, o.Reset = time.Second, time.Second
 }
 
+// fitsWholeLimits reports whether a check's hits are within its limits. Call it before lowerLimits.
+func fitsWholeLimits(hits int64, limits []table.LimitRequest) bool {
+	return !slices.ContainsFunc(limits, func(w table.LimitRequest) bool {
+		return !w.Shadow && w.Limit.Unit == bucket.Hits && hits > int64(w.Limit.Most())
+	})
+}
+
+// allowRetry corrects the outcome of such a check. It may exceed a share, but passes once the network has healed.
+func allowRetry(o *bucket.Outcome) {
+	if o.Never {
+		o.Never = false
+		o.Retry = max(o.Retry, time.Second)
+	}
+}
+
 // countSide counts this node's side against the roster.
 func (lp *loop) countSide() roster.Count {
 	all := lp.roster.members

@@ -94,6 +94,12 @@ func TestTheMajorityServesSmallLimitsUnderOnSplitShare(t *testing.T) {
 		kit.WaitFor(t, "the majority's share for "+key, func() bool {
 			return kit.Decide(t, c.Nodes[0], wire.Check{Key: key, Limits: []string{"90/1m"}, Hits: new(int64)}).Limit == 60
 		})
+		for hits, isNever := range map[int64]bool{8: false, 11: true} {
+			d := kit.Decide(t, c.Nodes[0], wire.Check{Key: key, Limits: []string{"10/1h"}, Hits: &hits})
+			if d.Allowed || d.Never != isNever {
+				t.Fatalf("%d hits under a share of 10/1h got %+v, want a denial with never: %v", hits, d, isNever)
+			}
+		}
 		for _, limit := range []string{"1/3s token_bucket burst=15", "30/1m token_bucket burst=1"} {
 			if d := kit.Decide(t, c.Nodes[0], wire.Check{Key: key, Limits: []string{limit}}); !d.Allowed {
 				t.Fatalf("the first check of %s under %s got %+v, want it allowed", key, limit, d)
