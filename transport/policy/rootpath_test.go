@@ -74,3 +74,35 @@ func TestPoliciesMeanTheSameWithAndWithoutTheRootPath(t *testing.T) {
 		}
 	}
 }
+
+func TestOtherPatternsShowWhetherWildcardsAndIndexesIncludeTheRootPath(t *testing.T) {
+	const short, long = "/acme/login", "/api/acme/login"
+	segment := func(n string) string { return `attributes: { t: { expr: 'request.path.split("/")[` + n + `]' } }` + "\n" }
+	const wildcard = "attributes: { t: { path: t } }\n"
+	for _, c := range []struct {
+		policy string
+		sent   []string
+		want   string
+	}{
+		{segment("1") + "rules: { a: { key: [t], limits: 9/1h } }", []string{short, long}, "t=acme"},
+		{segment("2") + "rules: { a: { match: /api/, key: [t], limits: 9/1h } }", []string{short, long}, "t=acme"},
+		{segment("2") + "rules: { a: { match: /acme/, key: [t], limits: 9/1h } }", []string{short, long}, "t=login"},
+		{segment("2") + "rules: { a: { key: [t], limits: 9/1h } }", []string{long}, "t=acme"},
+		{wildcard + `rules: { a: { match: "/{t}/{b}", key: [t], limits: 9/1h } }`, []string{short, long}, "t=acme"},
+		{wildcard + `rules: { a: { match: "/{a}/{t}/{b}", key: [t], limits: 9/1h } }`, []string{long}, "t=acme"},
+		{`exempt: ["/{a}/{b}"]` + "\nrules: { a: { match: /api/, key: everyone, limits: 9/1h } }", []string{short, long}, "everyone"},
+	} {
+		p, problems := Parse("api.yaml", []byte("name: api\n"+c.policy))
+		if p == nil {
+			t.Fatal(problems)
+		}
+		for _, uri := range c.sent {
+			r := &Request{Method: "GET", URI: uri}
+			request.SetAlias(r, map[string]string{short: long, long: short}[uri])
+			var plan Plan
+			if err := p.Plan(r, 1, &plan); err != nil || len(plan.Checks) != 1 || string(plan.Checks[0].Key) != c.want {
+				t.Errorf("%s\n%s is planned as %q with the error %v, want one check of %s", c.policy, uri, planText(&plan), err, c.want)
+			}
+		}
+	}
+}

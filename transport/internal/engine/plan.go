@@ -215,6 +215,7 @@ func (plan *Plan) Begin(p *Policy, r *request.Request, seesResponse int) {
 	plan.lookup.LackedSize = false
 	plan.policy, plan.seesResponse = p, seesResponse
 	plan.lookup.Begin(&p.identity, r)
+	plan.setSpelling(r)
 	plan.lookup.SeesEnd, plan.lookup.MayAwaitKey = seesResponse > 0, plan.mayAwaitKey
 	plan.origin, plan.Protocol = "", response.Protocol{}
 	plan.shown.Reset(len(p.shown))

@@ -13,6 +13,7 @@ import (
 
 // ParseAlias adds the other spelling of the URI that Parse has read.
 func (t *Target) ParseAlias(uri string, as Interpretation) {
+	t.spelling = 0
 	t.alias = new(Target)
 	t.alias.Parse(uri, t.Host, as)
 }
@@ -25,6 +26,54 @@ func (t *Target) spellings() (long, short *Target) {
 	return t, t.alias
 }
 
+// A Spelling is the set of ways in which some patterns write paths.
+type Spelling uint8
+
+const (
+	withRoot Spelling = 1 << iota
+	withoutRoot
+)
+
+// SpellingIn returns how patterns write the paths of the target's application. Only a literal first segment tells.
+func (t *Target) SpellingIn(patterns []Pattern) (s Spelling) {
+	root, ok := t.rootSegment()
+	for i := 0; ok && i < len(patterns); i++ {
+		switch segments := patterns[i].Segments; {
+		case len(segments) == 0 || segments[0].Wild:
+		case strings.EqualFold(segments[0].Text, root):
+			s |= withRoot
+		default:
+			s |= withoutRoot
+		}
+	}
+	return s
+}
+
+// SetSpelling says how all patterns of the policy write paths.
+func (t *Target) SetSpelling(s Spelling) { t.spelling = s }
+
+// rootSegment returns the first segment of the root path. ok is false unless just one spelling begins with it.
+func (t *Target) rootSegment() (root string, ok bool) {
+	if t.alias == nil || t.alias.depth == t.depth {
+		return "", false
+	}
+	long, short := t.spellings()
+	root = long.segs[0]
+	return root, short.depth == 0 || short.segs[0] != root
+}
+
+// usualSpelling returns the spelling of all the policy's patterns. If they have none in common, it returns t.
+func (t *Target) usualSpelling() *Target {
+	long, short := t.spellings()
+	switch t.spelling {
+	case withRoot:
+		return long
+	case withoutRoot:
+		return short
+	}
+	return t
+}
+
 // spellingOf returns the spelling of a target that the pattern was written for.
 func (p *Pattern) spellingOf(t *Target, ignoreCase bool) *Target {
 	if t.alias == nil {
@@ -33,8 +82,10 @@ func (p *Pattern) spellingOf(t *Target, ignoreCase bool) *Target {
 	long, short := t.spellings()
 	firstLiteral := slices.IndexFunc(p.Segments, func(s segment) bool { return !s.Wild || s.Before+s.After != "" })
 	switch {
-	case firstLiteral < 0: // /{org}/{repo} does not mean /api/login
+	case firstLiteral < 0 && t.spelling == 0 && p.matchPath(short, ignoreCase):
 		return short
+	case firstLiteral < 0: // /{org}/{repo} means /api/login only where other patterns have the root path
+		return t.usualSpelling()
 	case firstLiteral == 0 && p.matchPath(long, ignoreCase):
 		return long
 	case p.matchPath(short, ignoreCase):
@@ -44,24 +95,23 @@ func (p *Pattern) spellingOf(t *Target, ignoreCase bool) *Target {
 }
 
 // SpellingFor returns the spelling that an expression was written for. It has the root path if the expression names
-// that, and lacks it if the expression names only other paths.
+// that, and lacks it if the expression names only other paths. Otherwise it is that of the policy's patterns.
 func (t *Target) SpellingFor(expression string) *Target {
-	if t.alias == nil {
+	root, ok := t.rootSegment()
+	if !ok {
 		return t
 	}
 	long, short := t.spellings()
-	if long.depth == short.depth {
-		return t
-	}
-	root, named := long.segs[0], firstSegmentsIn(expression)
-	repeatsRoot := short.depth > 0 && short.segs[0] == root // so both spellings begin with it
+	named := firstSegmentsIn(expression)
+	// With the root path, the first segment would be the same for all requests.
+	takesFirstSegment := strings.Contains(expression, `split("/")[1]`) || strings.Contains(expression, `split('/')[1]`)
 	switch {
-	case len(named) == 0 || repeatsRoot:
-		return t
 	case slices.Contains(named, root):
 		return long
+	case len(named) > 0, takesFirstSegment && t.spelling != withRoot:
+		return short
 	}
-	return short
+	return t.usualSpelling()
 }
 
 // firstSegmentsIn returns the first segment of each path that an expression quotes, such as api for "/api/login"

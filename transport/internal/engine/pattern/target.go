@@ -33,7 +33,8 @@ type Target struct {
 	HasDotDot     bool   // a `..` was resolved
 	Host          string // from an absolute URI, or else from the Host header
 	Query         string
-	alias         *Target // see ParseAlias; usually nil
+	alias         *Target  // see ParseAlias; usually nil
+	spelling      Spelling // see SetSpelling
 }
 
 // keptSegments is the number of segments that a target keeps: as many as a pattern can have, and
