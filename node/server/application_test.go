@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/ticket"
 )
 
@@ -16,7 +18,7 @@ func TestHealthNamesTheDeclarationThatAPolicyLacks(t *testing.T) {
 	const advice = "user: { application: true }"
 	for _, declaration := range []string{"", advice} {
 		file := filepath.Join(t.TempDir(), "shop.yaml")
-		policy := `name: shop
+		source := `name: shop
 client_ip: { trusted_proxies: [127.0.0.1] }
 attributes:
   plan: { header: X-Plan }
@@ -26,8 +28,12 @@ rules:
   free: { when: { plan: { not: pro } }, limits: 5/1m }
   pro:  { when: { plan: pro }, limits: 100/1m }
 `
-		if err := os.WriteFile(file, []byte(policy), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
 			t.Fatal(err)
+		}
+		_, problems := policy.Parse(file, []byte(source))
+		if text := fmt.Sprint(problems); strings.Contains(text, "not used") {
+			t.Errorf("policy check reports %s, want it to accept the line", text)
 		}
 		s := start(t, Config{Name: "a", Port: freeBasePort(t), Policies: []string{file}, Log: quiet})
 		defer s.Close()

@@ -62,6 +62,7 @@ func (d *parser) lintAttributes() {
 	for i, n := range d.Reader.NameAt {
 		switch {
 		case d.Used[i]:
+		case d.p.identity.Attributes[i].ComesFromApplication(): // the declaration also lets a gateway's headers count
 		case d.p.identity.ReadsClaim(i):
 			d.At(yamlfile.Note, n, "", "no rule uses the claim %s, so it serves only for blocks", yamlfile.Quote(n.Value))
 		case slices.ContainsFunc(d.p.identity.Attributes[i].Sources, func(s request.Source) bool { return s.Kind == request.FromTable }):
