@@ -208,6 +208,19 @@ func TestAHandlerStartsWhenItsRecordIsSent(t *testing.T) {
 	})
 }
 
+func TestARequestThatOnlyHoldsASlotIsBookedAtItsStart(t *testing.T) {
+	for outcomes, want := range map[string][]string{"": {"request of 1"}, ", outcomes: 200": nil} {
+		p := doortest.Policy(t, "name: api\nrules: { a: { key: [ip], limits: [9/1h, 2 concurrent max=1m]"+outcomes+" } }")
+		withBooks(t, func(b *books, c *Client, _ func(time.Duration)) {
+			middleware.New(c, p)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+				synctest.Wait()
+				b.want(want...)
+			})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+			b.want("request of 1")
+		})
+	}
+}
+
 func TestRequestsDoNotWaitForRecordsThatHang(t *testing.T) {
 	withBooks(t, func(b *books, c *Client, _ func(time.Duration)) {
 		serve := plainRequest(b.t, c, func() {})

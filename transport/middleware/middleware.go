@@ -75,10 +75,10 @@ func With(c Config) func(http.Handler) http.Handler {
 			if !c.Allowed {
 				return
 			}
-			if c.Work == nil && !isProxy {
-				c.Respond(0, nil) // the handler gets the request for certain, so its cost is final
-			} else {
+			if isProxy {
 				c.Run()
+			} else {
+				c.RunHere()
 			}
 			if l.BlockWatcher() != nil {
 				l.serveStream(next, w, r, c)

@@ -12,7 +12,7 @@ import (
 
 // An integration that sees the response reports these events of an allowed call, all from one goroutine:
 //
-//	Run        before the backend gets the request, unless Respond follows at once
+//	Run        before the backend gets the request; or RunHere
 //	Interrupt  if something other than the backend's response ends the request
 //	Respond    when the response starts
 //	End        when the request has ended, in whatever way
@@ -46,6 +46,18 @@ func (o *outcome) reset() {
 // Run reports that an allowed request runs without a record. If this process crashes meanwhile, usage
 // reports then have a gap.
 func (c *Call) Run() { c.life.run(c.life.machine.Forwarded()) }
+
+// RunHere is Run for a request whose handler is in this process, and so gets it for certain. If its cost is
+// known, it is recorded now.
+func (c *Call) RunHere() {
+	// A node in this process dies with the request, so a record with slots may as well wait for its status.
+	isFinal := c.Work == nil || (c.life.driver.decider.IsRemote() && c.Work.HoldsOnlySlots())
+	if isFinal {
+		c.Respond(0, nil)
+	} else {
+		c.Run()
+	}
+}
 
 // Ending returns how the request has ended, or how it stands.
 func (c *Call) Ending() lifetime.Ending { return c.life.machine.Ending() }

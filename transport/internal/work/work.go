@@ -61,6 +61,8 @@ type Outcomes interface {
 	CountUnknown() bool
 	// Clears reports whether a response resets the counters.
 	Clears(status int) bool
+	// ReadsStatus reports whether the status makes any difference.
+	ReadsStatus() bool
 }
 
 // A Meter reads a cost from a response.
@@ -147,6 +149,14 @@ func (w *Work) Decided() bool {
 // leaves. w may be nil.
 func (w *Work) OutwaitsClient() bool {
 	return w != nil && slices.ContainsFunc(w.reservations, func(r Reservation) bool { return r.OutwaitsClient })
+}
+
+// HoldsOnlySlots reports whether nothing but the release of concurrency slots depends on the response.
+func (w *Work) HoldsOnlySlots() bool {
+	return !slices.ContainsFunc(w.reservations, func(r Reservation) bool {
+		isMeasured := r.Meter != nil || r.Upload != nil
+		return isMeasured || r.Outcomes.ReadsStatus()
+	})
 }
 
 // CountsUpload reports whether a cost depends on how much of the request's body is yet to arrive.

@@ -44,6 +44,9 @@ func (o *Outcomes) Count(status int) bool {
 // Clears reports whether a response with this status resets the counter.
 func (o *Outcomes) Clears(status int) bool { return matchesStatus(o.Clear, status) }
 
+// ReadsStatus reports whether the status of a response makes any difference.
+func (o *Outcomes) ReadsStatus() bool { return len(o.Statuses) > 0 || len(o.Clear) > 0 }
+
 func matchesStatus(statuses []string, status int) bool {
 	return slices.Contains(statuses, strconv.Itoa(status)) || slices.Contains(statuses, strconv.Itoa(status/100)+"xx")
 }
