@@ -19,7 +19,7 @@ var (
 func mustBreak(rule, class string) bool {
 	for _, x := range ruleWitnesses {
 		if x.rule == rule && x.class == class {
-			return *simFirst == 0 && uint64(*rulesSeeds) >= x.seeds
+			return *simFirst == 0 && uint64(*rulesSeeds) > x.seed
 		}
 	}
 	return false
