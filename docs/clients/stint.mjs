@@ -359,11 +359,11 @@ export class Job {
 
 /** @typedef {{ path: string, items: string, answers: string, maxItems: number }} Route a route that takes a list */
 /** @typedef {Record<string, any>} Fields */
+// An item's weight is the bytes of a body to read. Its wait adds a turn to each attempt.
 /**
  * @typedef {{ fields: Fields, json: string, attached?: Buffer, weight: number, wait?: unknown,
  *   hasGeneratedId?: boolean }} Item
  */
-/** @typedef {{ fields: Fields, json: string, attached?: Buffer, weight: number, wait?: unknown, hasGeneratedId?: boolean }} Item */
 /** @typedef {{ trace?: Record<string, string>, signal?: AbortSignal, first?: unknown }} SendOptions */
 /** @typedef {{ item: Item, options: SendOptions, resolve(decision: Decision): void, reject(error: unknown): void }} Call */
 /** @typedef {{ route: Route, first: unknown, isUpload: boolean, queue: Call[], workers: number, isStarting: boolean }} Lane */

@@ -218,6 +218,7 @@ class Job {
 
 // The rest of this file is not exported.
 
+// An item's weight is the bytes of a body to read. Its wait adds a turn to each attempt.
 const ROUTES = {
   check: { path: "/v1/check", items: "checks", answers: "decisions", maxItems: 1000 },
   begin: { path: "/v1/begin", items: "requests", answers: "verdicts", maxItems: 256 },
