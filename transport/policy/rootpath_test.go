@@ -77,7 +77,9 @@ func TestPoliciesMeanTheSameWithAndWithoutTheRootPath(t *testing.T) {
 
 func TestOtherPatternsShowWhetherWildcardsAndIndexesIncludeTheRootPath(t *testing.T) {
 	const short, long = "/acme/login", "/api/acme/login"
-	segment := func(n string) string { return `attributes: { t: { expr: 'request.path.split("/")[` + n + `]' } }` + "\n" }
+	segment := func(n string) string {
+		return `attributes: { t: { expr: 'request.path.split("/")[` + n + `]' } }` + "\n"
+	}
 	const wildcard = "attributes: { t: { path: t } }\n"
 	for _, c := range []struct {
 		policy string
