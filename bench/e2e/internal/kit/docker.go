@@ -56,7 +56,7 @@ func NewDocker(t *testing.T) *Docker {
 	if err := buildImage(); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	t.Cleanup(cancel)
 	return &Docker{Ctx: ctx, Root: root, Env: os.Environ()}
 }
