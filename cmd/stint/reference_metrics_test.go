@@ -50,7 +50,7 @@ func (g metricGroup) has(metric string) bool {
 	})
 }
 
-// metricsTable returns a heading and a table for each group of metrics.
+// metricsTable returns a heading, an introduction and a table for each group of metrics.
 func metricsTable(t *testing.T) string {
 	metrics := manual.Metrics(t, manual.Root(t))
 	slices.SortFunc(metrics, func(a, b manual.Metric) int { return strings.Compare(a.Name, b.Name) })
@@ -88,7 +88,7 @@ func metricsTable(t *testing.T) string {
 			t.Errorf("the group %q has no metrics: remove it from metricGroups", g.heading)
 		}
 		table := manualTable("metric | type | labels | description", rows[g.heading])
-		sections = append(sections, "### "+g.heading+"\n\n"+table)
+		sections = append(sections, introduction(t, "metrics", g.heading)+table)
 	}
 	return strings.Join(sections, "\n")
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"strings"
+	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -11,8 +12,8 @@ import (
 )
 
 // settingsTable returns the flags of a command as help groups them, with a table for each group.
-// It omits hidden flags and those in without. A single group gets no heading.
-func settingsTable(cmd *cobra.Command, without *pflag.FlagSet) string {
+// It omits hidden flags and those in without. A single group gets no heading or introduction.
+func settingsTable(t *testing.T, cmd *cobra.Command, without *pflag.FlagSet) string {
 	var titles, tables []string
 	for _, group := range cli.FlagGroups(cmd.Flags()) {
 		var rows []string
@@ -28,7 +29,7 @@ func settingsTable(cmd *cobra.Command, without *pflag.FlagSet) string {
 	}
 	if len(tables) > 1 {
 		for i, title := range titles {
-			tables[i] = "### " + title + "\n\n" + tables[i]
+			tables[i] = introduction(t, "settings", title) + tables[i]
 		}
 	}
 	return strings.Join(tables, "\n")

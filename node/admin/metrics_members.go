@@ -26,7 +26,10 @@ func (a *api) collectMembers(to scrape) {
 	if r := a.Node.PolicyReport(); r != nil {
 		otherPolicies = r.Others
 	}
-	to.metric("members", "Cluster members known to this node, by state.", states, "state")
+	to.metric("members",
+		"Cluster members known to this node. state is alive, suspect (it missed the last probe), left (it shut down gracefully), "+
+			"dead (it stopped responding) or forgotten (dead, and removed from the cluster).",
+		states, "state")
 	warnings := map[node.WarningCause]bool{}
 	for _, cause := range node.WarningCauses {
 		warnings[cause] = false
@@ -39,16 +42,24 @@ func (a *api) collectMembers(to scrape) {
 			"udp (gossip over UDP is blocked), no-holder (partitions have had no holder for seconds), "+
 			"missing-members (members are dead or behind a network partition) or link (two members need a relay). "+
 			"stint health prints the remedy.", warnings, "cause")
-	to.metric("members_other_ring", "Live members whose hash ring differs from this node's.", otherRing)
+	to.metric("members_other_ring",
+		"Live members that disagree with this node about which node is the home of each partition (the hash ring). This is normal "+
+			"for a moment when a node joins or leaves.",
+		otherRing)
 	to.metric("members_other_patience",
 		"Live members whose --patience differs from this node's. With mismatched timeouts, "+
 			"two members may decide for the same key.", len(v.OtherPatience()))
 	to.metric("members_other_policies", "Live members whose policies differ from this node's.", otherPolicies)
 	to.metric("members_other_tzdata",
-		"Live members that use a different release of the time zone database than this node.", len(v.OtherTimeZones()))
-	to.metric("members_other_wire", "Live members whose wire protocol is incompatible with this node's.", misread)
+		"Live members that use a different release of the time zone database than this node. They may disagree about when a "+
+			"calendar day or month starts.",
+		len(v.OtherTimeZones()))
+	to.metric("members_other_wire",
+		"Live members that run a release of Stint whose protocol between nodes is incompatible with this node's.",
+		misread)
 	to.metric("members_refused",
-		"Peers that this node has rejected since it started and that are not members now. Only the last 16 are tracked.",
+		"Nodes that this node has refused as members since it started, and that have not joined since. Only the last 16 are "+
+			"tracked.",
 		len(refused(v)))
 }
 

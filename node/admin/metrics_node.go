@@ -22,12 +22,22 @@ func (a *api) collectHealth(to scrape) {
 	for _, o := range obstacles {
 		causes[o.Cause] = true
 	}
-	to.metric("ready", "1 if the node is ready.", len(obstacles) == 0)
-	to.metric("not_ready", "1 for each cause that keeps this node from being ready. See /readyz for details.", causes, "cause")
-	to.metric("loop_stall_seconds", "Time since the node's event loop last ran. A few milliseconds are normal.", a.Node.Stall())
+	to.metric("ready",
+		"1 if the node is ready for traffic, as /readyz reports.",
+		len(obstacles) == 0)
+	to.metric("not_ready",
+		"1 for each cause that keeps this node from being ready: starting (it is not serving yet, or waits for its partitions), "+
+			"seeds (it has not joined the cluster through --join), unreachable (it and the other members cannot reach each other), "+
+			"policies (it lacks a policy that other members have), steering (it has not received the overrides and blocks yet) or "+
+			"leaving (it is shutting down).",
+		causes, "cause")
+	to.metric("loop_stall_seconds",
+		"Time since the node's event loop, which handles failover and replication, last ran. A few milliseconds are normal.",
+		a.Node.Stall())
 	to.metric("clock_off_seconds",
-		"Largest skew among this node's wall clock, the clock that it uses for rate limit windows, "+
-			"and the other members' clocks.", a.clockSkew())
+		"Clock skew: the largest difference between this node's system clock, the clock that it uses for rate limit windows, and "+
+			"the other members' clocks. It can be negative.",
+		a.clockSkew())
 	if a.LogDropped != nil {
 		to.metric("log_lines_dropped_total", "Log lines dropped because the log consumer was too slow.", a.LogDropped())
 	}
@@ -40,34 +50,51 @@ func (a *api) collectNode(to scrape) {
 		decisions[transport.Via(via).String()] = map[string]uint64{"false": n[0], "true": n[1]}
 	}
 	to.metric("checks_total",
-		"Checks that clients sent to this node, by source of the decision (via) and result.", decisions, "via", "allowed")
+		"Checks that clients sent to this node. allowed is true or false. via says what decided: holder (the node that has the "+
+			"key's counters, the normal case), lease (hits borrowed from the holder), denied-cache (a cached denial, or a block), "+
+			"claimed (a holder that took over in a failover less than one window ago), full (--on-full, because there was no room for "+
+			"a counter) or unavailable (failure_mode, because no node could decide in time).",
+		decisions, "via", "allowed")
 	to.metric("forward_retries_total", "Forwarded checks that were retried.", s.Retried)
-	to.metric("forward_moved_total", "Forwarded checks that got the response `moved`, because the member no longer held the partition.", s.Moved)
+	to.metric("forward_moved_total",
+		"Checks that this node forwarded to a member that no longer held the key's partition. This is normal while nodes join or "+
+			"leave.",
+		s.Moved)
 	to.metric("relays_total",
-		"Checks relayed to the holder by another member for this node (out), or by this node for another member (in).",
+		"Checks that went to their holder through a third member because the direct link had failed. direction is out (another "+
+			"member relayed for this node) or in (this node relayed for another).",
 		map[string]uint64{"out": s.Relayed, "in": s.RelayedForOthers}, "direction")
 	to.metric("jobs_total",
-		"Checks with an ID or an operation that clients sent to this node. op is once, charge, reserve, settle or renew. "+
-			"result is allowed, denied, repeated (the ID was already counted) or unavailable.", s.Jobs, "op", "result")
+		"Checks for jobs that clients sent to this node. op is once (a check with an ID, so that a retry does not count again), "+
+			"charge (spends hits even beyond the limit), reserve (starts a job), settle (ends it) or renew (extends its concurrency "+
+			"slot). result is allowed, denied, repeated (the ID was already counted) or unavailable (no node could decide).",
+		s.Jobs, "op", "result")
 	to.metric("job_hits_total",
-		"Hits of allowed checks that had an ID or an operation. reserve counts estimates, and settle counts actual costs.",
+		"Hits of the allowed checks in stint_jobs_total, by the same op. Compare reserve (estimated costs) with settle (actual "+
+			"costs) to see how good the estimates are.",
 		s.JobHits, "op")
 	to.metric("key_pauses_total",
-		"Checks with pause_ms that clients sent to this node. result is applied, unsupported (always 0) "+
-			"or unavailable.", s.KeyPauses, "result")
+		"Requests to pause a key (checks with pause_ms), which clients send after a 429 from an API that they call. result is "+
+			"applied, unavailable (no node could apply it) or unsupported (always 0).",
+		s.KeyPauses, "result")
 	to.metric("settlements_waiting",
-		"Settlements and rollbacks that this node is retrying, because no node decided them in time or their holder disappeared.", s.EndsWaiting)
+		"Settlements of jobs, and refunds for denied requests, that this node is retrying because the key's holder did not "+
+			"respond in time or disappeared.",
+		s.EndsWaiting)
 	to.metric("settlements_retried_total",
-		"Settlements and rollbacks that this node retried in the background. result is delivered or dropped. "+
-			"The slots of a dropped one stay taken until they expire.",
+		"Settlements and refunds that have left stint_settlements_waiting. result is delivered (a retry succeeded) or dropped "+
+			"(the node gave up, so concurrency slots stay taken until they expire).",
 		map[string]uint64{"delivered": s.EndsDelivered, "dropped": s.EndsDropped}, "result")
 	to.metric("ids_forgotten_total",
-		"IDs and reservations evicted early because a partition had too many. A retried check may then count twice, "+
-			"and an evicted reservation stays spent.", s.Table.JobsEvicted)
+		"Check IDs (idempotency keys) and reservations that were evicted early because a partition had too many. A retried check "+
+			"may then count twice, and an evicted reservation stays spent.",
+		s.Table.JobsEvicted)
 
 	to.metric("lines", "Counters in memory. A counter is the state of one key under one limit.", s.Table.Entries)
 	to.metric("lines_max",
-		"Maximum number of counters on this node: --max-counters, or as many as fit in the memory that its ports leave.", s.Table.Max)
+		"Capacity of the counter table: --max-counters, or as many counters as fit in the memory that connections and requests do "+
+			"not need.",
+		s.Table.Max)
 	to.metric("lines_bytes", "Memory allocated for counters, whether in use or not.", s.Table.Bytes)
 	to.metric("lines_fill_after_leave",
 		"Projected utilization of this node's counter table if a member left now and handed off its counters. "+
@@ -76,13 +103,17 @@ func (a *api) collectNode(to scrape) {
 	to.metric("lines_evicted_total", "Counters evicted early because the table was full. Their hits are lost.", s.Table.Evicted)
 	to.metric("lines_left_out_total",
 		"Counters received from other nodes, mostly replicas, that were dropped because the table was full.", s.Table.Skipped)
-	to.metric("checks_full_total", "Checks for which no counter could be created because the table was full.", s.Table.Full)
+	to.metric("checks_full_total",
+		"Checks that --on-full decided, because the counter table was full and no counter could be evicted.",
+		s.Table.Full)
 
 	collectPartitions(&s, to)
 	collectPeerTraffic(&s, to)
 
 	l := &s.Leases
-	to.metric("loans_asked_total", "Checks that requested a lease from the holder.", l.Requested)
+	to.metric("loans_asked_total",
+		"Forwarded checks with which this node also asked the holder for a lease.",
+		l.Requested)
 	to.metric("loans_total",
 		"Leases that this node received (in), or granted as a holder (out).",
 		map[string]uint64{"in": l.Leases, "out": s.LeasesGranted}, "direction")
@@ -99,9 +130,12 @@ func (a *api) collectNode(to scrape) {
 			"took_back": s.HitsReturned,
 		}, "what")
 	to.metric("denials_remembered_total",
-		"Denials from other holders that this node cached. For checks decided from the cache, "+
-			"see the via label of stint_checks_total.", l.Denials)
-	to.metric("purse_entries", "Entries in the lease cache: leases, cached denials and request counts.", l.Entries)
+		"Denials that this node got from a key's holder and cached. The checks that it then denied from the cache are in "+
+			"stint_checks_total, where via is denied-cache.",
+		l.Denials)
+	to.metric("purse_entries",
+		"Entries in this node's lease cache: leases, cached denials, and the request counts by which it detects hot keys.",
+		l.Entries)
 	to.metric("purse_loans", "Leases that this node currently has.", l.Live)
 	to.metric("purse_evicted_total",
 		"Leases and cached denials evicted early because the lease cache was full. Evicted leases are returned to the holder.",
@@ -121,7 +155,10 @@ func (a *api) collectNode(to scrape) {
 		to.metric("snapshot_lost_partitions", "Partitions in the snapshot that could not be restored at startup.", f.Lost)
 	}
 	if a.HistoryOverflow != nil {
-		to.metric("usage_overflows_total", "Times that the usage history had more customers than --usage-keys allows.", a.HistoryOverflow().Count)
+		to.metric("usage_overflows_total",
+			"Times that the usage history had more customers than --usage-keys allows. Usage reports are then not exact for every "+
+				"customer.",
+			a.HistoryOverflow().Count)
 	}
 	if h := a.HistoryStats(); h != nil {
 		if !h.Saved.IsZero() {
@@ -139,9 +176,9 @@ func collectPartitions(s *node.Stats, to scrape) {
 	c := &s.Counts
 	to.metric("partitions_held", "Partitions that this node holds and therefore decides checks for.", s.Held)
 	to.metric("partitions",
-		"Partitions on this node, by state: held, copy (a replica), frozen (handoff in progress), "+
-			"returning (another member took over and has not yet received all hits) or unsure (held, "+
-			"but being confirmed with other members after a stall).",
+		"Partitions on this node. state is held (this node is the holder), copy (it has a replica), frozen (a handoff is in "+
+			"progress), returning (another member took over, and this node is still sending it the hits that it counted) or unsure "+
+			"(after a stall, this node is asking the others whether it is still the holder).",
 		map[string]int{
 			"held":      c.Held,
 			"copy":      c.Replicas,
@@ -149,7 +186,9 @@ func collectPartitions(s *node.Stats, to scrape) {
 			"returning": c.Returning,
 			"unsure":    c.Unsure,
 		}, "state")
-	to.metric("partitions_away", "Partitions whose home is this node but that another member still holds.", c.HomeNotHeld)
+	to.metric("partitions_away",
+		"Partitions that belong on this node (their home), but that another member has not handed off to it yet.",
+		c.HomeNotHeld)
 	to.metric("partitions_unheld",
 		"Partitions that have no holder, as far as this node knows. "+
 			"failure_mode decides their checks until a member takes them over.", s.Unheld)
@@ -168,20 +207,37 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("handoff_seconds_total", "Total time that partitions were frozen during handoffs.", s.FreezeTime)
 	to.metric("longest_freeze_seconds",
 		"Longest time that a partition was frozen, during a handoff or after a stall.", s.LongestFreeze)
-	to.metric("returns_merged_total", "Messages with hits from a partition's former holder that this node merged.", s.Merges)
+	to.metric("returns_merged_total",
+		"Batches of hits that this node received from a partition's former holder and added to its counters, as happens when a "+
+			"network partition heals.",
+		s.Merges)
 	to.metric("fair_memory_refused_total",
-		"Checks whose tenant could not be tracked as usual for lack of memory. The fair limit stays exact, but is less fair.",
+		"Checks under a fair limit for which there was no memory to track one more tenant. The limit stays exact, but is divided "+
+			"less fairly.",
 		s.Table.TenantsRefused)
 	to.metric("job_memory_refused_total",
-		"Times that a token bucket lacked memory to track its reservations. Overlapping settlements may then return too little.",
+		"Times that there was no memory to track the reservations of a token bucket. Jobs that overlap and cost less than they "+
+			"reserved may then be refunded too little.",
 		s.Table.HistoriesRefused)
-	to.metric("waiters", "Requests that wait in the queues of the keys that this node holds, once for each limit.", s.Table.Waiters)
-	to.metric("waiters_woken_total", "Waiters that this node has woken, because a release, a refund or a departure made room.", s.Table.Wakes)
-	to.metric("waiters_refused_total", "Requests that could not wait, because a port or a holder had too many waiters.", s.Table.WaitersRefused)
-	to.metric("region_race_denials_total", "Checks that had to wait briefly, because other regions compete for what remains of their limit.",
+	to.metric("waiters",
+		"Requests that are queued until a limit has room, for the keys that this node holds. A request that waits for two limits "+
+			"counts twice.",
+		s.Table.Waiters)
+	to.metric("waiters_woken_total",
+		"Queued requests whose turn came early, because a concurrency slot was released, hits were refunded or another request "+
+			"left the queue.",
+		s.Table.Wakes)
+	to.metric("waiters_refused_total",
+		"Requests that could not be queued, because too many were already waiting at the port or at the key's holder.",
+		s.Table.WaitersRefused)
+	to.metric("region_race_denials_total",
+		"Checks that were told to retry shortly although their limit had a little room left, because other regions were spending "+
+			"the same limit and might have used that room already.",
 		s.Table.RaceDenials)
 	to.metric("histories_folded_total",
-		"Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Compacted)
+		"Times that this node merged two old sets of a partition's counters. Each failover starts a new set, and a partition "+
+			"keeps four. It rises after repeated failovers.",
+		s.Table.Compacted)
 	to.metric("backup_pending",
 		"Partitions with fewer complete replicas than --replicas requires. Their counters may be lost if this node crashes now. "+
 			"It is 0 on a node without a live peer.",
@@ -191,10 +247,13 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("lines_sent_total",
 		"Counters sent to other members for replication, in handoffs, or to a new holder after a failover.", s.EntriesSent)
 	to.metric("wakes_total",
-		"Stalls of this node that exceeded its timeouts. After each, "+
-			"it confirmed its partitions with any other members before it decided checks again.", s.Pauses)
+		"Times that this node stalled for so long that other members could have taken over its partitions. After each stall, it "+
+			"asks them before it decides checks again.",
+		s.Pauses)
 	to.metric("checks_extended_total",
-		"Checks that waited past their timeout because this node had stalled, instead of getting failure_mode.", s.Extended)
+		"Checks that got extra time because this node stalled while they waited. Otherwise they would have timed out, and failed "+
+			"open or closed.",
+		s.Extended)
 	to.metric("stopped_seconds_total", "Total time that this node was stalled.", s.PausedFor)
 	to.metric("split_members",
 		"Members in the cluster's roster (whole), and members that this node can reach (visible). "+
@@ -229,20 +288,25 @@ func collectPeerTraffic(s *node.Stats, to scrape) {
 			"Batches and control messages sent again over another connection because the response was late, "+
 				"usually after packet loss.", p.Resends.Load(), "peer")
 		to.metric("peer_round_trip_seconds",
-			"Network round-trip time to a peer: the shortest of the last seconds.", p.RoundTrip, "peer")
+			"Network round-trip time to a peer: the shortest one measured in the last few seconds.",
+			p.RoundTrip, "peer")
 		upTo, all, seconds := p.Latency.Sums()
 		to.metric("peer_answer_seconds", "Round-trip time of a batch of checks forwarded to a peer.",
 			histogram{upTo, all, seconds}, "peer")
 		to.metric("peer_healthy", "1 if the connection to the peer is healthy.", p.Healthy, "peer")
 	}
-	to.metric("mail_total", "Control messages between members, by kind and direction.", kinds, "kind", "direction")
+	to.metric("mail_total",
+		"Control messages that this node received (direction is in) or sent (out). kind is the message type in the protocol "+
+			"between nodes, such as alive for a heartbeat or flip for a handoff.",
+		kinds, "kind", "direction")
 	relayed := s.RelayedControl
 	to.metric("control_relayed_total",
-		"Control messages, such as counters to merge, that went through a third member because a link had failed. "+
-			"This node sent or received them, passed them on for others, or dropped them.",
+		"Control messages that went through a third member because the direct link had failed. action is sent or received (this "+
+			"node was one end), passed (it was the third member) or dropped (it could not relay the message).",
 		map[string]uint64{"sent": relayed.Sent, "received": relayed.Received, "passed": relayed.Passed, "dropped": relayed.Dropped},
 		"action")
 	to.metric("mail_lost_total",
-		"Control messages dropped. cause is full (the send queue was full), inbox (the receive queue was full), "+
-			"bad (malformed) or undelivered (counted in packets).", lost, "cause")
+		"Control messages dropped. cause is full (the send queue was full), inbox (the receive queue was full), bad (malformed) "+
+			"or undelivered (sending failed; this counts packets, which can have several messages).",
+		lost, "cause")
 }

@@ -8,7 +8,9 @@ func (a *api) collectPolicies(to scrape) {
 	push := a.Store.Running()
 	to.metric("policy_reload_failed",
 		"1 if the policy files on disk failed to load and the previous policies remain active.", a.ReloadFailed())
-	to.metric("policy_push", "Number of the policy push that this node enforces. 0 if it uses its local files.", push.Push)
+	to.metric("policy_push",
+		"Sequence number of the stint policy push whose policies this node enforces. 0 if it uses its local files.",
+		push.Push)
 	to.metric("policy_push_refused",
 		"1 if this node rejected the latest policy push and enforces older policies.", push.Refused != "")
 	for _, r := range a.Rules() {
@@ -27,18 +29,20 @@ func (a *api) collectPolicies(to scrape) {
 				"In-flight requests that have a concurrency slot or a reservation under a rule. "+
 					"Reported only by integrations that see the response.", r.Running, "policy", "rule")
 			to.metric("rule_estimated_total",
-				"Responses that did not report their cost in full, and were charged an estimate.", r.Estimated, "policy", "rule")
+				"Requests that were counted at an estimated cost, because their response did not report the whole actual cost.",
+				r.Estimated, "policy", "rule")
 			to.metric("rule_hits_total",
-				"Hits of requests that had a concurrency slot or a reservation. "+
-					"kind is reserved (before the request ran) or settled (after the response).",
+				"Hits of the requests that reserved a cost or a concurrency slot under a rule. kind is reserved (the estimate, before the "+
+					"request ran) or settled (the actual cost, after the response).",
 				map[string]uint64{"reserved": r.Reserved, "settled": r.Settled}, "policy", "rule", "kind")
 		}
 	}
 	for _, p := range a.activePolicies() {
 		for _, u := range inspect.UnknownUsageOf(p) {
 			to.withLabels(p.Name, u.Rule).metric("rule_unknown_usage_total",
-				"Successful and complete AI responses that had no usage, or usage that Stint does not understand. "+
-					"They were charged an estimate.", u.Responses, "policy", "rule")
+				"Successful and complete AI responses whose token usage was missing, or in a format that Stint does not understand. They "+
+					"were counted at an estimated cost.",
+				u.Responses, "policy", "rule")
 		}
 	}
 	results, waiting := a.Webhooks.Counts()

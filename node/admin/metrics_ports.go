@@ -37,22 +37,33 @@ func (a *api) collectPorts(to scrape) {
 			"Requests queued by a rule with a delay, by result: passed, "+
 				"denied (it could not be admitted in time) or left (the client disconnected).", s.Waited, "result")
 		to.metric("proxy_requests_ended_total",
-			"Requests by the way in which they ended: denied, undecided, not_forwarded, answered, abandoned, cut, blocked, stopped or limited.",
+			"Requests by how they ended: answered (the backend responded), denied (by a limit or a block), undecided (failure_mode "+
+				"denied it, its body was unreadable, or it left the queue), not_forwarded (allowed, but it reached no backend), abandoned "+
+				"(the client left), cut (the backend failed or timed out), blocked (an operator blocked the caller while it ran), stopped "+
+				"(the node shut down, or could not renew its concurrency slot) or limited (the proxy ended its stream over a message or "+
+				"frame from the client).",
 			s.Ended, "end")
 		to.metric("proxy_messages_total",
-			"Messages on the streams that a rule with per: message may apply to, by result: passed, delayed (passed after waiting) or denied.",
+			"WebSocket and gRPC messages from clients, on streams that a rule with per: message may apply to. result is passed, "+
+				"delayed (passed after waiting) or denied.",
 			s.Messages, "result")
 		to.metric("proxy_messages_undelivered_total",
-			"Messages on those streams that reached the proxy but not the backend, because their stream ended.", s.Undelivered)
+			"WebSocket and gRPC messages that reached the proxy but not the backend, because their stream ended. It covers the same "+
+				"streams as stint_proxy_messages_total.",
+			s.Undelivered)
 		to.metric("proxy_streams_ended_total",
-			"WebSockets and gRPC calls that the proxy ended, by cause: limit, backlog, unavailable (failure_mode denied a message), "+
-				"control_frames (too many), invalid_frame, blocked, slot_lost, shutdown or backend (it failed).", s.StreamsEnded, "cause")
+			"WebSockets and gRPC calls that the proxy ended. cause is limit (a limit denied a message), backlog (too many messages "+
+				"were waiting), unavailable (failure_mode denied a message), control_frames (the client sent too many), invalid_frame (a "+
+				"protocol violation), blocked (an operator blocked the caller), slot_lost (the concurrency slot expired or was freed), "+
+				"shutdown (the node stopped) or backend (the backend failed).",
+			s.StreamsEnded, "cause")
 		to.metric("proxy_connections", "Open client connections to the proxy.", s.Connections)
 		to.metric("proxy_connections_refused_total",
 			"Client connections that the proxy rejected because too many were open.", s.ConnectionsRefused)
 		to.metric("proxy_protocol_connections_total",
-			"Connections by the result of their PROXY protocol header. Served: accepted, or local (no client address, "+
-				"as in a health check). Closed: missing, invalid, timeout, or untrusted (not from --proxy-protocol-from).",
+			"Connections by the result of reading their PROXY protocol header. The proxy serves accepted and local ones (no client "+
+				"address, as in a health check). It closes the connection if the header is missing, invalid, late (timeout) or from an "+
+				"address outside --proxy-protocol-from (untrusted).",
 			s.ProxyProtocol, "result")
 		to.metric("proxy_certificates_refused_total",
 			"TLS handshakes that the proxy rejected because of the client certificate. cause is missing or invalid.",
@@ -71,17 +82,24 @@ func (a *api) collectPorts(to scrape) {
 	for _, d := range doors {
 		to := to.withLabels(d.Door)
 		to.metric("http_answers_total",
-			"Requests handled, by integration (door) and result (answer).", d.Responses, "door", "answer")
+			"Requests that each integration (door) handled. answer is ok, denied, bad (malformed), too-large (too many checks or "+
+				"bytes), unavailable (no node could decide), quota (the proxy served the quota_page) or refused (an invalid link to a "+
+				"customer page). The doors check and gubernator take batches, and count a batch as ok even if its checks are denied. The "+
+				"door end counts the state with which it answered each report, and also tickets that expired, were handed_over to another "+
+				"node at shutdown, or were adopted from one.",
+			d.Responses, "door", "answer")
 		to.metric("http_unplanned_total",
-			"Requests or checks to which the policy could not be fully applied: they had more than 8 keys or 64 limits, "+
-				"a concurrency limit on an integration that does not see the response, or a token whose key is missing.", d.Unplanned, "door")
+			"Requests or checks to which the policy could not be fully applied. They had more than 8 keys or 64 limits, a concurrency "+
+				"limit on an integration that does not see the response, or a JWT whose signing key the node lacks.",
+			d.Unplanned, "door")
 	}
 
 	if a.RefusedChecks != nil {
 		for _, c := range a.RefusedChecks() {
 			to.withLabels(c.Door, c.Cause, strconv.FormatBool(c.Authenticated)).metric("checks_refused_total",
-				"Calls with checks that were not decided, so that their callers may have failed open. cause is token, policy (unknown) "+
-					"or request (malformed). authenticated is true if the caller had a valid token or client certificate.",
+				"Calls that got an error instead of a decision, so the client may have let its request through unlimited. cause is token "+
+					"(the access token was missing or not accepted), policy (the node has no policy of that name) or request (malformed). "+
+					"authenticated is true if the client had a valid token or client certificate.",
 				c.Count, "door", "cause", "authenticated")
 		}
 	}
@@ -94,14 +112,19 @@ func (a *api) collectPorts(to scrape) {
 		"Number of cluster secrets that this node accepts: 2 during secret rotation, and 0 if none is configured.",
 		peers.SecretsAccepted)
 	to.metric("secret_second_total",
-		"Peer messages authenticated with the secret in --accept-secret-file.", peers.ForSecondSecret)
+		"Messages from other nodes that used the secret in --accept-secret-file. While it rises, some node still sends with that "+
+			"secret.",
+		peers.ForSecondSecret)
 
 	for _, s := range a.Shares() {
 		of := to.withLabels(s.Port, s.Share)
 		of.metric("share_used",
 			"Current use of a port's resource budget: connections, requests, or bytes of message memory.",
 			s.Used, "port", "share")
-		of.metric("share_max", "Size of a port's resource budget, including what it could borrow now.", s.Most, "port", "share")
+		of.metric("share_max",
+			"Size of a port's resource budget, including the unused memory that it could borrow now. It has the same unit as "+
+				"stint_share_used.",
+			s.Most, "port", "share")
 		of.metric("share_refused_total",
 			"Connections or requests that a port rejected because a resource budget was exhausted.", s.Refused, "port", "share")
 		if s.Share == "connections" {

@@ -31,6 +31,7 @@ func (a *api) collectTelemetry(to scrape) {
 	if t.Tracing {
 		to.metric("spans_sampled_total", "Spans that were sampled for tracing.", t.SampledSpans)
 		to.metric("spans_exported_total",
-			"Spans that the collector accepted. The other sampled spans are still queued, or were dropped.", t.ExportedSpans)
+			"Trace spans that the OpenTelemetry collector accepted. The other sampled spans are still queued, or were dropped.",
+			t.ExportedSpans)
 	}
 }

@@ -40,7 +40,8 @@ func (a *api) collectShares(to scrape) {
 	tenants := a.Node.LocalShares()
 	for _, t := range tenants[:min(len(tenants), maxShareSeries)] {
 		to.withLabels(t.Policy, t.Rule, t.Limit, t.Key, t.Tenant).metric("fair_share",
-			"The share of a fair limit, in hits per window or concurrency slots, of a tenant that was cut back in the last minute. "+
-				"Each node reports the 20 tenants that it denied most.", t.Share, "policy", "rule", "limit", "key", "tenant")
+			"How much of a fair limit a tenant may use, in hits per window or concurrency slots. Each node reports the 20 tenants "+
+				"that it denied most in the last minute for exceeding their share.",
+			t.Share, "policy", "rule", "limit", "key", "tenant")
 	}
 }

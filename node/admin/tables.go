@@ -124,9 +124,14 @@ func (a *api) collectTables(to scrape) {
 			continue
 		}
 		to := to.withLabels(p.Name)
-		to.metric("policy_table_loaded", "0 while a table from a URL has never been loaded, so that failure_mode applies.", loaded, "policy", "table")
+		to.metric("policy_table_loaded",
+			"1 once a lookup table has been loaded from its URL. While it is 0, failure_mode decides the requests that need the "+
+				"table.",
+			loaded, "policy", "table")
 		to.metric("policy_table_failing", "1 if the last attempt to refresh a table from a URL failed.", failing, "policy", "table")
 		to.metric("policy_table_rows", "Rows of a table from a URL.", rows, "policy", "table")
-		to.metric("policy_table_age_seconds", "Time since the source of a table last confirmed the version in use, to any node.", age, "policy", "table")
+		to.metric("policy_table_age_seconds",
+			"Time since any node last confirmed with a lookup table's URL that the version in use is current.",
+			age, "policy", "table")
 	}
 }
