@@ -13,6 +13,8 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
+
+	"github.com/stint-limiter/stint/transport/noredirect"
 )
 
 // A Location says where an issuer's keys are. Without URL and SecretFile, they are found by OpenID
@@ -160,10 +162,7 @@ func (f *Fetcher) client() *http.Client {
 	default:
 		transport.Proxy = http.ProxyFromEnvironment
 	}
-	return &http.Client{
-		Transport:     transport,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
+	return &http.Client{Transport: noredirect.Transport{Transport: transport}}
 }
 
 func (f *Fetcher) control(network, address string, c syscall.RawConn) error {

@@ -23,6 +23,7 @@ import (
 	"code.dny.dev/ssrf"
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
+	"github.com/stint-limiter/stint/transport/noredirect"
 	"github.com/stint-limiter/stint/transport/pace"
 )
 
@@ -63,12 +64,11 @@ func NewSender(private bool) *Sender {
 	}
 	return &Sender{http.Client{
 		Timeout: timeout,
-		Transport: &http.Transport{
+		// A redirect could lead anywhere.
+		Transport: noredirect.Transport{Transport: &http.Transport{
 			DialContext: dialer.DialContext, TLSHandshakeTimeout: timeout / 3, ForceAttemptHTTP2: true,
 			MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxResponseBytes,
-		},
-		// A redirect could lead anywhere.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}},
 	}}
 }
 
