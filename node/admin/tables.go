@@ -37,6 +37,8 @@ type RefreshedTable struct {
 	Changed bool   `json:"changed"`
 	// Missed names the members that do not use this version yet, each with the reason.
 	Missed []string `json:"missed"`
+	// Warnings are the likely mistakes in this version, which is in use all the same.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 func (a *api) refreshTables(r *http.Request) (any, error) {
@@ -60,10 +62,14 @@ func (a *api) refreshTables(r *http.Request) (any, error) {
 	for _, t := range results {
 		if t.Err != nil {
 			failures = append(failures, fmt.Sprintf("cannot refresh table %s of policy %s: %v%s", t.Table, t.Policy, t.Err, shrinkAdvice(t.Table, t.Err)))
+			continue
 		}
-		response.Tables = append(response.Tables, RefreshedTable{t.Policy, t.Table, t.Rows, t.IsChanged, append([]string{}, t.Missed...)})
+		response.Tables = append(response.Tables, RefreshedTable{t.Policy, t.Table, t.Rows, t.IsChanged, append([]string{}, t.Missed...), t.Warnings})
 	}
 	if failures != nil {
+		for _, t := range response.Tables {
+			failures = append(failures, fmt.Sprintf("table %s of policy %s was fetched, and has %d rows", t.Table, t.Policy, t.Rows))
+		}
 		return nil, problem(http.StatusConflict, strings.Join(failures, "; "))
 	}
 	return response, nil
@@ -89,7 +95,7 @@ func shrinkAdvice(table string, err error) string {
 	return "; if that is intended, run stint table refresh " + table + " --accept-shrink"
 }
 
-// TableWarnings returns a warning for each table from a URL that has no rows, or cannot be refreshed.
+// TableWarnings returns a warning for each table from a URL that has no rows, has likely mistakes, or cannot be refreshed.
 func TableWarnings(policies []*policy.Policy, now time.Time) (warnings []string) {
 	for _, p := range policies {
 		for _, t := range tables.StatusOf(p) {
@@ -105,6 +111,11 @@ func TableWarnings(policies []*policy.Policy, now time.Time) (warnings []string)
 					"It has %d rows, and is %v old.", p.Name, t.Name, t.Err, shrinkAdvice(t.Name, t.Err), t.Rows, now.Sub(t.Confirmed).Round(time.Second)))
 			case t.Rows == 0:
 				warnings = append(warnings, fmt.Sprintf("Table %s of policy %s has no rows, so it lists no caller. Check its source.", t.Name, p.Name))
+			case len(t.Warnings) == 1:
+				warnings = append(warnings, fmt.Sprintf("Table %s of policy %s has a likely mistake: %s.", t.Name, p.Name, t.Warnings[0]))
+			case len(t.Warnings) > 1:
+				warnings = append(warnings, fmt.Sprintf("Table %s of policy %s has %d likely mistakes, which stint table refresh %[1]s lists. "+
+					"The first: %[4]s.", t.Name, p.Name, len(t.Warnings), t.Warnings[0]))
 			}
 		}
 	}

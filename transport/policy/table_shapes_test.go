@@ -29,9 +29,24 @@ func TestMapsAndPaths(t *testing.T) {
 			t.Errorf("%s differs from the clean table; problems: %s", c.table, problems)
 		}
 	}
-	for _, table := range []string{`{"error": "unauthorized"}`, `{"data": []}`, `{"user": "ann", "quota": 20}`, `{"ann": {"plan": "pro"}}`, `{}`} {
+	for _, table := range []string{
+		`{"error": "unauthorized"}`, `{"data": [], "error": "timeout"}`, `{"data": null, "message": "Log in"}`, `{"data": [], "ok": false}`,
+		`{"user": "ann", "quota": 20}`, `{"user": "ann", "quota": 20, "tags": []}`, `{"ann": {"plan": "pro"}}`,
+	} {
 		_, problems := loadNamedTable(withQuotas, "t.json", table)
 		wantMessage(t, problems, "expected a list of objects")
+	}
+}
+
+func TestFilesThatAreEmptyOrOnePage(t *testing.T) {
+	for table, want := range map[string]string{
+		`[]`:              "has no rows",
+		`{"results": []}`: "has no rows",
+		`{"count": 9, "results": [{"user": "ann", "quota": 20}]}`: "is only one page: the field count says that there are 9 rows, not 1",
+	} {
+		p, problems := loadNamedTable(withQuotas, "t.json", table)
+		wantMessage(t, problems, `warning: table "customers" `+want)
+		wantTableLimit(t, p, "X-User: bob", "3/1m")
 	}
 }
 

@@ -39,7 +39,7 @@ func (p *Policy) TableLine(t callers.TableInfo) string {
 
 // usesOf collects how the policy uses an attribute, which decides what a table may have for it.
 func (p *Policy) usesOf(attribute int) callers.AttributeUses {
-	var uses callers.AttributeUses
+	uses := callers.AttributeUses{HasOtherwise: slices.ContainsFunc(p.rules, func(r *Rule) bool { return r.Otherwise })}
 	addConditions := func(list []callers.Condition) {
 		for _, c := range list {
 			if c.Attribute == attribute {

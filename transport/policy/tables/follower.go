@@ -1,12 +1,14 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,6 +46,12 @@ type Head struct {
 	// Origin stands for the URL that has sent the copy. A copy from another URL than the policy's stays in use
 	// only until that one delivers.
 	Origin string `json:"origin,omitempty"`
+
+	// Received is when the source last sent the rows, rather than a 304. It is 0 in a copy of 0.6.0, which may be a
+	// first page, or have hashes that were taken for secrets. The next fetch replaces such a copy.
+	Received int64 `json:"received,omitempty"`
+	// KeyWarnings has the warnings that only the node which saw the secrets could find, one on each line.
+	KeyWarnings string `json:"key_warnings,omitempty"`
 }
 
 // A tableCopy is one version of a table. It never changes.
@@ -168,12 +176,26 @@ func (f *follower) serve(t *callers.Table) {
 
 func (f *follower) status() Status {
 	f.mu.Lock()
-	defer f.mu.Unlock()
 	s := Status{Name: f.reader.Name, Err: f.err}
-	if c := f.current.Load(); c != nil {
+	c := f.current.Load()
+	f.mu.Unlock()
+	if c != nil {
 		s.IsLoaded, s.Rows, s.Confirmed = true, c.Rows, c.confirmed
+		s.Warnings = f.review(c)
 	}
 	return s
+}
+
+// maxWarnings bounds the warnings about one version.
+const maxWarnings = 20
+
+// review returns the likely mistakes in a copy, under the rules of the latest policy.
+func (f *follower) review(c *tableCopy) []string {
+	warnings := cmp.Or(f.user.Load(), f.reader).Review(c.version)
+	if c.KeyWarnings != "" {
+		warnings = yamlfile.AppendUnique(warnings, strings.Split(c.KeyWarnings, "\n")...)
+	}
+	return warnings[:min(len(warnings), maxWarnings)]
 }
 
 func (f *follower) head() Head {
@@ -209,11 +231,12 @@ func (f *follower) index(h Head, text []byte) (*tableCopy, error) {
 			return nil, err
 		}
 	}
-	if warnings := problems.Of(yamlfile.Warning); len(warnings) > 0 {
-		f.log.Warn("table has likely mistakes", "count", len(warnings), "first", warnings[0].Message, "hint", warnings[0].Hint)
-	}
 	h.Rows = version.Rows
-	return &tableCopy{Head: h, text: text, version: version}, nil
+	c := &tableCopy{Head: h, text: text, version: version}
+	if warnings := f.review(c); len(warnings) > 0 {
+		f.log.Warn("table has likely mistakes", "count", len(warnings), "first", warnings[0], "hint", "stint table refresh lists them")
+	}
+	return c, nil
 }
 
 // fileName stands for a response in messages.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -121,7 +122,7 @@ func (f *follower) fetch(why motive) (isChanged bool, err error) {
 func (f *follower) fetchCopy(before *tableCopy, why motive) (*tableCopy, error) {
 	stamp := f.newStamp()
 	var known Head
-	if f.isOwn(before) && why == polled {
+	if f.isOwn(before) && why == polled && time.Since(time.UnixMilli(before.Received)) < validatorTime {
 		known = before.Head
 	}
 	response, err := f.keeper.get(f.running, f.source, known)
@@ -157,21 +158,23 @@ func (f *follower) copyOf(r *response, before *tableCopy) (*tableCopy, error) {
 		next := *before
 		return &next, nil
 	}
-	h := Head{Format: r.format, ETag: r.etag, Modified: r.modified, Body: sumOf(r.body)}
-	if before != nil && before.Body == h.Body && before.Format == h.Format {
+	h := Head{Format: r.format, ETag: r.etag, Modified: r.modified, Body: sumOf(r.body), Received: time.Now().UnixMilli()}
+	if before != nil && before.Received != 0 && before.Body == h.Body && before.Format == h.Format {
 		h.Sum, h.Size, h.Rows = before.Sum, before.Size, before.Rows
+		h.KeyWarnings = before.KeyWarnings
 		return &tableCopy{Head: h, text: before.text, version: before.version}, nil
 	}
-	text, err := f.hashKeys(r)
+	text, warnings, err := f.hashKeys(r)
 	if err != nil {
 		return nil, err
 	}
 	h.Sum, h.Size = sumOf(text), len(text)
+	h.KeyWarnings = strings.Join(warnings, "\n")
 	return f.index(h, text)
 }
 
 // hashKeys returns the body of a response with its secrets hashed, and drops the original.
-func (f *follower) hashKeys(r *response) ([]byte, error) {
+func (f *follower) hashKeys(r *response) (text []byte, warnings []string, err error) {
 	k := f.keeper
 	k.loading.Lock()
 	defer k.loading.Unlock()
@@ -179,9 +182,10 @@ func (f *follower) hashKeys(r *response) ([]byte, error) {
 	text, problems := f.reader.HashKeys(fileName+r.format, r.body, budget)
 	r.body = nil
 	if problems.Err() {
-		return nil, k.loadError(problems, budget)
+		return nil, nil, k.loadError(problems, budget)
 	}
-	return text, nil
+	warnings = f.reader.WarningsIn(problems)
+	return text, warnings[:min(len(warnings), maxWarnings)], nil
 }
 
 // A Refreshed is the result of refreshing one table.
@@ -189,6 +193,8 @@ type Refreshed struct {
 	Policy, Table string
 	Rows          int
 	IsChanged     bool
+	// Warnings are the likely mistakes in the new version.
+	Warnings []string
 	// Missed names the peers that do not use the new version, each with the reason.
 	Missed []string
 	Err    error
@@ -272,6 +278,7 @@ func (f *follower) runRefresh(run *refreshRun) {
 	<-f.oneRun
 	if run.result.Err == nil {
 		run.result.Rows, run.result.Missed = f.head().Rows, f.spread()
+		run.result.Warnings = f.status().Warnings
 		return
 	}
 	if !wasFailing { // the next poll may be hours away

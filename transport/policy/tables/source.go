@@ -20,6 +20,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 	"github.com/stint-limiter/stint/transport/internal/engine/table"
 	"github.com/stint-limiter/stint/transport/jwks"
+	"github.com/stint-limiter/stint/transport/noredirect"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -128,50 +129,43 @@ type response struct {
 	body           []byte
 	format         string
 	etag, modified string
+	header         http.Header
 }
 
-// get fetches a source. known has the validators for a conditional request, if any.
-func (k *Keeper) get(ctx context.Context, s source, known Head) (*response, error) {
-	token, err := k.token(s)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url, nil)
+// request fetches the current page. known has the validators for a conditional request, if any.
+func (w *walk) request(ctx context.Context, known Head) (*response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, w.at.String(), nil)
 	if err != nil {
 		return nil, errors.New("the URL is invalid")
 	}
 	request.Header.Set("User-Agent", "stint")
 	request.Header.Set("Cache-Control", "no-cache")
+	request.Header.Set("Prefer", "count=exact") // otherwise PostgREST does not say whether it has left rows out
 	for name, value := range map[string]string{"If-None-Match": known.ETag, "If-Modified-Since": known.Modified} {
 		if value != "" {
 			request.Header.Set(name, value)
 		}
 	}
-	if token != "" {
-		request.Header.Set("Authorization", "Bearer "+token)
+	if w.token != "" {
+		request.Header.Set("Authorization", "Bearer "+w.token)
 	}
-	sent, err := k.client(s).Do(request)
+	sent, err := w.client.Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", jwks.Host(s.url), errors.Unwrap(err)) // the outer error has the whole URL
+		return nil, errors.Unwrap(err) // the outer error has the whole URL
 	}
 	defer sent.Body.Close()
-	if sent.StatusCode == http.StatusNotModified && known.ETag+known.Modified != "" {
-		return &response{isUnchanged: true}, nil
+	switch {
+	case sent.StatusCode != http.StatusNotModified || known.ETag+known.Modified == "":
+		return w.read(sent)
+	case mentionsPages(sent.Header): // only the first page is unchanged
+		return w.request(ctx, Head{})
 	}
-	r, err := k.read(sent)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", jwks.Host(s.url), err)
-	}
-	return r, nil
+	return &response{isUnchanged: true}, nil
 }
 
-// client returns a client that keeps no connections, because a node may not fetch again for hours.
+// client returns a client for one fetch.
 func (k *Keeper) client(s source) *http.Client {
-	transport := &http.Transport{
-		DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10, TLSHandshakeTimeout: headerTimeout, ResponseHeaderTimeout: headerTimeout,
-	}
+	transport := &http.Transport{MaxResponseHeaderBytes: 64 << 10, TLSHandshakeTimeout: headerTimeout, ResponseHeaderTimeout: headerTimeout}
 	dialer := &net.Dialer{Timeout: headerTimeout}
 	transport.DialContext = dialer.DialContext
 	switch {
@@ -182,32 +176,30 @@ func (k *Keeper) client(s source) *http.Client {
 	default:
 		transport.Proxy = http.ProxyFromEnvironment
 	}
-	return &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	return &http.Client{Transport: noredirect.Transport{Transport: transport}}
 }
 
 var errTooLarge = fmt.Errorf("the table is larger than %d MiB: remove the columns that the policy does not use", table.MaxBytes>>20)
 
-func (k *Keeper) read(sent *http.Response) (*response, error) {
+func (w *walk) read(sent *http.Response) (*response, error) {
 	switch status := sent.StatusCode; {
-	case status >= 300 && status < 400:
-		return nil, fmt.Errorf("the response is %d, and redirects are not followed", status)
+	case status >= 300 && status < 400 && status != http.StatusNotModified:
+		return nil, fmt.Errorf("the response is %d to %s, and redirects are not followed", status, noredirect.Target(sent))
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		return nil, fmt.Errorf("the response is %d %s: check token_file", status, http.StatusText(status))
-	case status != http.StatusOK:
+	case status != http.StatusOK && !isRangeOfRows(sent):
 		return nil, fmt.Errorf("the response is %d %s", status, http.StatusText(status))
 	case sent.ContentLength < 0 && len(sent.TransferEncoding) == 0 && !sent.Uncompressed:
 		return nil, errors.New("the response has no Content-Length and is not chunked, so a part of it would pass for all: send that header")
-	case strings.Contains(sent.Header.Get("Link"), `rel="next"`):
-		return nil, errors.New("the response is one of several pages: send all rows at once")
 	}
-	body, err := k.readBody(sent)
+	body, err := w.readBody(sent)
 	if err != nil {
 		return nil, err
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(body), []byte("<")) { // a list of keys would accept it
 		return nil, errors.New("the response is HTML or XML, not a table")
 	}
-	r := &response{body: body, format: formatOf(sent), etag: sent.Header.Get("ETag")}
+	r := &response{body: body, format: formatOf(sent), etag: sent.Header.Get("ETag"), header: sent.Header}
 	// The table may change again within the second that Last-Modified names.
 	modified, _ := http.ParseTime(sent.Header.Get("Last-Modified"))
 	if date, _ := http.ParseTime(sent.Header.Get("Date")); !modified.IsZero() && date.Sub(modified) >= time.Second {
@@ -217,14 +209,14 @@ func (k *Keeper) read(sent *http.Response) (*response, error) {
 }
 
 // readBody stops as soon as the body is known to exceed a limit.
-func (k *Keeper) readBody(sent *http.Response) ([]byte, error) {
+func (w *walk) readBody(sent *http.Response) ([]byte, error) {
 	const firstGuess = 64 << 10
 	var body []byte
 	for size := max(sent.ContentLength, firstGuess); ; size = min(size+size/2, table.MaxBytes) {
 		if size > table.MaxBytes || len(body) > table.MaxBytes {
 			return nil, errTooLarge
 		}
-		if err := k.reserve(len(body) + int(size)); err != nil {
+		if err := w.keeper.reserve(w.joined.Bytes + len(body) + int(size)); err != nil {
 			return nil, err
 		}
 		body = append(make([]byte, 0, size+1), body...) // one more byte shows whether the body goes on

@@ -6,6 +6,9 @@ const (
 	// fetchTimeout bounds a whole fetch, and headerTimeout the wait for the source to respond at all.
 	fetchTimeout  = time.Minute
 	headerTimeout = 15 * time.Second
+	// validatorTime is how long after a whole response a node trusts its validators. A second page can appear while
+	// the first stays the same, and a 304 need not have the Link header.
+	validatorTime = time.Hour
 	// turnDelay is how much later than the previous node each one fetches.
 	turnDelay = 250 * time.Millisecond
 	// After a failure, a node tries again within retryUnloaded if it has no rows, and else within retryLoaded.

@@ -1,14 +1,18 @@
 package operate
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
@@ -33,8 +37,8 @@ func newTableRefresh() *cobra.Command {
 refresh every table that has a URL.
 
 Exit status:
-  0  the table is current
-  1  it cannot be fetched or was refused, and the last good version stays
+  0  all nodes use the current table, also if it has warnings
+  1  it cannot be fetched, was refused, or has not reached all nodes
   2  usage error
   3  the node is unreachable or refused the request`,
 		Example: `  stint table refresh customers
@@ -53,17 +57,15 @@ Exit status:
 			if err != nil {
 				return err
 			}
-			w := cmd.OutOrStdout()
 			if nodeapi.AsJSON() {
-				return nodeapi.PrintJSON(w, response)
+				err = nodeapi.PrintJSON(cmd.OutOrStdout(), response)
+			} else {
+				printRefreshed(cmd.OutOrStdout(), all.Tables)
 			}
-			for _, t := range all.Tables {
-				fmt.Fprintf(w, "table %s of policy %s has %d rows%s\n", show.Plain(t.Table), show.Plain(t.Policy), t.Rows, show.If(!t.Changed, ", as before"))
-				for _, member := range t.Missed {
-					fmt.Fprintln(w, "not in use yet at", show.Plain(member))
-				}
+			if err == nil && slices.ContainsFunc(all.Tables, func(t admin.RefreshedTable) bool { return len(t.Missed) > 0 }) {
+				return exit.Failed.With(errors.New("some nodes still use their previous version: check them with stint health, and refresh again"))
 			}
-			return nil
+			return err
 		},
 	}
 	nodeapi.AdminFlags(cmd)
@@ -71,4 +73,16 @@ Exit status:
 	cmd.Flags().StringVar(&q.Policy, "policy-name", "", "`NAME` Refresh only the tables of this policy.")
 	cmd.Flags().BoolVar(&q.AcceptShrink, "accept-shrink", false, "Use the table even if it has lost many of its rows.")
 	return cmd
+}
+
+func printRefreshed(w io.Writer, tables []admin.RefreshedTable) {
+	for _, t := range tables {
+		fmt.Fprintf(w, "table %s of policy %s has %d rows%s\n", show.Plain(t.Table), show.Plain(t.Policy), t.Rows, show.If(!t.Changed, ", as before"))
+		for _, warning := range t.Warnings {
+			fmt.Fprintln(w, "warning:", show.Plain(warning))
+		}
+		for _, member := range t.Missed {
+			fmt.Fprintln(w, "not in use yet at", show.Plain(member))
+		}
+	}
 }

@@ -39,10 +39,11 @@ type tableColumn struct {
 	rangeEnd int
 	// mayRepeat says that the file is a provider's list, which has a network once for each of its services.
 	mayRepeat bool
-	numbered  int // the column numberHeading, or noColumn
+	// isEmpty says that the file has no rows and no header, so that the columns are made up.
+	isEmpty  bool
+	numbered int // the column numberHeading, or noColumn
 
 	index          *columnIndex
-	firstRows      []int32 // for each value, the number of the first row that has it
 	rows, comments int
 	filled         int // the rows that have a value
 	ranges         rangeWidths
@@ -64,7 +65,14 @@ func (r *tableReader) open(name string, src []byte) bool {
 	var err error
 	r.shownAs = name
 	r.content, err = table.Open(name, src, r.budget)
-	return err == nil || r.unreadable(err)
+	if err != nil {
+		return r.unreadable(err)
+	}
+	if missing := r.content.MissingPages(); missing != "" {
+		r.once(yamlfile.Warning, r.at, "export it without pagination",
+			"table "+yamlfile.Quote(r.Name)+" is only one page: "+yamlfile.Printable(missing))
+	}
+	return true
 }
 
 func (r *tableReader) unreadable(err error) bool {
@@ -113,6 +121,9 @@ func (r *tableReader) finish() *TableVersion {
 	if v.Rows == 0 {
 		r.d.At(yamlfile.Warning, r.at, "", "table %s has no rows", yamlfile.Quote(r.Name))
 	}
+	if r.Origin == nil || r.isLocalCopy { // otherwise Review does that
+		r.checkNames(v)
+	}
 	return v
 }
 
@@ -157,6 +168,10 @@ func (c *tableColumn) findTable() (networks int, err error) {
 	if c.column != "" {
 		names = append(names, c.column)
 	}
+	if empty := content.Empty(names...); empty != nil && !c.hasLooseNetwork() {
+		c.Table, c.isEmpty = empty, true
+		return noColumn, nil
+	}
 	rows, err := content.Table(names...)
 	c.Table = rows
 	lacks := func(name string) bool { return len(rows.Columns(name)) == 0 }
@@ -185,6 +200,15 @@ func (c *tableColumn) findTable() (networks int, err error) {
 	}
 	c.Table = other
 	return noColumn, otherErr
+}
+
+// hasLooseNetwork reports whether the source finds a network anywhere, as in {"gateway": "192.0.2.1", "ranges": []}.
+func (c *tableColumn) hasLooseNetwork() bool {
+	if !c.isByNetwork() {
+		return false
+	}
+	list, err := c.file.content.Networks(c.byNames[0], isNetworkOrRange)
+	return err != nil || list.Count > 0
 }
 
 // otherShape reads a file without the columns of the key as a map or a list. It returns nil if it is neither.

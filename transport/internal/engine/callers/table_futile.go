@@ -124,6 +124,10 @@ func (c *tableColumn) checkConversions() {
 		check("a duration such as 90s", "duration()", func(value string) bool { _, err := time.ParseDuration(value); return err == nil })
 	}
 	if c.uses.Bool {
-		check("true or false", "bool()", func(value string) bool { _, err := strconv.ParseBool(value); return err == nil })
+		check("true or false", "bool()", func(value string) bool {
+			_, err := strconv.ParseBool(value)
+			_, hasTruth := truthOf(value)
+			return err == nil || (hasTruth && c.uses.hasBooleans())
+		})
 	}
 }

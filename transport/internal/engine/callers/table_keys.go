@@ -26,19 +26,8 @@ func (c *tableColumn) readRows() error {
 		return err
 	}
 	var keys []string
-	left, previous := c.Count, 0
-	for row := range c.Rows() {
-		left--
-		row.Number = originalNumber(row, c.numbered)
-		if !c.isData(row) {
-			continue
-		}
-		if left == 0 && totalLabel.MatchString(row.Cell(c.keys[0])) {
-			c.report(yamlfile.Warning, row.Number, c.keys[0], "remove the row of totals", "the last row looks like a total, not a caller")
-			if c.isByNetwork() {
-				continue
-			}
-		}
+	previous := 0
+	for row := range c.dataRows {
 		var alias string
 		keys, alias = c.appendKeys(keys[:0], row)
 		isDistinct, err := c.addRow(row, keys, alias)
@@ -54,6 +43,27 @@ func (c *tableColumn) readRows() error {
 	}
 	c.resolveRanges()
 	return nil
+}
+
+// dataRows yields the rows that describe callers, with their numbers in the operator's file.
+func (c *tableColumn) dataRows(yield func(table.Row) bool) {
+	left := c.Count
+	for row := range c.Rows() {
+		left--
+		row.Number = originalNumber(row, c.numbered)
+		if !c.isData(row) {
+			continue
+		}
+		if left == 0 && totalLabel.MatchString(row.Cell(c.keys[0])) {
+			c.report(yamlfile.Warning, row.Number, c.keys[0], "remove the row of totals", "the last row looks like a total, not a caller")
+			if c.isByNetwork() {
+				continue
+			}
+		}
+		if !yield(row) {
+			return
+		}
+	}
 }
 
 // keyBytes is the memory for a key without its text: its entry in the set, its cell and the number of its row.
@@ -75,12 +85,12 @@ func (c *tableColumn) reserve() error {
 		for i, column := range c.keys {
 			cell, isSecret := row.Cell(column), c.part(i).Secret
 			switch {
-			case isSecret && (len(c.keys) > 1 || strings.HasPrefix(cell, HashPrefix)):
+			case isSecret && (len(c.keys) > 1 || strings.HasPrefix(cell, HashPrefix) || certainHash(cell) != ""):
 				size += hashedLen + i
 			default:
 				size += len(cell) + i
 			}
-			if isSecret && len(c.keys) == 1 && (isBareHash(cell) || len(cell) == hashPairLen) {
+			if isSecret && len(c.keys) == 1 && (possibleHash(cell) != "" || len(cell) == hashPairLen) {
 				aliases++
 			}
 		}
@@ -121,7 +131,7 @@ func (c *tableColumn) addRow(row table.Row, keys []string, alias string) (isDist
 		grown += c.ranges.assign(at)
 		value, isNewValue := x.values.Add(text)
 		if isNewValue {
-			c.firstRows = append(c.firstRows, int32(row.Number))
+			x.firstRows = append(x.firstRows, int32(row.Number))
 			grown += len(text) + keyBytes
 		}
 		if !isNew {
@@ -279,15 +289,12 @@ func isNetworkOrRange(cell string) bool {
 	return isNetwork || isRange
 }
 
-// isBareHash reports whether a cell has 64 hex digits. Both API keys and the output of sha256sum look like this.
-func isBareHash(cell string) bool { return len(cell) == 64 && isHex(cell) }
-
 // textKey returns a part of a row's key in the form in which requests have the attribute. alias is another hash
 // that the cell may stand for, or "".
 func (c *tableColumn) textKey(row table.Row, part int) (key, alias string) {
 	a, cell := c.part(part), row.Cell(c.keys[part])
 	if a.Secret {
-		if hash := shortHash(cell); hash != "" {
+		if hash := certainHash(cell); hash != "" {
 			c.index.hasHashes = true
 			return hash, ""
 		}
@@ -297,8 +304,10 @@ func (c *tableColumn) textKey(row table.Row, part int) (key, alias string) {
 		}
 	}
 	key = a.normalizeCase(cell)
-	if a.Secret && isBareHash(cell) {
-		return key, shortHash(HashPrefix + cell)
+	if a.Secret {
+		if hash := possibleHash(cell); hash != "" {
+			return key, hash
+		}
 	}
 	if problem, hint := c.keyProblem(key, a.Secret); problem != "" {
 		shown := c.quote(cell)
@@ -312,7 +321,7 @@ func (c *tableColumn) textKey(row table.Row, part int) (key, alias string) {
 
 // isOrdinaryKey reports whether a key has none of the problems below. It spares most keys their patterns.
 func isOrdinaryKey(key string) bool {
-	isSpecial := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`*:/'=[#+`, r) }
+	isSpecial := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`*:/'=[#+\$`, r) }
 	if key == "" || strings.ContainsFunc(key, isSpecial) {
 		return false
 	}
@@ -336,6 +345,9 @@ var damagedKeys = []struct {
 	{regexp.MustCompile(`\*`), "contains *, which is not a wildcard in a table", "list each caller, or use the pattern in `when`"},
 }
 
+// otherHash matches bytes as PostgreSQL writes them, and the hashes of password libraries.
+var otherHash = regexp.MustCompile(`^\\+x[[:xdigit:]]+$|^\$(?:2[aby]|argon2\w*)\$|^(?:pbkdf2_\w+|sha512)\$`)
+
 // keyProblem explains why a key is unlikely to match any request. It returns "" for an ordinary key.
 func (c *tableColumn) keyProblem(key string, secret bool) (problem, hint string) {
 	isInvisible := func(r rune) bool { return unicode.IsControl(r) || yamlfile.IsInvisible(r) || r == utf8.RuneError }
@@ -358,6 +370,8 @@ func (c *tableColumn) keyProblem(key string, secret bool) (problem, hint string)
 		return "is a spreadsheet error", "repair the formula and export the sheet again"
 	case secret && strings.HasPrefix(strings.ToLower(key), HashPrefix):
 		return "is not a complete hash", "write sha256: and 16 or 64 hex digits"
+	case secret && otherHash.MatchString(key):
+		return "is a hash, but not SHA-256", "export the SHA-256 of the key, without a salt"
 	case strings.ContainsFunc(key, isInvisible):
 		return "contains an invisible or damaged character", "type the key again"
 	case c.file.content.GuessedEncoding && utf8.RuneCountInString(key) < len(key):

@@ -33,6 +33,9 @@ func (d *Reader) ColumnUses(uses map[string][]ColumnUse) {
 
 func (r *tableReader) columnUses() (uses []ColumnUse) {
 	for _, c := range r.columns {
+		if c.isEmpty {
+			continue
+		}
 		for i, column := range c.keys {
 			a := c.part(i)
 			uses = append(uses, ColumnUse{table: c.Table, column: column, secret: a.Secret, hashable: a.Secret && a.isAlwaysSecret(), lower: a.Lower})
@@ -55,9 +58,6 @@ func (u ColumnUse) agreesWith(other ColumnUse) bool {
 	return u.sharesLayout(other) && (u.column != other.column || (other.hashable && other.lower == u.lower))
 }
 
-// maxRowsOfOlderReleases is how many rows the releases read that cannot parse a pair of hashes.
-const maxRowsOfOlderReleases = 100_000
-
 // HashTable returns the table with its secrets replaced by hashes, or nil if there is nothing to
 // replace. inClear lists the headings of the columns whose secrets cannot be replaced.
 func HashTable(uses []ColumnUse, hashKey []byte) (src []byte, inClear []string) {
@@ -66,7 +66,7 @@ func HashTable(uses []ColumnUse, hashKey []byte) (src []byte, inClear []string) 
 	}
 	h := newTableHasher(uses, NewSecretHash(hashKey))
 	if len(h.columns) > 0 {
-		src, _ = h.rewrite(maxRowsOfOlderReleases-h.Count, nil) // without a budget it cannot fail
+		src, _ = h.rewrite(nil) // without a budget it cannot fail
 	}
 	return src, h.inClear
 }
@@ -94,7 +94,7 @@ func newTableHasher(uses []ColumnUse, hash secretHash) *tableHasher {
 	return h
 }
 
-// hashPair joins the two hashes of a cell that has 64 hex digits, which is either a secret or the
+// hashPair joins the two hashes of a cell that has 32 bytes, which is either a secret or the
 // SHA-256 of one.
 const (
 	hashPair    = "+"
@@ -106,12 +106,9 @@ func (h *tableHasher) keeps(row table.Row) bool {
 	return !row.Comment && !slices.Equal(row.Cells, h.Header.Cells)
 }
 
-// rewrite returns the table with hashes. Up to spareRows pairs of hashes become a second row.
-func (h *tableHasher) rewrite(spareRows int, budget *table.Budget) ([]byte, error) {
-	if len(h.columns) > 1 {
-		spareRows = 0
-	}
-	size, isNumbered := h.measure(spareRows)
+// rewrite returns the table with hashes.
+func (h *tableHasher) rewrite(budget *table.Budget) ([]byte, error) {
+	size, isNumbered := h.measure()
 	if err := budget.Take(size); err != nil {
 		return nil, err
 	}
@@ -137,13 +134,7 @@ func (h *tableHasher) rewrite(spareRows int, budget *table.Budget) ([]byte, erro
 			}
 			hash, other := h.hashesOf(cells[column], h.columns[column].lower)
 			cells[column] = hash
-			switch {
-			case other == "":
-			case spareRows > 0:
-				spareRows--
-				w.Row(cells)
-				cells[column] = other
-			default:
+			if other != "" {
 				cells[column] += hashPair + other
 			}
 		}
@@ -153,7 +144,7 @@ func (h *tableHasher) rewrite(spareRows int, budget *table.Budget) ([]byte, erro
 }
 
 // measure returns about how large the rewritten table is, and whether it needs numberHeading.
-func (h *tableHasher) measure(spareRows int) (size int, isNumbered bool) {
+func (h *tableHasher) measure() (size int, isNumbered bool) {
 	const headerBytes, numberBytes = 4 << 10, 10
 	perCell, perRow := 1, 0
 	if h.Separator == 0 { // the quotes and brackets of JSON
@@ -174,9 +165,8 @@ func (h *tableHasher) measure(spareRows int) (size int, isNumbered bool) {
 		for column := range h.columns {
 			cell := row.Cell(column)
 			size += hashedLen - len(cell)
-			if isBareHash(cell) {
+			if possibleHash(cell) != "" {
 				size += hashPairLen - hashedLen
-				hasMoved = hasMoved || spareRows > 0
 			}
 		}
 	}
@@ -187,23 +177,20 @@ func (h *tableHasher) measure(spareRows int) (size int, isNumbered bool) {
 	return size + headerBytes, isNumbered
 }
 
-// hashesOf returns the hash of a cell, which may already be hashed. A cell of 64 hex digits is
+// hashesOf returns the hash of a cell, which may already be hashed. A cell of 32 bytes is
 // ambiguous (see hashPair): hash then treats it as a secret, and other as a SHA-256.
 func (h *tableHasher) hashesOf(cell string, lower bool) (hash, other string) {
-	if hash := shortHash(cell); hash != "" {
+	if hash := certainHash(cell); hash != "" {
 		return hash, ""
 	}
 	if _, _, ok := cutHashPair(cell); ok {
 		return cell, ""
 	}
-	if isBareHash(cell) {
-		other = shortHash(HashPrefix + cell)
-	}
 	secret := []byte(cell)
 	if lower {
 		secret = normalizeLower(secret)
 	}
-	return h.hash.Of(secret), other
+	return h.hash.Of(secret), possibleHash(cell)
 }
 
 func cutHashPair(cell string) (first, second string, ok bool) {

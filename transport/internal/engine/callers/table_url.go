@@ -37,6 +37,8 @@ type TableStatus struct {
 	Confirmed time.Time
 	// Err says why the last attempt to refresh the table failed, or is nil. It has no secrets.
 	Err error
+	// Warnings are the likely mistakes in the version in use.
+	Warnings []string
 }
 
 const (
@@ -132,7 +134,7 @@ func (t *Table) Reading() string {
 		u := &s.uses
 		fmt.Fprintf(&b, "%q %q ", s.byNames, s.column)
 		fmt.Fprintln(&b, u.AtMost != "", u.Weight, u.Integer, u.Double, u.BillingDay, u.Timestamp, u.Duration, u.Bool)
-		if u.hasNumbers() { // a name is not read as a number
+		if u.hasNumbers() || u.hasBooleans() { // a name is not read as a number or a boolean
 			fmt.Fprintf(&b, "%q\n", u.names())
 		}
 	}
@@ -142,7 +144,11 @@ func (t *Table) Reading() string {
 // Read reads a version of a table from a URL. The extension of name says whether src is YAML. The version is
 // nil if there is an error. budget may be nil.
 func (t *Table) Read(name string, src []byte, budget *table.Budget) (*TableVersion, yamlfile.Problems) {
-	return t.newReader(t.decoder.Again(), budget).readVersion(name, src)
+	v, problems := t.newReader(t.decoder.Again(), budget).readVersion(name, src)
+	if v != nil {
+		v.review.ofRows = t.WarningsIn(problems)
+	}
+	return v, problems
 }
 
 // ReadLocalCopy is Read for the operator's own file, whose cells messages may quote.
@@ -167,7 +173,8 @@ func (r *tableReader) readVersion(name string, src []byte) (*TableVersion, yamlf
 	return v, r.d.Finish()
 }
 
-// HashKeys returns a file with its secret keys replaced by hashes, or nil if there is an error.
+// HashKeys returns a file with its secret keys replaced by hashes, or nil if there is an error. Its warnings
+// include those that the result gives no reason for.
 func (t *Table) HashKeys(name string, src []byte, budget *table.Budget) ([]byte, yamlfile.Problems) {
 	if t.Hashing() == "" {
 		return src, nil
@@ -184,6 +191,9 @@ func (t *Table) HashKeys(name string, src []byte, budget *table.Budget) ([]byte,
 		r.columns = append(r.columns, c)
 	}
 	uses := r.columnUses()
+	if len(uses) == 0 { // the envelope may have a secret too
+		return []byte(table.EmptyFile), r.d.Finish()
+	}
 	h := newTableHasher(uses, t.policy.Hash)
 	for _, u := range uses {
 		if _, isHashed := h.columns[u.column]; u.hashable && (!isHashed || !u.sharesLayout(uses[0])) {
@@ -192,11 +202,12 @@ func (t *Table) HashKeys(name string, src []byte, budget *table.Budget) ([]byte,
 			return nil, r.d.Finish()
 		}
 	}
-	hashed, err := h.rewrite(0, budget)
+	hashed, err := h.rewrite(budget)
 	if err != nil {
 		r.unreadable(err)
+		return nil, r.d.Finish()
 	}
-	return hashed, r.d.Finish()
+	return hashed, append(r.d.Finish(), r.checkKeys()...)
 }
 
 // ReportOfOrigin returns a problem at the table's entry in the policy.

@@ -27,6 +27,8 @@ type AttributeUses struct {
 	Double      bool        // an expression converts it with double()
 	Duration    bool        // an expression converts it with duration()
 	Bool        bool        // an expression converts it with bool()
+
+	HasOtherwise bool // a rule counts the requests that no other rule matches
 }
 
 func (u *AttributeUses) hasNumbers() bool { return u.AtMost != "" || u.Weight || u.Integer || u.Double }
@@ -49,11 +51,11 @@ func (c *tableColumn) checkValues() {
 	if hasDates {
 		c.readDates(texts)
 	}
-	if c.uses.hasNumbers() || hasDates {
-		c.replaceValues(texts)
-	} else {
-		c.checkNames()
+	if !c.uses.hasNumbers() && !hasDates {
+		texts = c.readBooleans()
+		c.index.heading = strings.Clone(c.Header.Cell(c.value))
 	}
+	c.replaceValues(texts)
 }
 
 // own returns the attribute that has the source.
@@ -93,7 +95,7 @@ func (c *tableColumn) allCells() iter.Seq[string] {
 
 // reportValue reports a problem with a value, at the first row that has it.
 func (c *tableColumn) reportValue(s yamlfile.Severity, value int, hint, format string, args ...any) {
-	c.report(s, int(c.firstRows[value]), c.value, hint, format, args...)
+	c.report(s, int(c.index.firstRows[value]), c.value, hint, format, args...)
 }
 
 // replaceValues replaces some values, which are given by their numbers.
@@ -109,7 +111,10 @@ func (c *tableColumn) replaceValues(texts map[int]string) {
 		if !isReplaced {
 			text = string(x.values.At(i))
 		}
-		number, _ := values.Add(text)
+		number, isNew := values.Add(text)
+		if isNew {
+			x.firstRows[number] = x.firstRows[i]
+		}
 		numbers[i] = uint32(number)
 	}
 	for row, value := range x.cells {
@@ -119,35 +124,6 @@ func (c *tableColumn) replaceValues(texts map[int]string) {
 }
 
 var stringLiteral = regexp.MustCompile(`"([^"\\]*)"|'([^'\\]*)'`)
-
-// checkNames warns of values that no rule names, at the first row that has each.
-func (c *tableColumn) checkNames() {
-	uses := &c.uses
-	names := uses.names()
-	spellings := map[string]string{}
-	for _, name := range names {
-		spellings[table.Fold(name)] = name
-	}
-	// Only conditions list their values in full.
-	namesAll := len(names) > 0 && !uses.Identifies && len(uses.Expressions) == 0
-	for i, cell := range c.eachValue() {
-		value := c.own().normalizeCase(cell)
-		if (len(names) == 0 && !table.IsFormulaError(cell)) || slices.Contains(names, value) || uses.matches(value) {
-			continue
-		}
-		folded, shown := table.Fold(value), c.quote(cell)
-		switch {
-		case table.IsFormulaError(cell):
-			c.reportValue(yamlfile.Warning, i, "repair the formula and export the sheet again", "%s is a spreadsheet error", shown)
-		case folded != "" && spellings[folded] != "":
-			c.reportValue(yamlfile.Warning, i, "use one spelling; lower: true on the attribute ignores case",
-				"no rule names the value %s; the policy has %s", shown, yamlfile.Quote(spellings[folded]))
-		case namesAll && !slices.Contains(uses.Fallbacks, value):
-			c.reportValue(yamlfile.Warning, i, "name it in a `when`, or leave the cell empty; the rules name: "+strings.Join(names, ", "),
-				"no rule names the value %s", shown)
-		}
-	}
-}
 
 // names returns the values in conditions, and the string literals in expressions.
 func (u *AttributeUses) names() []string {

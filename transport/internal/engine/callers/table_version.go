@@ -21,6 +21,7 @@ type TableVersion struct {
 
 	comments int
 	columns  []*columnIndex // by request.Source.Column
+	review   review
 }
 
 // A Fill says how many rows give an attribute a value.
@@ -44,6 +45,10 @@ type columnIndex struct {
 	*keyIndex
 	values table.Set
 	cells  []uint32 // for each key, the number of its value
+	// firstRows has, for each value, the number of the first row that has it.
+	firstRows []int32
+	// heading is that of a column whose values are compared as text, and otherwise "".
+	heading string
 	// days has the billing day of each value that is a date in another notation than renews_on takes,
 	// and times each date as timestamp() takes it. Each is nil unless the policy has that use.
 	days  map[string]uint8
@@ -58,7 +63,7 @@ type keyIndex struct {
 	keys table.Set
 	// numbers has, for each key, the number of its row in the operator's file.
 	numbers []int32
-	// aliases are the hashes for which cells of 64 hex digits may stand, and aliasOf has the key of each.
+	// aliases are the hashes for which cells may stand (see possibleHash), and aliasOf has the key of each.
 	aliases table.Set
 	aliasOf []uint32
 	// lengths has the prefix lengths of the rows that are wider or narrower than one caller, in
@@ -132,7 +137,7 @@ func (x *keyIndex) bytes() int {
 const dateBytes = 80
 
 func (c *columnIndex) ownBytes() int {
-	return c.values.Bytes() + 4*cap(c.cells) + dateBytes*(len(c.days)+len(c.times))
+	return c.values.Bytes() + 4*(cap(c.cells)+cap(c.firstRows)) + dateBytes*(len(c.days)+len(c.times))
 }
 
 // TableDigest returns the part of a policy's digest that stands for the table of a source. For a URL it

@@ -55,6 +55,20 @@ func listsIn(value json.RawMessage, path string, depth int) (lists []innerList) 
 	return lists
 }
 
+// rowsBesideLinks returns the list of an object whose other lists only describe the response, or nil.
+func rowsBesideLinks(object json.RawMessage) json.RawMessage {
+	var lists []innerList
+	for _, f := range fewFields(object) {
+		if !isOneOf(f.name, metaFields) {
+			lists = append(lists, listsIn(f.value, "", 1)...)
+		}
+	}
+	if len(lists) != 1 || reportsError(object) {
+		return nil
+	}
+	return lists[0].list
+}
+
 // records returns the values that become rows.
 func (f *File) records() (iter.Seq[json.RawMessage], error) {
 	if only := f.json[0]; len(f.json) == 1 && only[0] == '{' && !f.hasLines {
@@ -63,7 +77,11 @@ func (f *File) records() (iter.Seq[json.RawMessage], error) {
 			return nil, ErrShape
 		case 1:
 			return itemsOf(lists[0].list), nil
-		default: // one of them may have the cancelled customers
+		default:
+			if rows := rowsBesideLinks(only); rows != nil {
+				return itemsOf(rows), nil
+			}
+			// One of them may have the cancelled customers.
 			return nil, quoting("the file has several lists", ", such as %s and %s: keep one, for example with jq '%[1]s'", lists[0].path, lists[1].path)
 		}
 	}

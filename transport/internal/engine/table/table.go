@@ -113,6 +113,23 @@ var separatorLine = regexp.MustCompile(`^"?(?i:sep)=([[:punct:]\t])"?[,;\t]*[\r\
 
 // Open decodes a file, and refers to src while the File is in use. JSON is recognized by its content, and YAML by the extension of name.
 func Open(name string, src []byte, budget *Budget) (*File, error) {
+	f, err := decode(name, src, budget)
+	if err != nil || f.json == nil {
+		return f, err
+	}
+	f.shapeErr = f.readJSONRows()
+	if errors.Is(f.shapeErr, errMemory) { // reading it as another shape would be a misreading
+		return f, f.shapeErr
+	}
+	if f.shapeErr != nil {
+		f.jsonRows = packedRows{}
+		f.budget.Release(len(f.text))
+	}
+	return f, nil
+}
+
+// decode finds the encoding and the format of a file.
+func decode(name string, src []byte, budget *Budget) (*File, error) {
 	if len(src) > MaxBytes { // only its beginning was read
 		return nil, fmt.Errorf("the file is larger than %d MiB: remove the columns that the policy does not use", MaxBytes>>20)
 	}
@@ -168,14 +185,6 @@ func (f *File) readStructured(src []byte, orYAML bool) error {
 		}
 	}
 	f.json, f.separators = values, []byte{0}
-	f.shapeErr = f.readJSONRows()
-	if errors.Is(f.shapeErr, errMemory) { // reading it as another shape would be a misreading
-		return f.shapeErr
-	}
-	if f.shapeErr != nil {
-		f.jsonRows = packedRows{}
-		f.budget.Release(len(f.text))
-	}
 	return nil
 }
 

@@ -265,7 +265,7 @@ steps:
     - { request: /, headers: { X-Api-Key: key-2 }, from: 203.0.113.9, expect: { denied: 1 } }
   attributes.*.table:
     - { request: /, headers: { X-Api-Key: key-1 }, expect: { rules: [] } }
-    - { request: /, headers: { X-Api-Key: made-up }, expect: { rules: [strangers] } }
+    - { request: /, headers: { X-Api-Key: made-up }, expect: { rules: [unknown] } }
   attributes.*.by:
     - { request: /, headers: { Authorization: Bearer key-3 }, times: 100, expect: { allowed: 100 } }
     - { request: /, headers: { Authorization: Bearer key-3 }, from: 203.0.113.9, expect: { denied: 1 } }

@@ -1,0 +1,202 @@
+package table
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+)
+
+// This file joins the pages of a table into one file without their envelopes, so that nothing after it
+// needs to know of pages.
+
+// A form says how the rows of pages are joined.
+type form uint8
+
+const (
+	unclearForm form = iota
+	textForm         // CSV, or a list in plain text
+	listForm
+	linesForm // one value of JSON for each row
+	mapForm
+)
+
+// A Page is one response of a source. It refers to the response's text.
+type Page struct {
+	Paging
+	// Count is the number of its rows, or -1 if it is not clear where they are.
+	Count int
+
+	form  form
+	text  string                    // for textForm
+	items iter.Seq[json.RawMessage] // for the others; a map has two for each row
+}
+
+// MissingPages says why the file is only a part of its table, or returns "".
+func (f *File) MissingPages() string {
+	if f.json == nil {
+		return ""
+	}
+	p := f.page()
+	return p.Missing(p.Count, 1)
+}
+
+func (f *File) page() *Page {
+	switch {
+	case f.json == nil:
+		return &Page{form: textForm, text: f.text, Count: countTextRows(f.text)}
+	case len(f.json) > 1 || f.hasLines:
+		records, _ := f.records() // only a single object can have an error
+		return &Page{form: linesForm, items: records, Count: countItems(records)}
+	}
+	p := &Page{Count: -1}
+	rows := f.json[0]
+	if e, ok := envelopeOf(rows, 0); ok {
+		rows = e.rows
+		for _, scope := range e.scopes {
+			p.readScope(scope, 0)
+		}
+	}
+	if p.isLast {
+		p.Next, p.More = "", ""
+	}
+	if rows == nil || reportsError(f.json[0]) {
+		return p
+	}
+	p.form = listForm
+	p.items = itemsOf(rows)
+	p.Count = countItems(p.items)
+	if rows[0] == '{' {
+		p.form = mapForm
+		p.Count /= 2
+	}
+	return p
+}
+
+func countItems(items iter.Seq[json.RawMessage]) (count int) {
+	for range items {
+		count++
+	}
+	return count
+}
+
+// countTextRows returns at least the number of rows in a text. One with several columns has a header.
+func countTextRows(text string) int {
+	count := countLines(strings.TrimSpace(text))
+	if strings.ContainsAny(firstLine(text), ",;\t|") {
+		count--
+	}
+	return count
+}
+
+func firstLine(text string) string { return text[:endOfCell(text, '\n')] }
+
+// A Joiner joins pages. The zero Joiner has none.
+type Joiner struct {
+	Pages, Rows int
+	// Bytes is the size of what it holds. File needs as much again.
+	Bytes int
+
+	form   form   // of the first page with rows
+	header string // the first line of that page, for textForm
+	parts  [][]byte
+}
+
+// Read decodes the next page, as [Open] would.
+func (j *Joiner) Read(name string, src []byte, budget *Budget) (*Page, error) {
+	if len(bytes.TrimSpace(src)) == 0 {
+		return new(Page), nil
+	}
+	f, err := decode(name, src, budget)
+	if err != nil {
+		return nil, err
+	}
+	f.hasLines = f.hasLines || j.form == linesForm // the last page may have a single line
+	return f.page(), nil
+}
+
+// Add copies the rows of a page.
+func (j *Joiner) Add(p *Page) error {
+	j.Pages++
+	switch {
+	case p.Count < 0:
+		return errors.New("it reports an error, or has several lists: each page must have one list of rows")
+	case p.form == unclearForm && (j.form == listForm || j.form == mapForm):
+		return errors.New("it is empty, where an empty list was expected")
+	case p.Count == 0 && p.form != textForm:
+		return nil
+	case j.form != unclearForm && j.form != p.form:
+		return errors.New("it has another format than the pages before it")
+	}
+	var part []byte
+	if p.form == textForm {
+		part = j.textOf(p)
+	} else {
+		part = joinItems(p)
+		j.Rows += p.Count
+	}
+	j.form = p.form
+	j.parts = append(j.parts, part)
+	j.Bytes += len(part)
+	if j.Rows > MaxRows && j.form != textForm { // a text's lines need not all be rows
+		return fmt.Errorf("the pages have more than %d rows, which is the maximum", MaxRows)
+	}
+	return nil
+}
+
+// textOf returns the lines of a page without a repeated header, and counts them.
+func (j *Joiner) textOf(p *Page) []byte {
+	text := strings.TrimRight(p.text, "\r\n")
+	switch {
+	case j.parts == nil:
+		j.header = strings.Clone(firstLine(text))
+		j.Rows += p.Count
+	case text == j.header:
+		return nil
+	case firstLine(text) == j.header:
+		text = skipLineEnd(text[len(j.header):])
+		fallthrough
+	default:
+		j.Rows += countLines(text)
+	}
+	return append(append(make([]byte, 0, len(text)+1), text...), '\n')
+}
+
+// joinItems returns the rows of a page, with a comma after each.
+func joinItems(p *Page) []byte {
+	size := 0
+	for item := range p.items {
+		size += len(item) + 1
+	}
+	ends := ",,"
+	if p.form == mapForm {
+		ends = ":,"
+	}
+	part := make([]byte, 0, size)
+	i := 0
+	for item := range p.items {
+		part = append(append(part, item...), ends[i%2])
+		i++
+	}
+	return part
+}
+
+// File returns the joined pages, and the extension that [Open] needs for them.
+func (j *Joiner) File() (src []byte, extension string) {
+	switch j.form {
+	case unclearForm:
+		return []byte(EmptyFile), ".json"
+	case textForm:
+		return slices.Concat(j.parts...), ""
+	}
+	brackets := "[]"
+	if j.form == mapForm {
+		brackets = "{}"
+	}
+	src = slices.Concat(slices.Insert(j.parts, 0, []byte{brackets[0]})...)
+	src[len(src)-1] = brackets[1] // in place of the last comma
+	return src, ".json"
+}

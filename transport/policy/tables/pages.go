@@ -1,0 +1,201 @@
+package tables
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/stint-limiter/stint/transport/internal/engine/table"
+	"github.com/stint-limiter/stint/transport/jwks"
+)
+
+// This file fetches all pages of a table, or fails. A first page is a valid table, in which all other customers
+// would lose their plans.
+
+const (
+	maxPages = 100_000
+	// maxWalks is how often one fetch begins at the first page.
+	maxWalks = 3
+)
+
+// Pages are usually numbered. If row 7 is deleted after page 1 was sent, row 101 moves there and is never seen.
+var errShifted = errors.New("rows were deleted during the pagination, so others may be missing: use larger pages, or cursors")
+
+// get fetches a source. known has the validators for a conditional request, if any.
+func (k *Keeper) get(ctx context.Context, s source, known Head) (*response, error) {
+	token, err := k.token(s)
+	if err != nil {
+		return nil, err
+	}
+	first, err := url.Parse(s.url)
+	if err != nil {
+		return nil, errors.New("the URL is invalid")
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	client := k.client(s)
+	defer client.CloseIdleConnections() // a node may not fetch again for hours
+	for attempt := 1; ; attempt++ {
+		w := walk{keeper: k, client: client, token: token, at: first, seen: map[[sha256.Size]byte]bool{}}
+		r, err := w.run(ctx, known)
+		switch {
+		case err == nil:
+			return r, nil
+		case errors.Is(err, errShifted) && attempt < maxWalks:
+			continue
+		case w.number > 1 && errors.Is(ctx.Err(), context.DeadlineExceeded):
+			err = fmt.Errorf("the pagination takes longer than %v: use larger pages", fetchTimeout)
+		case w.number > 1:
+			err = fmt.Errorf("page %d: %w", w.number, err)
+		}
+		return nil, fmt.Errorf("%s: %w", jwks.Host(s.url), err)
+	}
+}
+
+// A walk goes through the pages of a table once.
+type walk struct {
+	keeper *Keeper
+	client *http.Client
+	token  string
+
+	at     *url.URL // of the current page
+	number int      // of the current page, from 1
+	seen   map[[sha256.Size]byte]bool
+	joined table.Joiner
+	// first is what the first page has said. The table must have at least that size: later rows can wait for the
+	// next fetch.
+	first table.Paging
+	total int // the latest number of rows that a page has declared
+}
+
+func (w *walk) run(ctx context.Context, known Head) (*response, error) {
+	for w.number = 1; w.number <= maxPages; w.number++ {
+		r, err := w.request(ctx, known)
+		if err != nil || r.isUnchanged {
+			return r, err
+		}
+		known = Head{}
+		page, err := w.decode(r)
+		if err != nil {
+			return nil, err
+		}
+		if w.number == 1 && page.Next == "" {
+			return onlyPage(r, page)
+		}
+		if err := w.add(page); err != nil {
+			return nil, err
+		}
+		if page.Next == "" {
+			return w.finish(page)
+		}
+		if err := w.advance(page.Next); err != nil {
+			return nil, err
+		}
+	}
+	return nil, fmt.Errorf("the pagination has more than %d pages: use larger ones", maxPages)
+}
+
+func (w *walk) decode(r *response) (*table.Page, error) {
+	k := w.keeper
+	k.loading.Lock()
+	defer k.loading.Unlock()
+	budget := k.loadBudget()
+	budget.Used = int64(w.joined.Bytes)
+	page, err := w.joined.Read(fileName+r.format, r.body, budget)
+	switch {
+	case budget.Exceeded:
+		k.budget.CountRefusal()
+		return nil, err
+	case err != nil && w.number > 1:
+		return nil, table.WithoutQuotes(err)
+	case err != nil: // the table's reader finds the same error, and knows what a message may quote
+		return new(table.Page), nil //nolint:nilerr // see above
+	}
+	readHeaders(&page.Paging, r.header)
+	return page, nil
+}
+
+// onlyPage returns a response without a next link, if it is the whole table.
+func onlyPage(r *response, page *table.Page) (*response, error) {
+	if missing := page.Missing(page.Count, 1); missing != "" {
+		return nil, notWhole(missing)
+	}
+	// An empty body is usually a failed export. JSON Lines have no other way to say that there are no rows.
+	mayBeEmpty := page.Rows.Sign != "" || r.format == ".jsonl" || r.format == ".ndjson"
+	if mayBeEmpty && len(bytes.TrimSpace(r.body)) == 0 {
+		r.body = []byte(table.EmptyFile)
+	}
+	if mentionsPages(r.header) { // the body stays the same when a second page appears
+		r.etag, r.modified = "", ""
+	}
+	return r, nil
+}
+
+func notWhole(missing string) error {
+	return fmt.Errorf("the response is paginated without a next link: %s; turn off pagination, or send a link to the next page", missing)
+}
+
+func (w *walk) add(page *table.Page) error {
+	if w.number == 1 {
+		w.first = page.Paging
+	}
+	// A "count" that is no more than this page has is not the table's.
+	if page.Rows.Count > max(page.Count, 0) {
+		if page.Rows.Count < w.total {
+			return errShifted
+		}
+		w.total = page.Rows.Count
+	}
+	if err := w.joined.Add(page); err != nil {
+		return fmt.Errorf("cannot follow the pagination: %w", err)
+	}
+	if w.joined.Bytes >= table.MaxBytes {
+		return errTooLarge
+	}
+	return w.keeper.reserve(2 * w.joined.Bytes)
+}
+
+// finish returns the joined pages. They have no validators, because each page can change by itself.
+func (w *walk) finish(last *table.Page) (*response, error) {
+	whole := w.first
+	whole.More = last.More
+	if missing := whole.Missing(w.joined.Rows, w.joined.Pages); missing != "" {
+		return nil, notWhole(missing)
+	}
+	r := new(response)
+	r.body, r.format = w.joined.File()
+	return r, nil
+}
+
+// advance moves to the next page. That must have the same origin, because it gets the table's token.
+func (w *walk) advance(link string) error {
+	next, err := w.at.Parse(link)
+	if err != nil {
+		return errors.New("the pagination has a next link that is not a URL")
+	}
+	// An application behind a proxy that ends TLS writes its links with http.
+	if next.Scheme == "http" && next.Host == w.at.Host {
+		next.Scheme = w.at.Scheme
+	}
+	if webOrigin(next) != webOrigin(w.at) {
+		return fmt.Errorf("the pagination leads to another origin, %.100s: make the links relative, or use that origin in url", jwks.Host(next.String()))
+	}
+	next.User = w.at.User
+	w.seen[sha256.Sum256([]byte(w.at.RequestURI()))] = true
+	if w.seen[sha256.Sum256([]byte(next.RequestURI()))] {
+		return errors.New("the pagination leads back to an earlier page: the last page must have no next link")
+	}
+	w.at = next
+	return nil
+}
+
+func webOrigin(u *url.URL) [3]string {
+	defaultPort := map[string]string{"http": "80", "https": "443"}[u.Scheme]
+	return [3]string{u.Scheme, strings.ToLower(u.Hostname()), cmp.Or(u.Port(), defaultPort)}
+}
