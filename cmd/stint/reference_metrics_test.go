@@ -139,13 +139,14 @@ func alertsTable(t *testing.T) string {
 		Groups []struct {
 			Rules []struct {
 				Alert       string
-				Annotations struct{ Summary string }
+				Annotations struct{ Summary, Description string }
 			}
 		}
 	}
 	if err := yaml.Unmarshal([]byte(manual.Page(t, "docs/prometheus/stint.rules.yaml")), &file); err != nil {
 		t.Fatal(err)
 	}
+	code := regexp.MustCompile(`stint (policy )?\w+|\w+_\w+`) // commands, policy keys and labels
 	var rows []string
 	for _, rule := range file.Groups[0].Rules {
 		if rule.Alert == "" { // a recording rule
@@ -159,12 +160,17 @@ func alertsTable(t *testing.T) string {
 			t.Errorf("no fault is known for %s", rule.Alert)
 		}
 		labels := strings.NewReplacer("{{ $labels.instance }}", "a node", "{{ $labels.issuer }}", "an issuer", "policy {{ $labels.policy }}", "a policy",
-			"{{ $labels.door }}", "an integration", "their {{ $labels.cause }}", "their token or their form", "the table {{ $labels.table }}", "a table")
+			"{{ $labels.door }}", "an integration", "their {{ $labels.cause }}", "a bad token, policy name or request",
+			"the table {{ $labels.table }}", "a table",
+			"{{ $labels.have }}", "one issuer and audience", "{{ $labels.expected }}", "another")
 		summary := labels.Replace(rule.Annotations.Summary)
-		if strings.Contains(summary, "{{") {
-			t.Errorf("the summary of %s is %q, want words in place of each label", rule.Alert, summary)
+		advice := links(inCell(labels.Replace(rule.Annotations.Description)))
+		advice = code.ReplaceAllString(advice, "`$0`")
+		row := fmt.Sprintf("| `%s` | %s%s. | %s |", rule.Alert, strings.ToUpper(summary[:1]), summary[1:], advice)
+		if strings.Contains(row, "{{") {
+			t.Errorf("the row of %s is %q, want words in place of each label", rule.Alert, row)
 		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %s%s. |", rule.Alert, strings.ToUpper(summary[:1]), summary[1:]))
+		rows = append(rows, row)
 	}
-	return manualTable("alert | meaning", rows)
+	return manualTable("alert | meaning | effect and remedy", rows)
 }
