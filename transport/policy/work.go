@@ -93,7 +93,8 @@ func (w *Work) Answered(status int) []transport.Check {
 // client left before the response: the request then stays counted.
 //
 // If the response does not count, the whole reservation is refunded. If the response does not
-// report the expected cost, the request costs at least the reservation and the cost's default.
+// report the expected cost, the request costs at least the reservation and the cost's default,
+// unless the response is an error of the API.
 func (w *Work) Settle(status int, header func(name string) []string) []transport.Check {
 	return w.own().End(&work.Response{Status: status, Header: header})
 }

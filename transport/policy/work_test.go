@@ -124,7 +124,7 @@ func TestCostFromResponse(t *testing.T) {
 		{`{"max_tokens":9999}`, "500", 200, `{"usage":{"total_tokens":5000}}`, "5000"}, // max bounds the estimate only
 		{`{}`, "100", 200, `{"usage":{}}`, "100"},
 		{`{}`, "100", 200, `no JSON at all`, "100"},
-		{`{}`, "100", 400, ``, "100"},
+		{`{}`, "100", 400, ``, "0"},
 		{`{}`, "100", 200, `{"usage":{"total_tokens":0}}`, "0"},
 	} {
 		s := newSession(t, mustParse(t, jobs))

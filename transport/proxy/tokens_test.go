@@ -182,7 +182,7 @@ func TestAITokens(t *testing.T) {
 				panic(http.ErrAbortHandler)
 			}, 54000, 1},
 			{"no usage", writing(regexp.MustCompile(`"usage(Metadata)?"`).ReplaceAllString(ai.text, `"other"`)), 54000, 1},
-			{"refused", func(w http.ResponseWriter, _ *http.Request, _ <-chan struct{}) { w.WriteHeader(400) }, 52000, 1},
+			{"refused", func(w http.ResponseWriter, _ *http.Request, _ <-chan struct{}) { w.WriteHeader(400) }, 0, 0},
 		} {
 			for _, integration := range []string{"proxy", "middleware"} {
 				t.Run(ai.name+"/"+c.name+"/"+integration, func(t *testing.T) {

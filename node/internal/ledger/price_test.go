@@ -70,6 +70,8 @@ func (r *rule) answered(status, cost int) int {
 		return r.Item.Hits
 	case r.Estimate > 0 && cost > 0:
 		return cost
+	case r.Estimate > 0 && status >= 500 && r.Outcome == 0:
+		return 0
 	}
 	return max(r.Estimate, 1)
 }

@@ -96,6 +96,9 @@ func (c *Call) End(status int, header func(name string) []string) {
 func (c *Call) setResponse(status int, header func(name string) []string) {
 	c.outcome.status = cmp.Or(c.outcome.status, status)
 	c.outcome.response = work.Response{Status: status, Header: header, IsUnknown: c.life.machine.Price() == lifetime.AtLeastReserved}
+	if !c.outcome.isUnreported {
+		c.outcome.response.Ending = c.Ending()
+	}
 }
 
 func (c *Call) booking() *lifetime.Booking { return c.round.bookingAt(c.life.driver) }

@@ -4,6 +4,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
+	"github.com/stint-limiter/stint/transport/lifetime"
 )
 
 // A Response is what a request is settled with.
@@ -14,6 +15,8 @@ type Response struct {
 	// IsUnknown means that the request was interrupted before the status. The status then need not
 	// say what the backend has done.
 	IsUnknown bool
+	// Ending is how the request has ended. It is lifetime.Admitted if nobody has seen that.
+	Ending lifetime.Ending
 }
 
 // isUnknown also recognizes the status that servers log for a client that has left.
@@ -96,8 +99,7 @@ func (w *Work) FillCosts(costs []int64, isEstimate []bool) {
 	}
 }
 
-// setCost determines the final cost. A response that does not report all of it costs at least the
-// estimate.
+// setCost determines the final cost.
 func (r *Reservation) setCost(a *Response, body Body) {
 	r.HasCost = true
 	if !r.counts(a) {
@@ -113,16 +115,27 @@ func (r *Reservation) setCost(a *Response, body Body) {
 		body.IsUnanswered = a.isUnknown()
 		r.Cost, reported = r.Meter.Measure(a.Status, a.Header, body)
 	}
+	lacksUsage := false
 	if !reported {
-		r.Cost, r.IsEstimate = max(r.Cost, estimate), true
+		switch r.chargeIfUnreported(a) {
+		case chargeNothing:
+			r.Cost = 0
+		case chargeDelivered:
+			r.Cost = r.Meter.Delivered(a.Status, a.Header)
+			r.IsEstimate = true
+		case chargeReserved:
+			r.Cost = max(r.Cost, estimate)
+			r.IsEstimate = true
+			isSuccess := a.Status/100 == 2 && !a.isUnknown() && !body.Interrupted
+			lacksUsage = isSuccess && r.Meter.CountsTokens()
+		}
 	}
-	isSuccess := a.Status/100 == 2 && !a.isUnknown() && !body.Interrupted
 	for _, stats := range r.Stats {
-		if !reported && isSuccess && r.Meter.CountsTokens() {
+		if lacksUsage {
 			stats.UnknownUsage.add(r.Meter.Shortfall())
 		}
 		stats.Settled.Add(uint64(r.Cost))
-		if !reported {
+		if r.IsEstimate {
 			stats.Estimated.Add(1)
 		}
 	}

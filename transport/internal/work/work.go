@@ -57,6 +57,8 @@ type Result struct {
 // Outcomes selects the responses that count.
 type Outcomes interface {
 	Count(status int) bool
+	// Lists reports whether the policy names a status among those that count.
+	Lists(status int) bool
 	// CountUnknown reports whether a request counts if nobody knows its outcome.
 	CountUnknown() bool
 	// Clears reports whether a response resets the counters.
@@ -67,6 +69,8 @@ type Outcomes interface {
 
 // A Meter reads a cost from a response.
 type Meter interface {
+	// ReadsResponse is false for a cost that only waits for the size of the request.
+	ReadsResponse() bool
 	ReadsBody() bool
 	CountsTokens() bool
 	CountsSize() bool
@@ -77,6 +81,10 @@ type Meter interface {
 	Write(part []byte)
 	// Measure returns the cost. Unless the response has reported all of it, that is a lower bound.
 	Measure(status int, header func(name string) []string, body Body) (hits int64, reported bool)
+	// Delivered estimates the cost of the part that Measure has seen, without the policy's default.
+	Delivered(status int, header func(name string) []string) int64
+	// HasFailed reports whether the body has an error of the API, as a stream can after its status 200.
+	HasFailed() bool
 }
 
 // An Upload computes an estimate from the size of the request's body.

@@ -62,7 +62,7 @@ var scenarios = map[string]scenario{
 	"openai-chat-stream":               {hello, "200", totalTokens, false},
 	"openai-chat-stream-without-usage": {hello, "200", leastReserved, true},
 	"openai-chat-cancel":               {"Hello", "200", totalTokens, false},
-	"openai-chat-broken":               {"Hello, then an error", "200", leastReserved, true},
+	"openai-chat-broken":               {"Hello, then an error", "200", 1, true},
 	"openai-response":                  {hello, "200", totalTokens, false},
 	"openai-response-stream":           {hello, "200", totalTokens, false},
 	"openai-response-cancel":           {"Hello", "200", totalTokens, false},

@@ -66,6 +66,8 @@ func (d limitRequest) actualCost(response APIResponse) int64 {
 		return (response.Size + 999) / 1000
 	case response.isFree(cost):
 		return 0
+	case response.Used == 0 && response.Status >= 500 && !d.rule.Outcomes.lists(response.Status):
+		return 0
 	case response.Used == 0:
 		return max(d.cost, cost.Default)
 	}
@@ -93,6 +95,9 @@ func (o *Outcomes) count(status int) bool {
 	}
 	return len(o.Count) == 0 || hasStatus(o.Count, status)
 }
+
+// lists reports whether a status is named among those that count.
+func (o *Outcomes) lists(status int) bool { return o != nil && hasStatus(o.Count, status) }
 
 func hasStatus(list []string, status int) bool {
 	return slices.ContainsFunc(list, func(entry string) bool {

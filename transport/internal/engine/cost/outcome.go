@@ -41,6 +41,9 @@ func (o *Outcomes) Count(status int) bool {
 	return len(o.Statuses) == 0 || matchesStatus(o.Statuses, status) != o.Not
 }
 
+// Lists reports whether a status is named among those that count.
+func (o *Outcomes) Lists(status int) bool { return !o.Not && matchesStatus(o.Statuses, status) }
+
 // Clears reports whether a response with this status resets the counter.
 func (o *Outcomes) Clears(status int) bool { return matchesStatus(o.Clear, status) }
 

@@ -65,6 +65,15 @@ func (a *Reader) watchField(slot int, path string, shape *expr.Shape) {
 	}
 }
 
+// ReadsResponse reports whether the cost depends on anything in the response.
+func (a *Reader) ReadsResponse() bool {
+	e := a.cost.Expr.Expr
+	return e == nil || slices.ContainsFunc(e.Inputs, func(in expr.Input) bool { return in.OfResponse() })
+}
+
+// HasFailed reports whether an AI response has an error in its body.
+func (a *Reader) HasFailed() bool { return a.usage != nil && a.usage.hasFailed }
+
 func (a *Reader) ReadsBody() bool { return a != nil && (len(a.slots) > 0 || a.usage != nil) }
 
 // CountsTokens reports whether the cost depends on the token counts of an AI response.
@@ -114,6 +123,24 @@ func (a *Reader) Measure(status int, header func(name string) []string, body wor
 // Hits returns the cost of the request. If the response has not reported all of it, reported is
 // false and hits is only a lower bound, which is at least the policy's default.
 func (a *Reader) Hits(status int, header func(name string) []string) (hits int64, reported bool) {
+	hits, reported = a.read(status, header)
+	if !reported {
+		hits = max(hits, int64(a.cost.minHits))
+	}
+	return hits, reported
+}
+
+// Delivered implements work.Meter. A prompt that has got no output costs nothing.
+func (a *Reader) Delivered(status int, header func(name string) []string) int64 {
+	if a.usage != nil && !a.usage.hasOutput() {
+		return 0
+	}
+	hits, _ := a.read(status, header)
+	return hits
+}
+
+// read returns the cost as far as the response shows it.
+func (a *Reader) read(status int, header func(name string) []string) (hits int64, reported bool) {
 	switch {
 	case a.cost.Size != "" && a.body.Sent >= 0:
 		return a.cost.HitsOf(a.body.Sent), true
@@ -132,10 +159,7 @@ func (a *Reader) Hits(status int, header func(name string) []string) (hits int64
 			reported = reported || ok
 		}
 	}
-	if reported && !a.isTruncated() {
-		return hits, true
-	}
-	return max(hits, int64(a.cost.minHits)), false
+	return hits, reported && !a.isTruncated()
 }
 
 // isTruncated reports whether a count in the body might have grown if the body had continued.

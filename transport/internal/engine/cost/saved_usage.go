@@ -16,6 +16,7 @@ type savedUsage struct {
 	Preliminary bool      `json:"preliminary,omitempty"`
 	Final       bool      `json:"final,omitempty"`
 	Ended       bool      `json:"ended,omitempty"`
+	Failed      bool      `json:"failed,omitempty"`
 	MustEnd     bool      `json:"must_end,omitempty"`
 	DoneSoFar   uint      `json:"done_so_far,omitempty"`
 	Text        savedText `json:"text,omitzero"`
@@ -37,7 +38,7 @@ func (u *usageReader) save() *savedUsage {
 	s := &savedUsage{
 		JSON: u.json.Progress(), Reported: u.model[:], Preliminary: u.preliminary, Final: u.final,
 		Embedding: u.isEmbedding, Running: u.isRunning, HasUsage: u.hasUsage, Unknown: u.unknown,
-		Ended: u.hasEnded, MustEnd: u.mustEnd, DoneSoFar: uint(u.doneSoFar),
+		Ended: u.hasEnded, Failed: u.hasFailed, MustEnd: u.mustEnd, DoneSoFar: uint(u.doneSoFar),
 		Text: savedText{m.bytes, m.pieces, m.inString, m.escaped, m.generated, uint(m.length), m.start[:min(m.length, len(m.start))]},
 	}
 	if u.apart != [numPlaces]tokenCounts{} {
@@ -56,6 +57,7 @@ func (u *usageReader) restore(s *savedUsage) error {
 	u.isEmbedding, u.isRunning, u.hasUsage, u.unknown = s.Embedding, s.Running, s.HasUsage, s.Unknown
 	u.preliminary, u.final = s.Preliminary, s.Final
 	u.hasEnded, u.mustEnd, u.doneSoFar = s.Ended, s.MustEnd, int(s.DoneSoFar%uint(len(doneLine)))
+	u.hasFailed = s.Failed
 	t := &s.Text
 	u.text = textMeter{bytes: t.Bytes, pieces: t.Pieces, inString: t.InString, escaped: t.Escaped, generated: t.Generated}
 	u.text.length = int(min(t.Length, 1<<30))

@@ -82,6 +82,7 @@ const (
 	jobStatus
 	eventType
 	candidates
+	apiError
 	numPlaces
 )
 
@@ -117,10 +118,15 @@ var usagePlaces = []struct {
 	// The last event of an Interactions stream, and its step.delta events.
 	{"interaction.usage", whole, usage},
 	{"metadata.total_usage", whole, preliminaryUsage},
+	// All providers.
+	{"error", whole, apiError},
 }
 
 // lastEvents are the types with which streams end, as JSON.
 var lastEvents = []string{`"message_stop"`, `"response.completed"`, `"response.incomplete"`, `"response.failed"`, `"interaction.completed"`}
+
+// errorEvents are the types with which streams fail, as JSON.
+var errorEvents = []string{`"error"`, `"response.failed"`}
 
 // doneLine ends a stream of Chat Completions. No JSON string can contain it.
 const doneLine = "\ndata: [DONE]"
@@ -153,6 +159,21 @@ func (c *tokenCounts) output() int64 {
 	return max(c[outputTokens]+c[thoughtTokens], c[totalTokens]-c.input())
 }
 
+// fitTotal lowers counts that exceed their own total, because a gateway has reported some tokens under the
+// names of two providers. LiteLLM sends 50,100 prompt_tokens, of which it repeats 50,000 as Anthropic's
+// cache_read_input_tokens. With 200 of output and a total of 50,300, the input is 50,100.
+func (c *tokenCounts) fitTotal() {
+	total := c[totalTokens]
+	if total == 0 || c.input()+c.output() <= total {
+		return
+	}
+	input := min(max(c[inputTokens], total-c.output()), total)
+	*c = tokenCounts{inputTokens: input, outputTokens: total - input, totalTokens: total, cachedTokens: min(c.cached(), input)}
+}
+
+// cached returns the input that was read from a cache. Both of its names stand for the same tokens.
+func (c *tokenCounts) cached() int64 { return max(c[cachedTokens], c[cacheReadTokens]) }
+
 // A usageReader finds the token counts in a response body.
 type usageReader struct {
 	json   request.JSONReader
@@ -170,6 +191,7 @@ type usageReader struct {
 	hasEnded  bool
 	mustEnd   bool   // each event has a total, so only that mark tells the last one
 	doneSoFar int    // how much of doneLine the body ends with
+	hasFailed bool   // the body has an error
 	isRunning bool   // the last status is that of a job that goes on in the background
 	hasUsage  bool   // there was a usage object, whatever was in it
 	unknown   string // the first field that may have tokens which are not counted
@@ -221,6 +243,10 @@ func (u *usageReader) Field(path int, value []byte, exact bool) {
 		return
 	case eventType:
 		u.hasEnded = u.hasEnded || slices.Contains(lastEvents, string(value))
+		u.hasFailed = u.hasFailed || slices.Contains(errorEvents, string(value))
+		return
+	case apiError:
+		u.hasFailed = u.hasFailed || bytes.HasPrefix(value, []byte("{"))
 		return
 	case candidates:
 		u.mustEnd = true
@@ -249,6 +275,10 @@ func (u *usageReader) readUsage(object *fastjson.Value, at place) {
 	u.hasUsage = true
 	u.preliminary = u.preliminary || at == preliminaryUsage
 	u.final = u.final || (isFinal && at == usage)
+	if counts[totalTokens] > 0 { // it includes the earlier events, and all iterations
+		u.model.fitTotal()
+		return
+	}
 
 	// Anthropic lists each inference of a request. The object's own counts have only the model's turns.
 	var turns, others tokenCounts
@@ -314,6 +344,7 @@ func (u *usageReader) readCounts(object *fastjson.Value) (counts tokenCounts, is
 	if otherTokens > counts[totalTokens] {
 		u.noteUnknown(otherName)
 	}
+	counts.fitTotal()
 	return counts, isFinal
 }
 
@@ -347,6 +378,9 @@ func (u *usageReader) noteUnknown(field string) {
 	}
 }
 
+// hasOutput reports whether the model is known to have generated anything.
+func (u *usageReader) hasOutput() bool { return u.text.bytes > 0 || u.final }
+
 // isComplete reports whether the counts are all that the request has used.
 func (u *usageReader) isComplete() bool { return u.shortfall() == "" }
 
@@ -372,7 +406,7 @@ func (u *usageReader) shortfall() string {
 // from the size of the request body and from the generated text.
 func (u *usageReader) count(name string, estimate bool, requestBytes int64) int64 {
 	input, output := u.model.input(), u.model.output()
-	cached := u.model[cachedTokens] + u.model[cacheReadTokens]
+	cached := u.model.cached()
 	if estimate {
 		output = max(output, u.text.pieces, u.text.bytes/bytesPerToken)
 		if input == 0 {
@@ -383,7 +417,7 @@ func (u *usageReader) count(name string, estimate bool, requestBytes int64) int6
 		counts := &u.apart[i]
 		input += counts.input()
 		output += counts.output()
-		cached += counts[cachedTokens] + counts[cacheReadTokens]
+		cached += counts.cached()
 	}
 	switch name {
 	case "input":

@@ -1,0 +1,58 @@
+package cost
+
+import (
+	"testing"
+
+	"github.com/stint-limiter/stint/transport/internal/work"
+	"github.com/stint-limiter/stint/transport/lifetime"
+)
+
+func TestTheCostOfAResponseThatReportsNone(t *testing.T) {
+	const reserved = 1000
+	tokens := SavedReader{Expr: &savedExpr{Text: "response.tokens.total", Sources: []string{""}}, Values: make([][]byte, 1), MinHits: 500}
+	header := SavedReader{Header: "X-Cost"}
+	upload := SavedReader{
+		Expr: &savedExpr{Text: "request.size", Sources: []string{""}}, Values: make([][]byte, 1),
+		AwaitsSize: true, Captured: [][]savedValue{{{Number: new(int64)}}},
+	}
+	start := events(`{"message":{"usage":{"input_tokens":70,"output_tokens":1}}}`)
+	text := start + events(`{"delta":{"text":"twelve bytes"},"error":false}`)
+	for name, c := range map[string]struct {
+		meter      SavedReader
+		outcomes   Outcomes
+		status     int
+		body       string
+		ending     lifetime.Ending
+		want       int64
+		isEstimate bool
+	}{
+		"an overloaded API":           {tokens, Outcomes{}, 529, "", lifetime.Answered, 0, false},
+		"a refused prompt":            {tokens, Outcomes{}, 400, "", lifetime.Answered, 0, false},
+		"an error with usage":         {tokens, Outcomes{}, 500, `{"usage":{"total_tokens":9}}`, lifetime.Answered, 9, false},
+		"an error that counts":        {tokens, Outcomes{Statuses: []string{"5xx"}}, 529, "", lifetime.Answered, reserved, true},
+		"another error is free":       {tokens, Outcomes{Statuses: []string{"401"}, Not: true}, 529, "", lifetime.Answered, 0, false},
+		"a deploy":                    {tokens, Outcomes{}, 200, text, lifetime.Stopped, 0, false},
+		"a broken stream":             {tokens, Outcomes{}, 200, text, lifetime.Cut, 73, true},
+		"a blocked caller":            {tokens, Outcomes{}, 200, text, lifetime.Blocked, 73, true},
+		"an error event":              {tokens, Outcomes{}, 200, text + events(`{"error":{}}`), lifetime.Answered, 73, true},
+		"an error event at the start": {tokens, Outcomes{}, 200, start + events(`{"type":"error"}`), lifetime.Answered, 0, true},
+		"a client that leaves":        {tokens, Outcomes{}, 200, text, lifetime.Abandoned, reserved, true},
+		"a client that leaves early":  {tokens, Outcomes{}, 499, "", lifetime.Abandoned, reserved, true},
+		"no header in a 500":          {header, Outcomes{}, 500, "", lifetime.Answered, 0, false},
+		"no header in a 404":          {header, Outcomes{}, 404, "", lifetime.Answered, reserved, true},
+		"no header before a deploy":   {header, Outcomes{}, 200, "", lifetime.Stopped, reserved, true},
+		"an upload":                   {upload, Outcomes{}, 500, "", lifetime.Answered, reserved, true},
+	} {
+		meter, err := new(Restorer).Restore(&c.meter)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := new(work.Work).Add(work.Reservation{Estimate: reserved, Outcomes: &c.outcomes, Meter: meter})
+		w.Read([]byte(c.body))
+		*w.Body() = work.Body{Interrupted: c.ending != lifetime.Answered, MayBeLonger: true}
+		w.End(&work.Response{Status: c.status, Ending: c.ending, Header: func(string) []string { return nil }})
+		if got := w.Reservations()[0].Result; got.Cost != c.want || got.IsEstimate != c.isEstimate {
+			t.Errorf("%s costs %+v, want %d, as an estimate: %v", name, got, c.want, c.isEstimate)
+		}
+	}
+}
