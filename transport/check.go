@@ -122,6 +122,11 @@ type Check struct {
 	// Address is another key of the same request, such as the client's address "ip=203.0.113.9". A
 	// block of that key denies the check too. It is never sent to other nodes.
 	Address []byte
+	// Columns has what a policy's tables say about the key's customer, for usage reports. It is valid as
+	// long as Key, and is not sent with the check.
+	//
+	// Unstable: exported for Stint's own packages.
+	Columns []byte
 	// Tenant makes the limits fair: the tenants of a key share them by weighted max-min fairness. It
 	// applies to the limits for which bucket.Limit.CanBeFair holds, and may be nil. A Checker that
 	// ignores it enforces the plain limits.

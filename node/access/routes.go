@@ -17,14 +17,15 @@ type Route struct {
 // rejects every request to a route that is not listed.
 var Routes = map[string]Route{
 	// Port P, for checks.
-	"/v1/check":   {Needs: Check},
-	"/v1/wakes":   {Needs: Check},
-	"/v1/records": {Needs: Check},
-	"/v1/begin":   {Needs: Check},
-	"/v1/wait":    {Needs: Check},
-	"/v1/end":     {Needs: Check},
-	"/v1/auth":    {Needs: Check, Forwarded: true},
-	openapi.Path:  {Open: true},
+	"/v1/check":     {Needs: Check},
+	"/v1/wakes":     {Needs: Check},
+	"/v1/records":   {Needs: Check},
+	"/v1/undecided": {Needs: Check},
+	"/v1/begin":     {Needs: Check},
+	"/v1/wait":      {Needs: Check},
+	"/v1/end":       {Needs: Check},
+	"/v1/auth":      {Needs: Check, Forwarded: true},
+	openapi.Path:    {Open: true},
 	// A customer has a portal link instead of a token, and the page itself verifies it.
 	"/v1/customer": {Open: true},
 

@@ -44,9 +44,6 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) {
 	}
 	unknownRule := a.checkRuleExists(ctx, &q.Query, now)
 	out, lookup := newHistoryWriter(w, now), customers.Lookup(a.activePolicies())
-	if len(q.columns) > 0 {
-		out.columns = func(row *usagehistory.Row) map[string]string { return lookup.Values(row.Key, row.Rule, q.columns) }
-	}
 	semaphore := a.historySem
 	if q.Rows == 0 && q.Key == "" && !q.ByRule {
 		semaphore = a.exportSem // the dashboard must not wait for it
@@ -63,12 +60,14 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) {
 	}
 	defer func() { <-semaphore }()
 	export := usagehistory.Export{Query: q.Query, IsFromExact: q.isFromExact, IsToExact: q.isToExact, Sink: out, MayCount: lookup.MayCount}
+	export.Columns = q.columns
+	export.Tables = lookup
 	if q.To.Equal(now) {
 		export.To = time.Now() // it may have waited
 	}
 	if q.billing != "" {
 		export.BillingPeriod = billingPeriod(lookup, q, now)
-		export.LacksRow, export.ReadsAttributes = lookup.LacksRow(now), len(q.columns) > 0 || q.timeZoneFrom != ""
+		export.ReadsTimeZones = q.timeZoneFrom != ""
 	}
 	result, err := a.ExportHistory(ctx, &export)
 	if unknownRule != nil {

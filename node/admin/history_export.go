@@ -5,7 +5,9 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
@@ -25,7 +27,29 @@ type exportedRow struct {
 	// ID is the same in each report of a period that has ended. A running period has none.
 	ID string `json:"id,omitempty"`
 	usagehistory.Row
-	Columns map[string]string `json:"columns,omitempty"`
+	// Complete says that no open gap can touch the row. Otherwise Gaps has the first of them.
+	Complete bool              `json:"complete"`
+	Gaps     []string          `json:"gaps,omitempty"`
+	Columns  map[string]string `json:"columns,omitempty"`
+	Parts    []exportedPart    `json:"parts,omitempty"`
+}
+
+type exportedPart struct {
+	ID string `json:"id,omitempty"`
+	usagehistory.RowPart
+}
+
+// partID must never change either. The part that has the row's columns has its ID.
+func partID(row *exportedRow, part *usagehistory.RowPart) string {
+	if row.ID == "" || maps.Equal(part.Columns, row.Columns) {
+		return row.ID
+	}
+	text := []byte(row.ID)
+	for _, name := range slices.Sorted(maps.Keys(part.Columns)) {
+		text = fmt.Appendf(text, " %q %q", name, part.Columns[name])
+	}
+	sum := sha256.Sum256(text)
+	return fmt.Sprintf("%x", sum[:16])
 }
 
 // rowID must never change: billing systems use it to recognize a row that they have had before.
@@ -39,8 +63,6 @@ func rowID(row *usagehistory.Row, from, to time.Time) string {
 type historyWriter struct {
 	response http.ResponseWriter
 	out      *bufio.Writer
-	// columns returns the columns of a row. It may be nil.
-	columns func(*usagehistory.Row) map[string]string
 	// began is when the request arrived. Periods that end later are still running.
 	began, sentAt time.Time
 
@@ -90,15 +112,16 @@ func (h *historyWriter) beginPeriod() {
 	}
 }
 
-func (h *historyWriter) Rows(from, to time.Time, rows []usagehistory.Row) error {
+func (h *historyWriter) Rows(from, to time.Time, rows []usagehistory.ExportedRow) error {
 	h.beginPeriod()
 	for i := range rows {
-		row := exportedRow{Row: rows[i]}
+		r := &rows[i]
+		row := exportedRow{Row: r.Row, Complete: len(r.Gaps) == 0, Gaps: r.Gaps, Columns: r.Columns}
 		if to.Before(h.began) {
-			row.ID = rowID(&rows[i], from, to)
+			row.ID = rowID(&r.Row, from, to)
 		}
-		if h.columns != nil {
-			row.Columns = h.columns(&rows[i])
+		for _, part := range r.Parts {
+			row.Parts = append(row.Parts, exportedPart{partID(&row, &part), part})
 		}
 		h.separate(&h.rows)
 		if err := h.writeJSON(&row, 0); err != nil {

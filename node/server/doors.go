@@ -64,6 +64,7 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 	routes := map[string]fasthttp.RequestHandler{native.Path: d.check.Handle, forwardauth.Path: d.auth.Handle, openapi.Path: openapi.HandleChecks}
 	routes[wire.WakesPath] = d.check.HandleWakes
 	routes[wire.RecordsPath] = d.check.HandleRecords
+	routes[wire.UndecidedPath] = d.check.HandleUndecided
 	maps.Copy(routes, d.begin.Routes())
 	if d.guber != nil {
 		maps.Copy(routes, d.guber.Routes())

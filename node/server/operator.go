@@ -146,22 +146,21 @@ func (s *Server) startChecker() {
 		Replicas:     replicas,
 		Data:         c.Data,
 		LivePeers:    s.manager.LivePeers,
-		Calendars:    s.calendars,
+		Customers:    s.activeCustomers,
 		AcceptedGaps: s.manager.Table().AcceptedGaps,
 		Region:       c.Region,
 		OtherRegions: otherRegions,
 		Memberships:  s.manager.Table().Memberships,
 		Log:          s.logger("usage"),
 	})
+	s.checker.OnOutage = s.history.RecordOutage
 	if s.regions != nil {
 		s.regions.Start(s.history)
 	}
 }
 
-// calendars implements usagehistory.Config.Calendars.
-func (s *Server) calendars() usagehistory.CalendarFunc {
-	return customers.Lookup(s.policies.All()).Calendar
-}
+// activeCustomers implements usagehistory.Config.Customers.
+func (s *Server) activeCustomers() usagehistory.Customers { return customers.Lookup(s.policies.All()) }
 
 func (s *Server) newReporter() *status.Reporter {
 	sampler := new(senders.Sampler)

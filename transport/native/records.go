@@ -34,11 +34,24 @@ type recordBatch struct {
 
 // HandleRecords serves one request to [wire.RecordsPath]. An invalid batch books nothing.
 func (d *Door) HandleRecords(ctx *fasthttp.RequestCtx) {
+	d.handleReport(ctx, wire.RecordsPath, func(c *call, s source) error {
+		batch, err := c.readRecordBatch(s)
+		if err == nil && !d.sessions.book(batch) {
+			return errTooManySessions
+		}
+		return err
+	})
+}
+
+var errTooManySessions = fmt.Errorf("%d clients are sending records; send them to another node", maxSessions)
+
+// handleReport serves a request whose response has no body. apply reads its body, and acts on it.
+func (d *Door) handleReport(ctx *fasthttp.RequestCtx, path string, apply func(*call, source) error) {
 	refuse := func(status int, detail string) {
 		door.Refuse(ctx, &transport.Problem{Status: status, Detail: detail, Check: -1})
 	}
 	if !ctx.IsPost() {
-		refuse(fasthttp.StatusMethodNotAllowed, fmt.Sprintf("method %s on %s; send POST", door.Quote(ctx.Method()), wire.RecordsPath))
+		refuse(fasthttp.StatusMethodNotAllowed, fmt.Sprintf("method %s on %s; send POST", door.Quote(ctx.Method()), path))
 		ctx.Response.Header.Set(fasthttp.HeaderAllow, fasthttp.MethodPost)
 		return
 	}
@@ -56,13 +69,12 @@ func (d *Door) HandleRecords(ctx *fasthttp.RequestCtx) {
 	} else {
 		c.mp.reset(body)
 	}
-	batch, err := c.readRecordBatch(s)
-	switch {
+	switch err := apply(c, s); {
+	case errors.Is(err, errTooManySessions):
+		refuse(fasthttp.StatusServiceUnavailable, err.Error())
 	case err != nil:
 		d.gate.Refused.Report(door.Peer(ctx), err)
 		refuse(fasthttp.StatusBadRequest, err.Error())
-	case !d.sessions.book(batch):
-		refuse(fasthttp.StatusServiceUnavailable, fmt.Sprintf("%d clients are sending records; send them to another node", maxSessions))
 	default:
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
 	}

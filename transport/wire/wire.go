@@ -19,6 +19,11 @@ const (
 	RecordsHeartbeat = time.Second
 )
 
+// UndecidedPath is where a client reports the requests that it has let pass while no node responded.
+//
+// Unstable: exported for Stint's own packages.
+const UndecidedPath = "/v1/undecided"
+
 // RefundableNames has the names of the values of bucket.Refundable in a record.
 //
 // Unstable: exported for Stint's own packages.

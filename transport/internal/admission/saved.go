@@ -30,6 +30,7 @@ type SavedCall struct {
 
 type savedCheck struct {
 	Key         []byte             `json:"key"`
+	Columns     []byte             `json:"columns,omitempty"`
 	Caller      uint16             `json:"caller,omitempty"`
 	Limits      []savedLimit       `json:"limits"`
 	Hits        int64              `json:"hits"`
@@ -97,7 +98,7 @@ func saveChecks(checks []transport.Check, decisions []transport.Decision) (saved
 		k := &checks[i]
 		s := savedCheck{
 			Key: k.Key, Caller: k.Caller, Hits: k.Hits, Op: k.Op, Job: k.Job, Value: k.Value, Refundable: k.Refundable,
-			Renewer: k.Renewer, Unavailable: k.Unavailable, OnSplit: k.OnSplit, Tenant: k.Tenant, Decision: decisions[i],
+			Renewer: k.Renewer, Unavailable: k.Unavailable, OnSplit: k.OnSplit, Tenant: k.Tenant, Columns: k.Columns, Decision: decisions[i],
 		}
 		for _, l := range k.Limits {
 			s.Limits = append(s.Limits, savedLimit{
@@ -183,7 +184,7 @@ func restoreChecks(saved []savedCheck) (checks []transport.Check, decisions []tr
 		s := &saved[i]
 		k := transport.Check{
 			Key: s.Key, Caller: s.Caller, Hits: s.Hits, Op: s.Op, Job: s.Job, Value: s.Value, Refundable: s.Refundable,
-			Renewer: s.Renewer, Unavailable: s.Unavailable, OnSplit: s.OnSplit, Tenant: s.Tenant,
+			Renewer: s.Renewer, Unavailable: s.Unavailable, OnSplit: s.OnSplit, Tenant: s.Tenant, Columns: s.Columns,
 		}
 		for _, l := range s.Limits {
 			limit, err := l.restore()

@@ -33,6 +33,7 @@ type compiled struct {
 	hasOtherwise    bool
 	otherwiseExempt []callers.Exemption // exempt from rules with `match: otherwise`
 	combinations    combinations
+	columns         []keyColumns // of the keys that have any
 }
 
 // A ruleSet holds the rules that count one subject, in file order.
@@ -122,6 +123,7 @@ func (p *Policy) compile() {
 		p.renderer.Rules[r.Name] = response.RuleResponse{Denied: p.DenialOf(r), HasSeveralLimits: len(r.limitSets[0].limits) > 1}
 	}
 	p.compileUnlimitedKeys()
+	p.compileColumns()
 }
 
 func (p *Policy) DenialOf(r *Rule) *response.Denied { return cmp.Or(r.Denied, &p.denied) }

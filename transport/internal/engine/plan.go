@@ -84,6 +84,7 @@ type Plan struct {
 // A plannedKey is one distinct key of a request.
 type plannedKey struct {
 	text      []byte // a slice of Plan.keyText
+	columns   []byte // likewise; see transport.Check.Columns
 	rules     int    // the number of rules that count by it; 0 if it was dropped
 	spoofable bool
 	enforced  bool // a rule that can deny counts by it
@@ -290,7 +291,7 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 	}
 	if len(c.limits) == 0 {
 		if isUnlimited := c.override >= 0 && len(c.rule.sortedOverrides[c.override].limits) == 0; isUnlimited && !c.rule.Shadow {
-			plan.meter(c.rule.Name, plan.keys[c.key].text)
+			plan.meter(c.rule.Name, plan.keys[c.key].text, plan.keys[c.key].columns)
 		}
 		return
 	}

@@ -121,6 +121,7 @@ var byAddress = callers.Alternative{Parts: callers.Key{callers.IPAttribute}}
 func (plan *Plan) addCheck(key *plannedKey, c *combination, like *contribution) {
 	plan.Checks = append(plan.Checks, transport.Check{
 		Key:         key.text,
+		Columns:     key.columns,
 		Limits:      c.limits,
 		Hits:        int64(like.cost),
 		Value:       like.value,
@@ -200,7 +201,12 @@ func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unreadable 
 		return i
 	}
 	untrusted := plan.lookup.KeyIsUntrusted(a.Parts...)
-	plan.keys = append(plan.keys, plannedKey{text: text, spoofable: (a.Spoofable || untrusted) && !unreadable, untrusted: untrusted})
+	plan.keys = append(plan.keys, plannedKey{
+		text:      text,
+		columns:   plan.readColumns(a.Parts, m),
+		spoofable: (a.Spoofable || untrusted) && !unreadable,
+		untrusted: untrusted,
+	})
 	return len(plan.keys) - 1
 }
 

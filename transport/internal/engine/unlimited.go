@@ -45,14 +45,15 @@ func (plan *Plan) meterUnder(rule string, keys []callers.Alternative) {
 		}
 		from, ok := len(plan.keyText), false
 		if plan.keyText, ok = l.AppendKey(plan.keyText, &keys[i], nil, false); ok {
-			plan.meter(rule, slices.Clip(plan.keyText[from:]))
+			key := slices.Clip(plan.keyText[from:])
+			plan.meter(rule, key, plan.readColumns(keys[i].Parts, nil))
 			return
 		}
 	}
 }
 
-func (plan *Plan) meter(rule string, key []byte) {
-	plan.unlimited = append(plan.unlimited, lifetime.Unlimited{Policy: plan.policy.Name, Rule: rule, Key: key, Hits: 1})
+func (plan *Plan) meter(rule string, key, columns []byte) {
+	plan.unlimited = append(plan.unlimited, lifetime.Unlimited{Policy: plan.policy.Name, Rule: rule, Key: key, Columns: columns, Hits: 1})
 }
 
 // UnlimitedUses returns the rules that let the request pass without a check, for its record. They are

@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -92,6 +93,37 @@ func CustomerValues(public *policy.Policy, key string, names []string) map[strin
 		}
 	}
 	return values
+}
+
+// Columns returns the columns that a key has now, as in transport.Check. It returns "" if none has a value,
+// because the row may have been removed since the customer's request.
+func Columns(p *policy.Policy, key string) string {
+	names := (*engine.Policy)(p).ColumnNames(key)
+	if len(names) == 0 {
+		return ""
+	}
+	values := CustomerValues(p, key, names)
+	if len(values) == 0 {
+		return ""
+	}
+	var columns []byte
+	for _, name := range names {
+		columns = lifetime.AppendColumn(columns, name, []byte(values[name]))
+	}
+	return string(columns)
+}
+
+// HasLostColumns reports whether the row of a key that has usage under a rule was removed: the key has no
+// columns, and the rule no longer applies to it.
+func HasLostColumns(public *policy.Policy, key, ruleName string) bool {
+	p := (*engine.Policy)(public)
+	rule := p.RuleNamed(ruleName)
+	if rule == nil || len(p.ColumnNames(key)) == 0 || Columns(public, key) != "" {
+		return false
+	}
+	l := p.AssumeCustomer(key, 0).Lookup()
+	defer l.End()
+	return !l.AllHold(rule.When, nil, callers.Possibly)
 }
 
 // customerAttributes returns the names of the attributes that CustomerValues can return.

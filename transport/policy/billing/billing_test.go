@@ -88,3 +88,23 @@ func TestTheDenialsOfABlockFollowTheCustomersMonth(t *testing.T) {
 		t.Errorf("Month = %v, %v; want one that renews on the 15th", month, err)
 	}
 }
+
+func TestTheColumnsOfAKey(t *testing.T) {
+	p := parseCustomers(t, "ann,15,pro\nfirst,,free\n")
+	for _, x := range []struct {
+		key, rule, columns string
+		hasLost            bool
+	}{
+		{"user=ann", "pro", "day=2:15plan=3:pro", false},
+		{"user=first", "pro", "day=0:plan=4:free", false},
+		{"user=gone", "pro", "", true},
+		{"user=gone", "all", "", false},
+		{"user=gone", "renamed", "", false},
+		{"ip=192.0.2.1", "pro", "", false},
+		{"team:7", "pro", "", false},
+	} {
+		if got, hasLost := billing.Columns(p, x.key), billing.HasLostColumns(p, x.key, x.rule); got != x.columns || hasLost != x.hasLost {
+			t.Errorf("got the columns %q, and lost: %v; want %+v", got, hasLost, x)
+		}
+	}
+}

@@ -74,8 +74,8 @@ of day is taken exactly, or else the report covers a longer period and says so.`
 		"(default: UTC; with --billing, that of the policy)")
 	f.StringVar(&o.billing, "billing", "", "`last|current` Report each customer for their own billing period, instead of one time range.")
 	f.String("time-zone-from", "", "`ATTRIBUTE` With --billing, take each customer's time zone from this attribute.")
-	f.StringSliceVar(&o.columns, "column", nil, "`ATTRIBUTE` Add the customer's value of this attribute, such as a column of a table, "+
-		"to the CSV or JSON. Repeat the flag for several.")
+	f.StringSliceVar(&o.columns, "column", nil, "`ATTRIBUTE` Add the value that this attribute, such as a column of a table, had for the "+
+		"customer's requests to the CSV or JSON. Repeat the flag for several.")
 	f.StringVar(&o.by, "by", "key", "`key|rule` Report each key, or the total of each rule.")
 	f.String("per", "", "`minute|hour|day|month` Break the report down into periods of this length. (default: one total)")
 	f.String("key", "", "`KEY` Report only this key, written as stint top shows it.")
@@ -134,10 +134,17 @@ func (o *usageFlags) run(cmd *cobra.Command, _ []string) error {
 	case u.TimeZone == "" && (o.billing != "" || o.timeZone != "" || len(o.columns) > 0):
 		err = nodeapi.Unavailable("the node runs an older release without --billing, --time-zone and --column; point --admin at a newer one")
 	case nodeapi.AsJSON():
+		if o.strict {
+			writeGaps(cmd.ErrOrStderr(), "incomplete", u.Gaps, true)
+		}
 		u.writeWarnings(cmd.ErrOrStderr())
 		_, err = io.Copy(cmd.OutOrStdout(), u.spool.reader())
 	case o.asCSV:
 		u.writeNotes(cmd.ErrOrStderr())
+		if u.dividedRows > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: the columns of %s have changed within the period. "+
+				"The CSV has the last values, and --json has the hits of each\n", show.Plural(u.dividedRows, "row"))
+		}
 		err = u.writeCSV(cmd.OutOrStdout())
 	default:
 		err = u.write(cmd.OutOrStdout())
@@ -164,6 +171,8 @@ type usageTable struct {
 	keyAttributes map[string]bool
 	// estimated adds up the estimated hits of the rows, by the name of their rule.
 	estimated map[string]int64
+	// dividedRows counts the rows that have parts.
+	dividedRows uint64
 }
 
 func (u *usageTable) minute(t time.Time) string { return t.In(u.zone).Format(show.MinuteLayout) }
@@ -258,13 +267,8 @@ func writeGaps(w io.Writer, state string, gaps []admin.HistoryGap, canAccept boo
 	const maxGaps = 20
 	for _, gap := range gaps[:min(len(gaps), maxGaps)] {
 		fmt.Fprintf(w, "%s: %s: %s\n", state, describeGap(gap), show.Plain(gap.Reason))
-		if size := gap.Size; size != nil {
-			bound := "at most"
-			if size.IsEstimate {
-				bound = "at the node's highest rate,"
-			}
-			fmt.Fprintf(w, "  %s %d requests and %d hits under %s%s\n", bound, size.Requests, size.Hits, show.Plain(abbreviate(size.Rules)),
-				show.If(gap.Node != "", "; other rules may lack usage too"))
+		if gap.Size != nil {
+			fmt.Fprintf(w, "  %s\n", show.Plain(describeSize(&gap)))
 		}
 		if canAccept && gap.ID != "" {
 			fmt.Fprintf(w, "  to accept it: stint usage accept %s\n", show.Plain(gap.ID))
@@ -273,6 +277,24 @@ func writeGaps(w io.Writer, state string, gaps []admin.HistoryGap, canAccept boo
 	if more := len(gaps) - maxGaps; more > 0 {
 		fmt.Fprintf(w, "%s: %d more gaps; --json lists all\n", state, more)
 	}
+}
+
+func describeSize(gap *admin.HistoryGap) string {
+	size := gap.Size
+	requests := show.Plural(uint64(max(size.Requests, 0)), "request")
+	rules := cmp.Or(abbreviate(size.Rules), "any rule"+show.If(gap.Policy != "", " of "+gap.Policy))
+	switch {
+	case gap.Node == "" && size.IsEstimate:
+		return fmt.Sprintf("%s, estimated at %d hits, under %s", requests, size.Hits, rules)
+	case gap.Node == "" && size.Hits == 0:
+		return fmt.Sprintf("at most %s under %s", requests, rules)
+	}
+	bound := "at most"
+	if size.IsEstimate {
+		bound = "at the node's highest rate,"
+	}
+	return fmt.Sprintf("%s %d requests and %d hits under %s%s", bound, size.Requests, size.Hits, rules,
+		show.If(gap.Node != "", "; other rules may lack usage too"))
 }
 
 // abbreviate joins the first few names, and counts the rest.

@@ -18,8 +18,8 @@ func newUsageAccept() *cobra.Command {
 		Use:   "accept GAP...",
 		Short: "Accept gaps, so that reports with them pass --strict",
 		Long: `Accept gaps in the usage history, on all nodes. Reports still list an accepted gap,
-but count as complete. stint usage prints the ID of each gap. It covers one node or rule in one
-time range, and nothing that happens later.`,
+but count as complete. stint usage prints the ID of each gap. It covers that loss in every
+report, and nothing that happens later.`,
 		Example: `  # Accept what a crash has lost
   stint usage accept n0@1798761600-1798761620 --reason "kernel panic"`,
 		Args: cobra.MinimumNArgs(1),

@@ -99,11 +99,14 @@ func (u *usageTable) newCSVPeriod(from, to time.Time, gaps []admin.HistoryGap) c
 
 // missing returns the value of the column missing for a row.
 func (p *csvPeriod) missing(e *usageRow) string {
+	if e.Complete {
+		return ""
+	}
 	var gaps []string
 	for _, gap := range p.gaps {
-		isOfOtherRule := gap.Node == "" && gap.Size != nil && !slices.Contains(gap.Size.Rules, strings.TrimPrefix(e.Policy+"/"+e.Rule.Rule, "/"))
-		if !isOfOtherRule {
-			gaps, p.named[gap] = append(gaps, describeGap(gap)), true
+		if gap.Touches(e.Key, e.Rule) {
+			gaps = append(gaps, describeGap(gap))
+			p.named[gap] = true
 		}
 	}
 	return cmp.Or(abbreviate(gaps), p.absent)
@@ -111,13 +114,16 @@ func (p *csvPeriod) missing(e *usageRow) string {
 
 func describeGap(gap admin.HistoryGap) string {
 	return fmt.Sprintf("%s (from %s to %s)",
-		cmp.Or(gap.Node, "some customers"), gap.From.Format(time.RFC3339), gap.To.Format(time.RFC3339))
+		cmp.Or(gap.Node, show.Plain(gap.Key), "some customers"), gap.From.Format(time.RFC3339), gap.To.Format(time.RFC3339))
 }
 
 // noteColumns finds out which columns a row needs.
 func (u *usageTable) noteColumns(e *usageRow) {
 	if e.Estimated != 0 {
 		u.estimated[ruleName(e.Policy, e.Rule.Rule)] += e.Estimated
+	}
+	if len(e.Parts) > 0 {
+		u.dividedRows++
 	}
 	if !u.attributes {
 		return

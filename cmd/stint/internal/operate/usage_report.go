@@ -31,6 +31,9 @@ type usageRow struct {
 	server.HistoryRow
 	ID      string            `json:"id"`
 	Columns map[string]string `json:"columns"`
+	// Complete is also false if the node's release does not say.
+	Complete bool       `json:"complete"`
+	Parts    []struct{} `json:"parts"`
 }
 
 // download gets the report, and calls visit for each row. The caller must close the spool.

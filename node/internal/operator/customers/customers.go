@@ -68,7 +68,7 @@ func (l Lookup) Month(key string, r usage.Rule, recorded usage.Calendar, now tim
 	return usage.NewCalendar(1, 0).Month(), nil
 }
 
-// Calendar is a usagehistory.CalendarFunc.
+// Calendar implements usagehistory.Customers.
 func (l Lookup) Calendar(e *usage.Entry, now time.Time) usage.Calendar {
 	p := l.named(e.Policy)
 	// A limit renews on the first if the caller's headers are not trusted. Its customer still has a billing day.
@@ -83,14 +83,26 @@ func (l Lookup) Calendar(e *usage.Entry, now time.Time) usage.Calendar {
 	return usage.CalendarOf(&month)
 }
 
-// LacksRow returns the function for usagehistory.Export.LacksRow.
-func (l Lookup) LacksRow(now time.Time) func(string, usage.Rule) (lacks, hadRow bool) {
-	return func(key string, r usage.Rule) (lacks, hadRow bool) {
-		if p := l.policyOf(key, r); p != nil {
-			return billing.LacksRow(p, key, r.Rule, bucket.Instant(now.UnixMicro()))
-		}
-		return false, false
+// Columns implements usagehistory.Customers.
+func (l Lookup) Columns(e *usage.Entry) string {
+	if p := l.named(e.Policy); p != nil {
+		return billing.Columns(p, e.Key)
 	}
+	return ""
+}
+
+// LacksRow implements usagehistory.Tables.
+func (l Lookup) LacksRow(key string, r usage.Rule, now time.Time) (lacks, hadRow bool) {
+	if p := l.policyOf(key, r); p != nil {
+		return billing.LacksRow(p, key, r.Rule, bucket.Instant(now.UnixMicro()))
+	}
+	return false, false
+}
+
+// HasLostColumns implements usagehistory.Tables.
+func (l Lookup) HasLostColumns(key string, r usage.Rule) bool {
+	p := l.policyOf(key, r)
+	return p != nil && billing.HasLostColumns(p, key, r.Rule)
 }
 
 // Period returns the current window of a monthly limit, or the last one that has ended.

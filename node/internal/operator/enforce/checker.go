@@ -23,6 +23,9 @@ import (
 type Checker struct {
 	*node.Node
 	*Directory
+	// OnOutage gets the outages that clients report. Set it before the first record.
+	OnOutage func(*lifetime.Outage)
+
 	usage   *usage.Recorder
 	targets *targets.Sampler
 	// notifier turns decisions into webhook events.

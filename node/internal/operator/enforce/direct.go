@@ -51,6 +51,7 @@ func (s *Checker) recordCorrection(c *transport.Check, correction usage.Decision
 		return
 	}
 	correction.Key, correction.Corrects = shownKey(c), true
+	correction.Columns = c.Columns
 	for k := range c.Limits {
 		if k == 0 || !sameRule(&c.Limits[k-1], &c.Limits[k]) {
 			correction.Rule, correction.IsRepeat = ruleOf(&c.Limits[k]), k > 0

@@ -1,6 +1,7 @@
 package enforce
 
 import (
+	"bytes"
 	"slices"
 	"sync"
 	"time"
@@ -25,6 +26,9 @@ func (s *Checker) Record(r *lifetime.Record) {
 		if s.regions != nil {
 			s.regions.Record(r)
 		}
+		return
+	case r.Outage != nil:
+		s.OnOutage(r.Outage)
 		return
 	case r.Scope == lifetime.Lost:
 		for i := range r.Checks {
@@ -107,7 +111,10 @@ func (s *Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
 		}
 	}
 	for _, u := range r.Unlimited {
-		*next() = usage.Decision{Key: u.Key, Rule: usage.Rule{Policy: u.Policy, Rule: u.Rule}, Allowed: true, Hits: u.Hits, IsRepeat: u.IsRepeat}
+		*next() = usage.Decision{
+			Key: u.Key, Columns: u.Columns, Rule: usage.Rule{Policy: u.Policy, Rule: u.Rule},
+			Allowed: true, Hits: u.Hits, IsRepeat: u.IsRepeat,
+		}
 	}
 	s.usage.AddAll(buffer)
 	clear(buffer)
@@ -134,6 +141,7 @@ func isRequest(c *transport.Check, d *transport.Decision) bool {
 // setAllowed describes in a the usage of an allowed check under the rule that has Limits[from:to].
 func setAllowed(a *usage.Decision, c *transport.Check, d *transport.Decision, from, to int) {
 	a.Key = shownKey(c)
+	a.Columns = c.Columns
 	a.Rule, a.Calendar = ruleOf(&c.Limits[from]), calendarOf(c.Limits[from:to])
 	a.Allowed = true
 	if from <= d.By && d.By < to {
@@ -159,7 +167,11 @@ func (s *Checker) recordDenial(c *transport.Check, d *transport.Decision, by int
 		first--
 	}
 	calendar := calendarOf(firstRuleLimits(c.Limits[first:]))
-	return usage.Decision{Key: key, Rule: ruleOf(&c.Limits[by]), Calendar: calendar, Limit: d.Limit, Remaining: d.Remaining}
+	denial := usage.Decision{Key: key, Rule: ruleOf(&c.Limits[by]), Calendar: calendar, Limit: d.Limit, Remaining: d.Remaining}
+	if !d.Blocked || bytes.Equal(key, shownKey(c)) {
+		denial.Columns = c.Columns
+	}
+	return denial
 }
 
 func (s *Checker) notifyBlocked(c *transport.Check, key []byte) {

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
@@ -30,7 +32,8 @@ type Service struct {
 	saver      *saver.Saver
 	log        *slog.Logger
 
-	toReplicate signal
+	warnOfOutage rate.Sometimes
+	toReplicate  signal
 	// settledWith is the membership for which the last round of replication left nothing to do.
 	settledWith atomic.Pointer[string]
 
@@ -50,8 +53,8 @@ type Config struct {
 	Data     string // the data directory; if it is empty, the history is only in memory
 	// LivePeers returns the names of the other live members.
 	LivePeers func() []string
-	// Calendars is usagehistory.Config.Calendars.
-	Calendars func() usagehistory.CalendarFunc
+	// Customers is usagehistory.Config.Customers.
+	Customers func() usagehistory.Customers
 	// AcceptedGaps returns the IDs of the gaps that operators have accepted.
 	AcceptedGaps func() []string
 	// OtherRegions is nil unless the cluster is joined with others. Region is then its name.
@@ -90,13 +93,14 @@ func Start(c Config) *Service {
 		Keys:      c.Keys,
 		Replicas:  c.Replicas,
 		Recorder:  c.Recorder,
-		Calendars: c.Calendars,
+		Customers: c.Customers,
 		Log:       c.Log,
 	}
 	if c.Data != "" {
 		config.Path = usagehistory.Path(c.Data, c.Name)
 	}
 	h := &Service{config: c, history: usagehistory.New(config, time.Now()), log: config.Log}
+	h.warnOfOutage.Interval = 10 * time.Second
 	h.replicator = usagehistory.NewReplicator(h.history, c.Replicas)
 	if config.Path != "" {
 		h.saver = saver.Start("usage history", saveInterval, h.save, h.log)

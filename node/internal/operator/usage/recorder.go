@@ -33,7 +33,9 @@ type Decision struct {
 	Rule Rule
 	// Calendar is that of the rule's monthly limit, if it has one.
 	Calendar Calendar
-	Allowed  bool
+	// Columns are those of the check, if it has any.
+	Columns []byte
+	Allowed bool
 	// WouldDeny says that a shadow rule would have denied the request.
 	WouldDeny bool
 	// IsRepeat says that another decision counts the same request under the same key.

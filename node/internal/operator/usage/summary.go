@@ -35,11 +35,13 @@ type summary struct {
 	// extraHits bounds, for each cell, by how much the hits of a key without a counter exceed its
 	// requests. Most requests cost one hit and do not touch it.
 	extraHits []int64
-	counters  []counter // up to its capacity
-	keys      [][]byte  // of the counters; unused elements keep their memory for reuse
+	counters  []counter     // up to its capacity
+	keys      []counterText // of the counters; unused elements keep their memory for reuse
 	repeats   repeatCounts
 	// estimated has Counts.Estimated of the counters that have any, by their ID.
 	estimated map[uint64]int64
+	// lost has the part of their errors that comes from Decision.IsUnknown.
+	lost map[uint64]Bound
 	// reserved is how many counters a rule may have without losing one to another rule.
 	reserved int
 	// isCrowded is set once all counters were protected. From then on none is.
@@ -61,7 +63,7 @@ type cell struct {
 	filter uint16
 }
 
-// A counter counts one key under one rule and calendar. It fills a cache line.
+// A counter counts one key under one rule, with one calendar and the same columns. It fills a cache line.
 type counter struct {
 	id                    uint64
 	allowed, denied, hits int64
@@ -92,8 +94,9 @@ func newSummary(seed maphash.Seed, size int) *summary {
 		cells:     make([]cell, cellsPerCounter*size),
 		extraHits: make([]int64, cellsPerCounter*size),
 		counters:  make([]counter, 0, size),
-		keys:      make([][]byte, size),
+		keys:      make([]counterText, size),
 		estimated: map[uint64]int64{},
+		lost:      map[uint64]Bound{},
 		ruleIndex: map[Rule]int{},
 	}
 }
@@ -103,6 +106,9 @@ func (s *summary) add(hash uint64, a *Decision) {
 	rule := s.rule(&a.Rule)
 	total := &s.rules[rule]
 	id := hash ^ total.salt ^ uint64(a.Calendar) // its low bits do not select the cell
+	if len(a.Columns) > 0 {
+		id ^= maphash.Bytes(s.seed, a.Columns) >> 32
+	}
 	n := Counts{Denied: 1}
 	switch {
 	case a.Undone:
@@ -126,7 +132,8 @@ func (s *summary) add(hash uint64, a *Decision) {
 			}
 			return
 		}
-		i = s.insert(id, rule, a.Key)
+		i = s.insert(id, rule)
+		s.keys[i].set(a.Key, a.Columns)
 		s.counters[i].calendar = a.Calendar
 		s.repeats.reset(i)
 	}
@@ -138,10 +145,13 @@ func (s *summary) add(hash uint64, a *Decision) {
 		s.estimated[id] += n.Estimated
 	}
 	if a.IsUnknown {
-		c.missedHits += a.Hits
+		loss := Bound{Hits: a.Hits}
 		if a.Allowed {
-			c.missed++
+			loss.Requests = 1
 		}
+		c.missed += uint32(loss.Requests)
+		c.missedHits += loss.Hits
+		s.lost[id] = s.lost[id].plus(loss)
 	}
 	if a.IsRepeat {
 		s.repeats.add(i, &n)
@@ -215,7 +225,7 @@ func (s *summary) rule(r *Rule) int {
 }
 
 // insert returns the index of a new counter.
-func (s *summary) insert(id uint64, rule int, key []byte) int {
+func (s *summary) insert(id uint64, rule int) int {
 	i := len(s.counters)
 	if i == cap(s.counters) && i < s.capacity {
 		s.grow()
@@ -225,7 +235,6 @@ func (s *summary) insert(id uint64, rule int, key []byte) int {
 	} else {
 		i = s.evict()
 	}
-	s.keys[i] = append(s.keys[i][:0], key...)
 	at := s.cell(id)
 	cell := &s.cells[at]
 	s.counters[i] = counter{id: id, rule: uint32(rule), next: cell.first}
@@ -244,7 +253,7 @@ const maxCounters = math.MaxUint16
 func (s *summary) grow() {
 	size := min(2*cap(s.counters), s.capacity)
 	s.counters = append(make([]counter, 0, size), s.counters...)
-	s.keys = append(s.keys, make([][]byte, size-len(s.keys))...)
+	s.keys = append(s.keys, make([]counterText, size-len(s.keys))...)
 	s.cells, s.extraHits = make([]cell, 2*len(s.cells)), make([]int64, 2*len(s.cells))
 	for i := range s.counters {
 		c := &s.counters[i]
@@ -290,6 +299,7 @@ func (s *summary) evict() int {
 			rule.counters--
 			rule.isLossy = true
 			delete(s.estimated, c.id)
+			delete(s.lost, c.id)
 			s.unlink(cell, s.hand)
 			return s.hand
 		}
@@ -324,7 +334,8 @@ func (s *summary) sums(entries []Entry) Sums {
 	for i := range s.counters {
 		c := &s.counters[i]
 		out.Entries = append(out.Entries, Entry{
-			Key:       string(s.keys[i]),
+			Key:       string(s.keys[i].key()),
+			Detail:    s.detailOf(i),
 			Rule:      s.rules[c.rule].Rule,
 			Calendar:  c.calendar,
 			Counts:    c.counts(),
@@ -353,6 +364,7 @@ func (s *summary) clear() {
 	clear(s.rules)
 	clear(s.ruleIndex)
 	clear(s.estimated)
+	clear(s.lost)
 	s.isCrowded = false
 	s.counters = s.counters[:0]
 	s.rules = s.rules[:0]

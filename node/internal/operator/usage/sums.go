@@ -59,6 +59,8 @@ type Entry struct {
 	Rule
 	// Calendar is for billing. Sums may have several entries of a key and a rule that differ in it.
 	Calendar Calendar `json:"-"`
+	// Detail is for billing too, and may be nil.
+	Detail *Detail `json:"-"`
 	Counts
 	// Error and HitsError say how many more requests and hits there may have been than were counted.
 	Error     int64 `json:"error,omitempty"`

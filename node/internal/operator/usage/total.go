@@ -26,7 +26,9 @@ type Total struct {
 	useMinRemaining, dropped bool
 	// byCalendar keeps the usage of different calendars apart. Otherwise the entries have none.
 	byCalendar bool
-	added      int // how many sums
+	// keepsDetail is set for a history. Otherwise the entries have no Detail.
+	keepsDetail bool
+	added       int // how many sums
 }
 
 type addedID struct {
@@ -78,6 +80,7 @@ func NewTotal(maxEntries int) *Total {
 func NewTotalFor(capacity Capacity) *Total {
 	t := NewTotal(0)
 	t.capacity, t.sparesSmallRules = capacity, true
+	t.keepsDetail = true
 	return t
 }
 
@@ -120,13 +123,16 @@ func (t *Total) Add(s *Sums) {
 		a.Counts.Add(&e.Counts)
 		a.Error += e.Error
 		a.HitsError += e.HitsError
+		if t.keepsDetail {
+			a.Detail = a.Detail.with(e.Detail)
+		}
 		a.WouldDeny += e.WouldDeny
 		a.Repeats.add(e.Repeats)
 		if a.Since == 0 || (e.Since != 0 && e.Since < a.Since) {
 			a.Since = e.Since
 		}
 		switch {
-		case a.addedBy == t.added: // with another calendar
+		case a.addedBy == t.added: // with another calendar, or other columns
 		case classOf(id.key) == addresses:
 			a.present = a.present.plus(bounds[addresses])
 		default:

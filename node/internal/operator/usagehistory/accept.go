@@ -1,6 +1,8 @@
 package usagehistory
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strconv"
@@ -8,9 +10,8 @@ import (
 	"time"
 )
 
-// An acceptance is an operator's statement that the usage of a node or a rule may be incomplete in a
-// time range. Its text is the ID of the gap: SUBJECT@FROM-TO, in Unix seconds. So it also covers the
-// part of that gap which a shorter report has, and nothing that happens later.
+// An acceptance is an operator's statement that a gap may be billed. Its text is the ID of the gap:
+// SUBJECT@FROM-TO, in Unix seconds. That is the gap's whole time, also in a report that has only a part of it.
 type acceptance struct {
 	subject  string
 	from, to int64
@@ -20,21 +21,29 @@ func (g *Gap) acceptance() acceptance {
 	return acceptance{g.subject(), g.From.Unix(), g.To.Add(time.Second - 1).Unix()}
 }
 
-// id returns the ID of a gap. One that is only known for a report's whole period grows with a report
-// that ends now, so its ID lasts until the end of the day. Otherwise no later report would be covered.
+// id returns the ID of a gap. An overflow is only known for a report's whole period, and grows with a report
+// that ends now. So its ID lasts until the end of the day, or no later report would be covered.
 func (g *Gap) id(now time.Time) string {
 	a := g.acceptance()
-	if isOfPeriod := g.Node == "" && g.Reason != reasonNoKeys; isOfPeriod && !g.To.Before(now) {
-		a.to = max(a.to, Day.end(now).Unix())
+	if g.Reason == reasonOverflow && !g.To.Before(now) {
+		a.to = Day.end(now).Unix()
+	} else {
+		a.to = min(a.to, now.Add(maxRequestDelay/2).Unix()) // a billing period may still be running
 	}
 	return a.String()
 }
 
-func (a acceptance) String() string { return fmt.Sprintf("%s@%d-%d", a.subject, a.from, a.to) }
-
-func (a acceptance) covers(other acceptance) bool {
-	return a.subject == other.subject && a.from <= other.from && other.to <= a.to
+// lossName returns the subject of a gap that is one loss. It must never change, because acceptances are stored.
+func lossName(kind string, facts ...any) string {
+	return kind + "-" + shortHash(fmt.Sprintln(facts...))
 }
+
+func shortHash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return fmt.Sprintf("%x", sum[:6])
+}
+
+func (a acceptance) String() string { return fmt.Sprintf("%s@%d-%d", a.subject, a.from, a.to) }
 
 func parseAcceptance(id string) (a acceptance, ok bool) {
 	at := strings.LastIndexByte(id, '@')
@@ -55,23 +64,52 @@ func CheckGapID(id string, now time.Time) error {
 	return nil
 }
 
-// sortOut gives gaps their IDs, and separates those that leave a report complete. acceptedIDs may be nil.
-func sortOut(gaps []Gap, acceptedIDs func() []string, now time.Time) (open, accepted []Gap) {
-	var acceptances []acceptance
-	if acceptedIDs != nil && len(gaps) > 0 {
-		for _, id := range acceptedIDs() {
-			if a, ok := parseAcceptance(id); ok {
-				acceptances = append(acceptances, a)
-			}
+// acceptances has those of each subject, the earliest first.
+type acceptances map[string][]acceptance
+
+// removedRows begins the subject under which release 0.6.0 has accepted all removed customers of a report.
+const removedRows = "removed-rows"
+
+func parseAcceptances(ids []string) acceptances {
+	all := acceptances{}
+	for _, id := range ids {
+		a, ok := parseAcceptance(id)
+		if strings.HasPrefix(a.subject, removedRows+"-") {
+			a.subject = removedRows
+		}
+		if ok {
+			all[a.subject] = append(all[a.subject], a)
 		}
 	}
-	for _, g := range gaps {
-		g.ID = g.id(now)
-		if g.Reason == reasonIdle || slices.ContainsFunc(acceptances, func(a acceptance) bool { return a.covers(g.acceptance()) }) {
-			accepted = append(accepted, g)
-		} else {
-			open = append(open, g)
+	for _, list := range all {
+		slices.SortFunc(list, func(a, b acceptance) int { return cmp.Compare(a.from, b.from) })
+	}
+	return all
+}
+
+// cover reports whether a gap leaves a report complete.
+func (all acceptances) cover(g *Gap) bool {
+	if g.Reason == reasonIdle || g.Reason == reasonTimedOut {
+		return true
+	}
+	needed := g.acceptance()
+	overlaps := func(a acceptance) bool { return a.from < needed.to && needed.from < a.to }
+	switch {
+	case g.isOneLoss && slices.ContainsFunc(all[needed.subject], overlaps):
+		return true
+	case g.formerly == removedRows: // it was accepted for the calendar month in UTC
+		middle := (needed.from + needed.to) / 2
+		return spansAll(all[removedRows], middle, middle+1)
+	}
+	return spansAll(all[needed.subject], needed.from, needed.to) || spansAll(all[g.formerly], needed.from, needed.to)
+}
+
+// spansAll reports whether some sorted acceptances together cover a time range.
+func spansAll(list []acceptance, from, to int64) bool {
+	for _, a := range list {
+		if a.from <= from {
+			from = max(from, a.to)
 		}
 	}
-	return open, accepted
+	return from >= to
 }

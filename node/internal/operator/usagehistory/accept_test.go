@@ -21,8 +21,8 @@ func TestAnAcceptanceCoversOnlyItsSubjectAndTime(t *testing.T) {
 		"":             {},
 	} {
 		expectEqual(t, id+" is valid", CheckGapID(id, now) == nil, want.isValid)
-		_, accepted := sortOut([]Gap{{Node: "n0", From: time.Unix(100, 0), To: time.Unix(200, 0)}}, func() []string { return []string{id} }, now)
-		expectEqual(t, id+" covers the gap", len(accepted) == 1, want.covers)
+		gap := Gap{Node: "n0", From: time.Unix(100, 0), To: time.Unix(200, 0)}
+		expectEqual(t, id+" covers the gap", parseAcceptances([]string{id}).cover(&gap), want.covers)
 	}
 }
 
@@ -30,10 +30,10 @@ func TestTheIDAndTheRulesOfAGap(t *testing.T) {
 	now := time.Unix(200, 0)
 	ofLogin := &GapSize{Rules: []string{"shop/login"}}
 	for id, gap := range map[string]Gap{
-		"n0@100-200":                {Node: "n0", To: now, Size: ofLogin},
-		"unverified-tokens@100-200": {To: now, Reason: reasonNoKeys},
-		"shop/login@100-150":        {To: time.Unix(150, 0), Size: ofLogin},
-		"shop/login@100-86400":      {To: now, Size: ofLogin},
+		"n0@100-200":                    {Node: "n0", To: now, Size: ofLogin},
+		"unverified-tokens@100-200":     {To: now, Reason: reasonNoKeys},
+		"shop/login:overflow@100-150":   {about: "shop/login:overflow", Reason: reasonOverflow, To: time.Unix(150, 0), Size: ofLogin},
+		"shop/login:overflow@100-86400": {about: "shop/login:overflow", Reason: reasonOverflow, To: now, Size: ofLogin},
 	} {
 		gap.From = time.Unix(100, 0)
 		expectEqual(t, "the ID", gap.id(now), id)
@@ -46,10 +46,14 @@ func TestAdjacentGapsOfOneCauseAreJoined(t *testing.T) {
 		return Gap{Node: node, Reason: reason, From: time.Unix(from, 0), To: time.Unix(to, 0), Size: size}
 	}
 	one, other := &GapSize{[]string{"b"}, 1, 2, false}, &GapSize{[]string{"a", "b"}, 10, 20, true}
-	got := clip([]Gap{
+	got, _ := (&reporter{now: monday}).sortOut(join([]Gap{
 		gap("n1", "y", 20, 30, one), gap("n0", "x", 20, 30, other), gap("n0", "x", 40, 99, nil), gap("n0", "y", 20, 30, nil),
 		gap("n0", "x", 0, 20, one), gap("n2", "x", 50, 60, nil), gap("n1", "y", 22, 25, nil),
-	}, time.Unix(10, 0), time.Unix(50, 0))
+	}), time.Unix(10, 0), time.Unix(50, 0))
+	expectEqual(t, "the IDs, which have the whole time", idsOf(got), []string{"n0@0-30", "n0@40-99", "n0@20-30", "n1@20-30"})
+	for i := range got {
+		got[i].ID = ""
+	}
 	expectEqual(t, "the gaps", got, []Gap{
 		gap("n0", "x", 10, 30, &GapSize{[]string{"a", "b"}, 11, 22, true}), gap("n0", "x", 40, 50, nil), gap("n0", "y", 20, 30, nil), gap("n1", "y", 20, 30, nil),
 	})

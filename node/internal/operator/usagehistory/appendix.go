@@ -33,7 +33,8 @@ func encodeAppendix(s *usage.Sums, ruleIndex map[usage.Rule]int64) []byte {
 			ofKeys = append(ofKeys, int64(i), hits)
 		}
 	}
-	hasCalendars := slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return e.Calendar != 0 })
+	hasDetails := slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return e.Detail != nil })
+	hasCalendars := hasDetails || slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return e.Calendar != 0 })
 	if len(inexact)+len(ofRules)+len(ofKeys) == 0 && !hasCalendars {
 		return nil
 	}
@@ -47,6 +48,9 @@ func encodeAppendix(s *usage.Sums, ruleIndex map[usage.Rule]int64) []byte {
 	}
 	if hasCalendars {
 		encodeCalendars(e, s.Entries)
+	}
+	if hasDetails {
+		encodeDetails(e, s.Entries)
 	}
 	return compress(out.Bytes())
 }
@@ -69,9 +73,6 @@ func decodeAppendix(compressed io.Reader, s *usage.Sums, positions []int) error 
 	if err := decodeCalendars(d, s.Entries, positions); err != nil {
 		return err
 	}
-	if _, err := io.Copy(io.Discard, d.Buffered()); err != nil { // only the end has the checksum
-		return err
-	}
 	inexact, ofRules, ofKeys := lists[0], lists[1], lists[2]
 	if len(ofRules) > len(s.Rules) || len(ofKeys)%2 != 0 {
 		return errAppendix
@@ -90,7 +91,11 @@ func decodeAppendix(compressed io.Reader, s *usage.Sums, positions []int) error 
 			s.Entries[i].Estimated = pair[1]
 		}
 	}
-	return nil
+	if err := decodeDetails(d, s.Entries, positions); err != nil {
+		return err
+	}
+	_, err = io.Copy(io.Discard, d.Buffered()) // only the end has the checksum
+	return err
 }
 
 func decodeNumbers(d *msgpack.Decoder) (list []int64, err error) {

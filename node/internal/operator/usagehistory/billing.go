@@ -33,66 +33,78 @@ type account struct {
 
 func accountOf(e *usage.Entry) account { return account{e.Key, e.Rule, e.Calendar} }
 
+// accounts has the customers in one part of the keys.
+type accounts struct {
+	windows map[account]window
+	// shares has those of all their periods.
+	shares map[rowKey][]usage.Share
+}
+
+// sharesAfter returns the shares of an entry's customer that were used since a time. a may be nil.
+func (a *accounts) sharesAfter(e *usage.Entry, t time.Time) []usage.Share {
+	if a == nil {
+		return nil
+	}
+	all := slices.Clone(a.shares[rowKey{e.Key, e.Rule}])
+	return slices.DeleteFunc(all, func(s usage.Share) bool { return s.Order < t.UnixMilli() })
+}
+
 // reportBillingPeriods reports each customer for their own period, and leaves out addresses. For each
 // part of the keys it first lists the customers, and then reads the time between each two ends of
 // their periods once. A large report has several periods with the same range.
-func (g *reporter) reportBillingPeriods(ctx context.Context) ([]Span, error) {
+func (g *reporter) reportBillingPeriods(ctx context.Context) error {
 	from, to, err := g.BillingPeriod("", usage.Rule{}, 0)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	g.result.From, g.result.To = from.UTC(), time.Unix(min(to.Unix(), g.now.Unix()+1), 0).UTC()
 	earliest := Day.begin(g.now.Add(-billingRetention))
 	g.begin(ctx, earliest, g.now)
-	// Gaps are named once for each period, not for each part.
+	g.readFrom = earliest
+	g.readTo = g.now.UTC()
+	// Overflows are named once for each period, not for each part.
 	tallies := map[window]*tally{}
-	var withoutRow rowless
 	err = eachPart(allKeys, func(keys part) error {
-		windows, err := g.findWindows(ctx, keys, earliest)
+		found, err := g.findAccounts(ctx, keys, earliest)
 		if err != nil {
 			return err
 		}
-		totals, err := g.sumWindows(ctx, keys, windows)
+		totals, err := g.sumWindows(ctx, keys, found.windows)
 		if err != nil {
 			return err
 		}
-		withoutRow.find(g.Export, g.dependOnTables(windows, totals))
+		for a, w := range found.windows {
+			if a.calendar == 0 && !totals[w].Has(a.key, a.rule) { // it may lack a row only because its period is wrong
+				start, end := w.times()
+				g.addCustomerGaps(g.checkBillingDay(rowKey{a.key, a.rule}, w), start, end)
+			}
+		}
 		for _, w := range slices.SortedFunc(maps.Keys(totals), byTime) {
 			if tallies[w] == nil {
 				tallies[w] = g.newTally(w.times())
 			}
-			if err := tallies[w].addAndEnd(new(totals[w].All())); err != nil {
+			if err := tallies[w].addAndEnd(new(totals[w].All()), found); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	withoutRow.report(&g.result, from, to)
+	g.warnOfCustomersWithoutDay()
 	for _, t := range tallies {
-		t.addGaps(false)
+		t.addOverflows(false)
 		g.result.From = minTime(g.result.From, t.from)
 		g.result.To = maxTime(g.result.To, t.to)
 	}
 	g.result.To = minTime(g.result.To, g.now.UTC())
-	return nil, err
-}
-
-// dependOnTables returns the accounts for which a report reads today's tables: those without a recorded
-// calendar, and those with a row that gets columns.
-func (g *reporter) dependOnTables(windows map[account]window, totals map[window]*usage.Total) []account {
-	var list []account
-	for a, w := range windows {
-		if a.calendar == 0 || (g.ReadsAttributes && totals[w].Has(a.key, a.rule)) {
-			list = append(list, a)
-		}
-	}
-	return list
+	return err
 }
 
 func byTime(a, b window) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to)) }
 
 // addAndEnd passes on some customers as a period of their own.
-func (t *tally) addAndEnd(s *usage.Sums) error {
+func (t *tally) addAndEnd(s *usage.Sums, of *accounts) error {
+	t.accounts = of
+	defer func() { t.accounts = nil }() // a report holds one part at a time
 	t.rest.Join(s)
 	t.rest.SortByKey()
 	if err := t.flush(); err != nil {
@@ -102,13 +114,13 @@ func (t *tally) addAndEnd(s *usage.Sums) error {
 	return t.Sink.EndPeriod(&ResultPeriod{From: t.from, To: t.to, Unseen: bound.Requests, UnseenHits: bound.Hits})
 }
 
-// findWindows returns the period of each customer that has had usage since a time.
-func (g *reporter) findWindows(ctx context.Context, keys part, since time.Time) (map[account]window, error) {
+// findAccounts returns each customer that has had usage since a time.
+func (g *reporter) findAccounts(ctx context.Context, keys part, since time.Time) (*accounts, error) {
 	s, err := g.sum(ctx, window{since.Unix(), g.now.Unix() + 1}, keys)
 	if err != nil {
 		return nil, err
 	}
-	windows := map[account]window{}
+	found := &accounts{windows: map[account]window{}, shares: map[rowKey][]usage.Share{}}
 	for _, e := range s.Entries {
 		if usage.IsAddress(e.Key) {
 			continue
@@ -117,10 +129,13 @@ func (g *reporter) findWindows(ctx context.Context, keys part, since time.Time) 
 		if err != nil {
 			return nil, err
 		}
-		windows[accountOf(&e)] = window{from.Unix(), to.Unix()}
+		found.windows[accountOf(&e)] = window{from.Unix(), to.Unix()}
+		if row := (rowKey{e.Key, e.Rule}); len(e.Shares()) > 0 {
+			found.shares[row] = append(found.shares[row], e.Shares()...)
+		}
 	}
-	inheritCalendars(windows)
-	return windows, nil
+	inheritCalendars(found.windows)
+	return found, nil
 }
 
 // inheritCalendars moves usage that has no recorded calendar, because an earlier release has booked it, to the
@@ -160,7 +175,10 @@ func (g *reporter) sumWindows(ctx context.Context, keys part, windows map[accoun
 		s.Inexact = s.InexactRules()
 		entries := map[window][]usage.Entry{}
 		for _, e := range s.Entries {
-			w := windows[accountOf(&e)]
+			w, isKnown := windows[accountOf(&e)]
+			if !isKnown { // after a rollback, release 0.5.0 has summed the day without the calendars of its hours
+				w = windows[account{e.Key, e.Rule, 0}]
+			}
 			entries[w] = append(entries[w], e)
 		}
 		for w, total := range totals {

@@ -30,18 +30,3 @@ func TestABillCoversAllPeriodsAndNamesTheirGaps(t *testing.T) {
 		t.Errorf("a period that begins in an expired minute gives %+v, want an error", r)
 	}
 }
-
-func TestARemovedRowMattersOnlyIfTheBillReadsIt(t *testing.T) {
-	h := withRequests(0)
-	h.Calendars = func() CalendarFunc {
-		return func(*usage.Entry, time.Time) usage.Calendar { return usage.NewCalendar(1, 0) }
-	}
-	h.add(sliceWithKeys(monday, maxNamedKeys+2))
-	h.add(slice(monday.Add(20*time.Hour), "user=later", search, 1))
-	e := Export{BillingPeriod: billedFrom(nil), LacksRow: func(string, usage.Rule) (lacks, hadRow bool) { return true, true }}
-	expectEqual(t, "the gaps without columns", reportOf(t, Cluster{Nodes: only(h)}, e).Gaps, nil)
-	e.ReadsAttributes = true
-	if gaps := reportOf(t, Cluster{Nodes: only(h)}, e).Gaps; len(gaps) != 1 || !strings.HasSuffix(gaps[0].Reason, " and 2 more") {
-		t.Errorf("with columns, the gaps are %+v, want one for the 12 customers that have a row in the bill", gaps)
-	}
-}

@@ -34,6 +34,13 @@ import (
 //
 //	[day, time zone, …]                           the calendars
 //	[calendar index + 1 of each key, …]           0: it has none
+//
+// It has those two lists, and goes on, if a key has a detail. Release 0.6.0 skips this part:
+//
+//	[columns, key index, order, hits, estimated hits, …]   the shares
+//	[key index, from, to, requests, hits, …]               the losses
+//
+// The key index and the order of a share are relative to the previous share, and its hits to those of its key.
 
 const (
 	blockFormat = 3

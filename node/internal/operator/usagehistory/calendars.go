@@ -3,7 +3,6 @@ package usagehistory
 import (
 	"errors"
 	"io"
-	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -11,30 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// This file gives the usage of customers its calendars, and stores them in the appendix of a block.
-
-// A CalendarFunc returns the calendar in which a customer's usage is booked. The entry has that of its rule's
-// monthly limit, or none.
-type CalendarFunc func(e *usage.Entry, now time.Time) usage.Calendar
-
-// booked returns the sums of a slice as a block has them. Its keys lack the names of rules, and each
-// customer has a calendar.
-func (h *History) booked(s *usage.Slice) *usage.Sums {
-	sums := withoutRuleNames(s)
-	calendarOf := func(e *usage.Entry, _ time.Time) usage.Calendar { return e.Calendar }
-	if h.Calendars != nil {
-		calendarOf = h.Calendars()
-	}
-	for i := range sums.Entries {
-		e := &sums.Entries[i]
-		if usage.IsAddress(e.Key) {
-			e.Calendar = 0
-		} else {
-			e.Calendar = calendarOf(e, s.Ends)
-		}
-	}
-	return &sums
-}
+// This file stores the calendars of entries in the appendix of a block (block.go).
 
 // encodeCalendars writes to an encoder that cannot fail.
 func encodeCalendars(e *msgpack.Encoder, entries []usage.Entry) {

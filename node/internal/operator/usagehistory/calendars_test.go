@@ -1,7 +1,6 @@
 package usagehistory
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"testing"
@@ -16,9 +15,7 @@ func TestUsageKeepsTheCalendarOfItsBooking(t *testing.T) {
 	tokyo, _ := bucket.ParseTimeZone("Asia/Tokyo")
 	own, followed := usage.NewCalendar(15, tokyo), usage.NewCalendar(31, 0)
 	h := newHistory("", DayKeys)
-	h.Calendars = func() CalendarFunc {
-		return func(e *usage.Entry, _ time.Time) usage.Calendar { return cmp.Or(e.Calendar, followed) }
-	}
+	h.Customers = func() Customers { return fakeCustomers{calendar: followed} }
 	const customers = unshardedEntries + 1
 	for i := range customers {
 		key := fmt.Append(nil, "user=", i)
@@ -29,7 +26,7 @@ func TestUsageKeepsTheCalendarOfItsBooking(t *testing.T) {
 	now := monday.Add(2 * day)
 	h.Rotate(now)
 	h.Maintain(now)
-	h.Calendars = nil
+	h.Customers = nil
 
 	lengths := map[usage.Calendar]time.Duration{0: time.Hour, own: day, followed: 2 * day}
 	r := export(t, h, Export{BillingPeriod: func(_ string, _ usage.Rule, recorded usage.Calendar) (from, to time.Time, err error) {

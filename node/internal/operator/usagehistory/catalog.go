@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -38,7 +39,11 @@ func (h *History) catalog(from, to int64) (Response, error) {
 	c.IsLoading = h.disk != nil && !h.saving.isLoaded
 	c.Held = h.holdings(from, Day.startOf(to)+secondsPerDay)
 	h.mu.Unlock()
-	for _, r := range c.Runs {
+	// The margin lets the reports about one outage join in the same way, whatever the range.
+	isFarOff := func(in incident) bool { return in.To < from-secondsPerDay || in.From > to+secondsPerDay }
+	for i := range c.Runs {
+		r := &c.Runs[i]
+		r.Incidents = slices.DeleteFunc(r.Incidents, isFarOff)
 		maps.DeleteFunc(r.Slices, func(day int64, _ int) bool { return day < from || day >= to })
 	}
 	encoded, err := json.Marshal(&c)

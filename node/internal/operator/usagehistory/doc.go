@@ -11,7 +11,8 @@
 //
 // A query first fetches each node's catalog, and picks one node for each run (plan.go). Then it
 // covers its range exactly with stored units (period.go), and streams the sums of the responses, one
-// part of the keys at a time (report.go).
+// part of the keys at a time (report.go). Each row gets the columns that were booked with it (columns.go), and
+// the gaps that can touch it (report_gaps.go).
 //
 // One goroutine writes new blocks to disk (save.go). Queries read the disk. Nothing else waits for it.
 package usagehistory

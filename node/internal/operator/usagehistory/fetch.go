@@ -82,11 +82,12 @@ func (g *reporter) fetch(ctx context.Context, in interval, keys part) (map[int64
 		delete(g.nodes, name)
 		g.absent[name] = noResponse
 		// The node may also be the source for replicas, so the gap is not limited to its own runs.
-		gap := Gap{Node: name, From: in.from, To: g.now, Reason: reasonSilent}
+		gap := unread(name, in.from, g.readTo, reasonSilent)
 		if g.BillingPeriod != nil {
-			gap.From = time.Time{} // later parts read all periods again
+			gap.From = g.readFrom // later parts read all periods again
 		}
-		g.result.Gaps = append(g.result.Gaps, gap)
+		g.unanswered = append(g.unanswered, gap)
+		g.isSharedKnown = false
 	}
 	if tooMany != nil {
 		return nil, tooMany
@@ -117,6 +118,7 @@ func (f *fetching) querySpan(ctx context.Context, name string, source Source, s 
 		Rule:   f.Rule,
 		Runs:   f.plan.runsFor(name),
 	}
+	request.Columns = f.Columns
 	request.ByCalendar = f.BillingPeriod != nil
 	if f.Key == "" && !f.ByRule {
 		request.Part, request.Parts = f.keys.index, f.keys.count
@@ -177,6 +179,7 @@ func (f *fetching) merge(name string, a *Response, s Span) error {
 	}
 	if a.Failed != "" {
 		r.Failed[name] = a.Failed
+		f.isSharedKnown = false
 	}
 	return nil
 }

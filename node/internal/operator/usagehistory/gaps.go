@@ -22,18 +22,27 @@ type Gap struct {
 	Reason string    `json:"reason"`
 	// Size is nil if nothing is known about what is missing.
 	Size *GapSize `json:"size,omitempty"`
+	// Policy and Key are empty unless the gap can touch only that policy, or that customer.
+	Policy string `json:"policy,omitempty"`
+	Key    string `json:"key,omitempty"`
 
-	about string // the subject of a gap that is about neither a node nor a rule
+	// about is the subject of its ID, unless that is its node. formerly is the subject under which release
+	// 0.6.0 has accepted such a gap, if it differs.
+	about, formerly string
+	// isOneLoss says that the subject has a hash of what is lost, so that a further loss has another.
+	isOneLoss bool
 }
 
 // A GapSize says how much a gap can hold.
 type GapSize struct {
 	// Rules names the rules, each as POLICY/RULE. For a node, they are those that it is known to have counted.
+	// It is empty if they are not known.
 	Rules []string `json:"rules"`
-	// Requests and Hits bound what each of the rules lacks.
+	// Requests and Hits bound what each of the rules lacks. Hits is 0 if it is not known.
 	Requests int64 `json:"requests"`
 	Hits     int64 `json:"hits"`
-	// IsEstimate says that they are no bounds, but what the node would have had at its highest rate.
+	// IsEstimate says that they are no bounds, but what the node would have had at its highest rate, or
+	// what lost requests have reserved.
 	IsEstimate bool `json:"estimate,omitempty"`
 }
 
@@ -56,20 +65,27 @@ func (s *GapSize) plus(other *GapSize) *GapSize {
 
 // Affects reports whether a rule may lack usage because of the gap. A node may have counted any rule.
 func (g *Gap) Affects(r usage.Rule) bool {
-	return g.Node != "" || g.Size == nil || slices.Contains(g.Size.Rules, ruleName(r))
+	if g.Policy != "" && g.Policy != r.Policy {
+		return false
+	}
+	namesAllRules := g.Node == "" && g.Size != nil && len(g.Size.Rules) > 0
+	return !namesAllRules || slices.Contains(g.Size.Rules, ruleName(r))
 }
 
-// subject returns the node or the rule that a gap is about.
-func (g *Gap) subject() string {
-	switch {
-	case g.about != "":
-		return g.about
-	case g.Node != "":
-		return g.Node
-	case g.Size != nil:
-		return g.Size.Rules[0]
-	}
-	return "unverified-tokens"
+// Touches is like Affects, for the row of a key. An empty key stands for several.
+func (g *Gap) Touches(key string, r usage.Rule) bool {
+	return (key == "" || g.affectsKey(key)) && g.Affects(r)
+}
+
+func (g *Gap) affectsKey(key string) bool { return g.Key == "" || usage.SameKey(g.Key, key) }
+
+// subject returns the first part of a gap's ID.
+func (g *Gap) subject() string { return cmp.Or(g.about, g.Node, "unverified-tokens") }
+
+// unread returns the gap of a node whose usage a report cannot read. It spans much of the report, so accepting
+// it must not accept the node's crashes too.
+func unread(node string, from, to time.Time, reason string) Gap {
+	return Gap{Node: node, From: from, To: to, Reason: reason, about: node + ":unread", formerly: node}
 }
 
 // The reasons of gaps.
@@ -85,9 +101,12 @@ const (
 	reasonUnwitnessed = "the node failed while it had no requests, or its --data is a backup from that time; no other node saw which"
 	reasonLeftRunning = "the node saved running requests when it stopped, and has not returned with its --data"
 	reasonOverflow    = "there were more customers than --usage-keys allows, so the least active are missing or too low"
-	reasonUnsettled   = "the ends of some requests did not arrive, so rows with a hits_error may lack them or still have their estimates"
+	reasonUnsettled   = "the ends of some requests did not arrive, so the row may lack them or still have their estimates"
 	reasonDiskRead    = "its disk cannot be read: %s"
-	reasonNoRow       = "their rows were removed from the table, so they lack their billing days and columns: %s"
+	reasonNoRow       = "the customer was removed from the table, and the usage was booked without their billing day or columns; restore the row"
+	reasonUndecided   = "clients let requests pass while no node responded"
+	reasonTimedOut    = "clients let requests pass whose checks timed out for a moment; a node may have counted them"
+	reasonNoTable     = "requests passed while a table was not loaded, so the rules that read it did not count them"
 	reasonRegionLost  = "all nodes of region %s have lost their usage at once"
 	reasonUnlisted    = "region %[1]s is not in the --regions of this node; add it, or run stint region retire %[1]s if it is gone"
 	reasonRetired     = "region %s was retired, and its usage is gone"
@@ -104,7 +123,8 @@ func (p *plan) gaps(spans []Span, now time.Time) []Gap {
 	}
 	for name, c := range p.catalogs {
 		if c.IsLoading {
-			adder(name)(p.from, p.to, fmt.Sprintf(reasonDiskRead, errNotOpen), nil)
+			from, to := window{p.from, p.to}.times()
+			gaps = append(gaps, unread(name, from, to, fmt.Sprintf(reasonDiskRead, errNotOpen)))
 		}
 	}
 	for _, r := range p.runs {
@@ -113,7 +133,8 @@ func (p *plan) gaps(spans []Span, now time.Time) []Gap {
 			adder("")(from, to, reasonNoKeys, nil) // nothing of the node's own usage is absent
 		}
 		if !r.Silent {
-			p.findMissingBlocks(r, spans, adder(r.Node))
+			p.findMissingBlocks(r, adder(r.Node))
+			gaps = append(gaps, p.expiredGaps(r, spans)...)
 		}
 	}
 	return gaps
@@ -151,7 +172,7 @@ func (p *plan) findGapsAround(r *run, now int64, add addGap) {
 }
 
 // findMissingBlocks compares the slices that a run had with those that its source stores.
-func (p *plan) findMissingBlocks(r *run, spans []Span, add addGap) {
+func (p *plan) findMissingBlocks(r *run, add addGap) {
 	source := p.catalogs[p.sources[r.RunID]]
 	expected, held := r.Slices, source.holdingOf(r.RunID)
 	if own := source.ownRun(r.RunID); own != nil {
@@ -162,11 +183,17 @@ func (p *plan) findMissingBlocks(r *run, spans []Span, add addGap) {
 			add(max(day, r.Began), min(day+secondsPerDay, r.Through+1), reasonLost, r.sizeOf(int64(n-held.Slices[day]), false))
 		}
 	}
+}
+
+// expiredGaps returns the parts of spans for which a run's usage is no longer kept in such detail.
+func (p *plan) expiredGaps(r *run, spans []Span) (gaps []Gap) {
 	for _, s := range spans {
-		if from, to := p.expiredPart(r, s); from < to {
-			add(from, to, fmt.Sprintf(reasonExpired, s.Unit), nil)
+		if start, end := p.expiredPart(r, s); start < end {
+			from, to := window{start, end}.times()
+			gaps = append(gaps, unread(r.Node, from, to, fmt.Sprintf(reasonExpired, s.Unit)))
 		}
 	}
+	return gaps
 }
 
 func (p *plan) hasRun(matches func(*run) bool) bool {
@@ -188,30 +215,27 @@ func (p *plan) isOnDisk(r *run) bool {
 	return legacy != nil && legacy.Began <= r.Through && legacy.Through >= r.Began
 }
 
-// clip restricts gaps to a time range, sorts them, and merges adjacent ones.
-func clip(gaps []Gap, from, to time.Time) []Gap {
+func sortGaps(gaps []Gap) {
 	slices.SortFunc(gaps, func(a, b Gap) int {
 		return cmp.Or(strings.Compare(a.subject(), b.subject()), strings.Compare(a.Reason, b.Reason), a.From.Compare(b.From))
 	})
-	var clipped []Gap
+}
+
+// join sorts gaps, and merges the adjacent ones of one cause.
+func join(gaps []Gap) (joined []Gap) {
+	sortGaps(gaps)
 	for _, g := range gaps {
-		if g.From.Before(from) {
-			g.From = from
-		}
-		if g.To.After(to) {
-			g.To = to
-		}
 		if !g.From.Before(g.To) {
 			continue
 		}
-		if n := len(clipped); n > 0 {
-			if last := &clipped[n-1]; last.subject() == g.subject() && last.Reason == g.Reason && !g.From.After(last.To) {
-				last.To = slices.MaxFunc([]time.Time{last.To, g.To}, time.Time.Compare)
+		if n := len(joined); n > 0 {
+			if last := &joined[n-1]; last.subject() == g.subject() && last.Reason == g.Reason && !g.From.After(last.To) {
+				last.To = maxTime(last.To, g.To)
 				last.Size = last.Size.plus(g.Size)
 				continue
 			}
 		}
-		clipped = append(clipped, g)
+		joined = append(joined, g)
 	}
-	return clipped
+	return joined
 }

@@ -300,6 +300,16 @@ func export(t *testing.T, h *History, e Export, now time.Time, accepted ...strin
 	})
 }
 
+type lackingRows struct {
+	fakeCustomers
+	hadRow map[string]bool
+}
+
+func (l lackingRows) LacksRow(key string, _ usage.Rule, _ time.Time) (lacks, had bool) {
+	had, lacks = l.hadRow[key]
+	return lacks, had
+}
+
 func TestARemovedRowIsAGapAndAnUnknownOneAWarning(t *testing.T) {
 	h := newHistory("", DayKeys)
 	for _, key := range []string{"user=ann", "user=gone", "user=guest"} {
@@ -311,13 +321,10 @@ func TestARemovedRowIsAGapAndAnUnknownOneAWarning(t *testing.T) {
 		BillingPeriod: func(string, usage.Rule, usage.Calendar) (from, to time.Time, err error) {
 			return monday, monday.Add(day), nil
 		},
-		LacksRow: func(key string, _ usage.Rule) (lacks, had bool) {
-			had, lacks = hadRow[key]
-			return lacks, had
-		},
+		Tables: lackingRows{hadRow: hadRow},
 	}
 	r := export(t, h, e, now)
-	if r.Complete || len(r.Gaps) != 1 || !strings.HasSuffix(r.Gaps[0].Reason, ": user=gone") {
+	if r.Complete || len(r.Gaps) != 1 || r.Gaps[0].Key != "user=gone" {
 		t.Fatalf("the gaps are %+v, want one that names user=gone", r.Gaps)
 	}
 	id := r.Gaps[0].ID

@@ -54,8 +54,8 @@ type Config struct {
 	// Replicas is the number of other nodes that keep each run.
 	Replicas int
 	Recorder *usage.Recorder
-	// Calendars returns the function for one slice. It may be nil.
-	Calendars func() CalendarFunc
+	// Customers is called for each slice. It may be nil.
+	Customers func() Customers
 	Log       *slog.Logger
 }
 
@@ -86,6 +86,7 @@ type History struct {
 	overflow            Overflow
 	incoming            map[blockID][]byte // blocks of which some chunks have arrived
 	saving              saveState
+	incidentIDs         []string       // of the latest incidents, the oldest first
 	seenLive            map[RunID]bool // the runs that this one has had as live members, until they are gone
 }
 
@@ -102,7 +103,7 @@ func New(c Config, now time.Time) *History {
 	}
 	h.capacity = Capacity(c.Keys)
 	h.memory = h.scaled(maxMemory)
-	h.runs[c.Self] = &run{RunID: c.Self, Began: now.Unix(), Through: now.Unix()}
+	h.runs[c.Self] = &run{RunID: c.Self, Began: now.Unix(), Through: now.Unix(), BooksColumns: true}
 	if c.Path != "" {
 		size := h.scaled(MaxFile) * int64(1+c.Replicas)
 		if volume, ok := datafile.VolumeSize(filepath.Dir(c.Path)); ok {
@@ -185,8 +186,7 @@ func (h *History) addSlice(s *usage.Slice) {
 // sliceID names the block of a slice. If the clock was set back, the slice does not go into a minute
 // that may have been summed already.
 func (h *History) sliceID(s *usage.Slice) blockID {
-	middle := s.Begins.Add(s.Ends.Sub(s.Begins) / 2).Unix()
-	start := max(middle, Minute.startOf(h.runs[h.Self].Through))
+	start := max(middleOf(s).Unix(), Minute.startOf(h.runs[h.Self].Through))
 	return blockID{Run: h.Self, Unit: sliceUnit, Start: start, Serial: h.arrivals + 1}
 }
 
@@ -195,7 +195,7 @@ func withoutRuleNames(s *usage.Slice) usage.Sums {
 	if !slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return usage.HasRuleName(e.Key) }) {
 		return s.Sums
 	}
-	total := usage.NewTotal(0).ByCalendar()
+	total := usage.NewTotalFor(usage.Capacity{}).ByCalendar()
 	total.Add(&s.Sums)
 	return total.All()
 }

@@ -54,8 +54,8 @@ type Result struct {
 	// Complete is true if nothing is known to be missing. Otherwise Gaps says what is.
 	Complete bool  `json:"complete"`
 	Gaps     []Gap `json:"gaps,omitempty"`
-	// Accepted has the gaps that leave the result complete: an operator has accepted them, or a node
-	// failed while it had no requests.
+	// Accepted has the gaps that leave the result complete: an operator has accepted them, a node
+	// failed while it had no requests, or checks timed out for a moment.
 	Accepted []Gap `json:"accepted_gaps,omitempty"`
 	// Inexact is true if the result is not for exactly what the query names. Warnings says why.
 	Inexact bool `json:"inexact,omitempty"`
@@ -130,8 +130,10 @@ type collector struct {
 
 func (c *collector) Progress() error { return nil }
 
-func (c *collector) Rows(_, _ time.Time, rows []Row) error {
-	c.rows = append(c.rows, rows...)
+func (c *collector) Rows(_, _ time.Time, rows []ExportedRow) error {
+	for i := range rows {
+		c.rows = append(c.rows, rows[i].Row)
+	}
 	return nil
 }
 

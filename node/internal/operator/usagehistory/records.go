@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -16,6 +17,7 @@ import (
 //	blocks              unit, start, run's start, serial, node → a block (shards.go)
 //	quarters            the same for quarters of an hour, which earlier releases would take for damage
 //	state               "state" → the runs and horizons as JSON
+//	                    "incidents" → the runs that have any, because 0.6.0 drops them from the state
 //	minute, hour, day   start, serial → a block of an earlier release on this node
 //
 // The blocks of earlier releases stay where they are, so that those releases can still open the file.
@@ -23,6 +25,7 @@ const (
 	blocksBucket   = "blocks"
 	quartersBucket = "quarters"
 	stateBucket    = "state"
+	incidentsKey   = "incidents"
 
 	legacyKeySize = 16
 	keyHeadSize   = 25
@@ -130,6 +133,24 @@ func (d *disk) list(tx *bbolt.Tx, index *fileIndex) error {
 		if err := json.Unmarshal(bucket.Get([]byte(stateBucket)), &index.state); err != nil {
 			return fmt.Errorf("%w: %w", errDamaged, err)
 		}
+		return index.restoreIncidents(bucket.Get([]byte(incidentsKey)))
+	}
+	return nil
+}
+
+// restoreIncidents brings back what a rollback has dropped. stored is nil in a file of an earlier release.
+func (index *fileIndex) restoreIncidents(stored []byte) error {
+	if stored == nil {
+		return nil
+	}
+	var runs []run
+	if err := json.Unmarshal(stored, &runs); err != nil {
+		return fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	for _, r := range runs {
+		if i := slices.IndexFunc(index.Runs, func(own run) bool { return own.RunID == r.RunID }); i >= 0 {
+			index.Runs[i].Incidents = r.Incidents
+		}
 	}
 	return nil
 }
@@ -177,11 +198,17 @@ func (d *disk) update(tx *bbolt.Tx, dropped []blockID, blocks []block, s *state)
 	if s == nil {
 		return nil
 	}
-	encoded, err := json.Marshal(s)
-	if err != nil {
-		return err
+	withIncidents := slices.DeleteFunc(slices.Clone(s.Runs), func(r run) bool { return len(r.Incidents) == 0 })
+	for key, value := range map[string]any{stateBucket: s, incidentsKey: withIncidents} {
+		encoded, err := json.Marshal(value)
+		if err == nil {
+			err = put([]byte(stateBucket), []byte(key), encoded)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return put([]byte(stateBucket), []byte(stateBucket), encoded)
+	return nil
 }
 
 // read calls f with the data of blocks, which is valid until f returns. It does not call f if the

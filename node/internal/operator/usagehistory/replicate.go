@@ -198,6 +198,8 @@ func replicaNodes(node string, candidates []Member, n int) []Member {
 const (
 	// maxOffer and maxRuns bound the block names and the runs in one message.
 	maxOffer, maxRuns = 2000, 100
+	// maxSentIncidents bounds the incidents of those runs.
+	maxSentIncidents = 1000
 	// maxChunk bounds the bytes of blocks in one message.
 	maxChunk = 512 << 10
 )
@@ -266,7 +268,11 @@ func (r *Replicator) update(ctx context.Context, m Member, peer *peerState, due 
 type syncCall func(*syncRequest) (syncResponse, error)
 
 func announce(runs []run, call syncCall) error {
-	for some := range slices.Chunk(runs, maxRuns) {
+	perMessage := maxRuns
+	for i := range runs {
+		perMessage = min(perMessage, maxSentIncidents/max(len(runs[i].Incidents), 1))
+	}
+	for some := range slices.Chunk(runs, max(perMessage, 1)) {
 		if _, err := call(&syncRequest{Runs: some}); err != nil {
 			return err
 		}

@@ -1,10 +1,8 @@
 package usagehistory
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -35,20 +33,31 @@ type Export struct {
 	IsFromExact, IsToExact bool
 	// BillingPeriod, if it is set, gives each row its own period in place of From and To.
 	BillingPeriod BillingPeriod
-	// LacksRow reports whether the table with the billing days lacks a customer, and whether it is
-	// known to have had them. It may be nil.
-	LacksRow func(key string, r usage.Rule) (lacks, hadRow bool)
-	// ReadsAttributes says that the rows get columns or time zones from today's tables.
-	ReadsAttributes bool
+	// Columns names the attributes that each row gets.
+	Columns []string
+	// Tables may be nil.
+	Tables Tables
+	// ReadsTimeZones says that BillingPeriod takes them from today's tables.
+	ReadsTimeZones bool
 	// MayCount reports whether a rule can have usage under a key. If it is nil, any rule can.
 	MayCount func(key string, r usage.Rule) bool
 	Sink     Sink
 }
 
+// An ExportedRow is a row with what a bill needs.
+type ExportedRow struct {
+	Row
+	// Gaps has the IDs of the first open gaps that can touch the row.
+	Gaps []string
+	// Columns has the last values that were booked. Parts is nil unless they have changed in the period.
+	Columns map[string]string
+	Parts   []RowPart
+}
+
 // A Sink receives the periods of a report, one after the other. An error ends the report.
 type Sink interface {
 	// Rows passes on some rows of the current period. They are valid until it returns.
-	Rows(from, to time.Time, rows []Row) error
+	Rows(from, to time.Time, rows []ExportedRow) error
 	// EndPeriod ends the current period, which may have had no rows. Its Entries are nil.
 	EndPeriod(*ResultPeriod) error
 	// Progress is called after each round of requests to the nodes.
@@ -58,13 +67,17 @@ type Sink interface {
 // A reporter is the state of a running report.
 type reporter struct {
 	*Export // a copy, whose time zone may change
+	cluster Cluster
 	now     time.Time
 	plan    *plan
 	nodes   map[string]Source // a node that has failed is not queried again
 	absent  map[string]string // the states of the members that do not respond
+	// withoutDay has the first customers whose billing day no table has.
+	withoutDay map[string]bool
 
-	mu     sync.Mutex // protects result while nodes are queried in parallel
+	mu     sync.Mutex // protects the rest while nodes are queried in parallel
 	result Result
+	reportGaps
 }
 
 const noResponse = "no response"
@@ -73,8 +86,14 @@ const noResponse = "no response"
 // of the keys at a time, so its memory does not grow with its rows. If the query is invalid,
 // the error comes before the sink is called.
 func (c Cluster) Report(ctx context.Context, e *Export, now time.Time) (Result, error) {
-	g := &reporter{Export: new(*e), now: now, nodes: maps.Clone(c.Nodes), absent: map[string]string{}}
+	g := &reporter{Export: new(*e), cluster: c, now: now, nodes: maps.Clone(c.Nodes), absent: map[string]string{}}
 	g.result.Failed = map[string]string{}
+	g.withoutDay = map[string]bool{}
+	g.openOfCustomers = map[string]Gap{}
+	g.acceptedOfCustomers = map[string]Gap{}
+	if c.AcceptedGaps != nil {
+		g.acceptances = parseAcceptances(c.AcceptedGaps())
+	}
 	for _, member := range c.Absent {
 		name, state, _ := strings.Cut(strings.TrimSuffix(member, ")"), " (")
 		g.absent[name] = state
@@ -83,15 +102,10 @@ func (c Cluster) Report(ctx context.Context, e *Export, now time.Time) (Result, 
 	if e.BillingPeriod != nil {
 		report = g.reportBillingPeriods
 	}
-	spans, err := report(ctx)
-	if err != nil {
+	if err := report(ctx); err != nil {
 		return Result{}, err
 	}
-	g.result.Gaps = append(g.result.Gaps, g.plan.lostRegions(c.JoinedAt)...)
-	for _, region := range c.Lacking {
-		g.result.Gaps = append(g.result.Gaps, region.gap(now))
-	}
-	g.nameGaps(spans, c.AcceptedGaps)
+	g.nameGaps()
 	r := &g.result
 	r.Nodes = len(g.nodes)
 	if len(r.Failed) == 0 {
@@ -111,22 +125,27 @@ func (g *reporter) begin(ctx context.Context, from, to time.Time) {
 	}
 }
 
-// reportRange reports the query's range, and returns the spans that it has read.
-func (g *reporter) reportRange(ctx context.Context) (spans []Span, err error) {
+// reportRange reports the query's range.
+func (g *reporter) reportRange(ctx context.Context) error {
 	if err := g.Check(); err != nil {
-		return nil, err
+		return err
 	}
 	g.chooseRange(ctx)
 	if g.Each {
 		g.result.Per = g.Unit.String()
 	}
-	for _, in := range g.intervals(g.result.From, g.result.To, g.now) {
-		spans = append(spans, in.spans...)
+	g.readFrom = g.result.From
+	g.readTo = g.result.To
+	intervals := g.intervals(g.readFrom, g.readTo, g.now)
+	for _, in := range intervals {
+		g.spans = append(g.spans, in.spans...)
+	}
+	for _, in := range intervals {
 		if err := g.reportInterval(ctx, in); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return spans, nil
+	return nil
 }
 
 func (g *reporter) reportInterval(ctx context.Context, in interval) error {
@@ -172,28 +191,4 @@ func (g *reporter) reportBatch(ctx context.Context, in interval) error {
 		}
 	}
 	return nil
-}
-
-// nameGaps records what the result lacks. A member that cannot be queried is missing only where no
-// replica covers for it.
-func (g *reporter) nameGaps(spans []Span, acceptedIDs func() []string) {
-	r := &g.result
-	gaps := append(r.Gaps, g.plan.gaps(spans, g.now)...)
-	for name, why := range r.Failed {
-		gaps = append(gaps, Gap{Node: name, From: r.From, To: r.To, Reason: fmt.Sprintf(reasonDiskRead, why)})
-	}
-	for name, state := range g.absent {
-		isKnown := slices.ContainsFunc(gaps, func(gap Gap) bool { return gap.Node == name }) || g.plan.knows(name)
-		if !isKnown && state == noResponse {
-			gaps = append(gaps, Gap{Node: name, From: r.From, To: r.To, Reason: whySilent(name)})
-		}
-	}
-	r.Gaps, r.Accepted = sortOut(clip(gaps, r.From, r.To), acceptedIDs, g.now)
-	r.Complete = len(r.Gaps) == 0
-	for _, gap := range r.Gaps {
-		if _, hasFailed := r.Failed[gap.Node]; gap.Node != "" && !hasFailed {
-			r.Absent = append(r.Absent, fmt.Sprintf("%s (%s)", gap.Node, cmp.Or(g.absent[gap.Node], "in part")))
-		}
-	}
-	r.Absent = slices.Compact(r.Absent)
 }

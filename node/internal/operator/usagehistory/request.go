@@ -23,6 +23,8 @@ type Request struct {
 	ByRule bool  `msgpack:"ByRule"` // only the totals of rules
 	// ByCalendar asks for an entry for each calendar of a key.
 	ByCalendar bool `msgpack:"ByCalendar,omitempty"`
+	// Columns names those that the entries should have. A node of 0.6.0 sends none.
+	Columns []string `msgpack:"Columns,omitempty"`
 	// Key, Policy and Rule filter the usage. An empty one matches everything.
 	Key    string `msgpack:"Key"`
 	Policy string `msgpack:"Policy"`
@@ -121,6 +123,7 @@ func (h *History) Handle(ctx context.Context, q Request, maxBytes int) (Response
 func (q *Request) selection() selection {
 	sel := selection{hasEntry: q.wantsKey, capacity: usage.Capacity{Addresses: maxKeysPerPeriod, Customers: maxKeysPerPeriod}}
 	sel.byCalendar = q.ByCalendar
+	sel.columns = q.Columns
 	switch {
 	case q.ByRule:
 		sel.hasEntry = nil

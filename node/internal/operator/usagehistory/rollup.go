@@ -82,10 +82,11 @@ func (h *History) rollUp(finer, u Unit, now time.Time) (made int, isAll bool) {
 	}
 	h.mu.Unlock()
 	everything := selection{
-		hasShard:   func(int) bool { return true },
-		hasEntry:   func(string, usage.Rule) bool { return true },
-		capacity:   h.capacity,
-		byCalendar: true,
+		hasShard:      func(int) bool { return true },
+		hasEntry:      func(string, usage.Rule) bool { return true },
+		capacity:      h.capacity,
+		byCalendar:    true,
+		hasAllColumns: true,
 	}
 	for parent, blocks := range children {
 		h.mu.Lock()
@@ -101,6 +102,9 @@ func (h *History) rollUp(finer, u Unit, now time.Time) (made int, isAll bool) {
 		slices := 0
 		for _, b := range blocks {
 			slices += b.slices
+		}
+		for i := range sums.Entries {
+			boundDetail(sums.Entries[i].Detail)
 		}
 		data := pack(&sums.Sums, slices)
 		h.mu.Lock()

@@ -42,6 +42,10 @@ type run struct {
 	// Unidentified has the periods in which tokens could not be verified for lack of keys: the end of
 	// each, by its start.
 	Unidentified map[int64]int64 `json:"unidentified,omitempty"`
+	// Incidents are the uncounted requests that the run has learned of. They may be from before it began.
+	Incidents []incident `json:"incidents,omitempty"`
+	// BooksColumns is set unless the run is of an earlier release.
+	BooksColumns bool `json:"columns,omitempty"`
 	// Silent is set if the run is known only from gossip. Earlier releases do not announce their runs.
 	Silent bool `json:"silent,omitempty"`
 	// IdleAt is the end of the latest slice without requests, counted or running. WokeAt is set to it
@@ -95,6 +99,7 @@ func (r *run) clone() run {
 	copied.Unidentified = maps.Clone(r.Unidentified)
 	copied.Rules = slices.Clone(r.Rules)
 	copied.Resumed = slices.Clone(r.Resumed)
+	copied.Incidents = slices.Clone(r.Incidents)
 	return copied
 }
 
@@ -120,6 +125,10 @@ func (r *run) merge(other *run) {
 	if len(other.Resumed) > len(r.Resumed) { // only the run itself appends to it
 		r.Resumed = slices.Clone(other.Resumed)
 	}
+	if other.incidentRequests() > r.incidentRequests() { // likewise
+		r.Incidents = slices.Clone(other.Incidents)
+	}
+	r.BooksColumns = r.BooksColumns || other.BooksColumns
 	for from, to := range other.Unidentified {
 		r.extendUnidentified(from, to)
 	}
@@ -157,6 +166,7 @@ func (s runSet) learn(r *run) bool {
 	known.merge(r)
 	isSame := known.Ended == before.Ended && known.Silent == before.Silent && known.GoneAt == before.GoneAt
 	isSame = isSame && known.isIdle() == before.isIdle() && known.SeenToGoAt == before.SeenToGoAt && len(known.Resumed) == len(before.Resumed)
+	isSame = isSame && known.incidentRequests() == before.incidentRequests()
 	return !isSame || !maps.Equal(known.Slices, before.Slices) || !maps.Equal(known.Unidentified, before.Unidentified)
 }
 

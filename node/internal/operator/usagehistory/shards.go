@@ -120,6 +120,9 @@ type selection struct {
 	hasEntry   func(key string, r usage.Rule) bool
 	capacity   usage.Capacity
 	byCalendar bool
+	// columns names those that the entries keep, unless hasAllColumns is set.
+	columns       []string
+	hasAllColumns bool
 }
 
 func (sel selection) newTotal(capacity usage.Capacity) *usage.Total {
@@ -137,6 +140,9 @@ func (sel selection) sum(blocks []content) (sums usage.Sums, dropped bool, err e
 		if failed != nil {
 			err = failed
 			return
+		}
+		if !sel.hasAllColumns {
+			keepColumns(s.Entries, sel.columns)
 		}
 		to.Add(&s)
 	}

@@ -75,7 +75,7 @@ type countingSink struct{ rows, largest, hits int64 }
 
 func (s *countingSink) Progress() error               { return nil }
 func (s *countingSink) EndPeriod(*ResultPeriod) error { return nil }
-func (s *countingSink) Rows(_, _ time.Time, rows []Row) error {
+func (s *countingSink) Rows(_, _ time.Time, rows []ExportedRow) error {
 	s.rows, s.largest = s.rows+int64(len(rows)), max(s.largest, int64(len(rows)))
 	for i := range rows {
 		s.hits += rows[i].Hits

@@ -18,9 +18,11 @@ type tally struct {
 	// rest has the totals of the rules, the bounds of all parts, and the entries that are not passed
 	// on yet: the busiest so far, if the query wants only those.
 	rest usage.Sums
-	// listed adds up the rows of each rule, and errors the errors of its customers.
+	// listed adds up the rows of each rule, and errors what overflow may have taken from its customers.
 	listed map[usage.Rule]usage.Counts
 	errors map[usage.Rule]usage.Bound
+	// accounts is about the entries of a billing period that are not passed on yet. It is nil in other reports.
+	accounts *accounts
 }
 
 func (g *reporter) newTally(from, to time.Time) *tally {
@@ -55,19 +57,79 @@ const maxDeniedRows = 100_000
 
 // flush passes on the entries.
 func (t *tally) flush() error {
-	rows := make([]Row, 0, len(t.rest.Entries))
-	for _, e := range t.rest.Entries {
-		rows = append(rows, Row{e.Key, e.Rule, e.Counts, e.Error, e.HitsError, e.WouldDeny, e.Since})
+	shared, _ := t.sortOut(t.sharedGaps(), t.from, t.to)
+	inexact := t.rest.InexactRules()
+	rows := make([]ExportedRow, len(t.rest.Entries))
+	for i := range rows {
+		e, row := &t.rest.Entries[i], &rows[i]
+		row.Row = Row{e.Key, e.Rule, e.Counts, e.Error, e.HitsError, e.WouldDeny, e.Since}
 		sum := t.listed[e.Rule]
 		sum.Add(&e.Counts)
 		t.listed[e.Rule] = sum
-		if e.HitsError > 0 && (t.Key != "" || !usage.IsAddress(e.Key)) {
-			sum := t.errors[e.Rule]
-			t.errors[e.Rule] = usage.Bound{Requests: sum.Requests + e.Error, Hits: sum.Hits + e.HitsError}
+		if len(t.Columns) > 0 {
+			t.setColumns(row, e.Shares(), t.accounts.sharesAfter(e, t.to))
 		}
+		if e.HitsError > 0 && (t.Key != "" || !usage.IsAddress(e.Key)) {
+			row.addGaps(t.errorGaps(e, slices.Contains(inexact, e.Rule)))
+		}
+		if t.accounts != nil {
+			row.addGaps(t.tableGaps(e, row))
+		}
+		row.addGaps(shared)
 	}
 	t.rest.Entries = nil
 	return t.Sink.Rows(t.from, t.to, rows)
+}
+
+// errorGaps returns the open gaps that explain the error of an entry.
+func (t *tally) errorGaps(e *usage.Entry, hasOverflowed bool) []Gap {
+	var losses, overflow []Gap
+	rest := usage.Bound{Requests: e.Error, Hits: e.HitsError}
+	for _, l := range e.Losses() {
+		from, to := window{l.From, l.To}.times()
+		if from.Before(t.to) && to.After(t.from) { // unless a clock was set back
+			losses = append(losses, lossGap(e, from, to, l.Bound))
+			rest.Requests -= l.Requests
+			rest.Hits -= l.Hits
+		}
+	}
+	switch {
+	case rest.Hits <= 0 || !t.listsAll():
+	case hasOverflowed:
+		sum := t.errors[e.Rule]
+		t.errors[e.Rule] = usage.Bound{Requests: sum.Requests + rest.Requests, Hits: sum.Hits + rest.Hits}
+		overflow, _ = t.sortOut([]Gap{t.overflowGap(e.Rule, rest)}, t.from, t.to)
+	default: // an earlier release has booked the loss without its time
+		gap := lossGap(e, t.from, t.to, rest)
+		gap.about = lossName("lost", gap.about) // or accepting it would accept a later loss of the same size
+		gap.formerly = ruleName(e.Rule)
+		losses = append(losses, gap)
+	}
+	sortGaps(losses)
+	return append(t.addCustomerGaps(losses, t.from, t.to), overflow...)
+}
+
+// tableGaps returns the open gaps of a row of a bill that needs what today's tables lack.
+func (t *tally) tableGaps(e *usage.Entry, row *ExportedRow) []Gap {
+	key, period := rowKey{e.Key, e.Rule}, window{t.from.Unix(), t.to.Unix()}
+	var gaps []Gap
+	if t.ReadsTimeZones || t.accounts.windows[account{e.Key, e.Rule, 0}] == period {
+		gaps = t.checkBillingDay(key, period)
+	}
+	lacksColumns := len(t.Columns) > 0 && len(row.Columns) == 0
+	if lacksColumns && len(e.Shares()) == 0 {
+		gaps = append(gaps, t.checkColumns(key, period)...)
+	}
+	return t.addCustomerGaps(gaps, t.from, t.to)
+}
+
+func (t *tally) overflowGap(rule usage.Rule, size usage.Bound) Gap {
+	name := ruleName(rule)
+	return Gap{
+		From: t.from, To: t.to, Reason: reasonOverflow,
+		Size:  &GapSize{Rules: []string{name}, Requests: size.Requests, Hits: size.Hits},
+		about: name + ":overflow", formerly: name,
+	}
 }
 
 // end ends the period. One without usage is left out.
@@ -96,7 +158,7 @@ func (t *tally) end() error {
 		}
 	}
 	if t.listsAll() {
-		t.addGaps(t.Key == "")
+		t.addOverflows(t.Key == "")
 	}
 	return t.Sink.EndPeriod(p)
 }
@@ -111,14 +173,10 @@ func (t *tally) unlisted(rule usage.Rule) (rest usage.Counts) {
 	return rest
 }
 
-// addGaps adds a gap for each rule under which a customer may be missing or inexact. If all keys
+// addOverflows adds a gap for each rule under which a customer may be missing or inexact. If all keys
 // were asked for, the totals of the rules tell exactly how much is missing. Otherwise the size is
 // that for one key.
-func (t *tally) addGaps(hasAllKeys bool) {
-	add := func(rule usage.Rule, reason string, size usage.Bound) {
-		t.result.Gaps = append(t.result.Gaps, Gap{From: t.from, To: t.to, Reason: reason,
-			Size: &GapSize{Rules: []string{ruleName(rule)}, Requests: size.Requests, Hits: size.Hits}})
-	}
+func (t *tally) addOverflows(hasAllKeys bool) {
 	for _, rule := range t.rest.InexactRules() {
 		_, isListed := t.listed[rule]
 		if t.Key != "" && !isListed && t.MayCount != nil && !t.MayCount(t.Key, rule) {
@@ -131,11 +189,11 @@ func (t *tally) addGaps(hasAllKeys bool) {
 			continue
 		}
 		if size != (usage.Bound{}) {
-			add(rule, reasonOverflow, size)
+			t.overflows = append(t.overflows, t.overflowGap(rule, size))
 			delete(t.errors, rule)
 		}
 	}
 	for _, rule := range slices.SortedFunc(maps.Keys(t.errors), usage.Rule.Compare) {
-		add(rule, reasonUnsettled, t.errors[rule])
+		t.overflows = append(t.overflows, t.overflowGap(rule, t.errors[rule]))
 	}
 }

@@ -1,0 +1,143 @@
+package usagehistory
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+)
+
+// This file stores the details of entries in the appendix of a block (block.go).
+
+const (
+	// maxShares and maxLosses bound the detail of one entry in a block, which has at most a day of one node.
+	maxShares = 32
+	maxLosses = 100
+
+	shareFields = 5
+	lossFields  = 5
+)
+
+func byOrder(a, b usage.Share) int {
+	return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.Columns, b.Columns))
+}
+
+// boundDetail makes a detail fit into a block, and loses no hit. The oldest shares take the columns of the
+// next, and the newest losses become one.
+func boundDetail(d *usage.Detail) {
+	if d == nil {
+		return
+	}
+	slices.SortFunc(d.Shares, byOrder)
+	for len(d.Shares) > maxShares {
+		d.Shares[1].Hits += d.Shares[0].Hits
+		d.Shares[1].Estimated += d.Shares[0].Estimated
+		d.Shares = d.Shares[1:]
+	}
+	if len(d.Losses) <= maxLosses {
+		return
+	}
+	slices.SortFunc(d.Losses, func(a, b usage.Loss) int { return cmp.Compare(a.From, b.From) })
+	last := &d.Losses[maxLosses-1]
+	for _, l := range d.Losses[maxLosses:] {
+		last.To = max(last.To, l.To)
+		last.Requests += l.Requests
+		last.Hits += l.Hits
+	}
+	d.Losses = d.Losses[:maxLosses]
+}
+
+// encodeDetails writes to an encoder that cannot fail. A share has differences, because most of those are 0.
+func encodeDetails(e *msgpack.Encoder, entries []usage.Entry) {
+	ints := func(all ...int64) {
+		for _, n := range all {
+			_ = e.EncodeInt(n)
+		}
+	}
+	shares, losses := 0, 0
+	for i := range entries {
+		shares += len(entries[i].Shares())
+		losses += len(entries[i].Losses())
+	}
+	_ = e.EncodeArrayLen(shares * shareFields)
+	var lastIndex, lastOrder int64
+	for i := range entries {
+		for _, s := range entries[i].Shares() {
+			_ = e.EncodeString(s.Columns)
+			ints(int64(i)-lastIndex, s.Order-lastOrder, s.Hits-entries[i].Hits, s.Estimated-entries[i].Estimated)
+			lastIndex = int64(i)
+			lastOrder = s.Order
+		}
+	}
+	_ = e.EncodeArrayLen(losses * lossFields)
+	for i := range entries {
+		for _, l := range entries[i].Losses() {
+			ints(int64(i), l.From, l.To, l.Requests, l.Hits)
+		}
+	}
+}
+
+// maxDetails bounds the shares, and the losses, that are read from one block.
+const maxDetails = 5 * maxTotals
+
+// decodeDetails sets the details of entries, if the appendix has any. positions has their key indexes.
+func decodeDetails(d *msgpack.Decoder, entries []usage.Entry, positions []int) error {
+	if _, err := d.PeekCode(); errors.Is(err, io.EOF) {
+		return nil
+	}
+	entryAt := func(index int64) *usage.Entry {
+		i, isWanted := slices.BinarySearch(positions, int(index))
+		if !isWanted {
+			return nil
+		}
+		if entries[i].Detail == nil {
+			entries[i].Detail = new(usage.Detail)
+		}
+		return &entries[i]
+	}
+	var index, order int64
+	err := decodeRecords(d, shareFields, func() error {
+		var s usage.Share
+		var step int64
+		err := d.DecodeMulti(&s.Columns, &step, &s.Order, &s.Hits, &s.Estimated)
+		index += step
+		order += s.Order
+		if e := entryAt(index); e != nil {
+			s.Order = order
+			s.Hits += e.Hits
+			s.Estimated += e.Estimated
+			e.Detail.Shares = append(e.Detail.Shares, s)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return decodeRecords(d, lossFields, func() error {
+		var l usage.Loss
+		err := d.DecodeMulti(&index, &l.From, &l.To, &l.Requests, &l.Hits)
+		if e := entryAt(index); e != nil {
+			e.Detail.Losses = append(e.Detail.Losses, l)
+		}
+		return err
+	})
+}
+
+// decodeRecords calls read for each record of a flat list.
+func decodeRecords(d *msgpack.Decoder, fields int, read func() error) error {
+	n, err := d.DecodeArrayLen()
+	switch {
+	case n%fields != 0:
+		return cmp.Or(err, errAppendix)
+	case n/fields > maxDetails:
+		return errTooLarge
+	}
+	for ; n > 0 && err == nil; n -= fields {
+		err = read()
+	}
+	return err
+}
