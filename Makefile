@@ -46,6 +46,7 @@ test: ## unit tests, models and simulations, then a smoke test of three real nod
 
 e2e: ## end-to-end tests with real processes
 	$(GO) test -count=1 -tags e2e -p 1 -timeout 20m ./bench/...
+	$(GO) test -count=1 -tags e2e,fewpartitions -run TestTheGuides ./node/internal/ledger
 
 containers: ## the deployment tests, including those that run the image, the Compose files and the chart in Docker or Podman
 	@.ci/engine true

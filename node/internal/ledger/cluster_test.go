@@ -48,6 +48,7 @@ type cluster struct {
 	dataOf func(name string) string
 	// policies are the files that nodes start with.
 	policies []string
+	hashKey  []byte
 }
 
 type node struct {
@@ -95,7 +96,7 @@ func (c *cluster) startNode(index int) *node {
 	config := server.Config{
 		Name: fmt.Sprintf("n%d", index), Network: host, Bind: n.ip, AdminBind: n.ip, Join: c.seeds(index),
 		Secret: []byte("the secret of a simulated cluster"), MaxLines: 1 << 16, MaxBody: maxBody, Log: logOf(n.ip),
-		GRPC: true, Policies: c.policies,
+		GRPC: true, Policies: c.policies, HashKey: c.hashKey,
 		Proxy: &proxy.Config{Listen: n.address(ports[proxyDoor]), Backends: []string{backendAddress}, Dial: dial},
 	}
 	if c.book != nil {

@@ -30,7 +30,8 @@
 //
 // refunds_test.go does the same for the settlements of a token bucket, a repeated refund and a lockout that resets.
 //
-// quarter_test.go bills three months of streams, through deploys, plan changes and renames.
+// quarter_test.go bills three months of streams, through deploys, plan changes and renames. guides_test.go does
+// so with the policies and the billing job of the manual. That job is a shell script, so it has the tag e2e.
 //
 // Scenarios also run on three joined regions, whose links repeat blocks, lose responses and are cut, and
 // whose holders crash (regions_test.go). Each region must then have counted every request once.
