@@ -47,7 +47,7 @@ Every flag can also be set as an environment variable (STINT_LEAVE_TIMEOUT for -
 or as a key in the --config file (leave-timeout: 10s). Flags take precedence over the environment,
 and the environment over the file.`,
 		Example: `  # Create a policy and enforce it in front of an API
-  stint policy init > api.yaml
+  stint policy init --limit 100/1m > api.yaml
   stint proxy http://127.0.0.1:3000 --policy api.yaml --listen :8080
 
   # In another terminal, watch the busiest keys

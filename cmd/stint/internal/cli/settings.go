@@ -107,6 +107,9 @@ func readSettings(path string) (map[string]setting, error) {
 		return nil, fmt.Errorf("read settings: %s:%d: a second YAML document starts here; remove the --- line above it",
 			path, more.Content[0].Line)
 	}
+	if _, isPolicy := file["rules"]; isPolicy {
+		return nil, fmt.Errorf("%s is a policy, but --config takes a file of settings; use --policy %[1]s", path)
+	}
 	settings := map[string]setting{}
 	for name, value := range file {
 		s := setting{value.Line, []string{value.Value}}

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,6 +29,11 @@ func FlagError(cmd *cobra.Command, err error) error {
 		return fmt.Errorf("%w (%s --help lists them)%s", err, cmd.CommandPath(), suggestion)
 	}
 	return err
+}
+
+// IsPolicyFileName reports whether an argument looks like the name of a policy file, and not like a URL.
+func IsPolicyFileName(arg string) bool {
+	return !strings.Contains(arg, ":") && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(arg))
 }
 
 // An UnknownVariable is an environment variable that looks like a setting but is not one.

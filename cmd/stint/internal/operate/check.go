@@ -41,7 +41,7 @@ Exit status:
   # Reserve an estimated cost for a job, then settle the actual cost
   stint check account:42 100000/1m --id job-7 --reserve --hits 300
   stint check account:42 100000/1m --id job-7 --settle --hits 812`,
-		Args: cobra.MinimumNArgs(2),
+		Args: cobra.MatchAll(refusePolicyFiles, cobra.MinimumNArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			check.Key, check.Limits = args[0], args[1:]
 			if cmd.Flags().Changed("hits") {
@@ -75,6 +75,14 @@ Exit status:
 	return cmd
 }
 
+// refusePolicyFiles names the command that `stint check api.yaml` means. No limit looks like a file.
+func refusePolicyFiles(_ *cobra.Command, args []string) error {
+	if len(args) > 0 && cli.IsPolicyFileName(args[len(args)-1]) {
+		return fmt.Errorf("stint check sends a check to a node; to validate a policy, run: stint policy check %s", strings.Join(args, " "))
+	}
+	return nil
+}
+
 // printDecision prints a decision in human-readable form.
 func printDecision(w io.Writer, d *wire.Decision) {
 	word := "denied "
@@ -84,6 +92,8 @@ func printDecision(w io.Writer, d *wire.Decision) {
 	switch {
 	case d.By == "":
 		fmt.Fprintf(w, "%s  no limit decided (%s)\n", word, d.Via)
+	case d.By == "unlimited" && d.Allowed:
+		fmt.Fprintf(w, "%s  unlimited by an override  via %s\n", word, d.Via)
 	case d.Never && strings.Contains(d.By, " concurrent "):
 		fmt.Fprintf(w, "%s  %s  never: the concurrency slot has expired; reserve a new one\n", word, d.By)
 	case d.Never:

@@ -40,6 +40,9 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
   # Limit an API that listens on a Unix socket
   stint proxy unix:/run/api.sock --policy api.yaml --listen :8080`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := refusePolicyArgument(cmd, args); err != nil {
+				return err
+			}
 			if len(args) > 0 {
 				p.Backends = args
 			}
@@ -53,7 +56,7 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
 			// With --join or --data, the node may get pushed policies instead.
 			if len(f.Policies)+len(f.limits) == 0 && len(f.Join) == 0 && f.Data == "" {
 				return errors.New("missing --policy or --limit, so nothing would be limited; " +
-					"add --limit 100/1m, or create a policy with: stint policy init > api.yaml")
+					"add --limit 100/1m, or create a policy with: stint policy init --limit 100/1m > api.yaml")
 			}
 			if err := requirePositive(cmd.Flags(), "connect-timeout", "answer-timeout", "client-timeout"); err != nil {
 				return err

@@ -57,7 +57,7 @@ Set OTEL_EXPORTER_OTLP_ENDPOINT to export a span for each decision with OpenTele
   # Run two nodes on one machine
   stint serve --name n0 --port 7070 --join 127.0.0.1:7072,127.0.0.1:7172
   stint serve --name n1 --port 7170 --join 127.0.0.1:7072,127.0.0.1:7172`,
-		Args: cobra.NoArgs,
+		Args: cobra.MatchAll(refusePolicyArgument, cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f.resolveBind(cmd.Flags().Changed("bind"))
 			return f.serve(cmd.Flags())
