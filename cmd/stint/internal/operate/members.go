@@ -62,7 +62,7 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 		return err
 	}
 	for _, o := range v.NotReady {
-		fmt.Fprintf(w, "this node is not ready: %s: %s\n", o.Cause, show.Plain(o.Text))
+		fmt.Fprintf(w, "this node is not ready: %s: %s\n", causeName(o.Cause), show.Plain(o.Text))
 	}
 	for _, d := range v.PolicyDifferences {
 		fmt.Fprintln(w, show.Plain(d.String()))
@@ -166,8 +166,16 @@ func writeConditions(c *admin.Usage, w io.Writer) {
 			fmt.Fprintln(w, show.Plain(x.Move))
 		}
 	}
+	shadows := map[string]bool{} // all nodes report the same
 	for _, name := range names {
 		for _, f := range c.Conditions[name].Faults {
+			if f.Cause == "shadow" {
+				if !shadows[f.Text] {
+					fmt.Fprintln(w, show.Plain(f.Text))
+				}
+				shadows[f.Text] = true
+				continue
+			}
 			when := "since startup"
 			if f.Now {
 				when = "now"
