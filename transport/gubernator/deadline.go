@@ -108,6 +108,9 @@ func (c *call) addDeadline(d *Door, it *item, check *transport.Check) {
 func (c *call) decideByDeadlines(d *Door) {
 	counting := c.peeks[:0]
 	for _, i := range c.peeks {
+		if isOverridden(&c.round.Checks[i+1]) {
+			continue // the peek may have found the counter on which the item has just spent
+		}
 		if found := &c.round.Decisions[i]; found.By >= 0 && found.Current > 0 {
 			d.gate.RecordCounters(&c.round, i+1, i+2) // its first decision is replaced
 			c.round.Checks[i+1].Limits = c.round.Checks[i].Limits
@@ -121,6 +124,7 @@ func (c *call) decideByDeadlines(d *Door) {
 	c.again.Deadline = transport.GiveBackBy(c.round.Deadline)
 	d.gate.Try(&c.again)
 	for k, i := range counting {
+		c.round.Checks[i].Limits = c.again.Checks[k].Limits
 		c.round.Decisions[i] = c.again.Decisions[k]
 	}
 }

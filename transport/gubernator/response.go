@@ -43,6 +43,9 @@ func (c *call) respond(it *item, now bucket.Instant) itemResponse {
 		a.via = d.Via.String()
 		return a
 	}
+	check := &c.round.Checks[it.check]
+	l := &check.Limits[d.By].Limit
+	a.limit = int64(l.Count)
 	a.remaining = int64(d.Remaining)
 	// No reset time: gubernator gives none after a reset, and a denial may be permanent.
 	wasReset := it.behavior&behaviorReset != 0 && it.terms.algorithm == tokenBucket
@@ -50,14 +53,17 @@ func (c *call) respond(it *item, now bucket.Instant) itemResponse {
 	if wasReset || neverAllowed {
 		return a
 	}
-	l := &c.round.Checks[it.check].Limits[d.By].Limit
-	if !it.terms.calendar && int64(l.Window) != it.terms.duration { // the counter of a deadline
+	hasOtherWindow := !it.terms.calendar && int64(l.Window) != it.terms.duration
+	if hasOtherWindow && !isOverridden(check) { // the counter of a deadline
 		a.reset = it.createdAt + milliseconds(at) + it.terms.duration
 		return a
 	}
 	a.reset = it.createdAt + milliseconds(at.Add(untilReset(l, d, now)))
 	return a
 }
+
+// isOverridden reports whether the node has replaced the limits of a check with an operator's.
+func isOverridden(c *transport.Check) bool { return c.Limits[0].Shared }
 
 // untilReset returns the time until the full limit is available again.
 func untilReset(l *bucket.Limit, d *transport.Decision, now bucket.Instant) time.Duration {

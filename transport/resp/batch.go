@@ -128,7 +128,7 @@ func (b *batch) decide(d *Door) {
 		for i := range r.Decisions {
 			b.out = append(b.out, b.replies[from:b.offsets[i]]...)
 			from = b.offsets[i]
-			b.out = b.throttles[i].appendReply(b.out, &r.Decisions[i])
+			b.out = b.throttles[i].appendReply(b.out, r.Checks[i].Limits, &r.Decisions[i])
 		}
 		d.count(r.Decisions)
 	}

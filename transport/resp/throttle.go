@@ -76,7 +76,7 @@ func (t *throttle) appendLimit(b []byte) []byte {
 //
 // If no node could decide, both the remaining hits and the last number are 0. No real decision has
 // that combination.
-func (t *throttle) appendReply(b []byte, d *transport.Decision) []byte {
+func (t *throttle) appendReply(b []byte, limits []transport.Limit, d *transport.Decision) []byte {
 	denied, retry := int64(0), int64(-1)
 	blocked := d.Via == transport.ViaDeniedCache // a peek hits the denial cache only if the key is blocked
 	if !d.Allowed && (t.quantity > 0 || blocked) {
@@ -91,7 +91,7 @@ func (t *throttle) appendReply(b []byte, d *transport.Decision) []byte {
 	if d.By >= 0 {
 		limit = uint64(d.Limit)
 		remaining = uint64(d.Remaining)
-		reset = t.secondsUntilFull(d)
+		reset = secondsUntilFull(&limits[d.By].Limit, d)
 	}
 	b = append(b, "*5\r\n"...)
 	for _, n := range [...]int64{denied, int64(limit), int64(remaining), retry, reset} {
@@ -103,17 +103,21 @@ func (t *throttle) appendReply(b []byte, d *transport.Decision) []byte {
 }
 
 // secondsUntilFull derives the refill time from the number of missing tokens and the time until the
-// next one.
-func (t *throttle) secondsUntilFull(d *transport.Decision) int64 {
+// next one. l is the deciding limit, which an operator's override may have replaced.
+func secondsUntilFull(l *bucket.Limit, d *transport.Decision) int64 {
 	missing := min(d.Current, uint64(d.Limit))
-	if missing <= 1 {
+	switch {
+	case missing > 1 && l.Algorithm == bucket.SlidingWindow:
+		return seconds(l.Window.Longest()) // at the latest
+	case missing <= 1 || l.Algorithm != bucket.TokenBucket:
 		return seconds(d.Reset)
 	}
 	// Each further token takes period/count.
-	rest := (missing - 1) * t.period
-	part := rest % t.count * uint64(time.Second) / t.count
+	count := uint64(l.Count)
+	rest := (missing - 1) * uint64(seconds(l.Window.Longest()))
+	part := rest % count * uint64(time.Second) / count
 	// d.Reset is rounded up to microseconds. Subtract one, or a full minute could become 61 seconds.
-	return int64(rest/t.count) + seconds(d.Reset+time.Duration(part)-time.Microsecond)
+	return int64(rest/count) + seconds(d.Reset+time.Duration(part)-time.Microsecond)
 }
 
 // seconds rounds up.
