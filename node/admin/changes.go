@@ -1,10 +1,8 @@
 package admin
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -13,7 +11,6 @@ import (
 
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
-	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -71,12 +68,25 @@ type ChangeRequest struct {
 
 // matchesRule reports whether the request applies to a rule. An empty policy or rule matches all.
 func (o *ChangeRequest) matchesRule(policy, rule string) bool {
+	if o.Policy == DirectPolicy {
+		return policy == ""
+	}
 	return (o.Policy == "" || o.Policy == policy) && (o.Rule == "" || o.Rule == rule)
 }
 
 // matchesLimit reports whether the request applies to a limit. Unlimited callers have none.
 func (o *ChangeRequest) matchesLimit(l *transport.Limit) bool {
 	return l.Count > 0 && o.matchesRule(l.Policy, l.Rule)
+}
+
+func (o *ChangeRequest) isForAllRules() bool { return o.Policy == "" && o.Rule == "" }
+
+// selects is like matchesLimit, for a limit of a subject that may have come with a direct check.
+func (o *ChangeRequest) selects(s *subject, l *transport.Limit) bool {
+	if overrides.IsDirect(l) {
+		return o.allowsDirect(s)
+	}
+	return o.matchesLimit(l)
 }
 
 // MaxFor is the longest lifetime of a record that expires.
@@ -141,50 +151,62 @@ func (a *api) recordHandler(kind string, remove bool) jsonHandler {
 // checkSet returns why an override or a block is refused, or nil. unresolved is the error of
 // resolveSubject.
 func (a *api) checkSet(kind string, o *ChangeRequest, s *subject, unresolved error) error {
-	if none := uncounted(""); errors.As(unresolved, &none) && kind == overrides.Block && s.isUncounted() {
-		return nil
-	}
-	if unresolved != nil {
-		return unresolved
-	}
-	if err := s.checkHasEffect(kind, o); err != nil {
+	if err := a.checkHasEffect(kind, o, s, unresolved); err != nil {
 		return err
 	}
-	r := a.recordsToStore(s, kind)[0]
-	r.Policy, r.Rule, r.Limits, r.KeepOthers = o.Policy, o.Rule, o.Limits, o.KeepOthers
+	r := a.recordsToSet(kind, o, s)[0]
 	if err := r.Valid(); err != nil || kind != overrides.Override {
 		return err
 	}
 	return s.checkChangesALimit(&r)
 }
 
-// set sets an override or a block.
-func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
+// recordsToSet returns the records of an override or a block. One for direct checks comes last.
+func (a *api) recordsToSet(kind string, o *ChangeRequest, s *subject) []overrides.Record {
 	records := a.recordsToStore(s, kind)
+	if kind == overrides.Override && a.overridesDirect(o, s) {
+		direct := a.directOverride(s)
+		if !a.mayBeOfProgram(o, s) {
+			// The others are the attributes that a bare value may also belong to.
+			records = slices.DeleteFunc(records, func(r Record) bool { return r.Key == direct.Key || !s.hasRule(o) })
+		}
+		records = append(records, direct)
+	}
 	for i := range records {
 		r := &records[i]
-		r.Limits, r.KeepOthers = o.Limits, o.KeepOthers
+		r.Policy = cmp.Or(r.Policy, o.Policy)
+		r.Rule = o.Rule
+		r.Limits = o.Limits
+		r.KeepOthers = o.KeepOthers
 		if o.ForMS > 0 {
 			r.Expires = time.Now().UnixMilli() + o.ForMS
 		}
 	}
-	var raised []transport.Check
-	var dropped string
-	if kind == overrides.Override {
-		dropped = a.droppedNote(&records[0], o)
-		notOwn := func(c transport.Check) bool {
-			return slices.ContainsFunc(s.Derived, func(d transport.Check) bool { return bytes.Equal(d.Key, c.Key) })
-		}
-		raised = raisedBy(&records[0], slices.DeleteFunc(a.limitsOf(s, o), notOwn))
+	return records
+}
+
+// set sets an override or a block.
+func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
+	records := a.recordsToSet(kind, o, s)
+	if kind == overrides.Block {
+		return a.put(records, o, s)
 	}
+	dropped := a.droppedNote(&records[0])
+	s.direct = a.directLimitsOf(s)
+	lockouts := a.lockoutsToRaise(s, o, &records[0])
 	response, err := a.put(records, o, s)
 	if err != nil {
 		return nil, err
 	}
 	response.addNote(dropped)
-	lockouts := a.endLockouts(raised, s.Terms)
-	response.addNote(lockouts.failure())
-	return response, nil
+	response.addNote(a.narrowerNote(s, o))
+	response.addNote(s.widerNote(&records[0]))
+	hasDirect := s.isSeenDirectly() || len(s.direct) > 0
+	if hasDirect && o.isForAllRules() && !a.overridesDirect(o, s) {
+		response.addNote("direct checks with this key keep their own limits: add --direct for those")
+	}
+	a.endLockouts(&lockouts)
+	return lockouts.report(response)
 }
 
 // remove removes an override or a block. For a block, it also ends the subject's lockouts.
@@ -192,20 +214,17 @@ func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 	var lockouts lockoutResult
 	var regionNote string
 	if kind == overrides.Block {
-		inline, err := s.inlinePeeks(o)
+		named, err := parseDirectLimits(o.Limits)
 		if err != nil {
 			return nil, err
 		}
-		for i := range inline {
-			inline[i].Limits[0] = inline[i].Limits[0].WithAnyLockout()
-		}
-		peeks := append(a.limitsOf(s, o), inline...)
-		lockouts = a.endLockouts(peeks, s.Terms)
-		if slices.ContainsFunc(peeks, func(c transport.Check) bool { return c.Limits[0].LocksOut() }) {
+		lockouts = a.lockoutsToUnblock(s, o, named)
+		a.endLockouts(&lockouts)
+		if lockouts.isPossible {
 			regionNote = a.lockoutNote()
 		}
 	}
-	records, err := a.findActive(kind, o, append(s.spellings(), a.asSecrets(s.text)...))
+	records, err := a.findActive(kind, o, s, append(s.spellings(), a.asSecrets(s.text)...))
 	switch {
 	case err != nil && !lockouts.found() && regionNote != "":
 		return nil, fmt.Errorf("%w; %s", err, regionNote)
@@ -217,7 +236,7 @@ func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 		ended := Record{Kind: kind, Key: withoutRule(lockouts.ended[0].Key), Removed: true}
 		response := ChangeResult{Record: ended, Missed: []string{}, Note: lockouts.warning()}
 		response.addNote(regionNote)
-		return response, nil
+		return lockouts.report(&response)
 	}
 	for i := range records {
 		records[i].Removed = true
@@ -226,10 +245,9 @@ func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	response.addNote(lockouts.failure())
 	response.addNote(lockouts.warning())
 	response.addNote(regionNote)
-	return response, nil
+	return lockouts.report(response)
 }
 
 // asSecrets returns the keys that a text has if it is a secret. A record may have been stored under
@@ -244,51 +262,85 @@ func (a *api) asSecrets(text string) []overrides.Record {
 	return records
 }
 
-// put stores the records of a request on all nodes.
-func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*ChangeResult, error) {
-	response := &ChangeResult{Records: records, Region: a.region()}
+// store stores records on all nodes. It fails if the release of a node cannot apply one.
+// A node that has not responded is only named, because it catches up by itself.
+func (a *api) store(records []overrides.Record, reason, author string) (*ChangeResult, error) {
+	response := &ChangeResult{Records: records, Region: a.region(), Missed: []string{}}
+	var conflict string
 	for i := range records {
 		r := &records[i]
-		r.Policy, r.Rule = o.Policy, o.Rule
-		r.Reason, r.Author = o.Reason, o.Author
+		r.Reason = reason
+		r.Author = author
 		result, err := a.Store.Put(*r)
 		if err != nil {
 			return nil, err
 		}
 		r.Stamp = result.Stamp
-		response.Missed = append([]string{}, result.Missed...)
-		if result.Newer != nil {
+		response.Missed = append(response.Missed, result.Missed...)
+		switch {
+		case result.Newer != nil && !hasSameEffect(r, result.Newer):
+			response.Superseded = true
 			response.Note = "not applied: another operator changed it at the same time. Now active: " + describe(result.Newer)
+		case len(result.Older) > 0:
+			conflict = "the change is stored, but not active for the direct checks that arrive at " + strings.Join(result.Older, ", ") +
+				": an older release runs there. It applies there after the upgrade, and on the other nodes now"
 		}
 	}
+	if conflict != "" {
+		return nil, problem(http.StatusConflict, conflict)
+	}
+	slices.Sort(response.Missed)
+	response.Missed = slices.Compact(response.Missed)
 	response.Record = records[0]
-	if !s.isUncounted() {
+	return response, nil
+}
+
+// hasSameEffect reports whether two concurrent changes agree, as when two scripts block one caller.
+func hasSameEffect(a, b *Record) bool {
+	endsTogether := max(a.Expires-b.Expires, b.Expires-a.Expires) < time.Minute.Milliseconds()
+	hasSameLimits := slices.Equal(a.Limits, b.Limits) && a.KeepOthers == b.KeepOthers
+	return a.Removed == b.Removed && endsTogether && hasSameLimits
+}
+
+// put stores the records of a request, and describes their effect on its subject.
+func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*ChangeResult, error) {
+	response, err := a.store(records, o.Reason, o.Author)
+	if err != nil {
+		return nil, err
+	}
+	r := &records[0]
+	if !s.isUncounted() || r.Kind == overrides.Override {
 		response.Reached = new(len(s.callers()))
 	}
-	if response.Note == "" {
-		response.Note = a.note(&records[0], s)
-		response.addNote(s.unchangedNote(&records[0]))
-		response.addNote(s.afterAddressNote(&records[0]))
-		response.addNote(s.lifted(&records[0]))
-		response.addNote(s.newCounts(&records[0]))
-		response.addNote(s.keptMax(&records[0]))
-		response.addNote(a.shadowNote(&records[0], s))
+	if response.Superseded {
+		return response, nil
 	}
+	response.Note = a.note(r, s)
+	response.Remains = r.Removed && response.Note != ""
+	response.addNote(s.unchangedNote(r))
+	response.addNote(s.afterAddressNote(r))
+	response.addNote(s.lifted(r))
+	response.addNote(s.newCounts(r))
+	response.addNote(s.keptMax(r))
+	response.addNote(a.shadowNote(r, s))
 	return response, nil
 }
 
 // findActive returns the active records that an operator wants to remove. They may have other keys
 // today, if the policies have changed since.
-func (a *api) findActive(kind string, o *ChangeRequest, wanted []overrides.Record) (list []overrides.Record, err error) {
+func (a *api) findActive(kind string, o *ChangeRequest, s *subject, wanted []overrides.Record) (list []overrides.Record, err error) {
 	keys := []string{o.Key}
 	for _, w := range wanted {
 		keys = append(keys, w.Key)
 	}
 	slices.Sort(keys)
+	// What a request without a policy has set, one without a policy removes. A stamp names one record.
+	takesDirect := o.allowsDirect(s) && o.IfStamp == 0
 	for _, key := range slices.Compact(keys) {
 		for _, r := range a.Store.OfKey(key) {
-			if r.Kind == kind && r.Policy == o.Policy && r.Rule == o.Rule {
-				list = append(list, overrides.Record{Kind: kind, Key: r.Key, Group: r.Group})
+			hasPolicy := r.Policy == o.Policy || (r.Policy == DirectPolicy && takesDirect)
+			if r.Kind == kind && hasPolicy && r.Rule == o.Rule {
+				list = append(list, overrides.Record{Kind: kind, Key: r.Key, Group: r.Group, Policy: r.Policy, Rule: r.Rule})
 			}
 		}
 	}
@@ -305,24 +357,6 @@ func (a *api) findActive(kind string, o *ChangeRequest, wanted []overrides.Recor
 		}
 	}
 	return nil, err
-}
-
-// checkHasEffect returns an error if the request would affect nobody.
-func (s *subject) checkHasEffect(kind string, o *ChangeRequest) error {
-	ofProgram := func(e usage.Entry) bool {
-		// The denials of a blocked attribute are listed under a rule, although none counts by it.
-		isCounted := e.Allowed > 0 || slices.ContainsFunc(s.programs, func(p Program) bool { return p.Policy == e.Policy })
-		return e.Policy != "" && isCounted && o.matchesRule(e.Policy, e.Rule.Rule)
-	}
-	switch {
-	case slices.ContainsFunc(s.Own, func(c transport.Check) bool { return o.matchesLimit(&c.Limits[0]) }):
-		return nil
-	case slices.ContainsFunc(s.reached, ofProgram):
-		return nil // of a program
-	case kind == overrides.Block && (len(s.Own) == 0 || len(s.reached) > 0 || s.unlimited(o.Policy, o.Rule) != ""):
-		return nil // a block also denies callers that are exempt
-	}
-	return errors.New(s.noRule(o.Policy, o.Rule))
 }
 
 // isUncounted reports whether the subject is an attribute by which no rule counts. A block of it

@@ -1,18 +1,116 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // This file finds overrides that do less than they say. One is refused only if it certainly has no
 // effect. Otherwise it gets a note.
+
+// checkHasEffect returns an error if an override or a block would affect nobody. unresolved is the
+// error of resolveSubject.
+func (a *api) checkHasEffect(kind string, o *ChangeRequest, s *subject, unresolved error) error {
+	_, isUncounted := errors.AsType[uncounted](unresolved)
+	switch {
+	case o.Policy == DirectPolicy: // any text can be the key of a direct check
+		return nil
+	case unresolved != nil && !isUncounted:
+		return unresolved
+	case kind == overrides.Block && isUncounted && !s.isUncounted():
+		return unresolved
+	case kind == overrides.Block: // it also denies callers that are exempt, or counted by another key
+		return nil
+	case s.hasRule(o), a.mayBeOfProgram(o, s), a.overridesDirect(o, s):
+		return nil
+	}
+	text := joinNotes(s.noRule(o.Policy, o.Rule), a.narrowerNote(s, o))
+	if rules := a.programRuleNames(s); len(rules) > 0 {
+		text += "; middleware has sent the rules " + strings.Join(rules, ", ") + ", and stint top shows their keys"
+	}
+	if s.hasDirectChecks {
+		text += "; for checks that carry their own limits, use --direct"
+	}
+	return errors.New(text)
+}
+
+// hasRule reports whether a rule that the request selects is known to count by the subject.
+func (s *subject) hasRule(o *ChangeRequest) bool {
+	ofPolicy := func(c transport.Check) bool { return o.matchesLimit(&c.Limits[0]) }
+	ofProgram := func(e usage.Entry) bool {
+		// The denials of a blocked attribute are listed under a rule, although none counts by it.
+		isCounted := e.Allowed > 0 || slices.ContainsFunc(s.programs, func(p Program) bool { return p.Policy == e.Policy })
+		return e.Policy != "" && isCounted && o.matchesRule(e.Policy, e.Rule.Rule)
+	}
+	return slices.ContainsFunc(s.Own, ofPolicy) || slices.ContainsFunc(s.reached, ofProgram)
+}
+
+// mayBeOfProgram reports whether the request selects a rule whose keys the node cannot know: one of a
+// program, or the limits of Envoy's descriptors. A caller that obeys Retry-After has no recent usage there.
+func (a *api) mayBeOfProgram(o *ChangeRequest, s *subject) bool {
+	isCountedElsewhere := len(s.reached) > 0 || s.onlySharesCounters() || s.isKeyOfRule()
+	hasFormOfRule := policy.HasAttribute(s.Keys[0]) || s.Keys[0] == "everyone"
+	if !hasFormOfRule || (o.isForAllRules() && isCountedElsewhere) {
+		return false
+	}
+	ofDescriptor := func(l transport.Limit) bool { return l.Policy != "" && o.matchesLimit(&l) }
+	return slices.ContainsFunc(s.sent, ofDescriptor) ||
+		slices.ContainsFunc(a.foreignPrograms(s), func(p Program) bool { return o.matchesRule(p.Policy, p.Rule) })
+}
+
+// foreignPrograms returns the rules of programs whose policies this node does not load.
+func (a *api) foreignPrograms(s *subject) []Program {
+	return slices.DeleteFunc(slices.Clone(s.programs), func(program Program) bool {
+		return slices.ContainsFunc(a.activePolicies(), func(p *policy.Policy) bool { return p.Name == program.Policy })
+	})
+}
+
+func (a *api) programRuleNames(s *subject) []string {
+	return firstDistinct(a.foreignPrograms(s), func(p Program) string { return strconv.Quote(p.Rule) })
+}
+
+// narrowerRules returns the rules that count a subject by more attributes than it has.
+func (a *api) narrowerRules(s *subject) (list []inspect.NarrowerRule) {
+	for _, p := range a.activePolicies() {
+		list = append(list, inspect.NarrowerRules(p, s.Keys[0], time.Now())...)
+	}
+	return list
+}
+
+// narrowerNote names the rules that a change leaves out because they need more of the key, or returns "".
+func (a *api) narrowerNote(s *subject, o *ChangeRequest) string {
+	return joinNotes(firstDistinct(a.narrowerRules(s), func(r inspect.NarrowerRule) string {
+		if !o.matchesRule(r.Policy, r.Rule) {
+			return ""
+		}
+		return fmt.Sprintf("rule %q still applies as before, because it counts by %s: for that rule, specify %s,%s=VALUE",
+			r.Rule, r.Key, s.Keys[0], strings.Join(r.Needs, "=VALUE,"))
+	})...)
+}
+
+// widerNote names the rules that count an unlimited caller together with others, or returns "".
+func (s *subject) widerNote(r *overrides.Record) string {
+	scope := ChangeRequest{Policy: r.Policy, Rule: r.Rule}
+	return joinNotes(firstDistinct(slices.Concat(s.Derived, s.Others), func(c transport.Check) string {
+		l := &c.Limits[0]
+		canDeny := scope.matchesLimit(l) && !l.Shadow
+		if !canDeny || !r.IsUnlimited() || s.Group {
+			return ""
+		}
+		return fmt.Sprintf("rule %q still applies, because it counts by %s", l.Rule, c.Key)
+	})...)
+}
 
 // checkChangesALimit returns an error if an override has a kind of limit that can never apply.
 func (s *subject) checkChangesALimit(r *overrides.Record) error {
@@ -69,8 +167,11 @@ func nothingToReplace(own []transport.Limit, l bucket.Limit) string {
 func (s *subject) unchangedNote(r *overrides.Record) string {
 	own := s.ownLimits(r)
 	limits, _ := r.ParseLimits() // the record was accepted
+	replacing := (&overrides.Limits{Record: r, Limits: limits}).Replacing(own)
 	for i, l := range limits {
 		switch {
+		case len(own) > 0 && !slices.Contains(replacing, l):
+			return fmt.Sprintf("%s changes no limit now, because it applies only to checks with the same window, and these send %s", r.Limits[i], own[0].Text)
 		case len(own) == 0 || hasKindOf(own, l):
 		case s.Group && hasKindOf(s.possibleLimits(r), l):
 			return fmt.Sprintf("%s applies only to some of these callers. For the others, %s", r.Limits[i], nothingToReplace(own, l))
@@ -102,11 +203,11 @@ func (s *subject) afterAddressNote(r *overrides.Record) string {
 
 // droppedNote names the limits of an earlier override that an operator may expect r to keep, or
 // returns "". Call it before r is stored.
-func (a *api) droppedNote(r *overrides.Record, o *ChangeRequest) string {
+func (a *api) droppedNote(r *overrides.Record) string {
 	limits, _ := r.ParseLimits() // checkSet has parsed them
 	var dropped []string
 	for _, earlier := range a.Store.OfKey(r.Key) {
-		if earlier.Kind != overrides.Override || earlier.Policy != o.Policy || earlier.Rule != o.Rule || r.IsUnlimited() {
+		if earlier.Kind != overrides.Override || earlier.Policy != r.Policy || earlier.Rule != r.Rule || r.IsUnlimited() {
 			continue
 		}
 		had, _ := earlier.ParseLimits()

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -32,13 +32,9 @@ func (a *api) explain(r *http.Request) (any, error) {
 	if err := transport.ValidKey(probe.Key); err != nil {
 		return nil, fmt.Errorf("%w; use /v1/explain?key=KEY and URL-encode the key", err)
 	}
-	var peeks []transport.Check
-	for _, text := range q["limit"] {
-		l, err := bucket.Parse(text)
-		if err != nil {
-			return nil, err
-		}
-		peeks = append(peeks, transport.Check{Limits: []transport.Limit{transport.NewLimit("", transport.Inline, l)}})
+	named, err := parseDirectLimits(q["limit"])
+	if err != nil {
+		return nil, err
 	}
 	queryCtx, cancel := context.WithTimeout(r.Context(), explainTimeout)
 	defer cancel()
@@ -47,10 +43,13 @@ func (a *api) explain(r *http.Request) (any, error) {
 		resolver.Usage = func(context.Context, []overrides.Record) (none Usage) { return none }
 	}
 	s, _ := resolver.resolveSubject(queryCtx, key) // a text that matches nobody has spent nothing
-	if len(peeks) == 0 {
+	s.keepBusiest(maxGroupExplained)
+	sent := a.appendApplied(nil, probe.Key, named)
+	if len(named) == 0 {
 		key = s.shownKey()
+		sent = a.sentPeeks(&s)
 	}
-	peeks = append(append(peeks, a.peeks(&s, maxGroupExplained)...), s.Others...)
+	peeks := slices.Concat(sent, a.peeks(&s), s.Others)
 	if len(peeks) > maxExplained {
 		peeks = peeks[:maxExplained]
 	}
@@ -59,6 +58,11 @@ func (a *api) explain(r *http.Request) (any, error) {
 		peeks[i].Hits, peeks[i].Value = terms.Cost, terms.Value
 	}
 	response := Explanation{Explanation: a.Node.Explain([]byte(key), peeks), Caller: s.Keys[0], Row: s.Row}
+	response.Narrower = a.narrowerRules(&s)
+	response.Rules = a.selectableRules(&s, len(sent) > 0)
+	if len(sent) > 0 && s.Attribute != "" && !s.Secret {
+		response.Caller = s.text // it is not the value of an attribute
+	}
 	if s.Group {
 		response.Holder = "" // each caller has one
 	} else {
@@ -71,6 +75,9 @@ func (a *api) explain(r *http.Request) (any, error) {
 			Limits: []transport.Limit{{Policy: l.Policy, Rule: l.Rule}},
 		})
 		l.Conditional, l.DependsOn = terms.Conditional, terms.DependsOn
+		if len(named) == 0 && isOneOfSeveral(sent, cmp.Or(l.Key, key), l) {
+			l.Conditional = true
+		}
 		if a.countsMessages(l.Policy, l.Rule) {
 			l.Per = "message"
 		}
@@ -80,7 +87,7 @@ func (a *api) explain(r *http.Request) (any, error) {
 			l.Key = withoutRule([]byte(l.Key))
 		}
 	}
-	for _, k := range keysFor(append([]string{key, s.BlockedBy}, s.Keys...), peeks) {
+	for _, k := range keysFor(append([]string{key, s.BlockedBy, s.text}, s.Keys...), peeks) {
 		records, _ := a.Store.Find(k)
 		for _, r := range records {
 			same := func(o overrides.Record) bool {
@@ -97,6 +104,31 @@ func (a *api) explain(r *http.Request) (any, error) {
 		response.CutBack = a.cutBackUnder(r.Context(), &response.Explanation)
 	}
 	return response, nil
+}
+
+// isOneOfSeveral reports whether the peeks have another limit for the same counter. See variantsOf.
+func isOneOfSeveral(sent []transport.Check, key string, l *node.LimitState) bool {
+	i := slices.IndexFunc(sent, func(c transport.Check) bool {
+		return string(c.Key) == key && c.Limits[0].Rule == l.Rule && c.Limits[0].Text == l.Limit
+	})
+	return i >= 0 && slices.ContainsFunc(sent, func(c transport.Check) bool { return isSameCounter(&c, &sent[i]) && c.Limits[0].Text != l.Limit })
+}
+
+// selectableRules returns what an override or a reset of a subject can be restricted to.
+func (a *api) selectableRules(s *subject, hasDirectCounter bool) (rules []usage.Rule) {
+	for _, c := range s.Own {
+		if l := &c.Limits[0]; l.Count > 0 {
+			rules = append(rules, usage.Rule{Policy: l.Policy, Rule: l.Rule})
+		}
+	}
+	for _, p := range a.foreignPrograms(s) {
+		rules = append(rules, usage.Rule{Policy: p.Policy, Rule: p.Rule})
+	}
+	slices.SortFunc(rules, usage.Rule.Compare)
+	if hasDirectCounter || s.isSeenDirectly() {
+		rules = append(rules, usage.Rule{Policy: DirectPolicy})
+	}
+	return slices.Compact(rules)
 }
 
 func (a *api) countsMessages(policyName, rule string) bool {

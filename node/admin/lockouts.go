@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"bytes"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -13,29 +15,45 @@ import (
 
 // A lockoutResult is the outcome of ending a subject's lockouts.
 type lockoutResult struct {
+	locked    []transport.Check // before the change
 	ended     []transport.Check
 	exhausted []transport.Check // their lockout has ended, but nothing remains of the limit
 	unknown   []transport.Check // the holder did not respond
 	refused   []transport.Check // the holder's release cannot end a lockout without a reset
+	// isPossible reports that one of the limits can lock out.
+	isPossible bool
+	// skipped says which callers of a group were not looked at, or is "".
+	skipped string
 }
 
 // found reports whether there was a lockout, or may have been one.
 func (r *lockoutResult) found() bool { return len(r.ended)+len(r.unknown)+len(r.refused) > 0 }
 
-// endLockouts ends the lockouts under some limits, and leaves their counters as they are.
-func (a *api) endLockouts(peeks []transport.Check, terms policy.RuleTerms) (result lockoutResult) {
+// findLockable returns the callers of a subject that may be locked out. named are the limits in the request.
+func (a *api) findLockable(s *subject, o *ChangeRequest, named []transport.Limit) *group {
+	limits := slices.DeleteFunc(s.groupLimits(o), func(l transport.Limit) bool { return !l.LocksOut() })
+	return a.findGroup(s, append(limits, named...))
+}
+
+// findLockouts adds the peeks that are locked out to result.locked.
+func (a *api) findLockouts(peeks []transport.Check, terms policy.RuleTerms, result *lockoutResult) {
 	peeks = slices.DeleteFunc(slices.Clone(peeks), func(c transport.Check) bool { return !c.Limits[0].LocksOut() })
-	var locked []transport.Check
+	result.isPossible = result.isPossible || len(peeks) > 0
 	for i, d := range a.peekForLockouts(withLowestQuotas(peeks, terms)) {
 		switch {
 		case d.Via == transport.ViaUnavailable:
 			result.unknown = append(result.unknown, peeks[i])
 		case d.LockedOut:
-			locked = append(locked, peeks[i])
+			result.locked = append(result.locked, peeks[i])
 		}
 	}
+}
+
+// endLockouts ends the lockouts that were found, and leaves their counters as they are.
+func (a *api) endLockouts(result *lockoutResult) {
+	locked := result.locked
 	if len(locked) == 0 {
-		return result
+		return
 	}
 	a.Store.EndLockouts(locked)
 	for i, d := range a.peekForLockouts(locked) {
@@ -51,7 +69,52 @@ func (a *api) endLockouts(peeks []transport.Check, terms policy.RuleTerms) (resu
 			result.ended = append(result.ended, locked[i])
 		}
 	}
+}
+
+// lockoutsToUnblock finds all lockouts of a subject.
+func (a *api) lockoutsToUnblock(s *subject, o *ChangeRequest, named []transport.Limit) (result lockoutResult) {
+	g := a.findLockable(s, o, named)
+	for batch := range g.batches() {
+		sent := a.peeksUnder(batch, named)
+		if len(named) == 0 {
+			sent = a.sentCounters(batch)
+		}
+		peeks := append(a.limitsOf(batch, o), withAnyLockouts(sent)...)
+		a.findLockouts(peeks, batch.Terms, &result)
+	}
+	result.skipped = g.failure()
 	return result
+}
+
+// lockoutsToRaise finds the lockouts of the limits that an override raises. Call it before the
+// override is stored.
+func (a *api) lockoutsToRaise(s *subject, o *ChangeRequest, override *Record) (result lockoutResult) {
+	isLeft := func(c transport.Check) bool {
+		isDerived := slices.ContainsFunc(s.Derived, func(d transport.Check) bool { return bytes.Equal(d.Key, c.Key) })
+		return isDerived || !o.selects(s, &c.Limits[0])
+	}
+	g := a.findLockable(s, o, nil)
+	for batch := range g.batches() {
+		peeks := a.limitsOf(batch, o)
+		if a.overridesDirect(o, s) {
+			peeks = append(peeks, withAnyLockouts(a.sentPeeks(batch))...)
+		}
+		a.findLockouts(raisedBy(override, slices.DeleteFunc(peeks, isLeft)), batch.Terms, &result)
+	}
+	result.skipped = g.failure()
+	return result
+}
+
+// report completes the response to a change that is stored. It fails if a lockout is known to be left.
+func (r *lockoutResult) report(response *ChangeResult) (any, error) {
+	response.addNote(r.failure())
+	if len(r.refused) > 0 {
+		return nil, problem(http.StatusConflict, "the change is active, but incomplete: "+response.Note)
+	}
+	if r.skipped != "" {
+		response.addNote("some callers may stay locked out: " + r.skipped)
+	}
+	return response, nil
 }
 
 // withLowestQuotas lowers each limit that depends on the request. A lockout is not visible under a

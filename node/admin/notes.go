@@ -36,8 +36,7 @@ func (a *api) note(r *overrides.Record, s *subject) string {
 	var rules []string
 	for _, rule := range s.overriddenRules(r) {
 		name := strconv.Quote(rule.own[0].Rule)
-		isOwn := slices.ContainsFunc(s.Own, func(c transport.Check) bool { return c.Limits[0].Rule == rule.own[0].Rule })
-		if isOwn && rule.isAffected {
+		if rule.isAffected {
 			rules = append(rules, name)
 		}
 	}
@@ -46,11 +45,17 @@ func (a *api) note(r *overrides.Record, s *subject) string {
 		return "this override replaces the limits of the rules " + strings.Join(rules, ", ") +
 			". Specify one rule to leave the others unchanged"
 	}
-	if len(s.Own) == 0 && len(s.reached) == 0 && len(a.Rules()) > 0 {
-		if r.Kind == overrides.Block && strings.HasPrefix(r.Key, "ip=") && !strings.Contains(r.Key, ",") {
+	isForAllRules := r.Kind == overrides.Override && r.Policy == "" && r.Rule == ""
+	if names := a.programRuleNames(s); isForAllRules && len(names) > 1 {
+		return "this override applies to each of the rules " + strings.Join(names, ", ") +
+			" that counts by this key. Specify one rule to leave the others unchanged"
+	}
+	isUnknown := len(s.Own) == 0 && len(s.reached) == 0
+	if r.Kind == overrides.Block && isUnknown && len(a.Rules()) > 0 {
+		if strings.HasPrefix(r.Key, "ip=") && !strings.Contains(r.Key, ",") {
 			return "no rule counts by IP address, so the affected callers are unknown. Every request from there is denied"
 		}
-		if r.Kind == overrides.Block && s.isUncounted() {
+		if s.isUncounted() {
 			return "no rule counts by this key, so the affected callers are unknown. Every request that has it is denied"
 		}
 		return fmt.Sprintf("no rule counts by the key %q%s: only checks that specify this key are denied", r.Key, s.otherKeys())
@@ -58,11 +63,11 @@ func (a *api) note(r *overrides.Record, s *subject) string {
 	return ""
 }
 
-func (t *ChangeResult) addNote(note string) {
-	if t.Note != "" && note != "" {
-		t.Note += "; "
-	}
-	t.Note += note
+func (t *ChangeResult) addNote(note string) { t.Note = joinNotes(t.Note, note) }
+
+// joinNotes joins the notes that are not empty.
+func joinNotes(notes ...string) string {
+	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 }
 
 // An overriddenRule is a rule that counts the subject, before and under an override.
@@ -89,9 +94,17 @@ func (s *subject) overriddenRules(r *overrides.Record) (list []overriddenRule) {
 			rules = append(rules, p.limits())
 		}
 	}
+	if r.Policy == DirectPolicy {
+		rules = append(rules, s.direct)
+	}
 	scope := ChangeRequest{Policy: r.Policy, Rule: r.Rule}
 	for _, own := range rules {
 		if len(own) > 0 && scope.matchesRule(own[0].Policy, own[0].Rule) {
+			override := (&overrides.Limits{Record: r, Limits: override}).Replacing(own)
+			if len(override) == 0 && !r.IsUnlimited() {
+				list = append(list, overriddenRule{own: own, limits: own})
+				continue
+			}
 			limits, lifted := policy.Overridden(own, override, r.KeepOthers)
 			isAffected := r.IsUnlimited() || slices.ContainsFunc(override, func(l bucket.Limit) bool { return hasKindOf(own, l) })
 			list = append(list, overriddenRule{own, limits, lifted, isAffected})
@@ -264,6 +277,8 @@ func (a *api) overridesOf(key string) string {
 		switch {
 		case r.Kind != overrides.Override:
 			return ""
+		case r.Policy == DirectPolicy:
+			return strings.Join(r.Limits, ", ") + " for direct checks (--direct)"
 		case r.Rule == "":
 			rules = "all rules"
 		}

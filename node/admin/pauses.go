@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -24,9 +22,13 @@ func (a *api) addPause(e *Explanation, named string) {
 	}
 }
 
+func (a *api) isPaused(key string) bool {
+	return key != "" && a.sendPauses([]string{key}, 0, transport.DefaultTimeout)[0].Paused
+}
+
 // endPauses ends the pauses of the key that an operator has named, and of the keys of some peeks. It
-// returns a note that names them, or "" if there were none.
-func (a *api) endPauses(named string, peeks []transport.Check) (note string, err error) {
+// returns a note that names them, or "" if there were none. missed has the keys whose holder did not respond.
+func (a *api) endPauses(named string, peeks []transport.Check) (note string, missed []transport.Check) {
 	all := map[string]bool{}
 	if named = strings.TrimSpace(named); transport.ValidKey([]byte(named)) == nil {
 		all[named] = true
@@ -44,22 +46,17 @@ func (a *api) endPauses(named string, peeks []transport.Check) (note string, err
 	// All of them, because the other side of a network partition may have a pause.
 	for i, d := range a.sendPauses(keys, transport.EndPause, transport.DefaultTimeout) {
 		if d.Via == transport.ViaUnavailable {
-			return "", notReset(keys[i])
+			missed = append(missed, transport.Check{Key: []byte(keys[i])})
 		}
 	}
 	if len(paused) == 0 {
-		return "", nil
+		return "", missed
 	}
 	note = "the pause of " + keysOf(paused) + " has ended"
 	if a.region() != "" {
 		note += " in region " + a.region()
 	}
-	return note, nil
-}
-
-func notReset(key string) error {
-	return problem(http.StatusServiceUnavailable,
-		fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", key))
+	return note, missed
 }
 
 // sendPauses decides transport.NewPause for each key.

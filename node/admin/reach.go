@@ -45,7 +45,7 @@ func (a *api) reach(r *http.Request) (any, error) {
 	var note string
 	if query := r.URL.Query(); query.Get("counters") == "true" {
 		note = s.sharedCountersNote(&ChangeRequest{Policy: query.Get("policy"), Rule: query.Get("rule")})
-		if len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group {
+		if s.onlySharesCounters() {
 			s, _ = a.resolveSubject(ctx, string(s.Derived[0].Key))
 		}
 	}
@@ -62,6 +62,10 @@ func (a *api) reach(r *http.Request) (any, error) {
 
 	reach := Reach{Key: a.keyToStore(&s, s.Keys[0]), Callers: len(s.callers()), Share: a.shareOf(ctx, &s, &live), Note: note}
 	reach.Region = a.region()
+	if query := r.URL.Query(); s.Group && query.Get("idle") == "true" {
+		scope := ChangeRequest{Policy: query.Get("policy"), Rule: query.Get("rule")}
+		reach.Callers = max(reach.Callers, len(a.findGroup(&s, s.groupLimits(&scope)).rules))
+	}
 	if hidesCallers {
 		reach.Callers = max(reach.Callers, callersAmong(live.Senders))
 	} else if len(live.Senders) > 0 {

@@ -1,8 +1,11 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -11,82 +14,191 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// maxReset bounds the callers of a group that are reset at once.
-const maxReset = 1000
+// A resetTally adds up what a reset has done to each batch of callers.
+type resetTally struct {
+	found  int // counters, including those of slots that stay taken
+	limits int // counters that were reset
+	// callers has the key of each counter, and whether all its holders have responded.
+	callers map[string]bool
+	// direct has the first counters of direct checks that were reset, and spared those that were left.
+	direct, spared []transport.Check
+	slots          slotCount
+	pauseNote      string
+}
 
 // reset resets the subject's counters: under the limits that count it, and under those in the request.
-// It also ends the subject's pause.
-func (a *api) reset(o *ChangeRequest, s *subject, err error) (any, error) {
-	inline, bad := s.inlinePeeks(o)
-	if bad != nil {
-		return nil, bad
+// It also ends the subject's pause. unresolved is the error of resolveSubject.
+func (a *api) reset(o *ChangeRequest, s *subject, unresolved error) (any, error) {
+	named, err := parseDirectLimits(o.Limits)
+	if err != nil {
+		return nil, err
 	}
-	if o.OwnOnly && len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group {
+	isForDirect := len(named) > 0 || o.Policy == DirectPolicy
+	if o.OwnOnly && !isForDirect && s.onlySharesCounters() {
 		return nil, fmt.Errorf("%s has no counters of its own: it shares those of %s", s.Keys[0], withoutRule(s.Derived[0].Key))
 	}
 	if o.OwnOnly {
 		s.Derived = nil
 	}
-	peeks := append(a.limitsOf(s, o), inline...)
-	if none := uncounted(""); len(inline) > 0 || (len(peeks) > 0 && errors.As(err, &none)) {
-		err = nil
+	if _, isUncounted := errors.AsType[uncounted](unresolved); unresolved != nil && !isUncounted && !isForDirect {
+		return a.resetOnlyPause(o, s, unresolved)
 	}
-	if len(peeks) == 0 && err == nil && s.Group && len(s.reached) == 0 {
-		where := ""
-		if a.region() != "" {
-			where = " to region " + a.region()
+
+	// A paused key paces outbound calls. With its counters gone, they would exceed the provider's limit.
+	if !isForDirect && o.allowsDirect(s) && a.isPaused(s.text) && len(a.directLimitsOf(s)) > 0 {
+		response, err := a.resetOnlyPause(o, s, nil)
+		response.addNote("what the key has spent still counts: run the reset again to clear that")
+		return response, err
+	}
+
+	g := a.findGroup(s, append(s.groupLimits(o), named...))
+	t := resetTally{callers: map[string]bool{}}
+	for batch := range g.batches() {
+		a.resetBatch(o, a.countersToReset(o, s, batch, named, &t), &t)
+	}
+	if s.Group && len(named) > 0 {
+		// The pattern itself was tried as a key too.
+		maps.DeleteFunc(t.callers, func(key string, isReset bool) bool { return isReset && g.rules[key] == nil })
+	}
+	// The nodes know the limits of recent direct checks, unless one of them has not reported its own.
+	hasNoDirectCounter := o.allowsDirect(s) && s.isSeenDirectly() && len(t.direct) == 0
+	if t.found == 0 && g.failure() == "" {
+		if hasNoDirectCounter && s.hasAllSent {
+			return a.resetOnlyPause(o, s, nil)
 		}
-		err = fmt.Errorf("%s: no matching caller sent a request%s in the last minute. Specify a single caller", s.Keys[0], where)
+		return a.resetOnlyPause(o, s, cmp.Or(unresolved, nothingToReset(o, g)))
 	}
-	if len(peeks) == 0 && err == nil {
-		err = errors.New(s.noRule(o.Policy, o.Rule))
+
+	response := a.describeReset(o, g, &t)
+	a.Log.Info("operator: reset", "key", a.keyToStore(s, response.Key), "policy", o.Policy, "rule", o.Rule, "slots", o.Slots,
+		"callers", len(t.callers), "author", o.Author, "reason", o.Reason)
+	if hasNoDirectCounter && !s.hasAllSent {
+		response.addNote("a node has not said which limits direct checks send, so their counters may be left: specify those limits")
 	}
-	if err != nil {
-		if note, _ := a.endPauses(o.Key, nil); note != "" {
-			a.Log.Info("operator: end pause", "key", a.keyToStore(s, o.Key), "author", o.Author, "reason", o.Reason)
-			return Reset{Key: o.Key, Note: note, Region: a.region()}, nil
+	return response, t.failure(g)
+}
+
+// onlySharesCounters reports whether rules count the subject only by what follows from it.
+func (s *subject) onlySharesCounters() bool { return len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group }
+
+// countersToReset returns peeks at the counters of a batch of s. named are the limits in the request.
+func (a *api) countersToReset(o *ChangeRequest, s, batch *subject, named []transport.Limit, t *resetTally) []transport.Check {
+	sent := a.peeksUnder(batch, named)
+	var spared []transport.Check
+	if len(named) == 0 {
+		for _, c := range a.sentCounters(batch) {
+			if o.selects(s, &c.Limits[0]) {
+				sent = append(sent, c)
+			} else if o.isForAllRules() {
+				spared = append(spared, c)
+			}
 		}
-		return nil, fmt.Errorf("%w; if the checks carry their own limits, specify those limits too", err)
 	}
-	pauseNote, err := a.endPauses(o.Key, peeks)
-	if err != nil {
-		return nil, err
+	if t.direct == nil {
+		t.direct = sent
 	}
-	slots := a.countSlots(peeks)
+	if t.spared == nil {
+		t.spared = spared
+	}
+	return append(a.limitsOf(batch, o), sent...)
+}
+
+func (a *api) resetBatch(o *ChangeRequest, peeks []transport.Check, t *resetTally) {
+	if len(peeks) == 0 {
+		return
+	}
+	t.found += len(peeks)
+	for i := range peeks {
+		t.callers[withoutRule(peeks[i].Key)] = true
+	}
+	note, missed := a.endPauses(o.Key, peeks)
+	t.pauseNote = cmp.Or(t.pauseNote, note)
+	t.slots.add(a.countSlots(peeks))
 	if !o.Slots {
 		peeks = slices.DeleteFunc(peeks, isConcurrencyPeek)
 	}
-	if missed := a.Store.Reset(peeks); len(missed) > 0 {
-		return nil, notReset(string(missed[0].Key))
+	t.limits += len(peeks)
+	for _, c := range append(missed, a.Store.Reset(peeks)...) {
+		t.callers[withoutRule(c.Key)] = false
 	}
-	key := s.Keys[0]
-	if len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group {
-		key = string(s.Derived[0].Key)
-	}
-	a.Log.Info("operator: reset", "key", a.keyToStore(s, key), "policy", o.Policy, "rule", o.Rule, "slots", o.Slots,
-		"author", o.Author, "reason", o.Reason)
-	response := Reset{Key: key, Limits: len(peeks), Note: s.sharedCountersNote(o), Region: a.region()}
-	if s.Group && response.Region != "" {
-		response.Note = "callers that only other regions have seen are not reset: repeat this there"
-	}
-	response.addNote(pauseNote)
-	response.addNote(a.regions().resetNote())
-	if o.Slots {
-		slots.reportFreed(&response)
-	} else {
-		slots.reportTaken(&response)
-	}
-	if !s.isUncounted() {
-		response.Reached = new(len(s.callers()))
-	}
-	return response, nil
 }
 
-func (r *Reset) addNote(note string) {
-	if note != "" {
-		r.Note = strings.TrimPrefix(r.Note+"; "+note, "; ")
+// resetOnlyPause responds to a reset that has found no counter. Unless the key was paused, it is
+// refused for the reason given, which may be nil.
+func (a *api) resetOnlyPause(o *ChangeRequest, s *subject, reason error) (Reset, error) {
+	note, _ := a.endPauses(o.Key, nil)
+	switch {
+	case note != "":
+		a.Log.Info("operator: end pause", "key", a.keyToStore(s, o.Key), "author", o.Author, "reason", o.Reason)
+	case reason != nil:
+		advice := cmp.Or(a.narrowerNote(s, o), "if the checks carry their own limits, specify those limits too")
+		return Reset{}, fmt.Errorf("%w; %s", reason, advice)
 	}
+	return Reset{Key: o.Key, Note: cmp.Or(note, "nothing was spent"), Region: a.region()}, nil
 }
+
+func nothingToReset(o *ChangeRequest, g *group) error {
+	s := g.subject
+	switch {
+	case s.Group && len(g.rules) == 0:
+		return fmt.Errorf("%s: the usage history has no matching caller whose requests still count", s.Keys[0])
+	case o.allowsDirect(s) && (s.hasDirectChecks || o.Policy == DirectPolicy):
+		return fmt.Errorf("%s has spent nothing under the limits that the nodes know", s.Keys[0])
+	}
+	return errors.New(s.noRule(o.Policy, o.Rule))
+}
+
+func (a *api) describeReset(o *ChangeRequest, g *group, t *resetTally) Reset {
+	s := g.subject
+	r := Reset{Key: s.Keys[0], Limits: t.limits, Note: s.sharedCountersNote(o), Region: a.region()}
+	switch {
+	case s.Group:
+		r.Callers = len(t.callers)
+	case len(t.direct) > 0 && len(o.Limits) == 0:
+		r.Key = a.directOverride(s).Key
+	case s.onlySharesCounters():
+		r.Key = string(s.Derived[0].Key)
+	}
+	if len(t.spared) > 0 {
+		r.addNote("the direct checks of " + keysOf(t.spared) + " are not reset: add --direct for those")
+	}
+	r.addNote(a.narrowerNote(s, o))
+	r.addNote(g.doubt)
+	if len(t.direct) > 0 && len(o.Limits) == 0 && r.Region != "" {
+		r.addNote("a limit that only the checks of another region send is not reset: repeat this there")
+	}
+	r.addNote(t.pauseNote)
+	r.addNote(a.regions().resetNote())
+	if o.Slots {
+		t.slots.reportFreed(&r)
+	} else {
+		t.slots.reportTaken(&r)
+	}
+	if !s.isUncounted() {
+		r.Reached = new(len(s.callers()))
+	}
+	return r
+}
+
+// failure returns an error if the reset has left callers out.
+func (t *resetTally) failure(g *group) error {
+	missed := slices.DeleteFunc(slices.Sorted(maps.Keys(t.callers)), func(key string) bool { return t.callers[key] })
+	done := fmt.Sprintf("%s has been reset only in part, for %d of its callers: ", g.subject.Keys[0], len(t.callers)-len(missed))
+	switch {
+	case len(missed) > 0 && !g.subject.Group:
+		return problem(http.StatusServiceUnavailable,
+			fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0]))
+	case len(missed) > 0:
+		names := strings.Join(firstDistinct(missed, func(key string) string { return key }), ", ")
+		silent := fmt.Sprintf("the holders of %d did not respond (%s): try again", len(missed), names)
+		return problem(http.StatusServiceUnavailable, done+joinNotes(silent, g.failure()))
+	case g.failure() != "":
+		return problem(http.StatusConflict, done+g.failure())
+	}
+	return nil
+}
+
+func (r *Reset) addNote(note string) { r.Note = joinNotes(r.Note, note) }
 
 // sharedCountersNote names the counters that a reset takes although they are not the subject's own,
 // or returns "".
@@ -109,7 +221,7 @@ func (s *subject) sharedCountersNote(o *ChangeRequest) string {
 
 // limitsOf returns peeks at the limits that count a subject and that the request applies to.
 func (a *api) limitsOf(s *subject, o *ChangeRequest) []transport.Check {
-	peeks := a.peeks(s, maxReset)
+	peeks := a.peeks(s)
 	for _, c := range peeks {
 		if l := &c.Limits[0]; l.Text == policy.Unlimited && l.Count > 0 && l.Unit != bucket.Places {
 			peeks = append(peeks, liftedPeeks(c, s.Terms.Of(&c).Limits)...)
@@ -126,25 +238,4 @@ func liftedPeeks(unlimited transport.Check, own []transport.Limit) (peeks []tran
 		}
 	}
 	return peeks
-}
-
-// inlinePeeks returns peeks at the inline limits that the request names.
-func (s *subject) inlinePeeks(o *ChangeRequest) (peeks []transport.Check, err error) {
-	keys := map[string]bool{strings.TrimSpace(o.Key): true}
-	for i := range s.reached {
-		keys[s.reached[i].Key] = true // as the checks write it
-	}
-	for _, text := range o.Limits {
-		l, err := bucket.Parse(text)
-		if err != nil {
-			return nil, err
-		}
-		for key := range keys {
-			peeks = append(peeks, transport.Check{
-				Key:    []byte(key),
-				Limits: []transport.Limit{transport.NewLimit("", transport.Inline, l)},
-			})
-		}
-	}
-	return peeks, nil
 }

@@ -16,6 +16,12 @@ type slotCount struct {
 	unknown int // limits whose holder did not respond
 }
 
+func (n *slotCount) add(other slotCount) {
+	n.limits += other.limits
+	n.taken += other.taken
+	n.unknown += other.unknown
+}
+
 func isConcurrencyPeek(c transport.Check) bool { return c.Limits[0].Unit == bucket.Places }
 
 // countSlots reads the concurrency limits among the peeks.

@@ -6,6 +6,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // This file has the responses of the admin API. The port writes these types, and the stint commands
@@ -103,6 +105,9 @@ type Usage struct {
 	Networks []Network `json:"networks"`
 	// Programs are the rules that programs apply themselves, as the nodes know them.
 	Programs []Program `json:"programs,omitempty"`
+	// SentLimits are those that checks have carried themselves. Only a report of selected keys has them.
+	SentLimits       []transport.Limit `json:"-"`
+	HasAllSentLimits bool              `json:"-"`
 }
 
 // An Entry is a busy key.
@@ -168,6 +173,10 @@ type Explanation struct {
 	// PausedKey is paused for another PausedMS. It is Key, or the name that was asked for.
 	PausedKey string `json:"paused_key,omitempty"`
 	PausedMS  int64  `json:"paused_ms,omitempty"`
+	// Rules are those that an override or a reset of the caller can select.
+	Rules []usage.Rule `json:"rules,omitempty"`
+	// Narrower are the rules that Limits lacks, because they need more of the key.
+	Narrower []inspect.NarrowerRule `json:"narrower,omitempty"`
 	// the overrides and blocks of the keys by which this caller is counted
 	Operators []Record `json:"operators,omitempty"`
 	// the tenants that were cut back in the last minute under the caller's fair limits
@@ -196,6 +205,10 @@ type ChangeResult struct {
 	Missed  []string `json:"missed"`          // nodes that did not respond
 	Older   []string `json:"older,omitempty"` // released, but no longer set
 	Note    string   `json:"note,omitempty"`  // what the operator may not expect
+	// Superseded says that a concurrent change has won. Note names it.
+	Superseded bool `json:"superseded,omitempty"`
+	// Remains says that another override or block applies after a removal. Note names it.
+	Remains bool `json:"remains,omitempty"`
 	// Region is where Reached was counted, if the cluster is joined with other regions.
 	Region string `json:"region,omitempty"`
 }
@@ -207,6 +220,9 @@ type Reset struct {
 	Reached *int   `json:"reached,omitempty"` // how many callers of the last minute the key names
 	Note    string `json:"note,omitempty"`    // names the counters that others share, and what was not reset
 	Region  string `json:"region,omitempty"`  // as in ChangeResult
+
+	// Callers is how many callers of a network or a wildcard were reset, including idle ones.
+	Callers int `json:"callers,omitempty"`
 
 	SlotsFreed int `json:"slots_freed"` // concurrency slots that were taken until now
 	SlotsTaken int `json:"slots_taken"` // those that stay taken, because the request did not ask for them

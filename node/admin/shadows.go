@@ -46,11 +46,40 @@ func (a *api) startShadow(r *http.Request) (any, error) {
 	if err := a.checkShadowHasEffect(r.Context(), &record); err != nil {
 		return nil, err
 	}
-	return a.putShadows([]Record{record}, &o)
+	response, err := a.store([]Record{record}, o.Reason, o.Author)
+	if err == nil {
+		response.addNote(a.stillEnforcedNote(r.Context(), &record))
+	}
+	return response, err
 }
+
+// stillEnforcedNote says what a shadow mode that sounds complete leaves out, or returns "".
+func (a *api) stillEnforcedNote(ctx context.Context, record *Record) string {
+	isStarted := func(policy string) bool {
+		return slices.ContainsFunc(a.shadows(), func(r Record) bool { return r.Policy == policy && r.Rule == "" })
+	}
+	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
+	defer cancel()
+	u := a.Usage(ctx, nil)
+	isForAllRules := record.Policy == "" && record.Rule == ""
+	hasRules := len(a.activePolicies()) > 0 || len(u.Programs) > 0
+	switch {
+	case record.Policy == DirectPolicy && hasRules && !isStarted(""):
+		return "this leaves out the rules of policies and middleware: for those, start it without --direct"
+	case isForAllRules && !isStarted(DirectPolicy) && (hasInlineKeys(&u) || len(u.Missing) > 0):
+		return directShadowAdvice
+	}
+	return ""
+}
+
+const directShadowAdvice = "direct checks, which carry their own limits, are still enforced. " +
+	"For those, start it with --direct, which also stops the pacing of outbound calls"
 
 // checkShadowHasEffect returns an error unless the record covers a limit that can deny.
 func (a *api) checkShadowHasEffect(ctx context.Context, record *Record) error {
+	if record.Policy == DirectPolicy {
+		return nil // they can arrive at any time
+	}
 	limits := limitsOfRules(a.activePolicies())
 	isAffected := func(l transport.Limit) bool { return !l.Shadow && record.Shadows(&l) }
 	if slices.ContainsFunc(limits, isAffected) {
@@ -69,7 +98,7 @@ func (a *api) checkShadowHasEffect(ctx context.Context, record *Record) error {
 		return fmt.Sprintf("%q of policy %q", l.Rule, l.Policy)
 	})
 	if len(enforced) == 0 {
-		return errors.New("no policy has an enforced rule. Shadow mode does not apply to limits that checks carry themselves")
+		return errors.New("no policy has an enforced rule, and " + directShadowAdvice)
 	}
 	return fmt.Errorf("no rule%s enforces a limit; these rules do: %s", ofRule(record.Policy, record.Rule), strings.Join(enforced, ", "))
 }
@@ -90,9 +119,9 @@ func (a *api) stopShadow(r *http.Request) (any, error) {
 		return nil, err
 	}
 	var removals []Record
-	scope := ChangeRequest{Policy: o.Policy, Rule: o.Rule}
 	for _, active := range a.shadows() {
-		if scope.matchesRule(active.Policy, active.Rule) {
+		hasPolicy := o.Policy == "" || o.Policy == active.Policy
+		if hasPolicy && (o.Rule == "" || o.Rule == active.Rule) {
 			removals = append(removals, Record{Kind: active.Kind, Key: active.Key, Policy: active.Policy, Rule: active.Rule, Removed: true})
 		}
 	}
@@ -102,30 +131,11 @@ func (a *api) stopShadow(r *http.Request) (any, error) {
 	if len(removals) == 0 {
 		return nil, fmt.Errorf("shadow mode was not started for %s, but for %s", ShadowScope(o.Policy, o.Rule), a.shadowScopes())
 	}
-	response, err := a.putShadows(removals, &o)
+	response, err := a.store(removals, o.Reason, o.Author)
 	if err == nil && len(a.shadows()) > 0 {
 		response.addNote("still in shadow mode: " + a.shadowScopes())
 	}
 	return response, err
-}
-
-func (a *api) putShadows(records []Record, o *ShadowRequest) (*ChangeResult, error) {
-	response := &ChangeResult{Records: records, Region: a.region()}
-	for i := range records {
-		r := &records[i]
-		r.Reason, r.Author = o.Reason, o.Author
-		result, err := a.Store.Put(*r)
-		if err != nil {
-			return nil, err
-		}
-		r.Stamp = result.Stamp
-		response.Missed = append([]string{}, result.Missed...)
-		if result.Newer != nil {
-			response.Note = "not applied: another operator changed it at the same time. Now active: " + describe(result.Newer)
-		}
-	}
-	response.Record = records[0]
-	return response, nil
 }
 
 func (a *api) shadows() []Record { return shadowsOf(a.Store) }
@@ -141,6 +151,8 @@ func (a *api) shadowScopes() string {
 // ShadowScope names the rules that a policy and a rule select. Either may be empty.
 func ShadowScope(policy, rule string) string {
 	switch {
+	case policy == DirectPolicy:
+		return "every direct check"
 	case rule != "":
 		return "rule" + ofRule(policy, rule)
 	case policy != "":
@@ -157,7 +169,8 @@ func ShadowFaults(store RecordStore, policies []*policy.Policy) (faults []Fault)
 		if who := strings.Trim(r.Author+": "+r.Reason, ": "); who != "" {
 			text += " (" + strings.Join(strings.Fields(who), " ") + ")"
 		}
-		if len(policies) == 0 || slices.ContainsFunc(limitsOfRules(policies), func(l transport.Limit) bool { return r.Shadows(&l) }) {
+		hasRule := slices.ContainsFunc(limitsOfRules(policies), func(l transport.Limit) bool { return r.Shadows(&l) })
+		if hasRule || len(policies) == 0 || r.Policy == DirectPolicy {
 			text += ". Its limits deny nothing. To enforce them now, run stint shadow stop."
 		} else {
 			text += ". It matches no rule of this node's policies, so it switches off none of their limits. " +

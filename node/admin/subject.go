@@ -23,6 +23,14 @@ type subject struct {
 	policy.Named
 	reached  []usage.Entry // these callers' usage in the last minute, busiest first
 	programs []Program
+	// sent are the limits that the checks of any key have carried. hasAllSent is false if a member
+	// has not reported its own.
+	sent       []transport.Limit
+	hasAllSent bool
+	// hasDirectChecks reports that any key has had a direct check since the nodes started.
+	hasDirectChecks bool
+	// direct are the limits of this caller's direct checks. Only an override looks them up.
+	direct []transport.Limit
 	// ofPolicy reports that Keys are attributes of a policy, and not inline keys of checks.
 	ofPolicy bool
 	// unconfirmed is the one of Keys that is only the operator's text, and may be a secret.
@@ -169,6 +177,9 @@ func (a *api) candidates(ctx context.Context, text string, list []policy.Named) 
 	for i := range found {
 		f := &found[i]
 		f.programs = u.Programs
+		f.sent = u.SentLimits
+		f.hasAllSent = u.HasAllSentLimits
+		f.hasDirectChecks = hasInlineKeys(&u)
 		applies := overrides.Applies(append(f.spellings(), asWritten...))
 		for _, e := range u.Entries {
 			if applies(e.Key) {
@@ -309,28 +320,46 @@ func (s *subject) patternHint() string {
 	return fmt.Sprintf("this matches a single caller whose name contains %s; %s", m.Mark, repair)
 }
 
-// peeks returns peeks at the limits that count the subject, including those of programs. For a
-// group it covers at most maxCallers of the callers of the last minute.
-func (a *api) peeks(s *subject, maxCallers int) (list []transport.Check) {
-	keys := s.Keys
-	if s.Group {
-		keys = s.callers()
-		keys = keys[:min(len(keys), maxCallers)]
-		for _, key := range keys {
-			for _, n := range a.Callers(key) {
-				list = append(list, n.Own...)
-				s.Terms = append(s.Terms, n.Terms...)
+// peeks returns peeks at the limits of the rules that count the subject, including those of programs.
+// For a group it covers the callers in s.reached.
+func (a *api) peeks(s *subject) (list []transport.Check) {
+	if !s.Group {
+		list = slices.Concat(s.Own, s.Derived)
+		for _, p := range s.programs {
+			for _, key := range s.Keys {
+				list = append(list, a.peeksOfProgram(p, key)...)
 			}
 		}
-	} else {
-		list = slices.Concat(s.Own, s.Derived)
+		return list
 	}
-	for _, p := range s.programs {
-		for _, key := range keys {
-			list = append(list, a.peeksOfProgram(p, key)...)
+	seen := map[string]bool{}
+	for _, e := range s.reached {
+		for _, p := range s.programs {
+			if p.Policy == e.Policy && p.Rule == e.Rule.Rule {
+				list = append(list, a.peeksOfProgram(p, e.Key)...)
+			}
+		}
+		if seen[e.Key] {
+			continue
+		}
+		seen[e.Key] = true
+		for _, n := range a.Callers(e.Key) {
+			list = append(list, n.Own...)
+			s.Terms = append(s.Terms, n.Terms...)
 		}
 	}
 	return list
+}
+
+// keepBusiest reduces a group to its busiest callers.
+func (s *subject) keepBusiest(callers int) {
+	kept := map[string]bool{}
+	s.reached = slices.DeleteFunc(s.reached, func(e usage.Entry) bool {
+		if len(kept) < callers {
+			kept[e.Key] = true
+		}
+		return !kept[e.Key]
+	})
 }
 
 // peeksOfProgram returns a peek at each limit that a program's rule has for a key.

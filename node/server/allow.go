@@ -35,6 +35,6 @@ func (s *Server) Allow(key string, limits ...string) (transport.Decision, error)
 	}
 	call.decision[0] = transport.Decision{}
 	call.request = transport.Request{Checks: call.check[:], Decisions: call.decision[:]}
-	s.checker.Check(&call.request)
+	s.Check(&call.request)
 	return call.request.Decisions[0], nil
 }

@@ -104,18 +104,6 @@ func (d *doorSet) callers(text string) []policy.Named {
 
 func (d *doorSet) misspelt(text string) string { return policy.Misspelt(d.Policies(), text) }
 
-// programs returns the rules of clients that evaluate policies themselves.
-func (d *doorSet) programs() (list []admin.Program) {
-	for _, limits := range d.check.Programs() {
-		p := admin.Program{Policy: limits[0].Policy, Rule: limits[0].Rule}
-		for i := range limits {
-			p.Limits = append(p.Limits, limits[i].Text)
-		}
-		list = append(list, p)
-	}
-	return list
-}
-
 // doorStats returns the counters of all doors except the proxy.
 func (s *Server) doorStats() []admin.DoorStats {
 	d := s.doors

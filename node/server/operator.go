@@ -30,7 +30,12 @@ import (
 var _ lifetime.Node = (*Server)(nil)
 
 // Denied reports whether the node knows locally that a request is denied. See transport.Denier.
-func (s *Server) Denied(r *transport.Request) bool { return s.checker.Denied(r) }
+func (s *Server) Denied(r *transport.Request) bool {
+	saved := s.checker.SaveLimits(r)
+	isDenied := s.checker.Denied(r)
+	enforce.RestoreLimits(r, saved, isDenied)
+	return isDenied
+}
 
 // Record receives the final record of a request from one of Stint's integrations. It is not for
 // other programs, and may change in any release.
@@ -175,7 +180,8 @@ func (s *Server) newReporter() *status.Reporter {
 		Certificate:         s.cert,
 		CertificatePath:     s.c.TLSCert,
 		LivePeers:           s.manager.LivePeers,
-		Programs:            s.doors.programs,
+		Programs:            s.programs,
+		SentLimits:          s.checker.SentLimits,
 		HistoryStats:        s.history.Stats,
 		HistoryOverflow:     s.history.Overflow,
 		IsHistoryReplicated: s.history.IsReplicated,

@@ -163,4 +163,9 @@ func (s *Server) WaitReady(ctx context.Context) error {
 }
 
 // Check decides a request. See transport.Checker.
-func (s *Server) Check(r *transport.Request) { s.checker.Check(r) }
+func (s *Server) Check(r *transport.Request) {
+	s.rememberPrograms(r.Checks)
+	saved := s.checker.SaveLimits(r)
+	s.checker.Check(r)
+	enforce.RestoreLimits(r, saved, true)
+}

@@ -168,7 +168,7 @@ func TestOperatorMistakes(t *testing.T) {
 		{"block 192.0.2.1,192.0.2.2", kit.ExitUse, "specify each address separately: ip=192.0.2.1, ip=192.0.2.2"},
 		{"block user=pro|team", kit.ExitOK, "specify each separately: user=pro, user=team"},
 		{"unblock user=pro|team", kit.ExitOK, "is no longer blocked"},
-		{"reset 198.51.100.0/24", kit.ExitUse, "no matching caller sent a request in the last minute"},
+		{"reset 198.51.100.0/24", kit.ExitUse, "the usage history has no matching caller"},
 		{"block *", kit.ExitUse, "specify an attribute, such as user=*"},
 		{"block localhost", kit.ExitUse, "use ip=127.0.0.1. If this is a caller's name, use user=localhost"},
 		{"block http://192.0.2.1/a-b", kit.ExitUse, "use ip=192.0.2.1. If"},
@@ -195,6 +195,10 @@ func TestOperatorMistakes(t *testing.T) {
 		// Callers that a policy does not limit.
 		{"override set user=vip 9/1h --rule=free", kit.ExitUse, `makes the key "user=vip" unlimited`},
 		{"block user=vip", kit.ExitOK, "user=vip is blocked"},
+		// Each of several rules is changed, or named as left out.
+		{"shadow start --for=1h --rule=search --rule=export", kit.ExitOK, `rule "search" is in shadow mode`},
+		{"shadow stop --rule=serach --rule=export", kit.ExitUse, `nothing was changed for rule "export"`},
+		{"shadow stop --rule=search --rule=export", kit.ExitOK, `rule "export" has left shadow mode`},
 		// Times.
 		{"override set user=42 1000/min", kit.ExitUse, "(1000/1m)"},
 		{"block user=42 --for=4000d", kit.ExitUse, "at most 3650d"},

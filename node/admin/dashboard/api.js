@@ -41,9 +41,11 @@ async function getHistory(query) {
   return { ...history, periods: history.periods ?? [] };
 }
 
-function send(method, path, change) {
+async function send(method, path, change) {
   const body = JSON.stringify({ ...change, author: change.author || tokenOwner || "dashboard" });
-  return call(path, { method, body, headers: { "Content-Type": "application/json" } }, SLOW_TIMEOUT);
+  const result = await call(path, { method, body, headers: { "Content-Type": "application/json" } }, SLOW_TIMEOUT);
+  if (result.superseded) throw new Error(result.note);
+  return result;
 }
 
 // caveatsOf returns what the response to a change says that an operator may not expect, or "".

@@ -65,10 +65,13 @@ func nextDecision(l *node.LimitState) string {
 	} else if l.Share > 0 {
 		text += fmt.Sprintf(" (its fair share is %d)", l.Share)
 	}
+	if l.Conditional && l.Policy == "" {
+		text += " (if its checks send this limit)"
+	}
 	return text + show.If(l.Per != "", " (counts messages)") +
 		show.If(l.Cost > 1, fmt.Sprintf(" (costs %d)", l.Cost)) +
 		show.If(l.NewValue, " (for a new value; counted values pass)") +
-		show.If(l.Conditional && !l.Allowed, " (if the rule's condition holds)") +
+		show.If(l.Conditional && !l.Allowed && l.Policy != "", " (if the rule's condition holds)") +
 		show.If(l.Shadow, " (shadow rule: not enforced)")
 }
 
@@ -89,15 +92,25 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 		if o.Kind == "shadow" {
 			o.Key, what = "shadow mode", "is on"
 		}
-		rules := strings.Trim(o.Policy+"/"+o.Rule, "/")
+		rules := o.Policy
+		if o.Rule != "" {
+			rules = ruleName(o.Policy, o.Rule)
+		}
+		if o.Policy == admin.DirectPolicy {
+			rules = "direct checks"
+		}
 		what += show.If(rules != "", " for "+rules)
 		what += show.If(o.Expires > 0, " until "+show.Timestamp(o.Expires))
 		what += show.If(o.Author != "", ", by "+o.Author)
 		what += show.If(o.Reason != "", ": "+o.Reason)
 		fmt.Fprintln(w, show.Plain(o.Key+" "+what))
 	}
+	for _, r := range e.Narrower {
+		fmt.Fprintf(w, "rule %s may deny it, and is not shown because it counts by %s: explain %s,%s=VALUE\n",
+			ruleName(r.Policy, r.Rule), r.Key, show.Plain(e.Caller), strings.Join(r.Needs, "=VALUE,"))
+	}
 	if len(e.Limits) == 0 {
-		if !blocked && e.PausedMS == 0 {
+		if !blocked && e.PausedMS == 0 && len(e.Narrower) == 0 {
 			fmt.Fprintf(w, "%s has no usage under any policy. For a limit that is sent with checks, add --limit\n", show.Plain(e.Key))
 		}
 		return writeCutBack(e.CutBack, w)

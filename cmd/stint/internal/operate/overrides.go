@@ -3,11 +3,12 @@ package operate
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"path/filepath"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
@@ -40,6 +42,7 @@ func (o *change) command(cmd *cobra.Command, method, path, done string) *cobra.C
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		o.Key = args[0]
+		done := done
 		if withLimits {
 			o.Limits = args[1:]
 			done += strings.Join(o.Limits, ", ") + show.If(o.KeepOthers, " (others kept)")
@@ -48,24 +51,6 @@ func (o *change) command(cmd *cobra.Command, method, path, done string) *cobra.C
 	}
 	nodeapi.ChangeFlags(cmd, &o.Reason, &o.Author)
 	return cmd
-}
-
-// withRuleFlags adds the flags that restrict a change to some rules.
-func (o *change) withRuleFlags(cmd *cobra.Command) *cobra.Command {
-	ruleFlags(cmd, &o.Policy, &o.Rule)
-	return cmd
-}
-
-func ruleFlags(cmd *cobra.Command, policy, rule *string) {
-	cmd.Flags().StringVar(policy, "policy", "", "`NAME` Apply only to the rules of this policy.")
-	cmd.Flags().StringVar(rule, "rule", "", "`NAME` Apply only to this rule.")
-	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
-		// Beside a node, STINT_POLICY or the settings file names the node's policy file.
-		isFile := strings.Contains(*policy, "/") || slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(*policy))
-		if isFile && cli.OriginOf(cmd.Flag("policy")).Source != cli.FromCommandLine {
-			*policy = ""
-		}
-	}
 }
 
 // parseFor returns the value of --for in milliseconds.
@@ -97,7 +82,7 @@ func newOverride() *cobra.Command {
 	cmd := cli.Parent(&cobra.Command{
 		Use:   "override",
 		Short: "Set, list and remove custom limits for a key",
-		Long: `Manage overrides, which replace the limits of a policy for one key. A change reaches
+		Long: `Manage overrides, which replace the limits of one key. A change reaches
 all nodes within a second, and does not reset the key's counters.` + keyHelp,
 		Example: `  stint override set user=42 10000/1h --for 24h --reason "launch day"
   stint override list
@@ -109,36 +94,40 @@ all nodes within a second, and does not reset the key's counters.` + keyHelp,
 
 func newOverrideSet() *cobra.Command {
 	var o change
-	cmd := o.withExpiryFlag(o.withRuleFlags(o.command(&cobra.Command{
+	cmd := o.withExpiryFlag(o.command(&cobra.Command{
 		Use:   "set KEY LIMIT...",
 		Short: "Override the limits of a key",
 		Long: `Override the limits of a key. LIMIT is a rate, a number of concurrency slots, or "unlimited".
 Rates replace all rate limits of a rule, unless you add --keep-others. Without --rule, the override
-applies to every rule that counts by the key.` + keyHelp,
+applies to every rule that counts by the key. If none does, it applies to the key's direct checks,
+which carry their own limits.` + keyHelp,
 		Example: `  # Raise a limit for one day
   stint override set user=42 10000/1h --for 24h --reason "launch day"
 
   # Change the limit per minute, and keep the monthly quota
   stint override set user=42 9000/1m --keep-others
 
+  # Raise a limit that your code sends with its checks
+  stint override set account:42 1000/1m --direct
+
   # Lift all limits for an hour
   stint override set user=42 unlimited --for 1h
 
   # Change the concurrency limit of one rule, with no expiry
   stint override set everyone "50 concurrent" --rule running`,
-	}, http.MethodPut, "/v1/overrides", "%s has ")))
+	}, http.MethodPut, "/v1/overrides", "%s has "))
 	cmd.Flags().BoolVar(&o.KeepOthers, "keep-others", false, "Replace only the limits with the same window, and keep the policy's others.")
-	return o.withReach(cmd, "override")
+	return withSelection(o.withReach(cmd, "override"), &o.Policy, &o.Rule)
 }
 
 func newOverrideRemove() *cobra.Command {
 	var o change
-	return o.withRuleFlags(o.command(&cobra.Command{
+	return withSelection(o.command(&cobra.Command{
 		Use:   "remove KEY",
 		Short: "Remove an override, restoring the policy's limits",
 		Example: `  stint override remove user=42
   stint override remove user=42 --rule search`,
-	}, http.MethodDelete, "/v1/overrides", "%s has the policy's limits again"))
+	}, http.MethodDelete, "/v1/overrides", "%s has the policy's limits again"), &o.Policy, &o.Rule)
 }
 
 func newOverrideList() *cobra.Command {
@@ -200,6 +189,8 @@ func writeRecords(list *admin.Records, w io.Writer) error {
 		switch {
 		case r.Policy == "" && r.Rule == "":
 			rules = "all"
+		case r.Policy == admin.DirectPolicy:
+			rules = "direct checks"
 		case r.Rule == "":
 			rules = "all of " + r.Policy
 		}
@@ -253,26 +244,28 @@ const resetPath = "/v1/reset"
 
 func newReset() *cobra.Command {
 	var o change
-	cmd := o.withRuleFlags(o.command(&cobra.Command{
+	cmd := o.command(&cobra.Command{
 		Use:   "reset KEY",
 		Short: "Reset a key's counters",
 		Long: `Reset the counters of a key, so that its full quota is available immediately.
-Without --rule, this applies to every rule that counts by the key. It also ends the key's pause.
+Without --rule, this applies to every rule that counts by the key. If none does, it applies to the
+key's direct checks. It also ends the key's pause.
 
-Concurrency slots stay taken unless you add --slots.` + keyHelp,
+Concurrency slots stay taken unless you add --slots. If some callers of a network or a wildcard cannot
+be reset, the command says why and fails.` + keyHelp,
 		Example: `  stint reset user=42
 
   # Also free the slots of its running requests, streams and jobs
   stint reset user=42 --slots
 
-  # Reset a limit that clients send with their checks
+  # Reset only one of the limits that clients send with their checks
   stint reset account:42 --limit 100/1m`,
-	}, http.MethodPut, resetPath, "%s has been reset"))
+	}, http.MethodPut, resetPath, "%s has been reset")
 	cmd.Flags().StringSliceVar(&o.Limits, "limit", nil,
 		"`LIMIT` Reset a limit that is sent with checks instead of defined in a policy, such as 100/1m. Repeatable.")
 	cmd.Flags().BoolVar(&o.Slots, "slots", false,
 		"Free the key's concurrency slots too, in this region. A request or job that still holds one loses it, and may be cut.")
-	return o.withReach(cmd, "reset")
+	return withSelection(o.withReach(cmd, "reset"), &o.Policy, &o.Rule)
 }
 
 // call sends the change and decodes the node's response.
@@ -285,6 +278,8 @@ func (o *change) call(method, path string, response any) error {
 		o.ForMS = ms
 	}
 	o.Author, o.Groups = nodeapi.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
+	slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for the nodes to apply the change") })
+	defer slow.Stop()
 	_, err := nodeapi.JSON(nodeapi.LongWait, method, path, &o.ChangeRequest, response)
 	return err
 }
@@ -295,20 +290,19 @@ func (o *change) send(w io.Writer, method, path, done string) error {
 		admin.ChangeResult
 		// These are the fields of a reset.
 		Key        string
+		Callers    int
 		SlotsFreed int `json:"slots_freed"`
 	}
 	if err := o.call(method, path, &response); err != nil {
 		return err
 	}
-	for _, r := range response.Records[min(len(response.Records), 1):] {
-		response.Record.Key += " and " + r.Key
+	if response.Superseded {
+		return exit.Failed.With(errors.New(response.Note))
 	}
-	if len(response.Records) > 1 {
-		done = strings.Replace(strings.Replace(done, "%s is", "%s are", 1), "%s has", "%s have", 1)
-	}
-	fmt.Fprintf(w, done, show.Plain(cmp.Or(response.Record.Key, response.Key, o.Key)))
-	fmt.Fprint(w, show.If(o.duration != "", " for "+o.duration))
-	if response.Reached != nil && (method != http.MethodDelete || *response.Reached > 0) {
+	fmt.Fprint(w, o.confirmation(done, response.Key, &response.ChangeResult))
+	if response.Callers > 0 {
+		fmt.Fprint(w, ": matches ", show.Plural(uint64(response.Callers), "caller"))
+	} else if response.Reached != nil && (method != http.MethodDelete || *response.Reached > 0) {
 		fmt.Fprint(w, describeMatches(*response.Reached, o.sampledCallers, response.Region))
 	}
 	fmt.Fprintln(w)
@@ -317,6 +311,31 @@ func (o *change) send(w io.Writer, method, path, done string) error {
 	}
 	nodeapi.WriteNotes(w, response.Note, response.Missed)
 	return nil
+}
+
+// confirmation fills in done for the keys that a change has affected, and says for what it holds.
+func (o *change) confirmation(done, key string, result *admin.ChangeResult) string {
+	keys := []string{cmp.Or(result.Record.Key, key, o.Key)}
+	for _, r := range result.Records {
+		if !slices.Contains(keys, r.Key) {
+			keys = append(keys, r.Key)
+		}
+	}
+	isDirect := cmp.Or(result.Record.Policy, o.Policy) == admin.DirectPolicy
+	switch {
+	case result.Remains || (isDirect && result.Record.Removed):
+		done = "the " + result.Record.Kind + " of %s is removed"
+	case len(keys) > 1:
+		done = strings.NewReplacer("%s is", "%s are", "%s has", "%s have").Replace(done)
+	}
+	text := fmt.Sprintf(done, show.Plain(strings.Join(keys, " and "))) + show.If(o.duration != "", " for "+o.duration)
+	switch {
+	case isDirect:
+		text += " in direct checks"
+	case o.Policy != "" || o.Rule != "":
+		text += " under " + admin.ShadowScope(o.Policy, o.Rule)
+	}
+	return text
 }
 
 // describeMatches says how many recent callers a change matches. callers counts keys, so it is less

@@ -30,6 +30,9 @@ func (o *change) withReach(cmd *cobra.Command, kind string) *cobra.Command {
 		if dryRun && !isReset { // the node then refuses what it would refuse to set
 			query["kind"], query["limit"], query["keep_others"] = []string{kind}, args[1:], []string{strconv.FormatBool(o.KeepOthers)}
 		}
+		if dryRun && isReset {
+			query.Set("idle", "true")
+		}
 		path := "/v1/reach?" + query.Encode()
 		var reach admin.Reach
 		if dryRun {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
@@ -19,7 +20,10 @@ func newShadow() *cobra.Command {
 		Use:   "shadow",
 		Short: "Switch limits off for a stated time",
 		Long: `Manage shadow mode, in which rules count requests but deny none, on all nodes and in all regions.
-Blocks still hold. "stint health" and the dashboard show shadow mode until it ends.`,
+Blocks still hold. "stint health" and the dashboard show shadow mode until it ends.
+
+Direct checks, which carry their own limits, are left out unless you add --direct. That also stops
+the pacing of outbound calls.`,
 		Example: `  stint shadow start --for 30m --reason "load test"
   stint shadow stop`,
 	})
@@ -34,7 +38,8 @@ func newShadowStart() *cobra.Command {
 		Use:   "start --for DURATION",
 		Short: "Put a rule, a policy or all policies into shadow mode",
 		Example: `  stint shadow start --for 30m --reason "load test"
-  stint shadow start --for 2h --policy shop --rule search`,
+  stint shadow start --for 2h --policy shop --rule search
+  stint shadow start --for 30m --direct`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if duration == "" {
@@ -66,7 +71,7 @@ func newShadowStop() *cobra.Command {
 }
 
 func withShadowFlags(cmd *cobra.Command, o *admin.ShadowRequest) *cobra.Command {
-	ruleFlags(cmd, &o.Policy, &o.Rule)
+	withSelection(cmd, &o.Policy, &o.Rule)
 	nodeapi.ChangeFlags(cmd, &o.Reason, &o.Author)
 	return cmd
 }
@@ -78,6 +83,9 @@ func sendShadow(w io.Writer, method string, o *admin.ShadowRequest, done string)
 	_, err := nodeapi.JSON(nodeapi.LongWait, method, "/v1/shadows", o, &response)
 	if err != nil {
 		return err
+	}
+	if response.Superseded {
+		return exit.Failed.With(errors.New(response.Note))
 	}
 	for _, r := range response.Records {
 		fmt.Fprintln(w, show.Plain(admin.ShadowScope(r.Policy, r.Rule)), done)

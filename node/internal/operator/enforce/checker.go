@@ -5,10 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/operator/notify"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/node/internal/operator/sentlimits"
 	"github.com/stint-limiter/stint/node/internal/operator/targets"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
@@ -33,6 +36,10 @@ type Checker struct {
 	denials  *denialLog
 	watchers *BlockWatchers
 	regions  *charges.Collector
+
+	sent         sentlimits.Set
+	loggedPauses *rate.Limiter
+	log          *slog.Logger
 }
 
 // A Config has the parts of a Checker.
@@ -60,6 +67,9 @@ func New(c Config) *Checker {
 		denials:   newDenialLog(c.LogDenials, time.Now(), c.Log),
 		watchers:  c.Watchers,
 		regions:   c.Regions,
+
+		loggedPauses: rate.NewLimiter(loggedPausesPerSecond, loggedPausesBurst),
+		log:          c.Log,
 	}
 }
 
@@ -75,7 +85,11 @@ func (s *Checker) Check(r *transport.Request) {
 	if len(r.Checks) == 1 && isDirect {
 		s.usage.Prefetch(r.Checks[0].Key) // its cache miss overlaps with that of the table
 	}
+	hasPause := s.rememberLimits(r.Checks)
 	s.check(r)
+	if hasPause {
+		s.logPauses(r)
+	}
 	if s.regions != nil {
 		s.regions.Observe(r)
 	}
@@ -84,9 +98,18 @@ func (s *Checker) Check(r *transport.Request) {
 	}
 }
 
-// check denies the blocked checks, and passes the others to the node.
+// check decides a request under operators' changes.
 func (s *Checker) check(r *transport.Request) {
+	if s.Table.HadDirect() {
+		s.checkWithJobs(r)
+		return
+	}
 	s.overrideClientChecks(r.Checks)
+	s.decideUnlessBlocked(r)
+}
+
+// decideUnlessBlocked denies the blocked checks, and passes the others to the node.
+func (s *Checker) decideUnlessBlocked(r *transport.Request) {
 	blocks := s.blocks(r.Checks)
 	if blocks == nil {
 		s.decide(r)
@@ -111,8 +134,17 @@ func (s *Checker) check(r *transport.Request) {
 	}
 }
 
-// decide calls the node. Webhooks may need the state of every limit.
+// decide decides checks that are not blocked.
 func (s *Checker) decide(r *transport.Request) {
+	if s.Table.HasDirect() {
+		s.decideSuspended(r)
+	} else {
+		s.decideAtNode(r)
+	}
+}
+
+// decideAtNode calls the node. Webhooks may need the state of every limit.
+func (s *Checker) decideAtNode(r *transport.Request) {
 	if w := s.notifier.Watcher(); w != nil {
 		w.Check(s.Node, r)
 		return
@@ -185,10 +217,17 @@ func (s *Checker) blockedKey(c *transport.Check) []byte {
 }
 
 // overrideClientChecks applies overrides and shadow mode to the checks of clients that evaluate a
-// policy themselves. This node's own policies apply them while planning (policy.Policy.SetOverrides).
+// policy themselves, and overrides to direct checks. This node's own policies apply them while
+// planning (policy.Policy.SetOverrides).
 func (s *Checker) overrideClientChecks(checks []transport.Check) {
+	if s.Table.Empty() && !s.Table.HasShadows() {
+		return
+	}
 	for i := range checks {
-		if c := &checks[i]; c.Caller > 0 && c.Limits[0].Policy != "" {
+		c := &checks[i]
+		if hasOwnLimits(c) {
+			s.overrideDirect(c)
+		} else if c.Caller > 0 && c.Limits[0].Policy != "" {
 			s.Override(c)
 			if s.Table.HasShadows() {
 				policy.Shadow(c, s.inShadowFor(c))
@@ -254,10 +293,14 @@ func (s *Checker) blockOf(c *transport.Check, match *overrides.Match, now time.T
 	return s.forPolicyKey(c.Address).BlockAt(now)
 }
 
-// Override applies a key's overrides to a check from a policy. If the key is blocked and has only
+// Override applies a key's overrides to a check. If the key is blocked and has only
 // shadow limits, the first one becomes enforcing, so that the block still denies.
 func (s *Checker) Override(c *transport.Check) {
 	if s.Table.Empty() {
+		return
+	}
+	if hasOwnLimits(c) {
+		s.overrideDirect(c)
 		return
 	}
 	match, now := s.match(c), time.Now()
@@ -279,7 +322,7 @@ func applyOverrides(c *transport.Check, match *overrides.Match, isBlocked bool, 
 	for rest := c.Limits; len(rest) > 0; {
 		rule := firstRuleLimits(rest)
 		rest = rest[len(rule):]
-		if o := overrideOf(&rule[0], match, now); o != nil && (!isBlocked || !o.IsUnlimited()) {
+		if o := match.LimitsAt(rule[0].Policy, rule[0].Rule, now); o != nil && (!isBlocked || !o.IsUnlimited()) {
 			rule, _ = policy.Overridden(rule, o.Limits, o.KeepOthers)
 			replaced = true
 		}
@@ -300,13 +343,6 @@ func firstRuleLimits(limits []transport.Limit) []transport.Limit {
 		n++
 	}
 	return limits[:n]
-}
-
-func overrideOf(l *transport.Limit, match *overrides.Match, now time.Time) *overrides.Limits {
-	if l.Policy == "" {
-		return nil // an inline limit
-	}
-	return match.LimitsAt(l.Policy, l.Rule, now)
 }
 
 // blockedRetry caps the retry time that a blocked caller gets, because the block may be removed

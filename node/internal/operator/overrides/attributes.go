@@ -11,21 +11,20 @@ import (
 // A policy reads an attribute only if a rule needs it, or while a block names it. So the table
 // keeps track of the attribute names in the keys of its blocks.
 
-// hashedKey stands in for the names of a key that is a hash as a whole.
-const hashedKey = "#"
-
 // BlockedAttributes returns the attribute names of the blocked keys, indexed by the first name. It
 // implements policy.Blocks. The caller must not modify the map.
 func (t *Table) BlockedAttributes() map[string][][]string { return t.index.Load().attributes }
 
-// HasHashedKeys reports whether a block has the hash of a whole key in place of that key.
+// HasHashedKeys reports whether a record has the hash of a whole key in place of that key.
 func (t *Table) HasHashedKeys() bool { return t.index.Load().hashedKeys }
+
+// isFoundByHash reports whether the key of a direct check must be hashed to find the record.
+func (r *Record) isFoundByHash() bool {
+	return (r.Kind == Block || r.Policy == DirectPolicy) && strings.HasPrefix(r.Key, "sha256:")
+}
 
 // namesOf returns the attribute names of a key, separated by commas, or "" if it has none.
 func namesOf(key string) string {
-	if strings.HasPrefix(key, "sha256:") {
-		return hashedKey
-	}
 	var names []string
 	for rest := key; rest != ""; {
 		name, value, ok := strings.Cut(rest, "=")
@@ -61,11 +60,9 @@ func (t *Table) countNames(match *Match, n int) (changed bool) {
 
 // indexNames puts the counted names into the next index.
 func (t *Table) indexNames(next *index) {
-	next.attributes, next.hashedKeys = map[string][][]string{}, t.names[hashedKey] > 0
+	next.attributes = map[string][][]string{}
 	for _, joined := range slices.Sorted(maps.Keys(t.names)) {
-		if joined != hashedKey {
-			names := strings.Split(joined, ",")
-			next.attributes[names[0]] = append(next.attributes[names[0]], names)
-		}
+		names := strings.Split(joined, ",")
+		next.attributes[names[0]] = append(next.attributes[names[0]], names)
 	}
 }

@@ -105,7 +105,7 @@ func (t *Table) count(e *entry) {
 		return
 	}
 	if e.isCounted() {
-		t.active++
+		t.countActive(e, 1)
 	}
 	if e.isListed() {
 		t.listed.ReplaceOrInsert(e)
@@ -125,10 +125,20 @@ func (t *Table) uncount(e *entry) {
 		return
 	}
 	if e.isCounted() {
-		t.active--
+		t.countActive(e, -1)
 	}
 	if e.isListed() {
 		t.listed.Delete(e)
+	}
+}
+
+func (t *Table) countActive(e *entry, n int) {
+	t.active += n
+	if e.Policy == DirectPolicy {
+		t.activeDirect += n
+	}
+	if e.isFoundByHash() {
+		t.activeHashed += n
 	}
 }
 

@@ -37,6 +37,7 @@ type index struct {
 	addresses  bool                  // the tree has an address or a network
 	groups     []groupMatch          // the wildcard groups, the most specific first
 	shadows    []*Record             // see shadows.go
+	direct     bool                  // see Table.HasDirect
 }
 
 type groupMatch struct {
@@ -196,6 +197,11 @@ func (t *Table) publish() {
 	if slices.Contains(t.touched, ShadowKey) {
 		next.shadows = t.shadowRecords()
 	}
+	if next.direct && t.activeDirect == 0 {
+		t.directEnded.Store(time.Now().UnixMilli())
+	}
+	next.direct = t.activeDirect > 0
+	next.hashedKeys = t.activeHashed > 0
 	t.touched = nil
 	next.tree = tree.Commit()
 	next.addresses = false

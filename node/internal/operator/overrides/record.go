@@ -52,7 +52,7 @@ type Record struct {
 	// Group says that Key matches many callers: ip=203.0.113.0/24, user=corp-*.
 	Group bool `json:"group,omitempty"`
 	// Policy and Rule select the rules to which an override applies. Empty means all that count by
-	// the key.
+	// the key. See also DirectPolicy.
 	Policy string `json:"policy,omitempty"`
 	Rule   string `json:"rule,omitempty"`
 	// Limits are those of an override.
@@ -105,6 +105,8 @@ type PutResult struct {
 	Push   int64    // the number of pushed policies
 	Stamp  int64    // of the stored record
 	Missed []string // members that did not respond
+	// Older are the members whose release stores the record, but does not apply it.
+	Older []string
 	// Refused describes the checks that the new policies reject. It is empty if there are none.
 	Refused string
 	// InClear names the columns of pushed tables that have secrets and could not be hashed.
@@ -156,6 +158,8 @@ func (r *Record) Valid() error {
 		return errors.New("an override needs at least one limit, such as 1000/1m")
 	case r.Kind == Block && (len(r.Limits) > 0 || r.KeepOthers || r.Policy != "" || r.Rule != ""):
 		return errors.New("a block applies to all rules and takes no limits")
+	case r.Policy == DirectPolicy && r.Rule != "":
+		return errors.New("direct checks have no rules: omit the rule")
 	case r.Kind == Shadow && r.Expires == 0 && !r.Removed:
 		return errors.New("shadow mode needs a duration, so that it cannot be forgotten")
 	case r.KeepOthers && r.IsUnlimited():

@@ -29,10 +29,15 @@ func (t *Table) InShadow(l *transport.Limit) bool {
 	return slices.ContainsFunc(t.index.Load().shadows, func(r *Record) bool { return r.Shadows(l) && r.IsActive(time.Now()) })
 }
 
-// Shadows reports whether the record puts a limit into shadow mode. A limit that a check carries itself
-// belongs to no policy. `limits: blocked` is a block, so it holds unless the record names its rule.
+// Shadows reports whether the record puts a limit into shadow mode. `limits: blocked` is a block, so it
+// holds unless the record names its rule.
 func (r *Record) Shadows(l *transport.Limit) bool {
-	if r.Kind != Shadow || l.Policy == "" || (r.Policy != "" && r.Policy != l.Policy) {
+	switch {
+	case r.Kind != Shadow:
+		return false
+	case l.Policy == "":
+		return r.Policy == DirectPolicy && IsDirect(l)
+	case r.Policy != "" && r.Policy != l.Policy:
 		return false
 	}
 	return r.Rule == l.Rule || (r.Rule == "" && l.Text != transport.Blocked)

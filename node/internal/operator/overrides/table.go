@@ -40,6 +40,8 @@ type Table struct {
 	pushes        int64                 // highest Record.Push
 	listed        *btree.BTreeG[*entry] // the active overrides and blocks, by key
 	active        int                   // records that count toward MaxRecords
+	activeDirect  int                   // those of them that have DirectPolicy
+	activeHashed  int                   // those for which isFoundByHash holds
 	inactive      int                   // overrides and blocks that are removed or expired
 	inactiveBytes int64                 // their memory
 	purgedThrough int64                 // the highest stamp of a purge
@@ -48,6 +50,8 @@ type Table struct {
 	journal       journal
 
 	index atomic.Pointer[index] // written under mu
+	// directEnded is when the last record with DirectPolicy ended, in Unix milliseconds, or 0. See HadDirect.
+	directEnded atomic.Int64
 }
 
 // NewTable returns an empty table of a node with a start ID. It calls changed after each change;

@@ -8,6 +8,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/notify"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/senders"
+	"github.com/stint-limiter/stint/node/internal/operator/sentlimits"
 	"github.com/stint-limiter/stint/node/internal/operator/targets"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
@@ -33,6 +34,8 @@ type Reporter struct {
 	LivePeers func() []string
 	// Programs returns the rules of clients that apply policies themselves.
 	Programs func() []admin.Program
+	// SentLimits returns the limits that checks have carried themselves.
+	SentLimits func() []sentlimits.Limit
 	// HistoryStats returns nil if the usage history is only in memory.
 	HistoryStats func() *usagehistory.Stats
 	// HistoryOverflow says whether the usage history has had too many customers, and

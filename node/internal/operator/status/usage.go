@@ -1,13 +1,16 @@
 package status
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
+	"github.com/stint-limiter/stint/node/internal/operator/sentlimits"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -23,6 +26,8 @@ type nodeReport struct {
 	Programs []admin.Program `json:"programs,omitempty"`
 	// IsCopyingHistory is set while other members lack replicas of the node's usage history.
 	IsCopyingHistory bool `json:"copying_history,omitempty"`
+	// SentLimits is nil in a report of all keys, and from release 0.6.0.
+	SentLimits []sentlimits.Limit `json:"sent_limits,omitzero"`
 }
 
 // handleRequest reports to a peer. If the request has records, only keys that match one are
@@ -32,7 +37,16 @@ func (s *Reporter) handleRequest(_ peer.Member, of *[]overrides.Record) (nodeRep
 }
 
 func (s *Reporter) localReport(of []overrides.Record) nodeReport {
-	return nodeReport{s.Recorder.Report(time.Now(), overrides.Applies(of)), s.condition(), s.Programs(), !s.IsHistoryReplicated()}
+	r := nodeReport{
+		Report:           s.Recorder.Report(time.Now(), overrides.Applies(of)),
+		Condition:        s.condition(),
+		Programs:         s.Programs(),
+		IsCopyingHistory: !s.IsHistoryReplicated(),
+	}
+	if len(of) > 0 {
+		r.SentLimits = s.SentLimits()
+	}
+	return r
 }
 
 // Usage returns the cluster's traffic in the last minute, each node's condition, and the names of
@@ -46,11 +60,15 @@ func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage
 	others := s.LivePeers()
 	responses, errs := peerjson.QueryAll[nodeReport](ctx, s.Node.Query, others, peer.QueryUsage, of, peerjson.MaxValues)
 	var missing, copying []string
+	sent := here.SentLimits
+	hasAllSent := true
 	if here.IsCopyingHistory {
 		copying = append(copying, s.Name)
 	}
 	for i, r := range responses {
 		name := others[i]
+		sent = append(sent, r.SentLimits...)
+		hasAllSent = hasAllSent && r.SentLimits != nil
 		if errs[i] != nil || r.Condition == nil || r.Condition.Copies == nil {
 			missing = append(missing, name)
 			continue
@@ -68,10 +86,22 @@ func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage
 		Missing:    missing,
 		Conditions: conditions,
 		Unsettled:  s.Node.Unsettled(replication),
-		Programs:   programs,
+		Programs:   distinct(programs),
+
+		SentLimits:       sentlimits.Parse(sent),
+		HasAllSentLimits: hasAllSent,
 	}
 	for _, name := range copying {
 		u.Unsettled = append(u.Unsettled, name+" has not replicated all its usage history yet")
 	}
 	return u
+}
+
+// distinct drops the repeats of a rule that a program has sent to several nodes.
+func distinct(programs []admin.Program) []admin.Program {
+	compare := func(a, b admin.Program) int {
+		return cmp.Or(cmp.Compare(a.Policy, b.Policy), cmp.Compare(a.Rule, b.Rule), slices.Compare(a.Limits, b.Limits))
+	}
+	slices.SortFunc(programs, compare)
+	return slices.CompactFunc(programs, func(a, b admin.Program) bool { return compare(a, b) == 0 })
 }

@@ -1,0 +1,208 @@
+package admin
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// This file finds what direct checks have spent, and decides whether a change is meant for them.
+
+// DirectPolicy, as the policy of a request or a record, selects direct checks.
+const DirectPolicy = overrides.DirectPolicy
+
+// isSeenDirectly reports whether the subject's usage has direct checks.
+func (s *subject) isSeenDirectly() bool {
+	return slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy == "" })
+}
+
+// isKeyOfRule reports whether a rule counts by what the operator has written. That a bare value could
+// be an attribute's is not enough.
+func (s *subject) isKeyOfRule() bool {
+	if s.Attribute != "" && !s.Listed {
+		return false
+	}
+	return len(s.Own) > 0 || slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy != "" })
+}
+
+// allowsDirect reports whether a request may change a subject's direct checks. A request about a
+// rule's key must select them, because they may protect something else, such as logins.
+func (o *ChangeRequest) allowsDirect(s *subject) bool {
+	return o.Policy == DirectPolicy || (o.isForAllRules() && !s.isKeyOfRule())
+}
+
+// overridesDirect reports whether an override is for the subject's direct checks.
+func (a *api) overridesDirect(o *ChangeRequest, s *subject) bool {
+	switch {
+	case !o.allowsDirect(s):
+		return false
+	case o.Policy == DirectPolicy || s.isSeenDirectly():
+		return true
+	case len(s.reached) > 0:
+		return false
+	case len(a.Rules()) == 0:
+		return s.hasDirectChecks || len(s.programs) == 0
+	}
+	namesAttribute := s.ofPolicy && (s.Attribute == "" || s.Listed)
+	return s.hasDirectChecks && !namesAttribute
+}
+
+// directOverride returns the record that overrides a subject's direct checks. Their key is the
+// operator's text, unless that is an address or may be a secret.
+func (a *api) directOverride(s *subject) Record {
+	r := Record{Kind: overrides.Override, Key: s.text, Group: s.Group}
+	_, isAddress := caller.Address([]byte(s.Keys[0]))
+	switch {
+	case isAddress, policy.HasAttribute(s.text) && strings.Contains(s.Keys[0], "=sha256:"):
+		r = s.records(overrides.Override)[0]
+	case s.Group, strings.HasPrefix(s.text, "sha256:"):
+	case slices.ContainsFunc(a.Callers(s.text), func(n policy.Named) bool { return n.Secret }):
+		r.Key = a.Hash(s.text)
+	}
+	r.Policy = DirectPolicy
+	return r
+}
+
+// sentKeys returns the keys under which checks with their own limits may count the subject.
+func (s *subject) sentKeys() []string {
+	keys := map[string]bool{s.text: true}
+	if s.Attribute == "" {
+		keys[s.Keys[0]] = true
+	}
+	for i := range s.reached {
+		keys[s.reached[i].Key] = true // as the checks write it
+	}
+	return slices.Sorted(maps.Keys(keys))
+}
+
+func parseDirectLimits(texts []string) (limits []transport.Limit, err error) {
+	for _, text := range texts {
+		l, err := bucket.Parse(text)
+		if err != nil {
+			return nil, err
+		}
+		limits = append(limits, transport.NewLimit("", transport.Inline, l))
+	}
+	return limits, nil
+}
+
+// underOverride returns the limits that apply to a check with a key and one limit.
+func (a *api) underOverride(key []byte, l transport.Limit) []transport.Limit {
+	c := transport.Check{Key: key, Limits: []transport.Limit{l}}
+	a.Override(&c)
+	return c.Limits
+}
+
+// peeksUnder returns a peek at each counter that the subject's checks use if they send these limits,
+// with or without an override. Of limits that share a counter, it has the first.
+func (a *api) peeksUnder(s *subject, limits []transport.Limit) (peeks []transport.Check) {
+	for _, text := range s.sentKeys() {
+		key := []byte(text)
+		all := slices.Clone(limits)
+		for _, l := range limits {
+			all = append(all, a.underOverride(key, l)...)
+		}
+		seen := map[uint64]bool{}
+		for i, l := range all {
+			if !seen[l.Scope] && l.Text != policy.Unlimited {
+				seen[l.Scope] = true
+				peeks = append(peeks, transport.Check{Key: key, Limits: all[i : i+1]})
+			}
+		}
+	}
+	return peeks
+}
+
+// sentCounters returns peeks at the subject's counters under limits that checks have sent. It omits
+// those that certainly have no hits and no lockout, and those that a rule shares.
+func (a *api) sentCounters(s *subject) (found []transport.Check) {
+	// A lockout is not visible under a higher limit than the one that was exceeded.
+	lowestFirst := slices.SortedFunc(slices.Values(s.sent), func(a, b transport.Limit) int { return cmp.Compare(a.Count, b.Count) })
+	peeks := slices.DeleteFunc(a.peeksUnder(s, lowestFirst), func(c transport.Check) bool {
+		return slices.ContainsFunc(s.Own, func(own transport.Check) bool { return isSameCounter(&own, &c) })
+	})
+	probes := withAnyLockouts(peeks)
+	for i := range probes {
+		probes[i].OnSplit = transport.SplitFull
+	}
+	for i, d := range transport.Peek(a.Node, probes, time.Now().Add(transport.DefaultTimeout)) {
+		if d.Current > 0 || d.LockedOut || d.Via == transport.ViaUnavailable {
+			found = append(found, peeks[i])
+		}
+	}
+	return found
+}
+
+func isSameCounter(a, b *transport.Check) bool {
+	return a.Limits[0].Scope == b.Limits[0].Scope && string(a.Key) == string(b.Key)
+}
+
+func withAnyLockouts(peeks []transport.Check) []transport.Check {
+	peeks = slices.Clone(peeks)
+	for i := range peeks {
+		peeks[i].Limits = []transport.Limit{peeks[i].Limits[0].WithAnyLockout()}
+	}
+	return peeks
+}
+
+// variantsOf returns the limits that checks may send for a counter, which does not store its COUNT.
+// There are several if other keys have another COUNT, and this key has had no recent decision.
+func (s *subject) variantsOf(counter *transport.Check) []transport.Limit {
+	variants := slices.DeleteFunc(slices.Clone(s.sent), func(l transport.Limit) bool { return l.Scope != counter.Limits[0].Scope })
+	if len(variants) == 0 {
+		return counter.Limits // of an override
+	}
+	for _, e := range s.reached {
+		if e.Key != string(counter.Key) || e.Rule.Rule != transport.Inline {
+			continue
+		}
+		if i := slices.IndexFunc(variants, func(l transport.Limit) bool { return l.Most() == e.Limit }); i >= 0 {
+			return variants[i : i+1]
+		}
+	}
+	return variants
+}
+
+// sentPeeks returns peeks at the limits that decide the subject's next checks with their own limits.
+func (a *api) sentPeeks(s *subject) (peeks []transport.Check) {
+	for _, counter := range a.sentCounters(s) {
+		peeks = a.appendApplied(peeks, counter.Key, s.variantsOf(&counter))
+	}
+	return peeks
+}
+
+// appendApplied appends a peek at each limit that applies if a key's checks send these, without duplicates.
+func (a *api) appendApplied(peeks []transport.Check, key []byte, sent []transport.Limit) []transport.Check {
+	for _, own := range sent {
+		for _, l := range a.underOverride(key, own) {
+			peek := transport.Check{Key: key, Limits: []transport.Limit{l}}
+			isSame := func(c transport.Check) bool { return isSameCounter(&c, &peek) && c.Limits[0].Text == l.Text }
+			if !slices.ContainsFunc(peeks, isSame) {
+				peeks = append(peeks, peek)
+			}
+		}
+	}
+	return peeks
+}
+
+// directLimitsOf returns the limits that a single caller's direct checks are known to send.
+func (a *api) directLimitsOf(s *subject) (limits []transport.Limit) {
+	if s.Group {
+		return nil
+	}
+	for _, counter := range a.sentCounters(s) {
+		if l := s.variantsOf(&counter)[0]; overrides.IsDirect(&l) && !l.Shared {
+			limits = append(limits, l)
+		}
+	}
+	return limits
+}

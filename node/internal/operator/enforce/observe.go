@@ -1,0 +1,47 @@
+package enforce
+
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/operator/sentlimits"
+	"github.com/stint-limiter/stint/transport"
+)
+
+// This file notes what operators can learn only from the checks themselves.
+
+// The log has a burst of pauses, and then one each second. Every worker that gets a 429 sends one.
+const (
+	loggedPausesBurst     = 10
+	loggedPausesPerSecond = 1
+)
+
+// SentLimits returns the limits that checks have carried.
+func (s *Checker) SentLimits() []sentlimits.Limit { return s.sent.List() }
+
+// rememberLimits must see the checks before overrides change them. It reports whether one pauses a key.
+func (s *Checker) rememberLimits(checks []transport.Check) (hasPause bool) {
+	for i := range checks {
+		c := &checks[i]
+		hasPause = hasPause || c.Pause > 0
+		spends := c.Hits > 0 || c.Op == bucket.Reserve
+		if spends && isSent(&c.Limits[0]) {
+			for k := range c.Limits {
+				s.sent.Add(&c.Limits[k])
+			}
+		}
+	}
+	return hasPause
+}
+
+// isSent reports whether a limit is the caller's own, and not that of a rule, an override or a block.
+func isSent(l *transport.Limit) bool {
+	return l.Rule == transport.Inline && !l.Shared && l.Text != transport.Blocked
+}
+
+func (s *Checker) logPauses(r *transport.Request) {
+	for i := range r.Checks {
+		c := &r.Checks[i]
+		if c.Pause > 0 && r.Decisions[i].Paused && s.loggedPauses.Allow() {
+			s.log.Info("key paused", "key", string(c.Key), "for", c.Pause, "hint", "a check with pause_ms has paused it, and stint reset ends that")
+		}
+	}
+}

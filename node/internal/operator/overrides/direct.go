@@ -1,0 +1,65 @@
+package overrides
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+)
+
+// DirectPolicy is the Policy of an override or a shadow mode for direct checks, which carry their own
+// limits. No other record changes those limits.
+//
+// No policy can have this name. So release 0.6.0 stores, lists and removes such a record, but applies
+// it to nothing, and it exempts nobody from a block.
+const DirectPolicy = "(direct)"
+
+// IsDirect reports whether a limit has come with a direct check.
+func IsDirect(l *transport.Limit) bool { return l.Policy == "" && l.Rule == transport.Inline }
+
+// HasDirect reports whether any record may apply to the limits of direct checks. It takes no lock.
+func (t *Table) HasDirect() bool { return t.index.Load().direct }
+
+// directAftermath is how long a holder keeps a reservation that was made under such a record.
+const directAftermath = time.Hour
+
+// HadDirect is like HasDirect, but stays true for directAftermath after the last record has ended.
+// It takes no lock, and reads the clock only during that time.
+func (t *Table) HadDirect() bool {
+	if t.HasDirect() {
+		return true
+	}
+	ended := t.directEnded.Load()
+	if ended != 0 && time.Since(time.UnixMilli(ended)) > directAftermath {
+		t.directEnded.CompareAndSwap(ended, 0)
+	}
+	return ended != 0
+}
+
+// DirectLimitsAt returns the active override for direct checks, or nil.
+func (s *Match) DirectLimitsAt(now time.Time) *Limits {
+	for ; s != nil; s = s.Wider {
+		for i := range s.Overrides {
+			if o := &s.Overrides[i]; o.Policy == DirectPolicy && o.IsActive(now) {
+				return o
+			}
+		}
+	}
+	return nil
+}
+
+// Replacing returns the limits of the override that apply in place of own.
+//
+// A key can have several kinds of direct checks, and no rule tells them apart. So with KeepOthers, a
+// rate applies only to the checks that have its window: 50/1m changes a check under 5/1m, and is not
+// added to another under 1000/1d.
+func (o *Limits) Replacing(own []transport.Limit) []bucket.Limit {
+	if !o.KeepOthers || o.Policy != DirectPolicy {
+		return o.Limits
+	}
+	return slices.DeleteFunc(slices.Clone(o.Limits), func(l bucket.Limit) bool {
+		hasWindow := func(of transport.Limit) bool { return of.Window == l.Window && of.Unit != bucket.Places }
+		return l.Unit != bucket.Places && !slices.ContainsFunc(own, hasWindow)
+	})
+}

@@ -1,0 +1,102 @@
+// Package sentlimits remembers the limits that checks have brought to a node since it started.
+//
+// A holder knows a counter only by a hash of its key and its limit. To find the counters of a key, an
+// operator's command therefore peeks at the key under each of these limits.
+package sentlimits
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+)
+
+const (
+	// A Set has up to sets × ways kinds of counters. Programs rarely use more than ten.
+	sets = 64
+	ways = 4
+	// maxVariants bounds the limits of one kind, because each customer may have another COUNT.
+	maxVariants = 8
+)
+
+// A Set is a set-associative cache of limits. The zero value is empty. It is safe for concurrent use.
+type Set struct {
+	slots [sets][ways]atomic.Pointer[kind]
+}
+
+// A kind has limits that use the same counter of a key, such as 3/1h and 100/1h. It is immutable.
+type kind struct {
+	scope    uint64
+	policy   string
+	variants []bucket.Limit
+}
+
+// Add remembers a limit. It only reads if the limit is known. Of two concurrent additions one may be
+// lost, until the next check with that limit.
+func (s *Set) Add(l *transport.Limit) {
+	set := &s.slots[l.Scope%sets]
+	for i := range set {
+		k := set[i].Load()
+		switch {
+		case k == nil:
+			set[i].Store(newKind(l, nil))
+		case k.scope != l.Scope:
+			continue
+		case len(k.variants) < maxVariants && !k.has(l):
+			set[i].Store(newKind(l, k.variants))
+		}
+		return
+	}
+	set[rand.IntN(ways)].Store(newKind(l, nil))
+}
+
+func (k *kind) has(l *transport.Limit) bool {
+	for i := range k.variants {
+		if v := &k.variants[i]; v.Count == l.Count && v.Burst == l.Burst {
+			return true
+		}
+	}
+	return false
+}
+
+func newKind(l *transport.Limit, others []bucket.Limit) *kind {
+	return &kind{l.Scope, l.Policy, append(slices.Clip(others), l.Limit)}
+}
+
+// A Limit is a remembered limit, as nodes report it to each other.
+type Limit struct {
+	// Policy is empty unless the limit came with one of Envoy's descriptors.
+	Policy string `json:"policy,omitempty"`
+	Text   string `json:"text"`
+	// Scope does not always follow from Text: a gubernator deadline has its own.
+	Scope uint64 `json:"scope"`
+}
+
+// List returns all limits. The result is never nil.
+func (s *Set) List() []Limit {
+	list := []Limit{}
+	for i := range sets * ways {
+		if k := s.slots[i/ways][i%ways].Load(); k != nil {
+			for _, l := range k.variants {
+				list = append(list, Limit{k.policy, l.String(), k.scope})
+			}
+		}
+	}
+	return list
+}
+
+// Parse returns the distinct limits of some nodes' lists. It skips those of a later release.
+func Parse(list []Limit) (limits []transport.Limit) {
+	seen := map[Limit]bool{}
+	for _, sent := range list {
+		if parsed, err := bucket.Parse(sent.Text); err == nil && !seen[sent] {
+			seen[sent] = true
+			l := transport.NewLimit(sent.Policy, transport.Inline, parsed)
+			l.Scope = sent.Scope
+			limits = append(limits, l)
+		}
+	}
+	return limits
+}
