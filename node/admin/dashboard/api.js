@@ -20,7 +20,7 @@ async function call(url, options, timeout) {
   const body = parseJSON(text);
   if (!response.ok || !body) {
     const message = body?.detail ?? `Unexpected response with status ${response.status}.`;
-    throw Object.assign(new Error(message), { status: response.status });
+    throw Object.assign(new Error(inPageTerms(message)), { status: response.status });
   }
   return body;
 }
@@ -51,5 +51,5 @@ async function send(method, path, change) {
 // caveatsOf returns what the response to a change says that an operator may not expect, or "".
 function caveatsOf(result) {
   const behind = result.missed ?? [];
-  return (behind.length ? ` Not yet active on ${behind.join(", ")}.` : "") + (result.note ? ` Note: ${result.note}.` : "");
+  return (behind.length ? ` Not yet active on ${behind.join(", ")}.` : "") + (result.note ? ` Note: ${inPageTerms(result.note)}.` : "");
 }

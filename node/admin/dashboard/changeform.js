@@ -30,7 +30,12 @@ const CHANGES = {
     verb: "Override",
     apply: request => setRecord("override", request),
     done: "Override applied.",
-    fields: form => ({ limits: parseLimits(form.limits.value), keep_others: form.keep_others.checked, for_ms: parseDuration(form.for.value) }),
+    fields: form => ({
+      ...chosenScope(form),
+      limits: parseLimits(form.limits.value),
+      keep_others: form.keep_others.checked,
+      for_ms: parseDuration(form.for.value),
+    }),
     confirmation: ({ key, limits }) => ({
       question: `Override the limits of ${key} permanently?`,
       consequence: `The override (${limits.join(", ")}) stays ${UNTIL_REMOVED}`,
@@ -41,7 +46,10 @@ const CHANGES = {
     verb: "Block",
     apply: request => setRecord("block", request),
     done: "Blocked.",
-    fields: form => ({ for_ms: parseDuration(form.for.value) }),
+    fields: form => {
+      if (chosenScope(form).policy) throw new Error("A block denies all requests of a key. Choose “all rules” to block it.");
+      return { for_ms: parseDuration(form.for.value) };
+    },
     confirmation: ({ key }) => ({
       question: `Block ${key} permanently?`,
       consequence: `All of its requests are denied. The block stays ${UNTIL_REMOVED}`,
@@ -52,7 +60,7 @@ const CHANGES = {
     verb: "Reset",
     apply: request => send("PUT", "/v1/reset", request),
     done: "Counters reset.",
-    fields: () => ({ own_only: true }),
+    fields: form => ({ ...chosenScope(form), own_only: true }),
     confirmation: ({ key }) => ({
       question: `Reset the counters of ${key}?`,
       consequence: "Only its own counters are reset, if it has any. Those that it shares, such as the counters of an API key's customer, " +
@@ -62,7 +70,8 @@ const CHANGES = {
   },
 };
 
-function describeMatches({ reached, region }) {
+function describeMatches({ callers, reached, region }) {
+  if (callers) return ` This matches ${plural(callers, "caller")}.`;
   if (reached === undefined) return "";
   if (reached === 0) return ` No matching caller was seen${inRegion(region)} in the last minute.`;
   return ` This matches ${plural(reached, "caller")} seen${inRegion(region)} in the last minute.`;
@@ -86,8 +95,10 @@ $("change").onsubmit = async event => {
     if (confirmation && !await confirmed(confirmation)) return;
     showResult("Sending…", "soft");
     const result = await change.apply({ ...request, key: target });
-    const caveats = caveatsOf(result).replace("--keep-others", "“Keep the other limits”");
-    showResult(change.done + (shared ? "" : describeMatches(result)) + caveats, caveats || result.reached === 0 ? "denied" : "allowed");
+    const caveats = caveatsOf(result);
+    const matches = shared && !result.callers ? "" : describeMatches(result);
+    const matchesNobody = result.reached === 0 && !result.callers;
+    showResult(change.done + matches + caveats, caveats || matchesNobody ? "denied" : "allowed");
     refresh();
   } catch (error) {
     showResult(error.message, "denied");

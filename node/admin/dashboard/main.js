@@ -53,6 +53,7 @@ function redraw() {
   drawTargets(rates);
   drawShares(snapshot);
   drawRecords(records);
+  drawShadowForm(top);
   if (!isStale()) $("status").textContent = clusterSummary(cluster, problems.length > 0);
   $("updated").textContent = `Updated ${formatTime(rates.now)} ${timeZoneName()}`;
 }

@@ -109,7 +109,8 @@ function drawNodes(cluster, conditions) {
   const reporting = alive.filter(member => conditions[member.name]).map(member => ({ ...member, ...conditions[member.name] }));
   const silent = alive.filter(member => !conditions[member.name]);
   drawMoves(reporting, silent);
-  drawFaults(reporting, silent);
+  // Shadow mode is no fault of a node, and the warnings have it already.
+  drawFaults(reporting.map(node => ({ ...node, faults: node.faults?.filter(fault => fault.cause !== "shadow") })), silent);
 }
 
 function drawMoves(reporting, silent) {

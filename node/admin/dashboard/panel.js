@@ -12,16 +12,20 @@ let panelRequest = 0; // counts requests, so that a late response is dropped
 const explained = new Map();
 const keyGraph = new Graph("key-traffic");
 
+// The node may know several limits that the direct checks of an idle key can have sent.
+const isOnlyPossible = limit => limit.conditional && !limit.policy;
+
 const limitsTable = new Table("limits", [
   { label: "Rule", cell: limit => ruleName(limit) + (limit.per ? " (counts messages)" : "") },
   { label: "Next request", cell: verdictCell },
   { label: "Remaining", className: "right", cell: limit => formatCount(limit.remaining ?? 0) },
   { label: "Spent", className: "right optional", cell: limit => formatCount(limit.spent ?? 0) },
-  { label: "Limit", cell: limit => (limit.depends_on ? "at most " : "") + limit.limit },
+  { label: "Limit", cell: limit => (limit.depends_on ? "at most " : "") + limit.limit + (isOnlyPossible(limit) ? " (if sent)" : "") },
 ], {});
 
 function verdictCell(limit) {
   if (limit.allowed) return span("allowed", limit.depends_on ? `depends on ${limit.depends_on}` : "allowed");
+  if (limit.shadow) return span("soft", "would be denied (shadow mode)");
   const reason = limit.cut_back ? `, above its fair share of ${formatCount(limit.share)}` : "";
   const denied = limit.new_value ? "new values denied" : "denied";
   const state = limit.paused ? "paused" : denied;
@@ -51,6 +55,8 @@ function openPanel(key) {
   panelSenders = null;
   shownSenders = [];
   $("change").reset();
+  $("change").rule.replaceChildren();
+  offerScopes($("change").rule, [{}]);
   $("holder").textContent = $("panel-row").textContent = "";
   limitsTable.show([], "Loading…");
   sendersTable.show([], "Loading…");
@@ -90,11 +96,13 @@ function drawExplanation(explanation) {
   // A secret must not stay in the address bar. Any other write could undo a link that is being followed.
   if (explanation.caller && explanation.caller !== panelKey) setPanelKey(explanation.caller);
   const limits = explanation.limits ?? [];
-  limitsTable.show(limits, "No policy has counted this key yet. Limits that checks carry themselves are not shown here.");
+  limitsTable.show(limits, "Nothing is spent under this key.");
+  offerScopes($("change").rule, explanation.rules ?? []);
+  const narrower = (explanation.narrower ?? []).map(r => ` Rule ${ruleName(r)} may deny it, and is not shown because it counts by ${r.key}.`);
   const records = (explanation.operators ?? []).map(r => (
     r.kind === "shadow" ? " Shadow mode is on." : ` ${r.key} ${r.kind === "block" ? "is blocked" : "has an override"}.`));
   const countedAs = explanation.key === panelKey ? "" : `Counted as ${explanation.key}, whose limits these are. `;
-  $("holder").textContent = `${countedAs}Held by ${explanation.holder || "no node yet"}.${records.join("")}`;
+  $("holder").textContent = `${countedAs}Held by ${explanation.holder || "no node yet"}.${records.join("")}${narrower.join("")}`;
   explained.clear();
   for (const limit of limits) {
     const id = flowID({ ...limit, key: limit.key || explanation.key });

@@ -18,7 +18,7 @@ const recordsTable = new Table("records", [
     cell: record => span(record.kind === "block" ? "denied" : "", limitsOfRecord(record)),
   },
   { label: "", cell: record => el("button", { onclick: () => removeRecord(record) }, "Remove") },
-  textColumn("Rule", record => ruleName(record) || "all"),
+  textColumn("Rule", record => ruleName(record) ? scopeName(record) : "all"),
   {
     label: "Expires",
     cell: record => record.expires_ms ? formatTime(record.expires_ms) : "never",
@@ -48,15 +48,16 @@ function drawRecords(page) {
   };
 }
 
-async function removeRecord({ kind, key, policy, rule }) {
+async function removeRecord({ kind, key, policy, rule, stamp }) {
   const isShadow = kind === "shadow";
-  const what = isShadow ? "shadow mode" : `the ${kind} of ${key}`;
+  const what = isShadow ? `shadow mode ${policy || rule ? "for " + scopeName({ policy, rule }) : "everywhere"}` : `the ${kind} of ${key}`;
   const question = `Remove ${what}?`;
   if (!await confirmed({ question, consequence: "The usual limits apply again at once.", action: "Remove" })) return;
   let message;
   try {
-    message = caveatsOf(await send("DELETE", `/v1/${kind}s`, isShadow ? { policy, rule } : { key, policy, rule }));
+    message = caveatsOf(await send("DELETE", `/v1/${kind}s`, isShadow ? { policy, rule } : { key, policy, rule, if_stamp: stamp }));
     quickBlocks.delete(key);
+    if (isShadow) showShadowResult("", "");
   } catch (error) {
     message = `Cannot remove ${what}: ${error.message}`;
   }

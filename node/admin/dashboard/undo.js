@@ -8,7 +8,7 @@ async function setRecord(kind, request) {
   const before = await get("/v1/explain", { key: request.key, usage: false }).catch(() => null);
   const result = await send("PUT", `/v1/${kind}s`, request);
   const records = result.records ?? [result.record];
-  const keys = records.map(record => record.key);
+  const keys = [...new Set(records.map(record => record.key))];
   const text = `${formatNames(keys)} ${kind === "block" ? "is blocked" : "has an override"}.`;
   // Without the earlier records, an undo could remove a block that someone else has set.
   undoOffer = { text, undo: before && (() => undoRecord(kind, records, before.operators ?? [])) };
@@ -17,14 +17,14 @@ async function setRecord(kind, request) {
 }
 
 async function undoRecord(kind, records, before) {
-  const keys = records.map(record => record.key);
+  const keys = [...new Set(records.map(record => record.key))];
   undoOffer = { text: "Undoing…" };
   drawUndo();
   try {
     let caveats = "";
-    for (const { key, stamp } of records) {
-      const replaced = before.find(record => record.kind === kind && record.key === key && !record.policy && !record.rule);
-      caveats += caveatsOf({ ...await restoreRecord(kind, { key, if_stamp: stamp }, replaced), note: "" });
+    for (const { key, policy, rule, stamp } of records) {
+      const replaced = before.find(record => record.kind === kind && record.key === key && record.policy === policy && record.rule === rule);
+      caveats += caveatsOf({ ...await restoreRecord(kind, { key, policy, rule, if_stamp: stamp }, replaced), note: "" });
       quickBlocks.delete(key);
     }
     undoOffer = { text: `The ${kind} of ${formatNames(keys)} is undone.${caveats}` };

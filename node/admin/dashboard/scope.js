@@ -1,0 +1,29 @@
+// Names and selects the scope of a change, {policy, rule}. An absent name means all.
+"use strict";
+
+const DIRECT_POLICY = "(direct)";
+
+function scopeName(scope) {
+  if (scope.policy === DIRECT_POLICY) return "direct checks";
+  if (scope.rule) return ruleName(scope);
+  return scope.policy ? `all rules of ${scope.policy}` : "all rules";
+}
+
+// offerScopes adds to a list. It removes nothing, so that a refresh cannot widen what was chosen.
+function offerScopes(select, scopes) {
+  for (const { policy, rule } of scopes) {
+    const value = JSON.stringify({ policy, rule });
+    if (![...select.options].some(option => option.value === value)) select.append(el("option", { value }, scopeName({ policy, rule })));
+  }
+}
+
+const chosenScope = form => JSON.parse(form.rule.value);
+
+// inPageTerms replaces the flags in a node's message with the page's controls.
+function inPageTerms(text) {
+  return text.replaceAll("--keep-others", "“Keep the other limits”")
+    .replaceAll("without --direct", "with “all rules”")
+    .replaceAll("add --direct", "choose --direct")
+    .replaceAll(" (--direct)", "")
+    .replaceAll("--direct", "“direct checks”");
+}

@@ -1,0 +1,37 @@
+// The form that starts shadow mode. The list of overrides and blocks ends it.
+"use strict";
+
+// drawShadowForm offers the rules that have had requests, and their policies.
+function drawShadowForm(top) {
+  const rules = (top.rules ?? []).filter(total => total.policy && total.rule !== "inline");
+  offerScopes($("shadow").rule, rules.flatMap(total => [{ policy: total.policy }, total]));
+}
+
+function showShadowResult(text, className) {
+  $("shadow-result").textContent = text;
+  $("shadow-result").className = className;
+}
+
+$("shadow").onsubmit = async event => {
+  event.preventDefault();
+  const form = event.target;
+  try {
+    const request = { ...chosenScope(form), for_ms: parseDuration(form.for.value), reason: form.reason.value };
+    if (!request.for_ms) throw new Error("Enter a duration, such as 30m. Shadow mode always ends.");
+    const pacing = request.policy === DIRECT_POLICY ? " Outbound calls are no longer paced." : "";
+    const confirmation = {
+      question: `Switch off the limits of ${scopeName(request)} for ${form.for.value}?`,
+      consequence: `They deny nothing, for all callers and on all nodes.${pacing} Blocks still hold.`,
+      action: "Start shadow mode",
+    };
+    if (!await confirmed(confirmation)) return;
+    showShadowResult("Sending…", "soft");
+    const caveats = caveatsOf(await send("PUT", "/v1/shadows", request));
+    showShadowResult(`Started for ${scopeName(request)}. To end it early, remove it from the list above.${caveats}`, caveats ? "denied" : "allowed");
+  } catch (error) {
+    showShadowResult(error.message, "denied");
+  }
+  refresh();
+};
+
+offerScopes($("shadow").rule, [{}, { policy: DIRECT_POLICY }]);
