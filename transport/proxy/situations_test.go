@@ -205,7 +205,7 @@ func TestBytesThatWereSent(t *testing.T) {
 }
 
 func TestTheProxysOwnErrorIsNoResponseOfTheAPI(t *testing.T) {
-	for answer, want := range map[string]int{"size: B": 0, "json: status": 5} {
+	for answer, want := range map[string]int{"size: B": 0, "json: status": 0} {
 		s := newSite(t, "rules: { all: { limits: 1000/1h, cost: { default: 5, answer: { "+answer+" } } } }", func(http.ResponseWriter, *http.Request) {
 			panic(http.ErrAbortHandler)
 		})
