@@ -101,7 +101,7 @@ func (s *Server) budgetStats() []budget.Stats {
 func (s *Server) budgetFaults() (faults []admin.Fault) {
 	derived := []*budget.Share{s.doors.begin.Tickets()}
 	if s.doors.proc != nil {
-		derived = append(derived, s.doors.proc.Streams())
+		derived = append(derived, s.doors.proc.Streams(), s.doors.proc.Uploads())
 	}
 	for _, r := range s.watch.Refusals(time.Now(), derived...) {
 		faults = append(faults, admin.Fault{Cause: "budget", Count: r.Count, Text: r.Text, Now: r.IsRecent})

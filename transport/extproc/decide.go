@@ -9,17 +9,13 @@ import (
 
 	modes "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ext_proc/v3"
 	proc "github.com/envoyproxy/go-control-plane/envoy/service/ext_proc/v3"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/admission"
-	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
-	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/tokens"
 )
 
 // The gRPC metadata that Envoy's configuration may set.
@@ -50,35 +46,30 @@ func (x *exchange) onRequestHeaders(in *proc.ProcessingRequest) (err error) {
 				"hint", "add source.address to request_attributes of the ext_proc filter")
 		})
 	}
-	switch size := x.request.ContentLength; {
-	case size > x.door.gate.MaxBody:
-		x.request.Stream = gate.LongBody{}
-	case size != 0:
-		x.request.Stream = &gate.UnsentBody{Size: size}
-	}
-	return x.decide(headersOfRequest)
+	return x.decide(headersOfRequest, gate.RemoteBody{Declared: x.request.ContentLength})
 }
 
 // onWholeBody decides a request with as much of its body as Envoy buffers.
 func (x *exchange) onWholeBody(in *proc.HttpBody) error {
-	x.received = int64(len(in.Body))
-	if in.EndOfStream || x.received == x.request.ContentLength { // trailers may follow
-		x.request.Stream, x.request.ContentLength = policy.WholeBody(in.Body), x.received
-	} else {
-		x.setLongBody(x.received)
+	size := int64(len(in.Body))
+	if in.EndOfStream || size == x.request.ContentLength { // trailers may follow
+		return x.decide(bodyOfRequest, gate.RemoteBody{IsWhole: true, Bytes: in.Body})
 	}
-	return x.decide(bodyOfRequest)
+	return x.decideWithout(size, "set request_body_buffer_limit in Envoy's virtual host to the node's --max-body")
 }
 
-// setLongBody describes a body of which Stint gets only the first bytes. It has no fields, because the rest
-// could contradict them.
-func (x *exchange) setLongBody(size int64) {
-	x.received = size
-	x.request.Stream, x.request.BodyLimit = gate.LongBody{}, max(size-1, 1)
+// decideWithout decides a request whose body has at least this size, and has not arrived whole.
+func (x *exchange) decideWithout(size int64, hint string) error {
+	if g := x.door.gate; size > policy.SmallBody && size < g.MaxBody {
+		x.door.warnLongBody.Do(func() {
+			g.Log.Warn("a request body from Envoy is too long to read, so its fields are unclear", "bytes", max(size, x.request.ContentLength), "hint", hint)
+		})
+	}
+	return x.decide(bodyOfRequest, gate.RemoteBody{Declared: x.request.ContentLength, AtLeast: max(size, 1)})
 }
 
 // decide answers the message of a part of the request with the verdict, or asks for the body.
-func (x *exchange) decide(at part) error {
+func (x *exchange) decide(at part, body gate.RemoteBody) error {
 	g := x.door.gate
 	policies, isMissing, err := x.policies()
 	switch {
@@ -91,8 +82,9 @@ func (x *exchange) decide(at part) error {
 		return nil
 	}
 	c := x.newCall(policies)
+	g.SetBody(c, body)
 	g.Begin(c, policies...)
-	x.request.Stream, c.Request.Stream = nil, nil // its memory is returned with the next message
+	c.Request.Stream = nil // its memory is returned with the next message
 	switch {
 	case c.Problem == &admission.BodyRequired:
 		c.Release()
@@ -101,7 +93,7 @@ func (x *exchange) decide(at part) error {
 		c.Release()
 		x.applyFailureMode()
 	default:
-		x.conclude(c, at)
+		x.conclude(c, at, body.AtLeast)
 	}
 	return nil
 }
@@ -134,14 +126,8 @@ func (x *exchange) serveQuotaPage(policies []*policy.Policy) bool {
 func (x *exchange) newCall(policies []*policy.Policy) *admission.Call {
 	c, ctx := admission.NewCall(), x.stream.Context()
 	c.Request = x.request
-	if body, isUnsent := x.request.Stream.(*gate.UnsentBody); isUnsent {
-		c.Unread = body
-	}
-	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
+	if gate.LongestWait(policies) > 0 {
 		c.OnWait = x.prepareToWait
-	}
-	if slices.ContainsFunc(policies, tokens.AreVerified) {
-		c.OnKeyWait = ctx.Done
 	}
 	if x.door.gate.Tracer != nil {
 		c.Span = gate.StartSpan(ctx, grpcmeta.EnvoyTraceHeaders(ctx, x.request.Header))
@@ -149,21 +135,9 @@ func (x *exchange) newCall(policies []*policy.Policy) *admission.Call {
 	return c
 }
 
-// prepareToWait implements admission.Call.OnWait. It asks Envoy for the time that the longest wait takes.
-func (x *exchange) prepareToWait() <-chan struct{} {
-	if !x.door.hold(x) {
-		return nil
-	}
-	x.send(&proc.ProcessingResponse{OverrideMessageTimeout: durationpb.New(engine.MaxDelay + decisionTime)})
-	return x.stream.Context().Done()
-}
-
-// decisionTime is more than the checks before and after a wait take.
-const decisionTime = 3 * transport.DefaultTimeout
-
 func (x *exchange) askForBody() {
 	switch {
-	case x.door.hold(x):
+	case x.door.capacity.awaitBody(x):
 		out := headersOfRequest.answer(nil)
 		// The mode cannot change in the answer to a body, so it must serve any verdict.
 		out.ModeOverride = modeOf(modes.ProcessingMode_BUFFERED_PARTIAL, modes.ProcessingMode_NONE)
@@ -177,10 +151,11 @@ func (x *exchange) askForBody() {
 	}
 }
 
-// conclude answers with the verdict of a call, and releases it unless it runs on.
-func (x *exchange) conclude(c *admission.Call, at part) {
+// conclude answers with the verdict of a call, and releases it unless it runs on. received is how much has
+// arrived of a body that is too long to read.
+func (x *exchange) conclude(c *admission.Call, at part, received int64) {
 	g := x.door.gate
-	isAllowed, lacksStream := c.Allowed, c.Allowed && c.Work != nil && !x.door.hold(x)
+	isAllowed, lacksStream := c.Allowed, c.Allowed && c.Work != nil && !x.door.capacity.hold(x)
 	if lacksStream {
 		isAllowed = g.FailureMode.Allows()
 	}
@@ -190,7 +165,7 @@ func (x *exchange) conclude(c *admission.Call, at part) {
 	g.Count.Unplanned.AddIf(c.PlanError != nil)
 	g.Count.Unavailable.AddIf(c.Unavailable || lacksStream)
 	if isAllowed && c.Work != nil && !lacksStream {
-		x.run(c, at)
+		x.startRun(c, at, received)
 		return
 	}
 	defer c.Release()
@@ -200,20 +175,16 @@ func (x *exchange) conclude(c *admission.Call, at part) {
 	case !c.Allowed:
 		x.respond(c.Status, c.Headers, c.Body)
 	case !isAllowed:
-		c.Interrupt(lifetime.NotForwarded)
-		c.End(0, noHeaders)
+		c.EndUnfollowed(false)
 		x.deny(&overloaded)
-	case lacksStream: // it costs what it has reserved, and takes no slot
+	case lacksStream:
 		x.allowForGood(c, at)
-		c.Interrupt(lifetime.Admitted)
-		c.End(0, noHeaders)
+		c.EndUnfollowed(true)
 	default:
 		x.allowForGood(c, at)
 		c.End(0, nil)
 	}
 }
-
-func noHeaders(string) []string { return nil }
 
 // allowForGood answers a request of which Stint will not follow the response.
 func (x *exchange) allowForGood(c *admission.Call, at part) {
@@ -224,7 +195,7 @@ func (x *exchange) allowForGood(c *admission.Call, at part) {
 	case len(c.Headers) == 0:
 	case x.setting(headersKey) == headersInMetadata && !slices.ContainsFunc(c.Headers, isBinary):
 		out.DynamicMetadata = metadataOf(c.Headers)
-	case x.door.hold(x): // otherwise the response lacks the headers
+	case x.door.capacity.hold(x): // otherwise the response lacks the headers
 		x.phase, x.headers = awaitingHeaders, slices.Clone(c.Headers)
 		out.ModeOverride = &modes.ProcessingMode{ResponseHeaderMode: modes.ProcessingMode_SEND}
 	}

@@ -10,10 +10,13 @@
 //
 // The decisions, the settlement and the record are those of package admission.
 //
-//	door.go      the service, and its open streams
+//	door.go      the service
+//	capacity.go  which streams may stay open
 //	exchange.go  the phases of one stream
 //	decide.go    from the request to its verdict
+//	wait.go      keeps Envoy's timeout from ending a wait
 //	request.go   reads Envoy's description of a request
-//	running.go   follows an allowed request to its end
+//	response.go  tells Envoy's own responses from those of the API
+//	running.go   translates the rest of the stream for the request's admission.Follower
 //	messages.go  builds the answers
 package extproc

@@ -31,6 +31,7 @@ import (
 	"github.com/stint-limiter/stint/transport/grpcserver"
 	"github.com/stint-limiter/stint/transport/internal/local"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
+	"github.com/stint-limiter/stint/transport/internal/testkeys"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
@@ -40,7 +41,12 @@ import (
 const testPolicy = `name: api
 attributes: { email: { json: email } }
 key: [ip]
+quota_page: /quota
 rules:
+  status:  { match: /status, limits: 500/1h, outcomes: 2xx }
+  size:    { match: /size, limits: 500/1h, cost: { default: 100, answer: { size: KB } } }
+  queue:   { match: /queue, limits: 1/5s token_bucket, delay: 20s }
+  trial:   { match: /trial, limits: 1/1h, shadow: true }
   plain:   { match: /plain, limits: 500/1h }
   slots:   { match: /slots, limits: 500 concurrent max=5s }
   account: { match: /account, key: [email], limits: 1/1h }
@@ -49,7 +55,7 @@ rules:
 `
 
 const (
-	testCalls   = ReservedCalls + 20
+	testCalls   = reservedCalls + 20
 	testMaxBody = 1 << 20
 )
 
@@ -58,18 +64,27 @@ type site struct {
 	t *testing.T
 	*local.Node
 	door   *Door
+	memory *budget.Share
 	client *grpc.ClientConn
 
-	mu      sync.Mutex
-	records []string
-	running int
+	mu        sync.Mutex
+	records   []string
+	running   int
+	isBlocked bool
+	watches   int
 }
 
 func withSite(t *testing.T, mode transport.Mode, test func(s *site)) {
+	withPolicy(t, testPolicy, mode, test)
+}
+
+func withPolicy(t *testing.T, text string, mode transport.Mode, test func(s *site)) {
 	bubble.Test(t, func(t *testing.T) {
 		s, log := &site{t: t, Node: local.New(0, 1, 1<<12)}, slog.New(slog.DiscardHandler)
+		policies := doortest.Policies(t, text)
+		testkeys.Rotate(t, policies()[0])
 		calls := budget.NewShare("grpc", "requests", testCalls, log)
-		s.door = New(Config{Checker: s, Policies: doortest.Policies(t, testPolicy), Requests: calls, MaxBody: testMaxBody, FailureMode: mode, Log: log})
+		s.door = New(Config{Checker: s, Policies: policies, Requests: calls, MaxBody: testMaxBody, FailureMode: mode, Log: log})
 		server, listener := grpcserver.New(grpcserver.Config{Services: []grpcserver.Service{s.door}, Requests: calls}), bufconn.Listen(1<<20)
 		go server.Serve(listener)
 		var err error
@@ -78,11 +93,16 @@ func withSite(t *testing.T, mode transport.Mode, test func(s *site)) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		s.memory = server.Messages
 		test(s)
 		s.client.Close()
 		synctest.Wait()
 		if used, memory := calls.Stats().Used, server.Messages.Stats().Used; used != 0 || memory != 0 || s.running != 0 {
 			t.Errorf("at the end, %d calls and %d bytes are taken, and %d requests have no record; want none", used, memory, s.running)
+		}
+		c := s.door.capacity
+		if left := [...]int{len(c.open), len(c.byClient), int(c.streams.Stats().Used), int(c.uploads.Stats().Used), s.watches}; left != [5]int{} {
+			t.Errorf("at the end, the streams, clients, held streams, uploads and watches are %v, want none", left)
 		}
 		server.Shutdown(context.Background())
 	})
@@ -120,8 +140,22 @@ func (s *site) Running(delta int) {
 }
 
 func (*site) Denied(*transport.Request) bool { return false }
-func (*site) Blocks([]transport.Check) bool  { return false }
-func (*site) WatchBlocks(func()) func()      { return func() {} }
+
+func (s *site) locked(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (s *site) Blocks([]transport.Check) (isBlocked bool) {
+	s.locked(func() { isBlocked = s.isBlocked })
+	return isBlocked
+}
+
+func (s *site) WatchBlocks(func()) func() {
+	s.locked(func() { s.watches++ })
+	return func() { s.locked(func() { s.watches-- }) }
+}
 
 // expectRecords compares the records since the last call.
 func (s *site) expectRecords(want string) {
@@ -151,8 +185,12 @@ func (s *site) open(settings ...string) stream {
 
 func (x stream) exchange(in any) (*proc.ProcessingResponse, error) {
 	x.SendMsg(in)
-	out := new(proc.ProcessingResponse)
-	return out, x.RecvMsg(out)
+	for {
+		out := new(proc.ProcessingResponse)
+		if err := x.RecvMsg(out); err != nil || out.OverrideMessageTimeout == nil {
+			return out, err
+		}
+	}
 }
 
 func headersOf(pairs ...string) *proc.HttpHeaders {
@@ -234,29 +272,6 @@ func TestABadStreamEndsAlone(t *testing.T) {
 	})
 }
 
-func TestOpenStreamsLeaveRoomForDecisions(t *testing.T) {
-	for mode, want := range map[transport.Mode]string{transport.Allow: "admitted 1", transport.Deny: "not_forwarded 0"} {
-		withSite(t, mode, func(s *site) {
-			for range (testCalls - ReservedCalls) / 2 {
-				if out, err := s.open().exchange(request("/slots")); out.GetModeOverride() == nil {
-					t.Fatalf("the answer is %v, %v; want the stream held", out, err)
-				}
-			}
-			out, _ := s.open().exchange(request("/slots"))
-			if isDenied := out.GetImmediateResponse() != nil; isDenied != (mode == transport.Deny) || s.door.Streams().Stats().Refused == 0 {
-				t.Errorf("beyond the budget, the answer is %v; want the failure mode, and a refusal", out)
-			}
-			s.expectRecords(want)
-			if out, _ := s.open().exchange(request("/account", "content-type", "application/json")); out.GetImmediateResponse().GetStatus().GetCode() != 503 {
-				t.Errorf("an upload gets %v, want 503", out)
-			}
-			if out, err := s.open().exchange(request("/plain")); out.GetRequestHeaders() == nil {
-				t.Errorf("a final cost gets %v, %v; want its verdict", out, err)
-			}
-		})
-	}
-}
-
 // An error would make Envoy let the request pass.
 func TestABodyThatIsTooLongGetsAVerdict(t *testing.T) {
 	withSite(t, transport.Allow, func(s *site) {
@@ -279,7 +294,7 @@ func TestABrokenUploadCostsWhatArrived(t *testing.T) {
 		}
 		x.exchange(requestBody(strings.Repeat("x", 100_000), false))
 		x.cancel()
-		s.expectRecords("abandoned 100000")
+		s.expectRecords("abandoned about 100000")
 	})
 }
 

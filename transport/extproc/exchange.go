@@ -1,22 +1,21 @@
 package extproc
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"net/http"
+	"net/netip"
 	"sync"
-	"time"
 
 	proc "github.com/envoyproxy/go-control-plane/envoy/service/ext_proc/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/grpcserver"
-	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
-	"github.com/stint-limiter/stint/transport/internal/work"
-	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -39,30 +38,29 @@ const (
 
 // An exchange is one stream.
 type exchange struct {
-	door    *Door
-	stream  *grpcserver.Stream
-	wasHeld bool // see Door.hold
+	door   *Door
+	stream *grpcserver.Stream
 
 	// mu protects the remaining fields, and is held while a message is handled. Timers and the node's shutdown
 	// take it too.
 	mu      sync.Mutex
 	phase   phase
 	request policy.Request
-	call    *admission.Call // not nil while running or responding
+	claim   claim
 	headers []policy.Header // for the response, while awaitingHeaders
+	run     *run            // not nil while running or responding
 
-	// These are valid while running or responding.
+	longMessage     int64 // the length of the last message that was not small
+	hasAskedForTime bool  // to answer the current message
+	hasAwaitedKey   bool
+}
 
-	received     int64 // bytes of the request's body
-	countsUpload bool  // Envoy sends that body in parts, and its last one is to come
-	missesUpload bool  // it has no declared length, and Envoy has not sent all of it
-	status       int   // of the response, or 0
-	response     http.Header
-	awaitsCode   bool // it is a gRPC response, whose status comes in its trailers
-	streamsBody  bool // Envoy was asked for its body
-	decompressor *work.Decompressor
-	timer        *time.Timer // renews the slots, and starts the watch for blocks
-	unwatch      func()
+// client returns the address whose share of the capacity the stream takes.
+func (x *exchange) client() netip.Addr {
+	if !x.claim.client.IsValid() {
+		x.claim.client = cmp.Or(policy.ClientAddress(x.door.gate.Policies(), &x.request), x.request.Peer)
+	}
+	return x.claim.client
 }
 
 // serve handles messages until either side needs no more.
@@ -74,6 +72,9 @@ func (x *exchange) serve() error {
 		switch {
 		case errors.Is(err, grpcserver.ErrMalformed):
 			return x.refuse(err)
+		case status.Code(err) == codes.ResourceExhausted:
+			x.applyFailureMode() // no other goroutine knows of such a stream
+			return err
 		case err != nil && !isSkipped:
 			return nil // Envoy has ended the stream, as it does at the end of every request
 		}
@@ -89,6 +90,8 @@ func (x *exchange) handle(in *proc.ProcessingRequest, skipped error) (isDone boo
 	defer x.mu.Unlock()
 	switch {
 	case x.phase == done:
+	case x.claim.endUpload():
+		x.denyEvicted()
 	case skipped != nil:
 		x.onSkipped(skipped)
 	case in.ObservabilityMode:
@@ -98,11 +101,13 @@ func (x *exchange) handle(in *proc.ProcessingRequest, skipped error) (isDone boo
 	case x.phase == awaitingBody && in.GetRequestBody() != nil:
 		err = x.onWholeBody(in.GetRequestBody())
 	case x.phase == awaitingBody && in.GetRequestTrailers() != nil: // the body is empty
-		x.request.Stream, x.request.ContentLength = nil, 0
-		err = x.decide(trailersOfRequest)
+		err = x.decide(trailersOfRequest, gate.RemoteBody{})
+	case x.lacksVerdict() && isLocalReply(in): // the API has not had the request
+		x.send(responseHeadersAnswer(nil))
+		x.phase = done
 	case x.phase == awaitingBody && in.GetResponseHeaders() != nil:
 		err = errors.New("a request has passed without a verdict, because Envoy did not send its body: set allow_mode_override: true")
-	case x.phase == awaitingRequest || x.phase == awaitingBody:
+	case x.lacksVerdict():
 		err = fmt.Errorf("the stream has %s before a verdict: the filter must send request headers", nameOf(in))
 	default:
 		err = x.follow(in)
@@ -110,16 +115,20 @@ func (x *exchange) handle(in *proc.ProcessingRequest, skipped error) (isDone boo
 	if err != nil {
 		return true, x.refuse(err)
 	}
+	x.hasAskedForTime = false
 	return x.phase == done, nil
 }
+
+func (x *exchange) lacksVerdict() bool { return x.phase == awaitingRequest || x.phase == awaitingBody }
 
 // follow handles a message of an allowed request. Envoy's own configuration may send more than was asked for.
 func (x *exchange) follow(in *proc.ProcessingRequest) error {
 	switch {
 	case in.GetRequestBody() != nil:
-		x.onUpload(in.GetRequestBody())
+		x.run.onUpload(in.GetRequestBody())
+		x.send(bodyOfRequest.answer(nil))
 	case in.GetRequestTrailers() != nil:
-		x.countsUpload = false
+		x.run.onUpload(&proc.HttpBody{EndOfStream: true})
 		x.send(trailersOfRequest.answer(nil))
 	case in.GetResponseHeaders() != nil && x.phase == awaitingHeaders:
 		x.send(responseHeadersAnswer(x.headers))
@@ -136,20 +145,22 @@ func (x *exchange) follow(in *proc.ProcessingRequest) error {
 	return nil
 }
 
+// maxBodyOverhead is more than a message has beside its part of the body.
+const maxBodyOverhead = 1 << 10
+
 // onSkipped handles a message that was too large to read. An error would make Envoy fail open, so a
 // request without a verdict gets one.
 func (x *exchange) onSkipped(why error) {
 	switch {
 	case x.phase == awaitingBody && errors.Is(why, grpcserver.ErrTooLong):
-		x.setLongBody(x.door.gate.MaxBody + 1)
-		if x.decide(bodyOfRequest) != nil {
+		if x.decideWithout(x.longMessage-maxBodyOverhead, "give the node more memory") != nil {
 			x.deny(&overloaded)
 		}
-	case x.phase == awaitingRequest || x.phase == awaitingBody:
+	case x.lacksVerdict():
 		x.door.gate.Count.Unavailable.Add(1)
 		x.deny(&overloaded)
 	default:
-		x.abandon(lifetime.Stopped)
+		x.abandon()
 	}
 }
 
@@ -171,18 +182,32 @@ func (x *exchange) stop() {
 	if x.phase == awaitingBody {
 		x.applyFailureMode()
 	}
-	x.abandon(lifetime.Stopped)
+	x.abandon()
 	x.stream.Close()
+}
+
+// Evict implements grpcserver.Receiver. Envoy would serve a request whose stream just ends, so it is denied.
+func (x *exchange) Evict() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.lacksVerdict() {
+		x.denyEvicted()
+	}
+	x.abandon()
+	x.stream.Close()
+}
+
+func (x *exchange) denyEvicted() {
+	x.door.gate.Count.Denied.Add(1)
+	x.deny(&budget.Evicted)
 }
 
 // finish ends the request of a stream that has ended, in whatever way.
 func (x *exchange) finish() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.wasHeld {
-		defer x.door.letGo(x)
-	}
-	if x.call != nil {
+	defer x.door.capacity.release(x)
+	if x.run != nil {
 		x.onClosed()
 	}
 	x.phase = done

@@ -1,10 +1,7 @@
 package extproc
 
 import (
-	"cmp"
-	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"time"
 
@@ -12,10 +9,7 @@ import (
 	proc "github.com/envoyproxy/go-control-plane/envoy/service/ext_proc/v3"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
-	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
-	"github.com/stint-limiter/stint/transport/internal/work"
 	"github.com/stint-limiter/stint/transport/lifetime"
 )
 
@@ -32,123 +26,124 @@ var (
 	slotLost = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the request has lost its concurrency slot; retry it", Check: -1}
 )
 
-// run answers a request that has reservations, and starts to follow it.
-func (x *exchange) run(c *admission.Call, at part) {
-	x.call, x.phase = c, running
+// A run is an allowed request that has reservations.
+type run struct {
+	call     *admission.Call
+	follower admission.Follower
+
+	upload        admission.Upload
+	streamsUpload bool // Envoy sends the request's body in parts, and the last one is to come
+	missesUpload  bool // that body has no declared length, and Envoy has not sent all of it
+
+	response    http.Header // and its trailers
+	streamsBody bool        // Envoy was asked for the response's body
+	sent        int64       // bytes of that body
+
+	watch   *time.Timer // starts the watch for blocks
+	unwatch func()      // nil until then
+}
+
+// startRun answers a request that has reservations, and starts to follow it.
+func (x *exchange) startRun(c *admission.Call, at part, received int64) {
+	r := &run{call: c, response: http.Header{}}
+	r.follower = c.Follow(r.response.Values)
+	r.follower.Received(received)
+	r.streamsUpload = at == headersOfRequest && c.Request.ContentLength != 0 && c.Work.CountsUpload()
+	r.missesUpload = c.Request.ContentLength < 0 && !r.streamsUpload
+	r.upload = admission.Upload{IsCounted: r.streamsUpload, Arrived: received, MayBeLonger: r.missesUpload}
+	r.watch = time.AfterFunc(watchAfter, x.watchBlocks)
+	x.run = r
+	x.phase = running
 	c.Run()
-	x.countsUpload = at == headersOfRequest && x.request.ContentLength != 0 && c.Work.CountsUpload()
-	x.missesUpload = x.request.ContentLength < 0 && !x.countsUpload
-	c.Work.Body().MayBeLonger = x.missesUpload
+	r.follower.KeepSlots(func() { go x.cut(lifetime.Stopped, &slotLost) })
 	out := at.answer(x.requestChanges(c))
-	out.ModeOverride = x.mode(modes.ProcessingMode_NONE)
+	out.ModeOverride = r.mode(modes.ProcessingMode_NONE)
 	x.send(out)
-	x.timer = time.AfterFunc(min(watchAfter, cmp.Or(c.Work.RenewEvery(), watchAfter)), x.tend)
 }
 
 // mode asks for the response, with some of its body.
-func (x *exchange) mode(responseBody modes.ProcessingMode_BodySendMode) *modes.ProcessingMode {
-	if x.countsUpload {
+func (r *run) mode(responseBody modes.ProcessingMode_BodySendMode) *modes.ProcessingMode {
+	if r.streamsUpload {
 		return modeOf(modes.ProcessingMode_STREAMED, responseBody)
 	}
 	return modeOf(modes.ProcessingMode_NONE, responseBody)
 }
 
-func (x *exchange) onUpload(in *proc.HttpBody) {
-	if x.call != nil && x.missesUpload { // more may have passed while Envoy waited for the new mode
-		x.call.Work.Body().MayBeLonger = true
+// onUpload counts a part of the request's body. r may be nil.
+func (r *run) onUpload(in *proc.HttpBody) {
+	if r == nil {
+		return
 	}
-	x.received += int64(len(in.Body))
-	x.countsUpload = x.countsUpload && !in.EndOfStream
-	x.send(bodyOfRequest.answer(nil))
+	if r.missesUpload && len(in.Body) > 0 { // more may have passed while Envoy waited for the new mode
+		r.upload.MayBeLonger = true
+	}
+	r.upload.Arrived += int64(len(in.Body))
+	r.follower.Received(r.upload.Arrived)
+	r.streamsUpload = r.streamsUpload && !in.EndOfStream
 }
 
-// These are bits of Envoy's response.flags: no healthy upstream, a failed connection, an open circuit breaker,
-// and no route.
-const reachedNoBackend = 1<<1 | 1<<5 | 1<<7 | 1<<8
-
-func (x *exchange) onResponseHeaders(in *proc.ProcessingRequest) (err error) {
-	c, headers := x.call, headerList(in.GetResponseHeaders().GetHeaders().GetHeaders())
-	code := headers.first(":status")
-	status, err := strconv.Atoi(code)
-	if err != nil || status < 100 || status > 999 {
-		return fmt.Errorf("the response has the :status %s", door.Quote(code))
+func (x *exchange) onResponseHeaders(in *proc.ProcessingRequest) error {
+	r, c := x.run, x.run.call
+	status, err := statusOf(in)
+	if err != nil {
+		return err
 	}
-	x.response, x.phase = http.Header{}, responding
-	headers.addTo(x.response)
-	x.readSize(in)
+	x.phase = responding
+	headerList(in.GetResponseHeaders().GetHeaders().GetHeaders()).addTo(r.response)
+	r.readSize(in)
+	from := admission.FromBackend
 	if ending := endingOf(in, status); ending != lifetime.Answered {
 		c.Interrupt(ending)
+		from = admission.FromGateway
 	}
-	codes := x.response[grpcstatus.Header]
-	x.awaitsCode = status == http.StatusOK && len(codes) == 0 && grpcstatus.HasTrailers(x.response.Get("Content-Type"))
-	x.status = grpcstatus.HTTPStatus(status, codes)
-	if !x.awaitsCode {
-		c.Respond(x.status, x.response.Values)
-	}
+	r.follower.Start(status, from)
+	r.follower.Sent(0)
 	out := responseHeadersAnswer(c.Headers)
 	switch {
-	case in.GetResponseHeaders().EndOfStream || c.Ending() != lifetime.Answered: // the body of Envoy's own error is no cost
-		c.Work.Body().Sent = 0
+	case in.GetResponseHeaders().EndOfStream, from == admission.FromGateway:
 		x.end()
 	case c.Work.HasCosts() && c.Work.RenewEvery() == 0:
 		x.end()
-	case x.needsBody():
-		c.Work.Body().Sent, x.streamsBody = 0, true
-		if needs, _ := c.Work.Needs(); needs.Body {
-			x.decompressor = work.NewDecompressor(x.response.Get("Content-Encoding"), c.Work)
-		}
-		out.ModeOverride = x.mode(modes.ProcessingMode_STREAMED)
-	case x.countsUpload:
-		out.ModeOverride = x.mode(modes.ProcessingMode_NONE)
+	case r.needsBody():
+		r.streamsBody = true
+		out.ModeOverride = r.mode(modes.ProcessingMode_STREAMED)
+	case r.streamsUpload:
+		out.ModeOverride = r.mode(modes.ProcessingMode_NONE)
 	}
 	x.send(out)
 	return nil
 }
 
 // readSize catches up with a body that Envoy has not sent. It says how much has arrived, and can send the rest.
-func (x *exchange) readSize(in *proc.ProcessingRequest) {
-	if size := attribute(in, "request.size"); size != nil && x.missesUpload {
-		x.received = max(x.received, int64(min(max(size.GetNumberValue(), 0), 1<<53)))
-		x.call.Work.Body().MayBeLonger = false
-		x.countsUpload = x.call.Work.CountsUpload()
+func (r *run) readSize(in *proc.ProcessingRequest) {
+	if size := attribute(in, "request.size"); size != nil && r.missesUpload {
+		r.upload.Arrived = max(r.upload.Arrived, int64(min(max(size.GetNumberValue(), 0), 1<<53)))
+		r.upload.MayBeLonger = false
+		r.follower.Received(r.upload.Arrived)
+		r.streamsUpload = r.call.Work.CountsUpload()
 	}
-}
-
-// endingOf tells Envoy's own errors from the API's responses.
-func endingOf(in *proc.ProcessingRequest, status int) lifetime.Ending {
-	flags := int64(attribute(in, "response.flags").GetNumberValue())
-	switch {
-	case status < http.StatusBadRequest || attribute(in, "response.code_details").GetStringValue() == "via_upstream" || flags == 0:
-		return lifetime.Answered
-	case flags&reachedNoBackend != 0 && attribute(in, "upstream.request_attempt_count").GetNumberValue() <= 1:
-		return lifetime.NotForwarded
-	}
-	return lifetime.Cut
 }
 
 // needsBody reports whether Envoy must send the response's body.
-func (x *exchange) needsBody() bool {
-	w := x.call.Work
+func (r *run) needsBody() bool {
+	w := r.call.Work
 	needs, _ := w.Needs()
-	length, err := strconv.ParseInt(x.response.Get("Content-Length"), 10, 64)
+	length, err := strconv.ParseInt(r.response.Get("Content-Length"), 10, 64)
 	switch {
-	case x.status == http.StatusSwitchingProtocols:
+	case r.follower.Status() == http.StatusSwitchingProtocols:
 		return false
 	case (needs.Body || needs.Size) && !w.HasCosts():
 		return true
 	}
 	// Envoy closes the stream as the client gets the last byte, so that client's next request could find its slot taken.
-	return !x.awaitsCode && (err != nil || length <= maxFollowedBody)
+	return !r.follower.AwaitsCode() && (err != nil || length <= maxFollowedBody)
 }
 
 func (x *exchange) onResponseBody(in *proc.HttpBody) {
-	w := x.call.Work
-	w.Body().Sent = max(w.Body().Sent, 0) + int64(len(in.Body))
-	if x.decompressor != nil {
-		x.decompressor.Write(in.Body)
-	} else {
-		w.Read(in.Body)
-	}
+	r := x.run
+	r.sent += int64(len(in.Body))
+	r.follower.Sent(r.sent)
+	r.follower.Write(in.Body)
 	if in.EndOfStream {
 		x.end() // before the client has the last byte
 	}
@@ -156,107 +151,85 @@ func (x *exchange) onResponseBody(in *proc.HttpBody) {
 }
 
 func (x *exchange) onResponseTrailers(in *proc.HttpTrailers) {
-	headerList(in.GetTrailers().GetHeaders()).addTo(x.response)
+	headerList(in.GetTrailers().GetHeaders()).addTo(x.run.response)
 	x.end()
 	x.send(&proc.ProcessingResponse{Response: &proc.ProcessingResponse_ResponseTrailers{ResponseTrailers: &proc.TrailersResponse{}}})
 }
 
-// onClosed ends a request whose stream Envoy has closed. That is the only sign of a client that has left, a backend
-// that fails in mid-response, a timeout of the filter, or the death of Envoy.
+// onClosed ends a request whose stream Envoy has closed. Envoy does not say why. The client may have left, or the
+// backend may have failed. But after a timeout of the filter or a change of the cluster, the request goes on.
 func (x *exchange) onClosed() {
-	if x.phase == running || x.streamsBody || x.awaitsCode {
-		x.call.Interrupt(lifetime.Abandoned)
-		x.call.Work.Body().Interrupted = true
-	}
-	x.end()
-}
-
-// abandon ends a request that goes on without Stint, so that its cost remains unknown.
-func (x *exchange) abandon(how lifetime.Ending) {
-	if c := x.call; c != nil {
-		if x.phase == running {
-			how = lifetime.Admitted // nobody knows the outcome
-		}
-		c.Interrupt(how)
-		c.LoseReport()
-		c.Work.Body().Interrupted, c.Work.Body().Sent, x.countsUpload = true, -1, false
+	r := x.run
+	isPremature := x.phase == running || r.streamsBody || r.follower.AwaitsCode()
+	if !isPremature {
 		x.end()
+		return
 	}
-	x.phase = done
+	defer x.closeRun()
+	if r.streamsUpload && !r.missesUpload {
+		r.upload.MayBeLonger = true
+	}
+	r.follower.EndUnknown(r.upload)
 }
 
-// end settles and records the request.
+// abandon lets a request go on without Stint.
+func (x *exchange) abandon() {
+	switch x.phase {
+	case running:
+		defer x.closeRun()
+		x.run.follower.EndUnreported(lifetime.Admitted) // nobody knows the outcome
+	case responding:
+		defer x.closeRun()
+		x.run.follower.EndUnreported(lifetime.Stopped)
+	default:
+		x.phase = done
+	}
+}
+
 func (x *exchange) end() {
-	c := x.call
-	x.call, x.phase = nil, done
-	defer c.Release()
-	x.timer.Stop()
-	if x.unwatch != nil {
-		x.unwatch()
-	}
-	body := c.Work.Body()
-	if x.decompressor != nil && x.decompressor.Finish() != nil {
-		body.Interrupted = true
-	}
-	body.Received = max(x.received, x.request.ContentLength)
-	if x.countsUpload && x.received < x.request.ContentLength {
-		body.BrokeOff, body.Arrived = true, x.received
-	}
-	c.End(x.finalStatus(c), x.response.Values)
+	defer x.closeRun()
+	x.run.follower.End(x.run.upload)
 }
 
-// finalStatus returns the status by which the request counts.
-func (x *exchange) finalStatus(c *admission.Call) int {
-	codes := x.response[grpcstatus.Header]
-	switch {
-	case x.status != 0 && (!x.awaitsCode || len(codes) > 0):
-		return grpcstatus.HTTPStatus(x.status, codes)
-	case c.Ending() != lifetime.Answered:
-		return grpcstatus.ClientClosed
+// closeRun frees a request that has ended.
+func (x *exchange) closeRun() {
+	r := x.run
+	x.run = nil
+	x.phase = done
+	r.watch.Stop()
+	if r.unwatch != nil {
+		r.unwatch()
 	}
-	return http.StatusInternalServerError // as a gRPC client sees a response without a status
+	r.call.Release()
 }
 
-// tend renews the slots of a request that has run for a while, and watches for a block of its caller.
-func (x *exchange) tend() {
+// watchBlocks lets a block of its caller end a request that has run for a while.
+func (x *exchange) watchBlocks() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	c, g := x.call, x.door.gate
-	if c == nil {
+	r, watcher := x.run, x.door.gate.BlockWatcher()
+	if r == nil || watcher == nil {
 		return
 	}
-	if watcher := g.BlockWatcher(); watcher != nil && x.unwatch == nil {
-		x.unwatch = g.WatchBlocks(c, x.request.Header, func() { go x.cut(lifetime.Blocked, &blocked) })
-		if watcher.Blocks(c.Round().Checks) {
-			go x.cut(lifetime.Blocked, &blocked)
-		}
+	onBlock := func() { go x.cut(lifetime.Blocked, &blocked) }
+	r.unwatch = x.door.gate.WatchBlocks(r.call, x.request.Header, onBlock)
+	if watcher.Blocks(r.call.Round().Checks) {
+		onBlock()
 	}
-	pause := c.Work.RenewEvery()
-	if pause == 0 {
-		return
-	}
-	r := transport.Request{Checks: c.Work.Renewals(), Deadline: time.Now().Add(transport.DefaultTimeout), Unrecorded: true}
-	g.Checker.Check(&r)
-	if slices.ContainsFunc(r.Decisions, func(d transport.Decision) bool { return d.Via == transport.ViaUnavailable }) {
-		pause = min(pause, admission.RetryAfter)
-	}
-	if slices.ContainsFunc(r.Decisions, func(d transport.Decision) bool { return !d.Allowed && d.Via != transport.ViaUnavailable }) {
-		go x.cut(lifetime.Stopped, &slotLost)
-	}
-	x.timer.Reset(pause)
 }
 
 // cut ends a running request. Envoy responds with the problem, or resets a response that has started.
 func (x *exchange) cut(how lifetime.Ending, p *transport.Problem) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.call == nil {
+	r := x.run
+	if r == nil {
 		return
 	}
 	x.door.gate.Log.Info("ending a request through Envoy", "reason", p.Detail, "client", x.request.Peer.String())
-	x.call.Interrupt(how)
-	x.call.Work.Body().Interrupted = true
-	x.status = cmp.Or(x.status, p.Status)
+	r.call.Interrupt(how)
+	r.follower.Truncate()
+	r.follower.Start(p.Status, admission.FromGateway)
 	x.end()
 	x.deny(p)
 	x.stream.Close()

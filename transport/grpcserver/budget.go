@@ -113,6 +113,9 @@ func (c *call) tryBegin(ctx context.Context) bool {
 	}
 	c.ctx = ctx
 	c.slot.Begin(c.server.Requests, from, c.evict)
+	if c.carriesBodies() {
+		from = netip.Addr{} // gateways count as one caller, so that they evict only messages that stall
+	}
 	c.memory.Begin(c.server.Messages, from, c.evict)
 	return c.slot.Take(1)
 }
@@ -175,7 +178,7 @@ func (c *call) readMessage(message any) error {
 	if err := c.server.checkFits(length, size); err != nil {
 		return err
 	}
-	if err := c.server.checkBudget(c.memory.TakeSoon(size, readWait)); err != nil {
+	if err := c.takeMemory(size); err != nil {
 		return err
 	}
 	c.memory.Await()
@@ -195,6 +198,32 @@ func (c *call) readMessage(message any) error {
 	}
 	return nil
 }
+
+// carriesBodies reports whether the call is one of a LongService. A gateway's clients then choose the size of its
+// messages, and an error makes the gateway fail open.
+func (c *call) carriesBodies() bool { return c.maxLength > transport.MaxRequest }
+
+// takeMemory reserves the memory for the message of a unary call.
+func (c *call) takeMemory(size int64) error {
+	if size == 0 || !c.carriesBodies() {
+		return c.server.checkBudget(c.memory.TakeSoon(size, readWait))
+	}
+	wait := readWait
+	if deadline, ok := c.ctx.Deadline(); ok {
+		wait = min(time.Until(deadline)/4, streamReadWait)
+	}
+	if !c.memory.TakeSoon(size, wait) { // no connection is closed for it, because that has other clients' calls
+		return noMemoryError{}
+	}
+	return nil
+}
+
+// A noMemoryError is errBusy for the caller, and ErrNoMemory for a service that has a better answer.
+type noMemoryError struct{}
+
+func (noMemoryError) Error() string              { return errBusy.Error() }
+func (noMemoryError) GRPCStatus() *status.Status { return status.Convert(errBusy) }
+func (noMemoryError) Unwrap() error              { return ErrNoMemory }
 
 // readEnd waits for the end of the request. Afterward the call cannot be evicted.
 func (c *call) readEnd(in transportStream) error {

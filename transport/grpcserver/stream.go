@@ -31,14 +31,29 @@ var (
 	ErrMalformed = errors.New("the message is malformed")
 )
 
+// A Receiver hears what becomes of a message while [Stream.Receive] blocks.
+//
+// Unstable: exported for Stint's own packages.
+type Receiver interface {
+	// Expect announces a message of more than 16 KiB.
+	Expect(length int64)
+	// Evict must close the stream, whose budget has gone to another call. It has a goroutine of its own.
+	Evict()
+}
+
 // A Stream is a call of a [StreamService]. Use Receive in place of RecvMsg.
 //
 // Unstable: exported for Stint's own packages.
 type Stream struct {
 	grpc.ServerStream
-	in       transportStream
-	call     call
-	hasBegun bool // the first message has arrived
+	// Receiver may be set before the first Receive.
+	Receiver Receiver
+
+	in        transportStream
+	isRefused bool  // the port has no call for it
+	held      int64 // the memory of the last message
+	call      call
+	hasBegun  bool // the first message has arrived
 }
 
 func (s *Server) serveStream(service StreamService, stream grpc.ServerStream) error {
@@ -48,21 +63,39 @@ func (s *Server) serveStream(service StreamService, stream grpc.ServerStream) er
 	}
 	own := &Stream{ServerStream: stream, in: in, call: call{server: s, maxLength: service.MaxMessage()}}
 	c := &own.call
-	c.evict = c.interrupt
+	c.evict = own.evict
 	defer c.end()
 	// No connection is evicted to make room, because its streams would lose the costs of their requests.
-	if !c.tryBegin(stream.Context()) {
-		return errBusy
-	}
+	own.isRefused = !c.tryBegin(stream.Context())
 	s.calls.Add(1)
 	defer s.calls.Add(-1)
 	return service.ServeStream(own)
 }
 
-// Receive reads the next message, and returns the memory of the last one.
+func (s *Stream) evict() bool {
+	if s.Receiver == nil {
+		return s.call.interrupt()
+	}
+	go s.Receiver.Evict()
+	return true
+}
+
+// MayKeepMessage reports whether the last message may keep its memory for a while. Anyone can make a request wait,
+// so half of the memory stays free for the others.
+func (s *Stream) MayKeepMessage() bool {
+	messages := s.call.server.Messages
+	return s.held == 0 || messages.Has(messages.Guaranteed()/2)
+}
+
+// Receive reads the next message, and returns the memory of the last one. It fails with RESOURCE_EXHAUSTED if the
+// port has too many calls.
 func (s *Stream) Receive(message any) error {
+	if s.isRefused {
+		return errBusy
+	}
 	c := &s.call
 	c.memory.Give(math.MaxInt64)
+	s.held = 0
 	if !s.hasBegun {
 		c.slot.Await() // later, a stream is silent for as long as its request runs
 	}
@@ -73,6 +106,9 @@ func (s *Stream) Receive(message any) error {
 	defer c.slot.Pause()
 	length := int64(binary.BigEndian.Uint32(c.head[1:]))
 	size := MessageMemory(length)
+	if size > 0 && s.Receiver != nil {
+		s.Receiver.Expect(length)
+	}
 	switch {
 	case c.head[0] != 0:
 		return fmt.Errorf("%w: it is compressed", ErrMalformed)
@@ -81,6 +117,7 @@ func (s *Stream) Receive(message any) error {
 	case !c.memory.TakeSoon(size, streamReadWait):
 		return s.skip(length, ErrNoMemory)
 	}
+	s.held = size
 	c.memory.Await()
 	defer c.memory.Pause()
 	data, err := c.readChunks(s.in, int(length))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -15,7 +14,6 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/tokens"
 )
 
 // Config configures the middleware. Only Checker and Policies are required.
@@ -147,11 +145,8 @@ func (l *limiter) describe(w http.ResponseWriter, r *http.Request, body *body, c
 		c.Unread = body
 		body.request = &c.Request
 	}
-	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
-		c.OnWait = func() <-chan struct{} { return prepareToQueue(r, body) }
-	}
-	if slices.ContainsFunc(policies, tokens.AreVerified) {
-		c.OnKeyWait = func() <-chan struct{} { return clientGone(r) }
+	if gate.LongestWait(policies) > 0 {
+		c.OnWait = func(what admission.Wait) <-chan struct{} { return prepareToWait(what, r, body) }
 	}
 	if l.Tracer != nil {
 		c.Span = gate.StartSpan(r.Context(), r.Header.Get)

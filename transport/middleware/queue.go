@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -21,11 +22,14 @@ const (
 	maxQueuedBuffer = 64 << 10
 )
 
-// prepareToQueue returns a channel that is closed when the client disconnects, or nil if the
+// prepareToWait returns a channel that is closed when the client disconnects, or nil if the
 // request has buffered too much to be queued. net/http detects a disconnect only after the body is
 // read, so a short body is read now. A request with a longer body stays queued even if its client
 // has left.
-func prepareToQueue(r *http.Request, body *body) <-chan struct{} {
+func prepareToWait(what admission.Wait, r *http.Request, body *body) <-chan struct{} {
+	if what == admission.ForKey {
+		return clientGone(r)
+	}
 	if body != nil && body.buffered > maxQueuedBuffer {
 		return nil
 	}

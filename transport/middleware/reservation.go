@@ -4,13 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"sync"
-	"time"
 
-	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/admission"
-	"github.com/stint-limiter/stint/transport/internal/sleep"
-	"github.com/stint-limiter/stint/transport/internal/work"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -32,38 +27,25 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 		own, stop = outliveClient(own, frontendOf(w))
 		defer stop()
 	}
-	received := &countedBody{ReadCloser: r.Body}
+	a := &responseWriter{ResponseWriter: w, call: c, request: r, drains: enforced.Tokens, length: unknownLength}
+	a.follower = c.Follow(a.values)
+	a.received.ReadCloser = r.Body
 	if (needs.Received || r.ContentLength > policy.SmallBody) && r.Body != nil && r.Body != http.NoBody {
 		own = own.WithContext(own.Context()) // a copy
-		own.Body = received
+		own.Body = &a.received
 	}
-	own, stopRenewing := l.keepPermits(own, c.Work)
+	if c.Work.RenewEvery() > 0 {
+		ctx, cancel := context.WithCancelCause(own.Context())
+		defer cancel(nil)
+		own = own.WithContext(ctx)
+		a.follower.KeepSlots(func() { cancel(ErrPlaceLost) })
+	}
 	if enforced.Body {
 		own = withoutCompression(own)
 	}
-	a := &responseWriter{ResponseWriter: w, call: c, handlerContext: own.Context(), readsBody: needs.Body, drains: enforced.Tokens}
+	a.handlerContext = own.Context()
 	returned := false
-	defer func() {
-		if isComplete := returned && a.status != 0 && !a.awaitsCode; !isComplete {
-			a.noteInterruption()
-		}
-		if !returned {
-			c.Interrupt(lifetime.Cut)
-		}
-		a.endBody(!returned || (needs.Tokens && own.Context().Err() != nil))
-		status := a.finalStatus(r, returned)
-		if returned && a.status == 0 { // the server sends the headers only now
-			a.status = status
-			a.respond(false)
-		}
-		stopRenewing() // it cancels the handler's context
-		c.Work.Body().Received = received.bytes.Load()
-		received.noteBreak(r, c)
-		if needs.Size && status != http.StatusSwitchingProtocols {
-			c.Work.Body().Sent = a.deliveredBytes(r)
-		}
-		c.End(a.outcome(status, returned && a.status != 0), a.values)
-	}()
+	defer func() { a.end(returned, needs) }()
 	next.ServeHTTP(a, own)
 	// The server needs MultipartForm to remove temporary files, and outer middleware reads Pattern.
 	r.MultipartForm, r.Pattern = own.MultipartForm, own.Pattern
@@ -81,41 +63,4 @@ func interruptionOf(ctx context.Context) lifetime.Ending {
 		return lifetime.Cut
 	}
 	return lifetime.Stopped
-}
-
-// keepPermits renews a request's concurrency permits until end is called. The handler gets the
-// request own, whose context is canceled if a permit is lost.
-func (l *limiter) keepPermits(r *http.Request, work *work.Work) (own *http.Request, end func()) {
-	every := work.RenewEvery()
-	if every == 0 {
-		return r, func() {}
-	}
-	ctx, lose := context.WithCancelCause(r.Context())
-	// Renewal must outlast a client disconnect, because the handler may keep running.
-	running, ended := context.WithCancel(context.WithoutCancel(ctx))
-	var renewer sync.WaitGroup
-	renewer.Go(func() { l.renew(running, lose, work, every) })
-	return r.WithContext(ctx), func() {
-		ended()
-		lose(nil)
-		renewer.Wait() // a renewal that arrived after the release would acquire the permit again
-	}
-}
-
-// renew renews a request's permits until running is done. If one is lost, it cancels the request's
-// context but keeps renewing the others, because the handler may keep running.
-func (l *limiter) renew(running context.Context, lose context.CancelCauseFunc, work *work.Work, every time.Duration) {
-	for pause := every; sleep.For(running, pause) == nil; {
-		r := transport.Request{Checks: work.Renewals(), Deadline: time.Now().Add(transport.DefaultTimeout)}
-		l.Checker.Check(&r)
-		pause = every
-		for i := range r.Decisions {
-			switch d := &r.Decisions[i]; {
-			case d.Via == transport.ViaUnavailable:
-				pause = min(every, admission.RetryAfter)
-			case !d.Allowed:
-				lose(ErrPlaceLost)
-			}
-		}
-	}
 }

@@ -3,37 +3,37 @@ package middleware
 import (
 	"bufio"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 
 	"github.com/stint-limiter/stint/transport/internal/admission"
-	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 	"github.com/stint-limiter/stint/transport/internal/work"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A responseWriter observes a handler's response without buffering it, and settles whatever depends
-// on the status. Unwrap gives http.ResponseController access to the underlying writer.
+// A responseWriter reports a handler's response to the request's follower, without buffering it. Unwrap gives
+// http.ResponseController access to the underlying writer.
 type responseWriter struct {
 	http.ResponseWriter
 	call           *admission.Call
+	follower       admission.Follower
+	request        *http.Request // as the server has passed it
 	handlerContext context.Context
+	received       countedBody
 
-	readsBody bool  // a cost may be in the body
-	status    int   // 0: nothing was written yet
-	sent      int64 // body bytes written
-	// isProxyError means that the proxy responds in place of the API. Its body is no cost.
-	isProxyError bool
-
-	hasResponded bool               // the call knows the status
-	awaitsCode   bool               // it is a gRPC response, whose status comes in its trailers
-	drains       bool               // the handler is not told that the client has disconnected (drain.go)
-	failed       bool               // the handler was told of a failed write, so it may have stopped early
-	decompressor *work.Decompressor // nil: the body is read as it is
+	sent int64 // body bytes written
+	// length is the size at which the client has the whole response, although the handler may go on.
+	length int64
+	drains bool // the handler is not told that the client has disconnected (drain.go)
 }
+
+// unknownLength means that a response ends only when its handler returns.
+const unknownLength = -1
 
 func (a *responseWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
@@ -51,32 +51,39 @@ const maxStatus = 999
 // begin records the first final status and settles what depends on it. That happens before the
 // client sees the response, so its next request does not run into this one's reservation.
 func (a *responseWriter) begin(status int) {
-	if a.status != 0 {
-		return
-	}
-	a.status = status
-	if frontendOf(a.ResponseWriter) != nil && a.call.Ending() != lifetime.Answered {
-		a.isProxyError, a.readsBody = true, false
-	}
-	codes := a.Header()[grpcstatus.Header]
-	a.awaitsCode = status == http.StatusOK && len(codes) == 0 && grpcstatus.HasTrailers(a.Header().Get("Content-Type"))
-	if !a.awaitsCode {
-		a.status = grpcstatus.HTTPStatus(status, codes)
-		a.respond(true)
-	}
-	if a.readsBody {
-		a.decompressor = work.NewDecompressor(a.Header().Get("Content-Encoding"), a.call.Work)
+	switch {
+	case a.follower.Status() != 0:
+	case frontendOf(a.ResponseWriter) == nil:
+		a.start(status, admission.FromApplication)
+		a.length = a.lengthOf(status)
+	case a.call.Ending() == lifetime.Answered:
+		a.start(status, admission.FromBackend)
+	default:
+		a.start(status, admission.FromGateway)
 	}
 }
 
-// respond reports the status, and updates the rate limit headers if the response has a cost.
-// isWritten is false if the handler has left the status to the server.
-func (a *responseWriter) respond(isWritten bool) {
+// lengthOf returns the length of a response that starts. In HTTP/2, trailers may follow any body.
+func (a *responseWriter) lengthOf(status int) int64 {
+	if a.request.ProtoMajor != 1 {
+		return unknownLength
+	}
+	if a.request.Method == http.MethodHead || status == http.StatusNoContent || status == http.StatusNotModified {
+		return 0
+	}
+	if declared := a.Header().Get("Content-Length"); declared != "" {
+		if length, err := strconv.ParseInt(declared, 10, 64); err == nil {
+			return length
+		}
+	}
+	return unknownLength
+}
+
+// start reports the status, and updates the rate limit headers if the response has a cost.
+func (a *responseWriter) start(status int, from admission.Origin) {
 	a.noteInterruption()
-	a.status = a.outcome(a.status, isWritten)
-	a.hasResponded = true
 	if front := frontendOf(a.ResponseWriter); front != nil {
-		if a.call.Respond(a.status, a.values) {
+		if a.follower.Start(status, from) {
 			front.HeadersRevised()
 		}
 		return
@@ -84,7 +91,7 @@ func (a *responseWriter) respond(isWritten bool) {
 	// The handler may have replaced some.
 	isOurs := func(h policy.Header) bool { return a.Header().Get(h.Name) == h.Value }
 	ours := slices.DeleteFunc(slices.Clone(a.call.Headers), func(h policy.Header) bool { return !isOurs(h) })
-	if !a.call.Respond(a.status, a.values) {
+	if !a.follower.Start(status, from) {
 		return
 	}
 	for _, h := range a.call.Headers {
@@ -92,19 +99,6 @@ func (a *responseWriter) respond(isWritten bool) {
 			a.Header().Set(h.Name, h.Value)
 		}
 	}
-}
-
-// outcome returns the status by which the request counts. That of an abandoned request mostly says
-// only that it was canceled. But a client that closes just its sending side still reads what a
-// handler of the same program writes, so a status that could be such an answer stands.
-func (a *responseWriter) outcome(status int, isWritten bool) int {
-	if a.hasResponded || a.call.Ending().Price() != lifetime.AtLeastReserved {
-		return status
-	}
-	if isWritten && status < http.StatusInternalServerError && frontendOf(a.ResponseWriter) == nil {
-		return status
-	}
-	return grpcstatus.ClientClosed
 }
 
 // frontendOf returns the proxy's writer, or nil.
@@ -120,55 +114,85 @@ func (a *responseWriter) noteInterruption() {
 	}
 }
 
-// finalStatus returns the status by which the request counts, once its handler has ended. returned
-// is false if the handler panicked.
-func (a *responseWriter) finalStatus(r *http.Request, returned bool) int {
-	codes := a.values(grpcstatus.Header)
-	switch {
-	case a.status == 0 && returned:
-		return grpcstatus.HTTPStatus(http.StatusOK, codes)
-	case a.status == 0: // net/http ends the connection
-		return http.StatusInternalServerError
-	case !a.awaitsCode || len(codes) > 0:
-		return grpcstatus.HTTPStatus(a.status, codes)
-	case r.Context().Err() != nil:
-		return grpcstatus.ClientClosed
+func (a *responseWriter) isCanceledByStint() bool {
+	cause := context.Cause(a.handlerContext)
+	return errors.Is(cause, ErrPlaceLost) || errors.Is(cause, ErrBlocked)
+}
+
+// end ends the request. returned is false if the handler has panicked.
+func (a *responseWriter) end(returned bool, needs work.Needs) {
+	f := &a.follower
+	// A client often leaves as soon as it has the response, which interrupts nothing.
+	if !returned || f.AwaitsCode() || a.isCanceledByStint() {
+		a.noteInterruption()
 	}
-	return http.StatusInternalServerError // as a gRPC client sees a response without a status
+	if !returned {
+		a.call.Interrupt(lifetime.Cut)
+	} else if f.Status() == 0 { // the server sends the headers only now
+		a.start(http.StatusOK, admission.FromGateway)
+	}
+	if !returned || (needs.Tokens && a.handlerContext.Err() != nil) {
+		f.Truncate()
+	}
+	if needs.Size {
+		f.Sent(a.deliveredBytes())
+	}
+	f.End(a.received.upload())
+}
+
+// complete settles the cost of a response that its client gets whole. The client's next request then finds no
+// reservation, and the program may exit before the handler returns.
+func (a *responseWriter) complete() {
+	a.follower.Sent(a.length)
+	a.follower.Received(a.received.upload().Arrived)
+	a.follower.Complete()
+	a.length = unknownLength
 }
 
 func (a *responseWriter) Write(b []byte) (int, error) {
 	a.begin(http.StatusOK)
-	if a.decompressor != nil {
-		a.decompressor.Write(b)
-	} else if a.readsBody {
-		a.call.Work.Read(b)
+	a.follower.Write(b)
+	isLast := len(b) > 0 && a.sent+int64(len(b)) == a.length
+	if !isLast || a.call.Work.HasCosts() {
+		return a.pass(b)
 	}
+	// A long part may fail midway, so only its last byte waits for the settlement.
+	n := 0
+	if len(b) > maxUnsplitPart {
+		var err error
+		if n, err = a.pass(b[:len(b)-1]); err != nil {
+			return n, err
+		}
+	}
+	if a.request.Context().Err() == nil {
+		a.complete()
+	}
+	rest, err := a.pass(b[n:])
+	return n + rest, err
+}
+
+// maxUnsplitPart is about what the buffers of a connection take at once.
+const maxUnsplitPart = 32 << 10
+
+// pass writes to the client.
+func (a *responseWriter) pass(b []byte) (int, error) {
 	n, err := a.ResponseWriter.Write(b)
 	a.sent += int64(n)
 	if a.drains && hideDisconnect(err) == nil {
 		return len(b), nil
 	}
-	a.failed = a.failed || err != nil
+	if err != nil { // the handler may stop early
+		a.follower.Truncate()
+	}
 	return n, err
-}
-
-// endBody completes the reading of the body. interrupted reports that the handler did not finish.
-func (a *responseWriter) endBody(interrupted bool) {
-	if a.decompressor != nil && a.decompressor.Finish() != nil {
-		interrupted = true
-	}
-	if interrupted || a.failed {
-		a.call.Work.Body().Interrupted = true
-	}
 }
 
 // ReadFrom lets the server use sendfile, unless the cost may be in the body.
 func (a *responseWriter) ReadFrom(src io.Reader) (n int64, err error) {
-	if a.readsBody {
+	if needs, _ := a.call.Work.Needs(); needs.Body {
 		return io.Copy(struct{ io.Writer }{a}, src)
 	}
-	if a.status == 0 {
+	if a.follower.Status() == 0 {
 		// The first bytes commit the status. If src is empty, the handler may still choose one.
 		n, err = io.CopyN(struct{ io.Writer }{a}, src, sniffLen)
 		if err == io.EOF {
@@ -179,6 +203,9 @@ func (a *responseWriter) ReadFrom(src io.Reader) (n int64, err error) {
 	}
 	rest, err := io.Copy(a.ResponseWriter, src)
 	a.sent += rest
+	if a.sent == a.length {
+		a.complete()
+	}
 	return n + rest, err
 }
 
@@ -191,6 +218,9 @@ func (a *responseWriter) Flush() { _ = a.FlushError() }
 func (a *responseWriter) FlushError() error {
 	if canFlush(a.ResponseWriter) {
 		a.begin(http.StatusOK)
+	}
+	if a.length == 0 {
+		a.complete()
 	}
 	err := http.NewResponseController(a.ResponseWriter).Flush()
 	if a.drains {
@@ -241,11 +271,11 @@ type unsentReporter interface {
 
 // deliveredBytes returns how many body bytes the client received. If it has disconnected,
 // unacknowledged bytes do not count.
-func (a *responseWriter) deliveredBytes(r *http.Request) int64 {
-	if r.Method == http.MethodHead || a.isProxyError {
+func (a *responseWriter) deliveredBytes() int64 {
+	if a.request.Method == http.MethodHead {
 		return 0
 	}
-	if w, ok := a.ResponseWriter.(unsentReporter); ok && r.Context().Err() != nil {
+	if w, ok := a.ResponseWriter.(unsentReporter); ok && a.request.Context().Err() != nil {
 		return max(a.sent-w.Unsent(), 0)
 	}
 	return a.sent

@@ -2,11 +2,9 @@ package middleware
 
 import (
 	"io"
-	"net/http"
 	"sync/atomic"
 
 	"github.com/stint-limiter/stint/transport/internal/admission"
-	"github.com/stint-limiter/stint/transport/lifetime"
 )
 
 // A countedBody counts the bytes of a request body, which need not declare its length, or keep to it.
@@ -26,14 +24,11 @@ func (b *countedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// noteBreak tells the work of a request that is about to end if its upload has broken off. A body that
-// the handler has merely left unread has not.
-func (b *countedBody) noteBreak(r *http.Request, c *admission.Call) {
+// upload returns what has arrived of a request that is about to end.
+func (b *countedBody) upload() admission.Upload {
 	arrived := b.bytes.Load()
-	if buffered, ok := r.Body.(*body); ok {
+	if buffered, ok := b.ReadCloser.(*body); ok {
 		arrived = max(arrived, buffered.size)
 	}
-	if arrived < r.ContentLength && (b.hasFailed.Load() || c.Ending() != lifetime.Answered) {
-		c.Work.Body().BrokeOff, c.Work.Body().Arrived = true, arrived
-	}
+	return admission.Upload{IsCounted: true, Arrived: arrived, HasFailed: b.hasFailed.Load()}
 }

@@ -19,11 +19,9 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/gate"
-	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
-	"github.com/stint-limiter/stint/transport/policy/tokens"
 	"github.com/stint-limiter/stint/transport/refusal"
 	"github.com/stint-limiter/stint/transport/wire"
 )
@@ -115,7 +113,7 @@ func (d *Door) begin(r *Request, from netip.Addr, timeout time.Duration) Verdict
 	b.call.BodyBeforeKey = b.call.Unread != nil && slices.ContainsFunc(policies, func(p *policy.Policy) bool {
 		return (*engine.Policy)(p).Identity().Names.MayNeedBodyOf(&b.call.Request) // middleware takes no send_body from a queue
 	})
-	if slices.ContainsFunc(policies, (*policy.Policy).Delays) || slices.ContainsFunc(policies, tokens.AreVerified) {
+	if gate.LongestWait(policies) > 0 {
 		return d.decideOrQueue(b, policies)
 	}
 	d.decide(b, policies)
@@ -127,7 +125,7 @@ type beginning struct {
 	call     *admission.Call
 	headers  Headers
 	warnings []string
-	received int64 // the least size of the body
+	received int64 // the least size of a body that is too long to send
 }
 
 var errStopping = errors.New("the node is shutting down")
@@ -217,19 +215,13 @@ func (d *Door) quotaPage(p *policy.Policy, r *policy.Request, timeout time.Durat
 }
 
 func (d *Door) setBody(b *beginning, r *Request) {
-	request := &b.call.Request
-	request.ContentLength, request.HasContentLength = r.Size, true
-	switch {
-	case r.isGiven(): // a form that the application has parsed comes without its files
-		request.Stream, request.ContentLength = policy.WholeBody(r.bytes), max(int64(len(r.bytes)), r.Size)
-	case r.TooLong || r.Size > d.gate.MaxBody:
-		request.Stream, b.received = gate.LongBody{}, d.gate.MaxBody+1
-		request.ContentLength = cmp.Or(r.Size, -1)
-	case r.Size != 0:
-		body := &gate.UnsentBody{Size: r.Size}
-		request.Stream, b.call.Unread = body, body
+	body := gate.RemoteBody{Declared: r.Size, IsWhole: r.isGiven(), Bytes: r.bytes}
+	if r.TooLong && !body.IsWhole {
+		body.Declared = cmp.Or(r.Size, -1)
+		body.AtLeast = d.gate.MaxBody + 1
 	}
-	b.received = max(b.received, request.ContentLength)
+	d.gate.SetBody(b.call, body)
+	b.received = body.AtLeast
 }
 
 func (d *Door) decide(b *beginning, policies []*policy.Policy) {
@@ -252,10 +244,7 @@ func (d *Door) conclude(b *beginning) Verdict {
 	if c.Allowed {
 		v.RequestHeaders = b.requestHeaders()
 	}
-	if c.Work != nil {
-		c.Work.Body().Received = b.received
-	}
-	if !c.Allowed || c.Work == nil || !d.run(c, &v) {
+	if !c.Allowed || c.Work == nil || !d.run(b, &v) {
 		d.endAtOnce(c, &v)
 	}
 	v.Warnings = b.warnings
@@ -276,14 +265,11 @@ func (d *Door) endAtOnce(c *admission.Call, v *Verdict) {
 	case c.Work == nil:
 		c.End(0, nil)
 		return
-	case d.gate.FailureMode.Allows():
-		c.Interrupt(lifetime.Admitted)
-	default:
-		c.Interrupt(lifetime.NotForwarded)
+	case !d.gate.FailureMode.Allows():
 		*v = problemVerdict(&tooManyRunning)
 	}
 	v.Via = transport.ViaUnavailable.String()
-	c.End(0, Headers(nil).values)
+	c.EndUnfollowed(v.Allowed)
 }
 
 // requestHeaders returns the changes that the proxy makes to an allowed request.

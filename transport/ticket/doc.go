@@ -18,7 +18,7 @@
 //	parse.go     reads a batch and its attachments
 //	begin.go     decides a request
 //	queue.go     requests that wait under `delay`
-//	running.go   requests that have yet to end
+//	running.go   translates reports for a request's admission.Follower
 //	table.go     the open tickets of a node
 //	ticket.go    the text of a ticket
 //	report.go    brings a report to the node that has its request

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport/internal/admission"
-	"github.com/stint-limiter/stint/transport/internal/work"
 )
 
 // A node that stops passes its running requests to a peer, their heir. If the whole cluster stops, it saves
@@ -27,26 +26,14 @@ type savedRequest struct {
 
 // save returns the state of a request that has not ended. The caller holds r.mu while it uses the result.
 func (r *running) save() *savedRequest {
-	if r.decompressor != nil && r.read > 0 {
-		// A decompressor cannot be saved, so the rest of the body is unreadable and the cost is an estimate.
-		_ = r.decompressor.Finish()
-		r.decompressor, r.call.Work.Body().Interrupted = nil, true
-	}
-	return &savedRequest{Ticket: r.ticket, Call: r.call.Save(), Status: r.status, Headers: r.headers, Read: r.read}
+	return &savedRequest{Ticket: r.ticket, Call: r.follower.Save(), Status: r.follower.Status(), Headers: r.headers, Read: r.read}
 }
 
 // move removes a request that another process will end. The caller holds r.mu.
 func (r *running) move(heir string) {
-	c := r.call
-	r.call = nil
-	r.expiry.Stop()
-	if r.decompressor != nil {
-		_ = r.decompressor.Finish() // it has had no input
-	}
-	c.Moved()
-	c.Release()
+	r.call.Moved()
 	r.door.heirs.Store(r.ticket, heir) // before the removal, so that every report finds one of them
-	r.door.table.remove(r.ticket)
+	r.remove()
 	r.door.handedOver.Add(1)
 }
 
@@ -62,7 +49,9 @@ func (d *Door) adopt(s *savedRequest) error {
 	if err != nil {
 		return err
 	}
-	r := &running{door: d, ticket: s.Ticket, call: c, status: s.Status, headers: s.Headers, read: s.Read}
+	r := d.newRunning(s.Ticket, c)
+	r.headers = s.Headers
+	r.read = s.Read
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !d.table.add(r.ticket, r) {
@@ -70,9 +59,7 @@ func (d *Door) adopt(s *savedRequest) error {
 		return errors.New("the budget of tickets is exhausted")
 	}
 	d.gate.Resume(c, s.Call)
-	if needs, _ := c.Work.Needs(); needs.Body && r.status != 0 && r.read == 0 {
-		r.decompressor = work.NewDecompressor(r.headers.first("Content-Encoding"), c.Work)
-	}
+	r.follower.Resume(s.Status)
 	r.expiry = time.AfterFunc(Lifetime, r.expire)
 	d.adopted.Add(1)
 	return nil

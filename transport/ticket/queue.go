@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/admission/machine"
-	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -34,7 +34,7 @@ type waiter struct {
 
 func (d *Door) decideOrQueue(b *beginning, policies []*policy.Policy) Verdict {
 	w := &waiter{beginning: b, door: d, queued: make(chan struct{}), decided: make(chan struct{}), gone: make(chan struct{}), hasPanic: true}
-	b.call.OnWait, b.call.OnKeyWait = w.enter, w.enterWithBody
+	b.call.OnWait = w.enter
 	go func() {
 		defer close(w.decided)
 		defer d.logPanic()
@@ -57,9 +57,6 @@ func (d *Door) decideOrQueue(b *beginning, policies []*policy.Policy) Verdict {
 	return w.collect()
 }
 
-// enter is admission.Call.OnWait.
-func (w *waiter) enter() <-chan struct{} { return w.takeTicket(detached(w.call.Request.Stream)) }
-
 // takeTicket lets the request outlive its call, with a body that does not refer to that. It returns nil if
 // there is no room.
 func (w *waiter) takeTicket(body policy.Stream) (gone <-chan struct{}) {
@@ -80,10 +77,10 @@ func (w *waiter) takeTicket(body policy.Stream) (gone <-chan struct{}) {
 	return w.gone
 }
 
-// enterWithBody is admission.Call.OnKeyWait.
-func (w *waiter) enterWithBody() <-chan struct{} {
+// enter is admission.Call.OnWait.
+func (w *waiter) enter(what admission.Wait) <-chan struct{} {
 	whole, _ := w.call.Request.Stream.(policy.WholeBody)
-	if len(whole) <= maxQueuedBody {
+	if what == admission.ForTurn || len(whole) <= maxQueuedBody {
 		return w.takeTicket(detached(w.call.Request.Stream))
 	}
 	// Anyone can make a request wait, so half of the memory stays free for the others.
@@ -179,9 +176,8 @@ func (w *waiter) stop() {
 	if w.hasPanic {
 		return
 	}
-	if c := w.call; c.Allowed {
-		c.Interrupt(lifetime.NotForwarded)
-		c.End(0, Headers(nil).values)
+	if w.call.Allowed {
+		w.call.EndUnfollowed(false)
 	}
 	w.call.Release()
 }

@@ -27,12 +27,12 @@ func (d *Door) report(r *Report, timeout time.Duration) Result {
 	switch {
 	case result.State != Orphaned && result.State != Unavailable:
 	case r.Running:
-		result.SlotLost = d.sendSlotChecks(slotChecks(slots, bucket.Renew))
+		result.SlotLost = d.gate.CheckSlots(slotChecks(slots, bucket.Renew)).IsLost
 	case result.State == Unavailable:
 		// Only the first settlement of a job counts, and the owner may still send the one with the cost.
-		d.sendSlotChecks(slotChecks(slots, bucket.Undo))
+		d.gate.CheckSlots(slotChecks(slots, bucket.Undo))
 	default:
-		d.sendSlotChecks(slotChecks(slots, bucket.Settle))
+		d.gate.CheckSlots(slotChecks(slots, bucket.Settle))
 	}
 	return result
 }

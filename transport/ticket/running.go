@@ -4,15 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/http"
-	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
-	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
-	"github.com/stint-limiter/stint/transport/internal/work"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -53,21 +49,28 @@ type running struct {
 	door   *Door
 	ticket string
 
-	mu      longLock        // protects the following fields, and is held while a report is applied
-	call    *admission.Call // nil once the request has ended
-	expiry  *time.Timer
-	status  int // 0 until the response starts
-	headers Headers
-	revised map[string]string // the policy's headers with the response's cost, or nil
+	mu       longLock        // protects the following fields, and is held while a report is applied
+	call     *admission.Call // nil once the request has ended
+	follower admission.Follower
+	expiry   *time.Timer
+	headers  Headers           // of the response; a later report may add trailers
+	revised  map[string]string // the policy's headers with the response's cost, or nil
+	read     int64             // the offset up to which the body was read
+}
 
-	read         int64 // the offset up to which the body was read
-	decompressor *work.Decompressor
+func (d *Door) newRunning(ticket string, c *admission.Call) *running {
+	r := &running{door: d, ticket: ticket, call: c}
+	r.follower = c.Follow(func(name string) []string { return r.headers.values(name) })
+	r.follower.MayLackTrailers = true
+	return r
 }
 
 // run gives an allowed request a ticket, and completes its verdict. It returns false if there is no
 // room for it.
-func (d *Door) run(c *admission.Call, v *Verdict) bool {
-	r := &running{door: d, ticket: newTicket(d.self, c.Work.Renewals()), call: c}
+func (d *Door) run(b *beginning, v *Verdict) bool {
+	c := b.call
+	r := d.newRunning(newTicket(d.self, c.Work.Renewals()), c)
+	r.follower.Received(b.received)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !d.table.add(r.ticket, r) {
@@ -89,98 +92,61 @@ func (r *running) report(in *Report) Result {
 	if r.call == nil {
 		return Result{State: Unknown}
 	}
-	if !in.Running {
-		r.interrupt(endings[in.Ending], in.Status)
+	f := &r.follower
+	if how := endings[in.Ending]; how != lifetime.Answered && !in.Running {
+		r.call.Interrupt(how)
+		f.Truncate()
 	}
 	if in.Status != 0 {
 		r.respond(in)
 	}
-	r.observeBodies(in)
+	r.readBody(in)
 	if !in.Running {
-		r.end()
+		defer r.remove()
+		// Middleware reports fewer bytes than were declared only if the upload has broken off.
+		f.End(admission.Upload{IsCounted: in.Received > 0, Arrived: in.Received, HasFailed: true})
 		return Result{State: Ended, Headers: r.revised}
 	}
+	f.Received(in.Received)
 	r.expiry.Reset(Lifetime)
-	return Result{State: Running, Headers: r.revised, SlotLost: r.door.sendSlotChecks(r.call.Work.Renewals())}
+	return Result{State: Running, Headers: r.revised, SlotLost: f.RenewSlots()}
 }
 
-// interrupt names the ending. status is that of the last report.
-func (r *running) interrupt(how lifetime.Ending, status int) {
-	if how == lifetime.Answered && r.status == 0 && status == 0 {
-		how = lifetime.Admitted // nobody knows the outcome
-	}
-	if how != lifetime.Answered {
-		r.call.Interrupt(how)
-		r.call.Work.Body().Interrupted = true
-	}
-}
-
-// respond settles what depends on the status. A later report may add trailers to the headers.
 func (r *running) respond(in *Report) {
 	if in.Headers != nil {
 		r.headers = in.Headers
 	}
-	if r.status != 0 {
-		return
-	}
-	r.status = grpcstatus.HTTPStatus(in.Status, r.headers.values(grpcstatus.Header))
-	// An application whose client has left often fails for that reason alone.
-	if r.call.Ending() == lifetime.Abandoned && r.status >= http.StatusInternalServerError {
-		r.status = grpcstatus.ClientClosed
-	}
-	if r.call.Respond(r.status, r.headers.values) {
+	if r.follower.Start(in.Status, admission.FromApplication) {
 		r.revised = headersOf(r.call)
-	}
-	if needs, _ := r.call.Work.Needs(); needs.Body {
-		r.decompressor = work.NewDecompressor(r.headers.first("Content-Encoding"), r.call.Work)
 	}
 }
 
-// observeBodies takes the sizes and the new part of the body from a report, which may be a repeat.
-func (r *running) observeBodies(in *Report) {
-	body := r.call.Work.Body()
-	if !in.Running && 0 < in.Received && in.Received < body.Received { // that starts as the declared size
-		body.BrokeOff, body.Arrived = true, in.Received
-	}
-	body.Received = max(body.Received, in.Received)
+// readBody takes the size and the new part of the response's body from a report, which may be a repeat.
+func (r *running) readBody(in *Report) {
+	f := &r.follower
 	end := in.Offset + int64(len(in.bytes))
 	switch {
-	case r.status == http.StatusSwitchingProtocols:
 	case in.Sent != nil:
-		body.Sent = max(body.Sent, *in.Sent)
+		f.Sent(*in.Sent)
 	case in.isGiven():
-		body.Sent = max(body.Sent, end)
+		f.Sent(end)
 	}
 	if !in.isGiven() || end <= r.read {
 		return
 	}
 	if in.Offset > r.read {
-		body.Interrupted = true // a report was lost
+		f.Truncate() // a report was lost
 	}
-	part := in.bytes[max(r.read-in.Offset, 0):]
+	f.Write(in.bytes[max(r.read-in.Offset, 0):])
 	r.read = end
-	if r.decompressor != nil {
-		r.decompressor.Write(part)
-	} else {
-		r.call.Work.Read(part)
-	}
 }
 
-// end ends the request. The caller holds r.mu.
-func (r *running) end() {
-	c := r.call
+// remove invalidates the ticket of a request that has ended or moved. The caller holds r.mu.
+func (r *running) remove() {
+	r.call.Release()
 	r.call = nil
 	r.expiry.Stop()
-	defer r.door.table.remove(r.ticket)
-	if r.decompressor != nil && r.decompressor.Finish() != nil {
-		c.Work.Body().Interrupted = true
-	}
-	status := r.status
-	if status == 0 && c.Ending() == lifetime.Cut {
-		status = http.StatusInternalServerError
-	}
-	c.End(cmp.Or(status, grpcstatus.ClientClosed), r.headers.values)
-	c.Release()
+	r.door.table.remove(r.ticket)
 }
 
 // expire ends a request whose middleware has gone silent.
@@ -208,19 +174,7 @@ func (r *running) endUnreported(how lifetime.Ending) bool {
 	if how == lifetime.Stopped {
 		r.call.Work.KeepSlots()
 	}
-	r.interrupt(how, 0)
-	r.call.LoseReport()
-	r.call.Work.Body().Sent = -1 // more may have been sent since the last report
-	r.end()
+	defer r.remove()
+	r.follower.EndUnreported(how)
 	return true
-}
-
-// sendSlotChecks renews or releases slots, and reports whether one of them has expired.
-func (d *Door) sendSlotChecks(checks []transport.Check) (isLost bool) {
-	if len(checks) == 0 {
-		return false
-	}
-	r := transport.Request{Checks: checks, Deadline: time.Now().Add(transport.DefaultTimeout), Unrecorded: true}
-	d.gate.Checker.Check(&r)
-	return slices.ContainsFunc(r.Decisions, func(d transport.Decision) bool { return !d.Allowed && d.Via != transport.ViaUnavailable })
 }

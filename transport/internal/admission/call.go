@@ -39,14 +39,10 @@ type Call struct {
 	// body.
 	Unread interface{ Unread() *transport.Problem }
 
-	// OnWait is called when the request is about to be queued under `delay`. It returns a channel
-	// that is closed when the client disconnects, or nil if this request cannot wait. OnWait is nil
-	// if the integration never queues requests.
-	OnWait func() <-chan struct{}
-	// OnKeyWait is like OnWait, for a request that waits for the key of its token. It must keep the body.
-	// If it is nil or returns nil, the request waits for at most half of its Timeout.
-	OnKeyWait func() <-chan struct{}
-	// BodyBeforeKey means that the integration cannot fetch the body after such a wait. A request that
+	// OnWait is called before each wait of the request. It returns a channel that is closed when the client
+	// disconnects, or nil if this request cannot wait. OnWait is nil if no request of the integration can.
+	OnWait func(Wait) <-chan struct{}
+	// BodyBeforeKey means that the integration cannot fetch the body after a wait for a key. A request that
 	// would wait is deferred with BodyRequired.
 	BodyBeforeKey bool
 
@@ -72,6 +68,17 @@ type Call struct {
 	outcome     outcome
 }
 
+// A Wait is what a request waits for before its verdict.
+type Wait uint8
+
+const (
+	// ForTurn is a wait under `delay`. A request that cannot wait is denied.
+	ForTurn Wait = iota
+	// ForKey is a wait for the key of a token, during which the integration must keep the body. A request that
+	// cannot wait still gets half of its Timeout.
+	ForKey
+)
+
 // A Span is where the span of a decision starts.
 type Span struct {
 	// Context has the parent span. Otherwise Header may name one: it returns a header of the request.
@@ -91,8 +98,7 @@ type Response struct {
 	// Problem is set for a denial that no policy renders. The integration encodes it in its own
 	// format, with Retry-After 1.
 	Problem *transport.Problem
-	// Work has the reservations of an allowed request, or is nil. The integration feeds it the
-	// response and renews its slots. Call.Respond and Call.End settle it.
+	// Work has the reservations of an allowed request, or is nil. A Follower settles it.
 	Work *work.Work
 	// Decision is the decision that the headers describe, and By is its limit. Both are nil if no
 	// limit decided.
@@ -169,7 +175,7 @@ func (c *Call) Reset() {
 	c.Request = request.Request{}
 	c.RepeatDenial, c.HeadOnly, c.BodyBeforeKey = false, false, false
 	c.Unread = nil
-	c.OnWait, c.OnKeyWait = nil, nil
+	c.OnWait = nil
 	c.Listener, c.Span = nil, Span{}
 	c.stream = nil
 	c.restart()
@@ -295,7 +301,7 @@ func (c *Call) verdict() lifetime.Ending {
 // offer asks the integration to keep the client waiting.
 func (c *Call) offer() (isAccepted bool) {
 	p, hasBody := &c.life.place, c.Request.Stream != nil
-	p.gone = c.OnWait()
+	p.gone = c.OnWait(ForTurn)
 	if p.gone == nil {
 		return false
 	}

@@ -7,7 +7,7 @@
 // effects. A [Driver] does so in real time, and a [Simulation] in simulated time.
 //
 // An integration that describes an API request fills in a [Call], and passes it to [Driver.Begin]. If
-// it sees the response, it reports that with [Call.Respond] and [Call.End]. An integration that
+// it sees the response, it reports that to the call's [Follower]. An integration that
 // receives batches of checks, such as the Redis protocol, adds them to a [Round]. There each takes the
 // machine's shortest path, one attempt and one record, and only those that wait get a machine of their own.
 //
@@ -23,6 +23,8 @@
 //	keywait.go     waits for the key of a token after a rotation
 //	head.go        denies a call before its large body is read
 //	render.go      builds the response from the decisions
+//	follower.go    follows an allowed call to its end
+//	slots.go       renews its concurrency slots
 //	running.go     settles an allowed call, and makes its record
 //	saved.go       moves a running call to another process
 //	round.go       decides groups of checks all-or-nothing

@@ -16,8 +16,8 @@ import (
 // it, and are then planned again, so that they count for their callers. Anyone can invent a kid, so a
 // wait earns nothing, never outlasts the integration's timeout, and has a bounded place.
 
-// maxKeyWait covers the pause that package jwks keeps between two fetches, and the fetch after it.
-const maxKeyWait = 7 * time.Second
+// MaxKeyWait covers the pause that package jwks keeps between two fetches, and the fetch after it.
+const MaxKeyWait = 7 * time.Second
 
 // awaitKeys waits for the keys that the call's plans lack, and discards the plans.
 func (c *Call) awaitKeys() machine.Effects {
@@ -28,8 +28,8 @@ func (c *Call) awaitKeys() machine.Effects {
 	}
 	c.resetPlans()
 	var gone <-chan struct{}
-	if c.OnKeyWait != nil {
-		gone = c.OnKeyWait()
+	if c.OnWait != nil {
+		gone = c.OnWait(ForKey)
 	}
 	if gone == nil {
 		began := time.Now()
@@ -37,7 +37,7 @@ func (c *Call) awaitKeys() machine.Effects {
 		l.timeout = max(l.timeout-time.Since(began), l.timeout/2, 1)
 		return l.machine.KeyAwaited()
 	}
-	l.driver.awaitKeys(pending, maxKeyWait, gone)
+	l.driver.awaitKeys(pending, MaxKeyWait, gone)
 	select {
 	case <-gone:
 		return l.machine.ClientLeft()
@@ -62,7 +62,7 @@ func (d *Driver) AwaitKeys(plans []*engine.Plan, deadline time.Time) (hasWaited 
 	if len(pending) == 0 {
 		return false
 	}
-	d.awaitKeys(pending, min(time.Until(deadline)/2, maxKeyWait), nil)
+	d.awaitKeys(pending, min(time.Until(deadline)/2, MaxKeyWait), nil)
 	return true
 }
 

@@ -23,7 +23,7 @@ type Messages struct {
 	stream engine.Stream
 	size   int64 // of the current message, as far as it has been allowed
 
-	onWait func() <-chan struct{}
+	onWait func(Wait) <-chan struct{}
 
 	mu       sync.Mutex // protects isClosed
 	isClosed bool
@@ -33,7 +33,8 @@ type Messages struct {
 // OpenMessages starts the stream of an allowed request. The driver must not be one that Settles. header
 // returns the request's headers, which must no longer change. onWait is Call.OnWait for each message.
 func (d *Driver) OpenMessages(opening *Call, header func(name string) []string, onWait func() <-chan struct{}) *Messages {
-	m := &Messages{driver: d, onWait: onWait, stream: engine.Stream{OpenedAt: d.decisionTime(opening), Claims: map[string][]byte{}}}
+	m := &Messages{driver: d, stream: engine.Stream{OpenedAt: d.decisionTime(opening), Claims: map[string][]byte{}}}
+	m.onWait = func(Wait) <-chan struct{} { return onWait() }
 	c := &m.call
 	c.stream, c.Request, c.Timeout = &m.stream, opening.Request, transport.DefaultTimeout
 	c.Request.Header, c.Request.Stream, c.Request.Body = header, nil, nil
@@ -101,7 +102,7 @@ func (m *Messages) restart() {
 	m.call.policies = append(m.call.policies, m.driver.config.Policies()...)
 }
 
-func leaveAtOnce() <-chan struct{} {
+func leaveAtOnce(Wait) <-chan struct{} {
 	gone := make(chan struct{})
 	close(gone)
 	return gone

@@ -16,6 +16,8 @@ import (
 //	Interrupt  if something other than the backend's response ends the request
 //	Respond    when the response starts
 //	End        when the request has ended, in whatever way
+//
+// For a call with Work, its Follower reports the last two.
 
 // An outcome is what has become of an allowed request.
 type outcome struct {
@@ -25,7 +27,8 @@ type outcome struct {
 	response     work.Response
 	isRevised    bool   // the response has changed the call's headers
 	hasResponse  bool   // Respond was called
-	isUnreported bool   // see Call.LoseReport
+	isUnreported bool   // see Follower.EndUnreported
+	mayGoOn      bool   // see Follower.EndUnknown
 	isCounted    bool   // the keeper counts it as running
 	isAnnounced  bool   // see lifetime.Record.WasAnnounced
 	id           uint64 // see lifetime.Record.ID
@@ -64,9 +67,6 @@ func (c *Call) Ending() lifetime.Ending { return c.life.machine.Ending() }
 
 // Interrupt names what ends a running request. The first cause stands.
 func (c *Call) Interrupt(how lifetime.Ending) { c.life.machine.Interrupted(how) }
-
-// LoseReport says that the request will be ended without word from its application, so that its cost is unknown.
-func (c *Call) LoseReport() { c.outcome.isUnreported = true }
 
 // Respond settles what depends only on the status, and records the request if its cost is then
 // final. Call it before the client sees the status, so that its next request does not run into this
@@ -141,9 +141,21 @@ func (c *Call) settleStatus() (isFinal bool) {
 	return c.Work.HasCosts()
 }
 
+// settleCosts settles and records a request whose response is complete, and keeps its slots.
+func (c *Call) settleCosts() {
+	if c.State() == machine.Responding {
+		c.settle(c.Work.SettleCosts(&c.outcome.response))
+		c.life.run(c.life.machine.Settled(true))
+	}
+}
+
 func (c *Call) settleRest() {
-	if c.Work != nil {
-		c.settle(c.Work.End(&c.outcome.response))
+	if c.Work == nil {
+		return
+	}
+	c.settle(c.Work.End(&c.outcome.response))
+	if c.outcome.mayGoOn {
+		c.Work.MarkUnfinished(&c.outcome.response)
 	}
 }
 

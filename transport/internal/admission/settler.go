@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// RetryAfter is how long to wait before a check is sent again that no node could decide.
-	RetryAfter = time.Second
+	// retryAfter is how long to wait before a check is sent again that no node could decide.
+	retryAfter = time.Second
 	// settleFor is how long a settlement is retried. Nodes deduplicate settlements for a minute.
 	settleFor = time.Minute
 	// maxPendingSettlements bounds the retry queue to a few MB while no node is reachable.
@@ -44,7 +44,7 @@ func (d *Driver) sendEnds(checks []transport.Check, to transport.Checker) []tran
 	return r.Decisions
 }
 
-// retry sends checks in the background, after RetryAfter, until a node takes them or settleFor has passed.
+// retry sends checks in the background, after retryAfter, until a node takes them or settleFor has passed.
 func (s *settler) retry(d *Driver, to transport.Checker, checks ...transport.Check) {
 	if dropped := s.add(d, to, checks); dropped > 0 {
 		d.config.Log.Warn("settlement queue is full; dropping settlements", "checks", dropped,
@@ -76,7 +76,7 @@ func (s *settler) add(d *Driver, to transport.Checker, checks []transport.Check)
 // retryLoop sends the queued checks until none are left.
 func (s *settler) retryLoop(d *Driver) {
 	for {
-		time.Sleep(RetryAfter)
+		time.Sleep(retryAfter)
 		s.mu.Lock()
 		batch := s.pending[:min(len(s.pending), transport.MaxChecks)]
 		s.pending = s.pending[len(batch):]

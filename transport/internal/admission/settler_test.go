@@ -29,7 +29,7 @@ func TestSettlementsThatWaitAreBounded(t *testing.T) {
 		s := &d.settler
 		s.add(d, d.decider, settlements(maxPendingSettlements))
 		for range 10 {
-			time.Sleep(RetryAfter + time.Millisecond)
+			time.Sleep(retryAfter + time.Millisecond)
 			s.add(d, d.decider, settlements(1))
 		}
 		s.mu.Lock()
@@ -38,6 +38,6 @@ func TestSettlementsThatWaitAreBounded(t *testing.T) {
 		}
 		s.pending = nil
 		s.mu.Unlock()
-		time.Sleep(RetryAfter) // the settler ends
+		time.Sleep(retryAfter) // the settler ends
 	})
 }

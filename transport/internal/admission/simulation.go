@@ -77,7 +77,7 @@ type nodeClock struct{ node *local.Node }
 func (c nodeClock) Now() bucket.Instant { return c.node.Now }
 
 // staysConnected is Call.OnWait for a client that never leaves.
-func staysConnected() <-chan struct{} { return make(chan struct{}) }
+func staysConnected(Wait) <-chan struct{} { return make(chan struct{}) }
 
 // Begin is [Driver.Begin] for a call that arrives now. It returns at once if the call is queued.
 func (s *Simulation) Begin(c *Call, a Arrival) {
