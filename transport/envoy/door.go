@@ -3,6 +3,9 @@ package envoy
 import (
 	"cmp"
 	"context"
+	"errors"
+	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +16,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/grpcserver"
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
@@ -50,7 +54,27 @@ func New(c Config) *Door { return &Door{gate: gate.New(c)} }
 
 // Register registers the service with a gRPC server.
 func (d *Door) Register(r grpc.ServiceRegistrar) {
-	r.RegisterService(protobytes.AllowInvalidUTF8(auth.Authorization_ServiceDesc), d)
+	service := *protobytes.AllowInvalidUTF8(auth.Authorization_ServiceDesc)
+	service.Methods = slices.Clone(service.Methods)
+	for i := range service.Methods {
+		service.Methods[i].Handler = d.denyingUnread(service.Methods[i].Handler)
+	}
+	r.RegisterService(&service, d)
+}
+
+var tooManyBodies = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "too many concurrent large requests; retry shortly", Check: -1}
+
+// denyingUnread denies a request for whose body there is no memory. After an error Envoy would let it pass, so a
+// flood of uploads would switch the limits off.
+func (d *Door) denyingUnread(handler grpc.MethodHandler) grpc.MethodHandler {
+	return func(service any, ctx context.Context, read func(any) error, around grpc.UnaryServerInterceptor) (any, error) {
+		out, err := handler(service, ctx, read, around)
+		if !errors.Is(err, grpcserver.ErrNoMemory) {
+			return out, err
+		}
+		d.gate.Count.Denied.Add(1)
+		return checkResponse(&admission.Call{Response: admission.Response{Status: tooManyBodies.Status, Problem: &tooManyBodies}}), nil
+	}
 }
 
 // MaxMessage implements grpcserver.LongService. It allows for the largest inspected body plus the

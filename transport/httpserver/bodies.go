@@ -27,6 +27,24 @@ var errBodyBudget = &transport.Problem{
 	Check:  -1,
 }
 
+// errBodyBudgetBelow is for Envoy, which takes a 5xx status for a failure and lets the request pass.
+var errBodyBudgetBelow = &transport.Problem{
+	Status: fasthttp.StatusTooManyRequests,
+	Detail: "too many concurrent large requests; retry shortly",
+	Check:  -1,
+}
+
+// refusalForMemory returns the response to a request whose body does not fit into the budget.
+func (s *Server) refusalForMemory(h *fasthttp.RequestHeader) *transport.Problem {
+	for route := range s.config.Below {
+		rest, ok := bytes.CutPrefix(h.RequestURI(), []byte(route))
+		if ok && bytes.IndexAny(rest, "/;") == 0 {
+			return errBodyBudgetBelow
+		}
+	}
+	return errBodyBudget
+}
+
 // A bodyReservation is a request's part of the body budget. It is held from the arrival of the
 // headers until the response is sent or the request fails.
 type bodyReservation struct {
@@ -104,7 +122,7 @@ func (s *Server) reserveBody(h *fasthttp.RequestHeader) (config fasthttp.Request
 		return config
 	}
 	if c.body.refused == nil && !c.takeBody(door.Peer(ctx), n) {
-		c.body.refused = errBodyBudget
+		c.body.refused = s.refusalForMemory(h)
 	}
 	switch {
 	case c.body.refused != nil:

@@ -35,7 +35,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if s.takeWork(ctx, work) {
 		c.work = work
 	} else {
-		door.Refuse(ctx, errBodyBudget)
+		door.Refuse(ctx, s.refusalForMemory(&ctx.Request.Header))
 		return
 	}
 	c.guardVersion = s.guardVersion.Load()
