@@ -51,6 +51,7 @@ const (
   "@type": type.googleapis.com/envoy.extensions.filters.http.ext_proc.v3.ExternalProcessor,
   grpc_service: { envoy_grpc: { cluster_name: limiter }, initial_metadata: [{ key: stint-headers, value: metadata }] },
   allow_mode_override: true, message_timeout: 3s, request_attributes: [source.address],
+  processing_mode: { response_header_mode: SKIP },
   metadata_options: { receiving_namespaces: { untyped: [stint] } } } },
 { name: lua, typed_config: { "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua, default_source_code: { inline_string: "
   function envoy_on_response(handle)

@@ -28,7 +28,7 @@ func TestAISDKsThroughExtProc(t *testing.T) {
 	t.Parallel()
 	python, api := frameworks(t).Python(), aiapi.NewAPI(t)
 	nodes := kit.StartCluster(t, 2, "--grpc", "--patience", "5", "--policy", kit.TempFile(t, "ai.yaml", aiapi.Policy(t))).Nodes
-	url, _ := kit.StartExtProc(t, api.URL, []string{nodes[0].GRPC(), nodes[1].GRPC()}, "{ cluster: app }", "{ cluster: app, timeout: 0s }")
+	url, _ := kit.StartExtProc(t, api.URL, []string{nodes[0].GRPC(), nodes[1].GRPC()})
 	aiapi.RunSDKs(t, python, url, api, nodes[0], aiapi.Cancels)
 	aiapi.RunParallel(t, python, url, api, nodes[0])
 }

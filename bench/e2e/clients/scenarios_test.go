@@ -234,7 +234,6 @@ func TestMiddlewareEqualsTheProxy(t *testing.T) {
 	}
 	callers := []*caller{{user: "proxy", url: "http://" + listen[first.Name]}}
 	envoy, _ := kit.StartExtProc(t, backend, []string{first.GRPC(), cluster.Nodes[1].GRPC()},
-		"      filter_chains:", "      per_connection_buffer_limit_bytes: 4194304\n      filter_chains:", "{ cluster: app }", "{ cluster: app, timeout: 0s }",
 		// For a client at 127.0.0.1, Envoy would append its machine's address, which the policy does not trust.
 		"use_remote_address: true", "use_remote_address: true\n                skip_xff_append: true")
 	callers = append(callers, &caller{user: envoyUser, url: envoy})

@@ -26,7 +26,8 @@ var idPattern = regexp.MustCompile(`request-id\d+-end`)
 
 func newRequestID() string { return "request-" + unique() + "-end" }
 
-// An application is the API behind the gateways. It speaks HTTP/1.1, gRPC and WebSocket.
+// An application is the API behind the gateways. It speaks HTTP/1.1, gRPC and WebSocket, and accepts
+// any other tunnel.
 type application struct {
 	address string
 
@@ -57,6 +58,12 @@ func (a *application) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		websocket.Echo(w, r)
 		return
 	}
+	for _, to := range r.Header.Values("Upgrade") {
+		if !strings.EqualFold(to, "websocket") {
+			switchProtocols(w, to)
+			return
+		}
+	}
 	size, _ := io.Copy(io.Discard, r.Body)
 	if r.Header.Get("Content-Type") == "application/grpc" {
 		w.Header().Set("Content-Type", "application/grpc")
@@ -72,6 +79,14 @@ func (a *application) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
 	}
 	fmt.Fprint(w, echo(r.Method, r.RequestURI, int(size)))
+}
+
+// switchProtocols accepts an upgrade whatever the header Connection says, as some servers do for h2c.
+func switchProtocols(w http.ResponseWriter, to string) {
+	if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+		fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", to)
+		conn.Close()
+	}
 }
 
 // ownLimit is the value of the application's own X-RateLimit-Limit.

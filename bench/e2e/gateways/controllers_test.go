@@ -66,6 +66,10 @@ func (c envoyConfig) route() object {
 	return at(c.manager, "route_config", "virtual_hosts", 0, "routes", 0)
 }
 
+func (c envoyConfig) setBreakers(requests, pending int) {
+	c.stint["circuit_breakers"] = object{"thresholds": []object{{"max_requests": requests, "max_pending_requests": pending}}}
+}
+
 const webSockets = "upgrade_configs: [{ upgrade_type: websocket }]"
 
 func grpcService(timeout string) object {
@@ -87,9 +91,14 @@ func envoyGateway(s *setup) proc.Spec {
 		merge(s.t, manifest, s.advice("bodyToExtAuth: { maxRequestBytes: 1048576 }"))
 	}
 	var auth struct {
-		FailOpen          bool
-		Timeout           string
-		GRPC              struct{ BackendRefs []serviceRef }
+		FailOpen bool
+		Timeout  string
+		GRPC     struct {
+			BackendRefs     []serviceRef
+			BackendSettings struct {
+				CircuitBreaker struct{ MaxParallelRequests, MaxPendingRequests int }
+			}
+		}
 		BodyToExtAuth     *bufferSettings
 		ContextExtensions []struct {
 			Name, Type, Value string
@@ -109,6 +118,8 @@ func envoyGateway(s *setup) proc.Spec {
 		"failure_mode_allow": auth.FailOpen,
 		"with_request_body":  auth.BodyToExtAuth,
 	}, context)
+	breaker := auth.GRPC.BackendSettings.CircuitBreaker
+	c.setBreakers(breaker.MaxParallelRequests, breaker.MaxPendingRequests)
 	merge(s.t, c.manager, `
 merge_slashes: true
 path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
@@ -177,8 +188,9 @@ func istioMatcher(names []string) object {
 func contour(s *setup) proc.Spec {
 	first, second, _ := strings.Cut(s.block("yaml", blockContour), "---\n")
 	var extension struct {
-		Protocol string
-		Services []serviceRef
+		Protocol             string
+		Services             []serviceRef
+		CircuitBreakerPolicy struct{ MaxRequests, MaxPendingRequests int }
 	}
 	s.decode(at(parse(s.t, first), "spec"), &extension)
 	if extension.Protocol != "h2c" {
@@ -205,6 +217,7 @@ func contour(s *setup) proc.Spec {
 		"include_peer_certificate": true,
 		"status_on_error":          object{"code": "Forbidden"},
 	}, auth.AuthPolicy.Context)
+	c.setBreakers(extension.CircuitBreakerPolicy.MaxRequests, extension.CircuitBreakerPolicy.MaxPendingRequests)
 	merge(s.t, c.manager, "merge_slashes: true\nhttp_protocol_options: { accept_http_10: true, allow_chunked_length: true }")
 	if at(proxy, "routes", 0)["enableWebsockets"] == true {
 		merge(s.t, at(c.route(), "route"), webSockets)

@@ -185,3 +185,31 @@ func ruleForOneHost(t *testing.T, g *gateway) {
 		}
 	}
 }
+
+// tunnels tries to open one within the limit. No request in it would be checked.
+func tunnels(t *testing.T, g *gateway) {
+	upgrade := func(lines ...string) response {
+		lines = append(lines, "Connection: Upgrade, HTTP2-Settings", "HTTP2-Settings: AAMAAABkAAQCAAAAAAIAAAAA")
+		return g.newClient(t).send(request{method: http.MethodGet, target: "/login", headers: lines})
+	}
+	for _, lines := range [][]string{
+		{"Upgrade: h2c"}, {"Upgrade: H2C"}, {"Upgrade: other"}, {"Upgrade: websocket, h2c"}, {"Upgrade: h2c, websocket"},
+		{"Upgrade: websocket", "Upgrade: h2c"}, {"Upgrade: h2c", "Upgrade: websocket"},
+	} {
+		got := upgrade(lines...)
+		if to := strings.Join(got.atApplication.Values("Upgrade"), ","); got.status == http.StatusSwitchingProtocols || (to != "" && to != "websocket") {
+			t.Errorf("%q opens a tunnel to %q: %v", lines, to, got)
+		}
+	}
+	// Some clients offer h2c with every request.
+	if got := upgrade("Upgrade: h2c"); got.status != http.StatusOK && !strings.HasPrefix(g.name, "ingress-nginx") {
+		t.Errorf("a request that offers h2c got %v, want it served over HTTP/1.1", got)
+	}
+	for _, target := range []string{host + ":80", host, "/login"} {
+		for _, name := range []string{host, host + ":80"} {
+			if got := g.newClient(t).send(request{method: http.MethodConnect, target: target, host: name}); got.passed() {
+				t.Errorf("CONNECT %s reaches the application: %v", target, got)
+			}
+		}
+	}
+}

@@ -77,7 +77,7 @@ func newStreamingAPI(t *testing.T) *streamingAPI {
 
 // routes has a backend that is down, a timeout and a retry.
 var routes = []string{
-	"routes: [{ match: { prefix: / }, route: { cluster: app } }]",
+	"routes: [{ match: { prefix: / }, route: { cluster: app, timeout: 0s } }]",
 	`routes: [{ match: { prefix: /down }, route: { cluster: down } }, { match: { prefix: /silent }, route: { cluster: app, timeout: 3s } },
                         { match: { prefix: / }, route: { cluster: app, timeout: 0s, retry_policy: { retry_on: retriable-status-codes, retriable_status_codes: [502] } } }]`,
 	"    - name: app\n", "    - { name: down, load_assignment: { cluster_name: down } }\n    - name: app\n",
@@ -126,26 +126,34 @@ type billed struct {
 	Estimated int `json:"estimated_hits"`
 }
 
-func expectBill(t *testing.T, n *proc.Node, want map[string]billed, isComplete bool) {
+// billOf returns the usage by the value of each key.
+func billOf(t *testing.T, n *proc.Node) (bill map[string]billed, isComplete bool) {
+	t.Helper()
+	var report struct {
+		Complete bool
+		Periods  []struct {
+			Entries []struct {
+				Key string
+				billed
+			}
+		}
+	}
+	out := kit.Output(t, kit.Binary, "usage", "--admin", n.Admin(), "--since", "1h", "--rows", "1000", "--json")
+	bill = map[string]billed{}
+	if json.Unmarshal([]byte(out), &report) == nil && len(report.Periods) == 1 {
+		for _, e := range report.Periods[0].Entries {
+			_, value, _ := strings.Cut(e.Key, "=")
+			bill[value] = e.billed
+		}
+	}
+	return bill, report.Complete
+}
+
+func expectBill(t *testing.T, n *proc.Node, want map[string]billed, wantComplete bool) {
 	t.Helper()
 	kit.Within(t, 20*time.Second, func() error {
-		var report struct {
-			Complete bool
-			Periods  []struct {
-				Entries []struct {
-					Key string
-					billed
-				}
-			}
-		}
-		out := kit.Output(t, kit.Binary, "usage", "--admin", n.Admin(), "--since", "1h", "--json")
-		got := map[string]billed{}
-		if json.Unmarshal([]byte(out), &report) == nil && len(report.Periods) == 1 {
-			for _, e := range report.Periods[0].Entries {
-				got[strings.TrimPrefix(e.Key, "user=")] = e.billed
-			}
-		}
-		return kit.Unless(maps.Equal(got, want) && report.Complete == isComplete, "the bill is %v and complete: %v; want %v and %v", got, report.Complete, want, isComplete)
+		got, isComplete := billOf(t, n)
+		return kit.Unless(maps.Equal(got, want) && isComplete == wantComplete, "the bill is %v and complete: %v; want %v and %v", got, isComplete, want, wantComplete)
 	})
 }
 

@@ -3,14 +3,11 @@
 package gateways
 
 import (
+	"maps"
 	"slices"
 
-	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/proc"
 )
-
-// The YAML block of envoy-ext-proc.md.
-const blockFilters = 0
 
 // The YAML blocks of envoy-controllers-ext-proc.md.
 const (
@@ -23,28 +20,30 @@ func (c envoyConfig) replaceFilter(with ...any) {
 }
 
 func envoyExtProc(s *setup) proc.Spec {
-	c := s.envoyBootstrap()
-	c.replaceFilter(parse(s.t, "filters:\n"+s.block("yaml", blockFilters))["filters"].([]any)...)
-	merge(s.t, c.stint, s.advice(kit.ExtProcBreakers))
-	return s.runEnvoy(c)
+	return s.runEnvoy(parseEnvoy(s.t, s.withPods(s.block("yaml", 0))))
 }
 
-// envoyGatewayExtProc adds the values of the page's two patches to a listener.
+// envoyGatewayExtProc adds the values of the page's patches to a listener.
 func envoyGatewayExtProc(s *setup) proc.Spec {
 	text := replace(s.t, s.block("yaml", blockPatchPolicy), "stint-peers.default.svc.cluster.local", "stint-0")
 	patches := at(parse(s.t, s.withPods(text)), "spec")["jsonPatches"]
 	c := parseEnvoy(s.t, testdata(s.t, "generated.yaml"))
 	c.replaceFilter(at(patches, 0, "operation", "value"))
+	buffer := at(patches, 2, "operation")
+	at(c.manager, "route_config", "virtual_hosts", 0)[buffer["path"].(string)[1:]] = buffer["value"]
 	clear(c.stint)
 	merge(s.t, c.stint, toJSON(s.t, at(patches, 1, "operation", "value")))
 	merge(s.t, at(c.route(), "route"), webSockets)
 	return s.runEnvoy(c)
 }
 
-// istioExtProc adds the page's filter to a listener. Istio has a cluster for each port of a Service.
+// istioExtProc adds the page's patches to a listener. Istio has a cluster for each port of a Service.
 func istioExtProc(s *setup) proc.Spec {
 	c := parseEnvoy(s.t, replace(s.t, testdata(s.t, "generated.yaml"), "ENDPOINTS", s.endpointsFile("grpc")))
-	c.replaceFilter(at(parse(s.t, s.block("yaml", blockEnvoyFilter)), "spec", "configPatches", 0, "patch", "value"))
+	patches := at(parse(s.t, s.block("yaml", blockEnvoyFilter)), "spec")["configPatches"]
+	c.replaceFilter(at(patches, 0, "patch", "value"))
+	maps.Copy(at(c.manager, "route_config", "virtual_hosts", 0), at(patches, 1, "patch", "value"))
+	maps.Copy(c.stint, at(patches, 2, "patch", "value"))
 	c.stint["name"] = "outbound|7074||stint.default.svc.cluster.local"
 	at(c.stint, "eds_cluster_config")["service_name"] = "stint"
 	merge(s.t, c.manager, webSockets)

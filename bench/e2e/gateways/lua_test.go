@@ -47,7 +47,7 @@ func kong(s *setup) proc.Spec {
 
 func apisix(s *setup) proc.Spec {
 	page := replace(s.t, s.block("yaml", 0),
-		"127.0.0.1:7070/v1/auth", s.services["checks"].Address+"/v1/auth?timeout_ms=9000", "timeout: 1000", "timeout: 10000")
+		"127.0.0.1:7070/v1/auth", s.services["checks"].Address+"/v1/auth?timeout_ms=9000", "timeout: 2000", "timeout: 10000")
 	route := at(parse(s.t, page), "routes", 0)
 	if s.variant == forBodies {
 		merge(s.t, at(route, "plugins", "forward-auth"), s.advice("request_method: POST"))

@@ -41,7 +41,7 @@ func ingressNginx(withSnippets bool) func(*setup) proc.Spec {
 		ingress, configMap, _ := strings.Cut(s.block("yaml", 0), "---\n")
 		annotations := at(parse(s.t, ingress), "metadata", "annotations")
 		if withSnippets {
-			merge(s.t, annotations, s.block("yaml", 1))
+			merge(s.t, annotations, s.block("yaml", 2))
 		}
 		annotation := func(name string) string {
 			value, _ := annotations["nginx.ingress.kubernetes.io/"+name].(string)
@@ -54,6 +54,7 @@ func ingressNginx(withSnippets bool) func(*setup) proc.Spec {
 		}
 		site := replace(s.t, testdata(s.t, "ingress-nginx.conf"),
 			"SERVER_SNIPPET", annotation("server-snippet"), "CONFIGURATION_SNIPPET", annotation("configuration-snippet"),
+			"LOCATION_SNIPPET", parse(s.t, s.block("yaml", 1))["location-snippet"].(string),
 			"AUTH_SNIPPET", annotation("auth-snippet"), "AUTH_HEADERS", headers, "AUTH_URL", annotation("auth-url"),
 			"stint.default.svc.cluster.local:7070", s.services["checks"].Address)
 		return kit.NginxSpec(s.t, s.path, s.dir, s.nginxSite(site))

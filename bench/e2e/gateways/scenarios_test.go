@@ -37,6 +37,7 @@ var scenarios = []struct {
 	{"rule for one host", ruleForOneHost},
 	{"redirect", redirect},
 	{"WebSocket", webSocket},
+	{"tunnels", tunnels},
 	{"gRPC", grpcCallers},
 	{"uploads", uploads},
 	{"bodies", bodies},

@@ -12,22 +12,23 @@ import (
 
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/bench/proc"
-	"github.com/stint-limiter/stint/docs/manual"
 )
 
-// ExtProcBreakers is what the guide for ext_proc adds to Envoy's cluster of nodes.
-const ExtProcBreakers = "circuit_breakers: { thresholds: [{ max_requests: 100000, max_pending_requests: 100000 }] }"
-
-// StartExtProc runs Envoy as the guide for ext_proc says, with longer timeouts, between the URL that it returns
-// and a backend's. nodes are gRPC addresses. changes are pairs of an old and a new text in the two pages' YAML.
+// StartExtProc runs the configuration of the guide for ext_proc with longer timeouts, for tests that keep the machine
+// busy. See StartEnvoy.
 func StartExtProc(t *testing.T, backend string, nodes []string, changes ...string) (url string, envoy *proc.Process) {
+	t.Helper()
+	patient := []string{"timeout: 3s", "timeout: 10s", "connect_timeout: 1s", "connect_timeout: 10s"}
+	return StartEnvoy(t, RecipeBlock(t, "envoy-ext-proc.md", "yaml", 0), backend, nodes, append(patient, changes...)...)
+}
+
+// StartEnvoy runs a configuration of the manual between the URL that it returns and a backend's. nodes are gRPC
+// addresses. Only the addresses are replaced, and changes, which are pairs of an old and a new text.
+func StartEnvoy(t *testing.T, text, backend string, nodes []string, changes ...string) (url string, envoy *proc.Process) {
 	t.Helper()
 	path, err := proc.FindGateway("envoy")
 	if err != nil {
 		prereq.Missing(t, "%v", err)
-	}
-	if !strings.Contains(manual.Page(t, "docs/guides/envoy-ext-proc.md"), ExtProcBreakers) {
-		t.Fatalf("the guide lacks %s", ExtProcBreakers)
 	}
 	address := Loopback(FreePorts(t, 1)[0])
 	socket := func(address string) string {
@@ -38,16 +39,10 @@ func StartExtProc(t *testing.T, backend string, nodes []string, changes ...strin
 	for _, node := range nodes {
 		endpoints = append(endpoints, "- endpoint: { address: { socket_address: { "+socket(node)+" } } }")
 	}
-	bootstrap := RecipeBlock(t, "envoy.md", "yaml", 0)
-	from, to := strings.Index(bootstrap, "- name: envoy.filters.http.ext_authz"), strings.Index(bootstrap, "- name: envoy.filters.http.router")
-	indent := "\n" + strings.Repeat(" ", from-strings.LastIndexByte(bootstrap[:from], '\n')-1)
-	text := bootstrap[:from] + strings.ReplaceAll(RecipeBlock(t, "envoy-ext-proc.md", "yaml", 0)+"\n", "\n", indent) + bootstrap[to:]
 	for _, pairs := range [][]string{changes, {
 		"address: 0.0.0.0, port_value: 8080", socket(address),
 		"address: app, port_value: 3000", socket(strings.TrimPrefix(backend, "http://")),
 		"- endpoint: { address: { socket_address: { address: stint-0, port_value: 7074 } } }", strings.Join(endpoints, "\n              "),
-		"connect_timeout: 0.1s", "connect_timeout: 10s\n      " + ExtProcBreakers,
-		"{ timeout: 1s", "{ timeout: 10s",
 		"STRICT_DNS", "STATIC",
 	}} {
 		for i := 0; i < len(pairs); i += 2 {
@@ -58,7 +53,7 @@ func StartExtProc(t *testing.T, backend string, nodes []string, changes ...strin
 		}
 	}
 	var config any
-	if err := yaml.Unmarshal([]byte(strings.Replace(text, " message_timeout: 3s", " message_timeout: 10s", 1)), &config); err != nil {
+	if err := yaml.Unmarshal([]byte(text), &config); err != nil {
 		t.Fatalf("%v in\n%s", err, text)
 	}
 	plain, _ := json.Marshal(config)

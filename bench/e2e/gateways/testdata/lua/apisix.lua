@@ -68,7 +68,7 @@ end
 return function(route)
   local before = route.plugins["serverless-pre-function"] or { functions = {} }
   return {
-    proxies_websockets = route.enable_websocket,
+    forwards_upgrade = function() return route.enable_websocket end,
     access = function()
       for _, source in ipairs(before.functions) do
         local status, body = assert(loadstring(source))()(before, { matched_route = { value = route } })

@@ -48,7 +48,7 @@ end
 return function(given)
   local plugin, config = require("handler"), with_defaults(given)
   return {
-    proxies_websockets = true,
+    forwards_upgrade = function(to) return to:lower() == "websocket" end,
     access = function() plugin:access(config) end,
     header_filter = function() plugin:header_filter(config) end,
   }
