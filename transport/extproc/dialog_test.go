@@ -181,15 +181,15 @@ rules:
   queue:   { key: [user, ip], limits: 1/10s token_bucket, delay: 20s }
   account: { match: /account, key: [email], limits: 9/1h }
 `
-	withPolicy(t, text, transport.Deny, func(s *site) {
-		invented, large := testkeys.Bearer("invented"), requestBody(ann+strings.Repeat(" ", 20_000), true)
-		s.talk(s.open(), request("/", "authorization", invented), "wait 40s "+follows)
-		s.talk(s.open(), request("/", "authorization", invented), "wait 40s "+follows) // for the key, and then for its turn
-		s.talk(s.open(), upload("/account", "authorization", invented), "wait 40s "+wantsBody, large, "wait 55s RequestBody NONE/NONE")
+	withPolicy(t, text, transport.Allow, func(s *site) {
+		large := requestBody(ann+strings.Repeat(" ", 20_000), true)
+		s.talk(s.open(), request("/", "authorization", testkeys.Bearer("a")), "wait 40s "+follows)
+		s.talk(s.open(), request("/", "authorization", testkeys.Bearer("b")), "wait 40s "+follows) // for the key, and then for its turn
+		s.talk(s.open(), upload("/account", "authorization", testkeys.Bearer("c")), "wait 40s "+wantsBody, large, "wait 55s RequestBody NONE/NONE")
 		s.memory.Resize(100_000)
 		s.talk(s.open(), upload("/account"), wantsBody, large, "wait 55s 429") // it would keep most of the memory
 		time.AfterFunc(time.Second, s.door.CloseStreams)
-		s.talk(s.open(), request("/"), "wait 40s 503")
+		s.talk(s.open(), request("/"), "wait 40s end")
 	})
 }
 

@@ -28,10 +28,11 @@ type Door struct {
 	// Missing is as in package envoy. Set it before serving.
 	Missing func(policy string) bool
 
-	gate                      *gate.Gate
-	capacity                  *capacity
-	stopping                  chan struct{} // closed by CloseStreams
-	warnAddress, warnLongBody rate.Sometimes
+	gate     *gate.Gate
+	capacity *capacity
+	stopping chan struct{} // closed by CloseStreams
+
+	warnAddress, warnLongBody, warnEvicted rate.Sometimes
 }
 
 // New returns a Door. It panics if c.Checker is nil.
@@ -40,6 +41,7 @@ func New(c Config) *Door {
 	d := &Door{capacity: newCapacity(c.Requests, c.Log), stopping: make(chan struct{})}
 	d.warnAddress.Interval = time.Minute
 	d.warnLongBody.Interval = time.Minute
+	d.warnEvicted.Interval = time.Minute
 	c.Stopping = d.stopping
 	c.MaxBody = cmp.Or(c.MaxBody, policy.DefaultMaxBody)
 	d.gate = gate.NewSettling(c, bucket.RenewedByNode)

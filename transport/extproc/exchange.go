@@ -199,6 +199,10 @@ func (x *exchange) Evict() {
 
 func (x *exchange) denyEvicted() {
 	x.door.gate.Count.Denied.Add(1)
+	x.door.warnEvicted.Do(func() {
+		x.door.gate.Log.Warn("too many uploads through Envoy are incomplete; the oldest get a 408", "client", x.claim.client.String(),
+			"hint", "block the client if it floods the API, or give the node more memory")
+	})
 	x.deny(&budget.Evicted)
 }
 

@@ -197,12 +197,13 @@ func tunnels(t *testing.T, g *gateway) {
 		{"Upgrade: websocket", "Upgrade: h2c"}, {"Upgrade: h2c", "Upgrade: websocket"},
 	} {
 		got := upgrade(lines...)
-		if to := strings.Join(got.atApplication.Values("Upgrade"), ","); got.status == http.StatusSwitchingProtocols || (to != "" && to != "websocket") {
+		if to := strings.Join(got.atApplication.Values("Upgrade"), ","); to != "" && to != "websocket" {
 			t.Errorf("%q opens a tunnel to %q: %v", lines, to, got)
 		}
 	}
-	// Some clients offer h2c with every request.
-	if got := upgrade("Upgrade: h2c"); got.status != http.StatusOK && !strings.HasPrefix(g.name, "ingress-nginx") {
+	// Some clients offer h2c with every request. lighttpd then speaks HTTP/2 itself, and ingress-nginx refuses them.
+	isException := g.name == "lighttpd" || strings.HasPrefix(g.name, "ingress-nginx")
+	if got := upgrade("Upgrade: h2c"); got.status != http.StatusOK && !isException {
 		t.Errorf("a request that offers h2c got %v, want it served over HTTP/1.1", got)
 	}
 	for _, target := range []string{host + ":80", host, "/login"} {

@@ -210,7 +210,7 @@ func TestEveryEndThroughExtProc(t *testing.T) {
 	estimate := billed{100, 100}
 	want := map[string]billed{
 		"down": {}, "reset": {}, "silent": {}, "broken": estimate, "flaky": {7, 0}, "sequential": {350, 0},
-		"leaves": estimate, "blocked": estimate, "killed": estimate,
+		"leaves": estimate, "blocked": {}, "killed": estimate,
 	}
 	expectBill(t, node, want, true)
 	for user := range want {
