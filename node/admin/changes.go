@@ -224,7 +224,11 @@ func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 			regionNote = a.lockoutNote()
 		}
 	}
-	records, err := a.findActive(kind, o, s, append(s.spellings(), a.asSecrets(s.text)...))
+	wanted := append(s.spellings(), a.asSecrets(s.text)...)
+	if kind == overrides.Override {
+		wanted = append(wanted, a.setTogether(s)...)
+	}
+	records, err := a.findActive(kind, o, s, wanted)
 	switch {
 	case err != nil && !lockouts.found() && regionNote != "":
 		return nil, fmt.Errorf("%w; %s", err, regionNote)

@@ -72,6 +72,25 @@ func (a *api) directOverride(s *subject) Record {
 	return r
 }
 
+// setTogether returns the overrides for rules that one request has set beside one for direct checks,
+// because nothing showed which of them a bare value was for. Traffic may have shown that since.
+func (a *api) setTogether(s *subject) (list []Record) {
+	for _, direct := range a.Store.OfKey(a.directOverride(s).Key) {
+		for _, n := range a.Callers(s.text) {
+			for _, r := range a.Store.OfKey(n.Keys[0]) {
+				gap := time.Duration(direct.Stamp-r.Stamp) * time.Millisecond
+				if direct.Policy == DirectPolicy && gap.Abs() < maxStoreTime && hasSameEffect(&direct, &r) {
+					list = append(list, r)
+				}
+			}
+		}
+	}
+	return list
+}
+
+// maxStoreTime bounds the time between the records of one request.
+const maxStoreTime = 10 * time.Second
+
 // sentKeys returns the keys under which checks with their own limits may count the subject.
 func (s *subject) sentKeys() []string {
 	keys := map[string]bool{s.text: true}

@@ -94,7 +94,7 @@ func (a *api) narrowerNote(s *subject, o *ChangeRequest) string {
 		if !o.matchesRule(r.Policy, r.Rule) {
 			return ""
 		}
-		return fmt.Sprintf("rule %q still applies as before, because it counts by %s: for that rule, specify %s,%s=VALUE",
+		return fmt.Sprintf("rule %q still applies as before, because it counts by %s: for that rule, specify %s,%s=VALUE, with * for any value",
 			r.Rule, r.Key, s.Keys[0], strings.Join(r.Needs, "=VALUE,"))
 	})...)
 }

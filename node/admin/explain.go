@@ -49,6 +49,11 @@ func (a *api) explain(r *http.Request) (any, error) {
 		key = s.shownKey()
 		sent = a.sentPeeks(&s)
 	}
+	// A bare value with a direct counter is a key, although an attribute could have that value too.
+	isDirectKey := len(sent) > 0 && s.Attribute != "" && !s.Secret && len(named) == 0
+	if isDirectKey && len(s.reached) == 0 {
+		key = s.text
+	}
 	peeks := slices.Concat(sent, a.peeks(&s), s.Others)
 	if len(peeks) > maxExplained {
 		peeks = peeks[:maxExplained]
@@ -58,10 +63,11 @@ func (a *api) explain(r *http.Request) (any, error) {
 		peeks[i].Hits, peeks[i].Value = terms.Cost, terms.Value
 	}
 	response := Explanation{Explanation: a.Node.Explain([]byte(key), peeks), Caller: s.Keys[0], Row: s.Row}
-	response.Narrower = a.narrowerRules(&s)
 	response.Rules = a.selectableRules(&s, len(sent) > 0)
-	if len(sent) > 0 && s.Attribute != "" && !s.Secret {
-		response.Caller = s.text // it is not the value of an attribute
+	if isDirectKey {
+		response.Caller = s.text
+	} else {
+		response.Narrower = a.narrowerRules(&s)
 	}
 	if s.Group {
 		response.Holder = "" // each caller has one

@@ -162,7 +162,9 @@ func (a *api) describeReset(o *ChangeRequest, g *group, t *resetTally) Reset {
 	if len(t.spared) > 0 {
 		r.addNote("the direct checks of " + keysOf(t.spared) + " are not reset: add --direct for those")
 	}
-	r.addNote(a.narrowerNote(s, o))
+	if r.Key == s.Keys[0] || len(t.direct) == 0 {
+		r.addNote(a.narrowerNote(s, o))
+	}
 	r.addNote(g.doubt)
 	if len(t.direct) > 0 && len(o.Limits) == 0 && r.Region != "" {
 		r.addNote("a limit that only the checks of another region send is not reset: repeat this there")

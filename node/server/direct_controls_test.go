@@ -201,6 +201,10 @@ func TestChangesForRulesLeaveDirectChecksAndSaySo(t *testing.T) {
 	x.order("PUT /v1/overrides", `{"key":"b","limits":["3/1h"]}`, "200 ")
 	x.direct(`"key":"b","limits":["1/1h"]`, `"limit":3`)
 	x.passes(3, 5, "GET /", "X-User: b")
+	x.order("PUT /v1/overrides", `{"key":"job:7","limits":["3/1h"]}`, "200 ")
+	x.direct(`"key":"job:7","limits":["1/1h"]`, `"limit":3`)
+	x.order("DELETE /v1/overrides", `{"key":"job:7"}`, "200 ")
+	x.order("GET /v1/steering", "", "not job:7")
 }
 
 func TestADirectOverrideStoresNoSecret(t *testing.T) {

@@ -330,9 +330,9 @@ func (o *change) confirmation(done, key string, result *admin.ChangeResult) stri
 	}
 	text := fmt.Sprintf(done, show.Plain(strings.Join(keys, " and "))) + show.If(o.duration != "", " for "+o.duration)
 	switch {
-	case isDirect:
+	case isDirect && len(result.Records) <= 1:
 		text += " in direct checks"
-	case o.Policy != "" || o.Rule != "":
+	case !isDirect && (o.Policy != "" || o.Rule != ""):
 		text += " under " + admin.ShadowScope(o.Policy, o.Rule)
 	}
 	return text
