@@ -48,6 +48,16 @@ func readWaits(lines []string, h http.Header, now time.Time) (waits []time.Durat
 	return waits
 }
 
+// retryAfterMs returns the delay in the header Retry-After-Ms, or 0.
+func retryAfterMs(h http.Header) time.Duration {
+	text := h.Get("Retry-After-Ms")
+	ms, err := strconv.ParseFloat(text, 64)
+	if err != nil || strings.Trim(text, "0123456789.") != "" {
+		return 0
+	}
+	return time.Duration(min(ms*float64(time.Millisecond), float64(maxReset)))
+}
+
 func readWait(s string, h http.Header, now time.Time) time.Duration {
 	if at, ok := parseDate(s); ok {
 		return until(at, h, now)

@@ -13,7 +13,7 @@ const maxOwnPause = time.Hour
 
 // reportPause calls Pause if the response throttles its caller.
 func (t *Transport) reportPause(req *http.Request, resp *http.Response, attempt int, now time.Time) {
-	if t.Pause == nil {
+	if t.Pause == nil || forbidsRetry(resp) {
 		return
 	}
 	_, delay := throttleDelay(resp, now)

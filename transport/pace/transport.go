@@ -24,6 +24,9 @@ import (
 //   - 403 Forbidden, if it has Retry-After or shows no remaining requests. It waits as for a 429.
 //   - 503 Service Unavailable. It honors Retry-After, or backs off.
 //
+// Retry-After-Ms takes precedence over Retry-After. A response with X-Should-Retry: false is neither
+// retried nor waited out.
+//
 // Any other response is returned immediately. So is the response to the last attempt, and one whose
 // delay would exceed MaxWait or the request's deadline; the caller can then read its Retry-After
 // header.
@@ -172,6 +175,12 @@ func throttleDelay(resp *http.Response, now time.Time) (is bool, wait time.Durat
 	default:
 		return false, 0
 	}
+	if forbidsRetry(resp) {
+		return false, 0
+	}
+	if wait := retryAfterMs(resp.Header); wait > 0 {
+		return true, wait
+	}
 	if wait, named := RetryAfter(resp.Header, now); named || resp.StatusCode == http.StatusServiceUnavailable {
 		return true, wait
 	}
@@ -187,6 +196,10 @@ func throttleDelay(resp *http.Response, now time.Time) (is bool, wait time.Durat
 	}
 	return true, max(l.Reset, 0)
 }
+
+// forbidsRetry reports whether waiting will not help, as with a spent budget. Each caller should then get the
+// API's error at once.
+func forbidsRetry(resp *http.Response) bool { return resp.Header.Get("X-Should-Retry") == "false" }
 
 // GitHub has secondary limits that no header describes. It requires a wait of at least a minute,
 // and bans programs that keep sending.

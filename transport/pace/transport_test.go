@@ -472,3 +472,31 @@ func within(t testing.TB, shortest, longest time.Duration, f func()) {
 		t.Errorf("took %v, want %v to %v", took, shortest, longest)
 	}
 }
+
+func TestHeadersOfAISDKs(t *testing.T) {
+	for header, want := range map[string]struct {
+		calls int
+		pause time.Duration
+	}{
+		"Retry-After-Ms: 1500.5": {2, 1500500 * time.Microsecond},
+		"Retry-After-Ms: NaN":    {2, 9 * time.Second},
+		"X-Should-Retry: false":  {1, 0},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			a := &api{respond: func(int, *http.Request) *http.Response { return respond(429, "Retry-After: 9", header) }}
+			var pause time.Duration
+			notePause := func(_ *http.Request, d time.Duration) error {
+				pause = d
+				return nil
+			}
+			resp, err := get(t, &Transport{Base: a, Attempts: 2, Pause: notePause}, t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			resp.Body.Close()
+			if len(a.at) != want.calls || pause != want.pause {
+				t.Errorf("%s: %d calls and a pause of %v, want %d and %v", header, len(a.at), pause, want.calls, want.pause)
+			}
+		})
+	}
+}
