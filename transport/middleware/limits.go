@@ -1,0 +1,145 @@
+package middleware
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/internal/codelimit"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// Limit returns a middleware that limits each client address, and needs no policy:
+//
+//	mux.Handle("POST /login", middleware.Limit(nodes, "login", "5/1m")(login))
+//
+// It sends the headers and the denial that a policy has by default. Handlers whose limits have the same name
+// count together, in all programs. Operators see the name as a rule of the policy "code". While no node can
+// decide, a client enforces its share of the limits, unless its OnError is transport.Deny.
+//
+// Limit panics if a limit is not a rate, or if the name is not 1 to 64 ASCII characters without quotes and
+// backslashes.
+func Limit(checker transport.Checker, name string, limits ...string) func(http.Handler) http.Handler {
+	return LimitBy(checker, name, nil, limits...)
+}
+
+// LimitBy is like [Limit], but counts by the result of key, such as the ID of the user. If that is "", the
+// request counts by its address.
+func LimitBy(checker transport.Checker, name string, key func(*http.Request) string, limits ...string) func(http.Handler) http.Handler {
+	if checker == nil {
+		panic("middleware: the Checker is nil")
+	}
+	rule, err := codelimit.NewRule(name, limits)
+	if err != nil {
+		panic(fmt.Sprintf("middleware: limit %q: %v", name, err))
+	}
+	l := &codeLimiter{
+		checker:  checker,
+		rule:     rule,
+		key:      key,
+		renderer: defaultRenderer(name, len(limits) > 1),
+		clock:    transport.NewClock().Wall(),
+	}
+	return func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if l.admit(w, r) {
+				next.ServeHTTP(w, r)
+			}
+		})
+	}
+}
+
+// A codeLimiter holds what all requests of one call of LimitBy share.
+type codeLimiter struct {
+	checker  transport.Checker
+	rule     *codelimit.Rule
+	key      func(*http.Request) string // may be nil
+	renderer *response.Renderer
+	clock    *transport.Clock
+}
+
+// admit sets the response headers of an allowed request. Otherwise it writes the whole response.
+func (l *codeLimiter) admit(w http.ResponseWriter, r *http.Request) bool {
+	described := requestOf(r)
+	request := transport.Request{
+		Checks:   []transport.Check{l.rule.Check(l.callerOf(r, &described))},
+		Deadline: time.Now().Add(transport.DefaultTimeout),
+	}
+	l.checker.Check(&request)
+
+	var answer response.Answer
+	l.renderer.Render(&response.Decided{
+		Checks:    request.Checks,
+		Decisions: request.Decisions,
+		Protocol:  response.ProtocolOf(&described),
+		Now:       l.clock.Now(),
+	}, &answer)
+	for _, h := range answer.Headers {
+		w.Header().Set(h.Name, h.Value)
+	}
+	if !answer.Allowed {
+		w.WriteHeader(answer.Status)
+		_, _ = w.Write(answer.Body)
+	}
+	return answer.Allowed
+}
+
+func (l *codeLimiter) callerOf(r *http.Request, described *policy.Request) []byte {
+	if l.key != nil {
+		if value := l.key(r); value != "" {
+			return codelimit.ValueKey(value)
+		}
+	}
+	if supplied := caller.ParseAddr(described.Attributes["ip"]); supplied.IsValid() {
+		return codelimit.AddressKey(supplied)
+	}
+	if hasProxyAsPeer(described) {
+		proxyWarning.Do(func() {
+			slog.Warn("stint: a proxy hides the clients' addresses, so they all share one limit",
+				"hint", "return the address that the proxy sets from the key function of LimitBy, or correct RemoteAddr in earlier middleware")
+		})
+	}
+	return codelimit.AddressKey(described.Peer)
+}
+
+// proxyWarning is logged once for all routes.
+var proxyWarning sync.Once
+
+// hasProxyAsPeer reports whether a request has a proxy's headers, and its address is not from those.
+func hasProxyAsPeer(r *policy.Request) bool {
+	isSeparator := func(c rune) bool { return strings.ContainsRune(`,;=" `, c) }
+	isForwarded := false
+	for _, name := range [...]string{"X-Forwarded-For", "X-Real-Ip", "Forwarded"} {
+		for _, line := range r.Header(name) {
+			for entry := range strings.FieldsFuncSeq(line, isSeparator) {
+				if caller.ParseAddr(entry) == caller.PlainAddr(r.Peer) {
+					return false
+				}
+				isForwarded = true
+			}
+		}
+	}
+	return isForwarded
+}
+
+// defaultRenderer renders the responses of a policy that has one rule, and neither `headers` nor `denied`.
+func defaultRenderer(rule string, hasSeveralLimits bool) *response.Renderer {
+	headers := response.DefaultHeaders()
+	denied := response.DefaultDenied()
+	denied.Sent = response.MergeHeaders(headers, denied.Headers)
+	denied.SentType = denied.ContentType
+	denied.DeriveVariants()
+	return &response.Renderer{
+		Headers: headers,
+		Rules: map[string]response.RuleResponse{
+			rule:             {Denied: &denied, HasSeveralLimits: hasSeveralLimits},
+			transport.Inline: {Denied: &denied}, // a block can have this name
+		},
+	}
+}

@@ -1,0 +1,71 @@
+package middleware
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"testing"
+
+	"github.com/stint-limiter/stint/transport/testing/bubble"
+)
+
+// through returns the response of a middleware around a handler that does nothing.
+func through(limit func(http.Handler) http.Handler, r *http.Request) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	limit(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
+	return w
+}
+
+func TestLimitRespondsAsAPolicy(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		inCode := Limit(newNode(), "login", "2/1m", "9/1h")
+		inPolicy := New(newNode(), parsed(t, "{ login: { limits: [2/1m, 9/1h] } }"))
+		for i, contentType := range []string{"", "", "", "application/grpc"} {
+			r := httptest.NewRequest("POST", "/", nil)
+			r.Header.Set("Content-Type", contentType)
+			got, want := through(inCode, r), through(inPolicy, r)
+			if got.Code != want.Code || got.Body.String() != want.Body.String() || !reflect.DeepEqual(got.Header(), want.Header()) {
+				t.Errorf("request %d got %d %v %s, want %d %v %s", i, got.Code, got.Header(), got.Body, want.Code, want.Header(), want.Body)
+			}
+		}
+	})
+}
+
+func TestLimitCountsByNameAndCaller(t *testing.T) {
+	node := newNode()
+	for _, x := range []struct {
+		name, user, peer, suppliedIP string
+		status                       int
+	}{
+		{"a", "", "[2001:db8::1]:1", "", 200},
+		{"a", "", "[2001:db8::2]:2", "", 429},
+		{"a", "", "192.0.2.1:1", "2001:db8::3", 429},
+		{"b", "", "[2001:db8::1]:1", "", 200},
+		{"a", "ann", "[2001:db8::1]:1", "", 200},
+		{"a", "ann", "192.0.2.1:1", "", 429},
+	} {
+		r := WithAttributes(httptest.NewRequest("GET", "/", nil), map[string]string{"ip": x.suppliedIP})
+		r.RemoteAddr = x.peer
+		if got := through(LimitBy(node, x.name, func(*http.Request) string { return x.user }, "1/1h"), r).Code; got != x.status {
+			t.Errorf("%+v got the status %d", x, got)
+		}
+	}
+}
+
+func TestLimitNoticesAProxy(t *testing.T) {
+	for _, x := range []struct {
+		header, value string
+		want          bool
+	}{
+		{"Accept", "*/*", false},
+		{"X-Forwarded-For", "203.0.113.9", true},
+		{"X-Forwarded-For", "203.0.113.9, 192.0.2.1", false},
+		{"Forwarded", `for="192.0.2.1:80";proto=https`, false},
+	} {
+		r := httptest.NewRequest("GET", "/", nil) // from 192.0.2.1
+		r.Header.Set(x.header, x.value)
+		if got := hasProxyAsPeer(new(requestOf(r))); got != x.want {
+			t.Errorf("with %s: %s, hasProxyAsPeer = %v, want %v", x.header, x.value, got, x.want)
+		}
+	}
+}
