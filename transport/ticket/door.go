@@ -153,7 +153,10 @@ func (d *Door) handleBegin(ctx *fasthttp.RequestCtx) {
 	from := door.Peer(ctx)
 	verdicts := make([]Verdict, len(b.items))
 	if !hasLeft(ctx) {
-		inParallel(len(b.items), func(i int) { verdicts[i] = d.begin(&b.items[i], from, b.timeout) })
+		inParallel(len(b.items), func(i int) {
+			verdicts[i] = d.begin(&b.items[i], from, b.timeout)
+			verdicts[i].Callers = d.callersFor(&b.items[i])
+		})
 	}
 	d.respondWithVerdicts(ctx, verdicts, b.timeout)
 }

@@ -145,6 +145,8 @@ type Verdict struct {
 	RequestHeaders map[string]string `json:"request_headers,omitempty"`
 	// Warnings name the parts of the policies that have no effect on this integration.
 	Warnings []string `json:"warnings,omitempty"`
+	// Callers is set if the request has the entry "(callers)" among its headers.
+	Callers *Callers `json:"callers,omitempty"`
 
 	// These fields are those of a decision at /v1/check.
 

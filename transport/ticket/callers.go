@@ -1,0 +1,113 @@
+package ticket
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// callersEntry, among the headers of a request, asks for Verdict.Callers. It is not a field, because a node of
+// 0.6.0 refuses an unknown one.
+const callersEntry = "(callers)"
+
+// Callers says how the policies tell callers apart, so that middleware can do the same in an outage. The names of
+// headers are in lower case.
+type Callers struct {
+	// These are the client_ip of the first policy that trusts a proxy, or else of the first policy.
+
+	TrustedProxies []string `json:"trusted_proxies,omitempty"`
+	TrustedHops    int      `json:"trusted_hops,omitempty"`
+	ProxyHeaders   []string `json:"proxy_headers,omitempty"`
+	IPv6Prefix     int      `json:"ipv6_prefix"`
+
+	// Keys are the alternatives of that policy's most common key, each with the names of its attributes.
+	Keys [][]string `json:"keys,omitempty"`
+
+	// ReadsHeaders and ReadsQuery say what an attribute of any policy can come from.
+	ReadsHeaders []string `json:"reads_headers"`
+	ReadsQuery   bool     `json:"reads_query,omitempty"`
+}
+
+// callersFor returns nil unless the request asks for them.
+func (d *Door) callersFor(r *Request) *Callers {
+	if r.Headers[callersEntry] == nil {
+		return nil
+	}
+	policies, err := d.policiesFor(r)
+	if err != nil {
+		return nil
+	}
+	return callersOf(policies)
+}
+
+func callersOf(policies []*policy.Policy) *Callers {
+	c := &Callers{ReadsHeaders: []string{"host"}} // patterns can have it
+	chosen := (*engine.Policy)(policies[0])
+	for _, p := range slices.Backward(policies) {
+		own := (*engine.Policy)(p)
+		c.addSources(own.Identity())
+		if own.Identity().ClientIP.TrustsAny() {
+			chosen = own
+		}
+	}
+	slices.Sort(c.ReadsHeaders)
+	c.ReadsHeaders = slices.Compact(c.ReadsHeaders)
+	c.setClientIP(chosen.Identity())
+	for _, key := range mainKeys(chosen) {
+		if len(key) > 0 { // a fallback is for each caller, so not for everyone
+			c.Keys = append(c.Keys, strings.Split(chosen.Identity().KeyText(key), "+"))
+		}
+	}
+	return c
+}
+
+func (c *Callers) setClientIP(identity *callers.Config) {
+	for _, network := range identity.ClientIP.Trusted {
+		c.TrustedProxies = append(c.TrustedProxies, network.String())
+	}
+	c.TrustedHops = identity.ClientIP.Hops
+	for _, name := range identity.ClientIP.Headers {
+		c.ProxyHeaders = append(c.ProxyHeaders, strings.ToLower(name))
+	}
+	c.IPv6Prefix = identity.Attributes[callers.IPAttribute].Sizes.IPv6
+}
+
+func (c *Callers) addSources(identity *callers.Config) {
+	var sources []request.Source
+	for i := range identity.Attributes {
+		sources = append(sources, identity.Attributes[i].LeafSources...)
+	}
+	if identity.JWT != nil {
+		for _, carrier := range identity.JWT.Carriers {
+			sources = append(sources, carrier.From)
+		}
+	}
+	for _, s := range sources {
+		if s.Header != "" {
+			c.ReadsHeaders = append(c.ReadsHeaders, strings.ToLower(s.Header))
+		}
+		c.ReadsQuery = c.ReadsQuery || s.Kind == request.FromQuery
+	}
+}
+
+// mainKeys returns the key that most rules of a policy have. In a tie, that of a rule for all routes wins.
+func mainKeys(p *engine.Policy) (keys []callers.Key) {
+	counts := map[string]int{}
+	for _, r := range p.RequestRules() {
+		counts[fmt.Sprint(r.Keys)]++
+	}
+	most := 0
+	for _, r := range p.RequestRules() {
+		count := counts[fmt.Sprint(r.Keys)]
+		if count > most || (count == most && len(r.Patterns) == 0) {
+			most = count
+			keys = r.Keys
+		}
+	}
+	return keys
+}
