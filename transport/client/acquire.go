@@ -86,7 +86,7 @@ func (c *Client) acquire(ctx context.Context, check Check, wait bool, work func(
 	ctx, cancel := context.WithCancelCause(ctx)
 	var renewing sync.WaitGroup
 	if ttl := permitTTL(check.Limits); ttl > 0 && !since.IsZero() && d.Via != transport.ViaFull {
-		renewing.Go(func() { c.renew(running, cancel, check, since, ttl) })
+		renewing.Go(func() { c.renew(running, cancel, check, since, ttl, d.Via == transport.ViaLocal) })
 	}
 	defer func() { // also if the work panics
 		returned()
@@ -122,7 +122,7 @@ func (c *Client) reserve(ctx context.Context, check Check, waits bool) (d Decisi
 			return d, since, err
 		}
 		return d, since, fmt.Errorf("acquire: %w until the context ended: %w", deniedBy(w.denial), ended)
-	case d.Allowed && err == nil:
+	case d.Allowed && (err == nil || d.Via == transport.ViaLocal):
 		return d, w.sentAt, nil
 	case d.Allowed:
 		return d, since, nil
@@ -158,8 +158,8 @@ func permitTTL(limits []string) time.Duration {
 }
 
 // renew keeps renewing the permit that was acquired at since, until ctx is done. If the permit
-// expires, it cancels the work.
-func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, check Check, since time.Time, ttl time.Duration) {
+// expires, it cancels the work. Only a permit that isLocal can be renewed without a node.
+func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, check Check, since time.Time, ttl time.Duration, isLocal bool) {
 	check.Op, check.Hits = Renew, 0
 	ends := since.Add(ttl)
 	for pause := ttl / renewalsPerTTL; ; {
@@ -173,7 +173,7 @@ func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, chec
 		switch {
 		case ctx.Err() != nil:
 			return
-		case err == nil && d.Allowed && d.Via != transport.ViaFull:
+		case err == nil && d.Allowed && d.Via != transport.ViaFull, isLocal && d.Via == transport.ViaLocal:
 			ends, pause = sentAt.Add(ttl), ttl/renewalsPerTTL
 		case err == nil && d.Never, !time.Now().Before(ends):
 			cancel(ErrPlaceLost)

@@ -132,6 +132,7 @@ func (c *Client) Do(ctx context.Context, check Check) (Decision, error) {
 func (c *Client) do(ctx context.Context, check *Check, waiter *transport.Waiter) (Decision, error) {
 	d, err := c.askNodes(ctx, check, waiter)
 	c.completeLocally(check, waiter, &d, err)
+	c.outages.noteResult(check, &d, err)
 	return d, err
 }
 
@@ -207,6 +208,7 @@ func (c *Client) DoBatch(ctx context.Context, checks []Check, into []Decision) (
 			if err != nil {
 				out[item.index] = c.errorDecision(err)
 				c.completeLocally(&checks[item.index], nil, &out[item.index], err)
+				c.outages.noteResult(&checks[item.index], &out[item.index], err)
 				continue
 			}
 			d, e := c.finish(k, item, &k.decisions[i])

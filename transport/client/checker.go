@@ -42,20 +42,33 @@ func (c *Client) Remote() bool { return true }
 // Check implements [transport.Checker]. If no node can decide a check, the check's own failure mode
 // applies, or Config.OnError if it has none. [Local] also takes the place of a check's failing open.
 func (c *Client) Check(r *transport.Request) {
-	c.checkAtNodes(r)
-	for i := 0; c.local != nil && i < len(r.Checks); i++ {
-		c.local.complete(&r.Checks[i], &r.Decisions[i])
+	unbooked := c.checkAtNodes(r)
+	for i := range r.Checks {
+		if c.decidesLocally(&r.Checks[i]) {
+			c.local.complete(&r.Checks[i], &r.Decisions[i])
+		}
+	}
+	if unbooked != nil {
+		c.outages.noteChecks(r, unbooked)
 	}
 }
 
-// checkAtNodes is Check without the local limits.
-func (c *Client) checkAtNodes(r *transport.Request) {
+// checkAtNodes is Check without the local limits. It returns an error if the nodes should have booked the checks
+// as they came, and did not respond.
+func (c *Client) checkAtNodes(r *transport.Request) (unbooked error) {
 	r.Decisions = slices.Grow(r.Decisions[:0], len(r.Checks))[:len(r.Checks)]
 	deadline := int64(r.Deadline.Sub(c.startedAt))
 	k, now := c.getCall(), c.now()
 	booking := c.bookingToAccept(r)
 	isUnrecorded := r.Unrecorded || booking != nil
 	hasSent := false
+	flush := func() {
+		var err error
+		k, err = c.flushCall(r, k, deadline, isUnrecorded)
+		if err != nil && !isUnrecorded {
+			unbooked = err
+		}
+	}
 	var held []int // indexes of the checks in k that have several parts, and so may need a refund
 	for i := range r.Checks {
 		check := &r.Checks[i]
@@ -68,7 +81,7 @@ func (c *Client) checkAtNodes(r *transport.Request) {
 		full := len(k.items)+need > transport.MaxChecks || len(k.buf)+need*maxPlainCheckBytes > maxBatchBytes
 		if full || (len(held) > 0 && sharesKey(r, held, check)) {
 			hasSent = hasSent || len(k.items) > 0
-			k = c.flushCall(r, k, deadline, isUnrecorded)
+			flush()
 			now = c.now()
 			held = held[:0]
 		}
@@ -98,10 +111,12 @@ func (c *Client) checkAtNodes(r *transport.Request) {
 		}
 	}
 	hasSent = hasSent || len(k.items) > 0 // a cached denial costs the nodes nothing, not even a record
-	c.putCall(c.flushCall(r, k, deadline, isUnrecorded))
+	flush()
+	c.putCall(k)
 	if booking != nil && hasSent {
 		booking.Accept(&c.records)
 	}
+	return unbooked
 }
 
 // sharesKey reports whether one of the held checks has the same key.
@@ -239,10 +254,11 @@ func appendRuleKey(b []byte, l *transport.Limit, key []byte) []byte {
 	return caller.AppendOfRule(b, l.Policy, l.Rule, key)
 }
 
-// flushCall sends the checks of a call, writes their decisions into r, and returns an empty call.
-func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnrecorded bool) *call {
+// flushCall sends the checks of a call, writes their decisions into r, and returns an empty call. After an
+// error, the decisions are those of the failure mode.
+func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnrecorded bool) (*call, error) {
 	if len(k.items) == 0 {
-		return k
+		return k, nil
 	}
 	k.deadline = deadline
 	mine, err := c.roundTrip(context.Background(), k, c.now())
@@ -271,9 +287,9 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnre
 		k = c.getCall()
 	}
 	if back != nil {
-		c.checkAtNodes(&transport.Request{Checks: back, Deadline: transport.GiveBackBy(r.Deadline), Unrecorded: isUnrecorded, Undo: true})
+		_ = c.checkAtNodes(&transport.Request{Checks: back, Deadline: transport.GiveBackBy(r.Deadline), Unrecorded: isUnrecorded, Undo: true})
 	}
-	return k
+	return k, err
 }
 
 // combine merges the decisions for a check's parts, k.items[first:first+n], into d.

@@ -57,8 +57,8 @@ type Config struct {
 	// fails closed. ByDefault fails open if no node is reachable, and otherwise follows the failure
 	// mode of the node that responded. [Local] enforces a share of each limit in this process.
 	OnError transport.Mode
-	// Instances is the number of processes that share the limits, for [Local]. Each enforces the count
-	// divided by Instances, rounded down and at least 1. The default is 1.
+	// Instances is the number of processes that share the limits, for [Local] and middleware.Limit. In an
+	// outage, each enforces the count divided by Instances, rounded down and at least 1. The default is 1.
 	Instances int
 	// Retry is the retry policy for checks that a failed node may have counted. The default is
 	// RetryOnce.
@@ -100,7 +100,7 @@ type Client struct {
 	streams    []*stream // one per connection; never changes
 	limitCache *transport.LimitCache
 	denied     *denialCache  // nil if the cache is disabled
-	local      *localLimiter // nil unless Config.OnError is Local
+	local      *localLimiter // see decidesLocally
 	callPool   sync.Pool     // of *call
 	stats      counters
 	firstID    uint64        // see nextID
@@ -108,6 +108,7 @@ type Client struct {
 	settling   atomic.Int32  // jobs pending in settleLater
 	listener   string        // names this client in its turns and its polls for wakes
 	records    recordSender
+	outages    outageReporter
 	sleepers   sleepers.Set // the waiters that expect a wake
 
 	healthMu  sync.Mutex            // held while the state of a node changes
@@ -128,6 +129,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	c := &Client{cfg: cfg, startedAt: time.Now(), limitCache: transport.NewLimitCache(), firstID: rand.Uint64()}
 	c.records.init(c)
+	c.outages = outageReporter{c: c, open: map[outageScope]*outage{}}
 	c.listener = fmt.Sprintf("%016x", rand.Uint64())
 	// The pool is per client because, under synctest, a call's channel works only in the bubble
 	// that created it.
@@ -135,9 +137,7 @@ func New(cfg Config) (*Client, error) {
 	if cfg.DeniedCache > 0 {
 		c.denied = newDenialCache(cfg.DeniedCache)
 	}
-	if cfg.OnError == Local {
-		c.local = newLocalLimiter(c)
-	}
+	c.local = newLocalLimiter(c)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	for _, addr := range cfg.Addrs {
 		c.nodes = append(c.nodes, newNode(c, addr))
@@ -183,8 +183,8 @@ func (cfg *Config) validateAndSetDefaults() error {
 	if cfg.Retry > RetryCounted || cfg.OnError > Local {
 		return fmt.Errorf("invalid Retry %d or OnError %d; use the named constants", cfg.Retry, cfg.OnError)
 	}
-	if cfg.Instances < 0 || (cfg.Instances > 0 && cfg.OnError != Local) {
-		return fmt.Errorf("invalid Instances %d; it must be positive, and OnError must be client.Local", cfg.Instances)
+	if cfg.Instances < 0 || (cfg.Instances > 0 && cfg.OnError == transport.Deny) {
+		return fmt.Errorf("invalid Instances %d; it must be positive, and OnError must not be transport.Deny", cfg.Instances)
 	}
 	cfg.Instances = orDefault(cfg.Instances, 1)
 	cfg.Addrs = append([]string(nil), cfg.Addrs...)
@@ -223,10 +223,14 @@ func orDefault[T time.Duration | int](v, otherwise T) T {
 }
 
 // Close closes all connections and waits for the client's goroutines to exit. If an outage has left records
-// of the middleware, it first tries to send them, for at most Config.Timeout. Calls in flight return with
-// [ErrClosed], although a node may still count their checks. Close is idempotent and always returns nil.
+// of the middleware, it first tries to send them, for at most Config.Timeout. It then takes up to a second
+// to report the requests that have passed undecided.
+//
+// Calls in flight return with [ErrClosed], although a node may still count their checks. Close is
+// idempotent and always returns nil.
 func (c *Client) Close() error {
 	c.records.flush()
+	c.outages.flush()
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
@@ -238,9 +242,7 @@ func (c *Client) Close() error {
 	for _, n := range c.nodes {
 		n.spareConn.Swap(nil).close()
 	}
-	if c.local != nil {
-		c.local.close()
-	}
+	c.local.close()
 	return nil
 }
 

@@ -47,6 +47,9 @@ type network struct {
 	mu    sync.Mutex // protects the following fields
 	nodes map[string]*fakeNode
 	conns map[net.Conn]bool
+
+	outages      []reportedOutage
+	lacksOutages bool // as nodes of 0.6.0 do
 }
 
 // A fakeNode is a node that counts in the simplest way.
@@ -134,8 +137,9 @@ func (f *fakeNode) serve(conn net.Conn) {
 		if err := ctx.Request.ReadLimitBody(br, transport.MaxRequest); err != nil {
 			return
 		}
-		if string(ctx.Path()) == wire.WakesPath {
-			if f.door.HandleWakes(&ctx); ctx.Response.Write(bw) != nil || bw.Flush() != nil {
+		uncounted := map[string]fasthttp.RequestHandler{wire.WakesPath: f.door.HandleWakes, wire.UndecidedPath: f.nw.takeOutages}
+		if handle := uncounted[string(ctx.Path())]; handle != nil {
+			if handle(&ctx); ctx.Response.Write(bw) != nil || bw.Flush() != nil {
 				return
 			}
 			continue

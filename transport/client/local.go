@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/internal/codelimit"
 	"github.com/stint-limiter/stint/transport/internal/local"
 )
 
@@ -43,12 +44,18 @@ type localLimiter struct {
 	isUsed          atomic.Bool
 
 	mu          sync.Mutex
-	node        *local.Node // nil once the client is closed
-	nextToClear int         // a partition
+	node        *local.Node // nil until the first local decision, and once the client is closed
+	isClosed    bool
+	nextToClear int // a partition
 }
 
 func newLocalLimiter(c *Client) *localLimiter {
-	return &localLimiter{client: c, salt: rand.Uint64(), node: local.New(0, localPartitions, maxLocalCounters)}
+	return &localLimiter{client: c, salt: rand.Uint64()}
+}
+
+// decidesLocally reports whether the local limits apply to a check of Client.Check in an outage.
+func (c *Client) decidesLocally(check *transport.Check) bool {
+	return c.cfg.OnError == Local || (c.cfg.OnError != transport.Deny && codelimit.IsCheck(check))
 }
 
 // close frees the counters, which are outside the Go heap.
@@ -59,6 +66,7 @@ func (l *localLimiter) close() {
 		l.node.Table.Partition(i).Clear()
 	}
 	l.node = nil
+	l.isClosed = true
 }
 
 func (l *localLimiter) rememberPause(key []byte, d time.Duration) {
@@ -126,8 +134,11 @@ func (l *localLimiter) decide(check *transport.Check) transport.Decision {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.node == nil {
+	if l.isClosed {
 		return transport.Decision{Via: transport.ViaUnavailable}
+	}
+	if l.node == nil {
+		l.node = local.New(0, localPartitions, maxLocalCounters)
 	}
 	l.node.Now = bucket.Instant(l.client.startedAt.UnixMicro()).Add(time.Duration(l.client.now()))
 	l.makeRoom()
@@ -181,7 +192,7 @@ func shareOf(l bucket.Limit, n int) bucket.Limit {
 
 // completeLocally is localLimiter.complete for the result of Client.Do. waiter may be nil.
 func (c *Client) completeLocally(check *Check, waiter *transport.Waiter, d *Decision, err error) {
-	if c.local == nil || len(check.Attributes) > 0 || errors.Is(err, ErrInvalid) {
+	if c.cfg.OnError != Local || len(check.Attributes) > 0 || errors.Is(err, ErrInvalid) {
 		return
 	}
 	limits, _ := c.limitCache.LimitsOf(check.Limits) // validate has checked them

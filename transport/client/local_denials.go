@@ -51,7 +51,9 @@ func hashOfCheck(c *transport.Check) uint64 {
 
 // learn records a node's decision.
 func (k *knownDenials) learn(now int64, c *transport.Check, d *transport.Decision) {
-	if !c.Op.Asks() || d.By < 0 || d.Never || d.Repeat || (d.Allowed && k.count.Load() == 0) {
+	addsDenial := !d.Allowed && d.By >= 0 && !d.Never
+	mayEndDenial := d.Allowed && k.count.Load() > 0 // also without a limit, as in shadow mode
+	if !c.Op.Asks() || d.Repeat || (!addsDenial && !mayEndDenial) {
 		return
 	}
 	ofKey, ofCheck, hits := maphash.Bytes(keySeed, c.Key), hashOfCheck(c), max(c.Hits, 1)

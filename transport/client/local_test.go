@@ -229,3 +229,21 @@ rules:
 		nw.setOutage(false) // the middleware retries its settlements until then
 	})
 }
+
+func TestALongJobKeepsItsLocalSlot(t *testing.T) {
+	inNetwork(t, quarter, func(t *testing.T, nw *network, c *Client) {
+		nw.setOutage(true)
+		check := Check{Key: "k", Limits: []string{"4 concurrent max=5s"}}
+		err := c.Acquire(t.Context(), check, func(ctx context.Context, _ *Job) error {
+			time.Sleep(time.Minute)
+			if err := c.TryAcquire(t.Context(), check, func(context.Context, *Job) error { return nil }); !errors.Is(err, ErrDenied) {
+				t.Errorf("a second job got %v, want ErrDenied", err)
+			}
+			nw.setOutage(false)
+			return context.Cause(ctx)
+		})
+		if err != nil {
+			t.Errorf("the long job ended with %v, want it to keep its slot", err)
+		}
+	})
+}

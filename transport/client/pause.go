@@ -28,7 +28,7 @@ func (c *Client) Pause(ctx context.Context, key string, d time.Duration) error {
 	if d <= 0 {
 		return nil
 	}
-	if c.local != nil {
+	if c.cfg.OnError == Local {
 		c.local.rememberPause(check.Key, check.Pause)
 	}
 	k, now := c.getCall(), c.now()

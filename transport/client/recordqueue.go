@@ -27,7 +27,7 @@ type recordQueue struct {
 type recordBatch struct {
 	records [][]byte
 	bytes   int
-	finals  int // the records that are no announcements
+	finals  tally // the records that are no announcements
 	// isSealed means that the sender has read the records, so none may be added.
 	isSealed bool
 	// isRepeat means that it only announces running requests again.
@@ -36,7 +36,7 @@ type recordBatch struct {
 }
 
 // add queues an encoded record, and returns its batch. That is nil if the queue is full.
-func (q *recordQueue) add(id uint64, isAnnouncement bool, record []byte) *recordBatch {
+func (q *recordQueue) add(id uint64, isAnnouncement bool, record []byte, decidedAt int64) *recordBatch {
 	if q.running[id] != nil {
 		record = asAnnounced(record)
 		delete(q.running, id)
@@ -52,7 +52,7 @@ func (q *recordQueue) add(id uint64, isAnnouncement bool, record []byte) *record
 	if isAnnouncement {
 		q.running[id] = record
 	} else {
-		b.finals++
+		b.finals.add(oneRequestAt(decidedAt))
 	}
 	return b
 }

@@ -268,7 +268,7 @@ func TestRunningRequestsMoveWithTheSession(t *testing.T) {
 func TestTheQueueOfRecordsIsBounded(t *testing.T) {
 	q := recordQueue{running: map[uint64][]byte{}}
 	record := append([]byte{0x81}, make([]byte, 1023)...)
-	q.add(7, true, record)
+	q.add(7, true, record, 0)
 	for range 100 {
 		q.announceAgain()
 	}
@@ -276,7 +276,7 @@ func TestTheQueueOfRecordsIsBounded(t *testing.T) {
 		t.Errorf("one running request takes %d batches, want its announcement and one repeat", len(q.batches))
 	}
 	for range maxQueuedRecordBytes / len(record) {
-		q.add(0, false, record)
+		q.add(0, false, record, 0)
 	}
 	if room := maxQueuedRecordBytes - q.bytes; room < 0 || room >= len(record) {
 		t.Errorf("a full queue has %d bytes, want just under %d", q.bytes, maxQueuedRecordBytes)
@@ -326,6 +326,7 @@ func TestRecordsOutlastAnOutage(t *testing.T) {
 		b.refuseConnections(false)
 		time.Sleep(3 * time.Minute)
 		b.want("request of 3")
+		b.expectOutages(t)
 	})
 }
 
@@ -350,5 +351,26 @@ func TestAGatewayThatPassesOnlyChecks(t *testing.T) {
 			time.Sleep(2 * routeRetry)
 		}
 		b.want("batch of 50", "batch of 3", "batch of 50", "batch of 3", "request of 3")
+	})
+}
+
+func TestALostRecordIsReportedAsAnOutage(t *testing.T) {
+	withBooks(t, func(b *books, _ *Client, serve func(time.Duration)) {
+		b.refuseConnections(true)
+		serve(0)
+		time.Sleep(10 * time.Second)
+		refuseRecords := func(_ int, ctx *fasthttp.RequestCtx) bool {
+			isRefused := string(ctx.Path()) == wire.RecordsPath
+			if isRefused {
+				ctx.SetStatusCode(http.StatusForbidden)
+			}
+			return isRefused
+		}
+		for _, f := range b.nodes {
+			f.set(func(f *fakeNode) { f.handle = refuseRecords })
+		}
+		b.refuseConnections(false)
+		time.Sleep(3 * time.Minute)
+		b.expectOutages(t, reportedOutage{Requests: 1})
 	})
 }

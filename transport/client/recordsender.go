@@ -61,12 +61,16 @@ func (s *recordSender) Record(r *lifetime.Record) {
 	encoded := appendRecord(make([]byte, 0, 256), r)
 	isAnnouncement := r.Scope == lifetime.Running
 	hasNode := s.c.bestState() != down && s.c.ctx.Err() == nil
+	decidedAt := s.c.now()
+	if !r.DecidedAt.IsZero() {
+		decidedAt = int64(r.DecidedAt.Sub(s.c.startedAt))
+	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	batch := s.queue.add(r.ID, isAnnouncement, encoded)
+	batch := s.queue.add(r.ID, isAnnouncement, encoded, decidedAt)
 	if batch == nil && !isAnnouncement {
-		s.c.stats.lostRecords.Add(1)
+		s.c.loseRecords(oneRequestAt(decidedAt))
 	}
 	if batch != nil && hasNode && s.c.now() >= s.stalledUntil {
 		r.Delivery = batch.delivery(s.c.cfg.Timeout)
@@ -179,7 +183,7 @@ func (s *recordSender) sendBatch() bool {
 			return false
 		case refusals == len(s.c.nodes):
 			s.route.markBlocked()
-			s.c.stats.lostRecords.Add(uint64(batch.finals))
+			s.c.loseRecords(batch.finals)
 			s.remove(batch)
 		}
 	}
@@ -213,7 +217,7 @@ func (s *recordSender) connect(n *node) bool {
 		return false
 	}
 	if s.session != nil && s.session != session {
-		s.retireSession(nil, 0)
+		s.retireSession(nil, tally{})
 	}
 	s.session = session
 	if isNew { // also the same node may have restarted
@@ -226,7 +230,7 @@ func (s *recordSender) connect(n *node) bool {
 
 // retireSession ends the session in the background. inDoubt is its last request if the node may have booked
 // that, or else nil.
-func (s *recordSender) retireSession(inDoubt []byte, finals int) {
+func (s *recordSender) retireSession(inDoubt []byte, finals tally) {
 	old := s.session
 	s.session = nil
 	isKnownToNode := old.hasBooked || inDoubt != nil

@@ -96,10 +96,10 @@ const maxProblemBytes = 64 << 10
 
 // end tells the node that another session has taken over the running requests. If inDoubt is not nil, the
 // node may have booked that request, so it is repeated first. It has a number of final records.
-func (s *recordSession) end(inDoubt []byte, finals int) {
+func (s *recordSession) end(inDoubt []byte, finals tally) {
 	defer func() { s.conn.close() }()
 	if inDoubt != nil && !s.repeat(inDoubt) {
-		s.node.c.stats.lostRecords.Add(uint64(finals))
+		s.node.c.loseRecords(finals)
 		return
 	}
 	s.sequence++

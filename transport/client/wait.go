@@ -63,6 +63,9 @@ func deniedBy(d *Decision) error {
 	if d == nil || d.By == "" {
 		return ErrDenied
 	}
+	if d.Paused && !d.Never {
+		return fmt.Errorf("%w because the key is paused", ErrDenied)
+	}
 	return fmt.Errorf("%w under %s", ErrDenied, d.By)
 }
 
@@ -110,6 +113,9 @@ func (w *wait) until(ctx context.Context) (Decision, error) {
 			pause, triesAgain = w.afterFailure(ctx, &d, err)
 		}
 		if !triesAgain {
+			if w.denial == nil || contextErr(ctx) == nil { // otherwise the caller gets that denial
+				w.client.outages.noteResult(&w.check, &d, err)
+			}
 			return d, err
 		}
 		if !w.sleep(ctx, pause) {
