@@ -10,4 +10,4 @@ class BuildWithSingleFile(build_py):
         return [(package, "__init__", "stint.py"), *others]
 
 
-setup(cmdclass={"build_py": BuildWithSingleFile})
+setup(license="Apache-2.0", cmdclass={"build_py": BuildWithSingleFile})

@@ -14,6 +14,7 @@ The package adds an asyncio client (stint.aio), middleware (stint.asgi, stint.ws
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import enum
 import functools
@@ -60,6 +61,12 @@ _EVICTION_SAMPLE = 16
 _SLOTS = 20  # of a local window: hits count for up to a twentieth longer
 _REPEAT_SECONDS = 60  # how long checks with the same id count once
 _BYTES_PER_SECOND = 4 << 20  # a call gets more time for the bodies that it carries
+_OUTAGE_PAUSE = 0.5  # an outage is reported once nothing has passed undecided for so many seconds
+_OUTAGE_SECONDS = 60  # or once it has lasted so long; a pause of this length also begins a new one
+_MAX_OUTAGES = 256  # in one report
+_MAX_OUTAGE_SCOPES = 16  # keys and rules whose outages are kept apart
+_MAX_OUTAGE_AGE = 365 * 86400
+_MAX_KEY_BYTES = 512
 
 
 class Decision(dict[str, Any]):
@@ -69,6 +76,7 @@ class Decision(dict[str, Any]):
     """
 
     _node: _Node | None = None  # the node that issued its ticket, or gave it a place in a queue
+    _unanswered: Literal["", "failure", "timeout"] = ""  # why no node has the check in its usage
 
     def __init__(self, fields: Mapping[str, Any] | Iterable[tuple[str, Any]] = (), **more: Any) -> None:
         super().__init__(via="", limit=0, remaining=0, reset_ms=0, retry_ms=0, by="", rule="", current=0)
@@ -105,6 +113,8 @@ class Denied(Exception):
         if not self.args or not isinstance(self.args[0], Decision):
             return super().__str__()
         decision = self.decision
+        if decision["paused"] and not decision["never"]:
+            return f"denied because the key is paused: retry in {decision.retry_after} s"
         if not decision["by"]:
             return f"denied: {decision['error']}" if decision["error"] else "denied"
         return f"denied by {decision['by']}" + (f": retry in {decision.retry_after} s" if decision.retry_after else "")
@@ -122,11 +132,14 @@ class _StatsTuple(NamedTuple):
 class Stats(_StatsTuple):
     """What a client has decided since it was created. Requests through middleware count as checks.
 
-    The local decisions are attributes only, because programs unpack the tuple.
+    The local decisions are not items of the tuple, because programs unpack it.
     """
 
     local_allowed = 0
     local_denied = 0
+
+    def _asdict(self) -> dict[str, Any]:
+        return {**super()._asdict(), "local_allowed": self.local_allowed, "local_denied": self.local_denied}
 
     def __repr__(self) -> str:
         return f"{super().__repr__()[:-1]}, local_allowed={self.local_allowed}, local_denied={self.local_denied})"
@@ -154,7 +167,7 @@ class Client:
         trace_context: Callable[[dict[str, str]], object] | None = None,
         instances: int = 1,
     ) -> None:
-        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances)
+        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances, tls)
         self._pools = {node: _Pool(node, tls) for node in self._cluster.nodes}
         self._probes: dict[_Node, threading.Thread] = {}
         self._polls: dict[_Node, threading.Thread] = {}
@@ -386,6 +399,118 @@ def _is_open(sock: socket.socket) -> bool:
         return isinstance(error, BlockingIOError)
 
 
+class _Outage:
+    """Requests that have passed without a node. `scope` has the policy, rule or key that all of them share."""
+
+    def __init__(self, scope: dict[str, str]) -> None:
+        self.fields: dict[str, Any] = {**scope, "id": uuid.uuid4().hex, "requests": 0, "timeouts": 0}
+        self.first = self.last = time.monotonic()
+
+    def item(self) -> _Item:
+        now = time.monotonic()
+        first_age, last_age = (int(min(max(now - at, 0), _MAX_OUTAGE_AGE) * 1000) for at in (self.first, self.last))
+        return _Item.of({**self.fields, "first_age_ms": first_age, "last_age_ms": last_age})
+
+
+class _Outages:
+    """Tells a node how many requests have passed undecided, so that usage reports show them as a gap.
+
+    It has a thread while there is something to report. The asyncio client uses it too: an outage can outlast its event loop.
+    """
+
+    def __init__(self, cluster: _Cluster, tls: ssl.SSLContext | None) -> None:
+        self._cluster = cluster
+        self._tls = tls
+        self._start_anew()
+
+    def _start_anew(self) -> None:
+        self._lock = threading.Lock()
+        self._open: dict[str, _Outage] = {}  # by scope
+        self._closed: list[_Outage] = []  # these never change, because a node counts each ID once
+        self._has_thread = False
+        self._pid = os.getpid()
+
+    def are_pending(self) -> bool:
+        return bool(self._open or self._closed) and self._pid == os.getpid()
+
+    def add(self, check: Mapping[str, Any], has_timed_out: bool) -> None:
+        if self._pid != os.getpid():  # the parent of a fork reports its own
+            self._start_anew()
+        with self._lock:
+            now = time.monotonic()
+            self._close(lambda outage: now - outage.last >= _OUTAGE_SECONDS)
+            scope = self._scope_of(check)
+            outage = self._open.get(repr(scope)) or self._open.setdefault(repr(scope), _Outage(scope))
+            outage.last = time.monotonic()
+            outage.fields["requests"] += 1
+            outage.fields["timeouts"] += has_timed_out
+            if not self._has_thread:
+                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                    threading.Thread(target=self._run, name="stint-outages", daemon=True).start()
+                    atexit.register(self.flush)
+                    self._has_thread = True
+
+    def flush(self) -> None:
+        """Makes a last attempt, which takes about a second at most."""
+        if not self.are_pending():
+            return
+        nodes = sorted(self._cluster.nodes, key=lambda node: node.failures)
+        self._report(nodes, min(self._cluster.timeout, 1.0) / len(nodes), lambda _: True)
+
+    def _scope_of(self, check: Mapping[str, Any]) -> dict[str, str]:
+        """Returns the narrowest scope for which there is room."""
+        key = _text(check.get("key"))
+        if key:
+            wide = {"rule": "inline"}
+            narrow = {**wide, "key": key} if key.isprintable() and len(key.encode()) <= _MAX_KEY_BYTES else wide
+        else:
+            wide = {"policy": str(check["policy"])} if check.get("policy") else {}
+            narrow = {**wide, "rule": check["rule"]} if check.get("rule") else wide
+        for scope, room in ((narrow, _MAX_OUTAGE_SCOPES), (wide, 2 * _MAX_OUTAGE_SCOPES)):
+            if repr(scope) in self._open or len(self._open) < room:
+                return scope
+        return {}
+
+    def _close(self, is_due: Callable[[_Outage], bool]) -> None:
+        for name, outage in list(self._open.items()):
+            if is_due(outage) and len(self._closed) < _MAX_OUTAGES:
+                self._closed.append(self._open.pop(name))
+
+    def _run(self) -> None:
+        def is_due(outage: _Outage) -> bool:
+            return time.monotonic() >= min(outage.last + _OUTAGE_PAUSE, outage.first + _OUTAGE_SECONDS)
+
+        while True:
+            time.sleep(_OUTAGE_PAUSE)
+            nodes = [node for node in self._cluster.nodes if not node.failures]  # the probes find the others
+            if nodes and not self._report(nodes, self._cluster.timeout, is_due):
+                time.sleep(_OLD_NODE_SECONDS)
+            with self._lock:
+                if not self.are_pending():
+                    atexit.unregister(self.flush)
+                    self._has_thread = False
+                    return
+
+    def _report(self, nodes: list[_Node], seconds: float, is_due: Callable[[_Outage], bool]) -> bool:
+        """Returns False if no node takes what is due. A node of 0.6.0 lacks the route."""
+        with self._lock:
+            self._close(is_due)
+            outages = list(self._closed)
+        for node in nodes if outages else ():
+            report = _OutageReport(self._cluster, _UNDECIDED, [outage.item() for outage in outages])
+            try:
+                response = _Pool(node, self._tls).post(report, seconds)
+            except (OSError, http.client.HTTPException):
+                continue
+            if response.status == 400:
+                _log.warning("usage reports will not show an outage: %s", response.body.decode(errors="replace"))
+            if response.status in (204, 400):
+                with self._lock:
+                    self._closed = [outage for outage in self._closed if outage not in outages]
+                return True
+        return not outages
+
+
 # The rest of this file does no I/O. The asyncio client shares it.
 
 
@@ -415,6 +540,7 @@ _WAKES = _Route("/v1/wakes", "listener", "woken", 0)
 _BEGIN = _Route("/v1/begin", "requests", "verdicts", 256)
 _WAIT = _Route("/v1/wait", "tickets", "verdicts", 256)
 _END = _Route("/v1/end", "reports", "results", 256)
+_UNDECIDED = _Route("/v1/undecided", "outages", "", _MAX_OUTAGES)
 
 
 class _Item(NamedTuple):
@@ -569,6 +695,7 @@ class _Cluster:
         on_error: str,
         trace_context: Callable[[dict[str, str]], object] | None,
         instances: int,
+        tls: ssl.SSLContext | None,
     ) -> None:
         if on_error not in ("allow", "deny", "local"):
             raise ValueError(f'on_error must be "allow", "deny" or "local", got {on_error!r}')
@@ -581,7 +708,8 @@ class _Cluster:
         self.timeout = timeout
         self.fail_open = on_error != "deny"  # "local" fails open where it knows no limit
         self.is_local = on_error == "local"
-        self.local = _Local(instances)  # a middleware's fallback uses it too
+        self.local = _Local(instances)  # a middleware's limits and fallback use it too
+        self.outages = _Outages(self, tls)
         self.waits: set[_Wait] = set()
         self._name = uuid.uuid4().hex
         self._trace_context = trace_context
@@ -601,7 +729,8 @@ class _Cluster:
         return f"{self._name}-{os.getpid()}"
 
     def needs_probe(self, node: _Node) -> bool:
-        return node.failures > 0 and time.monotonic() - self._last_call < _PROBE_SECONDS
+        is_awaited = self.outages.are_pending() or time.monotonic() - self._last_call < _PROBE_SECONDS
+        return node.failures > 0 and is_awaited
 
     def trace(self) -> dict[str, str]:
         """Returns the headers of the caller's trace."""
@@ -610,8 +739,10 @@ class _Cluster:
             self._trace_context(headers)
         return {name: value for name, value in headers.items() if re.fullmatch(r"[ -~]*", value)}
 
-    def undecided(self, error: str) -> Decision:
-        return Decision(allowed=self.fail_open, via="unavailable", error=error)
+    def undecided(self, error: str, has_timed_out: bool = False) -> Decision:
+        decision = Decision(allowed=self.fail_open, via="unavailable", error=error)
+        decision._unanswered = "timeout" if has_timed_out else "failure"
+        return decision
 
     def refusal(self, error: ValueError) -> Decision:
         """Returns the decision for an item that a node has rejected. The cause may be user input, so it is not raised."""
@@ -651,6 +782,8 @@ class _Cluster:
                 self._counts["failed_open" if decision else "failed_closed"] += 1
             elif decision["via"] == "local":
                 self._counts["local_allowed" if decision else "local_denied"] += 1
+            if decision._unanswered and decision and _hits_of(check) > 0:
+                self.outages.add(check, decision._unanswered == "timeout")
         return decision
 
     def stats(self) -> Stats:
@@ -689,6 +822,7 @@ class _Batch:
         self._first = first
         self._retried = False
         self._lacks_route = False
+        self._has_timed_out = False  # in its latest failure
         self._sends_aliases = True  # in the current attempt
         self._repeats_attempt = False  # without what a node of 0.6.0 has rejected
 
@@ -700,7 +834,7 @@ class _Batch:
         if self.is_busy and self.route is _BEGIN:  # otherwise large requests could switch the limits off
             headers = {"Retry-After": "1", "Content-Type": "text/plain"}
             return Decision(allowed=False, error=self._error, status=503, headers=headers, body="try again later\n")
-        decision = self.cluster.undecided(self._error)
+        decision = self.cluster.undecided(self._error, self._has_timed_out)
         if self._lacks_route:
             decision["unsupported"] = True
         return decision
@@ -783,6 +917,7 @@ class _Batch:
             self.is_busy = True
         else:
             node.fail(error)
+        self._has_timed_out = isinstance(error, (socket.timeout, TimeoutError))
         self._error = f"{node.address} failed: {str(error) or type(error).__name__}"
         for n in self.pending:
             if n in self._answers:
@@ -826,6 +961,11 @@ class _Probe(_Batch):
     def record_failure(self, node: _Node, error: Exception) -> None:
         if node.failures:  # otherwise it has answered a caller meanwhile
             node.down_until = time.monotonic() + self.cluster.timeout + _PROBE_PAUSE + 2
+
+
+class _OutageReport(_Batch):
+    def encode(self, seconds: float) -> bytes:
+        return b'{"outages":[%s]}' % b",".join(item.json for item in self.items)
 
 
 class _Wait:
@@ -944,7 +1084,7 @@ class _Slot:
 
     def __init__(self, limits: Sequence[str], decision: Decision) -> None:
         lifetimes = [_parse_duration(text) for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
-        self.lifetime = 0.0 if decision["via"] in ("unavailable", "full", "local") else min(lifetimes, default=0.0)
+        self.lifetime = 0.0 if decision["via"] in ("unavailable", "full") else min(lifetimes, default=0.0)
         self.renewal_interval = self.lifetime / 3
         self.expires = time.monotonic() + self.lifetime
 
@@ -1151,10 +1291,12 @@ class _Local:
             with self._lock, contextlib.suppress(ValueError):
                 self._give_back(check, is_undecided)
         elif check.get("renew"):
-            pass  # only a slot from a node is renewed
+            with self._lock, contextlib.suppress(ValueError):
+                if self._renew(check):
+                    return Decision(allowed=True, via="local")
         elif is_undecided:
             return self.replace(check, decision)
-        elif decision["by"] and not check.get("charge") and not decision["repeat"]:
+        elif (decision or decision["by"]) and not check.get("charge") and not decision["repeat"]:
             self.learn(check, decision)
         return decision
 
@@ -1194,7 +1336,9 @@ class _Local:
                     decision = self._decide(check, time.monotonic())
         except ValueError as error:
             return _invalid(error)
-        return Decision(decision, error=undecided["error"])
+        decision["error"] = undecided["error"]
+        decision._unanswered = undecided._unanswered
+        return decision
 
     def _pause(self, check: Mapping[str, Any]) -> None:
         if isinstance(check["pause_ms"], int) and 0 < check["pause_ms"] <= _MAX_PAUSE_SECONDS * 1000:
@@ -1273,6 +1417,15 @@ class _Local:
                 return
             self._counters[name] = oldest
         self._counters.popitem(last=False)
+
+    def _renew(self, check: Mapping[str, Any]) -> bool:
+        """Extends the slots of a job, and reports whether it has begun here."""
+        if _digest(check["key"], check.get("id")) not in self._jobs:
+            return False
+        slots = [self._counter(check, share) for share in self._shares(check) if share.kind == "concurrent"]
+        self._spend(check, slots, time.monotonic())
+        self._jobs.move_to_end(_digest(check["key"], check.get("id")))
+        return True
 
     def _give_back(self, check: Mapping[str, Any], is_undecided: bool) -> None:
         now, hits, shares = time.monotonic(), check.get("hits"), self._shares(check)

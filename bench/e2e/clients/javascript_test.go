@@ -93,7 +93,7 @@ func TestJavaScriptPackage(t *testing.T) {
 	runJavaScriptExample(p, javaScriptExample(t, "## The client", "## Jobs"))
 
 	p.copyFiles("bench/e2e/clients/testdata/javascript", "transport/client/testdata/*.json")
-	runJavaScriptTests(p, "client.test.mjs express.test.mjs outage.test.mjs")
+	runJavaScriptTests(p, "client.test.mjs express.test.mjs limits.test.mjs outage.test.mjs")
 }
 
 func javaScriptExample(t *testing.T, headings ...string) string {

@@ -21,6 +21,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/transport/client"
+	"github.com/stint-limiter/stint/transport/middleware"
+	"github.com/stint-limiter/stint/transport/pace"
 )
 
 const optionsPage = "docs/reference/client-options.md"
@@ -35,15 +37,13 @@ func TestReferenceHasAnExampleOfEveryOption(t *testing.T) {
 		),
 		"js": slices.Concat(
 			parameters(t, "stint.mjs", `constructor\(addresses, (\{.*?)\}`, `[{,] (\w+)`),
-			parameters(t, "javascript/express.mjs", `function rateLimit\(client, (\{.*?)\}`, `[{,] (\w+)`),
+			parameters(t, "javascript/options.mjs", `\} Options(.*?)\*/`, `\} \[(\w+)\]`),
 			parameters(t, "javascript/pace.mjs", `function pacedFetch\(.*?(\{.*?)\}`, `[{,] (\w+)`),
 		),
 	}
-	for _, field := range reflect.VisibleFields(reflect.TypeFor[client.Config]()) {
-		if field.IsExported() {
-			options["go"] = append(options["go"], field.Name)
-		}
-	}
+	options["go"] = slices.Concat(
+		fieldsOf[client.Config](""), fieldsOf[middleware.Config]("Config."), fieldsOf[pace.Transport]("Transport."),
+	)
 	// One heading serves on_error, onError and OnError.
 	plain := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
 	sections := map[string]string{}
@@ -54,12 +54,25 @@ func TestReferenceHasAnExampleOfEveryOption(t *testing.T) {
 	}
 	for language, names := range options {
 		for _, name := range names {
-			setsIt := regexp.MustCompile(`\b` + name + `[=:]`).MatchString
-			if !slices.ContainsFunc(manual.CodeBlocks(sections[plain(name)], language), setsIt) {
+			// The heading has a field's type only if another option has the same name.
+			field := name[strings.Index(name, ".")+1:]
+			section := cmp.Or(sections[plain(name)], sections[plain(field)])
+			setsIt := regexp.MustCompile(`\b` + field + `( ?=|:)`).MatchString
+			if !slices.ContainsFunc(manual.CodeBlocks(section, language), setsIt) {
 				t.Errorf("%s has no section for %s with a %s example that sets it", optionsPage, name, language)
 			}
 		}
 	}
+}
+
+// fieldsOf returns the options in a struct, each with a prefix.
+func fieldsOf[T any](prefix string) (names []string) {
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[T]()) {
+		if field.IsExported() && field.Name != "Refused" { // that is only for Stint's own packages
+			names = append(names, prefix+field.Name)
+		}
+	}
+	return names
 }
 
 // parameters returns the names in a signature of a file in docs/clients. Each pattern has one group.
@@ -79,10 +92,14 @@ func parameters(t *testing.T, file, signature, name string) []string {
 
 type optionExample struct{ Option, Code string }
 
+func (e optionExample) Has(text string) bool { return strings.Contains(e.Code, text) }
+
 // The programs in testdata/options run each example twice. With a node, it must get a decision. In an
 // outage, it sends 30 requests under 20/1m, as two users with one address.
 func TestExamplesOfOptions(t *testing.T) { // not parallel, because it compiles
-	allowedInOutage := map[string]string{"on_error": "0", "instances": "5", "fallback": "10", "fallback_by": "20"}
+	allowedInOutage := map[string]string{
+		"on_error": "0", "instances": "5", "limits": "10", "key": "20", "name": "10", "fallback": "10", "fallback_by": "20",
+	}
 
 	p := newProjectWith(t, examples(t, javaScriptGuide, "yaml", "## Express middleware"))
 	_, p.dir = installApps(t)

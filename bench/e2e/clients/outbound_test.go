@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -210,5 +211,33 @@ func TestTwelveWorkersPauseTogether(t *testing.T) {
 	}
 	if want := outboundWorkers*jobsPerWorker + len(p.rounds); len(p.served) != outboundWorkers || p.calls != want {
 		t.Errorf("the provider got %d calls from %d workers, want %d from %d", p.calls, len(p.served), want, outboundWorkers)
+	}
+}
+
+// With the guide's examples, the SDKs retry what they would retry alone, and no more.
+func TestPacingKeepsTheRetriesOfTheSDK(t *testing.T) {
+	t.Parallel()
+	const reset = 0
+	statuses := []int{500, 200, 529, 200, reset, 200, 429, 200, 200}
+	p := newProject(t)
+	_, p.dir = installApps(t)
+	for file, program := range map[string]string{"sdk.py": "venv/bin/python3", "sdk.mjs": "node"} {
+		var calls atomic.Int32
+		api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			status := statuses[int(calls.Add(1)-1)%len(statuses)]
+			if status == reset {
+				panic(http.ErrAbortHandler)
+			}
+			w.Header().Set("Content-Type", "application/json")
+			w.Header().Set("Retry-After-Ms", "10")
+			w.WriteHeader(status)
+			fmt.Fprint(w, `{"choices":[]}`)
+		}))
+		t.Cleanup(api.Close)
+		p.write(file, outboundPrograms(t)[file])
+		p.run("OPENAI_API_KEY=k OPENAI_BASE_URL=" + api.URL + " " + program + " " + file)
+		if got := int(calls.Load()); got != len(statuses) {
+			t.Errorf("%s made %d calls for %d jobs, want %d", file, got, jobsPerWorker, len(statuses))
+		}
 	}
 }

@@ -49,7 +49,7 @@ func TestPythonPackage(t *testing.T) {
 	t.Run("example from git", func(t *testing.T) { runPythonExample(in(t, fromGit)) })
 	t.Run("example from a checkout", func(t *testing.T) { runPythonExample(in(t, fromCheckout)) })
 	t.Run("tests", func(t *testing.T) {
-		runPythonTests(in(t, fromGit), "test_client test_aio test_middleware test_frameworks test_outage test_httpx")
+		runPythonTests(in(t, fromGit), "test_client test_aio test_middleware test_frameworks test_limits test_outage test_httpx")
 	})
 	t.Run("example from an editable install", func(t *testing.T) {
 		runPythonExample(in(t, installPython(t, "pip install -e "+newRepository(t)+"/stint/docs/clients")))

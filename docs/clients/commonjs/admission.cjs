@@ -6,6 +6,8 @@
 const { SuppliedAttributes, nameOfObject, valuesOf } = require("./attributes.cjs")
 const { Fallback } = require("./fallback.cjs")
 const { headerObject } = require("./headers.cjs")
+const { Limits } = require("./limits.cjs")
+const { usesLimits, validateOptions } = require("./options.cjs")
 const { Ticket } = require("./ticket.cjs")
 
 const MAX_NEW_TURNS = 2 // how often a request begins again after it has lost its place in a queue
@@ -14,15 +16,19 @@ const COMPRESSED_BYTES = 8 << 20 // what a compressed body is taken to weigh, be
 class Admission {
   #client
   #cluster
+  #limits
   #policy
   #attributes
   #fallback
   #supplied = new SuppliedAttributes()
 
-  constructor(client, policy, attributes, fallback, fallbackBy) {
+  constructor(client, options, framework) {
     if (typeof client?.check !== "function") throw new TypeError("rateLimit needs a client: use rateLimit(new Client([…]))")
+    validateOptions(options)
+    const { policy, attributes, fallback, fallbackBy } = options
     this.#client = client
     this.#cluster = Reflect.get(client, Symbol.for("stint.cluster")) // a test's stand-in for the client has none
+    this.#limits = usesLimits(options) ? new Limits(this.#cluster, options, framework) : undefined
     this.#policy = policy
     this.#attributes = attributes
     this.#fallback = this.#cluster && new Fallback(this.#cluster, fallback, fallbackBy, Boolean(attributes))
@@ -31,6 +37,10 @@ class Admission {
   async decide(request, incoming) {
     // A closed socket has no address. Without this test, a client could avoid its limit by disconnecting.
     if (incoming.peer === undefined && incoming.hasClientLeft()) return undefined
+    if (this.#limits) {
+      const own = await this.#limits.decide(request, incoming)
+      return incoming.isAnswered() ? undefined : { verdict: own }
+    }
     const returned = await this.#attributes?.(request)
     const cluster = this.#cluster
     const verdict = await (cluster ? this.#begin(cluster, incoming, returned) : this.#check(incoming, returned))
@@ -53,7 +63,9 @@ class Admission {
     const attributes = this.#attributes ? this.#supplied.complete(returned) : undefined
     let request = { ...describe(incoming, cluster.trace()), attributes, policy: this.#policy }
     let content = {}
-    let verdict = await cluster.call("begin", request)
+    let verdict = await cluster.call("begin", { ...request, headers: { ...request.headers, ...this.#fallback?.asking() } })
+    this.#fallback?.noteCallers(verdict)
+    const hasReadBody = Boolean(verdict.send_body)
     if (verdict.send_body) {
       const body = await incoming.readAhead(verdict.send_body + 1) // the last byte shows whether it is longer
       if (!body) return undefined
@@ -74,7 +86,8 @@ class Admission {
       return this.#check(incoming, returned)
     }
     for (const text of verdict.warnings ?? []) cluster.warnOnce(text)
-    return cluster.count({}, this.#fallback?.complete(incoming, valuesOf(returned), verdict) ?? verdict)
+    verdict = this.#fallback?.complete(incoming, valuesOf(returned), verdict, hasReadBody) ?? verdict
+    return cluster.count({ policy: this.#policy }, verdict)
   }
 
   #check({ method, path, peer, headers }, returned) {

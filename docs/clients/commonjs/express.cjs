@@ -5,11 +5,15 @@
 
 const { Admission } = require("./admission.cjs")
 const { followResponse } = require("./exchange.cjs")
+const { expressRoute } = require("./express-routes.cjs")
 const { replaceRequestHeaders, setHeaders } = require("./headers.cjs")
 const { incomingRequest } = require("./request.cjs")
 
-function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
-  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
+function rateLimit(client, options = {}) {
+  const admission = new Admission(client, options, {
+    routeOf: (req) => expressRoute(req, middleware),
+    proxyHint: 'name the proxy in app.set("trust proxy", …)',
+  })
 
   async function admit(req, res) {
     const incoming = incomingRequest(req, res, { path: req.originalUrl, peer: req.ip, parsed: () => Reflect.get(req, "body") })
@@ -28,11 +32,12 @@ function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
     return true
   }
 
-  return (req, res, next) => {
+  const middleware = (req, res, next) => {
     // Express 4 does not catch a rejected promise.
     const fail = (/** @type {unknown} */ error) => next(error || new Error("attributes has failed")) // next() would admit it
     admit(req, res).then((admitted) => admitted && next(), fail)
   }
+  return middleware
 }
 
 module.exports = { rateLimit }

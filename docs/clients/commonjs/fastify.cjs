@@ -7,12 +7,13 @@ const { Admission } = require("./admission.cjs")
 const { followResponse } = require("./exchange.cjs")
 const { followHandshake, incomingHandshake } = require("./handshake.cjs")
 const { latin1Headers, replaceRequestHeaders } = require("./headers.cjs")
+const { routeName } = require("./limits.cjs")
 const { incomingRequest } = require("./request.cjs")
 
 const MISPLACED = 'rateLimit returns a hook: use addHook with "onRequest", "preValidation" or "preHandler"'
 
-function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
-  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
+function rateLimit(client, options = {}) {
+  const admission = new Admission(client, options, { routeOf, proxyHint: "name the proxy in Fastify({ trustProxy })" })
 
   async function admit(request, reply) {
     const [req, res] = [request.raw, reply.raw]
@@ -43,6 +44,10 @@ function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
     const fail = (/** @type {Error} */ error) => done(error || new Error("attributes has failed")) // done() would admit it
     admit(/** @type {R} */ (request), reply).then((admitted) => admitted && done(), fail)
   }
+}
+
+function routeOf({ routeOptions: { method, url } }) {
+  return url === undefined ? "not found" : routeName([method].flat(), url)
 }
 
 module.exports = { rateLimit }

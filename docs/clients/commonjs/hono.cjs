@@ -9,10 +9,11 @@ const { followResponse } = require("./exchange.cjs")
 const { followFetchResponse, readFetchBody } = require("./fetch.cjs")
 const { followHandshake, incomingHandshake } = require("./handshake.cjs")
 const { latin1Headers, replaceRequestHeaders } = require("./headers.cjs")
+const { routeName } = require("./limits.cjs")
 const { encodeParsed, incomingRequest } = require("./request.cjs")
 
-function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
-  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
+function rateLimit(client, options = {}) {
+  const admission = new Admission(client, options, { routeOf, proxyHint: "return the address that it sets from `key`" })
 
   return async (/** @type {import("hono").Context} */ c, next) => {
     const { req, res } = nodeObjects(c)
@@ -45,6 +46,11 @@ function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
     c.res = undefined // otherwise Hono copies the old headers over the new ones
     return (c.res = response)
   }
+}
+
+function routeOf({ req }) {
+  const { method, path } = req.matchedRoutes[req.routeIndex] // that with which the middleware was added
+  return method === "ALL" && path === "/*" ? "" : routeName([method], path)
 }
 
 function nodeObjects(c) {

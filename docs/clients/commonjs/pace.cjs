@@ -5,7 +5,7 @@
 
 const { setTimeout: sleep } = require("node:timers/promises")
 const { Denied } = require("./stint.cjs")
-const { retryAfter } = require("./retry-after.cjs")
+const { retryAfter, retryAfterMs } = require("./retry-after.cjs")
 
 const IDEMPOTENT = ["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"]
 const MAX_BACKOFF = 30_000
@@ -55,7 +55,8 @@ function isIdempotent(request, init) {
 
 function throttleDelay({ status, headers }, attempt) {
   if (![403, 429, 503].includes(status)) return 0
-  const delay = retryAfter(headers)
+  if (headers.get("x-should-retry") === "false") return 0 // as for a spent budget: each caller should get this error at once
+  const delay = retryAfterMs(headers) || retryAfter(headers)
   if (delay > 0 || status !== 429) return delay
   return (0.5 + Math.random() / 2) * Math.min(1000 * 2 ** (attempt - 1), MAX_BACKOFF)
 }

@@ -3,7 +3,7 @@
 /**
  * @typedef {object} Pacing
  * @property {number} [wait] the longest wait for a turn or for the API's Retry-After, in milliseconds
- * @property {number} [attempts] the most attempts of a request, including the first
+ * @property {number} [attempts] the most attempts of a request, including the first; 1 leaves the retries to an SDK
  * @property {typeof fetch} [fetch] sends the requests; by default, the global fetch
  */
 /**
@@ -23,7 +23,7 @@ export type Pacing = {
      */
     wait?: number | undefined;
     /**
-     * the most attempts of a request, including the first
+     * the most attempts of a request, including the first; 1 leaves the retries to an SDK
      */
     attempts?: number | undefined;
     /**

@@ -47,6 +47,11 @@ function retryAfter(headers) {
   return Math.min(longest, MAX_DELAY)
 }
 
+function retryAfterMs(headers) {
+  const value = headers.get("retry-after-ms") ?? ""
+  return new RegExp(`^(?:${NUMBER})$`).test(value) ? Math.min(Number(value), MAX_DELAY) : 0
+}
+
 function delayOf(text, now) {
   const at = parseDate(text)
   if (at !== undefined) return at - now
@@ -90,4 +95,4 @@ function unquote(text) {
   return /^".*"$/.test(value) ? value.slice(1, -1).replace(/\\(.)/g, "$1").trim() : value
 }
 
-module.exports = { retryAfter }
+module.exports = { retryAfter, retryAfterMs }

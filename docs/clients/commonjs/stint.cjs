@@ -20,6 +20,7 @@ const PROBE_FOR = 60_000 // how long the probes go on after the application's la
 const NO_ROUTE_FOR = 10_000 // how long a gateway in front of a node is taken to pass only checks
 const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
 const TICKS = 20 // of a timeout; each is a turn of the event loop
+const TIMED_OUT = "request timed out"
 const PAIR_REJECTION = "receipt and id are mutually exclusive" // from a node of 0.6.0
 const DENIAL_FOR = 1000 // bounds how late the client notices a raised limit, or a refund through another client
 const MAX_DENIALS = 4096
@@ -28,6 +29,12 @@ const MAX_LOCAL = 20_000 // counters of onError: "local"; it remembers as many d
 const EVICTION_SAMPLE = 16
 const SLOTS = 20 // of a local window: hits count for up to a twentieth longer
 const REPEAT_FOR = 60_000 // how long checks with the same id count once
+const OUTAGE_PAUSE = 500 // an outage is reported once nothing has passed undecided for so long
+const OUTAGE_FOR = 60_000 // or once it has lasted so long; a pause of this length also begins a new one
+const OLD_NODE_FOR = 5000 // after which a node may have been upgraded
+const MAX_OUTAGES = 256 // in one report
+const MAX_OUTAGE_SCOPES = 16 // keys and rules whose outages are kept apart
+const MAX_KEY_BYTES = 512
 
 class Decision {
   allowed = false
@@ -70,7 +77,9 @@ class Decision {
 class Denied extends Error {
   constructor(decision) {
     const then = decision.never ? "retrying will not help" : `retry in ${decision.retryAfter} s`
-    super(`denied by ${decision.error || decision.by || decision.via}: ${then}`)
+    const isPause = decision.paused && !decision.never
+    const cause = isPause ? "because the key is paused" : `by ${decision.error || decision.by || decision.via}`
+    super(`denied ${cause}: ${then}`)
     this.decision = decision
   }
 }
@@ -80,7 +89,8 @@ class Client {
   #denials = new DenialCache()
   #settling = 0 // the number of settlements being retried
 
-  constructor(addresses, { token, timeout = 1000, onError = "allow", instances = 1, tls, traceContext } = {}) {
+  constructor(addresses, { token, timeout = 1000, onError = "allow", instances = 1, tls, traceContext, ...unused } = {}) {
+    if (Object.keys(unused).length > 0) warn(`Client does not use the option ${Object.keys(unused).join(", ")}`)
     if (!["allow", "deny", "local"].includes(onError)) {
       throw new TypeError(`onError must be "allow", "deny" or "local", got ${onError}`)
     }
@@ -200,7 +210,7 @@ class Job {
     this.signal = lost.signal
     const places = [...limits.join("\n").matchAll(/concurrent\s+max=(\S+)/g)]
     const lasts = Math.min(...places.map(([, time]) => parseDuration(time)))
-    if (places.length === 0 || ["unavailable", "full", "local"].includes(decision.via)) return
+    if (places.length === 0 || ["unavailable", "full"].includes(decision.via)) return
     let ends = performance.now() + lasts
     this.#timer = setInterval(async () => {
       const asked = performance.now()
@@ -333,6 +343,7 @@ class Cluster {
   #wholeInFlight = 0
   #lastCall = 0
   #warned = new Set()
+  #outages = new Outages(this)
   #traceContext
 
   constructor(nodes, token, timeout, onError, instances, traceContext) {
@@ -341,7 +352,7 @@ class Cluster {
     this.timeout = timeout
     this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
     this.isLocal = onError === "local"
-    this.local = new Local(instances) // a middleware's fallback uses it too
+    this.local = new Local(instances) // a middleware's limits and fallback use it too
     this.#traceContext = traceContext
   }
 
@@ -365,6 +376,8 @@ class Cluster {
     this.counts.checks++
     if (decision.via === "unavailable") this.counts[decision.allowed ? "failedOpen" : "failedClosed"]++
     if (decision.via === "local") this.counts[decision.allowed ? "localAllowed" : "localDenied"]++
+    const hasPassed = decision.allowed && (check.hits ?? 1) > 0
+    if (hasPassed && unanswered.has(decision)) this.#outages.add(check, unanswered.get(decision) === "timeout")
     return decision
   }
 
@@ -374,8 +387,10 @@ class Cluster {
     warn(text)
   }
 
-  undecided(error) {
-    return new Decision({ allowed: this.failsOpen, via: "unavailable", error })
+  undecided(error, hasTimedOut = false) {
+    const decision = new Decision({ allowed: this.failsOpen, via: "unavailable", error })
+    unanswered.set(decision, hasTimedOut ? "timeout" : "failure")
+    return decision
   }
 
   order(first) {
@@ -384,10 +399,10 @@ class Cluster {
     return this.nodes.filter((node) => node.downUntil <= now).sort((a, b) => rank(a) - rank(b))
   }
 
-  call(route, fields, { attached, weight = attached?.length ?? 0, first } = {}) {
+  call(route, fields, { attached, weight = attached?.length ?? 0, first, trace } = {}) {
     const texts = fields.attributes && textsOf(fields.attributes)
     const json = JSON.stringify(route === "wait" ? fields.ticket : { ...fields, attributes: texts, attached: attached?.length })
-    return this.submit(ROUTES[route], { fields, json, attached, weight }, { first })
+    return this.submit(ROUTES[route], { fields, json, attached, weight }, { first, trace })
   }
 
   submit(route, item, options) {
@@ -464,7 +479,8 @@ class Cluster {
   async #probe(node) {
     node.isProbed = true
     const body = JSON.stringify({ checks: [{ key: "stint-client-probe-0", limits: ["1/1s"], hits: 0 }] })
-    while (node.failures > 0 && performance.now() - this.#lastCall < PROBE_FOR) {
+    const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR
+    while (node.failures > 0 && isAwaited()) {
       try {
         await node.ask(ROUTES.check, 1, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
         node.recover()
@@ -487,6 +503,105 @@ class Cluster {
       if (woken.size === 0 && performance.now() < next) await sleep(next - performance.now(), undefined, { ref: false })
     }
     node.isPolled = false
+  }
+}
+
+// Has the decisions that no node has in its usage, with the reason.
+const unanswered = new WeakMap()
+
+class Outage {
+  id = randomUUID()
+  requests = 0
+  timeouts = 0
+  first = performance.now()
+  last = this.first
+
+  constructor(scope) {
+    this.scope = scope
+  }
+
+  toJSON() {
+    const { scope, id, requests, timeouts } = this
+    const now = performance.now()
+    const ageOf = (/** @type {number} */ at) => Math.floor(Math.min(Math.max(now - at, 0), 365 * DAY))
+    return { ...scope, id, requests, timeouts, first_age_ms: ageOf(this.first), last_age_ms: ageOf(this.last) }
+  }
+}
+
+class Outages {
+  static #running = new Set()
+  static #flushAll = () => Outages.#running.forEach((outages) => outages.#flush())
+
+  #cluster
+  #open = new Map()
+  #closed = []
+
+  constructor(cluster) {
+    this.#cluster = cluster
+  }
+
+  arePending() {
+    return this.#open.size > 0 || this.#closed.length > 0
+  }
+
+  add(check, hasTimedOut) {
+    this.#close(({ last }) => performance.now() - last >= OUTAGE_FOR)
+    const scope = this.#scopeOf(check)
+    const outage = this.#open.get(JSON.stringify(scope)) ?? new Outage(scope)
+    this.#open.set(JSON.stringify(scope), outage)
+    outage.last = performance.now()
+    outage.requests++
+    if (hasTimedOut) outage.timeouts++
+    if (!Outages.#running.has(this)) this.#run()
+  }
+
+  #scopeOf({ key, policy, rule }) {
+    const text = textOf(key) ?? ""
+    const isValidKey = /^\P{C}+$/u.test(text) && Buffer.byteLength(text) <= MAX_KEY_BYTES
+    const wide = text ? { rule: "inline" } : { policy: policy || undefined }
+    const narrow = isValidKey ? { ...wide, key: text } : { rule, ...wide }
+    const fits = (/** @type {Fields} */ scope, /** @type {number} */ room) => {
+      return this.#open.has(JSON.stringify(scope)) || this.#open.size < room
+    }
+    if (fits(narrow, MAX_OUTAGE_SCOPES)) return narrow
+    return fits(wide, 2 * MAX_OUTAGE_SCOPES) ? wide : {}
+  }
+
+  #close(isDue) {
+    for (const [name, outage] of this.#open) {
+      if (!isDue(outage) || this.#closed.length >= MAX_OUTAGES) continue
+      this.#closed.push(outage)
+      this.#open.delete(name)
+    }
+  }
+
+  async #run() {
+    Outages.#running.add(this)
+    process.off("beforeExit", Outages.#flushAll).once("beforeExit", Outages.#flushAll)
+    while (this.arePending()) {
+      await sleep(OUTAGE_PAUSE, undefined, { ref: false })
+      const nodes = this.#cluster.nodes.filter((node) => node.failures === 0) // the probes find the others
+      if (nodes.length === 0) continue
+      this.#close(({ first, last }) => performance.now() >= Math.min(last + OUTAGE_PAUSE, first + OUTAGE_FOR))
+      await this.#report(nodes, { timeout: this.#cluster.timeout, spent: 0, isBackground: true })
+      if (this.#closed.length > 0) await sleep(OLD_NODE_FOR, undefined, { ref: false }) // a node of 0.6.0 lacks the route
+    }
+    Outages.#running.delete(this)
+  }
+
+  #flush() {
+    const nodes = [...this.#cluster.nodes].sort((a, b) => a.failures - b.failures)
+    this.#close(() => true)
+    this.#report(nodes, { timeout: Math.min(this.#cluster.timeout, 1000) / nodes.length, spent: 0 })
+  }
+
+  async #report(nodes, clock) {
+    const outages = [...this.#closed]
+    for (const node of outages.length > 0 ? nodes : []) {
+      if (!(await node.report(JSON.stringify({ outages }), this.#cluster.headers, { ...clock }))) continue
+      this.#closed = this.#closed.filter((outage) => !outages.includes(outage))
+      return
+    }
   }
 }
 
@@ -575,6 +690,7 @@ class Batch {
   isBusy = false // a node has had no room for the call
   #answers = []
   #lacksRoute = false
+  #hasTimedOut = false // in its latest failure
   #retried = false
   #cluster
   #route
@@ -658,6 +774,7 @@ class Batch {
 
   #recordFailure(node, failure) {
     this.#error = `${node.address} failed: ${failure.message}`
+    this.#hasTimedOut = failure.message === TIMED_OUT
     if (failure.kind === "unsupported") {
       node.lacksTicketsUntil = performance.now() + NO_ROUTE_FOR
       this.#lacksRoute = true
@@ -683,7 +800,7 @@ class Batch {
       const headers = { "Retry-After": "1", "Content-Type": "text/plain" }
       return new Decision({ error: this.#error, status: 503, headers, body: "try again later\n" })
     }
-    return Object.assign(this.#cluster.undecided(this.#error), this.#lacksRoute && { unsupported: true })
+    return Object.assign(this.#cluster.undecided(this.#error, this.#hasTimedOut), this.#lacksRoute && { unsupported: true })
   }
 }
 
@@ -743,6 +860,16 @@ class Node {
     }
   }
 
+  async report(body, headers, clock) {
+    try {
+      const { response, text } = await this.#post("/v1/undecided", body, headers, clock)
+      if (response.statusCode === 400) warn(`usage reports will not show an outage: ${text}`)
+      return response.statusCode === 204 || response.statusCode === 400
+    } catch {
+      return false
+    }
+  }
+
   #post(path, body, headers, clock) {
     return new Promise((resolve, reject) => {
       let connected = false
@@ -758,7 +885,7 @@ class Node {
       let ticks = 0
       const timer = setInterval(() => {
         clock.spent += clock.timeout / TICKS
-        if (++ticks === TICKS) request.destroy(new Error("request timed out"))
+        if (++ticks === TICKS) request.destroy(new Error(TIMED_OUT))
       }, clock.timeout / TICKS).unref()
       request.on("error", fail).on("close", () => clearInterval(timer)).on("socket", (socket) => {
         if (clock.isBackground) socket.unref()
@@ -943,7 +1070,7 @@ class Local {
 
   complete(check, decision) {
     const isUndecided = decision.via === "unavailable"
-    if (check.renew) return decision // only a slot from a node is renewed
+    if (check.renew) return this.#renew(check) ? new Decision({ allowed: true, via: "local" }) : decision
     if (check.pause_ms !== undefined) {
       this.#pause(check)
     } else if (check.settle || check.hits < 0) {
@@ -951,7 +1078,7 @@ class Local {
       this.#giveBack(check, isUndecided)
     } else if (isUndecided) {
       return this.replace(check, decision)
-    } else if (decision.by && !check.charge && !decision.repeat) {
+    } else if ((decision.allowed || decision.by) && !check.charge && !decision.repeat) {
       this.learn(check, decision)
     }
     return decision
@@ -980,6 +1107,8 @@ class Local {
   replace(check, undecided) {
     try {
       const decision = this.knownDenial(check) ?? this.#decide(check, performance.now())
+      const cause = unanswered.get(undecided)
+      if (cause) unanswered.set(decision, cause)
       return Object.assign(decision, { error: undecided.error })
     } catch (error) {
       if (!(error instanceof Invalid)) throw error
@@ -989,6 +1118,19 @@ class Local {
 
   shareOf(text) {
     return parseLimit(String(text), this.#instances)
+  }
+
+  #renew(check) {
+    const name = digest(check.key, check.id)
+    const job = this.#jobs.get(name)
+    if (!job) return false
+    setLast(this.#jobs, name, job)
+    for (const [counterName, counter] of this.#countersOf(check)) {
+      if (counter.share.kind !== "concurrent") continue
+      counter.spend(performance.now(), 1, ownPart(counter.share, check))
+      setLast(this.#counters, counterName, counter)
+    }
+    return true
   }
 
   #pause({ key, pause_ms }) {

@@ -88,7 +88,7 @@ export class Client {
      * @param {import("node:https").AgentOptions} [options.tls] TLS options, such as { ca } if Node.js does not trust the nodes' CA
      * @param {(headers: Record<string, string>) => unknown} [options.traceContext] writes the current trace's headers
      */
-    constructor(addresses: string[], { token, timeout, onError, instances, tls, traceContext }?: {
+    constructor(addresses: string[], { token, timeout, onError, instances, tls, traceContext, ...unused }?: {
         token?: string | undefined;
         timeout?: number | undefined;
         onError?: "allow" | "deny" | "local" | undefined;

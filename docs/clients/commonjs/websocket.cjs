@@ -7,8 +7,11 @@ const { Admission } = require("./admission.cjs")
 const { followHandshake, incomingHandshake, refuseHandshake } = require("./handshake.cjs")
 const { replaceRequestHeaders } = require("./headers.cjs")
 
-function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
-  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
+function rateLimit(client, options = {}) {
+  const admission = new Admission(client, options, {
+    routeOf: () => "websocket",
+    proxyHint: "return the address that it sets from `key`",
+  })
 
   return async (req, socket) => {
     if (typeof socket?.read !== "function") throw new TypeError('pass the request and the socket of an "upgrade" event')

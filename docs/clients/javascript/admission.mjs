@@ -3,6 +3,8 @@
 import { SuppliedAttributes, nameOfObject, valuesOf } from "./attributes.mjs"
 import { Fallback } from "./fallback.mjs"
 import { headerObject } from "./headers.mjs"
+import { Limits } from "./limits.mjs"
+import { usesLimits, validateOptions } from "./options.mjs"
 import { Ticket } from "./ticket.mjs"
 
 /** @typedef {import("../stint.mjs").Attributes} Attributes */
@@ -29,14 +31,22 @@ import { Ticket } from "./ticket.mjs"
  * @property {() => boolean} isAnswered whether something else has responded, such as a timeout middleware
  */
 
+/**
+ * @template R the framework's request
+ * @typedef {object} Framework what `limits` needs to know of it
+ * @property {(request: R) => string} routeOf names the route, with nothing that a client can vary; "" is the whole application
+ * @property {string} proxyHint how it learns the client's address behind a proxy
+ */
+
 const MAX_NEW_TURNS = 2 // how often a request begins again after it has lost its place in a queue
 const COMPRESSED_BYTES = 8 << 20 // what a compressed body is taken to weigh, because the node inflates it
 
-/** @template R the framework's request */
+/** @template {object} R the framework's request */
 export class Admission {
   #client
   /** @type {Cluster | undefined} */
   #cluster
+  #limits
   #policy
   #attributes
   #fallback
@@ -44,15 +54,16 @@ export class Admission {
 
   /**
    * @param {Pick<import("../stint.mjs").Client, "check">} client
-   * @param {string | undefined} policy
-   * @param {((request: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>) | undefined} attributes
-   * @param {string | string[]} [fallback]
-   * @param {string} [fallbackBy]
+   * @param {import("./options.mjs").Options<R>} options
+   * @param {Framework<R>} framework
    */
-  constructor(client, policy, attributes, fallback, fallbackBy) {
+  constructor(client, options, framework) {
     if (typeof client?.check !== "function") throw new TypeError("rateLimit needs a client: use rateLimit(new Client([…]))")
+    validateOptions(options)
+    const { policy, attributes, fallback, fallbackBy } = options
     this.#client = client
     this.#cluster = Reflect.get(client, Symbol.for("stint.cluster")) // a test's stand-in for the client has none
+    this.#limits = usesLimits(options) ? new Limits(this.#cluster, options, framework) : undefined
     this.#policy = policy
     this.#attributes = attributes
     this.#fallback = this.#cluster && new Fallback(this.#cluster, fallback, fallbackBy, Boolean(attributes))
@@ -67,6 +78,10 @@ export class Admission {
   async decide(request, incoming) {
     // A closed socket has no address. Without this test, a client could avoid its limit by disconnecting.
     if (incoming.peer === undefined && incoming.hasClientLeft()) return undefined
+    if (this.#limits) {
+      const own = await this.#limits.decide(request, incoming)
+      return incoming.isAnswered() ? undefined : { verdict: own }
+    }
     const returned = await this.#attributes?.(request)
     const cluster = this.#cluster
     const verdict = await (cluster ? this.#begin(cluster, incoming, returned) : this.#check(incoming, returned))
@@ -96,7 +111,9 @@ export class Admission {
     const attributes = this.#attributes ? this.#supplied.complete(returned) : undefined
     let request = { ...describe(incoming, cluster.trace()), attributes, policy: this.#policy }
     let content = {}
-    let verdict = await cluster.call("begin", request)
+    let verdict = await cluster.call("begin", { ...request, headers: { ...request.headers, ...this.#fallback?.asking() } })
+    this.#fallback?.noteCallers(verdict)
+    const hasReadBody = Boolean(verdict.send_body)
     if (verdict.send_body) {
       const body = await incoming.readAhead(verdict.send_body + 1) // the last byte shows whether it is longer
       if (!body) return undefined
@@ -117,7 +134,8 @@ export class Admission {
       return this.#check(incoming, returned)
     }
     for (const text of verdict.warnings ?? []) cluster.warnOnce(text)
-    return cluster.count({}, this.#fallback?.complete(incoming, valuesOf(returned), verdict) ?? verdict)
+    verdict = this.#fallback?.complete(incoming, valuesOf(returned), verdict, hasReadBody) ?? verdict
+    return cluster.count({ policy: this.#policy }, verdict)
   }
 
   /**

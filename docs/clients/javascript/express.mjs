@@ -2,6 +2,7 @@
 
 import { Admission } from "./admission.mjs"
 import { followResponse } from "./exchange.mjs"
+import { expressRoute } from "./express-routes.mjs"
 import { replaceRequestHeaders, setHeaders } from "./headers.mjs"
 import { incomingRequest } from "./request.mjs"
 
@@ -13,20 +14,18 @@ import { incomingRequest } from "./request.mjs"
 /** @typedef {import("../stint.mjs").Attributes} Attributes */
 
 /**
- * Returns Express middleware that applies the nodes' policies to each request, as stint proxy does. Later handlers find
+ * Returns Express middleware that applies `limits` to each request, or else the nodes' policies. Later handlers find
  * the decision in `res.locals.stint`.
  * @template {Request} R
  * @param {Pick<import("../stint.mjs").Client, "check">} client
- * @param {object} options
- * @param {string} [options.policy] the name of the policy to apply; by default, all of them
- * @param {string | string[]} [options.fallback] the limits that apply while no node can decide
- * @param {string} [options.fallbackBy] the attribute by which they count; by default, the client's address
- * @param {(req: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>} [options.attributes]
- *   supplies what only the application knows, such as the user
+ * @param {import("./options.mjs").Options<R>} options
  * @returns {(req: R, res: Response, next: (error?: unknown) => void) => void}
  */
-export function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
-  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
+export function rateLimit(client, options = {}) {
+  const admission = new Admission(client, options, {
+    routeOf: (req) => expressRoute(req, middleware),
+    proxyHint: 'name the proxy in app.set("trust proxy", …)',
+  })
 
   /**
    * @param {R} req
@@ -50,9 +49,11 @@ export function rateLimit(client, { policy, attributes, fallback, fallbackBy } =
     return true
   }
 
-  return (req, res, next) => {
+  /** @type {(req: R, res: Response, next: (error?: unknown) => void) => void} */
+  const middleware = (req, res, next) => {
     // Express 4 does not catch a rejected promise.
     const fail = (/** @type {unknown} */ error) => next(error || new Error("attributes has failed")) // next() would admit it
     admit(req, res).then((admitted) => admitted && next(), fail)
   }
+  return middleware
 }

@@ -4,6 +4,7 @@ import { Admission } from "./admission.mjs"
 import { followResponse } from "./exchange.mjs"
 import { followHandshake, incomingHandshake } from "./handshake.mjs"
 import { latin1Headers, replaceRequestHeaders } from "./headers.mjs"
+import { routeName } from "./limits.mjs"
 import { incomingRequest } from "./request.mjs"
 
 /** @typedef {import("../stint.mjs").Attributes} Attributes */
@@ -13,20 +14,15 @@ import { incomingRequest } from "./request.mjs"
 const MISPLACED = 'rateLimit returns a hook: use addHook with "onRequest", "preValidation" or "preHandler"'
 
 /**
- * Returns a hook for onRequest, preValidation or preHandler that applies the nodes' policies to each request, as
- * stint proxy does. Later hooks and handlers find the decision in `request.stint`.
+ * Returns a hook for onRequest, preValidation or preHandler that applies `limits` to each request, or else the
+ * nodes' policies. Later hooks and handlers find the decision in `request.stint`.
  * @template {AnyRequest} R
  * @param {Pick<import("../stint.mjs").Client, "check">} client
- * @param {object} options
- * @param {string} [options.policy] the name of the policy to apply; by default, all of them
- * @param {string | string[]} [options.fallback] the limits that apply while no node can decide
- * @param {string} [options.fallbackBy] the attribute by which they count; by default, the client's address
- * @param {(request: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>} [options.attributes]
- *   supplies what only the application knows, such as the user
+ * @param {import("./options.mjs").Options<R>} options
  * @returns {(request: AnyRequest, reply: AnyReply, done: (error?: Error) => void) => void}
  */
-export function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
-  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
+export function rateLimit(client, options = {}) {
+  const admission = new Admission(client, options, { routeOf, proxyHint: "name the proxy in Fastify({ trustProxy })" })
 
   /**
    * @param {R} request
@@ -62,4 +58,12 @@ export function rateLimit(client, { policy, attributes, fallback, fallbackBy } =
     const fail = (/** @type {Error} */ error) => done(error || new Error("attributes has failed")) // done() would admit it
     admit(/** @type {R} */ (request), reply).then((admitted) => admitted && done(), fail)
   }
+}
+
+/**
+ * A hook always runs for a route, however it was added.
+ * @param {AnyRequest} request
+ */
+function routeOf({ routeOptions: { method, url } }) {
+  return url === undefined ? "not found" : routeName([method].flat(), url)
 }

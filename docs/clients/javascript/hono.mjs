@@ -6,25 +6,21 @@ import { followResponse } from "./exchange.mjs"
 import { followFetchResponse, readFetchBody } from "./fetch.mjs"
 import { followHandshake, incomingHandshake } from "./handshake.mjs"
 import { latin1Headers, replaceRequestHeaders } from "./headers.mjs"
+import { routeName } from "./limits.mjs"
 import { encodeParsed, incomingRequest } from "./request.mjs"
 
 /** @typedef {import("../stint.mjs").Attributes} Attributes */
 
 /**
- * Returns Hono middleware that applies the nodes' policies to each request, as stint proxy does. Later handlers find the
+ * Returns Hono middleware that applies `limits` to each request, or else the nodes' policies. Later handlers find the
  * decision in `c.get("stint")`.
  * @template {import("hono").Env} [E=any]
  * @param {Pick<import("../stint.mjs").Client, "check">} client
- * @param {object} options
- * @param {string} [options.policy] the name of the policy to apply; by default, all of them
- * @param {string | string[]} [options.fallback] the limits that apply while no node can decide
- * @param {string} [options.fallbackBy] the attribute by which they count; by default, the client's address
- * @param {(c: import("hono").Context<E>) => Attributes | null | undefined | Promise<Attributes | null | undefined>}
- *   [options.attributes] supplies what only the application knows, such as the user
+ * @param {import("./options.mjs").Options<import("hono").Context<E>>} options
  * @returns {import("hono").MiddlewareHandler<E>}
  */
-export function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
-  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
+export function rateLimit(client, options = {}) {
+  const admission = new Admission(client, options, { routeOf, proxyHint: "return the address that it sets from `key`" })
 
   return async (/** @type {import("hono").Context} */ c, next) => {
     const { req, res } = nodeObjects(c)
@@ -57,6 +53,12 @@ export function rateLimit(client, { policy, attributes, fallback, fallbackBy } =
     c.res = undefined // otherwise Hono copies the old headers over the new ones
     return (c.res = response)
   }
+}
+
+/** @param {import("hono").Context} c */
+function routeOf({ req }) {
+  const { method, path } = req.matchedRoutes[req.routeIndex] // that with which the middleware was added
+  return method === "ALL" && path === "/*" ? "" : routeName([method], path)
 }
 
 /**

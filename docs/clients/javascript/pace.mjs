@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises"
 import { Denied } from "../stint.mjs"
-import { retryAfter } from "./retry-after.mjs"
+import { retryAfter, retryAfterMs } from "./retry-after.mjs"
 
 const IDEMPOTENT = ["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"]
 const MAX_BACKOFF = 30_000
@@ -11,7 +11,7 @@ const MAX_TIMER = 2 ** 31 - 1 // a longer one fires at once
 /**
  * @typedef {object} Pacing
  * @property {number} [wait] the longest wait for a turn or for the API's Retry-After, in milliseconds
- * @property {number} [attempts] the most attempts of a request, including the first
+ * @property {number} [attempts] the most attempts of a request, including the first; 1 leaves the retries to an SDK
  * @property {typeof fetch} [fetch] sends the requests; by default, the global fetch
  */
 
@@ -84,7 +84,8 @@ function isIdempotent(request, init) {
  */
 function throttleDelay({ status, headers }, attempt) {
   if (![403, 429, 503].includes(status)) return 0
-  const delay = retryAfter(headers)
+  if (headers.get("x-should-retry") === "false") return 0 // as for a spent budget: each caller should get this error at once
+  const delay = retryAfterMs(headers) || retryAfter(headers)
   if (delay > 0 || status !== 429) return delay
   return (0.5 + Math.random() / 2) * Math.min(1000 * 2 ** (attempt - 1), MAX_BACKOFF)
 }

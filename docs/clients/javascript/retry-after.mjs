@@ -50,6 +50,15 @@ export function retryAfter(headers) {
 }
 
 /**
+ * Returns the delay in the header retry-after-ms, or 0.
+ * @param {Headers} headers
+ */
+export function retryAfterMs(headers) {
+  const value = headers.get("retry-after-ms") ?? ""
+  return new RegExp(`^(?:${NUMBER})$`).test(value) ? Math.min(Number(value), MAX_DELAY) : 0
+}
+
+/**
  * @param {string} text
  * @param {number} now
  */

@@ -6,7 +6,8 @@ import { headerObject } from "./headers.mjs"
  * @typedef {import("../stint.mjs").Decision & {
  *   send_body?: number, queued?: boolean, unsupported?: boolean, warnings?: string[], request_headers?: Record<string, string>,
  *   ticket?: string, owner?: unknown, renew_ms?: number, report_start?: boolean, report_body?: boolean, drain?: boolean,
- *   state?: string, slot_lost?: boolean }} Verdict an answer of /v1/begin, /v1/wait or /v1/end
+ *   state?: string, slot_lost?: boolean, callers?: import("./callers.mjs").Described }} Verdict
+ *   an answer of /v1/begin, /v1/wait or /v1/end
  */
 
 /**
@@ -15,6 +16,7 @@ import { headerObject } from "./headers.mjs"
  * @property {(check: object, verdict: Verdict) => Verdict} count
  * @property {() => Record<string, string> | undefined} trace
  * @property {(text: string) => void} warnOnce
+ * @property {boolean} failsOpen
  * @property {boolean} isLocal
  * @property {Local} local
  */
@@ -25,6 +27,7 @@ import { headerObject } from "./headers.mjs"
  * @property {(check: object, verdict: object) => void} learn
  * @property {(check: object) => Verdict | undefined} knownDenial
  * @property {(check: object, verdict: Verdict) => Verdict} replace
+ * @property {(check: object, verdict: Verdict) => Verdict} complete
  */
 
 const PART_BYTES = 256 * 1024 // of a response body in one report

@@ -7,21 +7,19 @@ import { replaceRequestHeaders } from "./headers.mjs"
 /** @typedef {import("../stint.mjs").Attributes} Attributes */
 
 /**
- * Returns a function that applies the nodes' policies to a handshake. Call it in the server's "upgrade" listener.
+ * Returns a function that applies `limits` or the nodes' policies to a handshake. Call it in the server's "upgrade" listener.
  * If the handshake may proceed, it returns the decision, and concurrency slots are held until the socket closes.
  * Otherwise it responds, closes the socket and returns undefined.
  * @template {import("node:http").IncomingMessage} R
  * @param {Pick<import("../stint.mjs").Client, "check">} client
- * @param {object} options
- * @param {string} [options.policy] the name of the policy to apply; by default, all of them
- * @param {string | string[]} [options.fallback] the limits that apply while no node can decide
- * @param {string} [options.fallbackBy] the attribute by which they count; by default, the client's address
- * @param {(req: R) => Attributes | null | undefined | Promise<Attributes | null | undefined>} [options.attributes]
- *   supplies what only the application knows, such as the user
+ * @param {import("./options.mjs").Options<R>} options
  * @returns {(req: R, socket: import("node:stream").Duplex) => Promise<import("../stint.mjs").Decision | undefined>}
  */
-export function rateLimit(client, { policy, attributes, fallback, fallbackBy } = {}) {
-  const admission = new Admission(client, policy, attributes, fallback, fallbackBy)
+export function rateLimit(client, options = {}) {
+  const admission = new Admission(client, options, {
+    routeOf: () => "websocket",
+    proxyHint: "return the address that it sets from `key`",
+  })
 
   return async (req, socket) => {
     if (typeof socket?.read !== "function") throw new TypeError('pass the request and the socket of an "upgrade" event')

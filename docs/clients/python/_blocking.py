@@ -21,7 +21,7 @@ def decide(
 ) -> Decision:
     """Returns the verdict of a request. read_body raises OSError if the body is incomplete."""
     while call := admission.call:
-        admission.record(call, client._call(_Batch(client._cluster, call.route, [call.item], call.first)))
+        admission.record(call, client._call(_Batch(client._cluster, call.route, [call.item], call.first, call.trace)))
         if admission.wanted_bytes:
             try:
                 admission.attach(read_body(admission.wanted_bytes))

@@ -8,12 +8,12 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
 from stint import _END, _SETTLE_SECONDS, Decision, _Item, _Node
-from stint._fallback import Fallback
 from stint._incoming import Incoming, Message, Receive
 from stint._middleware import (
     MAX_DRAIN_SECONDS, Admission, Headers, Ticket, cancellation, denial, must_repeat, policy_headers, with_policy_headers,
 )
-from stint._scope import Scope, decode_headers, describe_scope
+from stint._options import Options
+from stint._scope import Scope, decode_headers, describe_scope, route_of
 from stint.aio import Client, _start
 
 Send = Callable[[Message], Awaitable[None]]
@@ -58,12 +58,13 @@ class Channel:
         if not self._is_refused:
             await self._send(message)
 
-    async def admit(
-        self, client: Client, scope: Scope, attributes: dict[str, str] | None, policy: str | None, fallback: Fallback
-    ) -> Decision | None:
-        """Returns the verdict, and responds if it is a denial. Returns None if the client leaves first."""
+    async def admit(self, client: Client, scope: Scope, options: Options, result: object) -> Decision | None:
+        """Returns the verdict, and responds if it is a denial. Returns None if the client leaves first.
+
+        `result` is that of the application's function.
+        """
         request = describe_scope(scope, self._own_root_path)
-        verdict = await self._decide(client, Admission(client._cluster, request, attributes, policy, fallback), scope, request)
+        verdict = await self._decide(client, options.begin(request, result, scope, lambda: route_of(scope)), scope, request)
         self._incoming.stop_recording()
         if verdict is None:
             self._is_refused = True
@@ -83,7 +84,7 @@ class Channel:
 
     async def _decide(self, client: Client, admission: Admission, scope: Scope, request: dict[str, Any]) -> Decision | None:
         while call := admission.call:
-            answer = client._sender.submit(call.route, call.item, call.first)
+            answer = client._sender.submit(call.route, call.item, call.first, call.trace)
             try:
                 admission.record(call, await asyncio.shield(answer))
             except asyncio.CancelledError:

@@ -10,6 +10,8 @@ from typing import Any
 from stint import Decision
 from stint._middleware import Headers, Ticket, describe, policy_headers, target_of
 
+PROXY_HINT = "wrap app.wsgi_app in Werkzeug's ProxyFix, outside all other middleware, or return the address from `key`"
+
 
 def describe_environ(environ: dict[str, Any]) -> dict[str, Any]:
     target = target_in(environ, environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", ""), "latin-1")

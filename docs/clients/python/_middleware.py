@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import abc
 import re
 import string
 from collections.abc import Iterable, Iterator, Mapping
@@ -10,6 +11,7 @@ from urllib.parse import quote, unquote_to_bytes
 
 from stint import _BEGIN, _CHECK, _WAIT, Decision, _Cluster, _encode_json, _Item, _Node, _Route, _texts
 from stint._fallback import Fallback
+from stint._limits import Limits
 
 MAX_DRAIN_SECONDS = 600  # how long a response that counts tokens goes on after its client has left
 _PART_BYTES = 256 << 10  # of a response body in one report
@@ -28,6 +30,7 @@ class Call(NamedTuple):
     route: _Route
     item: _Item
     first: _Node | None = None
+    trace: dict[str, str] | None = None
 
 
 class Supplied:
@@ -55,12 +58,40 @@ class Supplied:
         return attributes
 
 
-class Admission:
+class Admission(abc.ABC):
     """One request until it has a verdict. While `call` is set, send it and pass the answer to `record`.
 
     If `wanted_bytes` is then set, read that much of the body, or all of it, and pass it to `attach`.
-    `attributes` is None if the application has no function for them.
     """
+
+    def __init__(self, call: Call) -> None:
+        self.call: Call | None = call
+        self.wanted_bytes = 0
+        self.verdict = Decision(allowed=False)
+
+    @abc.abstractmethod
+    def record(self, call: Call, answer: Decision) -> None:
+        """Sets the next call, or the verdict."""
+
+    def attach(self, body: bytes | None) -> None:
+        """Only a policy reads the body."""
+
+
+class LimitsAdmission(Admission):
+    """Applies the middleware's own limits. `value` is the result of its key function."""
+
+    def __init__(self, limits: Limits, rule: str, request: dict[str, Any], value: object, trace: dict[str, str]) -> None:
+        super().__init__(Call(_CHECK, _Item.of(limits.check(rule, request, value)), trace=trace))
+        self._limits = limits
+        self._rule = rule
+
+    def record(self, call: Call, answer: Decision) -> None:
+        self.call = None
+        self.verdict = self._limits.complete(self._rule, call.item.fields, answer)
+
+
+class PolicyAdmission(Admission):
+    """Applies the nodes' policies. `attributes` is None if the application has no function for them."""
 
     def __init__(
         self,
@@ -80,12 +111,11 @@ class Admission:
             request["attributes"] = attributes
         if policy:
             request["policy"] = policy
-        self._begin = Call(_BEGIN, _Item.of(request))
-        self.call: Call | None = self._begin
-        self.wanted_bytes = 0
-        self.verdict = Decision(allowed=False)
+        self._begin = Call(_BEGIN, _Item.of(fallback.asking(request)))
+        super().__init__(self._begin)
 
     def record(self, call: Call, answer: Decision) -> None:
+        self._fallback.note_callers(answer)
         self.verdict = answer
         if answer.get("queued"):
             ticket = _Item({"ticket": answer["ticket"]}, _encode_json(answer["ticket"]).encode())
@@ -128,7 +158,8 @@ class Admission:
     def _finish(self, verdict: Decision) -> None:
         for text in verdict.get("warnings", ()):
             self._cluster.warn_once(text)
-        self.verdict = self._cluster.count({}, self._fallback.complete(self._request, verdict))
+        self.verdict = self._fallback.complete(self._request, verdict, self._has_body)
+        self._cluster.count({"policy": self._request.get("policy")}, self.verdict)
 
 
 class Ticket:

@@ -50,6 +50,11 @@ def retry_after(lines: Iterable[str], date: str) -> float:
     return min(max(delays), _MAX_SECONDS)
 
 
+def retry_after_ms(value: str) -> float:
+    """Returns the seconds in the header retry-after-ms, or 0."""
+    return min(float(value) / 1000, _MAX_SECONDS) if re.fullmatch(_NUMBER, value) else 0.0
+
+
 def _delay(value: str, now: float) -> float:
     at = _parse_date(value)
     if at is not None:

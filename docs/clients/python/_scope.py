@@ -6,9 +6,12 @@ from collections.abc import Iterable, MutableMapping
 from typing import Any
 from urllib.parse import quote, unquote
 
+from stint._limits import WHOLE_APPLICATION, route_name
 from stint._middleware import Headers, describe, target_of
 
 Scope = MutableMapping[str, Any]
+
+PROXY_HINT = "list the proxy in Uvicorn's --forwarded-allow-ips, or return the address from `key`"
 
 _MAX_WRAPPERS = 32  # of middleware around an application
 
@@ -18,6 +21,32 @@ def describe_scope(scope: Scope, own_root_path: str) -> dict[str, Any]:
     peer = scope["client"][0] if scope.get("client") else None
     target, alias = targets_in(scope, own_root_path)
     return describe(method, target, decode_headers(scope["headers"]), peer, may_stream(scope), alias)
+
+
+def route_of(scope: Scope) -> str:
+    """Names the route or the mount that Starlette has chosen so far. The name has nothing that a client can vary."""
+    root: str = scope.get("root_path", "")
+    top = scope.get("app_root_path", root)  # the root path outside all mounts
+    route: Any = scope.get("route")
+    parameters = scope.get("path_params", {})
+    if not hasattr(route, "endpoint"):
+        if hasattr(scope.get("endpoint"), "__qualname__"):  # an older Starlette does not show its route
+            return _function_name(scope["endpoint"])
+        mount: str = getattr(route, "path", "") if parameters else root[len(top):]
+        return mount or WHOLE_APPLICATION
+    methods = getattr(route, "methods", None) or ()
+    # A route's pattern lacks the prefixes of its mounts and routers. They are the rest of the path, unless they vary.
+    if parameters.keys() - route.param_convertors.keys():
+        return route_name(methods, _function_name(route.endpoint))
+    path = scope["path"]
+    if (path + "/").startswith(top + "/"):
+        path = path[len(top):]
+    own_segments = route.path.count("/") + sum(str(value).count("/") for value in parameters.values())
+    return route_name(methods, path.rsplit("/", own_segments)[0].rstrip("\n") + route.path)
+
+
+def _function_name(function: object) -> str:
+    return f"{getattr(function, '__module__', '')}.{getattr(function, '__qualname__', type(function).__name__)}"
 
 
 def may_stream(scope: Scope) -> bool:

@@ -1,4 +1,4 @@
-"""The asyncio client. It has the methods and the failover of stint.Client, and uses no threads.
+"""The asyncio client. It has the methods and the failover of stint.Client. Its checks use no threads.
 
 Concurrent checks share requests, and a denial is cached for up to a second.
 
@@ -44,7 +44,7 @@ class Client:
         trace_context: Callable[[dict[str, str]], object] | None = None,
         instances: int = 1,
     ) -> None:
-        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances)
+        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances, tls)
         if tls is None and any(node.https for node in self._cluster.nodes):
             tls = ssl.create_default_context()  # reads files, so it must not run for each connection
         self._tls = tls
@@ -101,6 +101,8 @@ class Client:
             task.cancel()
         await asyncio.gather(*background, return_exceptions=True)
         await self._sender.close()
+        if self._cluster.outages.are_pending():
+            await asyncio.to_thread(self._cluster.outages.flush)
 
     async def __aenter__(self) -> Client:
         return self

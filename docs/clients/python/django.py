@@ -2,45 +2,97 @@
 
     MIDDLEWARE = [..., "django.contrib.auth.middleware.AuthenticationMiddleware", "stint.django.RateLimitMiddleware"]
     STINT = {"CLIENT": stint.Client([...]), "ATTRIBUTES": lambda request: {"user": request.user.pk}}
+
+The decorator rate_limit limits one view, and needs neither setting.
 """
 
 from __future__ import annotations
 
 import asyncio
+import functools
 import inspect
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar, cast
 
 from asgiref.sync import async_to_sync, iscoroutinefunction, markcoroutinefunction, sync_to_async
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.handlers.wsgi import LimitedStream
-from django.http import HttpRequest, HttpResponse, HttpResponseBase
+from django.http import HttpRequest, HttpResponse
+from django.http.response import HttpResponseBase
 from django.utils.module_loading import import_string
+from django.utils.translation import get_language
 
 from stint import Client, Decision, _environ, _scope
 from stint._blocking import Reporter, cancel, decide
 from stint._django_streams import observe_stream
-from stint._fallback import Fallback
-from stint._middleware import (
-    MAX_DRAIN_SECONDS, Admission, Supplied, Ticket, content_length, denial, describe, policy_headers,
-)
+from stint._limits import WHOLE_APPLICATION, methods_of_view, require_one_parameter, route_name
+from stint._middleware import MAX_DRAIN_SECONDS, Ticket, content_length, denial, describe, policy_headers
+from stint._options import Options
 
-__all__ = ["RateLimitMiddleware"]
+__all__ = ["RateLimitMiddleware", "rate_limit"]
 
-_SETTINGS = ("CLIENT", "POLICY", "ATTRIBUTES", "FALLBACK", "FALLBACK_BY")
+_SETTINGS = ("CLIENT", "LIMITS", "KEY", "NAME", "POLICY", "ATTRIBUTES", "FALLBACK", "FALLBACK_BY")
+_PROXY_HINT = "return the address that your proxy sets from `key`, or correct REMOTE_ADDR in earlier middleware"
+
+_View = TypeVar("_View", bound=Callable[..., Any])
+
+
+def rate_limit(
+    client: Client, limits: str | Sequence[str], *, key: Callable[[Any], object] | None = None, name: str | None = None
+) -> Callable[[_View], _View]:
+    """Returns a decorator that limits a view, which may be async. The view finds the decision in request.stint.
+
+    limits: one or more rates, such as "5/1m"
+    key:    a function of the request, which returns who is counted; by default, and for None, the client's address
+    name:   routes with the same name count together; by default, each route counts alone
+    """
+    if not isinstance(client, Client):
+        raise TypeError("rate_limit needs the blocking client: pass a stint.Client")
+    require_one_parameter(key, "request")
+    options = Options(client._cluster, _PROXY_HINT, limits=limits or (), key=_blocking(key), name=name)
+    reporter = Reporter(client)
+
+    def decorate(view: _View) -> _View:
+        def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
+            exchange = _Exchange(client, reporter, request)
+            refusal = exchange.admit(options, _route_of(request, view))
+            return refusal or exchange.respond(view(request, *args, **kwargs))
+
+        async def limited_async(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
+            exchange = _Exchange(client, reporter, request)
+            refusal = await sync_to_async(exchange.admit)(options, _route_of(request, view))
+            return refusal or exchange.respond(await view(request, *args, **kwargs))
+
+        wrapper: Callable[..., Any] = limited_async if iscoroutinefunction(view) else limited
+        return cast(_View, functools.wraps(view)(wrapper))
+
+    return decorate
+
+
+def _route_of(request: HttpRequest, view: Callable[..., Any]) -> str:
+    if request.resolver_match is None:  # a test has called the view
+        return view.__name__
+    # With i18n_patterns, a client could otherwise get the limit once for each language.
+    pattern = request.resolver_match.route.removeprefix(f"{get_language()}/")
+    return route_name(methods_of_view(view), "/" + pattern)
 
 
 class RateLimitMiddleware:
-    """Applies the nodes' policies to each request, as stint proxy does. The setting STINT has these keys:
+    """Applies `limits` to each request, or else the nodes' policies, as stint proxy does. The setting STINT has these keys:
 
     CLIENT:      a stint.Client, also under ASGI
+
+    LIMITS:      one or more rates, such as "100/1m"
+    KEY:         a function of the request, which returns who is counted; by default, and for None, the client's address
+    NAME:        limits with the same name count together
+
     POLICY:      the name of the policy to apply; by default, all of them
     ATTRIBUTES:  a function of the request, which returns the attributes that the application supplies
     FALLBACK:    the limits that apply while no node can decide; each of the client's instances enforces its share
-    FALLBACK_BY: the attribute by which they count; by default, and for a request without it, the client's address
+    FALLBACK_BY: the attribute by which they count; by default, the policy's key or the client's address
 
-    CLIENT and ATTRIBUTES may also be import paths. Views find the decision in request.stint.
+    CLIENT, KEY and ATTRIBUTES may also be import paths. Views find the decision in request.stint.
     """
 
     sync_capable = True
@@ -54,18 +106,16 @@ class RateLimitMiddleware:
         self.client: Client = _imported(options.get("CLIENT"))
         if not isinstance(self.client, Client):
             raise ImproperlyConfigured('the middleware needs the blocking client: set STINT = {"CLIENT": stint.Client([...])}')
-        self._policy: str | None = options.get("POLICY")
-        self._attributes = _imported(options.get("ATTRIBUTES"))
-        if self._attributes is not None and not callable(self._attributes):
-            raise ImproperlyConfigured('STINT["ATTRIBUTES"] must be a function of the request, or the import path of one')
-        if inspect.iscoroutinefunction(self._attributes):
-            self._attributes = async_to_sync(self._attributes)
+        given = {key.lower(): value for key, value in options.items() if key != "CLIENT"}
+        for key in ("KEY", "ATTRIBUTES"):
+            function = _imported(options.get(key))
+            if function is not None and not callable(function):
+                raise ImproperlyConfigured(f'STINT["{key}"] must be a function of the request, or the import path of one')
+            given[key.lower()] = _blocking(function)
         try:
-            has_attributes = self._attributes is not None
-            self._fallback = Fallback(self.client._cluster, options.get("FALLBACK"), options.get("FALLBACK_BY"), has_attributes)
+            self._options = Options(self.client._cluster, _PROXY_HINT, **given)
         except ValueError as error:
             raise ImproperlyConfigured(f"STINT: {error}") from error
-        self._supplied = Supplied()
         self._reporter = Reporter(self.client)
         self._is_async = iscoroutinefunction(get_response)
         if self._is_async:
@@ -75,7 +125,7 @@ class RateLimitMiddleware:
         exchange = _Exchange(self.client, self._reporter, request)
         if self._is_async:
             return self._call_async(exchange, request)
-        if refusal := self._admit(exchange, request):
+        if refusal := exchange.admit(self._options):
             return refusal
         try:
             response = self.get_response(request)
@@ -86,7 +136,7 @@ class RateLimitMiddleware:
 
     async def _call_async(self, exchange: _Exchange, request: HttpRequest) -> HttpResponseBase:
         """Makes the blocking calls in the request's own thread, where request.user can query the database."""
-        admitting = asyncio.ensure_future(sync_to_async(self._admit)(exchange, request))
+        admitting = asyncio.ensure_future(sync_to_async(exchange.admit)(self._options))
         try:
             refusal = await asyncio.shield(admitting)
         except asyncio.CancelledError:  # Django cancels a request whose client has left
@@ -119,9 +169,9 @@ class RateLimitMiddleware:
             await sync_to_async(exchange.end)("abandoned" if isinstance(error, asyncio.CancelledError) else "cut")
             raise
 
-    def _admit(self, exchange: _Exchange, request: HttpRequest) -> HttpResponse | None:
-        attributes = self._supplied.complete(self._attributes(request)) if self._attributes else None
-        return exchange.admit(attributes, self._policy, self._fallback)
+
+def _blocking(function: Any) -> Any:
+    return async_to_sync(function) if inspect.iscoroutinefunction(function) else function
 
 
 def _imported(value: object) -> Any:
@@ -141,12 +191,13 @@ class _Exchange:
         self._size = 0  # of the request's body, or -1 if it is not declared
         self._has_client_left = False
 
-    def admit(self, attributes: dict[str, str] | None, policy: str | None, fallback: Fallback) -> HttpResponse | None:
+    def admit(self, options: Options, route: str = WHOLE_APPLICATION) -> HttpResponse | None:
         """Returns the response for a request that the view does not get."""
         request = self._request
+        result = options.function(request) if options.function else None
         described = _describe(request)
         self._size = described["size"]
-        admission = Admission(self._client._cluster, described, attributes, policy, fallback)
+        admission = options.begin(described, result, request.META, lambda: route)
         verdict = self._verdict = request.stint = decide(self._client, admission, self._read_ahead, self._look_for_client)
         if not verdict:
             status, headers, body = denial(verdict, request.method)

@@ -10,9 +10,10 @@ from typing import Any, Optional
 
 from stint import Client
 from stint._blocking import Reporter, decide
-from stint._environ import change_headers, counted, describe_environ, has_client_left, read_ahead
-from stint._fallback import Fallback
-from stint._middleware import MAX_DRAIN_SECONDS, Admission, Headers, Supplied, Ticket, denial, with_policy_headers
+from stint._environ import PROXY_HINT, change_headers, counted, describe_environ, has_client_left, read_ahead
+from stint._limits import require_one_parameter
+from stint._middleware import MAX_DRAIN_SECONDS, Headers, Ticket, denial, with_policy_headers
+from stint._options import Options
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -21,12 +22,16 @@ _Attributes = Callable[[dict[str, Any]], Optional[Mapping[str, object]]]
 
 
 class RateLimitMiddleware:
-    """Applies the nodes' policies to each request, as stint proxy does.
+    """Applies `limits` to each request, or else the nodes' policies, as stint proxy does.
+
+    limits:      one or more rates, such as "100/1m"
+    key:         a function of the environ, which returns who is counted; by default, and for None, the client's address
+    name:        limits with the same name count together
 
     policy:      the name of the policy to apply; by default, all of them
     attributes:  a function of the environ, which returns the attributes that the application supplies
     fallback:    the limits that apply while no node can decide; each of the client's instances enforces its share
-    fallback_by: the attribute by which they count; by default, and for a request without it, the client's address
+    fallback_by: the attribute by which they count; by default, the policy's key or the client's address
 
     The application finds the decision in environ["stint.decision"].
     """
@@ -36,6 +41,9 @@ class RateLimitMiddleware:
         app: _Application,
         client: Client,
         *,
+        limits: str | Sequence[str] | None = None,
+        key: Callable[[dict[str, Any]], object] | None = None,
+        name: str | None = None,
         policy: str | None = None,
         attributes: _Attributes | None = None,
         fallback: str | Sequence[str] | None = None,
@@ -43,20 +51,21 @@ class RateLimitMiddleware:
     ) -> None:
         if not isinstance(client, Client):
             raise TypeError("WSGI middleware needs the blocking client: pass a stint.Client")
+        require_one_parameter(key, "environ")
         self.app = app
         self._client = client
-        self._policy = policy
-        self._attributes = attributes
-        self._fallback = Fallback(client._cluster, fallback, fallback_by, attributes is not None)
-        self._supplied = Supplied()
+        self._options = Options(
+            client._cluster, PROXY_HINT, limits=limits, key=key, name=name,
+            policy=policy, attributes=attributes, fallback=fallback, fallback_by=fallback_by,
+        )
         self._reporter = Reporter(client)
 
     def __call__(self, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
         request = describe_environ(environ)
-        attributes = self._supplied.complete(self._attributes(environ)) if self._attributes else None
+        result = self._options.function(environ) if self._options.function else None
         verdict = environ["stint.decision"] = decide(
             self._client,
-            Admission(self._client._cluster, request, attributes, self._policy, self._fallback),
+            self._options.begin(request, result, environ),
             read_body=lambda wanted: read_ahead(environ, request["size"], wanted),
             has_client_left=lambda: has_client_left(environ),
         )

@@ -1,14 +1,16 @@
 // onError: "local", the middleware's fallback, and pauses. The Go tests run them in several processes.
 
 import assert from "node:assert/strict"
+import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import http from "node:http"
 import { test } from "node:test"
+import { setTimeout as sleep } from "node:timers/promises"
 import express from "express"
 import { Client, Denied } from "stint-limiter"
 import { rateLimit } from "stint-limiter/express"
 import { pacedFetch } from "stint-limiter/pace"
-import { NODE, PATIENCE, fakeNode, listen, refusingNode } from "./support.mjs"
+import { NODE, PATIENCE, fakeNode, listen, refusingNode, reports } from "./support.mjs"
 
 const DENIAL = { allowed: false, via: "holder", by: "8/1h", retry_ms: 60_000 }
 
@@ -101,8 +103,8 @@ test("a flood of keys frees nobody, and does not end the limits", async () => {
  * Returns a function that sends a request through the middleware, and returns its status.
  * @param {import("express").RequestHandler} limit
  */
-async function serve(limit) {
-  const address = await listen(http.createServer(express().set("trust proxy", true).use(limit, (req, res) => res.end())))
+async function serve(limit, trusts = true) {
+  const address = await listen(http.createServer(express().set("trust proxy", trusts).use(limit, (req, res) => res.end())))
   return async (/** @type {string} */ path, headers = {}) => (await fetch(`http://${address}${path}`, { headers })).status
 }
 
@@ -118,8 +120,49 @@ test("the fallback counts by the attribute, or else by the address", async () =>
   }
 })
 
+test("the fallback tells callers apart as the policy does", async () => {
+  const attributes = (/** @type {import("express").Request} */ req) => ({ user: req.get("user") })
+  for (const { name, callers, requests } of JSON.parse(readFileSync("callers.json", "utf8")).fallbacks) {
+    const replies = [{ ...DENIAL, status: 429 }]
+    const node = await fakeNode(({ headers }) => replies[0] && { ...replies.pop(), callers: headers["(callers)"] && callers })
+    const get = await serve(rateLimit(quarter(node), { attributes, fallback: "1/1h" }), false)
+    for (const [status, headers] of requests) assert.equal(await get("/", headers), status, name + JSON.stringify(headers))
+  }
+})
+
+test("a denial by the body reaches no other request", async () => {
+  const replies = [{ ...DENIAL, status: 429 }, { send_body: 9 }]
+  const get = await serve(rateLimit(quarter(await fakeNode(() => replies.pop())), { fallback: "100/1m" }))
+  assert.deepEqual([await get("/"), await get("/")], [429, 200])
+})
+
+test("what has passed without a node is reported", async (t) => {
+  let isUp = true
+  const node = await fakeNode(() => (isUp ? { allowed: true, via: "unavailable" } : undefined))
+  const client = new Client([node], { timeout: PATIENCE })
+  await client.allow("booked by the node", "1/1h")
+  isUp = false
+  await client.allow("a peek", "1/1h", { hits: 0 })
+  const get = await serve(rateLimit(client, { policy: "shop", fallback: "3/1h" }))
+  for (let n = 0; n < 5; n++) await get("/")
+  isUp = true
+  const keepAlive = setTimeout(() => {}, PATIENCE)
+  t.after(() => clearTimeout(keepAlive))
+  const [[{ policy, requests, timeouts }, ...others]] = await once(reports, node)
+  assert.deepEqual([policy, requests, timeouts, others], ["shop", 3, 0, []])
+})
+
+test("a long job keeps its local slot", async () => {
+  const client = quarter(await refusingNode())
+  const job = await client.acquire("k", "4 concurrent max=5s")
+  await sleep(5500)
+  await assert.rejects(client.acquire("k", "4 concurrent max=5s"), Denied)
+  assert.equal(job.signal.aborted, false)
+  await job.settle()
+})
+
 test("a denied route stays denied", async () => {
-  const replies = [{ ...DENIAL, status: 429 }]
+  const replies = [{ ...DENIAL, status: 429, callers: { ipv6_prefix: 64, reads_headers: ["host"] } }]
   const get = await serve(rateLimit(quarter(await fakeNode(() => replies.pop())), { fallback: "100/1m" }))
   assert.deepEqual([await get("/login"), await get("/login?again"), await get("/")], [429, 429, 200])
 })
@@ -147,6 +190,7 @@ test("what a paced fetch retries", async () => {
   const cases = [
     [429, soon, [url, post], 4], [429, soon, [new Request(url, post)], 4], [429, soon, [url, { body: new ReadableStream() }], 1],
     [403, soon, [url], 4], [403, {}, [url], 1], [503, soon, [url], 4], [503, soon, [url, post], 1], [500, soon, [url], 1],
+    [429, { ...soon, "X-Should-Retry": "false" }, [url], 1], [429, { "Retry-After": "3000", "Retry-After-Ms": "10" }, [url], 4],
   ]
   for (const [status, headers, request, want] of cases) {
     const { calls, send } = api(status, headers)
@@ -174,6 +218,7 @@ test("a long pause is reported, and not waited for", async () => {
   const { calls, send } = api(429, { Date: "Mon, 01 Jan 2001 00:00:00 GMT", "Retry-After": "Mon, 01 Jan 2001 00:50:00 GMT" })
   assert.equal((await send("http://api.test/")).status, 429)
   await assert.rejects(send("http://api.test/"), (error) => error instanceof Denied && error.decision.retryAfter > 1500)
+  await assert.rejects(send("http://api.test/"), /denied because the key is paused/)
   assert.equal(calls.length, 1)
 })
 

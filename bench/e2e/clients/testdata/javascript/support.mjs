@@ -1,11 +1,14 @@
 // The real node that the Go test started, and fake nodes that fail in ways a real one cannot be made to.
 
-import { once } from "node:events"
+import { EventEmitter, once } from "node:events"
 import http from "node:http"
 import net from "node:net"
 
 export const NODE = String(process.env.NODE_ADDRESS)
 export const PATIENCE = 30_000 // a timeout that no passing test reaches
+
+/** Emits the outages that a fake node is told of, under its address. */
+export const reports = new EventEmitter()
 
 /**
  * Starts a server that does not keep the process alive, and returns its address.
@@ -41,6 +44,10 @@ export function fakeNode(decide, woken = () => [], hasTickets = true) {
     for await (const part of req) body += part
     res.setHeader("Content-Type", "application/json")
     if (req.url === "/v1/wakes") return res.end(JSON.stringify({ woken: woken(JSON.parse(body).listener) }))
+    if (req.url === "/v1/undecided") {
+      reports.emit(String(req.headers.host), JSON.parse(body).outages)
+      return res.writeHead(204).end()
+    }
     if (req.url !== "/v1/check" && !hasTickets) return res.writeHead(404).end("{}")
     const call = { ...JSON.parse(body.split("\n")[0]), attachment: body.slice(body.indexOf("\n") + 1) }
     /** @type {object[]} */

@@ -73,6 +73,8 @@ class FakeNode(http.server.ThreadingHTTPServer):
         self.keep_alive = keep_alive
         self.checks: queue.Queue[dict[str, Any]] = queue.Queue()  # each with its request's token, timeout and client port
         self.probes: queue.Queue[dict[str, Any]] = queue.Queue()
+        self.outages: queue.Queue[dict[str, Any]] = queue.Queue()
+        self.outage_statuses: list[int] = []  # of the first reports; later ones are accepted
         self.requests = 0
         self.woken: Callable[[str], list[str]] = lambda _: []  # the response to a listener's poll
         self.closed = threading.Semaphore(0)  # released for each closed connection
@@ -106,6 +108,11 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         request = json.loads(text)
         if self.path == "/v1/wakes":
             self.wfile.write(response(json.dumps({"woken": self.server.woken(request["listener"])}).encode()))
+            return
+        if self.path == "/v1/undecided":
+            for outage in request["outages"]:
+                self.server.outages.put(outage)
+            self.wfile.write(response(b"", self.server.outage_statuses.pop(0) if self.server.outage_statuses else 204))
             return
         items = next(value for value in request.values() if isinstance(value, list))
         details = {

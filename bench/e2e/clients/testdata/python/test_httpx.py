@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import json
 import pathlib
@@ -13,6 +14,7 @@ from unittest import mock
 import httpx
 
 import stint
+import stint.aio
 import stint.httpx
 from support import NODE, PATIENCE, refusing_node, unique
 
@@ -38,6 +40,8 @@ class TransportTest(unittest.TestCase):
         cases: list[tuple[int, dict[str, str], str, Any, int]] = [
             (429, soon, "POST", b"body", 4), (429, soon, "POST", iter([b"stream"]), 1), (403, soon, "GET", None, 4),
             (403, {}, "GET", None, 1), (503, soon, "GET", None, 4), (503, soon, "POST", None, 1), (500, soon, "GET", None, 1),
+            (429, {**soon, "X-Should-Retry": "false"}, "GET", None, 1),
+            (429, {"Retry-After": "3000", "Retry-After-Ms": "10"}, "GET", None, 4),
         ]
         for status, headers, method, content, calls in cases:
             got = self.api(status, headers).request(method, "http://api.test/", content=content)
@@ -70,7 +74,7 @@ class TransportTest(unittest.TestCase):
             api.get("http://api.test/")
         decision = denied.exception.decision
         self.assertTrue(decision["paused"] and 1500 < decision.retry_after <= 3000, decision)
-        self.assertRegex(repr(denied.exception), r"^Denied\('denied by 100/1h: retry in \d+ s'\)$")
+        self.assertRegex(repr(denied.exception), r"^Denied\('denied because the key is paused: retry in \d+ s'\)$")
         self.assertEqual(len(self.calls), 1)
 
     def test_without_nodes_the_process_pauses_alone(self) -> None:
@@ -78,3 +82,57 @@ class TransportTest(unittest.TestCase):
         api.get("http://api.test/")
         api.get("http://api.test/")
         self.assertGreaterEqual(self.calls[1] - self.calls[0], 0.5)
+
+
+class PoolTest(unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self) -> None:
+        self.limiter, self.key = stint.aio.Client([NODE], timeout=PATIENCE), unique()
+        self.addAsyncCleanup(self.limiter.aclose)
+        self.calls: asyncio.Queue[tuple[float, asyncio.StreamWriter]] = asyncio.Queue()
+
+    async def start(self, count: int, **options: Any) -> asyncio.Future[list[httpx.Response]]:
+        """Starts calls to an API that responds only when the test does. It returns when all have had their turn."""
+        async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            if await reader.read(4096):
+                self.calls.put_nowait((time.monotonic(), writer))
+
+        server = await asyncio.start_server(accept, "127.0.0.1", backlog=count)
+        self.addCleanup(server.close)
+        transport = stint.httpx.AsyncTransport(self.limiter, self.key, f"{count}/1h", attempts=1, **options)
+        api = httpx.AsyncClient(transport=transport, timeout=PATIENCE)
+        self.addAsyncCleanup(api.aclose)
+        responses = asyncio.gather(*(api.get("http://%s:%d" % server.sockets[0].getsockname()) for _ in range(count)))
+        while self.limiter.stats().checks < count:
+            await asyncio.sleep(0.01)
+        return responses
+
+    async def respond(self, head: bytes = b"200 OK") -> float:
+        """Responds to the next call, and returns when it has arrived."""
+        arrived, writer = await asyncio.wait_for(self.calls.get(), PATIENCE)
+        writer.write(b"HTTP/1.1 %s\r\nConnection: close\r\nContent-Length: 0\r\n\r\n" % head)
+        writer.close()
+        return arrived
+
+    async def test_the_default_pool_holds_no_call_back(self) -> None:
+        responses = await self.start(120)
+        for call in [await asyncio.wait_for(self.calls.get(), PATIENCE) for _ in range(120)]:
+            self.calls.put_nowait(call)
+            await self.respond()
+        self.assertEqual({response.status_code for response in await responses}, {200})
+
+    async def test_calls_in_a_full_pool_wait_out_a_pause(self) -> None:
+        responses = await self.start(5, transport=httpx.AsyncHTTPTransport(limits=httpx.Limits(max_connections=1)))
+        await self.respond(b"429 Slow\r\nRetry-After: 1")
+        paused = time.monotonic()
+        self.assertGreaterEqual(min([await self.respond() for _ in range(4)]) - paused, 1)
+        await responses
+
+    async def test_calls_in_a_full_pool_wait_out_the_pause_of_another_process(self) -> None:
+        responses = await self.start(5, transport=httpx.AsyncHTTPTransport(limits=httpx.Limits(max_connections=1)))
+        self.calls.put_nowait(await self.calls.get())
+        paused = time.monotonic()
+        await self.limiter.pause(self.key, 1)
+        await asyncio.sleep(0.3)
+        await self.respond()
+        self.assertGreaterEqual(min([await self.respond() for _ in range(4)]) - paused, 0.99)
+        await responses

@@ -14,7 +14,7 @@ import stint
 import stint.aio
 import stint.asgi
 import stint.wsgi
-from support import NODE, PATIENCE, FakeNode, refusing_node, response, unique
+from support import ALLOWED, NODE, PATIENCE, UNAVAILABLE, FakeNode, refusing_node, response, unique
 from test_middleware import call_wsgi, wsgi_app
 
 DENIAL = {"allowed": False, "via": "holder", "by": "8/1h", "retry_ms": 60_000}
@@ -40,6 +40,7 @@ class LocalTest(unittest.TestCase):
         self.assertEqual({limit: self.passed(50, limit, limit) for limit in shares}, shares)
         stats = self.limiter.stats()
         self.assertEqual((stats, stats.local_allowed, stats.local_denied), ((300, 0, 0), 64, 236))
+        self.assertEqual(stats._asdict()["local_denied"], 236)
         with self.after(1800):
             self.assertEqual([self.passed(50, limit, limit) for limit in shares], [0, 1, 0, 0, 10, 0])
 
@@ -57,6 +58,12 @@ class LocalTest(unittest.TestCase):
             self.assertRaises(stint.Denied, self.limiter.acquire, "k", *limits)
             job.cost = 10
         self.assertEqual(self.limiter.acquire("k", *limits, hits=90).decision["via"], "local")
+
+    def test_a_long_job_keeps_its_slot(self) -> None:
+        with self.limiter.acquire("k", "4 concurrent max=5s") as job:
+            time.sleep(5.5)
+            self.assertRaises(stint.Denied, self.limiter.acquire, "k", "4 concurrent max=5s")
+            self.assertFalse(job.lost)
 
     def test_a_check_waits_for_its_share(self) -> None:
         began = time.monotonic()
@@ -101,7 +108,54 @@ class LocalTest(unittest.TestCase):
         self.assertEqual((bool(decision), decision["paused"], limiter.stats()), (False, True, (1, 0, 0)))
 
 
+class ReportTest(unittest.TestCase):
+    def test_what_has_passed_is_reported_until_a_node_takes_it(self) -> None:
+        node = FakeNode(self, lambda _: response(UNAVAILABLE))
+        node.outage_statuses = [404]
+        limiter = stint.Client([node.address], timeout=PATIENCE)
+        limiter.allow("booked by the node", "1/1h")
+        node.respond = lambda _: b""
+        limiter.allow("a peek", "1/1h", hits=0)
+        app = stint.wsgi.RateLimitMiddleware(wsgi_app, limiter, policy="shop", fallback="3/1h")
+        for _ in range(5):
+            call_wsgi(app)
+        with mock.patch("stint._OLD_NODE_SECONDS", 0):
+            node.respond = lambda _: response(ALLOWED)
+            first, repeat = node.outages.get(timeout=PATIENCE), node.outages.get(timeout=PATIENCE)
+        self.assertEqual((repeat["id"], repeat["policy"], repeat["requests"], repeat["timeouts"]), (first["id"], "shop", 3, 0))
+        self.assertGreater(repeat["last_age_ms"], first["last_age_ms"])
+
+    def test_closing_reports_a_flood_of_keys_in_few_outages(self) -> None:
+        node = FakeNode(self, lambda _: b"")
+
+        async def main() -> None:
+            async with stint.aio.Client([node.address], timeout=PATIENCE) as limiter:
+                await asyncio.gather(*(limiter.allow(n, "1/1h") for n in range(100)))
+
+        asyncio.run(main())
+        self.assertEqual([node.outages.get(timeout=PATIENCE)["requests"] for _ in range(17)], [1] * 16 + [84])
+
+
 class FallbackTest(unittest.TestCase):
+    def test_callers_are_told_apart_as_by_the_policy(self) -> None:
+        for case in json.loads(pathlib.Path("callers.json").read_text())["fallbacks"]:
+            replies = [response(json.dumps({"verdicts": [{**DENIAL, "callers": case.get("callers")}]}).encode())]
+            node = FakeNode(self, lambda _: replies.pop() if replies else b"")
+            app = stint.wsgi.RateLimitMiddleware(
+                wsgi_app, stint.Client([node.address], timeout=PATIENCE), fallback="1/1h",
+                attributes=lambda environ: {"user": environ.get("HTTP_USER")},
+            )
+            for status, headers in case["requests"]:
+                environ = {"HTTP_" + name.upper().replace("-", "_"): value for name, value in headers.items()}
+                self.assertEqual(call_wsgi(app, REMOTE_ADDR="127.0.0.1", **environ)[0][:3], str(status), (case["name"], headers))
+            self.assertIn("(callers)", node.next_check()["headers"])
+
+    def test_a_denial_by_the_body_reaches_no_other_request(self) -> None:
+        replies = [response(json.dumps({"verdicts": [v]}).encode()) for v in (DENIAL, {"allowed": False, "send_body": 9})]
+        node = FakeNode(self, lambda _: replies.pop() if replies else b"")
+        app = stint.wsgi.RateLimitMiddleware(wsgi_app, stint.Client([node.address], timeout=PATIENCE), fallback="100/1m")
+        self.assertEqual([call_wsgi(app)[0][:3] for _ in range(2)], ["429", "200"])
+
     def test_it_counts_by_the_attribute_or_else_the_address(self) -> None:
         limiter = stint.Client([refusing_node(self)], on_error="local", instances=2)
         app = stint.wsgi.RateLimitMiddleware(

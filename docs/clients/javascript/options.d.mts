@@ -1,0 +1,47 @@
+// Generated from JSDoc by `.ci/clients/lint --write`. Do not edit.
+/// <reference types="node" />
+/**
+ * Says whether the middleware applies `limits` instead of the nodes' policies.
+ * @param {Record<string, any>} options
+ */
+export function usesLimits(options: Record<string, any>): boolean;
+/**
+ * Throws a TypeError for options under which a limit would silently not apply. An option that is merely unused gets a
+ * warning, because a program may pass its whole configuration.
+ * @param {object} options
+ */
+export function validateOptions(options: object): void;
+export type MaybeAttributes = import("../stint.mjs").Attributes | null | undefined;
+export type MaybeValue = import("../stint.mjs").Value | null | undefined;
+export type Options<R> = {
+    /**
+     * one or more rates, such as "5/1m"; without it, the nodes' policies apply
+     */
+    limits?: string | string[] | undefined;
+    /**
+     * returns who is counted under `limits`; by default, and
+     * for undefined, the client's address
+     */
+    key?: ((request: R) => MaybeValue | Promise<MaybeValue>) | undefined;
+    /**
+     * limits with the same name count together; by default, each route counts alone
+     */
+    name?: string | undefined;
+    /**
+     * the name of the policy to apply; by default, all of them
+     */
+    policy?: string | undefined;
+    /**
+     * supplies the policy with what only the
+     * application knows, such as the user
+     */
+    attributes?: ((request: R) => MaybeAttributes | Promise<MaybeAttributes>) | undefined;
+    /**
+     * the limits that replace the policy while no node can decide
+     */
+    fallback?: string | string[] | undefined;
+    /**
+     * the attribute by which they count; by default, the policy's key or the client's address
+     */
+    fallbackBy?: string | undefined;
+};
