@@ -30,6 +30,7 @@ func TestMistakesAreRefused(t *testing.T) {
 	for _, args := range [][]string{
 		{"login"}, {"5/1m", "9/1h"}, {"", "5/1m"}, {`a"`, "5/1m"}, {"a\x1f", "5/1m"}, {strings.Repeat("a", 65), "5/1m"},
 		{"login", "5 per minute"}, {"login", "2 concurrent max=1m"}, {"login", "5/1m distinct"},
+		{"é", "5/1m"}, strings.Fields("login" + strings.Repeat(" 5/1m", 17)),
 	} {
 		if _, err := NewRule(args[0], args[1:]); err == nil {
 			t.Errorf("NewRule(%q, %q) succeeded, want an error", args[0], args[1:])
