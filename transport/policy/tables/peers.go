@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -194,6 +195,12 @@ func (f *follower) announceFailure() {
 	})
 }
 
+const noResponse = ": no response"
+
+// IsDown reports whether an item of [Refreshed.Missed] is about a peer that has not responded. Such a peer gets
+// the table by itself when it returns.
+func IsDown(missed string) bool { return strings.HasSuffix(missed, noResponse) }
+
 // spread is announce, and waits until the peers use the copy or a later one. It returns those that do not.
 func (f *follower) spread() (missed []string) {
 	have, until := f.head(), time.Now().Add(spreadTimeout)
@@ -204,7 +211,7 @@ func (f *follower) spread() (missed []string) {
 			case err != nil:
 				failures++
 				if failures == 2 {
-					return peer + ": no response"
+					return peer + noResponse
 				}
 			case !r.Follows:
 				return peer + ": its policies do not have this table, or have another URL for it"

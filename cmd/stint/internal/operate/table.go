@@ -16,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/transport/policy/tables"
 )
 
 func newTable() *cobra.Command {
@@ -37,8 +38,8 @@ func newTableRefresh() *cobra.Command {
 refresh every table that has a URL.
 
 Exit status:
-  0  all nodes use the current table, also if it has warnings
-  1  it cannot be fetched, was refused, or has not reached all nodes
+  0  all nodes that respond use the current table, also if it has warnings
+  1  it cannot be fetched or was refused, or a node keeps its previous version
   2  usage error
   3  the node is unreachable or refused the request`,
 		Example: `  stint table refresh customers
@@ -62,7 +63,7 @@ Exit status:
 			} else {
 				printRefreshed(cmd.OutOrStdout(), all.Tables)
 			}
-			if err == nil && slices.ContainsFunc(all.Tables, func(t admin.RefreshedTable) bool { return len(t.Missed) > 0 }) {
+			if err == nil && slices.ContainsFunc(all.Tables, isLeftUndone) {
 				return exit.Failed.With(errors.New("some nodes still use their previous version: check them with stint health, and refresh again"))
 			}
 			return err
@@ -75,8 +76,12 @@ Exit status:
 	return cmd
 }
 
-func printRefreshed(w io.Writer, tables []admin.RefreshedTable) {
-	for _, t := range tables {
+func isLeftUndone(t admin.RefreshedTable) bool {
+	return slices.ContainsFunc(t.Missed, func(missed string) bool { return !tables.IsDown(missed) })
+}
+
+func printRefreshed(w io.Writer, all []admin.RefreshedTable) {
+	for _, t := range all {
 		fmt.Fprintf(w, "table %s of policy %s has %d rows%s\n", show.Plain(t.Table), show.Plain(t.Policy), t.Rows, show.If(!t.Changed, ", as before"))
 		for _, warning := range t.Warnings {
 			fmt.Fprintln(w, "warning:", show.Plain(warning))

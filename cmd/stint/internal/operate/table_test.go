@@ -1,0 +1,15 @@
+package operate
+
+import (
+	"testing"
+
+	"github.com/stint-limiter/stint/node/admin"
+)
+
+func TestRefreshFailsOnlyForANodeThatKeepsItsVersion(t *testing.T) {
+	for missed, want := range map[string]bool{"n1: no response": false, "n1: not enough memory": true, "n1: still loading": true} {
+		if got := isLeftUndone(admin.RefreshedTable{Missed: []string{missed}}); got != want {
+			t.Errorf("isLeftUndone(%q) = %t, want %t", missed, got, want)
+		}
+	}
+}
