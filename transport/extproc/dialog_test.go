@@ -14,6 +14,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/internal/local"
 	"github.com/stint-limiter/stint/transport/internal/testkeys"
 )
 
@@ -115,6 +116,7 @@ func TestDialogs(t *testing.T) {
 		"no rule":        {[]any{request("*", "stint-would-deny", "x"), "RequestHeaders -Stint-Would-Deny", "end"}, "answered"},
 		"a WebSocket":    {[]any{webSocket, "RequestHeaders", "end"}, "answered"},
 		"a false tunnel": {[]any{upload("/account", "upgrade", "websocket"), wantsBody}, ""},
+		"an unread body": {[]any{upload("/status"), follows}, "abandoned 1"},
 		"only trailers":  {[]any{upload("/account"), wantsBody, requestTrailers, "RequestTrailers", "end"}, "answered"},
 		"a large body":   {[]any{upload("/account"), wantsBody, requestBody(ann+strings.Repeat(" ", 20_000), true), "wait 48s RequestBody NONE/NONE"}, "answered 1"},
 		"an unsent body": {[]any{upload("/account", "content-length", "9000000"), follows}, "answered 1"},
@@ -130,6 +132,9 @@ func TestDialogs(t *testing.T) {
 		"the API's error":     {[]any{request("/status"), follows, reply("503", viaUpstream, 1<<5, 1), "ResponseHeaders 499", "end"}, "answered 0"},
 		"a later filter":      {[]any{request("/status"), follows, reply("403", "rbac", 0, 0), "ResponseHeaders 499", "end"}, "answered 0"},
 
+		"early trailers":  {[]any{request("/status"), follows, notFound, "InvalidArgument"}, "abandoned 1"},
+		"a low status":    {[]any{request("/status"), follows, response("99"), "InvalidArgument"}, "abandoned 1"},
+		"a high status":   {[]any{request("/status"), follows, response("1000"), "InvalidArgument"}, "abandoned 1"},
 		"a gRPC error":    {[]any{request("/status"), follows, isGRPC, "ResponseHeaders 499", notFound, "ResponseTrailers", "end"}, "answered 0"},
 		"a canceled call": {[]any{request("/status"), follows, isGRPC, "ResponseHeaders 499"}, "abandoned 1"},
 		"tokens":          {[]any{request("/tokens"), "RequestHeaders -Accept-Encoding NONE/NONE"}, "abandoned about 100"},
@@ -190,14 +195,48 @@ rules:
 		s.talk(s.open(), upload("/account"), wantsBody, large, "wait 55s 429") // it would keep most of the memory
 		time.AfterFunc(time.Second, s.door.CloseStreams)
 		s.talk(s.open(), request("/"), "wait 40s end")
+		s.talk(s.open(), upload("/account"), "end")
 	})
 }
 
 func TestABlockEndsARunningRequest(t *testing.T) {
 	withSite(t, transport.Allow, func(s *site) {
 		x := s.talk(s.open(), request("/size"), follows)
-		s.locked(func() { s.isBlocked = true })
+		s.locked(func() {
+			if s.running != 1 {
+				t.Errorf("%d requests count as running, want 1", s.running)
+			}
+			s.isBlocked = true
+		})
 		s.talk(x, "403", "end")
 		s.expectRecords("blocked 0")
 	})
+}
+
+func TestALostSlotEndsItsRequest(t *testing.T) {
+	withPolicy(t, "name: api\nkey: [ip]\nrules: { r: { limits: 1 concurrent max=9s } }", transport.Allow, func(s *site) {
+		x := s.talk(s.open(), request("/"), follows)
+		s.locked(func() { s.Node = local.New(0, 1, 1<<12) })
+		s.talk(s.open(), request("/"), follows)
+		s.talk(x, "503", "end")
+		s.expectRecords("stopped 1")
+	})
+}
+
+func TestReadRequest(t *testing.T) {
+	for source, want := range map[string]string{
+		"192.0.2.1:80": "192.0.2.1 [a] 1 true", "/run/s": "127.0.0.1 [a,192.0.2.1] 1 true", "@s": "127.0.0.1 [a,192.0.2.1] 1 true",
+	} {
+		r, _, err := readRequest(with(request("/", "x-forwarded-for", "a,192.0.2.1"), map[string]any{"source.address": source}))
+		if got := fmt.Sprint(r.Peer, r.Header("X-Forwarded-For"), r.PeerHop, r.HasContentLength); err != nil || got != want {
+			t.Errorf("a request from %s is read as %q, %v; want %q", source, got, err, want)
+		}
+	}
+	for header, want := range map[[2]string]int64{{"content-length", "7"}: 7, {"content-length", "-7"}: -1, {"transfer-encoding", "chunked"}: -1, {"a", "b"}: 0} {
+		in := request("/", "upgrade", "websocket", header[0], header[1])
+		in.GetRequestHeaders().Headers.Headers[0].RawValue = []byte("GET")
+		if r, _, _ := readRequest(in); r.ContentLength != want {
+			t.Errorf("an upgrade with %v has the length %d, want %d", header, r.ContentLength, want)
+		}
+	}
 }
