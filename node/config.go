@@ -40,7 +40,16 @@ type nameKeeper interface {
 	Closed() <-chan struct{}
 }
 
-var _ nameKeeper = (*members.Members)(nil)
+// A clusterKeeper is a Gossip that keeps clusters apart, as *members.Members does.
+type clusterKeeper interface {
+	// FoundCluster sets the cluster's ID, unless the node knows one. It does not block.
+	FoundCluster(id uint64)
+}
+
+var (
+	_ nameKeeper    = (*members.Members)(nil)
+	_ clusterKeeper = (*members.Members)(nil)
+)
 
 // A Config configures a Node. Name, StartID, Gossip and NewClient are required.
 type Config struct {

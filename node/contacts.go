@@ -35,6 +35,7 @@ type contact struct {
 	// closedRun is the StartID of the last run that closed its connections in order. exitedRun is
 	// the last such run at whose address nothing listened afterwards: see remove.go.
 	closedRun, exitedRun uint64
+	closedID             uint64 // see roster.Member.ClosedID
 	closedAt, refusedAt  time.Duration
 	heardAt              time.Duration // when its last packet arrived
 	excusedUntil         time.Duration // it is new in the roster, and not missing before then: see roster.go

@@ -59,7 +59,7 @@
 //     Checks wait for that, because the stall extends their deadlines (deadline.go).
 //   - There is a network partition, called a split in code. The node counts the members of the
 //     roster that it reaches, and applies on_split (roster.go, split.go, links.go, rejoin.go, catchup.go).
-//   - A member is lost. The majority replaces or removes it (package roster, remove.go).
+//   - A member is lost. The majority replaces or removes it (package roster, remove.go, missing.go).
 //   - The link to one member has failed. A third member relays checks, and the counters that the two
 //     have to merge (links.go, relay.go).
 //   - The other members cannot reach this node. It holds nothing, is not ready, and reports why

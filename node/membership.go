@@ -52,14 +52,30 @@ func (lp *loop) updateView() {
 		lp.appliedView = appliedView{e, r, lp.lastTick}
 		lp.step(e)
 	}
+	lp.gossipOwnState()
+}
+
+// gossipOwnState tells the members of this node's state. It has none before its first ring.
+func (lp *loop) gossipOwnState() {
+	r := lp.ring.Load()
+	if r == nil {
+		return
+	}
 	lp.cfg.Gossip.SetLocal(members.Local{
 		Serving:    lp.Phase() == Serving,
 		Leaving:    lp.Phase() == Leaving,
 		RingID:     uint64(r.ID()),
 		Unreached:  lp.reachability.mustStayOut(lp.contactState()),
 		BeganAlone: lp.beganAlone,
+		InMinority: lp.split.Load().isMinority(),
+		IsNamesake: lp.isNamesake(),
 		Policies:   lp.policies.digest(),
 	})
+}
+
+// isNamesake reports whether an earlier node with this node's name may be serving in the majority.
+func (lp *loop) isNamesake() bool {
+	return lp.split.Load().isMinority() && lp.roster.IsNamesake(lp.cfg.Name, lp.roster.members)
 }
 
 // An appliedView is the view that the state machine last received.
@@ -117,6 +133,7 @@ const keepLink = 30 * time.Second
 // messages report which partitions they hold.
 func (lp *loop) updateLinks() {
 	keep := map[string]bool{}
+	isNamesake := lp.isNamesake()
 	for _, m := range lp.view.Members {
 		c := lp.contacts.get(m.Name)
 		if m.Live() {
@@ -127,6 +144,9 @@ func (lp *loop) updateLinks() {
 		// The refusals at the address of a process that has exited show that it has not restarted.
 		isLongDead := c.goneAt != 0 && lp.lastTick-c.goneAt > keepLink && c.exitedRun != m.StartID
 		if m.Name == lp.cfg.Name || m.State == members.Left || c.removed || isLongDead {
+			continue
+		}
+		if isNamesake && !m.Live() { // one packet from this later run would make the member refuse the earlier node
 			continue
 		}
 		keep[m.Name] = true

@@ -67,9 +67,9 @@ func (lp *loop) beginServing(how startup.Mode) {
 	lp.cannotDecide.Store(false)
 	lp.servingSince = time.Now()
 	lp.beganAlone, lp.beganFirst = how == startup.Alone, how == startup.First
-	lp.replaceStaleRoster()
+	lp.beginWithRoster()
 	lp.updateSplit()
-	if lp.beganAlone {
+	if lp.beganAlone && lp.split.Load() != nil {
 		lp.log.Warn("no --join address reachable, serving alone", "on_split", lp.cfg.OnSplit.String(),
 			"hint", "the node acts as one side of a network partition")
 		lp.mayWarn(stillAlone, 0) // suppresses an immediate repeat

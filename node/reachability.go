@@ -158,6 +158,10 @@ func (n *Node) PeerDisconnected(m peer.Member, orderly bool) {
 		if orderly {
 			c := lp.contacts.get(m.Name)
 			c.closedRun, c.closedAt = m.StartID, lp.lastTick
+			wasJustHeard := c.closedAt-c.heardAt <= lp.cfg.Timers.AnnounceEvery // otherwise a proxy may have timed out
+			if known, _ := lp.view.Get(m.Name); known.StartID == m.StartID && wasJustHeard {
+				c.closedID = known.ID
+			}
 		}
 	})
 }

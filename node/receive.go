@@ -55,6 +55,9 @@ func (lp *loop) recordHeard(m peer.Member) {
 	c.heardAt = lp.lastTick
 	if lp.lastTick > c.closedAt { // otherwise the packet may predate the close
 		c.closedRun, c.exitedRun = 0, 0
+		if c.closedID != 0 && lp.isRunOf(m, c.closedID) {
+			c.closedID = 0
+		}
 	}
 	if c.goneAt != 0 {
 		c.goneAt = lp.lastTick
@@ -68,6 +71,12 @@ func (lp *loop) recordHeard(m peer.Member) {
 			lp.log.Error("cannot create connection to restarted peer", "member", m.Name, "error", err)
 		}
 	}
+}
+
+// isRunOf reports whether gossip lists this run of a member with this ID.
+func (lp *loop) isRunOf(m peer.Member, id uint64) bool {
+	known, _ := lp.view.Get(m.Name)
+	return known.StartID == m.StartID && known.ID == id
 }
 
 // recordUnreachable records that no process listens at the address of this run of a member.
@@ -96,6 +105,8 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 	case *control.Forget:
 		lp.removeMember(m.Name, m.StartID, byOther)
 	case *control.Roster:
+		lp.roster.Receive(it.From, it.StartID, &m.Message)
+	case *control.NameRoster:
 		lp.roster.Receive(it.From, it.StartID, &m.Message)
 	case *control.Wake:
 		lp.table.Sleepers.Wake(m.Waiter)

@@ -142,7 +142,7 @@ func (lp *loop) updateRejoin() {
 // although gossip may list them as dead for seconds longer.
 func (lp *loop) hearsMajority() bool {
 	isOnSide := func(name string) bool { return name == lp.cfg.Name || lp.responds(name) }
-	return !lp.beganAlone && lp.roster.Exists() && lp.roster.Count(lp.roster.members, isOnSide).IsMajority()
+	return lp.roster.Exists() && lp.roster.Count(lp.roster.members, isOnSide).IsMajority()
 }
 
 func (lp *loop) responds(name string) bool {

@@ -3,11 +3,11 @@ package node
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 )
 
 // A dead member counts as missing, because it may be deciding on the other side of a network
@@ -15,7 +15,7 @@ import (
 //
 //   - An operator declares that it will not return.
 //   - The majority gives its seat to a new member, or has missed it for long (package roster).
-//   - Its process has certainly exited, and has not restarted within removeAfter.
+//   - Its process has certainly exited, and has not restarted within roster.RestartWithin.
 //
 // A process has certainly exited if it closed its connections in order, and its host then refused a
 // new one. A network partition can do neither. A firewall that rejects traffic resets connections,
@@ -26,9 +26,6 @@ import (
 // member's connections only after a timeout. So a hang-up counts if they were closed right after
 // the member's last heartbeat.
 
-// removeAfter is how long a process that has exited may take to restart.
-const removeAfter = time.Minute
-
 const (
 	byOperator = "removed by an operator"
 	byOther    = "removed by another node"
@@ -38,9 +35,7 @@ const (
 // Timers.AnnounceEvery. After that its host may be behind a network partition.
 const maxRefusalAge = 5
 
-// removeDeadMembers removes the dead members that have no seat in the roster, and those whose process
-// has exited. It notifies the other members of the latter, because they may have lost their
-// connections in the middle of a message and cannot tell.
+// removeDeadMembers removes the dead members that the roster no longer counts.
 func (lp *loop) removeDeadMembers() {
 	for _, m := range lp.view.Members {
 		c := lp.contacts.get(m.Name)
@@ -49,9 +44,10 @@ func (lp *loop) removeDeadMembers() {
 		}
 		switch {
 		case m.State != members.Dead || c.removed || lp.responds(m.Name):
-		case c.exitedRun == m.StartID && lp.lastTick-c.goneAt > removeAfter:
+		case lp.roster.Expects(m.Name):
+		case c.exitedRun == m.StartID: // others may have lost their connections in mid-message, and cannot tell
 			lp.removeEverywhere(m.Name, m.StartID, "its process exited and did not restart")
-		case lp.roster.HasQuorum() && !lp.roster.HasSeat(m.Name):
+		case lp.roster.HasQuorum():
 			lp.removeMember(m.Name, m.StartID, "it is not in the majority's roster")
 		}
 	}
@@ -67,23 +63,45 @@ func (n *Node) Forget(name string) error {
 // Remove is Forget. It also returns how many of the whole cluster's members this node reached until
 // then.
 func (n *Node) Remove(name string) (visible, whole int, err error) {
-	m, ok := n.cfg.Gossip.View().Get(name)
-	isMissing := func(missing MissingMember) bool { return missing.Name == name }
-	switch {
-	case !ok && slices.ContainsFunc(n.Stats().Missing, isMissing):
-		m.StartID = unknownRun
-	case !ok:
-		return 0, 0, fmt.Errorf("forget %q: unknown member; see /v1/members", name)
-	case m.Live() || name == n.cfg.Name:
-		return 0, 0, fmt.Errorf("forget %q: it is %s; stop it first", name, m.State)
+	type result struct {
+		side roster.Count
+		err  error
 	}
-	n.queue.runInLoop(func(lp *loop) { // gossip may have declared it dead since the loop last counted
-		lp.updateView()
+	done := make(chan result, 1)
+	n.callInLoop(forever, func(lp *loop) {
+		lp.updateView() // gossip may have declared it dead since the loop last counted
+		lp.updateRoster()
 		lp.updateSplit()
+		side := lp.side
+		done <- result{side, lp.removeForOperator(name)}
 	})
-	s := n.Stats()
-	n.queue.runInLoop(func(lp *loop) { lp.removeEverywhere(name, m.StartID, byOperator) })
-	return s.Visible, s.Whole, nil
+	select {
+	case r := <-done:
+		if r.side.IsWhole() {
+			return max(r.side.Whole, 1), max(r.side.Whole, 1), r.err
+		}
+		return r.side.Ours, r.side.Whole, r.err
+	default:
+		return 0, 0, fmt.Errorf("forget %q: this node has stopped", name)
+	}
+}
+
+func (lp *loop) removeForOperator(name string) error {
+	r := &lp.roster
+	m, isListed := lp.view.Get(name)
+	wasMember := r.HasSeat(name) || slices.Contains(r.formerPeers, name)
+	switch {
+	case r.IsNamesake(name, r.members): // the earlier node is meant, and removeMember spares a live one
+	case !isListed && wasMember:
+		m.StartID = unknownRun
+	case !isListed:
+		return fmt.Errorf("forget %q: unknown member; see /v1/members", name)
+	case m.Live() || name == lp.cfg.Name:
+		return fmt.Errorf("forget %q: it is %s; stop it first", name, m.State)
+	}
+	r.Remove(name, r.members)
+	lp.removeEverywhere(name, m.StartID, byOperator)
+	return nil
 }
 
 // removeEverywhere removes a run of a member, and notifies all other members.

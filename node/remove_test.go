@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
@@ -32,7 +33,7 @@ func TestTheDeadAreRemoved(t *testing.T) {
 				s.crash(s.get(name), silent)
 				time.Sleep(3*time.Second + 7*time.Millisecond) // not while all tell each other that they are there
 			}
-			time.Sleep(removeAfter + 20*time.Second)
+			time.Sleep(roster.RestartWithin + 20*time.Second)
 			check := func(whole int, state members.State) {
 				t.Helper()
 				for _, x := range s.live() {
@@ -138,7 +139,7 @@ func TestADeadMemberBehindAProxyIsRemoved(t *testing.T) {
 						conn.Close()
 					}
 				})
-				time.Sleep(removeAfter + 20*time.Second)
+				time.Sleep(roster.RestartWithin + 20*time.Second)
 				if m, _ := a.members.View().Get("c"); m.State != c.want {
 					t.Errorf("c is %v, want %v", m.State, c.want)
 				}

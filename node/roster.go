@@ -1,7 +1,6 @@
 package node
 
 import (
-	"fmt"
 	"hash/fnv"
 	"maps"
 	"math"
@@ -29,8 +28,11 @@ type rosterState struct {
 	stored roster.Roster // as the node has loaded it
 	// isColdStart says that the starting node has seen other members, of which none served.
 	isColdStart bool
-	// guessedUntil is set if the nodes have started without a roster: see rosterWarning.
-	guessedUntil time.Duration
+	// isGuessed says that the nodes have started without a roster: see describeGuess.
+	isGuessed bool
+	// formerPeers has the other members of the node's last run. After a restart of the whole cluster, unreturned
+	// has those that are not back.
+	formerPeers, unreturned []string
 
 	awaited     condtimer.Timer // a starting node lacks only the roster
 	unconfirmed condtimer.Timer // a member lacks the roster of a leaving node
@@ -43,15 +45,21 @@ const newcomerGrace = 3
 // startRoster loads the stored roster. A node that has nobody to join is a cluster of its own,
 // whatever it was before.
 func (lp *loop) startRoster() {
-	var stored roster.Roster
+	r := &lp.roster
+	var stored roster.Stored
 	if lp.cfg.Data != "" {
-		lp.roster.file, stored = openRosterFile(lp.cfg.Data, lp.cfg.Name, lp.log)
+		r.file, stored = openRosterFile(lp.cfg.Data, lp.cfg.Name, lp.log)
 	}
 	if lp.startup.NobodyToJoin() {
-		stored = roster.Roster{}
+		stored = roster.Stored{}
 	}
-	lp.roster.Keeper = roster.NewKeeper(roster.Config{Self: lp.cfg.Name, Settle: lp.cfg.Timers.AnnounceEvery, NewOrigin: lp.newOrigin}, stored)
-	lp.roster.members, lp.roster.stored = roster.Members{}, stored
+	r.Keeper = roster.NewKeeper(roster.Config{Self: lp.cfg.Name, Settle: lp.cfg.Timers.AnnounceEvery, NewOrigin: lp.newOrigin}, stored.Roster)
+	r.members = roster.Members{}
+	r.stored = stored.Roster
+	r.formerPeers = stored.Peers
+	if stored.Node == 0 { // release 0.6.0 has stored only the seats
+		r.formerPeers = r.Holders()
+	}
 }
 
 // newOrigin returns the time, with a hash of the node's name in its lowest bits.
@@ -66,21 +74,28 @@ func (lp *loop) updateRoster() {
 	r := &lp.roster
 	lp.followRoster()
 	lp.describeMembers()
-	if lp.Phase() == Starting && lp.countResponding() > 1 && len(lp.servingMembers()) == 1 {
+	lp.dropReturned()
+	if lp.Phase() == Starting && r.members.CountResponding() > 1 && len(lp.servingMembers()) == 1 {
 		r.isColdStart = true
 	}
 	if lp.view.OtherSeeds > 0 && lp.view.SilentSeeds == 0 {
-		r.guessedUntil = 0 // no seed was behind a network partition, so the guess was right
+		r.isGuessed = false // no seed was behind a network partition, so the guess was right
 	}
 	if r.IsAtRest() && lp.Phase() == Serving && maps.Equal(r.members, r.steppedWith) {
 		return
 	}
 	r.steppedWith = maps.Clone(r.members)
-	if !r.Exists() && lp.mayFoundRoster() {
-		r.Found(lp.servingMembers())
-	}
-	r.Step(lp.lastTick, r.members, func(to string, m *roster.Message) { lp.post(to, &control.Roster{Message: *m}) })
+	lp.foundRosterIfDue(false)
+	r.Step(lp.lastTick, r.members, lp.sendRoster)
 	lp.followRoster()
+}
+
+func (lp *loop) sendRoster(to string, m *roster.Message) {
+	if m.NamesOnly {
+		lp.post(to, &control.NameRoster{Message: *m})
+	} else {
+		lp.post(to, &control.Roster{Message: *m})
+	}
 }
 
 // describeMembers fills rosterState.members.
@@ -94,6 +109,8 @@ func (lp *loop) describeMembers() {
 	for _, m := range lp.view.Members {
 		c, responds := lp.contacts.get(m.Name), lp.responds(m.Name)
 		member := roster.Member{
+			ID:       m.ID,
+			ClosedID: c.closedID,
 			StartID:  m.StartID,
 			Responds: responds,
 			Heard:    responds || now.Sub(c.seenByOthersAt) <= lp.maxSilence || lp.lastTick < c.excusedUntil,
@@ -102,7 +119,7 @@ func (lp *loop) describeMembers() {
 			Leaving:  m.Leaving,
 			Exited:   c.exitedRun == m.StartID,
 			Left:     m.State == members.Left,
-			Removed:  c.removed || (m.State == members.Left && lp.lastTick-c.goneAt > removeAfter),
+			Removed:  c.removed,
 		}
 		if l := c.link.Load(); l != nil && l.StartID != m.StartID { // gossip does not list this run yet
 			member.Serving = false
@@ -110,21 +127,22 @@ func (lp *loop) describeMembers() {
 		}
 		all[m.Name] = member
 	}
-	all[lp.cfg.Name] = roster.Member{Responds: true, Heard: true, Leaving: lp.Phase() == Leaving,
-		Serving: lp.Phase() == Serving && !lp.beganAlone && !lp.reachability.outOfRings}
+	all[lp.cfg.Name] = roster.Member{ID: all[lp.cfg.Name].ID, Responds: true, Heard: true, Leaving: lp.Phase() == Leaving,
+		Serving: lp.Phase() == Serving && !lp.reachability.outOfRings}
 }
 
 // followRoster acts on a change of the roster.
 func (lp *loop) followRoster() {
 	r := &lp.roster
 	current, digest := r.Roster()
+	lp.saveRoster()
+	if g, ok := lp.cfg.Gossip.(clusterKeeper); ok && lp.view.Cluster == 0 && lp.Phase() == Serving {
+		g.FoundCluster(current.Origin) // the same on all nodes that inherit a roster from release 0.6.0
+	}
 	if digest == r.digest {
 		return
 	}
 	r.digest = digest
-	if lp.Phase() != Leaving { // see replaceStaleRoster
-		r.file.save(current)
-	}
 	was, holders := r.holders, r.Holders()
 	r.holders = holders
 	if slices.Equal(was, holders) {
@@ -144,62 +162,31 @@ func (lp *loop) followRoster() {
 }
 
 // servingMembers returns this node, and the members that serve and respond to it.
-func (lp *loop) servingMembers() []string {
-	names := []string{lp.cfg.Name}
-	for name, m := range lp.roster.members {
-		if name != lp.cfg.Name && m.Serving && m.Responds {
-			names = append(names, name)
-		}
+func (lp *loop) servingMembers() []string { return lp.roster.members.Serving(lp.cfg.Name) }
+
+// describeJoin returns what the addresses in --join say about the cluster.
+func (lp *loop) describeJoin() roster.Join {
+	v := lp.view
+	addresses := 1 + v.OtherSeeds - v.FormerSeeds
+	return roster.Join{
+		Addresses:    addresses,
+		Live:         v.LiveSeeds,
+		Silent:       v.SilentSeeds,
+		IsDiscovered: v.IsSeed && addresses > len(v.Seeds),
+		IsFirst:      lp.beganFirst,
 	}
-	return names
 }
 
-// countResponding returns how many members respond, including this node and those that are starting.
-func (lp *loop) countResponding() (n int) {
-	for _, m := range lp.roster.members {
-		if m.Responds {
-			n++
-		}
+func (lp *loop) foundRosterIfDue(isColdStart bool) {
+	reason := lp.roster.FoundIfDue(lp.roster.members, roster.Start{
+		Join:      lp.describeJoin(),
+		Stored:    lp.roster.stored,
+		IsCold:    isColdStart,
+		HasWaited: time.Since(lp.servingSince) >= lp.cfg.Timers.AnnounceEvery,
+	})
+	if reason != roster.NotFounded {
+		lp.log.Info("new roster", "because", string(reason))
 	}
-	return n
-}
-
-// mayFoundRoster reports whether a node without a roster may found one. A node that is alone founds
-// none, so it accepts that of the first member that it meets. Nodes that have all restarted behind a
-// network partition found none either: they know the other side only as seeds that do not respond.
-func (lp *loop) mayFoundRoster() bool {
-	if lp.Phase() != Serving || len(lp.servingMembers()) == 1 || !lp.outnumbersSilentSeeds() || !lp.haveAllReported() {
-		return false
-	}
-	if !lp.hearsMostServingMembers() {
-		return false
-	}
-	return !lp.roster.members.AnyIsStarting() || time.Since(lp.servingSince) >= lp.cfg.Timers.AnnounceEvery
-}
-
-// hearsMostServingMembers is false on the smaller side of a network partition that gossip has yet to detect.
-func (lp *loop) hearsMostServingMembers() bool {
-	silent := 0
-	for name, m := range lp.roster.members {
-		if name != lp.cfg.Name && m.Serving && !m.Responds {
-			silent++
-		}
-	}
-	return len(lp.servingMembers()) > silent
-}
-
-// outnumbersSilentSeeds reports whether most of the nodes that may run at the seeds are on this side.
-// Other members do not count, because they may have joined a minority.
-func (lp *loop) outnumbersSilentSeeds() bool { return 1+lp.view.LiveSeeds > lp.view.SilentSeeds }
-
-// haveAllReported reports whether each member that responds has told its roster, or that it has none.
-func (lp *loop) haveAllReported() bool {
-	for name, m := range lp.roster.members {
-		if name != lp.cfg.Name && m.Responds && !lp.roster.HasReported(name) {
-			return false
-		}
-	}
-	return true
 }
 
 // hasInheritedRoster reports whether a starting node knows on which side of a network partition it
@@ -209,43 +196,23 @@ func (lp *loop) hasInheritedRoster() bool {
 	isSilent := func(m members.Member) bool {
 		return m.Live() && (m.Serving || lp.roster.HasSeat(m.Name)) && !lp.roster.members[m.Name].Responds
 	}
-	isComplete := (slices.ContainsFunc(lp.servingMembers(), lp.roster.HasReported) || lp.haveAllReported()) &&
+	isComplete := (slices.ContainsFunc(lp.servingMembers(), lp.roster.HasReported) || lp.roster.HaveAllReported(lp.roster.members)) &&
 		!slices.ContainsFunc(lp.view.Members, isSilent)
 	return isComplete || lp.roster.awaited.Observe(max(lp.lastTick, 1), true) >= 2*lp.maxSilence
 }
 
-// replaceStaleRoster founds a roster when the node begins to serve, if the stored ones cannot describe
-// the cluster.
-func (lp *loop) replaceStaleRoster() {
-	r, v, serving := &lp.roster, lp.view, lp.servingMembers()
-	switch {
-	case !r.isColdStart:
-	case !r.Exists():
-		r.guessedUntil = lp.lastTick + roster.RemoveAfter
-	case lp.countSide().IsMajority():
-	case v.SilentSeeds == 0 && 2*lp.countResponding() > 1+v.OtherSeeds-v.FormerSeeds:
-		r.Found(serving) // no node runs at any other seed, so the absent members were stopped or renamed
-	case lp.outnumbersSilentSeeds():
-		// Nodes that stop in turn leave all seats to the last one, which may never return. Each has
-		// stored the roster from before it left.
-		r.FoundAgain(r.stored, r.members)
+// beginWithRoster runs when the node begins to serve. If no cluster was running, the stored rosters may
+// not describe the nodes that have started.
+func (lp *loop) beginWithRoster() {
+	r := &lp.roster
+	if r.isColdStart || lp.beganAlone {
+		r.unreturned = slices.Clone(r.formerPeers)
 	}
-	lp.followRoster()
-}
-
-// rosterWarning reports that the nodes know the other side of a network partition only from --join.
-func (lp *loop) rosterWarning() string {
-	switch silent := lp.view.SilentSeeds; {
-	case lp.beganAlone || lp.beganFirst || silent == 0:
-	case !lp.roster.Exists() && !lp.outnumbersSilentSeeds():
-		return fmt.Sprintf("No node responds at %d of the addresses in --join. The nodes that have started count as the minority of "+
-			"a network partition, so each rule's on_split applies. Start the other nodes, repair the network, or correct --join.", silent)
-	case lp.lastTick < lp.roster.guessedUntil:
-		return fmt.Sprintf("No node responds at %d of the addresses in --join. The nodes have started without a roster, and count as "+
-			"the whole cluster. If others run behind a network partition, both sides admit the whole limit. "+
-			"Repair the network, or correct --join.", silent)
+	if r.isColdStart {
+		r.isGuessed = !r.Exists()
+		lp.foundRosterIfDue(true)
+		lp.followRoster()
 	}
-	return ""
 }
 
 // hasHandedOverSeats reports whether the members know what became of a leaving node's seats, or have
@@ -254,46 +221,4 @@ func (lp *loop) hasHandedOverSeats() bool {
 	lp.updateRoster()
 	isKnown := lp.roster.IsKnownToAll(lp.roster.members)
 	return lp.roster.unconfirmed.Observe(lp.lastTick, !isKnown) >= lp.cfg.Timers.AnnounceEvery || isKnown
-}
-
-// A MissingMember is a member of the roster that does not respond.
-type MissingMember struct {
-	Name string `json:"name"`
-	// RemovedInMS is the time until the majority removes it. It is omitted if this node is not in the
-	// majority, which removes nobody.
-	RemovedInMS *int64 `json:"removed_in_ms,omitempty"`
-	// Replacement is the new member that will take its place then.
-	Replacement string `json:"replacement,omitempty"`
-	// HasExited means that its process has certainly ended, so that it is behind no network partition.
-	HasExited bool `json:"-"`
-}
-
-func (lp *loop) missingMembers() (list []MissingMember) {
-	for _, r := range lp.roster.Removals(lp.roster.members, lp.side.Missing) {
-		c := lp.contacts.get(r.Name)
-		m := MissingMember{Name: r.Name, Replacement: r.Replacement, HasExited: c.exitedRun != 0}
-		if c.exitedRun != 0 && c.goneAt != 0 && r.Replacement == "" {
-			left := max(removeAfter-(lp.lastTick-c.goneAt), 0)
-			if !r.IsPlanned || left < r.In {
-				r.IsPlanned, r.In = true, left
-			}
-		}
-		if r.IsPlanned {
-			m.RemovedInMS = new(r.In.Milliseconds())
-		}
-		list = append(list, m)
-	}
-	return list
-}
-
-// Outlook says for an operator what will become of the member.
-func (m MissingMember) Outlook() string {
-	if m.RemovedInMS == nil {
-		return m.Name + " will not be removed automatically, because this node is not in the majority"
-	}
-	in := (time.Duration(*m.RemovedInMS)*time.Millisecond + time.Second - 1).Truncate(time.Second)
-	if m.Replacement != "" {
-		return m.Name + " will be replaced by " + m.Replacement + " in " + in.String()
-	}
-	return m.Name + " will be removed in " + in.String() + ", or sooner if a new node joins"
 }

@@ -3,9 +3,11 @@ package node
 import (
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
@@ -16,12 +18,27 @@ const retryRosterSave = 10 * time.Second
 
 // A rosterFile keeps the roster under Config.Data. It may be nil.
 type rosterFile struct {
-	unsaved atomic.Pointer[roster.Roster]
+	unsaved atomic.Pointer[roster.Stored]
 	saver   *saver.Saver
+
+	// Only the loop uses these. They describe the last call of saveRoster.
+	last   roster.Stored
+	digest uint64
+	view   *members.View
+}
+
+// StoredIdentity returns the identity that a node has stored under Config.Data, or the zero value. Its gossip
+// must start with it.
+func StoredIdentity(dir, name string) members.Identity {
+	if dir == "" {
+		return members.Identity{}
+	}
+	stored, _ := roster.Load(filepath.Join(dir, name+roster.FileSuffix)) // openRosterFile reports the error
+	return members.Identity{Cluster: stored.Cluster, Node: stored.Node}
 }
 
 // openRosterFile also returns the stored roster, if there is one that can be read.
-func openRosterFile(dir, name string, log *slog.Logger) (*rosterFile, roster.Roster) {
+func openRosterFile(dir, name string, log *slog.Logger) (*rosterFile, roster.Stored) {
 	path := filepath.Join(dir, name+roster.FileSuffix)
 	stored, err := roster.Load(path)
 	if err != nil {
@@ -43,12 +60,39 @@ func openRosterFile(dir, name string, log *slog.Logger) (*rosterFile, roster.Ros
 	return f, stored
 }
 
-// save does not wait for the disk.
-func (f *rosterFile) save(r roster.Roster) {
-	if f != nil {
-		f.unsaved.Store(&r)
+// saveRoster stores what has changed, and does not wait for the disk. A leaving node keeps the roster from
+// before it gave its seats away: see roster.Start.
+func (lp *loop) saveRoster() {
+	f := lp.roster.file
+	current, digest := lp.roster.Roster()
+	if f == nil || !current.Exists() || lp.Phase() == Leaving {
+		return
+	}
+	if digest == f.digest && lp.view == f.view {
+		return
+	}
+	self, _ := lp.view.Get(lp.cfg.Name)
+	next := roster.Stored{Roster: current, Cluster: lp.view.Cluster, Node: self.ID, Peers: lp.peersWithCounters()}
+	if digest != f.digest || next.Cluster != f.last.Cluster || !slices.Equal(next.Peers, f.last.Peers) {
+		f.unsaved.Store(&next)
 		f.saver.SaveNow()
 	}
+	f.last = next
+	f.digest = digest
+	f.view = lp.view
+}
+
+// peersWithCounters returns roster.Stored.Peers.
+func (lp *loop) peersWithCounters() (names []string) {
+	if lp.Phase() == Starting {
+		return slices.Clone(lp.roster.formerPeers)
+	}
+	for _, m := range lp.view.Members {
+		if m.Name != lp.cfg.Name && m.Live() {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 func (f *rosterFile) close() {

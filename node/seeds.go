@@ -28,7 +28,7 @@ func (lp *loop) reportSeeds() {
 	switch {
 	case phase != Starting:
 		lp.obstacles.set(CauseSeeds, "")
-		if text != "" && lp.mayWarn(stillAlone, repeatSeeds) {
+		if text != "" && lp.split.Load() != nil && lp.mayWarn(stillAlone, repeatSeeds) {
 			lp.log.Warn(stillAlone, "seeds", text)
 		}
 	default:

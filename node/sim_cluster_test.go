@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -42,10 +43,11 @@ type sim struct {
 	hasher table.Hasher // of the cluster that began with the first secret
 	ledger *ledger
 
-	data     string   // a directory for snapshots; "": none
-	seeds    []string // the hosts in --join of the next nodes that start; nil: a sample of all
-	noLeases bool
-	patience map[string]float64 // what nodes say of their timers, by name
+	data      string            // a directory for snapshots; "": none
+	seeds     []string          // the hosts in --join of the next nodes that start; nil: a sample of all
+	nodeNames map[string]string // by host, for nodes that are not named after theirs
+	noLeases  bool
+	patience  map[string]float64 // what nodes say of their timers, by name
 	// what the nodes of a large cluster share; nil: each node has its own, and work takes no time
 	large       *simLarge
 	zones       int         // how many zones there are; 0: nodes do not know theirs
@@ -76,7 +78,7 @@ const simDelay = 100 * time.Microsecond
 // A simNode is one run of a member.
 type simNode struct {
 	*Node
-	name    string
+	name    string // of its host
 	start   uint64
 	members *members.Members
 	server  *peer.Server
@@ -170,14 +172,15 @@ func (s *sim) start(name string, first bool) *simNode {
 		// other sooner
 		timing.PushPull = time.Second
 	}
-	g, err := members.New(members.Config{Name: name, StartID: start, PeerPort: 7071, DataPort: 7070, Seeds: seeds,
+	nodeName := cmp.Or(s.nodeNames[name], name)
+	g, err := members.New(members.Config{Name: nodeName, Identity: StoredIdentity(s.data, nodeName), StartID: start, PeerPort: 7071, DataPort: 7070, Seeds: seeds,
 		Constants: ring.Constants(), HashKey: hashKey, Patience: s.patience[name], Wire: peer.WireVersions, Zone: s.zone(name), Log: log, Transport: transport, Timing: timing})
 	s.must(err)
 	x := &simNode{name: name, start: start, members: g, clocksStopped: new(atomic.Int64)}
 	began := time.Now()
 	dial := s.peers.Dialer(s.ip(name))
 	cfg := Config{
-		Name: name, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Replicas: s.replicas, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
+		Name: nodeName, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Replicas: s.replicas, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
 		readClocks: func() watchdog.Reading {
 			passed := time.Since(began) - time.Duration(x.clocksStopped.Load())
 			return watchdog.Reading{Mono: passed, Wall: passed}

@@ -24,7 +24,7 @@ func (s *sim) unsettled() string {
 	nodes := s.live()
 	starts := map[string]uint64{}
 	for _, x := range nodes {
-		starts[x.name] = x.start
+		starts[x.Name()] = x.start
 	}
 	for _, x := range nodes {
 		if x.paused.Load() {
@@ -76,7 +76,7 @@ func (s *sim) notAtHome() string {
 		var holders []string
 		for _, x := range nodes {
 			if x.decidesFor(p) {
-				holders = append(holders, x.name)
+				holders = append(holders, x.Name())
 			}
 		}
 		if len(holders) != 1 || holders[0] != first.Home(p) {

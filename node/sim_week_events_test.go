@@ -126,6 +126,8 @@ func (w *week) repair() {
 	w.logf("EVENT: repair the network")
 	w.during(&w.farMayDecide, 0, func() {
 		w.heal()
+		w.awaitExits(w.namesakes...)
+		w.namesakes = nil
 		w.settle(2 * maxSettleTime)
 		time.Sleep(3 * noticeTime)
 		if w.hasNewFarNode {
@@ -162,7 +164,7 @@ func (w *week) randomEvent() bool {
 		w.settle(maxSettleTime)
 		w.keepingCounters(f)
 	}
-	switch event := w.rng.IntN(12); {
+	switch event := w.rng.IntN(15); {
 	case event < 2:
 		carefully(func() { w.restart(anyNode, func() {}) })
 	case event == 2 && w.unusedHost(w.isFar[anyNode]) >= 0:
@@ -189,6 +191,15 @@ func (w *week) randomEvent() bool {
 		}
 	case event == 11 && isSplit:
 		w.repair()
+	case event == 12 && isSplit && w.unusedHost(true) >= 0 && !w.hasGivenUp:
+		w.addNamesake(w.pick(main))
+		w.checkLimits()
+		w.repair()
+	case event == 13 && w.isNormal():
+		w.rng.Shuffle(len(main), func(i, j int) { main[i], main[j] = main[j], main[i] })
+		w.loseInMidDeploy(main[0], main[1])
+	case event == 14 && w.isNormal():
+		w.reuseAddress(w.pick(main))
 	default:
 		return false
 	}
@@ -385,19 +396,4 @@ func TestANodeThatLeavesAfterALossPassesOnItsReplicas(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestAMinorityOfANewClusterFoundsNoRoster(t *testing.T) {
-	view := roster.Members{"d": {Serving: true, Responds: true}, "e": {Serving: true, Responds: true}}
-	lp := &loop{Node: &Node{cfg: Config{Name: "d"}}}
-	lp.roster.members = view
-	for _, test := range []struct {
-		silent string
-		want   bool
-	}{{"a", true}, {"b", false}, {"c", false}} {
-		view[test.silent] = roster.Member{Serving: true}
-		if got := lp.hearsMostServingMembers(); got != test.want {
-			t.Errorf("with 2 of %d members, hearsMostServingMembers = %v, want %v", len(view), got, test.want)
-		}
-	}
 }

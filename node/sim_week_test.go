@@ -16,7 +16,7 @@ import (
 )
 
 // A week is a simulation of ordinary operation: deploys, scaling, lost machines and network
-// partitions. No operator acts. It knows what is due from the machines alone, and never asks a node
+// partitions. No operator acts, except as a warning says. It knows what is due from the machines alone, and never asks a node
 // whom it counts.
 //
 // Most machines always stay together on the main side. The others are lost, or on the far side of a
@@ -27,6 +27,8 @@ type week struct {
 	isFar       map[string]bool     // by host; empty without a network partition
 	unusedHosts []string
 	nextKey     atomic.Int64
+
+	namesakes []string // the hosts on the far side whose nodes have the names of nodes on the main side
 
 	// absent is how many of the counted members may be missing from the main side.
 	absent int
@@ -64,6 +66,7 @@ const (
 func newWeek(s *sim, machines int, withDisks bool) *week {
 	w := &week{sim: s, machines: map[string]*machine{}, isFar: map[string]bool{}}
 	w.sides.Store(&map[string]bool{})
+	s.nodeNames = map[string]string{}
 	s.timers, s.names = hold.Patience(weekPatience), nil
 	for i := range weekHosts {
 		s.names = append(s.names, string(rune('a'+i)))
@@ -200,6 +203,7 @@ func (w *week) spend(names []string, key string, o transport.OnSplit) (admitted 
 
 // checkLimits spends a new key on both sides, under each on_split.
 func (w *week) checkLimits() {
+	w.checkOneMajority()
 	main, far := w.onSide(false), w.onSide(true)
 	for _, o := range []transport.OnSplit{transport.SplitDeny, transport.SplitShare, transport.SplitFull} {
 		key := w.newKey()

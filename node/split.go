@@ -169,9 +169,10 @@ func (lp *loop) findSplit() *split {
 	switch {
 	case !lp.side.IsWhole():
 		return &split{visible: lp.side.Ours, whole: lp.side.Whole, hasFirstSeat: lp.side.HasFirstSeat}
+	case lp.roster.Exists(): // only a node without a roster has to guess from --join
 	case lp.beganAlone:
 		return splitAlone(lp.view.OtherSeeds)
-	case !lp.roster.Exists() && !lp.outnumbersSilentSeeds() && !lp.beganFirst:
+	case !lp.describeJoin().SuggestsMajority():
 		listed := lp.view.LiveSeeds
 		if lp.view.IsSeed { // otherwise it may be new, and the other side has kept no share for it
 			listed++
@@ -243,4 +244,5 @@ func (lp *loop) updateSplit() {
 			"hint", "this may be a network partition; each rule's on_split applies")
 	}
 	lp.split.Store(s)
+	lp.gossipOwnState()
 }

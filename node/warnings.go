@@ -3,7 +3,6 @@ package node
 import (
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
@@ -34,10 +33,12 @@ const (
 	WarnMissing WarningCause = "missing-members"
 	// WarnLink means that two members reach each other only through a third.
 	WarnLink WarningCause = "link"
+	// WarnOtherCluster means that this cluster and another one with the same secret contact each other.
+	WarnOtherCluster WarningCause = "other-cluster"
 )
 
 // WarningCauses lists all causes.
-var WarningCauses = []WarningCause{WarnRoundTrip, WarnUDP, WarnNoHolder, WarnMissing, WarnLink}
+var WarningCauses = []WarningCause{WarnRoundTrip, WarnUDP, WarnNoHolder, WarnMissing, WarnLink, WarnOtherCluster}
 
 const (
 	// tooFarAfter is how long the round trip must be too long before the node warns.
@@ -89,36 +90,8 @@ func (lp *loop) updateWarnings() {
 		list = append(list, Warning{WarnMissing, text})
 	}
 	report(WarnLink, "a link between members has failed", "all links between members work", lp.linkWarning())
+	report(WarnOtherCluster, "refusing another cluster", "no more contact with another cluster", lp.view.OtherCluster)
 	lp.warnings.Store(&list)
-}
-
-func (lp *loop) missingWarning() string {
-	missing, aboutSeeds := lp.side.Missing, lp.rosterWarning()
-	if lp.warningTimers.missing.Observe(lp.lastTick, len(missing) > 0 || aboutSeeds != "") < reportFaultAfter/2 || lp.Phase() != Serving {
-		return ""
-	}
-	if len(missing) == 0 {
-		return aboutSeeds
-	}
-	s := &split{visible: lp.side.Ours, whole: lp.side.Whole}
-	effect := "Each rule's on_split applies"
-	if s.isMinority() {
-		effect = "It is in the minority, so it decides no checks with on_split deny, and only a fraction of each limit with on_split share"
-	}
-	cause := "dead, or behind a network partition"
-	if !slices.ContainsFunc(missing, func(name string) bool { return lp.contacts.get(name).exitedRun == 0 }) {
-		cause = "dead, the process has exited"
-	}
-	remedy := "Restart the missing nodes or repair the network. Remove a node that will not return with `stint forget`."
-	if !s.isMinority() {
-		var outlooks []string
-		for _, m := range lp.missingMembers() {
-			outlooks = append(outlooks, m.Outlook())
-		}
-		remedy = "Restart or replace the missing nodes, or repair the network. " + textlist.Join(outlooks, 3, "; ") + "."
-	}
-	return fmt.Sprintf("No response from %s (%s). This node reaches %d of %d members. %s. %s",
-		textlist.Names(missing), cause, s.visible, s.whole, effect, remedy)
 }
 
 func (lp *loop) roundTripWarning() string {
@@ -179,6 +152,6 @@ func (lp *loop) noHolderWarning(tooFar bool) string {
 	if tooFar {
 		remedy = "The members are too far apart: raise --patience on all nodes."
 	}
-	return fmt.Sprintf("%d of %d partitions have no holder, so failure_mode decides their checks. %s",
+	return fmt.Sprintf("%d of %d partitions have no holder. Limits are off for their keys, so failure_mode decides their checks. %s",
 		unheld, ring.Partitions, remedy)
 }

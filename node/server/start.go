@@ -156,6 +156,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 			Transport:     sockets,
 			Name:          c.Name,
 			StartID:       self.StartID,
+			Identity:      node.StoredIdentity(c.Data, c.Name),
 			BindAddr:      c.GossipBind,
 			BindPort:      uint16(c.Port + GossipOffset),
 			AdvertiseAddr: c.Advertise,

@@ -6,7 +6,7 @@ import "fmt"
 //
 //	version  what a member understands
 //	13       everything that release 0.6.0 sends
-//	14       also a refund with both a receipt and a job ID
+//	14       also a refund with both a receipt and a job ID, and a roster with IDs and departures
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.

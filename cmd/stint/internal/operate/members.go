@@ -234,7 +234,8 @@ With on_split: share, their share of each limit goes to the remaining nodes afte
 Do not run it on the smaller side of a network partition. Both sides would count as the majority.
 
 A member that is alive, or was until a few seconds ago, cannot be removed. A removed member that
-returns joins the cluster again.`,
+returns joins the cluster again. If a new node waits under a missing member's name, the command
+removes the missing one, and the new node takes its place.`,
 		Example: `  stint forget n3 n4
   stint forget n3 --admin 10.0.0.1:7073`,
 		Args: cobra.MinimumNArgs(1),

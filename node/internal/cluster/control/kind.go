@@ -41,8 +41,9 @@ const (
 	KindCatchUp
 	KindCatchUpReply
 	KindRelayed
-	KindRoster
+	KindNameRoster
 	KindWake
+	KindRoster
 
 	// KindCount is one more than the highest kind: the length of an array by kind.
 	KindCount
@@ -110,7 +111,7 @@ func (k Kind) String() string {
 func (k Kind) onlyLatest() bool {
 	switch k {
 	case KindHolderInfo, KindHolderQuery, KindReplicaBatch, KindHeartbeat, KindPing, KindConfirm, KindConfirmed,
-		KindCatchUp, KindCatchUpReply, KindRoster:
+		KindCatchUp, KindCatchUpReply, KindNameRoster, KindRoster:
 		return true
 	}
 	return false

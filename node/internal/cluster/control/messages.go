@@ -215,7 +215,8 @@ var codecs = [KindCount]codec{
 		f.number(&x.Responding)
 		partitionList(f, &x.Pending, 2, f.partition)
 	}),
-	KindRoster: newCodec("roster", rosterFields),
+	KindNameRoster: newCodec("name-roster", nameRosterFields),
+	KindRoster:     newCodec("roster", rosterFields),
 
 	// Waiters.
 	KindWake: newCodec("wake", func(f *visitor, x *Wake) { f.fixed(&x.Waiter) }),

@@ -25,6 +25,8 @@ type Config struct {
 	Name string
 	// StartID is different for each run of the node, and never 0.
 	StartID uint64
+	// Identity is what the node has stored in an earlier run, or the zero value.
+	Identity Identity
 
 	// BindAddr is an IP address or host name of this machine. The node listens there for gossip, on
 	// UDP and TCP.

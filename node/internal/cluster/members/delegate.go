@@ -33,6 +33,8 @@ func (d delegate) memberSeen(n *memberlist.Node) {
 	if err != nil {
 		return // cannot happen: NotifyAlive refuses such metadata
 	}
+	d.followCluster(m.Cluster, m.Serving)
+	d.seekRival(hostPort(n.Addr, n.Port))
 	d.table.setLive(n.Name, hostPort(n.Addr, n.Port), m)
 	if d.cfg.HashKey.Observe(m.hashKey) {
 		signal(d.selfChanged)
@@ -60,35 +62,60 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 		// NotifyConflict.
 		return nil
 	}
-	return d.admit(n)
+	if err := d.admit(n); err != nil {
+		return err
+	}
+	return d.checkAffiliation(n)
 }
 
 // NotifyMerge receives all members that the other side of a join knows. It runs on both sides. If
 // it returns an error, this side merges nothing.
 func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
-	var refused error
+	otherRelease, incompatible := d.checkReleases(nodes), d.admitAll(nodes)
+	other := d.describeParty(nodes)
+	if otherRelease == nil && incompatible == nil {
+		d.meet(other)
+	}
+	if err := d.checkCluster(other); err != nil { // its names mean nothing here
+		return cmp.Or(otherRelease, incompatible, err)
+	}
+	return cmp.Or(otherRelease, d.checkOwnName(nodes), incompatible)
+}
+
+// admitAll returns an error if one of the other live nodes must not be a member.
+func (d delegate) admitAll(nodes []*memberlist.Node) error {
 	for _, n := range nodes {
-		addr := hostPort(n.Addr, n.Port)
-		live := isLive(n)
-		m, err := decodeMeta(n.Meta)
-		switch {
-		case n.Name == d.cfg.Name && live && addr != d.addr:
-			d.rivalListed(rival{addr: addr, startID: m.startID, established: m.established(), inCluster: d.table.knowsAny(nodes)})
-			refused = refusal(SeedNameTaken,
-				"the cluster already has a member %s at %s; this node is admitted a few seconds after that member stops", n.Name, addr)
-		case n.Name == d.cfg.Name: // this run of the node, or an earlier one
-			d.checkOwnRun(m.startID)
-			if live && m.startID == d.cfg.StartID {
-				d.table.listed.Store(true)
-				signal(d.tableChanged)
-			}
-		case live && err == nil && refused == nil:
-			// NotifyAlive rejects members with unreadable metadata. Here, one of them would fail
-			// the merge for all others.
-			refused = d.admit(n)
+		// NotifyAlive rejects members with unreadable metadata. Here, one of them would fail
+		// the merge for all others.
+		if _, err := decodeMeta(n.Meta); err != nil || !isLive(n) || n.Name == d.cfg.Name {
+			continue
+		}
+		if err := d.admit(n); err != nil {
+			return err
 		}
 	}
-	return cmp.Or(d.checkReleases(nodes), refused)
+	return nil
+}
+
+// checkOwnName acts on the node that a list has under this node's name. It returns an error if that is a rival.
+func (d delegate) checkOwnName(nodes []*memberlist.Node) error {
+	i := slices.IndexFunc(nodes, func(n *memberlist.Node) bool { return n.Name == d.cfg.Name })
+	if i < 0 {
+		return nil
+	}
+	n := nodes[i]
+	m, _ := decodeMeta(n.Meta) // an unreadable rival has the name too
+	if addr := hostPort(n.Addr, n.Port); isLive(n) && addr != d.addr {
+		d.rivalListed(rival{addr: addr, meta: m, inCluster: d.isOwnCluster(m.Cluster) || d.table.knowsAny(nodes)})
+		return refusal(SeedNameTaken,
+			"the cluster already has a member %s at %s; this node is admitted a few seconds after that member stops", n.Name, addr)
+	}
+	d.checkOwnRun(m.startID)
+	if isLive(n) && m.startID == d.cfg.StartID {
+		d.table.listed.Store(true)
+		signal(d.tableChanged)
+	}
+	return nil
 }
 
 // checkReleases returns an error if this node would harm the cluster with these members by serving,
@@ -193,8 +220,8 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	m, err := decodeMeta(other.Meta)
 	addr := hostPort(other.Addr, other.Port)
 	if existing.Name == d.cfg.Name {
-		if err == nil {
-			d.table.setRival(rival{addr: addr, startID: m.startID, established: m.established()}, time.Now())
+		if isOurs := d.isOwnCluster(m.Cluster); err == nil && (isOurs || m.Cluster == 0) {
+			d.rivalListed(rival{addr: addr, meta: m, inCluster: isOurs})
 		}
 		return
 	}

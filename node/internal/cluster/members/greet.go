@@ -52,6 +52,9 @@ func (m *Members) greetLoop() {
 		case <-tick.C:
 			m.sendDeadList()
 			m.sendLaterStarts()
+			if m.View().OtherCluster != m.describeStranger() {
+				signal(m.tableChanged)
+			}
 			if !m.View().NoGossip {
 				silentSince = time.Now()
 			} else if time.Since(silentSince) >= greetWarnAfter {

@@ -25,6 +25,7 @@ func (m *Members) joinLoop() {
 		if m.resolveNameConflict() {
 			return // another member has this node's name, so none will admit this node
 		}
+		m.updateRequest()
 		m.joinMissing()
 		pause := m.cfg.Timing.FirstRejoin
 		if _, rival := m.table.currentRival(time.Now()); m.established() && !rival {
@@ -91,17 +92,35 @@ func (m *Members) join(a netip.AddrPort) {
 			return
 		}
 		defer func() { <-m.joinSlots }()
-		_, err := m.ml.Join([]string{a.String()})
-		// The other side responds before it has read this node's member list. So only its next
-		// response shows whether it has admitted this node, or the one after that if it still knew
-		// this node's last run.
-		for try := 0; err == nil && try < 3 && !m.Admitted() && m.sleep(admissionPollInterval); try++ {
-			_, err = m.ml.Join([]string{a.String()})
-		}
+		err := m.exchangeState(a)
 		// A missing member may also be behind a seed, so the outcome is recorded for the seeds
 		// whatever the reason for the attempt was.
 		if m.ctx.Err() == nil {
 			m.recordJoin(a, m.joinOutcome(a, attempt.trace(), err))
 		}
 	})
+}
+
+// maxExchanges limits the exchanges in one join attempt.
+const maxExchanges = 6
+
+// exchangeState repeats the exchange until its outcome is known. The other side responds before it has read
+// this node's member list. So only its next response shows whether it has admitted this node. It takes more
+// if it still knew this node's last run, or if one of the two has yet to adopt the other's cluster.
+func (m *Members) exchangeState(a netip.AddrPort) error {
+	wasRefused := false // then the other side has yet to see itself in this node's list
+	for exchanges := 1; ; exchanges++ {
+		_, err := m.ml.Join([]string{a.String()})
+		isOpen := err == nil && (wasRefused || !m.Admitted())
+		wasRefused = err != nil
+		switch refused, _ := readRefusal(a, err); refused.State {
+		case SeedOtherCluster:
+			isOpen = exchanges == 1 && m.requestCluster(a, refused)
+		case SeedNoCluster:
+			isOpen = true
+		}
+		if !isOpen || exchanges == maxExchanges || !m.sleep(admissionPollInterval) {
+			return err
+		}
+	}
 }

@@ -110,7 +110,6 @@ func (m *Members) joinOutcome(a netip.AddrPort, t *joinTrace, err error) Seed {
 		return outcome(SeedForeign, "%s is not a gossip port: use a member's --port plus 2", a)
 	}
 	if o, ok := readRefusal(a, err); ok {
-		o.Why = a.String() + " responds, but " + o.Why
 		return o
 	}
 	if len(m.cfg.Secret) > 0 || t.firstByte == gossipnet.EncryptedType {
@@ -130,9 +129,19 @@ func refusal(state SeedState, format string, args ...any) error {
 // readRefusal returns the cause, if a join with this address failed because this node rejects the
 // other side.
 func readRefusal(a netip.AddrPort, err error) (Seed, bool) {
+	if err == nil {
+		return Seed{}, false
+	}
 	_, text, _ := strings.Cut(err.Error(), a.String()+": ")
 	// an error from the other side has other text before the prefix
 	text, ok := strings.CutPrefix(text, refusalPrefix)
 	state, why, _ := strings.Cut(strings.TrimSpace(text), ": ")
-	return Seed{State: SeedState(slices.Index(seedStateNames[:], state)), Why: why}, ok
+	if !ok {
+		return Seed{}, false
+	}
+	o := Seed{State: SeedState(slices.Index(seedStateNames[:], state)), Why: a.String() + " responds, but " + why}
+	if o.State == SeedOtherCluster {
+		_, _ = fmt.Sscanf(why, otherClusterFormat, &o.cluster) // checkCluster has written it
+	}
+	return o, true
 }

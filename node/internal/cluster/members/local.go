@@ -14,13 +14,16 @@ type Local struct {
 	// network partition. The caller need not reset it: the package stops gossiping it once another
 	// member has admitted this node.
 	BeganAlone bool
+	// InMinority: this node's side of a network partition is not the majority. IsNamesake: in addition, the
+	// roster has another node under its name. Both decide which of two such nodes stops (nameconflict.go).
+	InMinority, IsNamesake bool
 	// Policies is the digest of the active policies; 0: this node has none.
 	Policies uint64
 }
 
 // flags returns the fields that are one bit in the metadata, the lowest bit first.
-func (l *Local) flags() [4]*bool {
-	return [...]*bool{&l.Serving, &l.Leaving, &l.Unreached, &l.BeganAlone}
+func (l *Local) flags() [6]*bool {
+	return [...]*bool{&l.Serving, &l.Leaving, &l.Unreached, &l.BeganAlone, &l.InMinority, &l.IsNamesake}
 }
 
 // established reports whether a node keeps its name if there is a rival: it is serving, and did not
@@ -60,7 +63,7 @@ const selfUpdatePause = 50 * time.Millisecond
 // arrives that this node is dead, and memberlist refutes that with incarnation 6. Then memberlist
 // drops the update, because 5 is older than 6.
 func (m *Members) selfLoop() {
-	for m.sleep(selfUpdatePause) {
+	for m.pauseUpdates() {
 		if string(m.selfMeta()) != *m.applied.Load() {
 			// With a short timeout, UpdateNode does not wait for the broadcast. The update still
 			// takes effect locally at once.
@@ -72,4 +75,15 @@ func (m *Members) selfLoop() {
 		case <-m.ctx.Done():
 		}
 	}
+}
+
+// pauseUpdates waits for selfUpdatePause, unless a join is waiting for the update. It returns false when the
+// node closes.
+func (m *Members) pauseUpdates() bool {
+	select {
+	case <-time.After(selfUpdatePause):
+	case <-m.affiliationChanged:
+	case <-m.ctx.Done():
+	}
+	return m.ctx.Err() == nil
 }

@@ -38,9 +38,9 @@ type Members struct {
 
 	recentLogs recentLogs // what logOnce has logged
 
-	checksum  metaChecksum        // of what memberlist's callbacks reported
-	compared  chan comparison     // to repairLoop; buffers one
-	refusedBy chan netip.AddrPort // from CheckName to repairLoop; buffers one
+	checksum   metaChecksum        // of what memberlist's callbacks reported
+	compared   chan comparison     // to repairLoop; buffers one
+	listWanted chan netip.AddrPort // from requestList to repairLoop; buffers one
 
 	view    atomic.Pointer[View]   // never nil after New
 	applied atomic.Pointer[string] // this node's metadata as memberlist has it now; never nil after New
@@ -48,18 +48,23 @@ type Members struct {
 	// not an address of this machine (NAT).
 	respondsAtOwnAddr atomic.Bool
 
+	isSuperseded atomic.Bool // a member has refused this run, because it knows a later one
+
 	heardUDP, heardTCP atomic.Bool // gossip of other members has arrived at addr by this protocol (greet.go)
 
 	// Each of these channels buffers one signal, which may stand for several events.
-	viewChanged  chan struct{} // to the reader of Changed
-	tableChanged chan struct{} // to viewLoop
-	memberJoined chan struct{} // to greetLoop
-	selfChanged  chan struct{} // to selfLoop
-	replaced     chan struct{} // to joinLoop
-	fatal        chan error    // buffers one error
+	viewChanged        chan struct{} // to the reader of Changed
+	tableChanged       chan struct{} // to viewLoop
+	memberJoined       chan struct{} // to greetLoop
+	selfChanged        chan struct{} // to selfLoop
+	affiliationChanged chan struct{} // to selfLoop, in addition
+	replaced           chan struct{} // to joinLoop
+	fatal              chan error    // buffers one error
 
-	mu   sync.Mutex // protects self
-	self meta       // this node's metadata; selfLoop passes it on to memberlist
+	mu       sync.Mutex // protects the following fields
+	self     meta       // this node's metadata; selfLoop passes it on to memberlist
+	absorbed uint64     // the ID of a cluster that is merging into this one, or 0
+	stranger stranger   // the other cluster that this node has last refused
 
 	ctx       context.Context // done once Close has begun; ends all goroutines, joins and streams
 	cancel    context.CancelFunc
@@ -77,17 +82,18 @@ func New(cfg Config) (*Members, error) {
 	}
 	cfg = cfg.withDefaults()
 	m := &Members{
-		cfg:          cfg,
-		table:        newTable(cfg.Name),
-		viewChanged:  make(chan struct{}, 1),
-		tableChanged: make(chan struct{}, 1),
-		memberJoined: make(chan struct{}, 1),
-		selfChanged:  make(chan struct{}, 1),
-		replaced:     make(chan struct{}, 1),
-		fatal:        make(chan error, 1),
-		refusedBy:    make(chan netip.AddrPort, 1),
-		compared:     make(chan comparison, 1),
-		joinSlots:    make(chan struct{}, maxJoins),
+		cfg:                cfg,
+		table:              newTable(cfg.Name),
+		viewChanged:        make(chan struct{}, 1),
+		tableChanged:       make(chan struct{}, 1),
+		memberJoined:       make(chan struct{}, 1),
+		selfChanged:        make(chan struct{}, 1),
+		affiliationChanged: make(chan struct{}, 1),
+		replaced:           make(chan struct{}, 1),
+		fatal:              make(chan error, 1),
+		listWanted:         make(chan netip.AddrPort, 1),
+		compared:           make(chan comparison, 1),
+		joinSlots:          make(chan struct{}, maxJoins),
 		self: meta{
 			Local:   Local{Unreached: true}, // until SetLocal says otherwise
 			startID: cfg.StartID, peerPort: cfg.PeerPort, dataPort: cfg.DataPort,
@@ -135,6 +141,7 @@ func (m *Members) start(t memberlist.NodeAwareTransport) error {
 		return err
 	}
 	m.addr = netip.AddrPortFrom(ip, m.addr.Port())
+	m.self.affiliation = newAffiliation(m.cfg.Identity, m.addr, m.seeds)
 	m.table.isOwnAddr = m.isOwnAddr
 	m.ml, err = memberlist.Create(m.memberlistConfig(t))
 	if err != nil {
@@ -259,9 +266,10 @@ func (m *Members) sleep(d time.Duration) bool {
 func (m *Members) publish() {
 	m.mu.Lock()
 	self := (&peer{addr: m.addr, meta: m.self}).member(m.cfg.Name)
+	cluster := m.self.Cluster
 	m.mu.Unlock()
 	choice, claim := m.cfg.HashKey.Current()
-	next := &View{Self: m.cfg.Name, HashKey: choice}
+	next := &View{Self: m.cfg.Name, HashKey: choice, Cluster: cluster, OtherCluster: m.describeStranger()}
 	next.Members, next.Refused = m.table.snapshot(self, claim)
 	m.describeSeeds(next)
 	isLivePeer := func(o Member) bool { return o.Name != next.Self && o.Live() }

@@ -25,6 +25,8 @@ func TestJoin(t *testing.T) {
 				{Name: "n0", StartID: 1, Addr: "10.0.0.0:7072", PeerAddr: "10.0.0.0:7071", DataAddr: "10.0.0.0:7070", Version: "test", Unreached: true},
 				{Name: "n1", StartID: 2, Addr: "10.0.0.1:7072", PeerAddr: "10.0.0.1:7071", DataAddr: "10.0.0.1:7070", Version: "test", Unreached: true},
 			}
+			want[0].ID = first.own().Node
+			want[1].ID = second.own().Node
 			if !slices.Equal(v.Members, want) {
 				t.Errorf("%s sees %v, want %v", v.Self, v.Members, want)
 			}

@@ -10,7 +10,7 @@ import (
 
 // A meta is the metadata that a member gossips about itself, beside its name and address.
 //
-// The format is a metaHeader, two short strings, a metaTrailer, the zone and the tzdata release.
+// The format is a metaHeader, two short strings, a metaTrailer, the zone, the tzdata release and an affiliation.
 // Zero always means unknown. Later releases may append fields, and a reader ignores what it does
 // not know. A change that old nodes must not ignore needs a new version number.
 type meta struct {
@@ -24,6 +24,7 @@ type meta struct {
 	wire      uint8  // Config.Wire
 	zone      string // Config.Zone
 	tzdata    string // Config.TZData
+	affiliation
 }
 
 type metaHeader struct {
@@ -52,7 +53,7 @@ const MaxZone = 32
 
 const (
 	metaVersion = 1
-	// The strings are limited so that the metadata stays well below 512 bytes. memberlist panics on
+	// The strings are limited so that the metadata stays below 512 bytes. memberlist panics on
 	// more.
 	maxConstants = 160
 	maxVersion   = 64
@@ -88,6 +89,9 @@ func (m meta) encode() []byte {
 	b, _ = binary.Append(b, binary.BigEndian, trailer)
 	b = appendText(b, m.zone, MaxZone)
 	b = appendText(b, m.tzdata, maxTZData)
+	if m.hasIdentity() {
+		b, _ = binary.Append(b, binary.BigEndian, m.affiliation)
+	}
 	return append(b, make([]byte, m.pad())...)
 }
 
@@ -125,8 +129,9 @@ func decodeMeta(b []byte) (meta, error) {
 	if ok && ValidZone(zone) {
 		m.zone = zone
 	}
-	if tzdata, _, ok := cutText(b, maxTZData); ok {
+	if tzdata, rest, ok := cutText(b, maxTZData); ok {
 		m.tzdata = tzdata
+		_, _ = binary.Decode(rest, binary.BigEndian, &m.affiliation) // release 0.6.0 has only padding here
 	}
 	return m, nil
 }

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math"
 	"strings"
@@ -27,6 +28,10 @@ func TestEncodeMeta(t *testing.T) {
 			constants: text(maxConstants), version: text(maxVersion), patience: rapid.Uint32().Draw(t, "patience"),
 			wire: rapid.Byte().Draw(t, "wire"), zone: rapid.StringMatching(`([a-z][a-z0-9-]{0,31})?`).Draw(t, "zone"),
 		}
+		m.InMinority = rapid.Bool().Draw(t, "minority")
+		m.IsNamesake = rapid.Bool().Draw(t, "namesake")
+		m.affiliation = rapid.Make[affiliation]().Draw(t, "affiliation")
+		m.Node |= 1
 		var key hashkey.Key
 		copy(key[:], rapid.SliceOfN(rapid.Byte(), len(key), len(key)).Draw(t, "hash key"))
 		m.hashKey = hashkey.FromGossip(hashkey.Priority(rapid.Byte().Draw(t, "standing")), rapid.Uint64().Draw(t, "rank"), key, rapid.Uint64().Draw(t, "fingerprint"))
@@ -37,7 +42,7 @@ func TestEncodeMeta(t *testing.T) {
 				t.Fatalf("want %+v, decoded %+v, %v", m, got, err)
 			}
 		}
-		for n := range len(b) - m.pad() - 2 - len(m.zone) {
+		for n := range len(b) - m.pad() - 2 - len(m.zone) - binary.Size(m.affiliation) {
 			if _, err := decodeMeta(b[:n]); err == nil {
 				t.Fatalf("the first %d of %d bytes were accepted", n, len(b))
 			}
@@ -49,11 +54,12 @@ func TestEncodeMeta(t *testing.T) {
 func TestMetaIsSmall(t *testing.T) {
 	long := strings.Repeat("x", 1000)
 	m := meta{startID: math.MaxUint64, constants: long, version: long, zone: long, tzdata: long}
+	m.Node = 1
 	for m.pad() < maxPad {
 		m.startID--
 	}
-	if n := len(m.encode()); n > memberlist.MetaMaxSize-50 {
-		t.Errorf("the largest metadata has %d bytes, want at most %d", n, memberlist.MetaMaxSize-50)
+	if n := len(m.encode()); n > memberlist.MetaMaxSize-20 {
+		t.Errorf("the largest metadata has %d bytes, want at most %d", n, memberlist.MetaMaxSize-20)
 	}
 	if _, err := decodeMeta(m.encode()); err != nil {
 		t.Error(err)

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -17,8 +18,9 @@ import (
 //     is serving. A node that serves only because it reached no member (Local.BeganAlone) is not
 //     established, because there may be two of those.
 //   - Both are established if the members declared one dead and then admitted the other, as when a
-//     lost machine returns after its replacement. The members accept requests only from the later
-//     run, so the replaced one stops.
+//     lost machine returns after its replacement. The one with the weaker claim stops, or else the
+//     earlier run. If the earlier run stays, members that have met the later one refuse its requests.
+//     It then rejoins with a new start ID (startid.go).
 //   - If neither is established, the one with the higher start ID stops at once. So exactly one
 //     stops if they join each other.
 //   - Often only one of them learns of the other. For example, both join n0, which admits one and
@@ -27,10 +29,10 @@ import (
 //   - The rival may be this node's own last run at another address, which the others have not
 //     declared dead yet. It responds to no ping, and this node waits until it is declared dead.
 type rival struct {
-	addr        netip.AddrPort
-	startID     uint64
-	established bool // according to its metadata
-	inCluster   bool // a list of members has had it together with a member that this node knows
+	addr netip.AddrPort
+	meta
+	// inCluster says that it has this cluster's ID, or was listed together with a member that this node knows.
+	inCluster bool
 	// firstSeen and lastSeen are when a member reported the rival, or when it responded to a ping.
 	firstSeen, lastSeen time.Time
 }
@@ -61,12 +63,13 @@ func (t *table) setRival(r rival, now time.Time) rival {
 }
 
 // rivalListed records a rival from a member's list. A replaced node counts alone until it stops, so
-// joinLoop learns at once of the first list that shows a replacement.
+// joinLoop learns at once of the first list that shows a rival in this cluster, or a replacement.
 func (m *Members) rivalListed(r rival) {
 	now := time.Now()
 	was, _ := m.table.currentRival(now)
 	r = m.table.setRival(r, now)
-	if m.isReplacement(r) && !m.isReplacement(was) {
+	isNew := r.inCluster && !was.inCluster
+	if isNew || (m.isReplacement(r) && !m.isReplacement(was)) {
 		signal(m.replaced)
 	}
 }
@@ -74,12 +77,25 @@ func (m *Members) rivalListed(r rival) {
 // CheckName asks a member which run it lists under this node's name, because it has refused this one.
 // If that is a later run, Fatal gets an error. CheckName never blocks.
 func (m *Members) CheckName(member string) {
+	m.isSuperseded.Store(true)
 	known, _ := m.View().Get(member)
 	if addr, err := netip.ParseAddrPort(known.Addr); err == nil {
-		select {
-		case m.refusedBy <- addr:
-		default: // one member's list is enough
-		}
+		m.requestList(addr)
+	}
+}
+
+func (m *Members) requestList(addr netip.AddrPort) {
+	select {
+	case m.listWanted <- addr:
+	default: // one member's list is enough
+	}
+}
+
+// seekRival makes a namesake ask a member that has just appeared whom it lists. If the network has healed,
+// the namesake should stop before its first request makes that member refuse the rival.
+func (m *Members) seekRival(addr netip.AddrPort) {
+	if m.own().IsNamesake && m.table.memberAt(addr) == "" {
+		m.requestList(addr)
 	}
 }
 
@@ -107,9 +123,11 @@ func (m *Members) resolveNameConflict() bool {
 	}
 	knownFor := r.lastSeen.Sub(r.firstSeen)
 	if responds && m.isReplacement(r) {
-		m.giveUpName(fmt.Errorf("the cluster has replaced this node by another %q at %s while this one was unreachable: "+
-			"leave it stopped, or give it a different --name", m.cfg.Name, r.addr))
+		m.giveUpName(m.explainLoss(r))
 		return true
+	}
+	if !responds && r.inCluster && m.isSuperseded.Load() && !m.mayBeReplacedBy(r) {
+		m.checkOwnRun(r.startID) // the rival has given up, which gossip reports only seconds later
 	}
 	if m.established() {
 		if responds {
@@ -118,17 +136,53 @@ func (m *Members) resolveNameConflict() bool {
 		}
 		return false
 	}
-	mustStop := responds && (r.established || r.startID < m.cfg.StartID || knownFor >= rivalGiveUpAfter)
+	mustStop := responds && (r.established() || r.startID < m.cfg.StartID || knownFor >= rivalGiveUpAfter)
 	if !mustStop && knownFor < silentRivalGiveUpAfter {
 		return false
 	}
-	m.giveUpName(fmt.Errorf("the name %q is in use by the member at %s: give this node a different --name", m.cfg.Name, r.addr))
+	m.giveUpName(m.explainLoss(r))
 	return true
 }
 
-// mayBeReplacedBy reports whether the rival is a later run that serves. It has replaced this one if it
-// does so in this node's cluster.
-func (m *Members) mayBeReplacedBy(r rival) bool { return r.established && r.startID > m.cfg.StartID }
+func (m *Members) explainLoss(r rival) error {
+	if self := m.own(); self.established() && !self.IsNamesake {
+		return fmt.Errorf("the cluster has replaced this node by another %q at %s while this one was unreachable: "+
+			"leave it stopped, or give it a different --name", m.cfg.Name, r.addr)
+	}
+	return fmt.Errorf("the name %q is in use by the member at %s: give this node a different --name", m.cfg.Name, r.addr)
+}
+
+// A claim is how good a node's right to its name is. A higher one is better.
+type claim uint8
+
+const (
+	claimOfNewcomer claim = iota
+	claimOfNamesake
+	claimOfMinority
+	claimOfMajority
+)
+
+func (l Local) claim() claim {
+	switch {
+	case !l.established() && !l.Leaving:
+		return claimOfNewcomer
+	case l.IsNamesake:
+		return claimOfNamesake
+	case l.InMinority:
+		return claimOfMinority
+	}
+	return claimOfMajority
+}
+
+// mayBeReplacedBy reports whether the rival serves, and has a better right to the name. It has replaced this
+// node if it does so in this node's cluster.
+func (m *Members) mayBeReplacedBy(r rival) bool {
+	order := cmp.Compare(r.startID, m.cfg.StartID)
+	if r.hasIdentity() { // release 0.6.0 goes by start IDs alone, and both must reach the same verdict
+		order = cmp.Or(cmp.Compare(r.claim(), m.own().claim()), order)
+	}
+	return r.established() && order > 0
+}
 
 func (m *Members) isReplacement(r rival) bool { return r.inCluster && m.mayBeReplacedBy(r) }
 

@@ -82,7 +82,7 @@ func (m *Members) compareChecksum(addr netip.AddrPort, payload []byte) {
 }
 
 // repairLoop exchanges the full state when all replies have differed for repairAfter, and no gossip
-// has arrived in that time. It also does so for CheckName.
+// has arrived in that time. It also does so for requestList.
 func (m *Members) repairLoop() {
 	var last comparison
 	var since time.Time
@@ -93,7 +93,7 @@ func (m *Members) repairLoop() {
 				since = time.Now()
 			}
 			last = c
-		case addr := <-m.refusedBy:
+		case addr := <-m.listWanted:
 			_, _ = m.ml.Join([]string{addr.String()}) // after an error, the checksums lead to another attempt
 			continue
 		case <-m.ctx.Done():

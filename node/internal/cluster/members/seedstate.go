@@ -17,21 +17,24 @@ const (
 	// In the following states a program responds at the address. All but SeedAdmitted are reasons
 	// why the node is not admitted.
 
-	SeedForeign     // not a member's gossip port
-	SeedSecret      // the secrets differ
-	SeedConstants   // the ring constants differ
-	SeedHashKey     // the hash keys differ
-	SeedAddrTaken   // another member responds at the address that this node advertises
-	SeedNameTaken   // another member has this node's name
-	SeedRelease     // a member that serves has no peer protocol in common with this node
-	SeedNotAdmitted // any other reason
-	SeedAdmitted    // it admitted this node
-	seedStateCount  = iota
+	SeedForeign      // not a member's gossip port
+	SeedOtherCluster // a member of another cluster
+	SeedNoCluster    // a node that belongs to no cluster, and has not asked for this one
+	SeedSecret       // the secrets differ
+	SeedConstants    // the ring constants differ
+	SeedHashKey      // the hash keys differ
+	SeedAddrTaken    // another member responds at the address that this node advertises
+	SeedNameTaken    // another member has this node's name
+	SeedRelease      // a member that serves has no peer protocol in common with this node
+	SeedNotAdmitted  // any other reason
+	SeedAdmitted     // it admitted this node
+	seedStateCount   = iota
 )
 
 var seedStateNames = [seedStateCount]string{
 	"untried", "self", "no-such-name", "dns-fails", "refused", "silent",
-	"foreign", "secret-differs", "constants-differ", "hash-key-differs", "address-taken", "name-taken", "release-differs", "not-let-in", "let-in",
+	"foreign", "other-cluster", "no-cluster",
+	"secret-differs", "constants-differ", "hash-key-differs", "address-taken", "name-taken", "release-differs", "not-let-in", "let-in",
 }
 
 // String returns the state in one word, for logs.
@@ -51,6 +54,8 @@ type Seed struct {
 	InDNS bool   // it is a host name, so its addresses may come from a cache: see DNSCacheTime
 	State SeedState
 	Why   string // for an operator: the address, what happened, and what to do
+
+	cluster uint64 // the ID of the cluster there, for SeedOtherCluster
 }
 
 // outcome returns the result of one join attempt or DNS lookup.

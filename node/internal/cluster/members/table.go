@@ -75,7 +75,7 @@ func (p *peer) member(name string) Member {
 		state = Alive
 	}
 	return Member{
-		Name: name, StartID: p.meta.startID,
+		Name: name, StartID: p.meta.startID, ID: p.meta.Node,
 		Addr: p.addr.String(), PeerAddr: at(p.meta.peerPort), DataAddr: at(p.meta.dataPort),
 		State: state, NoUDP: noUDP,
 		Serving: p.meta.Serving, Leaving: p.meta.Leaving, Unreached: p.meta.Unreached,

@@ -30,6 +30,7 @@ func (s State) String() string {
 type Member struct {
 	Name    string
 	StartID uint64 // different for each run of the node
+	ID      uint64 // Identity.Node; 0: it runs release 0.6.0
 	// The member listens here for gossip, for requests from members and for checks. Each is
 	// host:port with an IP address.
 	Addr, PeerAddr, DataAddr string
@@ -62,8 +63,11 @@ type Refusal struct {
 
 // A View is the membership at one moment. It is immutable, so any goroutine may read it without a lock.
 type View struct {
-	Seq  uint64 // one more than that of the view before
-	Self string // the name of this node
+	Seq     uint64 // one more than that of the view before
+	Self    string // the name of this node
+	Cluster uint64 // Identity.Cluster
+	// OtherCluster tells an operator of another cluster that this node has recently refused, or is "".
+	OtherCluster string
 	// Members has this node, the live members, the dead ones, and the last 100 that left or were
 	// removed, sorted by name.
 	Members []Member
@@ -103,7 +107,7 @@ type View struct {
 func (v *View) equal(o *View) bool {
 	return slices.Equal(v.Members, o.Members) && slices.Equal(v.Refused, o.Refused) && slices.Equal(v.Seeds, o.Seeds) &&
 		v.OtherSeeds == o.OtherSeeds && v.FormerSeeds == o.FormerSeeds && v.SilentSeeds == o.SilentSeeds && v.LiveSeeds == o.LiveSeeds &&
-		v.Barred == o.Barred && v.IsSeed == o.IsSeed &&
+		v.Barred == o.Barred && v.IsSeed == o.IsSeed && v.Cluster == o.Cluster && v.OtherCluster == o.OtherCluster &&
 		v.Alone == o.Alone && v.NoGossip == o.NoGossip && v.HashKey == o.HashKey
 }
 

@@ -11,8 +11,10 @@ import (
 // one is missing, the number of seats does not grow, and the shares of the sides add up to at most
 // one. That ends when the majority gives the member up.
 const (
-	// RemoveAfter is how long a member keeps its seat while it is missing or away.
+	// RemoveAfter is how long a member keeps its seat while it is missing.
 	RemoveAfter = 10 * time.Minute
+	// RestartWithin replaces RemoveAfter if the member's process has certainly ended.
+	RestartWithin = time.Minute
 	// ReplaceAfter is how long it keeps its seat while a new member waits for one. It outlasts the
 	// time for which a deploy runs a new node beside the old one.
 	ReplaceAfter = 20 * time.Second
@@ -22,15 +24,9 @@ const (
 // Config.Settle. The members count that one again at different times, and the last would lose its majority.
 const spareSettles = 3
 
-// advanceTimers adds the time since the last step. A member's absence counts only while this node has
-// a quorum. Otherwise a side whose network partition heals would remove the members that it hears last.
+// advanceTimers adds the time since the last step.
 func (k *Keeper) advanceTimers(elapsed time.Duration, members Members) {
-	maps.DeleteFunc(k.absentFor, func(name string, _ time.Duration) bool { return members[name].Heard || !k.HasSeat(name) })
-	for name := range k.seats {
-		if !members[name].Heard && k.hasQuorum {
-			k.absentFor[name] += elapsed
-		}
-	}
+	k.advanceAbsences(elapsed, members)
 	waits := func(name string) bool { return k.mayTakeSeat(name, members) && members[name].Heard && !k.HasSeat(name) }
 	maps.DeleteFunc(k.waitingFor, func(name string, _ time.Duration) bool { return !waits(name) })
 	for name := range members {
@@ -38,19 +34,9 @@ func (k *Keeper) advanceTimers(elapsed time.Duration, members Members) {
 			k.waitingFor[name] += elapsed
 		}
 	}
-	if !k.hasQuorum || (k.quietFor > 0 && members.anyIsReturning()) {
-		k.quietFor = k.cfg.Settle
-	} else {
-		k.quietFor = max(k.quietFor-elapsed, 0)
-	}
 	k.spareFor = max(k.spareFor-elapsed, 0)
 	if !k.Count(members, members.isBack).IsWhole() {
 		k.spareFor = spareSettles * k.cfg.Settle
-	}
-	if !k.hasQuorum && k.Count(members, members.responds).IsMajority() {
-		k.stuckFor += elapsed
-	} else {
-		k.stuckFor = 0
 	}
 }
 
@@ -76,31 +62,49 @@ func (k *Keeper) change(members Members) {
 	if !self.Serving {
 		return
 	}
-	k.resumeOwnSeats()
+	k.resumeOwnSeats(members)
+	k.passSeatsToSuccessors(members)
 	k.handOverSpareSeat(members)
-	switch {
-	case k.stuckFor >= k.cfg.Settle:
-		k.foundWithoutTheGone(members)
-	case k.quietFor == 0 && len(k.roster.Proposals) == 0:
+	if k.state == active && len(k.roster.Proposals) == 0 {
 		if holders := k.dueChanges(members); len(holders) > 0 {
-			k.set(k.roster.propose(holders))
+			k.set(k.roster.propose(holders, members))
 		}
 	}
 }
 
-func (k *Keeper) ownSeats() (indexes []int) {
+func (k *Keeper) ownSeats(members Members) (indexes []int) {
 	for i, seat := range k.roster.Seats {
-		if seat.Holder == k.cfg.Self {
+		if seat.Holder == k.cfg.Self && !members.hasNamesake(seat) {
 			indexes = append(indexes, i)
 		}
 	}
 	return indexes
 }
 
-func (k *Keeper) resumeOwnSeats() {
-	for _, i := range k.ownSeats() {
+// resumeOwnSeats takes the seats that were kept for this node's name, and adds its ID to those that lack one.
+func (k *Keeper) resumeOwnSeats(members Members) {
+	own := members.seatFor(k.cfg.Self)
+	for _, i := range k.ownSeats(members) {
 		if k.roster.Seats[i].Away {
-			k.set(k.roster.handOver(i, k.cfg.Self, false))
+			k.set(k.roster.handOver(i, own))
+		}
+	}
+	k.annotate(func(seat Seat) Seat {
+		if seat.Holder == own.Holder && seat.ID == 0 {
+			seat.ID = own.ID
+		}
+		return seat
+	})
+}
+
+// passSeatsToSuccessors gives a namesake the seat of a holder that has certainly ended. That needs no
+// quorum, because the holder counts for no other side.
+func (k *Keeper) passSeatsToSuccessors(members Members) {
+	for i, seat := range k.roster.Seats {
+		successor := members[seat.Holder]
+		hasEnded := seat.hasDeparted() || successor.ClosedID == seat.ID
+		if members.hasNamesake(seat) && successor.Responds && hasEnded {
+			k.set(k.roster.handOver(i, members.seatFor(seat.Holder)))
 		}
 	}
 }
@@ -108,13 +112,13 @@ func (k *Keeper) resumeOwnSeats() {
 // handOverSpareSeat gives a newcomer a seat that this node has inherited. It waits until the other
 // members hear the newcomer too. Otherwise they would count the seat for the other side.
 func (k *Keeper) handOverSpareSeat(members Members) {
-	own := k.ownSeats()
+	own := k.ownSeats(members)
 	if len(own) < 2 {
 		return
 	}
 	for _, name := range k.Newcomers() {
 		if members[name].Responds && k.waitingFor[name] >= k.cfg.Settle {
-			k.set(k.roster.handOver(own[len(own)-1], name, false))
+			k.set(k.roster.handOver(own[len(own)-1], members.seatFor(name)))
 			return
 		}
 	}
@@ -124,11 +128,11 @@ func (k *Keeper) handOverSpareSeat(members Members) {
 // the others nothing. Then the node counts when it returns, even if they have lost a member meanwhile.
 func (k *Keeper) leave(members Members) {
 	keeps := k.mayKeepSeat(members)
-	for _, i := range k.ownSeats() {
+	for _, i := range k.ownSeats(members) {
 		if heir := k.heir(members); heir != "" && !keeps {
-			k.set(k.roster.handOver(i, heir, false))
+			k.set(k.roster.handOver(i, members.seatFor(heir)))
 		} else if !k.roster.Seats[i].Away {
-			k.set(k.roster.handOver(i, k.cfg.Self, true))
+			k.set(k.roster.handOver(i, Seat{Holder: k.cfg.Self, Away: true}))
 		}
 	}
 }
@@ -137,7 +141,7 @@ func (k *Keeper) leave(members Members) {
 // without it, and are all there.
 func (k *Keeper) mayKeepSeat(members Members) bool {
 	isAbsent := func(seat Seat) bool {
-		return seat.Holder != "" && seat.Holder != k.cfg.Self && (seat.Away || !members[seat.Holder].Heard)
+		return seat.Holder != "" && seat.Holder != k.cfg.Self && (seat.Away || !members.holder(seat).Heard)
 	}
 	size := k.roster.size()
 	return size%2 == 1 && size > 1 && len(k.seats) == size && len(k.roster.Proposals) == 0 &&
@@ -156,24 +160,9 @@ func (k *Keeper) heir(members Members) string {
 	}
 	isNew := func(name string) bool { return !k.HasSeat(name) && k.waitingFor[name] < k.cfg.Settle }
 	return slices.MinFunc(candidates, func(a, b string) int {
-		return cmp.Or(compareFlags(isNew(a), isNew(b)), cmp.Compare(k.seats[a], k.seats[b]))
+		return cmp.Or(compareFlags(k.IsNamesake(a, members), k.IsNamesake(b, members)),
+			compareFlags(isNew(a), isNew(b)), cmp.Compare(k.seats[a], k.seats[b]))
 	})
-}
-
-// foundWithoutTheGone starts a new roster, because the members that are gone cannot agree to their
-// own removal. Missing members keep their seats.
-func (k *Keeper) foundWithoutTheGone(members Members) {
-	var holders []string
-	for _, seat := range k.roster.agree().Seats {
-		if seat.Holder != "" && !members.isGone(seat) {
-			holders = append(holders, seat.Holder)
-		}
-	}
-	if len(holders) == 0 {
-		holders = []string{k.cfg.Self}
-	}
-	k.Found(holders)
-	k.stuckFor = 0
 }
 
 // dueChanges returns the seats that a quorum should change now, with their new holders.
@@ -185,11 +174,15 @@ func (k *Keeper) dueChanges(members Members) map[int]string {
 	changes, newcomers, replaced := map[int]string{}, k.Newcomers(), map[string]bool{}
 	for i, seat := range k.roster.Seats {
 		switch {
-		case seat.Holder == "" || members[seat.Holder].Heard:
+		case seat.Holder == "" || members.holder(seat).Heard:
+		case members[seat.Holder].Responds: // a namesake
+			if k.mayTakeSeat(seat.Holder, members) {
+				changes[i] = seat.Holder
+			}
 		case len(newcomers) > 0 && k.untilReplaced(seat, newcomers[0], members, isWhole) <= 0:
 			changes[i], replaced[seat.Holder] = newcomers[0], true
 			newcomers = newcomers[1:]
-		case replaced[seat.Holder], members.isGone(seat), k.absentFor[seat.Holder] >= RemoveAfter:
+		case replaced[seat.Holder], members.isGone(seat), k.untilRemoved(seat, members) <= 0:
 			changes[i] = ""
 		}
 	}
@@ -207,7 +200,7 @@ func (k *Keeper) resize(members Members, newcomers []string) map[int]string {
 		switch {
 		case seat.Holder == "":
 			vacant = append(vacant, i)
-		case seat.Away || !members[seat.Holder].Heard:
+		case seat.Away || !members.holder(seat).Heard:
 			away = append(away, i)
 		case seen[seat.Holder] && k.spareFor == 0:
 			changes[i] = ""
@@ -238,7 +231,7 @@ func (k *Keeper) untilReplaced(seat Seat, newcomer string, members Members, isWh
 	switch {
 	case isWhole:
 		return 0
-	case seat.Away, members.isGone(seat), members[seat.Holder].Exited: // the holder is not deciding
+	case members.hasEnded(seat), members.isGone(seat): // the holder is not deciding
 		return k.cfg.Settle - k.waitingFor[newcomer]
 	}
 	return ReplaceAfter - min(k.absentFor[seat.Holder], k.waitingFor[newcomer])

@@ -31,6 +31,7 @@ type cluster struct {
 
 type node struct {
 	*Keeper
+	id      uint64
 	startID uint64
 	leaving bool
 }
@@ -47,7 +48,7 @@ func newCluster(t *testing.T, names string) *cluster {
 	for _, name := range names {
 		c.start(string(name), Roster{})
 	}
-	c.nodes[names[:1]].Found(c.names())
+	c.nodes[names[:1]].set(rosterOf(c.starts, names))
 	c.run(time.Second)
 	return c
 }
@@ -58,7 +59,7 @@ func (c *cluster) start(name string, stored Roster) {
 	c.starts++
 	delete(c.ended, name)
 	newOrigin := func() uint64 { c.starts++; return c.starts }
-	c.nodes[name] = &node{Keeper: NewKeeper(Config{Self: name, Settle: testSettle, NewOrigin: newOrigin}, stored), startID: c.starts}
+	c.nodes[name] = &node{Keeper: NewKeeper(Config{Self: name, Settle: testSettle, NewOrigin: newOrigin}, stored), id: 1, startID: c.starts}
 }
 
 // stop ends a node. The others see it as `as`.
@@ -86,7 +87,7 @@ func (c *cluster) membersOf(self string) Members {
 	}
 	for name, n := range c.nodes {
 		reaches := c.sides[name] == c.sides[self]
-		members[name] = Member{StartID: n.startID, Responds: reaches, Heard: reaches, Serving: true, Leaving: n.leaving && name == self,
+		members[name] = Member{ID: n.id, StartID: n.startID, Responds: reaches, Heard: reaches, Serving: true, Leaving: n.leaving && name == self,
 			Dead: c.dead[name] != c.dead[self]}
 	}
 	return members
@@ -107,6 +108,7 @@ func (c *cluster) step() {
 	}
 	for _, name := range c.names() {
 		n := c.nodes[name]
+		n.FoundIfDue(c.membersOf(name), Start{Join: Join{Silent: 1}})
 		n.Step(c.now, c.membersOf(name), func(to string, m *Message) { c.packets = append(c.packets, packet{name, to, n.startID, m}) })
 	}
 }

@@ -22,33 +22,37 @@ func (c Count) IsWhole() bool { return len(c.Missing) == 0 }
 func (c Count) IsMajority() bool { return c.IsWhole() || 2*c.Ours > c.Whole }
 
 // Count counts a side.
-func (k *Keeper) Count(members Members, isOnSide func(name string) bool) Count {
-	ours, theirs := k.roster.tally(isOnSide, members.isGone)
+func (k *Keeper) Count(members Members, includes func(name string) bool) Count {
+	return k.roster.count(members, includes)
+}
+
+func (r Roster) count(members Members, includes func(name string) bool) Count {
+	isOnSide := members.heldBy(includes)
+	ours, theirs := r.tally(isOnSide, members.isGone)
 	c := Count{Ours: ours, Whole: ours + theirs}
 	if theirs == 0 {
 		return c
 	}
-	k.roster.eachSeat(func(versions []Seat) {
-		for _, seat := range versions {
-			if seat.Holder != "" && !members.isGone(seat) && !isOnSide(seat.Holder) && (!seat.Away || ours <= theirs) {
-				c.Missing = append(c.Missing, seat.Holder)
-			}
+	for seat := range r.held {
+		isExcused := seat.Away && ours > theirs
+		if !members.isGone(seat) && !isOnSide(seat) && !isExcused {
+			c.Missing = append(c.Missing, seat.Holder)
 		}
-	})
+	}
 	slices.Sort(c.Missing)
 	c.Missing = slices.Compact(c.Missing)
 	if c.IsWhole() {
 		c.Whole = c.Ours
 	} else {
-		c.HasFirstSeat = k.roster.hasFirstSeat(isOnSide, members.isGone)
+		c.HasFirstSeat = r.hasFirstSeat(isOnSide, members.isGone)
 	}
 	return c
 }
 
 // hasFirstSeat reports whether a side holds the first seat that counts, whichever proposals take effect.
-func (r Roster) hasFirstSeat(isOnSide func(name string) bool, ignores func(Seat) bool) (has bool) {
+func (r Roster) hasFirstSeat(isOnSide, ignores func(Seat) bool) (has bool) {
 	counts := func(seat Seat) bool { return seat.Holder != "" && !ignores(seat) }
-	isNotOurs := func(seat Seat) bool { return !counts(seat) || !isOnSide(seat.Holder) }
+	isNotOurs := func(seat Seat) bool { return !counts(seat) || !isOnSide(seat) }
 	isFound := false
 	r.eachSeat(func(versions []Seat) {
 		if !isFound && slices.ContainsFunc(versions, counts) {
@@ -62,7 +66,7 @@ func (r Roster) hasFirstSeat(isOnSide func(name string) bool, ignores func(Seat)
 // A Removal says when a missing member will lose its seat.
 type Removal struct {
 	Name string
-	// IsPlanned is false while this side has no quorum. It then removes nobody.
+	// IsPlanned is false if the member may still run, and this side has no quorum.
 	IsPlanned   bool
 	In          time.Duration
 	Replacement string // the newcomer that waits for the seat, or ""
@@ -74,13 +78,18 @@ func (k *Keeper) Removals(members Members, missing []string) (list []Removal) {
 	newcomers = newcomers[min(k.countOpenSeats(members), len(newcomers)):]
 	for _, name := range missing {
 		i := slices.IndexFunc(k.roster.Seats, func(seat Seat) bool { return seat.Holder == name })
-		r := Removal{Name: name, IsPlanned: k.hasQuorum && !members[name].Heard}
-		if r.IsPlanned {
-			r.In = RemoveAfter - k.absentFor[name]
+		seat := Seat{Holder: name} // it may only be proposed
+		if i >= 0 {
+			seat = k.roster.Seats[i]
 		}
-		if r.IsPlanned && i >= 0 && len(newcomers) > 0 {
+		r := Removal{Name: name, IsPlanned: k.isRemoving(seat, members)}
+		if r.IsPlanned {
+			r.In = k.untilRemoved(seat, members)
+		}
+		mayBeReplaced := r.IsPlanned && k.HasQuorum() && i >= 0
+		if mayBeReplaced && len(newcomers) > 0 {
 			r.Replacement, newcomers = newcomers[0], newcomers[1:]
-			r.In = min(r.In, k.untilReplaced(k.roster.Seats[i], r.Replacement, members, false))
+			r.In = min(r.In, k.untilReplaced(seat, r.Replacement, members, false))
 		}
 		r.In = max(r.In, 0)
 		list = append(list, r)
@@ -92,7 +101,7 @@ func (k *Keeper) Removals(members Members, missing []string) (list []Removal) {
 func (k *Keeper) countOpenSeats(members Members) (n int) {
 	seen := map[string]bool{}
 	for _, seat := range k.roster.Seats {
-		if seat.Away || (seen[seat.Holder] && members[seat.Holder].Heard) {
+		if seat.Away || (seen[seat.Holder] && members.holder(seat).Heard) {
 			n++
 		}
 		seen[seat.Holder] = true

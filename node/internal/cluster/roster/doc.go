@@ -10,6 +10,10 @@
 //   - A quorum changes it, to add a member or to remove one. Any node may propose the change. It is
 //     agreed once a quorum has reported the same roster.
 //
+// A seat belongs to a node, not to a name. A namesake, which is another node with the holder's name, gets
+// the seat from a quorum, or once the holder has certainly ended. The seat also records that its holder
+// has departed, so that nodes which join later count as those do that saw it.
+//
 // There is no leader and no election. Two rosters merge seat by seat, in any order, and concurrent
 // proposals are combined. Until a proposal is agreed, a quorum must be a majority whether or not it
 // takes effect. So the quorum that agrees to a change includes a member of every majority before it,
@@ -17,13 +21,18 @@
 //
 // Only a new roster breaks that chain. It is founded when a cluster starts, or when members that
 // are gone for certain keep the others from a quorum. If two rosters of different origins meet, one
-// replaces the other.
+// replaces the other. They are of one cluster, because package members keeps clusters apart.
 //
 // The package is pure, except for the file: time and the members' states are arguments.
 //
-//	roster.go  the seats, how rosters merge, and what a quorum is
-//	keeper.go  one node's roster, and its exchange with the others
-//	changes.go when a node changes the roster
-//	count.go   how a side counts itself
-//	file.go    the roster under --data
+//	seat.go       a seat, and the order of its versions
+//	roster.go     how rosters merge, and what a quorum is
+//	members.go    what a node knows of the seats' holders
+//	keeper.go     one node's roster, and its exchange with the others
+//	state.go      the keeper's states
+//	founding.go   when a node founds a roster
+//	changes.go    when a node changes the roster
+//	departures.go when a member stops counting
+//	count.go      how a side counts itself
+//	file.go       the roster under --data
 package roster

@@ -10,7 +10,11 @@ import (
 
 // rosterOf returns a roster with a seat for each letter.
 func rosterOf(origin uint64, holders string) Roster {
-	return newRoster(origin, strings.Split(holders, ""))
+	var seats []Seat
+	for name := range strings.SplitSeq(holders, "") {
+		seats = append(seats, Seat{Holder: name})
+	}
+	return newRoster(origin, seats)
 }
 
 // serving returns a member that serves and responds for each letter.
@@ -38,6 +42,7 @@ func newSolo(r Roster, members Members) *solo {
 func (s *solo) run(d time.Duration) (sent int) {
 	for end := s.now + d; s.now < end; {
 		s.now += testStep
+		s.FoundIfDue(s.members, Start{Join: Join{Silent: 1}})
 		s.Step(s.now, s.members, func(string, *Message) { sent++ })
 	}
 	return sent
@@ -65,7 +70,7 @@ func TestWhenTheRosterIsSent(t *testing.T) {
 		"b restarts, and never reports": {func(s *solo) { s.members["b"] = Member{StartID: 6, Responds: true, Heard: true} }, 4},
 		"it changes while b is silent": {func(s *solo) {
 			s.members["b"] = Member{StartID: 5}
-			s.Found([]string{"a"})
+			s.set(rosterOf(2, "a"))
 		}, 0},
 	} {
 		s := newSolo(rosterOf(1, "ab"), serving("ab"))
@@ -119,20 +124,10 @@ func TestWhichOfTwoRostersWins(t *testing.T) {
 	}
 }
 
-func TestFoundAgainNeedsAQuorumOfTheEarlierRoster(t *testing.T) {
-	for responding, want := range map[string]string{"ab": "abc", "a": "c"} {
-		s := newSolo(rosterOf(1, "c"), serving(responding))
-		founded := s.FoundAgain(rosterOf(1, "abc"), s.members)
-		if got := strings.Join(s.Holders(), ""); got != want || founded != (want == "abc") || s.HasQuorum() != founded {
-			t.Errorf("with %s, FoundAgain() = %v with the holders %s and a quorum: %v; want %s", responding, founded, got, s.HasQuorum(), want)
-		}
-	}
-}
-
 func TestAKeeperRestsOnlyWithNothingToDo(t *testing.T) {
 	for name, change := range map[string]func(*solo){
 		"a message":         func(s *solo) { s.confirm("b") },
-		"a new roster":      func(s *solo) { s.Found(s.Holders()) },
+		"a new roster":      func(s *solo) { s.set(rosterOf(2, "abc")) },
 		"a missing member":  func(s *solo) { delete(s.members, "c"); s.run(testStep) },
 		"a starting member": func(s *solo) { s.members["d"] = Member{Responds: true}; s.run(testStep) },
 		"a brief absence":   func(s *solo) { s.members = serving("ab"); s.run(testStep); s.members = serving("abc"); s.run(testStep) },
@@ -165,8 +160,10 @@ func TestTimeAtRestOrInAStallIsNoAbsence(t *testing.T) {
 func TestRostersMergeInAnyOrderAndHaveTheirOwnDigests(t *testing.T) {
 	r := rosterOf(1, "abc")
 	all := []Roster{
-		r, r.handOver(0, "a", true), r.handOver(0, "a", false), r.handOver(0, "b", false), r.propose(map[int]string{0: ""}),
-		r.propose(map[int]string{0: "d", 3: "e"}), r.propose(map[int]string{0: "d"}).agree(),
+		r, r.handOver(0, Seat{Holder: "a", Away: true}), r.handOver(0, Seat{Holder: "a"}), r.handOver(0, Seat{Holder: "b"}),
+		r.propose(map[int]string{0: "d"}, Members{"d": {ID: 1}}), r.propose(map[int]string{0: "d"}, Members{"d": {ID: 2}}),
+		r.annotate(func(s Seat) Seat { return s.withDeparture(true) }), r.propose(map[int]string{0: ""}, nil),
+		r.propose(map[int]string{0: "d", 3: "e"}, nil), r.propose(map[int]string{0: "d"}, nil).agree(),
 	}
 	for i, x := range all {
 		for j, y := range all {

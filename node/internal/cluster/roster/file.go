@@ -20,34 +20,44 @@ const (
 	maxFileSize = 4 << 20
 )
 
+// Stored is what a node remembers of its cluster. Release 0.6.0 reads and writes only the Roster.
+type Stored struct {
+	Roster
+	Cluster uint64 `json:"cluster,omitempty"` // the cluster's ID
+	Node    uint64 `json:"node,omitempty"`    // the node's own: see Seat.ID
+	// Peers has the other members that may have had counters. One that is leaving has some, but no seat.
+	Peers []string `json:"peers,omitempty"`
+}
+
 type file struct {
 	Format int `json:"format"`
-	Roster
+	Stored
 }
 
 // Save replaces the file at path.
-func Save(path string, r Roster) error {
+func Save(path string, r Stored) error {
 	return datafile.Replace(path, func(w io.Writer) error { return json.NewEncoder(w).Encode(file{fileFormat, r}) })
 }
 
 // Load reads what Save wrote. Without a file it returns no roster and no error.
-func Load(path string) (Roster, error) {
+func Load(path string) (Stored, error) {
 	in, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Roster{}, nil
+		return Stored{}, nil
 	}
 	if err != nil {
-		return Roster{}, err
+		return Stored{}, err
 	}
 	defer in.Close()
 	var f file
 	switch err := json.NewDecoder(io.LimitReader(in, maxFileSize)).Decode(&f); {
 	case err != nil:
-		return Roster{}, fmt.Errorf("read %s: %w", path, err)
+		return Stored{}, fmt.Errorf("read %s: %w", path, err)
 	case f.Format != fileFormat:
-		return Roster{}, fmt.Errorf("read %s: it has format %d, and this release reads format %d", path, f.Format, fileFormat)
+		return Stored{}, fmt.Errorf("read %s: it has format %d, and this release reads format %d", path, f.Format, fileFormat)
 	case !f.isValid():
-		return Roster{}, fmt.Errorf("read %s: its seats are inconsistent", path)
+		return Stored{}, fmt.Errorf("read %s: its seats are inconsistent", path)
 	}
-	return f.merge(f.Roster), nil // sorts its proposals
+	f.Roster = f.merge(Roster{}) // sorts its proposals
+	return f.Stored, nil
 }

@@ -16,15 +16,15 @@ func TestTheFile(t *testing.T) {
 	if r, err := Load(path); err != nil || r.Exists() {
 		t.Errorf("without a file: %+v, %v; want no roster", r, err)
 	}
-	r := newRoster(7, []string{"a"}).handOver(0, "a", false).handOver(0, "a", true).propose(map[int]string{1: "b"})
-	if err := Save(path, r); err != nil {
+	r := rosterOf(7, "a").handOver(0, Seat{Holder: "a"}).handOver(0, Seat{Holder: "a", Away: true}).propose(map[int]string{1: "b"}, nil)
+	if err := Save(path, Stored{Roster: r}); err != nil {
 		t.Fatal(err)
 	}
 	if text, _ := os.ReadFile(path); string(text) != format1 {
 		t.Errorf("got %s, want %s", text, format1)
 	}
 	r.Seats[0].Away = false
-	if got, err := Load(path); err != nil || !reflect.DeepEqual(got, r) {
+	if got, err := Load(path); err != nil || !reflect.DeepEqual(got.Roster, r) {
 		t.Errorf("Load() = %+v, %v; want %+v", got, err, r)
 	}
 }
@@ -43,5 +43,17 @@ func TestABadFileIsRefused(t *testing.T) {
 		if r, err := Load(path); err == nil || !strings.Contains(err.Error(), want) || r.Exists() {
 			t.Errorf("%q: %+v, %v; want an error with %q", text, r, err, want)
 		}
+	}
+}
+
+func TestTheFileKeepsIdentities(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a"+FileSuffix)
+	r := Roster{Origin: 7, Seats: []Seat{{Term: 1, Holder: "b", ID: 1<<63 + 1, Departures: 1}}}
+	want := Stored{Roster: r, Cluster: 5, Node: 6, Peers: []string{"b"}}
+	if err := Save(path, want); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Load(path); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("Load() = %+v, %v; want %+v", got, err, want)
 	}
 }

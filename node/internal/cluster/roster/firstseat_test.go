@@ -3,15 +3,15 @@ package roster
 import "testing"
 
 func TestOneSideHasTheFirstSeat(t *testing.T) {
-	founded := newRoster(1, []string{"a", "b", "c"})
+	founded := rosterOf(1, "abc")
 	for _, c := range []struct {
 		what   string
 		roster Roster
 		want   string
 	}{
 		{"as founded", founded, "a"},
-		{"its removal is proposed", founded.propose(map[int]string{0: ""}), ""},
-		{"it is vacant", founded.propose(map[int]string{0: ""}).agree(), "b"},
+		{"its removal is proposed", founded.propose(map[int]string{0: ""}, nil), ""},
+		{"it is vacant", founded.propose(map[int]string{0: ""}, nil).agree(), "b"},
 	} {
 		for _, side := range []string{"a", "b", "c"} {
 			count := NewKeeper(Config{}, c.roster).Count(Members{}, func(name string) bool { return name == side })

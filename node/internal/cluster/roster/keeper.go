@@ -7,55 +7,11 @@ import (
 	"time"
 )
 
-// A Member is what a node knows of a member now. The zero value is a member that it has never met.
-type Member struct {
-	StartID  uint64 // of the run that messages go to
-	Responds bool   // to this node
-	Heard    bool   // by this node, or by a member that it has asked
-	Dead     bool   // gossip lists it as dead, so it counts for the other side even if it is heard
-	Serving  bool   // it may hold partitions
-	Leaving  bool
-	Exited   bool // its process has certainly ended, but may restart
-	Left     bool // it has left gracefully
-	Removed  bool // by an operator, or because its process has not restarted
-}
-
-// Members has the members by name, including the node itself.
-type Members map[string]Member
-
-func (ms Members) responds(name string) bool { return ms[name].Responds }
-
-func (ms Members) isBack(name string) bool { return ms[name].Heard && !ms[name].Dead }
-
-// anyIsReturning reports whether a member is heard that gossip still lists as dead.
-func (ms Members) anyIsReturning() bool {
-	for _, m := range ms {
-		if m.Heard && m.Dead {
-			return true
-		}
-	}
-	return false
-}
-
-// AnyIsStarting reports whether a member responds, and does not serve yet.
-func (ms Members) AnyIsStarting() bool {
-	for _, m := range ms {
-		if m.Responds && !m.Serving && !m.Leaving {
-			return true
-		}
-	}
-	return false
-}
-
-// isGone reports whether a seat's holder is certainly not deciding, and is not expected back.
-func (ms Members) isGone(seat Seat) bool {
-	m := ms[seat.Holder]
-	return m.Removed || (m.Left && !seat.Away)
-}
-
 // A Message tells a member the sender's roster.
 type Message struct {
-	Roster    Roster
+	Roster Roster
+	// NamesOnly says that the sender or the receiver runs release 0.6.0, so the roster has no IDs and no departures.
+	NamesOnly bool
 	HasQuorum bool // the sender reaches a quorum of its roster
 	Leaving   bool // the sender must get no seat; gossip says so only later
 	// Yours is the digest of the receiver's roster as the sender last saw it, and Unseen says that
@@ -66,7 +22,7 @@ type Message struct {
 	Absences []Absence
 }
 
-// An Absence is how long a member has not been heard while the others had a quorum.
+// An Absence is how long a member has been on its way to removal: see isRemoving.
 type Absence struct {
 	Name string
 	For  time.Duration
@@ -82,31 +38,30 @@ type Config struct {
 	NewOrigin func() uint64
 }
 
-// A Keeper has the roster of one node. Call Step several times a second, unless it is at rest.
+// A Keeper has the roster of one node. Call FoundIfDue and Step several times a second, unless it is at rest.
 type Keeper struct {
-	cfg    Config
-	roster Roster
-	digest uint64         // of roster
-	seats  map[string]int // roster.seatsByHolder
+	cfg         Config
+	roster      Roster
+	digest      uint64         // of roster
+	namesDigest uint64         // of roster, as a message with NamesOnly has it
+	seats       map[string]int // roster.seatsByHolder
 
-	lastStep  time.Duration
-	hasQuorum bool
-	isAtRest  bool // see IsAtRest
-	wasAtRest bool // at the end of the last Step
-	exchanges map[string]*exchange
+	state      state
+	inStateFor time.Duration
+	lastStep   time.Duration
+	isAtRest   bool // see IsAtRest
+	wasAtRest  bool // at the end of the last Step
+	exchanges  map[string]*exchange
 
-	absentFor  map[string]time.Duration // by holder: see Absence
+	absentFor  map[string]time.Duration // by holder that is not heard: see Absence
 	waitingFor map[string]time.Duration // by member that serves without a seat
-	stuckFor   time.Duration            // how long only members that are gone have prevented a quorum
 	spareFor   time.Duration            // how much longer spare seats are kept: see spareSettles
-	// quietFor is how much longer the node proposes nothing, because it has had no quorum. What it knows of
-	// the seats and the members dates from the network partition until gossip has caught up.
-	quietFor time.Duration
 }
 
 // An exchange is the state of the messages with one run of a member.
 type exchange struct {
 	startID     uint64
+	namesOnly   bool // see Message.NamesOnly
 	hasReported bool
 	isLeaving   bool
 	reported    uint64 // the digest of the roster that it last sent
@@ -123,8 +78,26 @@ func NewKeeper(cfg Config, stored Roster) *Keeper {
 }
 
 func (k *Keeper) set(r Roster) {
-	k.roster, k.digest, k.seats = r, r.digest(), r.seatsByHolder()
+	k.roster = r
+	k.digest = r.digest()
+	k.namesDigest = r.annotate(Seat.nameOnly).digest()
+	k.seats = r.seatsByHolder()
 	k.isAtRest = false
+}
+
+// annotate applies Roster.annotate, if that changes anything.
+func (k *Keeper) annotate(f func(Seat) Seat) {
+	if k.roster.has(func(seat Seat) bool { return f(seat) != seat }) {
+		k.set(k.roster.annotate(f))
+	}
+}
+
+// digestFor returns the digest of the roster as a member gets it.
+func (k *Keeper) digestFor(e *exchange) uint64 {
+	if e.namesOnly {
+		return k.namesDigest
+	}
+	return k.digest
 }
 
 // Roster returns the current roster, and a digest that changes whenever it does.
@@ -136,21 +109,18 @@ func (k *Keeper) Exists() bool { return k.roster.Exists() }
 // HasSeat reports whether a member holds a seat, or is proposed for one.
 func (k *Keeper) HasSeat(name string) bool { return k.seats[name] > 0 }
 
-// FoundAgain replaces the roster with a new one of the members of an earlier one, if those that respond
-// are a quorum of that. It reports whether they are.
-func (k *Keeper) FoundAgain(earlier Roster, members Members) bool {
-	if !earlier.isQuorum(members.responds) {
-		return false
-	}
-	k.Found(slices.Collect(maps.Keys(earlier.agree().seatsByHolder())))
-	return true
+// IsNamesake reports whether another node, which may still run, holds a seat under a member's name.
+func (k *Keeper) IsNamesake(name string, members Members) bool {
+	return k.roster.has(func(seat Seat) bool {
+		return seat.Holder == name && members.hasNamesake(seat) && !seat.hasDeparted()
+	})
 }
 
 // Holders returns the members for which HasSeat is true, sorted.
 func (k *Keeper) Holders() []string { return slices.Sorted(maps.Keys(k.seats)) }
 
 // HasQuorum reports whether the node could change the roster at the last Step.
-func (k *Keeper) HasQuorum() bool { return k.hasQuorum }
+func (k *Keeper) HasQuorum() bool { return k.state == recovering || k.state == active }
 
 // HasReported reports whether a member has told its roster, or that it has none.
 func (k *Keeper) HasReported(name string) bool {
@@ -158,10 +128,14 @@ func (k *Keeper) HasReported(name string) bool {
 	return e != nil && e.hasReported
 }
 
-// Found replaces the roster with a new one of these members. Those that respond must be a quorum.
-func (k *Keeper) Found(holders []string) {
-	k.set(newRoster(k.cfg.NewOrigin(), holders))
-	k.hasQuorum = true
+// HaveAllReported reports whether HasReported is true for each other member that responds.
+func (k *Keeper) HaveAllReported(members Members) bool {
+	for name, m := range members {
+		if name != k.cfg.Self && m.Responds && !k.HasReported(name) {
+			return false
+		}
+	}
+	return true
 }
 
 func (k *Keeper) exchangeWith(name string, startID uint64) *exchange {
@@ -179,17 +153,20 @@ func (k *Keeper) Receive(from string, startID uint64, m *Message) {
 	if e.startID != startID || !m.Roster.isValid() {
 		return
 	}
-	e.hasReported, e.reported = true, m.Roster.digest()
-	e.isLeaving, k.isAtRest = m.Leaving, false
+	e.hasReported = true
+	e.reported = m.Roster.digest()
+	e.namesOnly = m.NamesOnly
+	e.isLeaving = m.Leaving
+	k.isAtRest = false
 	switch {
-	case e.reported == k.digest:
+	case e.reported == k.digestFor(e):
 	case m.Roster.Origin == k.roster.Origin:
 		k.set(k.roster.merge(m.Roster))
 	case k.prefers(m):
 		k.set(m.Roster.merge(m.Roster)) // sorts its proposals
-		k.hasQuorum = m.HasQuorum
+		k.enter(k.state.next(standing{hasQuorum: m.HasQuorum}))
 	}
-	e.needsReply = e.needsReply || m.Unseen || m.Yours != k.digest
+	e.needsReply = e.needsReply || m.Unseen || m.Yours != k.digestFor(e)
 	for _, a := range m.Absences {
 		if k.HasSeat(a.Name) && m.Roster.Origin == k.roster.Origin {
 			k.absentFor[a.Name] = max(k.absentFor[a.Name], a.For)
@@ -200,7 +177,7 @@ func (k *Keeper) Receive(from string, startID uint64, m *Message) {
 // prefers reports whether a roster of another origin replaces the node's own. A roster that is in use
 // wins against one from an old disk. Of two that are in use, the larger and then the older one wins.
 func (k *Keeper) prefers(m *Message) bool {
-	return cmp.Or(compareFlags(m.Roster.Exists(), k.roster.Exists()), compareFlags(m.HasQuorum, k.hasQuorum),
+	return cmp.Or(compareFlags(m.Roster.Exists(), k.roster.Exists()), compareFlags(m.HasQuorum, k.HasQuorum()),
 		cmp.Compare(m.Roster.size(), k.roster.size()), cmp.Compare(k.roster.Origin, m.Roster.Origin)) > 0
 }
 
@@ -217,18 +194,19 @@ func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m
 	})
 	for name, m := range members {
 		if name != k.cfg.Self && m.Responds {
-			k.exchangeWith(name, m.StartID)
+			k.exchangeWith(name, m.StartID).namesOnly = m.ID == 0 || members[k.cfg.Self].ID == 0
 		}
 	}
 	if k.roster.Exists() {
-		k.hasQuorum = k.roster.isQuorum(members.responds)
+		k.recordDepartures(members)
+		k.advanceState(elapsed, members)
 		k.advanceTimers(elapsed, members)
 		k.change(members)
-		k.agreeIfConfirmed()
+		k.agreeIfConfirmed(members)
 	}
 	k.sendRoster(now, members, send)
-	hasTimers := len(k.absentFor)+len(k.waitingFor) > 0 || k.spareFor > 0 || k.quietFor > 0
-	k.isAtRest = k.hasQuorum && len(k.roster.Proposals) == 0 && !hasTimers && k.IsKnownToAll(members)
+	hasTimers := len(k.absentFor)+len(k.waitingFor) > 0 || k.spareFor > 0
+	k.isAtRest = k.state == active && len(k.roster.Proposals) == 0 && !hasTimers && k.IsKnownToAll(members)
 	k.wasAtRest = k.isAtRest
 }
 
@@ -240,11 +218,11 @@ func (k *Keeper) hasSameRoster(name string) bool {
 	if name == k.cfg.Self {
 		return true
 	}
-	return k.HasReported(name) && k.exchanges[name].reported == k.digest
+	return k.HasReported(name) && k.exchanges[name].reported == k.digestFor(k.exchanges[name])
 }
 
-func (k *Keeper) agreeIfConfirmed() {
-	if len(k.roster.Proposals) > 0 && k.roster.isQuorum(k.hasSameRoster) {
+func (k *Keeper) agreeIfConfirmed(members Members) {
+	if len(k.roster.Proposals) > 0 && k.roster.isQuorum(members, k.hasSameRoster) {
 		k.set(k.roster.agree())
 	}
 }
@@ -272,7 +250,11 @@ func (k *Keeper) sendRoster(now time.Duration, members Members, send func(to str
 			continue
 		}
 		e.needsReply, e.sent, e.sentAt = false, k.digest, now
-		m := &Message{Roster: k.roster, HasQuorum: k.hasQuorum, Leaving: members[k.cfg.Self].Leaving, Yours: e.reported, Unseen: !e.hasReported}
+		m := &Message{Roster: k.roster, HasQuorum: k.HasQuorum(), Leaving: members[k.cfg.Self].Leaving, Yours: e.reported, Unseen: !e.hasReported}
+		if e.namesOnly {
+			m.NamesOnly = true
+			m.Roster = k.roster.annotate(Seat.nameOnly)
+		}
 		for absent, duration := range k.absentFor {
 			m.Absences = append(m.Absences, Absence{absent, duration})
 		}

@@ -118,8 +118,8 @@ func TestMembersThatAreGoneNeedNoQuorum(t *testing.T) {
 
 func TestTwoRostersBecomeOne(t *testing.T) {
 	c := newCluster(t, "abc")
-	c.start("x", newRoster(1, []string{"v", "w", "x", "y", "z"})) // from an old disk
-	c.start("y", newRoster(2, []string{"y"}))
+	c.start("x", rosterOf(1, "vwxyz")) // from an old disk
+	c.start("y", rosterOf(2, "y"))
 	c.run(2 * time.Second)
 	c.expect("abcxy", 5, 5)
 }
@@ -202,7 +202,7 @@ func (c *cluster) majorities() (names []string) {
 		for _, other := range slices.DeleteFunc(c.names(), func(other string) bool { return c.sides[other] != c.sides[name] }) {
 			merged = merged.merge(c.nodes[other].roster)
 		}
-		if members := c.membersOf(name); merged.isQuorum(members.responds) {
+		if members := c.membersOf(name); merged.isQuorum(members, members.responds) {
 			names = append(names, name)
 		}
 	}

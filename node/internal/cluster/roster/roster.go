@@ -12,43 +12,6 @@ import (
 // MaxSeats limits the seats of a roster. A ring has at most 1,000 members, and some may be missing.
 const MaxSeats = 2000
 
-// A Seat is a member's place in the roster.
-type Seat struct {
-	// Term counts the changes by a quorum, and Handovers the changes by holders since. So whatever
-	// a member does with its seat after it was removed has no effect.
-	Term      uint64 `json:"term"`
-	Handovers uint64 `json:"handovers"`
-	Holder    string `json:"holder"` // "": the seat is vacant, and does not count
-	// Away says that the holder has left gracefully, and that the seat is kept for its return. It is
-	// not stored: while this node was stopped, the holder may have started again.
-	Away bool `json:"-"`
-}
-
-// compare orders the versions of one seat. The higher one supersedes the lower.
-func (s Seat) compare(o Seat) int {
-	return cmp.Or(cmp.Compare(s.Term, o.Term), cmp.Compare(s.Handovers, o.Handovers), cmp.Compare(s.Holder, o.Holder),
-		compareFlags(s.Away, o.Away))
-}
-
-func compareFlags(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return 1
-	}
-	return -1
-}
-
-// A Proposal is a change of one seat that no quorum is known to have agreed to.
-type Proposal struct {
-	Index  uint64 `json:"index"` // in Roster.Seats
-	Term   uint64 `json:"term"`
-	Holder string `json:"holder"`
-}
-
-func (p Proposal) seat() Seat { return Seat{Term: p.Term, Holder: p.Holder} }
-
 // A Roster is immutable: each change returns a new one. The zero value means that there is none yet.
 type Roster struct {
 	// Origin is the time of the roster's founding, and identifies it through all changes.
@@ -57,12 +20,13 @@ type Roster struct {
 	Proposals []Proposal `json:"proposals,omitempty"` // sorted
 }
 
-// newRoster returns a roster with a seat for each element of holders.
-func newRoster(origin uint64, holders []string) Roster {
+// newRoster returns a roster with the holders of these seats.
+func newRoster(origin uint64, seats []Seat) Roster {
 	r := Roster{Origin: origin}
-	for _, name := range slices.Sorted(slices.Values(holders)) {
-		r.Seats = append(r.Seats, Seat{Term: 1, Holder: name})
+	for _, seat := range seats {
+		r.Seats = append(r.Seats, Seat{Term: 1, Holder: seat.Holder, ID: seat.ID, Away: seat.Away})
 	}
+	slices.SortFunc(r.Seats, Seat.compare)
 	return r
 }
 
@@ -87,6 +51,9 @@ func (r Roster) digest() uint64 {
 			b = binary.AppendUvarint(binary.AppendUvarint(b, seat.Term), seat.Handovers)
 			b = append(binary.AppendUvarint(b, uint64(len(seat.Holder))), seat.Holder...)
 			b = strconv.AppendBool(b, seat.Away)
+			if seat != seat.nameOnly() { // otherwise it must be the digest that release 0.6.0 computes
+				b = binary.AppendUvarint(binary.AppendUvarint(b, seat.ID), seat.Departures)
+			}
 		}
 	})
 	return xxh3.Hash(b)
@@ -101,22 +68,48 @@ func (r Roster) merge(o Roster) Roster {
 			seats[i] = seat
 		}
 	}
-	proposals := slices.DeleteFunc(slices.Concat(r.Proposals, o.Proposals), func(p Proposal) bool {
-		return p.seat().compare(seats[p.Index]) <= 0
-	})
-	slices.SortFunc(proposals, func(a, b Proposal) int { return cmp.Or(cmp.Compare(a.Index, b.Index), a.seat().compare(b.seat())) })
-	return Roster{r.Origin, seats, slices.Compact(proposals)}
+	all := slices.Concat(r.Proposals, o.Proposals)
+	slices.SortFunc(all, func(a, b Proposal) int { return cmp.Or(cmp.Compare(a.Index, b.Index), a.seat().compare(b.seat())) })
+	var open []Proposal
+	for _, p := range all {
+		switch last := len(open) - 1; {
+		case p.seat().compare(seats[p.Index]) <= 0:
+		case p.seat().addsDetailTo(seats[p.Index]):
+			seats[p.Index] = p.seat()
+		case last >= 0 && open[last].Index == p.Index && p.seat().addsDetailTo(open[last].seat()):
+			open[last] = p
+		default:
+			open = append(open, p)
+		}
+	}
+	return Roster{r.Origin, seats, open}
+}
+
+// annotate returns the roster with the ID and the Departures that f gives each seat and each proposal.
+func (r Roster) annotate(f func(Seat) Seat) Roster {
+	changed := Roster{Origin: r.Origin}
+	for _, seat := range r.Seats {
+		changed.Seats = append(changed.Seats, f(seat))
+	}
+	for _, p := range r.Proposals {
+		seat := f(p.seat())
+		p.ID = seat.ID
+		p.Departures = seat.Departures
+		changed.Proposals = append(changed.Proposals, p)
+	}
+	return changed.merge(Roster{})
 }
 
 // propose returns the roster with a proposal for each seat in holders. An index may be beyond the
 // last seat.
-func (r Roster) propose(holders map[int]string) Roster {
+func (r Roster) propose(holders map[int]string, members Members) Roster {
 	change := Roster{Seats: slices.Clone(r.Seats)}
 	for i, holder := range holders {
 		for len(change.Seats) <= i {
 			change.Seats = append(change.Seats, Seat{})
 		}
-		change.Proposals = append(change.Proposals, Proposal{uint64(i), change.Seats[i].Term + 1, holder})
+		p := Proposal{Index: uint64(i), Term: change.Seats[i].Term + 1, Holder: holder, ID: members[holder].ID}
+		change.Proposals = append(change.Proposals, p)
 	}
 	return r.merge(change)
 }
@@ -131,11 +124,36 @@ func (r Roster) agree() Roster {
 }
 
 // handOver returns the roster in which a seat's holder has given it to a member, or has changed Away.
-func (r Roster) handOver(index int, to string, away bool) Roster {
+func (r Roster) handOver(index int, to Seat) Roster {
 	r.Seats = slices.Clone(r.Seats)
-	was := r.Seats[index]
-	r.Seats[index] = Seat{Term: was.Term, Handovers: was.Handovers + 1, Holder: to, Away: away}
+	to.Term = r.Seats[index].Term
+	to.Handovers = r.Seats[index].Handovers + 1
+	r.Seats[index] = to
 	return r
+}
+
+// held yields the agreed and the proposed seats that have a holder.
+func (r Roster) held(yield func(Seat) bool) {
+	for _, seat := range r.Seats {
+		if seat.Holder != "" && !yield(seat) {
+			return
+		}
+	}
+	for _, p := range r.Proposals {
+		if p.Holder != "" && !yield(p.seat()) {
+			return
+		}
+	}
+}
+
+// has reports whether f is true for a seat that held yields.
+func (r Roster) has(f func(Seat) bool) bool {
+	for seat := range r.held {
+		if f(seat) {
+			return true
+		}
+	}
+	return false
 }
 
 // eachSeat calls f for each seat, with the versions that it may have: the agreed one, and the proposed
@@ -154,13 +172,13 @@ func (r Roster) eachSeat(f func(versions []Seat)) {
 
 // tally returns how many seats a side holds for certain, and how many others may hold. Members for
 // which ignores is true count for nobody.
-func (r Roster) tally(isOnSide func(name string) bool, ignores func(Seat) bool) (ours, theirs int) {
+func (r Roster) tally(isOnSide, ignores func(Seat) bool) (ours, theirs int) {
 	r.eachSeat(func(versions []Seat) {
 		mayBeVacant, mayBeTheirs := false, false
 		for _, seat := range versions {
 			if seat.Holder == "" || ignores(seat) {
 				mayBeVacant = true
-			} else if !isOnSide(seat.Holder) {
+			} else if !isOnSide(seat) {
 				mayBeTheirs = true
 			}
 		}
@@ -174,20 +192,17 @@ func (r Roster) tally(isOnSide func(name string) bool, ignores func(Seat) bool) 
 }
 
 // isQuorum reports whether some members are the majority, whichever proposals take effect.
-func (r Roster) isQuorum(includes func(name string) bool) bool {
-	ours, theirs := r.tally(includes, func(Seat) bool { return false })
+func (r Roster) isQuorum(members Members, includes func(name string) bool) bool {
+	ours, theirs := r.tally(members.heldBy(includes), func(Seat) bool { return false })
 	return ours > theirs
 }
 
 // seatsByHolder returns how many seats each member holds, or is proposed for.
 func (r Roster) seatsByHolder() map[string]int {
 	count := map[string]int{}
-	r.eachSeat(func(versions []Seat) {
-		for _, seat := range versions {
-			count[seat.Holder]++
-		}
-	})
-	delete(count, "")
+	for seat := range r.held {
+		count[seat.Holder]++
+	}
 	return count
 }
 

@@ -1,0 +1,128 @@
+package members
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+)
+
+// twoClusters runs cluster 7 on the hosts 0 and 1 and cluster 8 on 10 and 11, and then connects the hosts.
+func (w *simulation) twoClusters(seeds ...[]int) (all []*Members) {
+	w.net.Link(func(from, to netip.AddrPort) bool { return (from.Compare(at(10)) < 0) == (to.Compare(at(10)) < 0) })
+	for _, host := range []int{0, 1, 10, 11} {
+		m := w.start(fmt.Sprint("n", host), host, nil, seeds[host/10]...)
+		m.SetLocal(Local{Serving: true})
+		all = append(all, m)
+	}
+	time.Sleep(10 * time.Second)
+	all[0].FoundCluster(7)
+	all[2].FoundCluster(8)
+	time.Sleep(5 * time.Second)
+	w.net.Link(nil)
+	time.Sleep(20 * time.Second)
+	return all
+}
+
+func (w *simulation) wantCluster(id uint64, all ...*Members) {
+	w.Helper()
+	for _, m := range all {
+		if v := m.View(); v.Cluster != id || live(v) != len(all) {
+			w.Errorf("%s is in cluster %d with %d members, want cluster %d with %d", v.Self, v.Cluster, live(v), id, len(all))
+		}
+	}
+}
+
+func TestWhichRunningClustersMerge(t *testing.T) {
+	for name, x := range map[string]struct {
+		older, younger []int
+		merge          bool
+	}{
+		"the older one lists a reused address":   {[]int{0, 1, 10}, []int{10, 11}, false},
+		"the younger one lists a reused address": {[]int{0, 1}, []int{0, 10, 11}, false},
+		"they have the same seeds":               {[]int{0, 10}, []int{10, 0}, true},
+		"they list each other":                   {[]int{0, 1, 10}, []int{1, 10, 11}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *simulation) {
+				all := w.twoClusters(x.older, x.younger)
+				if x.merge {
+					w.wantCluster(7, all...)
+				} else {
+					w.wantCluster(7, all[:2]...)
+					w.wantCluster(8, all[2:]...)
+				}
+				for _, m := range []*Members{all[0], all[2]} {
+					if got := m.View().OtherCluster; (got == "") != x.merge {
+						w.Errorf("%s reports %q, want a report only if the clusters stay apart", m.cfg.Name, got)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestWhichClusterAStartingNodeJoins(t *testing.T) {
+	for name, x := range map[string]struct {
+		stored uint64
+		seeds  []int
+		want   uint64
+	}{
+		"the one at most seeds":        {0, []int{0, 10, 11}, 8},
+		"the older one in a tie":       {0, []int{10, 0}, 7},
+		"the one on its disk":          {7, []int{0, 10, 11}, 7},
+		"the one that it was moved to": {7, []int{10, 11}, 8},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *simulation) {
+				all := w.twoClusters([]int{0, 1}, []int{10, 11})
+				clusters := map[uint64][]*Members{7: {all[0], all[1]}, 8: {all[2], all[3]}}
+				clusters[x.want] = append(clusters[x.want], w.start("new", 20, func(c *Config) { c.Identity.Cluster = x.stored }, x.seeds...))
+				time.Sleep(20 * time.Second)
+				for id, members := range clusters {
+					w.wantCluster(id, members...)
+				}
+			})
+		})
+	}
+}
+
+// All seeds restart at once without their disks, and found a cluster before the other members call.
+func TestSeedsThatRestartTogetherRejoinTheOthers(t *testing.T) {
+	simulate(t, func(w *simulation) {
+		all := w.cluster(4)
+		for _, m := range all {
+			m.SetLocal(Local{Serving: true})
+			m.FoundCluster(7)
+		}
+		all[0].Close()
+		all[1].Close()
+		time.Sleep(20 * time.Second)
+		for i, m := range w.cluster(2) {
+			m.SetLocal(Local{Serving: true})
+			m.FoundCluster(8)
+			all[i] = m
+		}
+		time.Sleep(15 * time.Second)
+		w.wantCluster(7, all...)
+	})
+}
+
+func TestAMemberWithoutSeedsRejoinsAfterARestart(t *testing.T) {
+	simulate(t, func(w *simulation) {
+		other := w.start("n1", 1, func(c *Config) { c.Identity.Cluster = 7 }, 0)
+		first := w.start("n0", 0, nil)
+		first.SetLocal(Local{Serving: true})
+		time.Sleep(3 * time.Second)
+		w.wantCluster(7, first, other)
+	})
+}
+
+func TestAShortNameMeansOtherSeedsInAnotherNamespace(t *testing.T) {
+	const production, staging = "nameserver 10.0.0.10\nsearch production.svc svc\n", "search staging.svc svc\n"
+	for _, s := range []*seed{{text: "stint-peers"}, {text: "10.0.0.1", fixed: true}} {
+		if isSame := hashSeeds([]*seed{s}, production) == hashSeeds([]*seed{s}, staging); isSame != s.fixed {
+			t.Errorf("%s has the same hash in both namespaces: %v, want %v", s.text, isSame, s.fixed)
+		}
+	}
+}
