@@ -37,6 +37,8 @@ func TestLifecycle(t *testing.T) {
 		{name: "all pods deleted", promise: outage, change: each(deleteAll)},
 		{name: "lost node", promise: crash, change: lost.kill, recover: lost.replace},
 		{name: "drain", change: func(t *testing.T) { drain(t, releases) }},
+		{name: "scale to 1", change: each(scaleToOne)},
+		{name: "the only pod restarts", promise: outage, change: each(deleteAll)},
 	})
 }
 
@@ -156,6 +158,12 @@ func editWithKubectl(t *testing.T, r *release) {
 	r.awaitShopPolicy(t, 11)
 	r.upgrade(t, "--force-conflicts", "--no-hooks")
 	r.awaitShopPolicy(t, 9)
+}
+
+// scaleToOne uses kubectl, which has owned the number of replicas since editWithKubectl.
+func scaleToOne(t *testing.T, r *release) {
+	r.replicas = 1
+	r.kubectl(t, "scale", "statefulset/stint", "--replicas=1")
 }
 
 // stopDuringLongRequests stops a proxy that has requests of 12 s in flight.

@@ -229,6 +229,10 @@ func (r *release) awaitSettled(t *testing.T) {
 	t.Helper()
 	r.awaitPods(t)
 	first := r.pods(t)[0]
+	if r.replicas == 1 { // it has nowhere to replicate to
+		r.awaitClusterOfOne(t, first)
+		return
+	}
 	get := func(path string, body any) error { return decodeResponse(r.getAdmin(first, path), body) }
 	await(t, "a settled cluster", func() error {
 		type member struct{ Name, State string }
@@ -240,6 +244,22 @@ func (r *release) awaitSettled(t *testing.T) {
 		alive := slices.DeleteFunc(view.Members, func(m member) bool { return m.State != "alive" })
 		if len(alive) != r.replicas || len(top.Unsettled) > 0 {
 			return fmt.Errorf("%v are alive and unsettled because %q, want %d settled members", alive, top.Unsettled, r.replicas)
+		}
+		return nil
+	})
+}
+
+// awaitClusterOfOne waits until a pod counts itself as the whole cluster, so that it decides under any on_split.
+func (r *release) awaitClusterOfOne(t *testing.T, p pod) {
+	t.Helper()
+	await(t, "a cluster of one", func() error {
+		response := r.getAdmin(p, "/metrics")
+		for _, want := range []string{
+			`stint_split_members{which="visible"} 1`, `stint_split_members{which="whole"} 1`, `stint_cluster_warning{cause="missing-members"} 0`,
+		} {
+			if !strings.Contains(response.Body, want+"\n") {
+				return fmt.Errorf("/metrics lacks %s, and /readyz says %+v", want, r.getAdmin(p, "/readyz?verbose"))
+			}
 		}
 		return nil
 	})
