@@ -66,6 +66,9 @@ func (s *Server) joinRegions(settings *regions.Config) {
 	c.Certificate, c.FreeBytes = s.cert.ForClient, s.stateBudget.Free
 	c.IsLocal = (&localRules{policies: s.policies.All}).has
 	c.SharedRules = func() map[string]string { return inspect.SharedRules(s.policies.All()) }
+	c.Parts = func(withFetchedRows bool) map[string]inspect.Part {
+		return inspect.Parts(s.policies.All(), withFetchedRows)
+	}
 	c.Unshared = s.unsharedClasses
 	c.Uncompared = func() []string { return inspect.UncomparedQuotas(s.policies.All()) }
 	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {

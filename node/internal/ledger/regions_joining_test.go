@@ -109,9 +109,10 @@ func TestHealthNamesTheRulesThatRegionsDoNotShare(t *testing.T) {
 		defer w.stop()
 		const eu, us = 0, 1
 		for policy, want := range map[string]string{
-			strings.Replace(regionPolicy, "plan:", "quota:", 1):                        "only eu shares the rule api/plan; only us shares the rule api/quota",
-			strings.Replace(regionPolicy, "100/1d", "200/24h", 1):                      "the rule api/plan has 100/1d by user in eu, and 200/1d by user in us",
-			strings.Replace(regionPolicy, "X-User", "X-User, secret: true", 1):         "the rule api/plan has 100/1d by user in eu, and 100/1d by user (user is secret) in us",
+			strings.Replace(regionPolicy, "plan:", "quota:", 1):   "only eu shares the rule api/plan; only us shares the rule api/quota",
+			strings.Replace(regionPolicy, "100/1d", "200/24h", 1): "the rule api/plan has 100/1d by user in eu, and 200/1d by user in us",
+			strings.Replace(regionPolicy, "X-User", "X-User, secret: true", 1): "the rule api/plan has 100/1d by user in eu, and 100/1d by user (user is secret) in us; " +
+				"the attribute api/user differs between eu and us",
 			regionPolicy + "  size: { key: everyone, limits: 5/1s, regions: local }\n": "",
 		} {
 			path := filepath.Join(t.TempDir(), "policy.yaml")

@@ -11,6 +11,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // Compare says what differs between this region and each other one.
@@ -19,20 +20,23 @@ func (s *Service) Compare(ctx context.Context) []admin.RegionComparison {
 	quotas := s.pollEverywhere(poll{})
 	wait.All(len(s.links), len(s.links), func(i int) {
 		l := s.links[i]
-		here, there, err := l.profiles(ctx, &profileRequest{Changes: maxListedChanges})
+		here, there, err := l.profilesToJudge(ctx, profileRequest{Changes: maxListedChanges, FetchedRows: true})
 		list[i] = admin.RegionComparison{Name: l.Name, Differences: []string{}}
 		if err != nil {
 			list[i].Error = err.Error()
 			return
 		}
-		list[i].NeedsConsent = needsConsent(&here, &there)
+		v, third := judge(&here, &there)
+		list[i].NeedsConsent = v == needsConsent
 		list[i].Differences = slices.Concat(list[i].Differences,
-			compareRules(s.config.Region, l.Name, here.Rules, there.Rules),
+			comparePolicies(s.config.Region, l.Name, &here, &there),
 			newerChanges(l.Name, s.config.Region, &there.Outline, &here.Outline),
 			newerChanges(s.config.Region, l.Name, &here.Outline, &there.Outline),
 			s.config.Uncompared())
 		switch {
 		case list[i].NeedsConsent:
+		case v == awaitsOlder:
+			list[i].Differences = append(list[i].Differences, describeWait(third))
 		case quotas.Obstacle != "":
 			list[i].Differences = append(list[i].Differences, "the quotas cannot be compared yet: "+quotas.Obstacle)
 		case quotas.IsCatchingUp:
@@ -40,6 +44,29 @@ func (s *Service) Compare(ctx context.Context) []admin.RegionComparison {
 		}
 	})
 	return list
+}
+
+// comparePolicies describes why two regions may decide a request differently.
+func comparePolicies(self, other string, here, there *profile) []string {
+	differences := compareRules(self, other, here.Rules, there.Rules)
+	isDescribed := map[string]bool{}
+	for name, limits := range here.Rules {
+		isDescribed[inspect.RulePart(name)] = limits != there.Rules[name]
+	}
+	for _, name := range slices.Sorted(maps.Keys(here.Parts)) {
+		own := here.Parts[name]
+		// A part that one region lacks matters only through a shared rule, which then differs too.
+		switch theirs, isThere := there.Parts[name]; {
+		case !isThere, own == theirs, isDescribed[name]:
+		case own.IsUnloaded:
+			differences = append(differences, fmt.Sprintf("%s has not loaded %s", self, name))
+		case theirs.IsUnloaded:
+			differences = append(differences, fmt.Sprintf("%s has not loaded %s", other, name))
+		default:
+			differences = append(differences, fmt.Sprintf("%s differs between %s and %s", name, self, other))
+		}
+	}
+	return differences
 }
 
 // compareRules describes the rules that two regions do not count together, or count against other limits.
@@ -103,11 +130,11 @@ func (l *link) watchRules() {
 		if !l.isConnected() {
 			return false
 		}
-		here, there, err := l.profiles(l.service.running, &profileRequest{RulesOnly: true})
+		here, there, err := l.profiles(l.service.running, profileRequest{RulesOnly: true})
 		if err != nil {
 			return false
 		}
-		found := compareRules(l.service.config.Region, l.Name, here.Rules, there.Rules)
+		found := comparePolicies(l.service.config.Region, l.Name, &here, &there)
 		lasting := slices.DeleteFunc(slices.Clone(found), func(text string) bool { return !slices.Contains(last, text) })
 		last = found
 		l.mu.Lock()

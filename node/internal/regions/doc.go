@@ -7,7 +7,7 @@
 //	every 100 ms     a block of what this node has admitted (package charges), or a heartbeat each second
 //	at once          an operator's change, as a record of package overrides (operator.go)
 //	if they differ   a comparison of both tables of records
-//	when it connects a check that a first join changes no running region (joining.go)
+//	when it connects a check that a first join changes no older group of regions (joining.go, group.go)
 //	every 10 s       a comparison of the shared rules (compare.go)
 //	after a loss     a comparison of the totals of long windows, and again every 10 minutes (totals.go)
 //	on demand        the trial of a policy push, and the queries of a usage report

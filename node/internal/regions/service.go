@@ -15,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // A Config says for which node a Service works.
@@ -32,6 +33,8 @@ type Config struct {
 	IsLocal func(policy, rule string) bool
 	// SharedRules returns the limits that regions count together, by POLICY/RULE.
 	SharedRules func() map[string]string
+	// Parts returns what else decides those limits: see inspect.Parts.
+	Parts func(withFetchedRows bool) map[string]inspect.Part
 	// Unshared returns the classes of the limits that the policies keep to one region.
 	Unshared func() []charges.Class
 	// Uncompared describes the shared quotas that those classes include.
@@ -110,7 +113,7 @@ func (s *Service) SetCredentials(c *Credentials) { s.credentials.Store(c) }
 func (s *Service) Start(history History) {
 	s.history = history
 	s.working.Go(s.watchMembers)
-	s.working.Go(s.recordJoins)
+	s.working.Go(s.recordMembership)
 	s.working.Go(s.restore)
 	s.working.Go(s.compareTotals)
 	for _, l := range s.links {

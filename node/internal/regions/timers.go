@@ -18,6 +18,10 @@ const (
 	largeCallTimeout = 12 * time.Second
 	// applyTimeout is how long the holders may take for a block.
 	applyTimeout = 1500 * time.Millisecond
+	// surveyTimeout is how long a first join waits for a third region. It is a part of callTimeout.
+	surveyTimeout = 1500 * time.Millisecond
+	// secondLookAfter is how long it takes until all nodes of a region know of a merge that one has begun.
+	secondLookAfter = callTimeout
 	// maxRetryPause is the longest time between two attempts to reach a region.
 	maxRetryPause = time.Second
 	// syncPause is the time between two comparisons of records. It is idleSyncPause after one that has

@@ -19,6 +19,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/simnet"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
 	"github.com/stint-limiter/stint/transport/testing/certs"
 )
@@ -218,6 +219,7 @@ func (r *region) start(name string) *member {
 		Node: m, Manager: m, Data: r.state().data, Log: log,
 		IsLocal:     func(_, _ string) bool { return false },
 		SharedRules: func() map[string]string { return r.state().rules },
+		Parts:       func(bool) map[string]inspect.Part { return nil },
 		Unshared:    func() []charges.Class { return r.state().unshared },
 		Uncompared:  func() []string { return nil },
 		FreeBytes:   func() int64 { return r.state().freeBytes },

@@ -28,11 +28,7 @@ func (p *Policy) Digest() uint64 {
 func (p *Policy) canonicalText() []byte {
 	var m canonicalWriter
 	m.line("policy", p.Name)
-	m.unlessDefault("domain", p.Domain(), p.Name)
-	m.flag("ignore_case", p.identity.IgnoreCase)
-	m.flag("method_override", p.identity.MethodOverride)
-	m.flag("count_denied", p.countDenied)
-	m.unlessDefault("time_zone", p.timeZone.String(), "")
+	m.options(p)
 	for _, prefix := range p.identity.ClientIP.Trusted {
 		m.line("trusted_proxy", prefix.String())
 	}
@@ -43,16 +39,7 @@ func (p *Policy) canonicalText() []byte {
 	m.unlessDefault("ipv6_prefix", strconv.Itoa(p.identity.Attributes[0].Sizes.IPv6), "64")
 	m.issuers(p)
 	for _, a := range sorted(p.identity.Attributes[1:], func(a *callers.Attribute) string { return a.Name }) {
-		m.line("attribute", a.Name)
-		for _, s := range a.Sources {
-			m.line(" "+request.SourceKinds[s.Kind], s.Name)
-			if s.Kind == request.FromTable {
-				m.line("  by", p.identity.TableDigest(&s)...)
-			}
-			m.flag("  secret", s.Secret)
-			m.flag("  lower", s.Lower)
-			m.unlessDefault("  scheme", strings.ToLower(s.Scheme), "")
-		}
+		m.attribute(&a, p.identity.TableDigest)
 	}
 	m.headers("header", p.renderer.Headers)
 	for i := range p.notify {
@@ -62,12 +49,34 @@ func (p *Policy) canonicalText() []byte {
 	m.customerPage(p)
 	m.exemptions(p, "exempt", p.exempt)
 	for _, r := range sorted(p.rules, func(r **Rule) string { return (*r).Name }) {
-		m.rule(p, r)
+		m.ruleWithoutDenial(p, r)
+		m.denial(p, r)
 	}
 	return m.text
 }
 
-func (m *canonicalWriter) rule(p *Policy, r *Rule) {
+func (m *canonicalWriter) options(p *Policy) {
+	m.unlessDefault("domain", p.Domain(), p.Name)
+	m.flag("ignore_case", p.identity.IgnoreCase)
+	m.flag("method_override", p.identity.MethodOverride)
+	m.flag("count_denied", p.countDenied)
+	m.unlessDefault("time_zone", p.timeZone.String(), "")
+}
+
+func (m *canonicalWriter) attribute(a *callers.Attribute, describeTable func(*request.Source) []string) {
+	m.line("attribute", a.Name)
+	for _, s := range a.Sources {
+		m.line(" "+request.SourceKinds[s.Kind], s.Name)
+		if s.Kind == request.FromTable {
+			m.line("  by", describeTable(&s)...)
+		}
+		m.flag("  secret", s.Secret)
+		m.flag("  lower", s.Lower)
+		m.unlessDefault("  scheme", strings.ToLower(s.Scheme), "")
+	}
+}
+
+func (m *canonicalWriter) ruleWithoutDenial(p *Policy, r *Rule) {
 	m.line("rule", r.Name)
 	for i := range r.Patterns {
 		m.pattern(&r.Patterns[i])
@@ -138,7 +147,10 @@ func (m *canonicalWriter) rule(p *Policy, r *Rule) {
 		m.flag("  unlimited", len(o.limits) == 0)
 		m.unlessDefault("  until", o.until.UTC().Format(time.RFC3339), time.Time{}.Format(time.RFC3339))
 	}
-	// Hash the effective denial, so that it does not matter whether the rule or the policy defines it.
+}
+
+// denial writes the effective denial, so that it does not matter whether the rule or the policy defines it.
+func (m *canonicalWriter) denial(p *Policy, r *Rule) {
 	d := p.DenialOf(r)
 	m.line(" denied", strconv.Itoa(d.Status), d.SentType, d.Body.Text)
 	m.flag("  problem", d.Problem)

@@ -3,6 +3,7 @@ package engine
 import (
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.yaml.in/yaml/v4"
@@ -46,6 +47,7 @@ type Policy struct {
 	bytes        int64 // see Bytes
 
 	applicationWarnings applicationWarnings
+	passedWithoutTable  atomic.Int64 // see CountPassed
 
 	compiled
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/stint-limiter/stint/transport"
@@ -25,6 +26,16 @@ func (e unloadedTableError) Error() string {
 }
 
 func (e unloadedTableError) failureMode() transport.Mode { return e.mode }
+
+// CountPassed notes that a request goes on although its plan has failed with this error.
+func (p *Policy) CountPassed(err error) {
+	if _, ok := errors.AsType[unloadedTableError](err); ok {
+		p.passedWithoutTable.Add(1)
+	}
+}
+
+// TakePassedWithoutTable returns how many such requests have lacked a table since the last call.
+func (p *Policy) TakePassedWithoutTable() int64 { return p.passedWithoutTable.Swap(0) }
 
 // skipForTable reports whether a matching rule must be left out for that reason, and records the error.
 func (plan *Plan) skipForTable(rule *Rule, m *pattern.Pattern) bool {

@@ -96,7 +96,11 @@ func (g *Gate) Lacks(name string, missing func(policy string) bool) bool {
 // because the policy may be secret. See admission.Config.ModeOf.
 func (g *Gate) PartialPlanMode(p *policy.Policy, err error) transport.Mode {
 	g.Log.Debug("policy applied only in part", "policy", p.Name, "error", err)
-	return engine.FailureMode(err, g.FailureMode)
+	mode := engine.FailureMode(err, g.FailureMode)
+	if mode.Allows() {
+		(*engine.Policy)(p).CountPassed(err)
+	}
+	return mode
 }
 
 // Begin decides c.Request under all the policies. See [admission.Driver.Begin].

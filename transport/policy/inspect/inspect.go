@@ -5,6 +5,7 @@ package inspect
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -72,6 +73,28 @@ func SharedRules(policies []*policy.Policy) map[string]string {
 		}
 	}
 	return rules
+}
+
+// A Part is one thing in a policy that joined regions compare.
+type Part = engine.Part
+
+// RulePart returns the name of the Part for a key of SharedRules.
+func RulePart(rule string) string { return engine.RulePart(rule) }
+
+// Parts returns all that decides shared limits, by names for operators. withFetchedRows adds the content of
+// tables from URLs.
+func Parts(policies []*policy.Policy, withFetchedRows bool) map[string]Part {
+	parts := map[string]Part{}
+	for _, p := range policies {
+		maps.Copy(parts, (*engine.Policy)(p).Parts(withFetchedRows))
+	}
+	return parts
+}
+
+// TakePassedWithoutTable returns how many requests have skipped a rule since the last call, because its table
+// had never been loaded.
+func TakePassedWithoutTable(p *policy.Policy) int64 {
+	return (*engine.Policy)(p).TakePassedWithoutTable()
 }
 
 // ApplicationAttributes returns the names of the attributes that have `application: true`.

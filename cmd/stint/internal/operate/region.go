@@ -30,8 +30,9 @@ func newRegionCompare() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare",
 		Short: "Show what differs between this region and the others",
-		Long: `Compare the hash key, the rules, the pushed policies, the overrides and the blocks with those of
-each region in --regions, and say whether the quotas have caught up. It changes nothing.
+		Long: `Compare the hash key, the rules with their attributes and tables, the pushed policies, the overrides
+and the blocks with those of each region in --regions, and say whether the quotas have caught up.
+It changes nothing.
 
 Exit status:
   0  nothing differs
@@ -78,7 +79,7 @@ func writeComparisons(w io.Writer, regions []admin.RegionComparison) {
 		case len(r.Differences) > 0:
 			fmt.Fprintf(w, "%s differs\n", name)
 		default:
-			fmt.Fprintf(w, "%s has the same hash key, rules, overrides, blocks and quotas\n", name)
+			fmt.Fprintf(w, "%s has the same hash key, rules, tables, overrides, blocks and quotas\n", name)
 		}
 		for _, text := range r.Differences {
 			fmt.Fprintf(w, "  %s\n", show.Plain(text))
@@ -91,7 +92,8 @@ func newRegionJoin() *cobra.Command {
 		Use:   "join REGION",
 		Short: "Consent to a first join that changes a running region",
 		Long: `Let this region and another merge their overrides, blocks and pushed policies. The later change of
-each one wins, so look at stint region compare first. The consent lasts for 10 minutes.`,
+each one wins, so look at stint region compare first. The consent covers the regions that each
+of the two has joined, and lasts for 10 minutes.`,
 		Example: `  stint region join ap`,
 		Args:    cobra.ExactArgs(1),
 	}

@@ -2,7 +2,11 @@ package overrides
 
 import (
 	"cmp"
+	"fmt"
+	"math"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -10,9 +14,24 @@ import (
 
 // A Membership says when a region has served.
 type Membership struct {
-	Joined time.Time // for the first time
+	Joined time.Time // when it began to serve, which may be before it was a region
 	// Retired is zero unless an operator has retired the region since it last joined.
 	Retired time.Time
+}
+
+// NewJoin returns the record that a region serves since some time. The time is in the key, which release 0.6.0
+// passes on. So is the run of a node, because a region that has lost everything must not replace its first record.
+func NewJoin(region, run string, since time.Time) Record {
+	return Record{Kind: RegionJoined, Key: fmt.Sprintf("%s/%s/%d", region, run, since.Unix()), Region: region}
+}
+
+// servesSince returns the time in the key of such a record, in Unix seconds.
+func servesSince(key string) int64 {
+	since, err := strconv.ParseInt(key[strings.LastIndexByte(key, '/')+1:], 10, 64)
+	if err != nil {
+		return math.MaxInt64
+	}
+	return since
 }
 
 // Memberships returns those of all regions that have ever been joined, by name.
@@ -24,7 +43,7 @@ func (t *Table) Memberships() map[string]Membership {
 		if e.Kind != RegionJoined {
 			continue
 		}
-		at := time.UnixMilli(e.Stamp)
+		at := time.Unix(min(servesSince(e.Key), e.Stamp/1000), 0)
 		if known, found := all[e.Region]; !found || at.Before(known.Joined) {
 			all[e.Region] = Membership{Joined: at}
 		}
@@ -66,11 +85,20 @@ var changeKinds = []string{Policies, Shadow, Block, Override, Reset, Revocation,
 
 // An Outline is what another region must know of a table before it merges that for the first time.
 type Outline struct {
-	// Joins has the keys of the records of RegionJoined. Tables that share one have been merged before.
+	// Joins has the keys of the records of RegionJoined.
 	Joins []string `json:"joins,omitempty"`
 	// Changes has the first few of all Count changes.
 	Changes []Change `json:"changes,omitempty"`
 	Count   int      `json:"count,omitempty"`
+}
+
+// Group returns the ID of the regions that share the table, which is the join of their oldest member. It is ""
+// before the first join.
+func (o *Outline) Group() string {
+	if len(o.Joins) == 0 {
+		return ""
+	}
+	return slices.MinFunc(o.Joins, func(a, b string) int { return cmp.Or(cmp.Compare(servesSince(a), servesSince(b)), cmp.Compare(a, b)) })
 }
 
 // Outline describes the table with at most n of its changes.

@@ -41,7 +41,7 @@ func (r *LackingRegion) gap(now time.Time) Gap {
 	}
 }
 
-// lostRegions returns a gap for each region whose nodes know no run from the time when it was joined.
+// lostRegions returns a gap for each region whose nodes know no run from the time when it began to serve.
 func (p *plan) lostRegions(joinedAt map[string]time.Time) (gaps []Gap) {
 	for region, joined := range joinedAt {
 		if since := p.historySince(region); since > joined.Unix() {
