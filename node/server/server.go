@@ -82,6 +82,7 @@ type Server struct {
 	unsavedUsage error
 	secrets      sync.Mutex // protects c.Secret and c.AcceptSecret
 
+	tableGaps     tableGaps
 	tablesStarted sync.Once
 	blockWatchers enforce.BlockWatchers
 

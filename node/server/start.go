@@ -119,6 +119,7 @@ func Start(c Config) (_ *Server, err error) {
 		s.doors.openGRPC(s.healthForGubernator, s.budgets.Of(resources.GRPC, resources.Requests))
 	}
 	s.status = s.newReporter()
+	s.watchTableGaps()
 	watch.Follow(s.node, func() int { return s.node.Gossip().View().CountLive() }, s.running.Done())
 	s.keys.Start(s.node.Query, s.manager.LivePeers)
 	go s.keys.Run(s.running)
