@@ -158,6 +158,8 @@ type Stats struct {
 	// but are not in the roster yet.
 	Missing   []MissingMember
 	Newcomers []string
+	// IsOnlyMember says that the node has a roster, and that the cluster should have no other member.
+	IsOnlyMember bool
 
 	Table   table.Stats
 	Control *control.Stats
@@ -200,6 +202,7 @@ func (lp *loop) publishStats() {
 	}
 	_, s.ReplicationLag = lp.machine.ReplicationLag(lp.changes)
 	s.Missing, s.Newcomers = lp.missingMembers(), lp.roster.Newcomers()
+	s.IsOnlyMember = len(lp.roster.holders) == 1 && lp.side.IsWhole()
 	s.Whole = max(lp.side.Whole, 1)
 	s.Visible = s.Whole
 	if x := lp.split.Load(); x != nil {

@@ -119,6 +119,9 @@ func (a *api) aloneWarning() string {
 	if len(v.Members) > 1 || a.Node.Gossip().Alone() || !a.Node.Ready() {
 		return ""
 	}
+	if a.Node.Stats().IsOnlyMember { // the cluster was scaled down
+		return ""
+	}
 	reasons := firstDistinct(v.Seeds, func(s members.Seed) string {
 		if s.State == members.SeedSelf {
 			return ""

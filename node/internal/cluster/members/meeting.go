@@ -21,6 +21,7 @@ type party struct {
 	isRunning     bool // one of them serves under that ID
 	isAcquainted  bool // one of them has this cluster's ID, or is a run that this node knows
 	hasOldRelease bool // one of them runs release 0.6.0
+	hasOwnName    bool // its list has this node's name, even if as dead
 	isAtSeed      bool // one of them has an address of this node's seeds
 	hasSameSeeds  bool // one of them has the same Config.Seeds as this node
 	requestsOurs  bool // the seeds of one of them lead to this node's cluster
@@ -29,6 +30,7 @@ type party struct {
 func (m *Members) describeParty(nodes []*memberlist.Node) (p party) {
 	self := m.own()
 	for _, n := range nodes {
+		p.hasOwnName = p.hasOwnName || n.Name == m.cfg.Name
 		other, err := decodeMeta(n.Meta)
 		if err != nil || !isLive(n) || !validName(n.Name) {
 			continue
@@ -61,25 +63,33 @@ func (m *Members) isSeed(a netip.AddrPort) bool {
 //
 // Nodes can found two clusters by accident, for example if DNS shows each only some of the others. Their seeds
 // then lead to each other, or are the same. A reused address leads only one way.
-func (p party) belongsWith(self affiliation, servesAlone bool) bool {
+func (p party) belongsWith(self affiliation, isCalledBack bool) bool {
 	isRequested := self.Requested == p.cluster
 	switch {
 	case p.isAcquainted:
 		return true
 	case self.Cluster == 0:
-		// A member that has restarted without --join or --data can only wait until its cluster calls.
-		return isRequested || (p.hasSameSeeds && p.isAtSeed) || servesAlone
+		return isRequested || (p.hasSameSeeds && p.isAtSeed) || isCalledBack
 	case p.hasSameSeeds:
 		return isRequested || p.requestsOurs
 	}
 	return isRequested && p.requestsOurs
 }
 
+// isCalledBack reports whether this node may be a member of the party that has restarted without its disk, and
+// without a seed that works. Such a node can only serve alone until its cluster calls.
+func (m *Members) isCalledBack(p party) bool {
+	self := m.own()
+	if !self.Serving || len(m.table.liveAddrs()) > 0 {
+		return false
+	}
+	return m.Alone() || p.hasSameSeeds || (self.BeganAlone && p.hasOwnName)
+}
+
 // meet makes one cluster of this node's and the party's, if they belong together.
 func (m *Members) meet(p party) {
 	self := m.own()
-	servesAlone := self.Serving && !m.table.hasServingPeer()
-	if p.cluster == 0 || p.cluster == self.Cluster || !p.belongsWith(self.affiliation, servesAlone) {
+	if p.cluster == 0 || p.cluster == self.Cluster || !p.belongsWith(self.affiliation, m.isCalledBack(p)) {
 		return
 	}
 	m.followCluster(p.cluster, p.isRunning)

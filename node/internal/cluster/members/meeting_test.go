@@ -126,3 +126,37 @@ func TestAShortNameMeansOtherSeedsInAnotherNamespace(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichNodeAtAMembersAddressIsCalledBack(t *testing.T) {
+	for name, x := range map[string]struct {
+		name    string
+		seeds   []int
+		local   Local
+		hasPeer bool
+		want    uint64
+	}{
+		"the member, whose seed is gone":      {"n1", []int{11}, Local{Serving: true, BeganAlone: true}, false, 7},
+		"another node, whose seed is late":    {"s1", []int{11}, Local{Serving: true, BeganAlone: true}, false, 0},
+		"the first node of another cluster":   {"n1", []int{11}, Local{Serving: true}, false, 0},
+		"a node whose peer is still starting": {"n1", nil, Local{Serving: true}, true, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *simulation) {
+				all := w.cluster(2)
+				all[0].FoundCluster(7)
+				all[1].Close()
+				time.Sleep(10 * time.Second)
+				m := w.start(x.name, 1, nil, x.seeds...)
+				if x.hasPeer {
+					w.start("s2", 11, nil, 1)
+				}
+				time.Sleep(time.Second)
+				m.SetLocal(x.local)
+				time.Sleep(10 * time.Second)
+				if got := m.View().Cluster; got != x.want {
+					w.Errorf("it is in cluster %d, want %d", got, x.want)
+				}
+			})
+		})
+	}
+}

@@ -190,6 +190,9 @@ func (m *Members) seedState(s *seed) Seed {
 	case s.addrs != nil:
 		now = outcome(SeedNoName, "the name %q resolves only to this node. %s", s.host, headlessHint)
 	}
+	if own := m.own().Cluster; now.State == SeedOtherCluster && (own == 0 || own == now.cluster) {
+		now = outcome(SeedNotAdmitted, "%s responds but has not admitted this node yet", s.text)
+	}
 	if other, addr, ok := m.table.memberAtOwnAddr(); ok && now.State == SeedAdmitted {
 		now = outcome(SeedAddrTaken,
 			"%s responds, but %s advertises %s, which is this node's address: give each node its own address with --advertise",

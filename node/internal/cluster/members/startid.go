@@ -25,8 +25,13 @@ func (m *Members) checkOwnRun(startID uint64) {
 	if startID <= m.cfg.StartID {
 		return
 	}
+	err := &LaterStartError{StartID: startID}
+	if m.isSuperseded.Load() { // a graceful leave would wait in vain for its handoffs
+		m.giveUpName(err)
+		return
+	}
 	select {
-	case m.fatal <- &LaterStartError{StartID: startID}:
+	case m.fatal <- err:
 	default:
 	}
 }
