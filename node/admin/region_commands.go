@@ -66,6 +66,9 @@ func (a *api) retireRegion(undo bool) jsonHandler {
 		if errors.Is(err, overrides.ErrNone) {
 			err = problem(http.StatusConflict, fmt.Sprintf("region %.64q is not retired", o.Key))
 		}
+		if result.Newer != nil && result.Newer.Removed != undo {
+			err = problem(http.StatusConflict, "not applied: another operator made the opposite change at the same time")
+		}
 		response := Revoked{Key: o.Key, Missed: withoutRegion(result.Missed, o.Key)}
 		if !undo && a.regions().link(o.Key) != nil {
 			response.Note = "remove it from --regions on all nodes, which still queue their hits for it"

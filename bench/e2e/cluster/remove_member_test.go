@@ -20,6 +20,7 @@ func TestRemoveMember(t *testing.T) {
 			t.Errorf("forget %s: exit %d: %s; want a usage error", name, code, out)
 		}
 	}
+	kit.Expect(t, kit.ExitUse, "not tried: n2", "forget", "n9", "n2", "--admin", c.Nodes[0].Admin())
 	c.Nodes[2].Kill()
 	state := func(i int) string {
 		out, code := kit.Stint(t, "members", "--admin", c.Nodes[i].Admin())

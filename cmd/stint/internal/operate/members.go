@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -240,9 +241,12 @@ removes the missing one, and the new node takes its place.`,
   stint forget n3 --admin 10.0.0.1:7073`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			for _, name := range args {
+			for i, name := range args {
 				var result admin.Forgotten
 				_, err := nodeapi.JSON(nodeapi.ShortWait, http.MethodPost, "/v1/forget?name="+url.QueryEscape(name), nil, &result)
+				if rest := args[i+1:]; err != nil && len(rest) > 0 {
+					fmt.Fprintln(cmd.ErrOrStderr(), "not tried:", strings.Join(rest, " "))
+				}
 				if exit.Of(err).Code == exit.Failed {
 					return exit.Usage.With(err) // naming a live member is a usage error
 				}

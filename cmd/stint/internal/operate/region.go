@@ -99,7 +99,7 @@ of the two has joined, and lasts for 10 minutes.`,
 	}
 	change := regionChange(cmd, "/v1/regions/joined")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		return change(http.MethodPut, args[0], "may join: stint members shows when it is connected")
+		return change(http.MethodPut, args[0], "may join within 10 minutes: stint members shows when it is connected")
 	}
 	return cmd
 }
