@@ -15,8 +15,8 @@ import (
 
 // A party is the other side of a join.
 type party struct {
-	cluster uint64   // the ID that prevails among its live members; 0: none has one
-	members []string // the live ones, each with its address
+	cluster uint64         // the ID that prevails among its live members; 0: none has one
+	members map[string]run // the live ones, by name
 
 	isRunning     bool // one of them serves under that ID
 	isAcquainted  bool // one of them has this cluster's ID, or is a run that this node knows
@@ -29,6 +29,7 @@ type party struct {
 
 func (m *Members) describeParty(nodes []*memberlist.Node) (p party) {
 	self := m.own()
+	p.members = map[string]run{}
 	for _, n := range nodes {
 		p.hasOwnName = p.hasOwnName || n.Name == m.cfg.Name
 		other, err := decodeMeta(n.Meta)
@@ -40,7 +41,7 @@ func (m *Members) describeParty(nodes []*memberlist.Node) (p party) {
 			p.isRunning = other.Serving
 		}
 		isSelf := n.Name == m.cfg.Name && other.startID == self.startID
-		p.members = append(p.members, n.Name+" at "+hostPort(n.Addr, n.Port).String())
+		p.members[n.Name] = run{hostPort(n.Addr, n.Port), other.startID}
 		p.isRunning = p.isRunning || (other.Serving && other.Cluster == p.cluster)
 		p.isAcquainted = p.isAcquainted || isSelf || m.isOwnCluster(other.Cluster) || m.table.knowsRun(n.Name, other.startID)
 		p.hasOldRelease = p.hasOldRelease || !other.hasIdentity()
@@ -48,7 +49,6 @@ func (m *Members) describeParty(nodes []*memberlist.Node) (p party) {
 		p.hasSameSeeds = p.hasSameSeeds || (other.SeedsHash != 0 && other.SeedsHash == self.SeedsHash)
 		p.requestsOurs = p.requestsOurs || (other.Requested != 0 && other.Requested == self.Cluster)
 	}
-	slices.Sort(p.members)
 	return p
 }
 
@@ -141,7 +141,15 @@ func (m *Members) describeStranger() string {
 	if time.Since(s.refusedAt) > strangerRejoins*m.cfg.Timing.Rejoin || m.isOwnCluster(s.cluster) {
 		return ""
 	}
+	var names []string
+	for name, r := range s.members {
+		if m.table.knowsRun(name, r.startID) { // it has taken this cluster's ID since
+			return ""
+		}
+		names = append(names, name+" at "+r.addr.String())
+	}
+	slices.Sort(names)
 	return fmt.Sprintf("Another cluster has the same secret: %s. One of the two contacts an address that now belongs to the other. "+
 		"They stay apart, and each counts its own limits. Remove that address from --join, and give each cluster its own secret. "+
-		"If they should be one cluster, restart the nodes with the same --join.", textlist.Names(s.members))
+		"If they should be one cluster, restart the nodes with the same --join.", textlist.Names(names))
 }
