@@ -189,3 +189,24 @@ rules:
 		return kit.Unless(fmt.Sprint(hits) == fmt.Sprint(want), "the report has the hits %v, want %v", hits, want)
 	})
 }
+
+func TestAnOutageOfOneCustomerHoldsBackOneRow(t *testing.T) {
+	t.Parallel()
+	n := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "shop.yaml", quotaPolicy)).Nodes[0]
+	kit.CheckAsUser(t, n, "acme", "/")
+	kit.CheckAsUser(t, n, "globex", "/")
+	kit.PostToNode(t, n, "/v1/undecided", `{"outages":[{"id":"a","requests":109,"first_age_ms":8000,"last_age_ms":0,"policy":"shop","key":"user=acme"}]}`)
+	strict := []string{"usage", "--strict", "--admin=" + n.Admin()}
+	for want, format := range map[string]string{
+		"at most 109 requests under any rule of shop\n  to accept it": "--json",
+		`"complete":false,"gaps":["undecided-`:                        "--json",
+		"user=acme,shop,quota,1,0,1,0,0,0,0,0,,user=acme (from ":      "--csv",
+		"user=globex,shop,quota,1,0,1,0,0,0,0,0,,,":                   "--csv",
+	} {
+		kit.Expect(t, kit.ExitFailed, want, append(strict, format)...)
+	}
+	kit.Expect(t, kit.ExitOK, "user=globex", append(strict, "--key", "user=globex")...)
+	u, _ := report(t, n)
+	kit.Expect(t, kit.ExitUse, "not tried: 1 gap after typo", "usage", "accept", u.Gaps[0].ID, "typo", "other", "--admin="+n.Admin())
+	kit.Expect(t, kit.ExitOK, "accepted: user=acme", append(strict, "--since", "30d")...)
+}

@@ -28,14 +28,17 @@ report, and nothing that happens later.`,
 			if undo {
 				method, state = http.MethodDelete, "no longer accepted"
 			}
-			for _, id := range ids {
+			for i, id := range ids {
 				var response admin.Revoked
 				request := admin.ChangeRequest{Key: id, Reason: reason, Author: nodeapi.AuthorOr(author)}
 				if _, err := nodeapi.JSON(nodeapi.LongWait, method, "/v1/usage/gaps", &request, &response); err != nil {
+					if rest := len(ids) - i - 1; rest > 0 {
+						fmt.Fprintf(cmd.ErrOrStderr(), "not tried: %s after %s\n", show.Plural(uint64(rest), "gap"), show.Plain(id))
+					}
 					return err
 				}
 				fmt.Fprintf(cmd.OutOrStdout(), "the gap %s is %s\n", show.Plain(id), state)
-				nodeapi.WriteNotes(cmd.OutOrStdout(), "", response.Missed)
+				nodeapi.WriteNotes(cmd.OutOrStdout(), response.Note, response.Missed)
 			}
 			return nil
 		},
