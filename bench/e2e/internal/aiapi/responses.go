@@ -84,16 +84,17 @@ func message(in *request) response {
 		iterations = fmt.Sprintf(`,"iterations":[{"type":"compaction",%s},{"type":"message",%s}]`, counts(compactionTokens-3000, 0, 3000), turn)
 		tokens += compactionTokens
 	}
-	object := func(content, usage string) string {
-		return fmt.Sprintf(`{"id":"m1","type":"message","role":"assistant","model":"m","content":[%s],"usage":{%s}}`, content, usage)
+	object := func(content, stopReason, usage string) string {
+		return fmt.Sprintf(`{"id":"m1","type":"message","role":"assistant","model":"m","content":[%s],"stop_reason":%s,"usage":{%s}}`,
+			content, stopReason, usage)
 	}
 	delta := func(text string) string {
 		return fmt.Sprintf(`{"type":"content_block_delta","index":0,"delta":{"type":"text_delta","text":%q}}`, text)
 	}
 	return response{
-		whole: object(`{"type":"text","text":"Hello world"}`, turn+iterations),
+		whole: object(`{"type":"text","text":"Hello world"}`, `"end_turn"`, turn+iterations),
 		start: []string{
-			`{"type":"message_start","message":` + object("", counts(inputTokens-cached, cached, 1)) + `}`,
+			`{"type":"message_start","message":` + object("", "null", counts(inputTokens-cached, cached, 1)) + `}`,
 			`{"type":"content_block_start","index":0,"content_block":{"type":"text","text":""}}`,
 			delta("Hello"),
 		},
