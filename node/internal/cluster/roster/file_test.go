@@ -57,3 +57,16 @@ func TestTheFileKeepsIdentities(t *testing.T) {
 		t.Errorf("Load() = %+v, %v; want %+v", got, err, want)
 	}
 }
+
+func TestLoadSortsProposals(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a"+FileSuffix)
+	want := rosterOf(7, "ab").propose(map[int]string{0: "c", 1: "d"}, nil)
+	unsorted := want
+	unsorted.Proposals = []Proposal{want.Proposals[1], want.Proposals[0]}
+	if err := Save(path, Stored{Roster: unsorted}); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Load(path); err != nil || !reflect.DeepEqual(got.Roster, want) {
+		t.Errorf("Load() = %+v, %v; want %+v", got, err, want)
+	}
+}

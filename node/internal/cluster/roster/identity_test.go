@@ -101,3 +101,14 @@ func TestAQuorumOfOlderMembersSeatsANamesake(t *testing.T) {
 		}
 	}
 }
+
+func TestAProposedHolderIsExpectedUntilItDeparts(t *testing.T) {
+	s := newSolo(seatsOf("abc").propose(map[int]string{3: "d"}, nil), serving("a"))
+	if !s.Expects("d") {
+		t.Error("Expects(d) = false while it is proposed")
+	}
+	s.members["d"] = Member{Left: true, Responds: true} // its last response is recent
+	if s.run(testStep); s.Expects("d") {
+		t.Error("Expects(d) = true after it has left")
+	}
+}
