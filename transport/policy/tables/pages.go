@@ -22,10 +22,15 @@ const (
 	maxPages = 100_000
 	// maxWalks is how often one fetch begins at the first page.
 	maxWalks = 3
+	// maxEmptyPages bounds a run of pages without rows. A source that filters each page sends a few.
+	maxEmptyPages = 100
 )
 
 // Pages are usually numbered. If row 7 is deleted after page 1 was sent, row 101 moves there and is never seen.
 var errShifted = errors.New("rows were deleted during the pagination, so others may be missing: use larger pages, or cursors")
+
+// A query without a stable order can return a row on two pages, and another on none. The total still fits.
+var errRepeated = errors.New("the pagination repeats rows, so others may be missing: sort by a unique column, and include it in the rows")
 
 // get fetches a source. known has the validators for a conditional request, if any.
 func (k *Keeper) get(ctx context.Context, s source, known Head) (*response, error) {
@@ -47,7 +52,7 @@ func (k *Keeper) get(ctx context.Context, s source, known Head) (*response, erro
 		switch {
 		case err == nil:
 			return r, nil
-		case errors.Is(err, errShifted) && attempt < maxWalks:
+		case (errors.Is(err, errShifted) || errors.Is(err, errRepeated)) && attempt < maxWalks:
 			continue
 		case w.number > 1 && errors.Is(ctx.Err(), context.DeadlineExceeded):
 			err = fmt.Errorf("the pagination takes longer than %v: use larger pages", fetchTimeout)
@@ -70,8 +75,9 @@ type walk struct {
 	joined table.Joiner
 	// first is what the first page has said. The table must have at least that size: later rows can wait for the
 	// next fetch.
-	first table.Paging
-	total int // the latest number of rows that a page has declared
+	first        table.Paging
+	total        int // the latest number of rows that a page has declared
+	lastWithRows int // the number of the latest page that had rows
 }
 
 func (w *walk) run(ctx context.Context, known Head) (*response, error) {
@@ -152,8 +158,15 @@ func (w *walk) add(page *table.Page) error {
 		}
 		w.total = page.Rows.Count
 	}
+	before := w.joined.Rows
 	if err := w.joined.Add(page); err != nil {
 		return fmt.Errorf("cannot follow the pagination: %w", err)
+	}
+	if w.joined.Rows > before {
+		w.lastWithRows = w.number
+	}
+	if w.number-w.lastWithRows > maxEmptyPages {
+		return fmt.Errorf("the pagination goes on after %d empty pages: the last page must have no next link", maxEmptyPages)
 	}
 	if w.joined.Bytes >= table.MaxBytes {
 		return errTooLarge
@@ -167,6 +180,9 @@ func (w *walk) finish(last *table.Page) (*response, error) {
 	whole.More = last.More
 	if missing := whole.Missing(w.joined.Rows, w.joined.Pages); missing != "" {
 		return nil, notWhole(missing)
+	}
+	if w.joined.Rows-w.joined.TakeRepeats() < whole.Rows.Count {
+		return nil, errRepeated
 	}
 	r := new(response)
 	r.body, r.format = w.joined.File()

@@ -65,6 +65,7 @@ func TestNextLinksAreFollowed(t *testing.T) {
 		"list of links": inEnvelope(`{"items": [ROWS], "links": [{"rel": "next", "href": "QUERY"}, {"rel": "self", "href": "/"}]}`),
 		"unquoted":      withLinks(`<QUERY>; rel=next`),
 		"second line":   withLinks(`</>; rel="first"`, `<NEXT>; title="a, <b>"; REL="Next last", </>; rel=prev`),
+		"own cursor":    {body: `{"data": [ROWS], "cursor": "abc", "count": TOTAL}`, row: objectRow, separator: ",", links: next},
 		"map":           {body: `{"data": {ROWS}, "next": "NEXT", "total": TOTAL}`, row: `"secret-%d": {"plan": "pro"}`, separator: ","},
 		"CSV":           {body: "\ufeffapi_key,plan\r\nROWS", row: "secret-%d,pro", separator: "\r\n", links: next},
 		"lines":         {body: "ROWS", row: objectRow, separator: "\n", links: next},
@@ -110,6 +111,8 @@ func TestOtherSignsOfPages(t *testing.T) {
 			{beside(`"has_more": false, "next_cursor": "abc"`), ""},
 			{beside(`"response_metadata": {"next_cursor": "abc"}`), "the field next_cursor"},
 			{beside(`"paging": {"next": {"after": "abc"}}`), "the field next "},
+			{beside(`"cursor": "abc"`), "the field cursor"},
+			{beside(`"cursor": "abc", "next_cursor": null`), ""},
 			{beside(`"next_page": 2`), "the field next_page"},
 			{beside(`"offset": "itr/rec"`), "the field offset"},
 			{beside(`"offset": 0, "next": null, "count": 1, "pages": 1, "last": true`), ""},
@@ -163,6 +166,8 @@ func TestLaterPagesThatFail(t *testing.T) {
 		"it is empty":                 send(""),
 		"25 rows, not 10":             send(`{"results": []}`),
 		"rows were deleted":           restFramework.of(24),
+		"repeats rows":                pager{body: "[ROWS," + fmt.Sprintf(objectRow, 3) + "]", row: objectRow, separator: ",", links: []string{"<NEXT>; rel=next"}}.of(23),
+		"after 100 empty pages":       inEnvelope(`{"results": [], "next": "NEXT"}`).of(5000),
 		"takes longer than 1m0s": func(out http.ResponseWriter, r *http.Request) {
 			time.Sleep(7 * time.Second)
 			restFramework.of(1000)(out, r)
@@ -212,5 +217,13 @@ func TestPagesMustFitTheBudget(t *testing.T) {
 		if requests, _ := w.counts(); requests > 400 {
 			t.Errorf("the source has got %d requests, want the refusal as soon as the pages exceed the budget", requests)
 		}
+	})
+}
+
+func TestAnInsertionMayRepeatARow(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		shifted := inEnvelope(`{"count": 26, "next": "NEXT", "results": [` + fmt.Sprintf(objectRow, 9) + `, ROWS]}`)
+		w.set("", afterFirstPage(shifted.of(25)))
+		wantRule(t, "secret-24", "pro", w.start(nil, "a")...)
 	})
 }

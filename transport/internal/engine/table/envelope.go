@@ -130,9 +130,13 @@ func (p *Paging) readScope(object json.RawMessage, depth int) {
 		sign := "the field " + f.name
 		switch {
 		case isOneOf(f.name, nextFields):
+			p.namesNext = true
 			p.AddNext(sign, targetOf(f.value))
 		case isOneOf(f.name, cursorFields):
+			p.namesNext = true
 			p.AddCursor(sign, targetOf(f.value))
+		case Fold(f.name) == "cursor" && text != "":
+			p.cursor = text
 		case Fold(f.name) == "offset" && notNumber != nil: // a number is where this page begins
 			p.AddCursor(sign, text)
 		case isOneOf(f.name, moreFields) && text == "true", isOneOf(f.name, lastFields) && text == "false":

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"iter"
 	"slices"
 	"strings"
@@ -44,6 +45,8 @@ func (f *File) MissingPages() string {
 	return p.Missing(p.Count, 1)
 }
 
+const cursorSign = "the field cursor"
+
 func (f *File) page() *Page {
 	switch {
 	case f.json == nil:
@@ -59,6 +62,9 @@ func (f *File) page() *Page {
 		for _, scope := range e.scopes {
 			p.readScope(scope, 0)
 		}
+	}
+	if p.More == "" && !p.namesNext && p.Rows.Sign == "" {
+		p.AddCursor(cursorSign, p.cursor)
 	}
 	if p.isLast {
 		p.Next, p.More = "", ""
@@ -103,6 +109,7 @@ type Joiner struct {
 	form   form   // of the first page with rows
 	header string // the first line of that page, for textForm
 	parts  [][]byte
+	hashes []uint64 // of the distinct rows of each page
 }
 
 // Read decodes the next page, as [Open] would.
@@ -115,7 +122,11 @@ func (j *Joiner) Read(name string, src []byte, budget *Budget) (*Page, error) {
 		return nil, err
 	}
 	f.hasLines = f.hasLines || j.form == linesForm // the last page may have a single line
-	return f.page(), nil
+	p := f.page()
+	if j.Pages > 0 && p.More == cursorSign { // a source with links only repeats the cursor of the request
+		p.More = ""
+	}
+	return p, nil
 }
 
 // Add copies the rows of a page.
@@ -134,9 +145,11 @@ func (j *Joiner) Add(p *Page) error {
 	var part []byte
 	if p.form == textForm {
 		part = j.textOf(p)
+		j.hashes = appendHashes(j.hashes, bytes.Lines(part), 1)
 	} else {
 		part = joinItems(p)
 		j.Rows += p.Count
+		j.hashes = appendHashes(j.hashes, p.items, p.itemsPerRow())
 	}
 	j.form = p.form
 	j.parts = append(j.parts, part)
@@ -145,6 +158,37 @@ func (j *Joiner) Add(p *Page) error {
 		return fmt.Errorf("the pages have more than %d rows, which is the maximum", MaxRows)
 	}
 	return nil
+}
+
+func (p *Page) itemsPerRow() int {
+	if p.form == mapForm {
+		return 2
+	}
+	return 1
+}
+
+var rowSeed = maphash.MakeSeed()
+
+// appendHashes appends the distinct hashes of the first item of each row. It stops at the size of the largest table.
+func appendHashes[T ~[]byte](hashes []uint64, items iter.Seq[T], perRow int) []uint64 {
+	start, i := len(hashes), 0
+	for item := range items {
+		if i%perRow == 0 && len(hashes) < MaxRows {
+			hashes = append(hashes, maphash.Bytes(rowSeed, bytes.TrimSpace(item)))
+		}
+		i++
+	}
+	slices.Sort(hashes[start:])
+	return hashes[:start+len(slices.Compact(hashes[start:]))]
+}
+
+// TakeRepeats returns how many rows were on an earlier page too. Call it once, before File, which needs the
+// memory that it frees.
+func (j *Joiner) TakeRepeats() int {
+	hashes := j.hashes
+	j.hashes = nil
+	slices.Sort(hashes)
+	return len(hashes) - len(slices.Compact(hashes))
 }
 
 // textOf returns the lines of a page without a repeated header, and counts them.

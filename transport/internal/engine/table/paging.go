@@ -18,6 +18,10 @@ type Paging struct {
 
 	// isLast says that the response denies a next page. Some APIs send a cursor all the same.
 	isLast bool
+	// cursor is the field of that name. It may stand for this page if namesNext says that another field, even an
+	// empty one, is for the next.
+	cursor    string
+	namesNext bool
 }
 
 // A Total is a number that a response declares. Sign is "" if it declares none.
