@@ -198,6 +198,7 @@ func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	response.addNote(a.blockNote(records[0].Key))
 	response.addNote(dropped)
 	response.addNote(a.narrowerNote(s, o))
 	response.addNote(s.widerNote(&records[0]))

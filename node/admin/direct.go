@@ -146,7 +146,8 @@ func (a *api) peeksUnder(s *subject, limits []transport.Limit) (peeks []transpor
 func (a *api) sentCounters(s *subject) (found []transport.Check) {
 	// A lockout is not visible under a higher limit than the one that was exceeded.
 	lowestFirst := slices.SortedFunc(slices.Values(s.sent), func(a, b transport.Limit) int { return cmp.Compare(a.Count, b.Count) })
-	peeks := slices.DeleteFunc(a.peeksUnder(s, lowestFirst), func(c transport.Check) bool {
+	peeks := s.appendReplacements(a.peeksUnder(s, lowestFirst))
+	peeks = slices.DeleteFunc(peeks, func(c transport.Check) bool {
 		return slices.ContainsFunc(s.Own, func(own transport.Check) bool { return isSameCounter(&own, &c) })
 	})
 	probes := withAnyLockouts(peeks)
@@ -159,6 +160,24 @@ func (a *api) sentCounters(s *subject) (found []transport.Check) {
 		}
 	}
 	return found
+}
+
+// appendReplacements appends peeks at the limits that descriptors send in place of those of the subject's
+// rules. They use the rule's key, which may not be what the operator has written.
+func (s *subject) appendReplacements(peeks []transport.Check) []transport.Check {
+	if s.Group { // the keys of its callers are known from their usage
+		return peeks
+	}
+	for _, own := range s.Own {
+		for i, l := range s.sent {
+			peek := transport.Check{Key: own.Key, Limits: s.sent[i : i+1]}
+			replaces := l.Policy == own.Limits[0].Policy && l.Rule == own.Limits[0].Rule
+			if replaces && !slices.ContainsFunc(peeks, func(c transport.Check) bool { return isSameCounter(&c, &peek) }) {
+				peeks = append(peeks, peek)
+			}
+		}
+	}
+	return peeks
 }
 
 func isSameCounter(a, b *transport.Check) bool {
@@ -181,7 +200,7 @@ func (s *subject) variantsOf(counter *transport.Check) []transport.Limit {
 		return counter.Limits // of an override
 	}
 	for _, e := range s.reached {
-		if e.Key != string(counter.Key) || e.Rule.Rule != transport.Inline {
+		if e.Key != string(counter.Key) || e.Rule.Rule != counter.Limits[0].Rule {
 			continue
 		}
 		if i := slices.IndexFunc(variants, func(l transport.Limit) bool { return l.Most() == e.Limit }); i >= 0 {

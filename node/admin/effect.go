@@ -64,7 +64,9 @@ func (a *api) mayBeOfProgram(o *ChangeRequest, s *subject) bool {
 	if !hasFormOfRule || (o.isForAllRules() && isCountedElsewhere) {
 		return false
 	}
-	ofDescriptor := func(l transport.Limit) bool { return l.Policy != "" && o.matchesLimit(&l) }
+	ofDescriptor := func(l transport.Limit) bool {
+		return l.Policy != "" && l.Rule == transport.Inline && o.matchesLimit(&l)
+	}
 	return slices.ContainsFunc(s.sent, ofDescriptor) ||
 		slices.ContainsFunc(a.foreignPrograms(s), func(p Program) bool { return o.matchesRule(p.Policy, p.Rule) })
 }
@@ -97,6 +99,14 @@ func (a *api) narrowerNote(s *subject, o *ChangeRequest) string {
 		return fmt.Sprintf("rule %q still applies as before, because it counts by %s: for that rule, specify %s,%s=VALUE, with * for any value",
 			r.Rule, r.Key, s.Keys[0], strings.Join(r.Needs, "=VALUE,"))
 	})...)
+}
+
+// blockNote names the block that denies a key whatever its limits and counters are, or returns "".
+func (a *api) blockNote(key string) string {
+	if _, by := a.Store.Find(key); by != nil {
+		return "still blocked by " + by.Key
+	}
+	return ""
 }
 
 // widerNote names the rules that count an unlimited caller together with others, or returns "".

@@ -22,8 +22,8 @@ func (a *api) note(r *overrides.Record, s *subject) string {
 		if rest := a.overridesOf(r.Key); r.Kind == overrides.Override && rest != "" {
 			return "still active: " + rest
 		}
-		if _, by := a.Store.Find(r.Key); r.Kind == overrides.Block && by != nil {
-			return "still blocked by " + by.Key
+		if r.Kind == overrides.Block {
+			return a.blockNote(r.Key)
 		}
 		return ""
 	}

@@ -24,6 +24,7 @@ type resetTally struct {
 	direct, spared []transport.Check
 	slots          slotCount
 	pauseNote      string
+	hasRule        bool // a rule's counter is among them
 }
 
 // reset resets the subject's counters: under the limits that count it, and under those in the request.
@@ -110,6 +111,7 @@ func (a *api) resetBatch(o *ChangeRequest, peeks []transport.Check, t *resetTall
 	t.found += len(peeks)
 	for i := range peeks {
 		t.callers[withoutRule(peeks[i].Key)] = true
+		t.hasRule = t.hasRule || peeks[i].Limits[0].Policy != ""
 	}
 	note, missed := a.endPauses(o.Key, peeks)
 	t.pauseNote = cmp.Or(t.pauseNote, note)
@@ -154,11 +156,15 @@ func (a *api) describeReset(o *ChangeRequest, g *group, t *resetTally) Reset {
 	switch {
 	case s.Group:
 		r.Callers = len(t.callers)
-	case len(t.direct) > 0 && len(o.Limits) == 0:
+		if len(t.direct) > 0 && !t.hasRule {
+			r.Key = a.directOverride(s).Key
+		}
+	case len(t.direct) > 0 && len(o.Limits) == 0 && t.direct[0].Limits[0].Rule == transport.Inline:
 		r.Key = a.directOverride(s).Key
 	case s.onlySharesCounters():
 		r.Key = string(s.Derived[0].Key)
 	}
+	r.addNote(a.blockNote(r.Key))
 	if len(t.spared) > 0 {
 		r.addNote("the direct checks of " + keysOf(t.spared) + " are not reset: add --direct for those")
 	}

@@ -344,6 +344,9 @@ func (a *api) peeks(s *subject) (list []transport.Check) {
 		}
 		seen[e.Key] = true
 		for _, n := range a.Callers(e.Key) {
+			if e.Policy == "" && n.Attribute != "" {
+				continue // the key 42 of a direct check is not the caller user=42
+			}
 			list = append(list, n.Own...)
 			s.Terms = append(s.Terms, n.Terms...)
 		}

@@ -265,3 +265,18 @@ func TestControlsReachAnIdleCallerOfAProgramsRule(t *testing.T) {
 	}
 	x.order("PUT /v1/overrides", `{"key":"42","limits":["50/1h"]}`, "400 ", "stint top")
 }
+
+func TestAResetOfDirectChecksLeavesUsersOfTheSameName(t *testing.T) {
+	x := newSite(t, "attributes: { user: { header: X-User } }\nrules: { all: { key: [user], limits: 1/1h } }", "")
+	x.direct(`"key":"job-1","limits":["1/1h"]`, allowedCheck)
+	x.order("PUT /v1/reset", `{"key":"job-*"}`, `"key":"job-*"`, `"callers":1`, `"limits":1`)
+	x.direct(`"key":"job-1","limits":["1/1h"]`, allowedCheck)
+}
+
+func TestChangesNameTheBlockThatStillDenies(t *testing.T) {
+	x := newSite(t, "attributes: { user: { header: X-User } }\nrules: { all: { key: [user], limits: 1/1h } }", "")
+	x.order("PUT /v1/blocks", `{"key":"user=a*"}`, "200 ")
+	x.order("PUT /v1/reset", `{"key":"user=ann"}`, "still blocked by user=a*")
+	x.order("PUT /v1/overrides", `{"key":"user=ann","rule":"all","limits":["9/1h"]}`, "still blocked by user=a*")
+	x.order("PUT /v1/overrides", `{"key":"user=ann","limits":["9/1h"]}`, "200 ", "not still blocked")
+}

@@ -117,6 +117,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.openTickets()
 	if c.GRPC {
 		s.doors.openGRPC(s.healthForGubernator, s.budgets.Of(resources.GRPC, resources.Requests))
+		s.doors.rls.OnOwnLimit = s.checker.RememberLimit
 	}
 	s.status = s.newReporter()
 	s.watchTableGaps()

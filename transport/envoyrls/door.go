@@ -35,6 +35,9 @@ type Door struct {
 	// true, the failure mode applies; otherwise the call fails with NOT_FOUND. If nil, no policy is
 	// considered missing. Set it before serving. It must be safe for concurrent use.
 	Missing func(policy string) bool
+	// OnOwnLimit, if not nil, gets each limit that has come with a descriptor, as it is counted. Set it
+	// before serving. It must be safe for concurrent use, and must not keep or modify the limit.
+	OnOwnLimit func(*transport.Limit)
 
 	gate *gate.Gate
 }
@@ -52,7 +55,7 @@ func (d *Door) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*
 	c := newCall()
 	start := time.Now()
 	c.gate, c.round.Deadline = d.gate, deadline(ctx, start)
-	out, err := c.handle(in, d.Missing)
+	out, err := c.handle(in, d)
 	if err != nil {
 		err = d.refuse(ctx, err)
 	} else if d.gate.Tracer != nil {
@@ -94,7 +97,7 @@ func deadline(ctx context.Context, now time.Time) time.Time {
 
 // handle parses the call, evaluates its policy and decides its checks. After an error nothing was
 // spent.
-func (c *call) handle(in *rls.RateLimitRequest, missing func(policy string) bool) (*rls.RateLimitResponse, error) {
+func (c *call) handle(in *rls.RateLimitRequest, d *Door) (*rls.RateLimitResponse, error) {
 	g := c.gate
 	if err := c.read(in); err != nil {
 		return nil, err
@@ -102,7 +105,7 @@ func (c *call) handle(in *rls.RateLimitRequest, missing func(policy string) bool
 	policies := g.Policies()
 	p := policyOf(policies, in.Domain)
 	if p == nil {
-		if g.Lacks(in.Domain, missing) {
+		if g.Lacks(in.Domain, d.Missing) {
 			return c.failureModeResponse(g.FailureMode), nil
 		}
 		return nil, refusal.OfPolicy(fmt.Errorf("no policy has the domain %s; loaded domains: %s", door.Quote(in.Domain), domains(policies)))
@@ -120,9 +123,27 @@ func (c *call) handle(in *rls.RateLimitRequest, missing func(policy string) bool
 			return c.failureModeResponse(mode), nil
 		}
 	}
+	if d.OnOwnLimit != nil {
+		c.reportOwnLimits(d.OnOwnLimit)
+	}
 	c.collectChecks()
 	denied := !c.decide()
 	return c.buildResponse(p, denied, g.Clock.Now()), nil
+}
+
+// reportOwnLimits reports the planned limits that descriptors have sent, and no override has replaced.
+func (c *call) reportOwnLimits(report func(*transport.Limit)) {
+	for i, plan := range c.plans {
+		own := &c.requests[i].Limit
+		if own.Window == 0 {
+			continue
+		}
+		for k := range plan.Checks {
+			if l := &plan.Checks[k].Limits[0]; l.Window == own.Window && l.Count == own.Count {
+				report(l)
+			}
+		}
+	}
 }
 
 // policyOf returns the policy with this domain, or nil.

@@ -17,6 +17,10 @@ const (
 // SentLimits returns the limits that checks have carried.
 func (s *Checker) SentLimits() []sentlimits.Limit { return s.sent.List() }
 
+// RememberLimit notes the limit of one of Envoy's descriptors. If that replaces a rule's limits, it has
+// the rule's name, so its check does not show that it was sent.
+func (s *Checker) RememberLimit(l *transport.Limit) { s.sent.Add(l) }
+
 // rememberLimits must see the checks before overrides change them. It reports whether one pauses a key.
 func (s *Checker) rememberLimits(checks []transport.Check) (hasPause bool) {
 	for i := range checks {

@@ -30,6 +30,7 @@ type Set struct {
 type kind struct {
 	scope    uint64
 	policy   string
+	rule     string
 	variants []bucket.Limit
 }
 
@@ -62,14 +63,16 @@ func (k *kind) has(l *transport.Limit) bool {
 }
 
 func newKind(l *transport.Limit, others []bucket.Limit) *kind {
-	return &kind{l.Scope, l.Policy, append(slices.Clip(others), l.Limit)}
+	return &kind{l.Scope, l.Policy, l.Rule, append(slices.Clip(others), l.Limit)}
 }
 
 // A Limit is a remembered limit, as nodes report it to each other.
 type Limit struct {
 	// Policy is empty unless the limit came with one of Envoy's descriptors.
 	Policy string `json:"policy,omitempty"`
-	Text   string `json:"text"`
+	// Rule is transport.Inline, or the rule whose limits that of a descriptor has replaced.
+	Rule string `json:"rule"`
+	Text string `json:"text"`
 	// Scope does not always follow from Text: a gubernator deadline has its own.
 	Scope uint64 `json:"scope"`
 }
@@ -80,7 +83,7 @@ func (s *Set) List() []Limit {
 	for i := range sets * ways {
 		if k := s.slots[i/ways][i%ways].Load(); k != nil {
 			for _, l := range k.variants {
-				list = append(list, Limit{k.policy, l.String(), k.scope})
+				list = append(list, Limit{k.policy, k.rule, l.String(), k.scope})
 			}
 		}
 	}
@@ -93,7 +96,7 @@ func Parse(list []Limit) (limits []transport.Limit) {
 	for _, sent := range list {
 		if parsed, err := bucket.Parse(sent.Text); err == nil && !seen[sent] {
 			seen[sent] = true
-			l := transport.NewLimit(sent.Policy, transport.Inline, parsed)
+			l := transport.NewLimit(sent.Policy, sent.Rule, parsed)
 			l.Scope = sent.Scope
 			limits = append(limits, l)
 		}
