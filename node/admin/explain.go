@@ -105,7 +105,7 @@ func (a *api) explain(r *http.Request) (any, error) {
 		}
 	}
 	a.denyBlocked(response.Limits, key, s.BlockedBy)
-	a.markShadows(&response)
+	a.markShadows(&response, s.sent)
 	if q.Get("usage") != "false" {
 		response.CutBack = a.cutBackUnder(r.Context(), &response.Explanation)
 	}

@@ -66,7 +66,7 @@ func (a *api) stillEnforcedNote(ctx context.Context, record *Record) string {
 	switch {
 	case record.Policy == DirectPolicy && hasRules && !isStarted(""):
 		return "this leaves out the rules of policies and middleware: for those, start it without --direct"
-	case isForAllRules && !isStarted(DirectPolicy) && (hasInlineKeys(&u) || len(u.Missing) > 0):
+	case isForAllRules && !isStarted(DirectPolicy) && (hasInlineKeys(&u) || len(u.SentLimits) > 0 || len(u.Missing) > 0):
 		return directShadowAdvice
 	}
 	return ""
@@ -193,7 +193,8 @@ func (a *api) shadowNote(r *Record, s *subject) string {
 }
 
 // markShadows marks the limits of an explanation that are in shadow mode, and adds the records that say so.
-func (a *api) markShadows(e *Explanation) {
+// sent are the limits that checks have carried.
+func (a *api) markShadows(e *Explanation, sent []transport.Limit) {
 	if slices.ContainsFunc(e.Operators, func(r Record) bool { return r.Kind == overrides.Block }) {
 		return // the block decides
 	}
@@ -201,7 +202,12 @@ func (a *api) markShadows(e *Explanation) {
 		applies := false
 		for i := range e.Limits {
 			l := &e.Limits[i]
-			if shadow.Shadows(&transport.Limit{Policy: l.Policy, Rule: l.Rule, Text: l.Limit}) {
+			limit := transport.Limit{Policy: l.Policy, Rule: l.Rule, Text: l.Limit}
+			isSame := func(s transport.Limit) bool { return s.Policy == l.Policy && s.Rule == l.Rule && s.Text == l.Limit }
+			if l.Rule == transport.Inline || slices.ContainsFunc(sent, isSame) {
+				limit.Policy, limit.Rule = "", transport.Inline // a descriptor's own limit follows direct checks
+			}
+			if shadow.Shadows(&limit) {
 				l.Shadow, applies = true, true
 			}
 		}

@@ -68,6 +68,7 @@ func (plan *Plan) planInlineLimit(r *request.Request, now bucket.Instant) error 
 		c.cost = blockedCost.Hits
 	}
 	plan.addCheck(&plan.keys[c.key], rule.newCombination([]transport.Limit{limit}), &c)
+	plan.applyDirectShadow()
 	return nil
 }
 

@@ -47,6 +47,20 @@ func (plan *Plan) applyShadows() {
 	}
 }
 
+// anyDirectLimit stands for the limits that checks carry themselves.
+var anyDirectLimit = transport.Limit{Rule: transport.Inline}
+
+// applyDirectShadow is applyShadows for a descriptor's own limit. That follows the shadow mode of direct
+// checks, because it may pace outbound calls too. A limit of 0 is a block, and holds.
+func (plan *Plan) applyDirectShadow() {
+	if inShadow := plan.policy.inShadow; inShadow == nil || !inShadow(&anyDirectLimit) {
+		return
+	}
+	for i := range plan.Checks {
+		Shadow(&plan.Checks[i], func(l *transport.Limit) bool { return l.Text != transport.Blocked })
+	}
+}
+
 // failureModeOf returns the strictest failure mode of the rules that can deny.
 func (p *Policy) failureModeOf(limits []transport.Limit) transport.Mode {
 	mode := transport.Allow
