@@ -49,8 +49,9 @@ func (a *api) explain(r *http.Request) (any, error) {
 		key = s.shownKey()
 		sent = a.sentPeeks(&s)
 	}
+	hasDirectCounter := slices.ContainsFunc(sent, func(c transport.Check) bool { return overrides.IsDirect(&c.Limits[0]) })
 	// A bare value with a direct counter is a key, although an attribute could have that value too.
-	isDirectKey := len(sent) > 0 && s.Attribute != "" && !s.Secret && len(named) == 0
+	isDirectKey := hasDirectCounter && s.Attribute != "" && !s.Secret && len(named) == 0
 	if isDirectKey && len(s.reached) == 0 {
 		key = s.text
 	}
@@ -63,7 +64,7 @@ func (a *api) explain(r *http.Request) (any, error) {
 		peeks[i].Hits, peeks[i].Value = terms.Cost, terms.Value
 	}
 	response := Explanation{Explanation: a.Node.Explain([]byte(key), peeks), Caller: s.Keys[0], Row: s.Row}
-	response.Rules = a.selectableRules(&s, len(sent) > 0)
+	response.Rules = a.selectableRules(&s, hasDirectCounter)
 	if isDirectKey {
 		response.Caller = s.text
 	} else {

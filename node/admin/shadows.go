@@ -60,7 +60,7 @@ func (a *api) stillEnforcedNote(ctx context.Context, record *Record) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
-	u := a.Usage(ctx, nil)
+	u := a.Usage(ctx, []Record{{Key: overrides.ShadowKey}}) // only a report about a key has the sent limits
 	isForAllRules := record.Policy == "" && record.Rule == ""
 	hasRules := len(a.activePolicies()) > 0 || len(u.Programs) > 0
 	switch {
