@@ -30,6 +30,8 @@
 //
 // refunds_test.go does the same for the settlements of a token bucket, a repeated refund and a lockout that resets.
 //
+// code_limits_test.go audits limits in code, through an operator's commands, a handoff and a crash.
+//
 // quarter_test.go bills three months of streams, through deploys, plan changes and renames. guides_test.go does
 // so with the policies and the billing job of the manual. That job is a shell script, so it has the tag e2e.
 //
