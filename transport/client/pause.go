@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"hash/maphash"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
+	"github.com/stint-limiter/stint/transport/internal/sleep"
 	"github.com/stint-limiter/stint/transport/pace"
 )
 
@@ -72,13 +74,35 @@ const noMaxWait = 400 * 24 * time.Hour
 // the key for all programs, and retries. Only the request's deadline bounds the wait. You can set
 // MaxWait and the other fields before the first request.
 func (c *Client) Transport(check Check) *pace.Transport {
-	pause := func(r *http.Request, d time.Duration) error {
+	return sharedTransport(c.Pace(check), func(r *http.Request, d time.Duration) error {
 		// The others must learn of the pause, even if this request is given up.
 		err := c.Pause(context.WithoutCancel(r.Context()), check.Key, d)
 		if err != nil {
 			c.cfg.Log.Warn("an API has throttled a request, but other programs may go on", "err", err)
 		}
 		return err
+	})
+}
+
+// sharedTransport also holds the requests that get their turn while a pause is on its way to the nodes.
+func sharedTransport(takeTurn func(*http.Request) error, report func(*http.Request, time.Duration) error) *pace.Transport {
+	var unreported atomic.Pointer[time.Time] // the end of that pause
+	wait := func(r *http.Request) error {
+		err := takeTurn(r)
+		end := unreported.Load()
+		if err != nil || end == nil {
+			return err
+		}
+		if deadline, ok := r.Context().Deadline(); ok && deadline.Before(*end) {
+			return fmt.Errorf("wait for a turn: %w because the key is paused", ErrDenied)
+		}
+		return sleep.For(r.Context(), time.Until(*end))
 	}
-	return &pace.Transport{Wait: c.Pace(check), Pause: pause, MaxWait: noMaxWait}
+	pause := func(r *http.Request, d time.Duration) error {
+		end := time.Now().Add(min(d, transport.MaxPause))
+		unreported.Store(&end)
+		defer unreported.CompareAndSwap(&end, nil)
+		return report(r, d)
+	}
+	return &pace.Transport{Wait: wait, Pause: pause, MaxWait: noMaxWait}
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/pace"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // rejectPauses makes the nodes refuse every pause.
@@ -125,4 +127,32 @@ func TestRetryAfterOfAllClients(t *testing.T) {
 			t.Errorf("RetryAfter(%q) = %v, want %d ms", c.Lines, got, c.MS)
 		}
 	}
+}
+
+func TestATurnThatOvertakesTheReportOfAPauseWaits(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		slowReport := func(*http.Request, time.Duration) error {
+			time.Sleep(time.Second)
+			return nil
+		}
+		tr := sharedTransport(func(*http.Request) error { return nil }, slowReport)
+		r, start := new(http.Request), time.Now()
+		go func() { _ = tr.Pause(r, time.Minute) }()
+		time.Sleep(time.Millisecond)
+
+		hurried, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := tr.Wait(r.WithContext(hurried)); !errors.Is(err, ErrDenied) {
+			t.Errorf("a request whose deadline is within the pause got the error %v, want ErrDenied", err)
+		}
+		if err := tr.Wait(r); err != nil || time.Since(start) != time.Minute {
+			t.Errorf("a request waited for %v with the error %v, want a minute", time.Since(start), err)
+		}
+
+		_ = tr.Pause(r, time.Hour)
+		start = time.Now()
+		if err := tr.Wait(r); err != nil || time.Since(start) != 0 {
+			t.Errorf("a turn after the report waited for %v with the error %v, want no wait", time.Since(start), err)
+		}
+	})
 }

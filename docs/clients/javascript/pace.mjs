@@ -28,13 +28,36 @@ const MAX_TIMER = 2 ** 31 - 1 // a longer one fires at once
 export function pacedFetch(client, key, limits, { wait = 300_000, attempts = 4, fetch: send = fetch, ...more } = {}) {
   if (typeof client?.pause !== "function") throw new TypeError("pacedFetch needs a client: use pacedFetch(new Client([…]), …)")
   let pausedUntil = 0 // by a pause that the nodes have not taken
+  /** @type {{ until: number, done: Promise<boolean> } | undefined} */
+  let report // of a pause that is still on its way to the nodes
 
-  /** @param {AbortSignal | undefined} signal */
+  /**
+   * @param {AbortSignal | undefined} signal
+   * @returns {Promise<void>}
+   */
   async function takeTurn(signal) {
     await sleepUntil(() => pausedUntil, signal)
     const decision = await client.allow(key, limits, { ...more, wait, signal })
     if (!decision.allowed) throw new Denied(decision)
+    if (report) { // the nodes gave this turn before they knew of the pause
+      const { until, done } = report
+      if (until - performance.now() <= wait) await sleepUntil(() => until, signal)
+      else if (await done) return takeTurn(signal) // which they now deny
+    }
     await sleepUntil(() => pausedUntil, signal) // one may have begun meanwhile
+  }
+
+  /**
+   * @param {number} now
+   * @param {number} delay
+   */
+  async function pause(now, delay) {
+    const own = (report = { until: Math.max(now + delay, report?.until ?? 0), done: client.pause(key, delay) })
+    try {
+      if (!(await own.done)) pausedUntil = Math.max(pausedUntil, now + Math.min(delay, wait))
+    } finally {
+      if (report === own) report = undefined
+    }
   }
 
   return async (input, init) => {
@@ -49,7 +72,7 @@ export function pacedFetch(client, key, limits, { wait = 300_000, attempts = 4, 
       const delay = throttleDelay(response, attempt)
       if (delay === 0) return response
       const now = performance.now()
-      if (!(await client.pause(key, delay))) pausedUntil = Math.max(pausedUntil, now + Math.min(delay, wait))
+      await pause(now, delay)
       if (isLast || delay > wait || (response.status === 503 && !isIdempotent(request, init))) return response
       response.body?.cancel().catch(() => {}) // nobody wants that body, or its error
       await sleepUntil(() => now + delay, signal)

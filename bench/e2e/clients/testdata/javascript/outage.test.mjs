@@ -222,6 +222,20 @@ test("a long pause is reported, and not waited for", async () => {
   assert.equal(calls.length, 1)
 })
 
+test("a turn that overtakes the report of a pause waits for its end", async (t) => {
+  const client = new Client([NODE], { timeout: PATIENCE })
+  /** @type {number[]} */
+  const calls = []
+  const respond = async () => {
+    const isFirst = calls.push(performance.now()) === 1
+    return new Response("", { status: isFirst ? 429 : 200, headers: { "Retry-After-Ms": "500" } })
+  }
+  const send = pacedFetch(client, Math.random(), "100/1h", { fetch: respond, attempts: 1 })
+  t.mock.method(client, "pause", async () => (await send("http://api.test/")).ok)
+  await send("http://api.test/")
+  assert.ok(calls[1] - calls[0] >= 500)
+})
+
 test("without nodes, the process pauses alone", async () => {
   const { calls, send } = api(429, {}, await refusingNode(), 1)
   await send("http://api.test/")
