@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -80,6 +81,9 @@ func (l *codeLimiter) admit(w http.ResponseWriter, r *http.Request) bool {
 		Protocol:  response.ProtocolOf(&described),
 		Now:       l.clock.Now(),
 	}, &answer)
+	if answer.Allowed && reportsTighterLimit(w.Header(), &answer) {
+		return true
+	}
 	for _, h := range answer.Headers {
 		w.Header().Set(h.Name, h.Value)
 	}
@@ -88,6 +92,20 @@ func (l *codeLimiter) admit(w http.ResponseWriter, r *http.Request) bool {
 		_, _ = w.Write(answer.Body)
 	}
 	return answer.Allowed
+}
+
+// reportsTighterLimit reports whether earlier middleware has set the headers of a limit with no more hits left.
+func reportsTighterLimit(header http.Header, answer *response.Answer) bool {
+	const name = "X-Ratelimit-Remaining"
+	text := header.Get(name)
+	for _, h := range answer.Headers {
+		if text != "" && strings.EqualFold(h.Name, name) {
+			earlier, err := strconv.ParseUint(text, 10, 64)
+			own, _ := strconv.ParseUint(h.Value, 10, 64)
+			return err == nil && earlier <= own
+		}
+	}
+	return false
 }
 
 func (l *codeLimiter) callerOf(r *http.Request, described *policy.Request) []byte {

@@ -31,6 +31,17 @@ func TestLimitRespondsAsAPolicy(t *testing.T) {
 	})
 }
 
+func TestNestedLimitsReportTheFewestHitsLeft(t *testing.T) {
+	for _, limits := range [][2]string{{"2/1m", "20/1m"}, {"20/1m", "2/1m"}} {
+		outer, inner := Limit(newNode(), "all", limits[0]), Limit(newNode(), "login", limits[1])
+		both := func(next http.Handler) http.Handler { return outer(inner(next)) }
+		got := through(both, httptest.NewRequest("GET", "/", nil)).Header()
+		if got.Get("X-RateLimit-Limit") != "2" || got.Get("X-RateLimit-Remaining") != "1" {
+			t.Errorf("under %v, the headers are %v, want 1 of 2 hits left", limits, got)
+		}
+	}
+}
+
 func TestLimitCountsByNameAndCaller(t *testing.T) {
 	node := newNode()
 	for _, x := range []struct {

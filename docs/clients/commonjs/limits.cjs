@@ -15,6 +15,7 @@ const MAX_NAME = 64
 const NOT_IN_NAME = /[^ -~]|["\\]/gu
 const PROXY_HEADERS = ["x-forwarded-for", "x-real-ip", "forwarded"]
 const ROUTES = Symbol.for("stint.routes") // the property of a request that has the routes of its limits so far
+const TIGHTEST = Symbol.for("stint.tightest") // the property that has its verdict with the fewest hits left
 const QUOTA_EXCEEDED = {
   type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
   title: "Request cannot be satisfied as assigned quota has been exceeded",
@@ -53,6 +54,7 @@ class Limits {
     if (cluster.failsOpen) verdict = cluster.local.complete(check, verdict)
     verdict.rule = rule
     if (verdict.by) this.#render(verdict) // there is none in shadow mode, for example
+    if (verdict.by && verdict.allowed) keepTightestHeaders(request, verdict)
     return cluster.count({ policy: POLICY, rule }, verdict)
   }
 
@@ -91,6 +93,12 @@ class Limits {
     verdict.status = 429
     verdict.body = JSON.stringify({ ...QUOTA_EXCEEDED, "violated-policies": [violated] })
   }
+}
+
+function keepTightestHeaders(request, verdict) {
+  const earlier = Reflect.get(request, TIGHTEST)
+  if (earlier && earlier.remaining <= verdict.remaining) verdict.headers = earlier.headers
+  else Reflect.set(request, TIGHTEST, verdict)
 }
 
 function ratesOf(cluster, option, limits) {

@@ -105,6 +105,16 @@ class Limits:
         decision.update(status=429, body=_encode_json({**_QUOTA_EXCEEDED, "violated-policies": [violated]}))
 
 
+def share_headers(decision: Decision, state: MutableMapping[str, Any]) -> None:
+    """Makes all limits that have allowed a request report the one with the fewest hits left, as a policy does."""
+    if not decision or not decision["by"]:
+        return
+    shared = state.setdefault("stint.headers", decision["headers"])
+    if decision["remaining"] < int(shared["X-RateLimit-Remaining"]):
+        shared.update(decision["headers"])
+    decision["headers"] = shared
+
+
 def rates_of(option: str, limits: str | Sequence[str]) -> list[str]:
     """Raises ValueError unless middleware can enforce the limits without seeing the response."""
     texts = [limits] if isinstance(limits, str) or not isinstance(limits, Iterable) else list(limits)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import abc
 import re
 import string
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, MutableMapping
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
 from stint import _BEGIN, _CHECK, _WAIT, Decision, _Cluster, _encode_json, _Item, _Node, _Route, _texts
 from stint._fallback import Fallback
-from stint._limits import Limits
+from stint._limits import Limits, share_headers
 
 MAX_DRAIN_SECONDS = 600  # how long a response that counts tokens goes on after its client has left
 _PART_BYTES = 256 << 10  # of a response body in one report
@@ -80,14 +80,20 @@ class Admission(abc.ABC):
 class LimitsAdmission(Admission):
     """Applies the middleware's own limits. `value` is the result of its key function."""
 
-    def __init__(self, limits: Limits, rule: str, request: dict[str, Any], value: object, trace: dict[str, str]) -> None:
+    def __init__(
+        self, limits: Limits, route: str, state: MutableMapping[str, Any], request: dict[str, Any], value: object,
+        trace: dict[str, str],
+    ) -> None:
+        rule = limits.rule(route, state)
         super().__init__(Call(_CHECK, _Item.of(limits.check(rule, request, value)), trace=trace))
         self._limits = limits
         self._rule = rule
+        self._state = state
 
     def record(self, call: Call, answer: Decision) -> None:
         self.call = None
         self.verdict = self._limits.complete(self._rule, call.item.fields, answer)
+        share_headers(self.verdict, self._state)
 
 
 class PolicyAdmission(Admission):

@@ -47,6 +47,6 @@ class Options:
     ) -> Admission:
         """Takes a request for /v1/begin, the result of `function`, and the request's environ or scope."""
         if self._limits:
-            return LimitsAdmission(self._limits, self._limits.rule(route(), state), request, result, self._cluster.trace())
+            return LimitsAdmission(self._limits, route(), state, request, result, self._cluster.trace())
         attributes = self._supplied.complete(result) if self.function else None
         return PolicyAdmission(self._cluster, request, attributes, self._policy, self._fallback)

@@ -35,9 +35,13 @@ def route_of(scope: Scope) -> str:
         mount: str = getattr(route, "path", "") if parameters else root[len(top):]
         return mount or WHOLE_APPLICATION
     methods = getattr(route, "methods", None) or ()
-    # A route's pattern lacks the prefixes of its mounts and routers. They are the rest of the path, unless they vary.
+    # Newer versions of FastAPI keep the prefixes of routers in this object, and not in the route.
+    included = scope.get("fastapi", {}).get("effective_route_context")
+    if getattr(included, "original_route", None) is route and getattr(included, "param_convertors", None):
+        route = included
+    # A route's pattern may lack prefixes, such as those of mounts. They are the rest of the path, unless they vary.
     if parameters.keys() - route.param_convertors.keys():
-        return route_name(methods, _function_name(route.endpoint))
+        return route_name(methods, f"{_function_name(route.endpoint)}:{route.path}")
     path = scope["path"]
     if (path + "/").startswith(top + "/"):
         path = path[len(top):]

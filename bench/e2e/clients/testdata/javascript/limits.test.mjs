@@ -11,7 +11,7 @@ import { Client } from "stint-limiter"
 import { rateLimit } from "stint-limiter/express"
 import { rateLimit as fastifyLimit } from "stint-limiter/fastify"
 import { rateLimit as honoLimit } from "stint-limiter/hono"
-import { PATIENCE, fakeNode, listen, refusingNode } from "./support.mjs"
+import { NODE, PATIENCE, fakeNode, listen, refusingNode } from "./support.mjs"
 
 /** @type {{ rule: string, caller: string }[]} */
 const counted = []
@@ -85,6 +85,15 @@ test("Hono counts where the middleware was added", async () => {
   await expectRules((method, path) => app.request(path, { method }), {
     "HEAD /orgs/7/a": ["all", "GET /orgs/:org/a"], "POST /admin/x": ["all", "/admin/*"],
   })
+})
+
+test("the headers have the limit with the fewest hits left", async () => {
+  const client = new Client([NODE], { timeout: PATIENCE })
+  for (const rates of [["2/1m", "9/1m"], ["9/1m", "2/1m"]]) {
+    const app = express().use(rates.map((rate) => rateLimit(client, { limits: rate, key: Math.random }))).use(ok)
+    const { headers } = await fetch(`http://${await listen(http.createServer(app))}`)
+    assert.deepEqual([headers.get("X-RateLimit-Limit"), headers.get("X-RateLimit-Remaining")], ["2", "1"])
+  }
 })
 
 test("keys are written as in Go", async () => {

@@ -1,5 +1,6 @@
 """Which requests count together under `limits`. The Go test runs the manual's examples on real servers."""
 
+import itertools
 import json
 import pathlib
 import unittest
@@ -66,6 +67,16 @@ class LimitsTest(unittest.TestCase):
         got = app.test_client().get("/")
         self.assertEqual((got.status_code, got.headers["X-RateLimit-Remaining"]), (401, "4"))
 
+    def test_the_headers_have_the_limit_with_the_fewest_hits_left(self) -> None:
+        limiter = stint.Client([NODE], timeout=PATIENCE)
+        for rates in itertools.permutations(["2/1m", "5/1m", "9/1m"]):
+            app: Any = flask.Flask(__name__)
+            outer, inner = (stint.flask.rate_limit(limiter, rate, key=lambda request: unique()) for rate in rates[:2])
+            app.add_url_rule("/", "a", outer(inner(lambda: "")))
+            app.wsgi_app = stint.wsgi.RateLimitMiddleware(app.wsgi_app, limiter, limits=rates[2], key=lambda environ: unique())
+            headers = app.test_client().get("/").headers
+            self.assertEqual((headers["X-RateLimit-Limit"], headers["X-RateLimit-Remaining"]), ("2", "1"), rates)
+
     def test_django(self) -> None:
         limit = stint.django.rate_limit(self.limiter, "5/1m")
 
@@ -100,11 +111,16 @@ class LimitsTest(unittest.TestCase):
             app.include_router(router, prefix=prefix)
         mounted.include_router(router)
         app.mount("/v2", mounted)
+        shop = FastAPI()
+        shop.include_router(router)
+        app.mount("/shops/{shop}", shop)
         with TestClient(app, root_path="/api") as client:
             self.expect_rules(client.request, {
                 "GET /a/": ["GET /a/"], "GET /b/items/7": ["GET /b/items/{n}"], "GET /api/b/items/8": ["GET /b/items/{n}"],
-                "GET /a/files/x/y/": ["GET /a/files/{rest:path}"], "GET /orgs/7/": ["GET test_limits.endpoint"],
-                "GET /api/v2/items/7": ["/v2", "GET /v2/items/{n}"],
+                "GET /a/files/x/y/": ["GET /a/files/{rest:path}"], "GET /orgs/7/": ["GET /orgs/{org}/"],
+                "GET /api/v2/items/7": ["/v2", "GET /v2/items/{n}"], "GET /orgs/orgs/items/7": ["GET /orgs/{org}/items/{n}"],
+                "GET /api/shops/7/": ["GET test_limits.endpoint:/"],
+                "GET /api/shops/7/items/8": ["GET test_limits.endpoint:/items/{n}"],
             })
 
     def test_a_key_of_fastapi_is_a_dependency_or_takes_the_request(self) -> None:
