@@ -140,11 +140,11 @@ func TestDialogs(t *testing.T) {
 		"tokens":          {[]any{request("/tokens"), "RequestHeaders -Accept-Encoding NONE/NONE"}, "abandoned about 100"},
 		"no content":      {[]any{request("/size"), follows, empty, "ResponseHeaders 400", "end"}, "answered 0"},
 		"a download":      {[]any{request("/size"), follows, ok, streamsSize, responsePart(20_000), "ResponseBody", responseBody("x"), "ResponseBody", "end"}, "answered 21"},
-		"half a download": {[]any{request("/size"), follows, ok, streamsSize, responsePart(7000), "ResponseBody"}, "abandoned about 7"},
+		"half a download": {[]any{request("/size"), follows, ok, streamsSize, responsePart(7000), "ResponseBody"}, "abandoned 7"},
 		"a skipped part":  {[]any{request("/size"), follows, ok, streamsSize, responsePart(3_000_000), "end"}, "stopped about 100, lost"},
 		"a short export":  {[]any{request("/slots"), follows, responseWith("content-length", "9"), "ResponseHeaders 499 NONE/STREAMED"}, "answered 1"},
 		"a long export":   {[]any{request("/slots"), follows, responseWith("content-length", "9000000"), "ResponseHeaders 499"}, "answered 1"},
-		"half a stream":   {[]any{request("/upload", "content-type", "application/grpc"), streams, requestBody("abc", false), "RequestBody"}, "abandoned about 3"},
+		"half a stream":   {[]any{request("/upload", "content-type", "application/grpc"), streams, requestBody("abc", false), "RequestBody"}, "abandoned 3"},
 		"a whole stream": {[]any{request("/upload", "content-type", "application/grpc"), streams, requestBody("abc", false), "RequestBody",
 			requestTrailers, "RequestTrailers"}, "abandoned 3"},
 	} {
@@ -152,6 +152,39 @@ func TestDialogs(t *testing.T) {
 			withSite(t, transport.Allow, func(s *site) {
 				s.talk(s.open(), c.dialog...).cancel()
 				s.expectRecords(c.records)
+			})
+		})
+	}
+}
+
+// Invoices leave estimates out by default, so a client must not get one by leaving a download.
+func TestADownloadIsAnEstimateOnlyIfItMayGoOn(t *testing.T) {
+	pause := func(d time.Duration) func(*site, stream) {
+		return func(*site, stream) { time.Sleep(d) }
+	}
+	for name, c := range map[string]struct {
+		beforeEnd func(*site, stream)
+		record    string
+	}{
+		"the client leaves":        {pause(time.Second), "abandoned 7"},
+		"the connection is silent": {pause(3 * time.Second), "abandoned about 7"},
+		"the connection closes":    {func(s *site, _ stream) { s.locked(func() { s.conn.Close() }) }, "abandoned about 7"},
+		"the stream is refused":    {func(s *site, x stream) { s.talk(x, response("200"), "InvalidArgument") }, "abandoned about 7"},
+		"only the stream is silent": {func(s *site, _ stream) {
+			for range 5 {
+				time.Sleep(time.Second)
+				s.open()
+			}
+		}, "abandoned 7"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, transport.Allow, func(s *site) {
+				s.open().cancel()
+				time.Sleep(5 * time.Second) // a silence before the request does not count
+				x := s.talk(s.open(), request("/size"), follows, response("200"), "ResponseHeaders 400 NONE/STREAMED", responsePart(7000), "ResponseBody")
+				c.beforeEnd(s, x)
+				x.cancel()
+				s.expectRecords(c.record)
 			})
 		})
 	}

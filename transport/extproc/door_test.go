@@ -68,6 +68,7 @@ type site struct {
 	client *grpc.ClientConn
 
 	mu        sync.Mutex
+	conn      net.Conn // of client
 	records   []string
 	running   int
 	isBlocked bool
@@ -89,7 +90,11 @@ func withPolicy(t *testing.T, text string, mode transport.Mode, test func(s *sit
 		go server.Serve(listener)
 		var err error
 		s.client, err = grpc.NewClient("passthrough:///stint", grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+				conn, err := listener.DialContext(ctx)
+				s.locked(func() { s.conn = conn })
+				return conn, err
+			}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -294,7 +299,7 @@ func TestABrokenUploadCostsWhatArrived(t *testing.T) {
 		}
 		x.exchange(requestBody(strings.Repeat("x", 100_000), false))
 		x.cancel()
-		s.expectRecords("abandoned about 100000")
+		s.expectRecords("abandoned 100000")
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"sync"
+	"time"
 
 	proc "github.com/envoyproxy/go-control-plane/envoy/service/ext_proc/v3"
 	"google.golang.org/grpc/codes"
@@ -40,6 +41,8 @@ const (
 type exchange struct {
 	door   *Door
 	stream *grpcserver.Stream
+	// isRefused means that the node has ended the stream with an error. Only the stream's goroutine uses it.
+	isRefused bool
 
 	// mu protects the remaining fields, and is held while a message is handled. Timers and the node's shutdown
 	// take it too.
@@ -123,6 +126,7 @@ func (x *exchange) lacksVerdict() bool { return x.phase == awaitingRequest || x.
 
 // follow handles a message of an allowed request. Envoy's own configuration may send more than was asked for.
 func (x *exchange) follow(in *proc.ProcessingRequest) error {
+	defer x.run.noteAnswer(time.Now())
 	switch {
 	case in.GetRequestBody() != nil:
 		x.run.onUpload(in.GetRequestBody())
@@ -170,6 +174,7 @@ func (x *exchange) send(out *proc.ProcessingResponse) { _ = x.stream.SendMsg(out
 // refuse counts an invalid stream, and returns the error that ends it.
 func (x *exchange) refuse(err error) error {
 	g := x.door.gate
+	x.isRefused = true
 	g.Count.Bad.Add(1)
 	g.Refused.Report(grpcmeta.Peer(x.stream.Context()), err)
 	return status.Error(codes.InvalidArgument, err.Error())

@@ -9,6 +9,7 @@ import (
 	proc "github.com/envoyproxy/go-control-plane/envoy/service/ext_proc/v3"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/grpcserver"
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/lifetime"
 )
@@ -38,6 +39,9 @@ type run struct {
 	response    http.Header // and its trailers
 	streamsBody bool        // Envoy was asked for the response's body
 	sent        int64       // bytes of that body
+
+	isConfirmed bool // Envoy has sent a message after the verdict, so the verdict came in time
+	wasSlow     bool // an answer has taken so long that Envoy may have gone on without it
 
 	watch   *time.Timer // starts the watch for blocks
 	unwatch func()      // nil until then
@@ -156,12 +160,34 @@ func (x *exchange) onResponseTrailers(in *proc.HttpTrailers) {
 	x.send(&proc.ProcessingResponse{Response: &proc.ProcessingResponse_ResponseTrailers{ResponseTrailers: &proc.TrailersResponse{}}})
 }
 
-// onClosed ends a request whose stream Envoy has closed. Envoy does not say why. The client may have left, or the
-// backend may have failed. But after a timeout of the filter or a change of the cluster, the request goes on.
+// noteAnswer follows the answer to a message that arrived after the verdict. r may be nil.
+func (r *run) noteAnswer(arrived time.Time) {
+	if r == nil {
+		return
+	}
+	r.isConfirmed = true
+	r.wasSlow = r.wasSlow || time.Since(arrived) >= grpcserver.MaxSilence
+}
+
+// mayGoOn reports whether Envoy may still serve the request of a closed stream. Envoy does not say. But if the client
+// leaves or the backend fails, it closes only the stream. A change of the cluster or a failed keepalive closes the
+// whole connection, and a timeout of the filter follows a silence or a slow answer.
+func (x *exchange) mayGoOn() bool {
+	wasInTime := x.run.isConfirmed && !x.run.wasSlow
+	return x.isRefused || !wasInTime || !x.stream.HasKeptContact()
+}
+
+// onClosed ends a request whose stream has closed.
 func (x *exchange) onClosed() {
 	r := x.run
 	isPremature := x.phase == running || r.streamsBody || r.follower.AwaitsCode()
 	if !isPremature {
+		x.end()
+		return
+	}
+	if !x.mayGoOn() {
+		r.call.Interrupt(lifetime.Abandoned)
+		r.follower.Truncate()
 		x.end()
 		return
 	}

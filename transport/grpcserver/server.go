@@ -150,7 +150,7 @@ func (s *Server) Serve(l net.Listener) error {
 	defer close(s.served)
 	from := budget.Listen(l, s.Connections)
 	s.listener.Store(from)
-	err := s.grpc.Serve(from)
+	err := s.grpc.Serve(watchedListener{from})
 	select {
 	case <-s.stopping:
 		return nil

@@ -54,6 +54,9 @@ type Stream struct {
 	held      int64 // the memory of the last message
 	call      call
 	hasBegun  bool // the first message has arrived
+
+	contact       *contact
+	earlierLosses uint64 // of contact, before the stream began
 }
 
 func (s *Server) serveStream(service StreamService, stream grpc.ServerStream) error {
@@ -62,6 +65,7 @@ func (s *Server) serveStream(service StreamService, stream grpc.ServerStream) er
 		return errNoLength
 	}
 	own := &Stream{ServerStream: stream, in: in, call: call{server: s, maxLength: service.MaxMessage()}}
+	own.watchContact()
 	c := &own.call
 	c.evict = own.evict
 	defer c.end()

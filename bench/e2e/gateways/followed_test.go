@@ -73,17 +73,17 @@ var hardCases = []hardCase{
 	{name: "the client leaves a download", run: func(v *visitor) {
 		conn, _ := v.open("/download?kib=64&hold", 64<<10)
 		conn.Close()
-	}, want: outcome{"200", billed{64, 0}}, except: map[string]outcome{"ext_proc": {"200", billed{64, 64}}}},
+	}, want: outcome{"200", billed{64, 0}}},
 	{name: "the API breaks a download", run: func(v *visitor) {
 		_, response := v.open("/download?kib=64&hold&abort", 64<<10)
 		v.releaseAPI()
 		v.finish(response)
-	}, want: outcome{"200 failed", billed{64, 0}}, except: map[string]outcome{"ext_proc": {"200 failed", billed{64, 64}}}},
+	}, want: outcome{"200 failed", billed{64, 0}}},
 	{name: "an upload breaks off", run: func(v *visitor) {
 		conn := v.send("POST /upload?after=100000", "Content-Length: 9000000\r\n", strings.Repeat("x", 100_000))
 		v.awaitAPI()
 		conn.Close()
-	}, want: outcome{"", billed{100_000, 0}}, except: map[string]outcome{"ext_proc": {"", billed{100_000, 100_000}}}},
+	}, want: outcome{"", billed{100_000, 0}}},
 	{name: "an upload beyond max-body", run: func(v *visitor) {
 		const size = 22_000_000
 		v.read(v.send("POST /upload", "Transfer-Encoding: chunked\r\n", fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", size, strings.Repeat("x", size))))

@@ -190,8 +190,8 @@ func (f *Follower) End(u Upload) {
 	f.call.End(f.finalStatus(), f.header)
 }
 
-// EndUnknown ends a request of which the integration sees no more, although it may go on. Most often its client
-// has left. It costs what has been seen, and that is marked as an estimate.
+// EndUnknown ends a request of which the integration sees no more, although it may go on. It costs what has been
+// seen, and that is marked as an estimate.
 func (f *Follower) EndUnknown(u Upload) {
 	f.call.Interrupt(lifetime.Abandoned)
 	f.call.outcome.mayGoOn = true
