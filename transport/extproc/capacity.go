@@ -22,6 +22,8 @@ const (
 	heldCalls = 2
 	// A client must leave one more call for each streamsPerSparedCall streams that it holds.
 	streamsPerSparedCall = 4
+	// A client that holds more than one in floodDivisor streams is a cause of their shortage.
+	floodDivisor = 10
 )
 
 // A capacity decides which streams may stay open after their first answer.
@@ -83,6 +85,16 @@ func (c *capacity) hold(x *exchange) bool {
 	c.open[x] = struct{}{}
 	c.byClient[networkOf(client)]++
 	return true
+}
+
+// isFloodedBy reports whether a client that has found no room is itself a cause of that.
+func (c *capacity) isFloodedBy(client netip.Addr) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.open == nil || client.IsUnspecified() { // the node stops, or Envoy does not tell clients apart
+		return false
+	}
+	return c.byClient[networkOf(client)]*floodDivisor > c.streams.Stats().Used
 }
 
 // evictUploads makes room for a held stream. The calls of the uploads are free a moment later.

@@ -9,27 +9,43 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Of the ten streams, one client gets nine.
+// Of the ten streams, one client gets nine. The failure mode is only for the others.
 func TestBeyondTheCapacityForStreams(t *testing.T) {
 	for mode, want := range map[transport.Mode]struct{ answer, record string }{
 		transport.Allow: {"RequestHeaders", "admitted 1"}, transport.Deny: {"503", "not_forwarded 0"},
 	} {
 		withSite(t, mode, func(s *site) {
-			for client, streams := range []int{9, 1} {
-				for range streams {
-					s.talk(s.open(), from(client, request("/slots")), follows)
-				}
-				s.talk(s.open(), from(client, request("/slots")), want.answer, "end")
-				s.expectRecords(want.record)
+			for range 9 {
+				s.talk(s.open(), from(0, request("/slots")), follows)
 			}
+			s.talk(s.open(), from(0, request("/slots")), "503", "end")
+			s.expectRecords("not_forwarded 0")
+			s.talk(s.open(), from(1, request("/slots")), follows)
+			s.talk(s.open(), from(1, request("/slots")), want.answer, "end")
+			s.expectRecords(want.record)
 			if s.door.Streams().Stats().Refused == 0 || s.door.Stats().Unavailable != 2 {
 				t.Errorf("the counters are %+v and %+v, want both requests in them", s.door.Streams().Stats(), s.door.Stats())
 			}
+			s.talk(s.open(), from(0, request("/dry-run")), want.answer, "end")
 			s.talk(s.open(), request("/plain"), "RequestHeaders", "end")
 			s.talk(s.open(), upload("/account"), wantsBody, requestBody(ann, true), "RequestBody", "end")
 			s.talk(s.open(), upload("/account"), wantsBody, requestBody(ann, true), "429", "end")
 		})
 	}
+}
+
+func TestUnknownClientsAndAStoppingNodeAreNoFlood(t *testing.T) {
+	withSite(t, transport.Allow, func(s *site) {
+		for range 9 {
+			s.talk(s.open(), with(request("/slots"), nil), follows)
+		}
+		s.talk(s.open(), with(request("/slots"), nil), "RequestHeaders", "end")
+	})
+	withSite(t, transport.Allow, func(s *site) {
+		s.talk(s.open(), from(1, request("/slots")), follows)
+		s.door.capacity.close()
+		s.talk(s.open(), from(1, request("/slots")), "RequestHeaders", "end")
+	})
 }
 
 func TestStalledUploadsAreEvicted(t *testing.T) {

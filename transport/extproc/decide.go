@@ -157,7 +157,9 @@ func (x *exchange) conclude(c *admission.Call, at part, received int64) {
 	g := x.door.gate
 	isAllowed, lacksStream := c.Allowed, c.Allowed && c.Work != nil && !x.door.capacity.hold(x)
 	if lacksStream {
-		isAllowed = g.FailureMode.Allows()
+		// A client must not switch its own limits off by filling the node.
+		wouldEvade := c.Work.IsEnforced() && x.door.capacity.isFloodedBy(x.client())
+		isAllowed = g.FailureMode.Allows() && !wouldEvade
 	}
 	g.Count.Allowed.AddIf(isAllowed)
 	g.Count.Denied.AddIf(!isAllowed)

@@ -47,6 +47,7 @@ rules:
   size:    { match: /size, limits: 500/1h, cost: { default: 100, answer: { size: KB } } }
   queue:   { match: /queue, limits: 1/5s token_bucket, delay: 20s }
   trial:   { match: /trial, limits: 1/1h, shadow: true }
+  dry-run: { match: /dry-run, limits: 1 concurrent max=5s, shadow: true }
   plain:   { match: /plain, limits: 500/1h }
   slots:   { match: /slots, limits: 500 concurrent max=5s }
   account: { match: /account, key: [email], limits: 1/1h }
