@@ -208,20 +208,25 @@ func TestAIUsageFieldsAreFoundInEvents(t *testing.T) {
 	}
 }
 
-func TestAIRequestsWithoutUsageCanBeDenied(t *testing.T) {
+func TestAIBudgetInMoneyDeniesRequestsWithoutUsage(t *testing.T) {
 	blocks := aiBlocks(t)
 	for request, wantAllowed := range map[string]bool{
 		`/v1/chat/completions {"messages":[]}`:                                                       true,
 		`/v1/chat/completions {"messages":[],"stream":true}`:                                         false,
 		`/v1/chat/completions {"messages":[],"stream":true,"stream_options":{"include_usage":true}}`: true,
 		`/v1/completions {"stream":true}`:                                                            false,
+		`/chat/completions {"stream":true}`:                                                          false,
+		`/v1/chat/completions {"stream":"true"}`:                                                     false,
+		`/v1/chat/completions {"stream":1}`:                                                          false,
+		`/v1/chat/completions {"stream":null}`:                                                       true,
+		`/v1/chat/completions {"stream":true,"stream_options":null}`:                                 false,
 		`/v1/responses {"stream":true}`:                                                              true,
 		`/v1/responses {"background":true}`:                                                          false,
 		`/v1beta/interactions {"background":true}`:                                                   false,
 		`/v1/messages/batches {}`:                                                                    false,
 	} {
 		path, body, _ := strings.Cut(request, " ")
-		call := aiCall{policy: blocks[0] + blocks[1], path: path, body: body, api: writing("{}")}
+		call := aiCall{policy: blocks[2], prices: blocks[1], path: path, body: body, api: writing("{}")}
 		if status, _, _ := call.charge(t); (status == http.StatusOK) != wantAllowed {
 			t.Errorf("%s: status %d; want it allowed: %v", request, status, wantAllowed)
 		}
@@ -232,7 +237,7 @@ func TestAIBudgetInMoney(t *testing.T) {
 	blocks := aiBlocks(t)
 	ai := aiResponses[0]
 	for model, want := range map[string]uint64{"small": 17500, "large": 210000, "new": 210000} {
-		call := aiCall{integration: "proxy", policy: blocks[3], prices: blocks[2], path: ai.path, body: `{"model":"` + model + `"}`, api: writing(ai.whole)}
+		call := aiCall{integration: "proxy", policy: blocks[2], prices: blocks[1], path: ai.path, body: `{"model":"` + model + `"}`, api: writing(ai.whole)}
 		if _, hits, _ := call.charge(t); hits != want {
 			t.Errorf("model %s: charged %d, want %d", model, hits, want)
 		}

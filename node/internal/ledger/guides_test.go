@@ -55,7 +55,7 @@ var tariffs = map[string]tariff{
 	"plans": {"plans.md", 1, nil, 1, 1, 0},
 	"tokens": {"ai-tokens.md", 0, []string{"key: [ip]\n", "key: [api_key]\ntables: { " + customers + " }\nattributes:\n" + apiKey},
 		50_300, 0, 5 + 2000},
-	"money": {"ai-tokens.md", 2, []string{"prices.csv", "prices.csv, " + customers, "attributes:\n", "attributes:\n" + apiKey, "{ header: X-Customer }", ofCustomer},
+	"money": {"ai-tokens.md", 1, []string{"prices.csv", "prices.csv, " + customers, "attributes:\n", "attributes:\n" + apiKey, "{ header: X-Customer }", ofCustomer},
 		50_100*3 + 200*15, 0, 5*3 + 100_000},
 }
 
