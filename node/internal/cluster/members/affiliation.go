@@ -156,6 +156,18 @@ func (t *table) knowsRun(name string, startID uint64) bool {
 	return p != nil && p.meta.startID == startID
 }
 
+// knowsAll reports whether each of these nodes has the name and the address of a present or former member.
+func (t *table) knowsAll(nodes map[string]run) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, r := range nodes {
+		if p := t.peers[name]; p == nil || p.addr != r.addr {
+			return false
+		}
+	}
+	return true
+}
+
 // maxSeedWait is how long a node waits for its other seeds before it requests the cluster that one leads to.
 const maxSeedWait = 250 * time.Millisecond
 
@@ -188,7 +200,9 @@ func (m *Members) updateRequest() {
 	addresses := map[uint64]int{}
 	for _, s := range m.seeds {
 		for _, a := range s.addrs {
-			if id := s.outcomes[a].cluster; id != 0 && !m.isOwnCluster(id) && m.table.memberAt(a) == "" {
+			if m.table.memberAt(a) != "" {
+				m.hasFoundCluster.Store(true)
+			} else if id := s.outcomes[a].cluster; id != 0 && !m.isOwnCluster(id) {
 				addresses[id]++
 			}
 		}

@@ -25,6 +25,8 @@ type party struct {
 	isAtSeed      bool // one of them has an address of this node's seeds
 	hasSameSeeds  bool // one of them has the same Config.Seeds as this node
 	requestsOurs  bool // the seeds of one of them lead to this node's cluster
+	hasRestarted  bool // all are members of this node's cluster that have restarted in place
+	isAwaited     bool // it is the first cluster that this node's seeds have ever led to
 }
 
 func (m *Members) describeParty(nodes []*memberlist.Node) (p party) {
@@ -49,6 +51,9 @@ func (m *Members) describeParty(nodes []*memberlist.Node) (p party) {
 		p.hasSameSeeds = p.hasSameSeeds || (other.SeedsHash != 0 && other.SeedsHash == self.SeedsHash)
 		p.requestsOurs = p.requestsOurs || (other.Requested != 0 && other.Requested == self.Cluster)
 	}
+	// A single node founds no cluster, so it has brought its ID from elsewhere.
+	p.hasRestarted = len(p.members) > 1 && m.table.knowsAll(p.members)
+	p.isAwaited = p.isAtSeed && m.cfg.Identity.Cluster == 0 && !m.hasFoundCluster.Load()
 	return p
 }
 
@@ -62,7 +67,8 @@ func (m *Members) isSeed(a netip.AddrPort) bool {
 // belongsWith reports whether a node is meant to be in one cluster with a party that has another ID.
 //
 // Nodes can found two clusters by accident, for example if DNS shows each only some of the others. Their seeds
-// then lead to each other, or are the same. A reused address leads only one way.
+// then lead to each other, or are the same. A reused address leads only one way. So do seeds that start late, or
+// that restart together without their disks, which is why those cases need evidence of their own.
 func (p party) belongsWith(self affiliation, isCalledBack bool) bool {
 	isRequested := self.Requested == p.cluster
 	switch {
@@ -73,7 +79,7 @@ func (p party) belongsWith(self affiliation, isCalledBack bool) bool {
 	case p.hasSameSeeds:
 		return isRequested || p.requestsOurs
 	}
-	return isRequested && p.requestsOurs
+	return isRequested && (p.requestsOurs || p.isAwaited || p.hasRestarted)
 }
 
 // isCalledBack reports whether this node may be a member of the party that has restarted without its disk, and
@@ -91,6 +97,9 @@ func (m *Members) meet(p party) {
 	self := m.own()
 	if p.cluster == 0 || p.cluster == self.Cluster || !p.belongsWith(self.affiliation, m.isCalledBack(p)) {
 		return
+	}
+	if self.Cluster == 0 && !p.isAcquainted {
+		m.hasFoundCluster.Store(true)
 	}
 	m.followCluster(p.cluster, p.isRunning)
 	m.mu.Lock()

@@ -7,9 +7,14 @@ import (
 	"time"
 )
 
+// isOnSameSide cuts the hosts below 10 off from the others.
+func isOnSameSide(from, to netip.AddrPort) bool {
+	return (from.Compare(at(10)) < 0) == (to.Compare(at(10)) < 0)
+}
+
 // twoClusters runs cluster 7 on the hosts 0 and 1 and cluster 8 on 10 and 11, and then connects the hosts.
 func (w *simulation) twoClusters(seeds ...[]int) (all []*Members) {
-	w.net.Link(func(from, to netip.AddrPort) bool { return (from.Compare(at(10)) < 0) == (to.Compare(at(10)) < 0) })
+	w.net.Link(isOnSameSide)
 	for _, host := range []int{0, 1, 10, 11} {
 		m := w.start(fmt.Sprint("n", host), host, nil, seeds[host/10]...)
 		m.SetLocal(Local{Serving: true})
@@ -106,6 +111,68 @@ func TestSeedsThatRestartTogetherRejoinTheOthers(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		w.wantCluster(7, all...)
 	})
+}
+
+// foundPair starts two nodes on consecutive hosts as a cluster. The second one joins the first, which has these seeds.
+func (w *simulation) foundPair(id uint64, prefix string, host int, change func(*Config), seeds ...int) []*Members {
+	pair := []*Members{
+		w.start(fmt.Sprint(prefix, host), host, change, seeds...),
+		w.start(fmt.Sprint(prefix, host+1), host+1, change, host),
+	}
+	time.Sleep(5 * time.Second)
+	for _, m := range pair {
+		m.SetLocal(Local{Serving: true})
+		m.FoundCluster(id)
+	}
+	time.Sleep(5 * time.Second)
+	return pair
+}
+
+func TestAClusterJoinsSeedsThatStartLate(t *testing.T) {
+	for name, x := range map[string]struct{ stored, atSeed, want uint64 }{
+		"they found a younger cluster":       {0, 8, 7},
+		"they found an older cluster":        {0, 6, 6},
+		"it has its own cluster on its disk": {7, 8, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *simulation) {
+				w.net.Link(isOnSameSide)
+				early := w.foundPair(7, "n", 10, func(c *Config) { c.Identity.Cluster = x.stored }, 1)
+				late := w.foundPair(x.atSeed, "n", 0, nil)
+				w.net.Link(nil)
+				time.Sleep(20 * time.Second)
+				if x.want != 0 {
+					w.wantCluster(x.want, append(early, late...)...)
+				} else {
+					w.wantCluster(7, early...)
+					w.wantCluster(x.atSeed, late...)
+				}
+			})
+		})
+	}
+}
+
+func TestSeedsThatListNobodyElseRejoinOnlyUnderTheirNames(t *testing.T) {
+	for prefix, merge := range map[string]bool{"n": true, "staging": false} {
+		t.Run(prefix, func(t *testing.T) {
+			simulate(t, func(w *simulation) {
+				seeds := w.foundPair(7, "n", 0, nil)
+				others := w.foundPair(7, "n", 10, nil, 0, 1)
+				w.net.Link(isOnSameSide)
+				seeds[0].Close()
+				seeds[1].Close()
+				seeds = w.foundPair(8, prefix, 0, nil)
+				w.net.Link(nil)
+				time.Sleep(30 * time.Second)
+				if merge {
+					w.wantCluster(7, append(seeds, others...)...)
+				} else {
+					w.wantCluster(7, others...)
+					w.wantCluster(8, seeds...)
+				}
+			})
+		})
+	}
 }
 
 func TestAMemberWithoutSeedsRejoinsAfterARestart(t *testing.T) {

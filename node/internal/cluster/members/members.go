@@ -66,6 +66,9 @@ type Members struct {
 	absorbed uint64     // the ID of a cluster that is merging into this one, or 0
 	stranger stranger   // the other cluster that this node has last refused
 
+	// hasFoundCluster says that a seed has led to a member, or that a cluster has called this node back.
+	hasFoundCluster atomic.Bool
+
 	ctx       context.Context // done once Close has begun; ends all goroutines, joins and streams
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup // all goroutines

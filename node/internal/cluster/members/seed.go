@@ -218,6 +218,7 @@ func (m *Members) recordJoin(a netip.AddrPort, o Seed) {
 		switch {
 		case o.State == SeedAdmitted:
 			s.silentSince = time.Time{}
+			m.hasFoundCluster.Store(true)
 		case s.silentSince.IsZero():
 			s.silentSince = time.Now()
 		case time.Since(s.silentSince) >= seedWarnAfter && m.established():
