@@ -53,6 +53,8 @@ type hardCase struct {
 	want outcome
 	// except has the differences that the manual states, by the start of an integration's name.
 	except map[string]outcome
+	// isBulky says that it sends megabytes. It runs alone, because checks beside it could time out and fail open.
+	isBulky bool
 }
 
 func prompt(size int, rest string) string {
@@ -69,7 +71,7 @@ var hardCases = []hardCase{
 		v.awaitAPI()
 		conn.Close()
 	}, want: outcome{"", billed{100, 100}}},
-	{name: "a whole download", run: func(v *visitor) { v.get("/download?kib=6400") }, want: outcome{"200", billed{6400, 0}}},
+	{name: "a whole download", isBulky: true, run: func(v *visitor) { v.get("/download?kib=6400") }, want: outcome{"200", billed{6400, 0}}},
 	{name: "the client leaves a download", run: func(v *visitor) {
 		conn, _ := v.open("/download?kib=64&hold", 64<<10)
 		conn.Close()
@@ -84,7 +86,7 @@ var hardCases = []hardCase{
 		v.awaitAPI()
 		conn.Close()
 	}, want: outcome{"", billed{100_000, 0}}},
-	{name: "an upload beyond max-body", run: func(v *visitor) {
+	{name: "an upload beyond max-body", isBulky: true, run: func(v *visitor) {
 		const size = 22_000_000
 		v.read(v.send("POST /upload", "Transfer-Encoding: chunked\r\n", fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", size, strings.Repeat("x", size))))
 	}, want: outcome{"200", billed{22_000_000, 0}}},
@@ -96,9 +98,9 @@ var hardCases = []hardCase{
 		fmt.Fprint(conn, body[1:])
 		v.read(conn)
 	}, want: outcome{"200 429", billed{1, 0}}},
-	{name: "a long prompt", run: func(v *visitor) { v.post("/chat", prompt(4_000_000, "")) },
+	{name: "a long prompt", isBulky: true, run: func(v *visitor) { v.post("/chat", prompt(4_000_000, "")) },
 		want: outcome{"200", billed{7, 0}}, except: map[string]outcome{"ext_proc-0.6.0": {"200", billed{1000, 1000}}}},
-	{name: "a long prompt with a second model", run: func(v *visitor) { v.post("/chat", prompt(1_500_000, `,"model":"large"`)) },
+	{name: "a long prompt with a second model", isBulky: true, run: func(v *visitor) { v.post("/chat", prompt(1_500_000, `,"model":"large"`)) },
 		want: outcome{"400", billed{10, 10}}, except: map[string]outcome{"ext_proc": {"200", billed{1000, 1000}}, "begin": {"200", billed{1000, 1000}}}},
 	{name: "a token with an invented key", run: func(v *visitor) {
 		v.get("/token")
@@ -137,19 +139,28 @@ func (c *hardCase) wantAt(integration string) outcome {
 func TestHardCasesAtEveryIntegration(t *testing.T) {
 	s := startSite(t, "2GiB")
 	bills := map[string]billed{}
-	var all sync.WaitGroup
+	var together []func()
 	for integration, address := range s.integrations() {
 		for _, c := range hardCases {
 			name, want := integration+"."+strings.ReplaceAll(c.name, " ", "-"), c.wantAt(integration)
 			bills[name] = want.bill
-			all.Go(func() {
+			run := func() {
 				t.Run(name, func(t *testing.T) {
 					v := s.newVisitor(t, address, name)
 					c.run(v)
 					v.expect(want.responses)
 				})
-			})
+			}
+			if c.isBulky {
+				run()
+			} else {
+				together = append(together, run)
+			}
 		}
+	}
+	var all sync.WaitGroup
+	for _, run := range together {
+		all.Go(run)
 	}
 	all.Wait()
 	kit.Within(t, 20*time.Second, func() error {
