@@ -36,6 +36,7 @@ func TestOnlyLikelyMistakesInValuesAreWarnings(t *testing.T) {
 	for _, c := range []struct{ rules, values, want string }{
 		{pro, "free trial", ""},
 		{pro + rest, "pro free trial", ""},
+		{pro + rest, "pro b team", `no rule names the value "team"`},
 		{pro + rest, "paid", `no rule names the value "paid"`},
 		{pro + team, "pro team gold", `row 4, column v: no rule names the value "gold"`},
 		{pro + team + ", d: { match: otherwise, limits: 4/1m }", "pro team gold", ""},

@@ -18,11 +18,14 @@ func (c *tableColumn) checkNames() {
 	names := uses.names()
 	isNamed := func(value string) bool { return slices.Contains(names, value) || uses.matches(value) }
 	hasNamed := false
+	namesRest := false             // a value is the name of a rule for the rest, as free often is
 	missing := slices.Clone(names) // those that no row has
 	for _, cell := range c.eachValue() {
 		if value := c.own().normalizeCase(cell); isNamed(value) {
 			hasNamed = true
 			missing = slices.DeleteFunc(missing, func(name string) bool { return name == value })
+		} else if slices.Contains(uses.Fallbacks, value) {
+			namesRest = true
 		}
 	}
 	spellings := map[string]string{}
@@ -30,7 +33,7 @@ func (c *tableColumn) checkNames() {
 		spellings[essenceOf(name)] = name
 	}
 	isBoolean := namesOnlyBooleans(names)
-	needsName := uses.needsEveryValueNamed(hasNamed)
+	needsName := namesRest || uses.needsEveryValueNamed(hasNamed)
 	for i, cell := range c.eachValue() {
 		value := c.own().normalizeCase(cell)
 		if (len(names) == 0 && !table.IsFormulaError(cell)) || isNamed(value) {
