@@ -73,6 +73,7 @@ type exchange struct {
 // NewKeeper returns a Keeper that starts with a stored roster, or with the zero value.
 func NewKeeper(cfg Config, stored Roster) *Keeper {
 	k := &Keeper{cfg: cfg, exchanges: map[string]*exchange{}, absentFor: map[string]time.Duration{}, waitingFor: map[string]time.Duration{}}
+	k.enter(uncounted)
 	k.set(stored)
 	return k
 }
