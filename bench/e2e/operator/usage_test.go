@@ -102,7 +102,10 @@ func TestUsageNamesWhomAShadowRuleWouldDeny(t *testing.T) {
 		t.Errorf("the report: %v: %s; want 20 hits of user=42 and 3 of unlisted keys", err, report)
 	}
 	c.Nodes[0].Kill()
-	if report, _ := exec.Command(kit.Binary, "usage", "--per=month", "--csv", address).Output(); !strings.Contains(string(report), ",n0 (") {
+	report, _ = exec.Command(kit.Binary, "usage", "--per=month", "--csv", address).Output()
+	rows, err = csv.NewReader(strings.NewReader(string(report))).ReadAll()
+	const missing = 13
+	if err != nil || len(rows) < 2 || !strings.HasPrefix(rows[1][missing], "n0 (") {
 		t.Errorf("the report does not name the missing node:\n%s", report)
 	}
 }
