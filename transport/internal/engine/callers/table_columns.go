@@ -216,8 +216,12 @@ func (c *tableColumn) otherShape() (*table.Table, error) {
 	content, by := c.file.content, c.byNames[0]
 	if c.column != "" {
 		rows, err := content.Map(c.byNames, c.column)
-		if err != nil || (rows != nil && c.mayBeMap(rows)) {
+		if err != nil {
 			return rows, err
+		}
+		if rows != nil && c.mayBeMap(rows) {
+			c.file.budget.Release(rows.SpareBytes)
+			return rows, nil
 		}
 	}
 	switch {

@@ -90,6 +90,7 @@ type mapReader struct {
 	objects
 	keys     []string
 	rows     packedRows
+	rowBytes int // what rows has taken of the budget
 	parser   recordParser
 	hasBare  bool // an entry has a value instead of fields
 	isMapped bool // false: the object turned out to be something else
@@ -103,8 +104,10 @@ func (f *File) mapIn(object json.RawMessage, keys []string, column string) (*Tab
 	t, err := m.table(column)
 	if t == nil {
 		f.budget.Release(m.taken)
+		return nil, err
 	}
-	return t, err
+	t.SpareBytes = max(m.rowBytes-m.rows.text.Cap(), 0)
+	return t, nil
 }
 
 // table returns the rows that were read, or nil if they are no map with the column.
@@ -190,5 +193,6 @@ func (m *mapReader) addRow(key []string, text json.RawMessage) {
 	m.take(packedBytes(row))
 	if m.err == nil {
 		m.rows.add(row)
+		m.rowBytes += packedBytes(row)
 	}
 }

@@ -78,6 +78,8 @@ type Table struct {
 	Separator byte // 0 for YAML and JSON
 	// Doubt says where a list of networks may have been misread, or is empty.
 	Doubt string
+	// SpareBytes is the part of the budget that a map needed only while it grew. Whoever uses the map releases it.
+	SpareBytes int
 
 	all           iter.Seq[Row] // the first `skipped` of them are the titles and the header
 	skipped       int
