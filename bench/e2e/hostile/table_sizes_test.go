@@ -65,14 +65,14 @@ func TestTableSizes(t *testing.T) {
 		for _, pages := range []int{1, 500} {
 			var yamlRefusal string
 			if format.file == "t.yaml" && pages == 1 {
-				yamlRefusal = "much less than YAML"
+				yamlRefusal = noMemory // the manual asks for CSV or JSON at such sizes
 			}
 			for name, c := range map[string]struct {
 				mib   int
 				sizes []tableSize
 			}{
 				"rows":  {1024, []tableSize{{1_000_001, 0, cmp.Or(yamlRefusal, "1000000")}, {1_000_000, 0, yamlRefusal}}},
-				"bytes": {1024, []tableSize{{wideRows + 10, wideRow, "128 MiB"}, {wideRows - 10, wideRow, ""}}},
+				"bytes": {1024, []tableSize{{wideRows + 10, wideRow, "128 MiB"}, {wideRows - 10, wideRow, yamlRefusal}}},
 				"small": {256, []tableSize{{1_000_000, 0, noMemory}, {wideRows - 10, wideRow, noMemory}}},
 			} {
 				t.Run(fmt.Sprintf("%s/%d/%s", format.file, pages, name), func(t *testing.T) {
