@@ -36,7 +36,7 @@ func (o *options) flags(f *flag.FlagSet) {
 	f.StringVar(&o.others, "variant-workloads", variantPlan, "what to measure of the clusters after the first")
 	f.StringVar(&o.servers, "servers", "echo,redis,stint",
 		"servers to measure, in order: echo, echoes (one per node), redis, ratelimit, gubernator, stint, stint-tls, stint-two-replicas; "+
-			"Stint's other integrations: stint-auth, stint-resp, stint-gubernator, stint-rls, stint-ext-authz; "+
+			"Stint's other integrations: stint-client (the Go client), stint-auth, stint-resp, stint-gubernator, stint-rls, stint-ext-authz; "+
 			"proxies: backend (no proxy), reverseproxy, caddy, stint-proxy, "+
 			"stint-proxy-header and stint-proxy-jwt (both with tokens), stint-nginx, stint-nginx-keepalive; "+
 			"behind Envoy: envoy (no limiter), envoy-ratelimit, stint-envoy-rls, stint-envoy-ext-authz, stint-envoy-ext-proc; "+

@@ -245,6 +245,7 @@ type door struct {
 
 var doors = map[string]door{
 	"stint":            {"", (*proc.Node).Checks, &load.Native},
+	"stint-client":     {"", (*proc.Node).Checks, &load.GoClient},
 	"stint-auth":       {"", (*proc.Node).Checks, &load.Auth},
 	"stint-resp":       {"--resp", (*proc.Node).RESP, &load.Throttle},
 	"stint-gubernator": {"--grpc", (*proc.Node).GRPC, &load.Gubernator},
@@ -258,6 +259,9 @@ func (l *testbed) door(name string) *server {
 	var addrs []string
 	for _, n := range s.cluster.Nodes {
 		addrs = append(addrs, doors[name].at(n))
+	}
+	if doors[name].protocol == &load.GoClient {
+		addrs = []string{strings.Join(addrs, ",")}
 	}
 	s.target = l.open(doors[name].protocol, addrs...)
 	return s
