@@ -114,6 +114,7 @@ func Start(c Config) (_ *Server, err error) {
 		Log:         s.logger("integrations"),
 		MaxBody:     c.MaxBody,
 	}, s.node.Missing, s.budgets.Of(resources.Checks, resources.Connections), s.telemetry)
+	s.doors.check.Node = s.c.Name
 	s.openTickets()
 	if c.GRPC {
 		s.doors.openGRPC(s.healthForGubernator, s.budgets.Of(resources.GRPC, resources.Requests))

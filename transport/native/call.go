@@ -39,6 +39,8 @@ type call struct {
 	memo       []byte
 	memoLimits []transport.Limit
 
+	namesHolders bool // the request has wire.HoldersHeader
+
 	// The response.
 	waited   []time.Duration // for each check of the round; nil unless the request may wait
 	rendered policy.Answer
@@ -91,6 +93,7 @@ func (c *call) release() {
 	}
 	c.door = nil
 	c.policies = nil
+	c.namesHolders = false
 	c.now, c.lacksKeys, c.hasPause = 0, false, false
 	c.wait, c.hasTurn, c.listened, c.waited = 0, false, nil, nil
 	c.items, c.texts = c.items[:0], c.texts[:0]

@@ -30,12 +30,18 @@ type Door struct {
 	// it returns true, the failure mode applies; otherwise the request gets a 400. If nil, no
 	// policy is considered missing. Set it before serving. It must be safe for concurrent use.
 	Missing func(policy string) bool
+	// Node is this node's name, as in the Holder of a decision. If it is empty, responses name no holders.
+	// Set it before serving.
+	//
+	// Unstable: exported for Stint's own packages.
+	Node string
 
 	gate          *gate.Gate
 	limits        *transport.LimitCache
 	warnUnmatched rate.Sometimes
 	listeners     listeners
 	sessions      sessions
+	hotKeys       hotKeys
 }
 
 // New returns a Door. It panics if c.Checker is nil.
@@ -87,6 +93,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	}
 	c := d.acquire(receivedAt)
 	defer c.release()
+	c.namesHolders = d.Node != "" && string(ctx.Request.Header.Peek(wire.HoldersHeader)) == "true"
 	json := isJSON(body)
 	if err := c.parse(body, json); err != nil {
 		d.refuse(ctx, c, err)
@@ -107,7 +114,11 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 		r.Header.SetContentType(wire.TypeMsgpack)
 		// The fast path does not see the headers, which carry the trace context.
 		if k, ok := ctx.Conn().(door.Keeper); ok && d.gate.Tracer == nil {
-			k.Keep(&ctx.Request.Header, d)
+			var direct door.Direct = d
+			if c.namesHolders {
+				direct = holdersDoor{d}
+			}
+			k.Keep(&ctx.Request.Header, direct)
 		}
 	}
 	r.SetBody(c.out)
@@ -116,10 +127,15 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 // Answer implements [door.Direct] for valid MessagePack requests. It leaves invalid ones to Handle,
 // which reports the error, and those that wait.
 func (d *Door) Answer(out, body []byte, receivedAt time.Time) (response []byte, status int) {
+	return d.answer(out, body, receivedAt, false)
+}
+
+func (d *Door) answer(out, body []byte, receivedAt time.Time, namesHolders bool) (response []byte, status int) {
 	if len(body) == 0 || isJSON(body) {
 		return out, 0
 	}
 	c := d.acquire(receivedAt)
+	c.namesHolders = namesHolders
 	own := c.out
 	defer func() {
 		c.out = own // out belongs to the connection

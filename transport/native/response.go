@@ -77,7 +77,11 @@ func (c *call) writeResponse(json bool) int {
 	if json {
 		c.out = append(c.out, `{"decisions":[`...)
 	} else {
-		c.out = append(c.out, 0x81) // a map with one entry
+		fields := 1
+		if c.namesHolders {
+			fields = 3
+		}
+		c.out = msgpack.AppendMap(c.out, fields)
 		c.out = msgpack.AppendString(c.out, "decisions")
 		c.out = msgpack.AppendArray(c.out, len(c.items))
 	}
@@ -122,7 +126,13 @@ func (c *call) writeResponse(json bool) int {
 		c.out = appendDecision(c.out, &v, json)
 	}
 	if json {
-		c.out = append(c.out, ']', '}')
+		c.out = append(c.out, ']')
+	}
+	if c.namesHolders {
+		c.writeHolders(json)
+	}
+	if json {
+		c.out = append(c.out, '}')
 	}
 	return stats.addTo(&c.door.gate.Count, len(c.items))
 }

@@ -32,6 +32,10 @@ var RefundableNames = [...]string{"hits", "nothing", "all"}
 // WakesPath is the path of the long poll for the turns that have come early.
 const WakesPath = "/v1/wakes"
 
+// HoldersHeader, with the value "true", requests the Node and Holders of an [Answer]. It is a header because
+// older nodes refuse unknown fields.
+const HoldersHeader = "Stint-Holders"
+
 // Media types of requests and responses.
 const (
 	TypeJSON    = "application/json"
@@ -101,6 +105,11 @@ type Wakes struct {
 // An Answer is a response. It has one decision per check, in order.
 type Answer struct {
 	Decisions []Decision `json:"decisions"`
+
+	// Node is the name of the node that responds. See [HoldersHeader].
+	Node string `json:"node,omitempty"`
+	// Holders names, for each check, the node that decides it without a forward. "" means any node.
+	Holders []string `json:"holders,omitempty"`
 }
 
 // A Decision is the result of one check.
