@@ -210,7 +210,7 @@ func (c *Client) roundTrip(ctx context.Context, k *call, now int64) (owned bool,
 		return true, c.noNode()
 	}
 	k.decisions = slices.Grow(k.decisions[:0], n)[:n]
-	l := c.streamFor(k.items[0].hash)
+	l := c.streamFor(k)
 	if err := l.push(k); err != nil {
 		return true, c.failure(err, nil)
 	}

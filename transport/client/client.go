@@ -36,7 +36,8 @@ const (
 // A Config configures a [Client]. Only Addrs is required.
 type Config struct {
 	// Addrs lists the nodes as host:port, or https://host:port for TLS, using the check port (7070
-	// by default). Any node can serve any key, so list all nodes or a stable subset.
+	// by default). Any node can serve any key, so list all nodes or a stable subset. Checks are
+	// quickest if the node that holds their key is listed.
 	Addrs []string
 	// TLS configures connections to https:// addresses. Set RootCAs for a private CA and
 	// Certificates for mTLS. The default uses the system roots and no client certificate.
@@ -64,10 +65,11 @@ type Config struct {
 	// RetryOnce.
 	Retry Retry
 
-	// Conns is the number of connections, from 1 to MaxConns, spread over the nodes. With the
-	// default of 1, the client picks a node at random and uses it while it is up. More connections
-	// spread a busy client's load, but make batches smaller and so each check more expensive. All
-	// checks on one key use the same connection.
+	// Conns is the number of connections, from 1 to MaxConns, for the checks that do not go straight to
+	// their key's holder. They are spread over the nodes. With the default of 1, the client picks a
+	// node at random and uses it while it is up. More connections spread a busy client's load, but make
+	// batches smaller and so each check more expensive. To reach the holders, the client also opens one
+	// connection to each remaining address.
 	Conns int
 	// MaxQueue is the maximum number of checks queued or in flight per connection. Further checks
 	// fail immediately with ErrQueueFull. The default is 65536.
@@ -98,6 +100,7 @@ type Client struct {
 	startedAt  time.Time // the origin of client time; see now
 	nodes      []*node   // as in Config.Addrs, in the same order; never changes
 	streams    []*stream // one per connection; never changes
+	routes     *routes   // nil with a single address
 	limitCache *transport.LimitCache
 	denied     *denialCache  // nil if the cache is disabled
 	local      *localLimiter // see decidesLocally
@@ -139,11 +142,14 @@ func New(cfg Config) (*Client, error) {
 	}
 	c.local = newLocalLimiter(c)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	if len(cfg.Addrs) > 1 {
+		c.routes = new(routes)
+	}
 	for _, addr := range cfg.Addrs {
 		c.nodes = append(c.nodes, newNode(c, addr))
 	}
 	first := rand.IntN(len(c.nodes)) // spreads clients that have the same list over the nodes
-	for i := range cfg.Conns {
+	for i := range min(max(cfg.Conns, len(c.nodes)), maxStreams) {
 		l := newStream(c, (first+i)%len(c.nodes))
 		c.streams = append(c.streams, l)
 		c.wg.Go(l.run)
@@ -260,12 +266,6 @@ func (c *Client) goUntilClose(f func()) bool {
 // now returns the client time: nanoseconds since New. All int64 times in this package use this clock.
 func (c *Client) now() int64 { return int64(time.Since(c.startedAt)) }
 
-// streamFor returns the stream for a key's hash. All checks on one key use the same stream, so they
-// stay in order and a node can decide those in one batch together.
-func (c *Client) streamFor(hash uint64) *stream {
-	return c.streams[hash%uint64(len(c.streams))]
-}
-
 // Stats holds a client's counters. They only increase.
 type Stats struct {
 	Requests uint64 // requests sent
@@ -285,6 +285,8 @@ type Stats struct {
 	LostRecords uint64 // requests of the middleware that usage reports may lack, because no node took their records
 
 	LocalAllowed, LocalDenied uint64 // checks that the client decided by itself; see Local
+
+	ToHolder uint64 // checks sent straight to the node that last held their key
 }
 
 type counters struct {
@@ -292,6 +294,7 @@ type counters struct {
 	failed, undecided, late, denied atomic.Uint64
 	localAllowed, localDenied       atomic.Uint64
 	dials, skipped, lostRecords     atomic.Uint64
+	toHolder                        atomic.Uint64
 }
 
 // Stats returns the client's counters.
@@ -301,6 +304,6 @@ func (c *Client) Stats() Stats {
 		Requests: s.requests.Load(), Checks: s.checks.Load(), Again: s.again.Load(), Passed: s.passed.Load(),
 		Failed: s.failed.Load(), Undecided: s.undecided.Load(), Late: s.late.Load(), Denied: s.denied.Load(),
 		Dials: s.dials.Load(), Skipped: s.skipped.Load(), LostRecords: s.lostRecords.Load(),
-		LocalAllowed: s.localAllowed.Load(), LocalDenied: s.localDenied.Load(),
+		LocalAllowed: s.localAllowed.Load(), LocalDenied: s.localDenied.Load(), ToHolder: s.toHolder.Load(),
 	}
 }

@@ -29,6 +29,9 @@ type nodeConn struct {
 	used    bool              // it has carried a request
 	usedAt  int64             // when the last exchange ended
 	maxIdle int64             // the client does not reuse it after this much idle time
+
+	name       *string // of the node that responds; nil if it is unknown or varies
+	isBalanced bool    // several nodes have responded
 }
 
 const headEnd = "\r\n\r\n"
@@ -42,12 +45,12 @@ const (
 )
 
 // newHead returns the prefix of every request to a path of a node, up to the value of Content-Length.
-func newHead(path, mediaType, addr, token string) []byte {
+func newHead(path, mediaType, addr, token string, headerLines ...string) []byte {
 	if token != "" {
-		token = "Stint-Token: " + token + "\r\n"
+		headerLines = append(headerLines, "Stint-Token: "+token+"\r\n")
 	}
 	const format = "POST %s HTTP/1.1\r\nHost: %s\r\n%sContent-Type: %s\r\nContent-Length: "
-	return fmt.Appendf(nil, format, path, addr, token, mediaType)
+	return fmt.Appendf(nil, format, path, addr, strings.Join(headerLines, ""), mediaType)
 }
 
 // dial opens a connection to a node.

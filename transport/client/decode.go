@@ -17,7 +17,7 @@ import (
 
 // Response limits.
 const (
-	// Without a policy, the limit's text takes at most 128 bytes and the other fields under 150.
+	// Without a policy, the limit's text takes at most 128 bytes, the holder's name 64, and the other fields under 150.
 	maxDecisionBytes       = 512
 	maxPolicyDecisionBytes = 64 << 10 // a policy's decision may include headers and a body
 	maxResponseBytes       = 8 << 20
@@ -46,7 +46,8 @@ func maxResponseSize(calls []*call) int {
 
 // readResponse decodes the decisions of a response into the calls, in order. After an error, some
 // may have been written.
-func readResponse(body []byte, calls []*call) error {
+func readResponse(body []byte, calls []*call) (holderNames, error) {
+	var names holderNames
 	r := reader{msgpack.Reader{B: body}}
 	checks := 0
 	for _, k := range calls {
@@ -54,13 +55,21 @@ func readResponse(body []byte, calls []*call) error {
 	}
 	seen := false
 	for range r.Map() {
-		if name := r.Text(); string(name) != "decisions" || seen {
+		name := r.Text()
+		switch string(name) {
+		case "node":
+			names.node = r.Text()
+			continue
+		case "holders":
+			names.holders = r.B
+		}
+		if string(name) != "decisions" || seen {
 			r.Skip()
 			continue
 		}
 		seen = true
 		if n := r.Array(); n != checks {
-			return errBadResponse
+			return names, errBadResponse
 		}
 		for _, k := range calls {
 			for i := range k.items {
@@ -69,9 +78,9 @@ func readResponse(body []byte, calls []*call) error {
 		}
 	}
 	if r.Err != nil || !seen || len(r.B) != 0 {
-		return errBadResponse
+		return names, errBadResponse
 	}
-	return nil
+	return names, nil
 }
 
 type reader struct{ msgpack.Reader }

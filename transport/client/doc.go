@@ -18,6 +18,12 @@
 // The client validates each check before queuing it, because a node would reject the whole request,
 // including other callers' checks.
 //
+// # Holders
+//
+// One node holds each key, and the others forward its checks. With several addresses, the client
+// remembers the holders of recent keys, and sends their checks straight there. The checks of a hot key
+// stay spread over the nodes.
+//
 // # Failover
 //
 // Any node can serve any key. The client skips a node that does not respond or cannot decide, and

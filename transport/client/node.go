@@ -22,7 +22,9 @@ import (
 type node struct {
 	c    *Client
 	addr string // as in Config.Addrs
-	head []byte // the prefix of every HTTP request to this node
+	head []byte // the prefix of a request with checks to this node
+	// holdersHead is head for a request that asks for the holders.
+	holdersHead []byte
 
 	hostPort string
 	secure   bool // use TLS
@@ -65,12 +67,13 @@ var (
 func newNode(c *Client, addr string) *node {
 	hostPort, secure := strings.CutPrefix(addr, "https://")
 	return &node{
-		c:        c,
-		addr:     addr,
-		hostPort: hostPort,
-		secure:   secure,
-		head:     newHead(wire.Path, wire.TypeMsgpack, hostPort, c.cfg.Token),
-		wake:     make(chan struct{}, 1),
+		c:           c,
+		addr:        addr,
+		hostPort:    hostPort,
+		secure:      secure,
+		head:        newHead(wire.Path, wire.TypeMsgpack, hostPort, c.cfg.Token),
+		holdersHead: newHead(wire.Path, wire.TypeMsgpack, hostPort, c.cfg.Token, wire.HoldersHeader+": true\r\n"),
+		wake:        make(chan struct{}, 1),
 	}
 }
 

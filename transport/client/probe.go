@@ -98,6 +98,9 @@ var probeKeys = func() (keys [8][]byte) {
 	return keys
 }()
 
+// probeLimits are the limits of a probe. Only their text is sent.
+var probeLimits = []transport.Limit{{Text: "1/1s"}}
+
 // sendProbe sends peeks to the node. It returns the observed state, and the reason if that is not up.
 func (n *node) sendProbe() (state int32, why error) {
 	c := n.c
@@ -111,13 +114,9 @@ func (n *node) sendProbe() (state int32, why error) {
 		return down, err
 	}
 	defer func() { ln.close() }()
-	limits, err := c.limitCache.LimitsOf([]string{"1/1s"})
-	if err != nil {
-		return down, err
-	}
 	q := newCall()
 	for _, key := range probeKeys {
-		q.addCheck(c, key, limits, 0, 0, false, jobOf{})
+		q.addCheck(c, key, probeLimits, 0, 0, false, jobOf{})
 	}
 	probeCheck := n.checkToRepeat()
 	if probeCheck != nil {
@@ -139,7 +138,7 @@ func (n *node) sendProbe() (state int32, why error) {
 	case !r.hasDecisions():
 		return down, statusError(r.status)
 	}
-	if err := readResponse(r.body, l.inFlight); err != nil {
+	if _, err := readResponse(r.body, l.inFlight); err != nil {
 		return down, err
 	}
 	if r.keepAlive && open {

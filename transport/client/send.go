@@ -114,12 +114,14 @@ func (l *stream) sendTo(n *node) {
 			l.maybeDecided(n, err)
 		}
 	case r.hasDecisions():
-		if err := readResponse(r.body, l.inFlight); err != nil {
+		names, err := readResponse(r.body, l.inFlight)
+		if err != nil {
 			l.closeConn()
 			n.setState(down, err)
 			l.maybeDecided(n, err)
 			return
 		}
+		l.learnHolders(ln, names)
 		l.handleDecisions(n, r.keepAlive, patience, time.Duration(ln.usedAt-sent))
 	case r.status == http.StatusBadRequest || r.status == http.StatusRequestEntityTooLarge:
 		l.badRequest(n, &r)
@@ -193,8 +195,12 @@ func (c *Client) mayRetry(k *call) bool {
 func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	patience -= min(patience/8, 25*time.Millisecond)
 	ms := min(max(patience/time.Millisecond, 1), transport.MaxTimeout/time.Millisecond)
+	prefix := n.head
+	if l.asksForHolders() {
+		prefix = n.holdersHead
+	}
 	const digits = 7 // of the length, which is at most 1 MiB
-	headSpace := len(n.head) + digits + len(headEnd)
+	headSpace := len(prefix) + digits + len(headEnd)
 	if cap(l.request) < headSpace {
 		l.request = make([]byte, headSpace, 4<<10)
 	}
@@ -211,8 +217,8 @@ func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 
 	var length [20]byte
 	size := strconv.AppendInt(length[:0], int64(len(b)-headSpace), 10)
-	start := headSpace - len(n.head) - len(size) - len(headEnd)
-	head := append(b[start:start], n.head...)
+	start := headSpace - len(prefix) - len(size) - len(headEnd)
+	head := append(b[start:start], prefix...)
 	head = append(head, size...)
 	_ = append(head, headEnd...)
 	return b[start:]

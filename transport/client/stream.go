@@ -27,6 +27,10 @@ type stream struct {
 
 	lastNode atomic.Pointer[node] // the node of the current or last request
 
+	// What the responses from preferredNode have shown; see route.go.
+	nodeName     atomic.Pointer[string] // nil if unknown
+	hasResponded atomic.Bool            // since the streams were last identified
+
 	// Only the goroutine uses these. All but request describe the request in flight.
 	inFlight    []*call // calls that are not complete yet
 	startedAt   int64   // when they were taken from the queue

@@ -54,13 +54,13 @@ func TestDecode(t *testing.T) {
 			t.Fatal(err)
 		}
 		k := callOf(t, 2)
-		if err := readResponse(body, []*call{k}); err != nil {
+		if _, err := readResponse(body, []*call{k}); err != nil {
 			t.Errorf("readResponse(%v): %v", x.wire, err)
 		} else if !reflect.DeepEqual(k.decisions[1], x.want) {
 			t.Errorf("%v: %+v, not %+v", x.wire, k.decisions[1], x.want)
 		}
 		for cut := range body {
-			if readResponse(body[:cut], []*call{callOf(t, 2)}) == nil {
+			if _, err := readResponse(body[:cut], []*call{callOf(t, 2)}); err == nil {
 				t.Errorf("%v: cut at %d of %d, and good", x.wire, cut, len(body))
 			}
 		}
@@ -76,7 +76,7 @@ func TestDecode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if readResponse(body, []*call{callOf(t, 1)}) == nil {
+		if _, err := readResponse(body, []*call{callOf(t, 1)}); err == nil {
 			t.Errorf("readResponse(%v) succeeded, want an error", bad)
 		}
 	}
@@ -94,7 +94,7 @@ func TestOversizedLengthsInResponse(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for range 100 {
-			if readResponse([]byte(body), []*call{k}) == nil {
+			if _, err := readResponse([]byte(body), []*call{k}); err == nil {
 				t.Errorf("readResponse(%q) succeeded, want an error", body)
 			}
 		}
@@ -186,7 +186,7 @@ func TestDecodeEveryField(t *testing.T) {
 		Repeat: true, Settled: true, Receipt: 0xbeef, Rule: "r", Current: 93, Shadow: []string{"a"}, Answer: &Answer{429, []Header{{"A", "b"}}, []byte("no")},
 		turn: bucket.Queued, Paused: true, failure: "why"}
 	k := callOf(t, 1)
-	if err := readResponse(body.Bytes(), []*call{k}); err != nil || !reflect.DeepEqual(k.decisions[0], want) {
+	if _, err := readResponse(body.Bytes(), []*call{k}); err != nil || !reflect.DeepEqual(k.decisions[0], want) {
 		t.Errorf("readResponse() = %+v, %v; want %+v", k.decisions[0], err, want)
 	}
 }
@@ -217,7 +217,7 @@ func FuzzAnswer(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		k := callOf(t, 1)
-		err := readResponse(body, []*call{k})
+		_, err := readResponse(body, []*call{k})
 		d := &k.decisions[0]
 		if err == nil && (d.Retry < 0 || d.Reset < 0 || d.Retry > maxWait || d.Via.String() == "unknown") {
 			t.Fatalf("decision = %+v, want durations in range and a known Via", d)

@@ -1,0 +1,184 @@
+package client
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/internal/msgpack"
+)
+
+// Choosing the stream for a call. Each key has a default stream, one of the first Config.Conns. A node
+// forwards a check unless it holds the key, so the client has a stream for each further address too:
+//
+//  1. A response names the node that sent it, and the holder of each key that is not hot.
+//  2. If a stream leads to the holder, the holderTable notes that, and the key's next check takes it.
+//  3. If none is known to, the idle streams send a peek to learn the names of their nodes.
+//
+// So a check leaves its default stream only for an address that has responded.
+
+// The idle streams are identified after this many checks with an unknown holder, so that a short-lived
+// program opens no further connections. The holder may not be in Config.Addrs at all, hence the interval.
+const (
+	identifyAfterChecks = 100
+	identifyInterval    = 5 * time.Second
+)
+
+// maxRoutedChecks is the size of the largest call that may go to a holder. The keys of a larger one
+// rarely have the same holder, and they share the cost of the forward.
+const maxRoutedChecks = 8
+
+// routes is what a client has learned about holders.
+type routes struct {
+	table      holderTable
+	unknown    atomic.Int64 // checks with an unknown holder since the streams were last identified
+	identifyAt atomic.Int64 // the earliest time to identify them again
+}
+
+// holderNames has the fields node and holders of a response. They are empty if the node names no holders.
+type holderNames struct {
+	node    []byte
+	holders []byte // starts with the encoded array
+}
+
+// streamFor returns the stream for a call.
+func (c *Client) streamFor(k *call) *stream {
+	if l := c.holderStream(k); l != nil {
+		c.stats.toHolder.Add(uint64(len(k.items)))
+		return l
+	}
+	return c.streams[k.items[0].hash%uint64(c.cfg.Conns)]
+}
+
+// holderStream returns the stream to a node that is up and holds all keys of a call, or nil.
+func (c *Client) holderStream(k *call) *stream {
+	if c.routes == nil || !k.isRoutable() {
+		return nil
+	}
+	index := c.routes.table.get(k.items[0].hash)
+	if index == noStream {
+		return nil
+	}
+	for i := 1; i < len(k.items); i++ {
+		if c.routes.table.get(k.items[i].hash) != index {
+			return nil
+		}
+	}
+	l := c.streams[index]
+	if l.nodeName.Load() == nil || !l.isPreferredUp() {
+		return nil
+	}
+	return l
+}
+
+// isRoutable reports whether a call may leave its default stream. These checks may not:
+//
+//   - The steps of a job. A settlement must not overtake a reservation whose caller gave up.
+//   - Refunds and pauses. They also clear what the default node has cached.
+//   - Waiters. They would need a poll for wakes at every node.
+//   - Checks with attributes. Only the node knows their keys.
+func (k *call) isRoutable() bool {
+	if k.parent != nil || len(k.items) > maxRoutedChecks {
+		return false
+	}
+	for i := range k.items {
+		item := &k.items[i]
+		isPlain := !item.job && item.hits >= 0
+		if !isPlain || item.limits == nil {
+			return false
+		}
+	}
+	return true
+}
+
+func (l *stream) isPreferredUp() bool { return l.c.nodes[l.preferredNode].state.Load() == up }
+
+// asksForHolders reports whether the request in flight asks for holders. Large batches do not, because it
+// would slow them down. All others do, routable or not, because a node is quickest while the headers repeat.
+func (l *stream) asksForHolders() bool {
+	isSmall := func(k *call) bool { return len(k.items) <= maxRoutedChecks }
+	return l.c.routes != nil && slices.ContainsFunc(l.inFlight, isSmall)
+}
+
+// learnHolders notes the holders of the calls in flight, from a response on ln.
+func (l *stream) learnHolders(ln *nodeConn, names holderNames) {
+	c := l.c
+	if !l.asksForHolders() {
+		return
+	}
+	if ln.node == c.nodes[l.preferredNode] {
+		ln.noteName(names.node)
+		l.nodeName.Store(ln.name)
+		l.hasResponded.Store(true)
+	}
+	if names.holders == nil {
+		return
+	}
+	r := msgpack.Reader{B: names.holders}
+	r.Array()
+	unknown := int64(0)
+	for _, k := range l.inFlight {
+		isRoutable := k.isRoutable()
+		for i := range k.items {
+			holder := r.Text() // empty after an error
+			if !isRoutable {
+				continue
+			}
+			index := c.streamTo(holder, k.items[i].hash)
+			c.routes.table.put(k.items[i].hash, index)
+			if index == noStream && len(holder) > 0 {
+				unknown++
+			}
+		}
+	}
+	if unknown > 0 && c.routes.unknown.Add(unknown) >= identifyAfterChecks {
+		c.identifyStreams(ln.usedAt)
+	}
+}
+
+// noteName records which node has responded. A second name on one connection shows a load balancer that
+// picks a node for each request.
+func (ln *nodeConn) noteName(name []byte) {
+	switch {
+	case ln.isBalanced:
+	case ln.name == nil && len(name) > 0:
+		ln.name = new(string(name))
+	case ln.name != nil && *ln.name != string(name):
+		ln.name = nil
+		ln.isBalanced = true
+	}
+}
+
+// streamTo returns the index of a stream to the named node, or noStream. The hash of a key chooses among
+// several.
+func (c *Client) streamTo(name []byte, hash uint64) int {
+	first := int(hash % uint64(c.cfg.Conns))
+	for i := range c.streams {
+		index := (first + i) % len(c.streams)
+		l := c.streams[index]
+		if known := l.nodeName.Load(); known != nil && *known == string(name) && l.isPreferredUp() {
+			return index
+		}
+	}
+	return noStream
+}
+
+// identifyStreams sends a peek on each stream whose node has not responded since the last time. That
+// also finds a node that was upgraded, or replaced by one with another name.
+func (c *Client) identifyStreams(now int64) {
+	due := c.routes.identifyAt.Load()
+	if now < due || !c.routes.identifyAt.CompareAndSwap(due, now+int64(identifyInterval)) {
+		return
+	}
+	c.routes.unknown.Store(0)
+	for _, l := range c.streams {
+		if l.hasResponded.Swap(false) || !l.isPreferredUp() {
+			continue
+		}
+		k := newCall() // nobody waits for it
+		k.addCheck(c, probeKeys[0], probeLimits, 0, 0, false, jobOf{})
+		k.decisions = make([]Decision, 1)
+		k.deadline = now + int64(c.cfg.Attempt)
+		_ = l.push(k) // a full or closed stream needs no peek
+	}
+}

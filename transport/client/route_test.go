@@ -1,0 +1,216 @@
+package client
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/native"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
+)
+
+// A heldCluster has three named nodes and a client. The first digit of a key, plus shift, is its holder.
+type heldCluster struct {
+	*network
+	t     *testing.T
+	c     *Client
+	shift atomic.Int32
+}
+
+var heldAddrs = []string{"n0:1", "n1:1", "n2:1"}
+
+func (h *heldCluster) Check(r *transport.Request) {
+	h.counter.Check(r)
+	for i := range r.Checks {
+		r.Decisions[i].Holder = fmt.Sprint("node", (int32(r.Checks[i].Key[0]-'0')+h.shift.Load())%3)
+	}
+}
+
+func withHolders(t *testing.T, addrs []string, test func(h *heldCluster)) {
+	bubble.Test(t, func(t *testing.T) {
+		h := &heldCluster{network: newNetwork(heldAddrs...), t: t}
+		defer h.close()
+		for i, addr := range heldAddrs {
+			h.nodes[addr].door = native.New(native.Config{Checker: h})
+			h.nodes[addr].door.Node = fmt.Sprint("node", i)
+		}
+		h.c = newTestClient(t, h.network, Config{Addrs: addrs})
+		defer h.c.Close()
+		test(h)
+	})
+}
+
+func hitOn(key string) Check { return Check{Key: key, Limits: []string{"1000/1h"}} }
+
+// identify sends enough checks for the client to learn the nodes' names.
+func (h *heldCluster) identify() {
+	for i := range identifyAfterChecks {
+		h.receiver(hitOn(fmt.Sprint("2-", i)))
+	}
+	synctest.Wait()
+}
+
+// receiver sends checks, and returns the index of the first node that has received a request.
+func (h *heldCluster) receiver(checks ...Check) int {
+	h.t.Helper()
+	before := map[string]int{}
+	for addr, f := range h.nodes {
+		before[addr] = f.requests()
+	}
+	if _, err := h.c.DoBatch(h.t.Context(), checks, nil); err != nil {
+		h.t.Errorf("DoBatch(%+v): %v", checks, err)
+	}
+	return slices.IndexFunc(heldAddrs, func(addr string) bool { return h.nodes[addr].requests() > before[addr] })
+}
+
+// expect sends the checks once a second, and compares the nodes that receive them.
+func (h *heldCluster) expect(want []int, checks ...Check) {
+	h.t.Helper()
+	var got []int
+	for range want {
+		time.Sleep(time.Second)
+		got = append(got, h.receiver(checks...))
+	}
+	if !slices.Equal(got, want) {
+		h.t.Errorf("%+v went to the nodes %v, want %v", checks, got, want)
+	}
+}
+
+func TestRouteFollowsTheHolder(t *testing.T) {
+	withHolders(t, heldAddrs, func(h *heldCluster) {
+		h.expect([]int{0, 0, 0}, hitOn("1")) // too few checks for further connections
+		h.identify()
+		h.expect([]int{0, 1, 1}, hitOn("1"))
+		h.shift.Store(1)
+		h.expect([]int{1, 2, 2}, hitOn("1"))
+		if s := h.c.Stats(); s.ToHolder != 5 || s.Dials != 3 {
+			h.t.Errorf("Stats() = %+v, want ToHolder 5 and Dials 3", s)
+		}
+	})
+}
+
+func TestRouteOfBatchesAndJobs(t *testing.T) {
+	withHolders(t, heldAddrs, func(h *heldCluster) {
+		h.identify()
+		h.expect([]int{0, 1}, hitOn("1a"), hitOn("1b"))
+		h.expect([]int{0, 0}, hitOn("1a"), hitOn("2a"))
+		h.expect([]int{0, 0}, slices.Repeat([]Check{hitOn("1a")}, maxRoutedChecks+1)...)
+		limits := hitOn("").Limits
+		if h.c.streams[0].nodeName.Load() == nil {
+			h.t.Error("the client has lost its node's name over a batch that did not ask for it")
+		}
+		h.expect([]int{2}, Check{Key: "2a", Limits: limits, Peek: true})
+		h.expect([]int{0}, Check{Key: "2a", Limits: limits, Hits: -1})
+		h.expect([]int{0}, Check{Key: "2a", Limits: limits, ID: "job", Op: Reserve})
+	})
+}
+
+func TestRouteLeavesHotKeysSpread(t *testing.T) {
+	withHolders(t, heldAddrs, func(h *heldCluster) {
+		h.identify()
+		for i := range 200 {
+			time.Sleep(5 * time.Millisecond)
+			if got := h.receiver(hitOn("1")); i >= 30 && got != 0 {
+				h.t.Fatalf("check %d of a hot key went to node %d, want the default node", i, got)
+			}
+		}
+		h.expect([]int{0, 1}, hitOn("1"))
+	})
+}
+
+func TestRouteAroundAStalledHolder(t *testing.T) {
+	withHolders(t, heldAddrs, func(h *heldCluster) {
+		h.identify()
+		h.expect([]int{0, 1}, hitOn("1"))
+		h.expect([]int{0, 2}, hitOn("2"))
+		resume := make(chan struct{})
+		h.nodes["n1:1"].set(func(f *fakeNode) {
+			f.handle = func(int, *fasthttp.RequestCtx) bool { <-resume; return false }
+		})
+		go allowed(h.t, h.c, "1", "1000/1h")
+		synctest.Wait()
+		within(h.t, 0, 0, func() { allowed(h.t, h.c, "2", "1000/1h") })
+		h.expect([]int{0, 0}, hitOn("1"))
+		close(resume)
+		time.Sleep(10 * time.Second)
+		h.expect([]int{0, 1}, hitOn("1"))
+	})
+}
+
+func TestRouteAroundALeavingHolder(t *testing.T) {
+	withHolders(t, heldAddrs, func(h *heldCluster) {
+		h.identify()
+		h.nodes["n1:1"].set(func(f *fakeNode) {
+			f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { ctx.SetConnectionClose(); return false }
+		})
+		h.expect([]int{0, 1, 0, 0}, hitOn("1"))
+	})
+}
+
+func TestRouteNeverWaitsForASilentAddress(t *testing.T) {
+	withHolders(t, heldAddrs, func(h *heldCluster) {
+		h.nodes["n2:1"].silent = true
+		within(h.t, 0, 0, func() {
+			h.identify()
+			h.identify()
+		})
+		h.expect([]int{0, 0}, hitOn("2"))
+	})
+}
+
+func TestRouteToAnUnlistedHolder(t *testing.T) {
+	withHolders(t, heldAddrs[:2], func(h *heldCluster) {
+		for range 3 {
+			h.identify()
+		}
+		h.expect([]int{0, 0}, hitOn("2"))
+		if _, peeks := h.nodes["n1:1"].seen(); peeks != 1 {
+			h.t.Errorf("the other address got %d peeks, want 1", peeks)
+		}
+	})
+}
+
+func TestRouteAvoidsALoadBalancer(t *testing.T) {
+	withHolders(t, heldAddrs[:2], func(h *heldCluster) {
+		h.nodes["n1:1"].handle = func(request int, ctx *fasthttp.RequestCtx) bool {
+			h.nodes[heldAddrs[1+request%2]].door.Handle(ctx)
+			return true
+		}
+		h.identify()
+		h.expect([]int{0}, hitOn("1b"))
+		h.expect([]int{0, 1, 0, 0}, hitOn("1a"))
+		h.expect([]int{0, 0}, hitOn("1b"))
+		h.expect([]int{0, 0}, hitOn("2"))
+	})
+}
+
+func TestHolderTable(t *testing.T) {
+	table := new(holderTable)
+	random := rand.New(rand.NewPCG(1, 2))
+	hashes := make([]uint64, 100_000)
+	for i := range hashes {
+		hashes[i] = random.Uint64()
+	}
+	for round := range 3 {
+		streamOf := func(i int) int { return (i+round)%(maxStreams+1) - 1 } // from noStream on
+		for i, hash := range hashes {
+			table.put(hash, streamOf(i))
+		}
+		wrong := 0
+		for i, hash := range hashes {
+			if table.get(hash) != streamOf(i) {
+				wrong++
+			}
+		}
+		if wrong > 2500 {
+			t.Errorf("round %d: get() is wrong for %d of %d keys, want at most 2500", round, wrong, len(hashes))
+		}
+	}
+}
