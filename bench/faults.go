@@ -31,6 +31,7 @@ func (o *faultOptions) flags(f *flag.FlagSet) {
 	f.IntVar(&o.of.Callers, "callers", 32, "number of concurrent `callers`")
 	f.Int64Var(&o.of.Rate, "rate", 1000, "`checks` per second, except in scenarios with maximum load")
 	f.BoolVar(&o.of.Quick, "quick", false, "shorten pauses and network partitions, and default to one run")
+	f.BoolVar(&o.of.ToHolder, "to-holder", false, "send each check to the node that a response last named as its key's holder")
 	f.StringVar(&o.json, "json", "", "write the results to this `file`")
 	f.StringVar(&o.binary, "stint", "", "the stint `binary` (default: build ./cmd/stint)")
 	f.StringVar(&o.old, "old", "", "the `binary` that upgrades begin with (default: build commit "+proc.Released+" from this clone)")

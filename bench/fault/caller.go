@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -41,7 +42,7 @@ func (c *caller) run(ctx context.Context) {
 	}
 }
 
-// choose returns a random key in use, the next node, and whether to close the connection after this
+// choose returns a random key in use, its holder or the next node, and whether to close the connection after this
 // check. The key is nil if there is nothing to send.
 func (c *caller) choose() (k *Key, to *target, last bool) {
 	l := c.load
@@ -51,7 +52,12 @@ func (c *caller) choose() (k *Key, to *target, last bool) {
 		return nil, nil, false
 	}
 	c.node++
-	return l.inUse[c.rand.IntN(len(l.inUse))], l.up[c.node%len(l.up)], l.shortConns && c.shortConns
+	k = l.inUse[c.rand.IntN(len(l.inUse))]
+	to = l.up[c.node%len(l.up)]
+	if i := slices.IndexFunc(l.up, func(t *target) bool { return t.name == l.holders[k] }); i >= 0 {
+		to = l.up[i]
+	}
+	return k, to, l.shortConns && c.shortConns
 }
 
 // exchange sends a check and records the response. The decision is zero if the check failed.
@@ -69,12 +75,17 @@ func (c *caller) exchange(k *Key, check wire.Check, to *target, last bool) (Reco
 	if err == nil {
 		d, err = parseDecision(response, to.proxy)
 	}
+	holder := ""
+	if err == nil && l.ToHolder {
+		holder = holderIn(response)
+	}
 	r.Reply, r.Via = load.Classify(d.Allowed, []byte(d.Via))
 	if err != nil {
 		r.Reply, r.Why = load.Failed, err.Error()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.holders[k] = holder
 	l.records = append(l.records, r)
 	return r, d
 }
@@ -95,8 +106,8 @@ func (l *Load) request(check wire.Check, to *target, last bool) []byte {
 		connection = "close"
 	}
 	return fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: stint\r\nContent-Type: application/json\r\nConnection: "+
-		"%s\r\nContent-Length: %d\r\n\r\n%s",
-		wire.Path, connection, len(body), body)
+		"%s\r\n%s: %t\r\nContent-Length: %d\r\n\r\n%s",
+		wire.Path, connection, wire.HoldersHeader, l.ToHolder, len(body), body)
 }
 
 // parseDecision reads a node's response to one check, or infers the decision from a proxied
@@ -116,6 +127,15 @@ func parseDecision(response *fasthttp.Response, proxied bool) (wire.Decision, er
 		return wire.Decision{}, fmt.Errorf("status %d: %.200q is not one decision", status, body)
 	}
 	return decoded.Decisions[0], nil
+}
+
+// holderIn returns the holder that the response to one check names, or "".
+func holderIn(response *fasthttp.Response) string {
+	var decoded wire.Answer
+	if json.Unmarshal(response.Body(), &decoded) != nil || len(decoded.Holders) != 1 {
+		return ""
+	}
+	return decoded.Holders[0]
 }
 
 // exhaust spends the rest of a key's limit, starting at node i. The number of checks is bounded,

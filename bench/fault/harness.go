@@ -29,6 +29,8 @@ type Options struct {
 	Quick   bool     // shorter pauses and network partitions
 	Keep    bool     // keep the logs of a row that has failed
 	Run     int      // the number of the run, from 0; each run targets a different node
+	// ToHolder: see Load.ToHolder.
+	ToHolder bool
 	// Distance is between all nodes. With one, every scenario runs in network namespaces.
 	Distance Distance
 	// Step is called with a short description of each step. It may be nil.
@@ -164,6 +166,7 @@ func (s *Harness) execute(c Scenario) {
 	s.Load = NewLoad(s.Callers, s.Rate)
 	defer s.Load.Close()
 	defer s.cluster.Kill() // measuring is over, so callers need not wait for responses
+	s.Load.ToHolder = s.ToHolder
 	s.Load.Wait = min(s.scaled(defaultWait), longestWait)
 	for _, n := range s.cluster.Nodes {
 		s.Load.Up(n.Name, n.Checks())

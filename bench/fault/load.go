@@ -26,6 +26,9 @@ const (
 type Load struct {
 	// Wait is the timeout of a check. Set it before the load starts.
 	Wait time.Duration
+	// ToHolder makes the callers follow the holders that responses name, as the Go client does. Unlike
+	// that client they never retry, so each failure shows. Set it before the load starts.
+	ToHolder bool
 
 	zero    time.Time
 	targets []*target
@@ -44,6 +47,8 @@ type Load struct {
 	inUse      []*Key    // the keys that are checked
 	shortConns bool      // every second caller opens a connection for each check
 	records    []Record  // read while the load is paused or closed
+
+	holders map[*Key]string // see ToHolder
 }
 
 // A target is one run of a node. A restart creates a new target, because the old connections are
@@ -70,6 +75,7 @@ const forever = time.Duration(1<<63 - 1)
 func NewLoad(callers int, perSecond int64) *Load {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Load{zero: time.Now(), stop: stop, Wait: defaultWait, pace: rate.NewLimiter(0, 1)}
+	l.holders = map[*Key]string{}
 	l.Rate(perSecond)
 	l.Pause()
 	for i := range callers + 1 { // the extra caller is for Finish
