@@ -127,10 +127,10 @@ func (w *week) reuseAddress(host string) {
 	time.Sleep(deadTime)
 	w.logf("EVENT: another cluster gets the address of %s", host)
 	hosts := []string{host, w.unusedHosts[0]}
-	var strangers []*simNode
+	var otherCluster []*simNode
 	for _, at := range hosts {
 		w.data, w.seeds = "", hosts
-		strangers = append(strangers, w.start(at, false))
+		otherCluster = append(strangers, w.start(at, false))
 		w.mu.Lock()
 		delete(w.up, at)
 		w.mu.Unlock()
@@ -139,14 +139,14 @@ func (w *week) reuseAddress(host string) {
 	time.Sleep(deadTime)
 	w.restart(w.running()[0], func() {}) // its --join leads to both clusters
 	time.Sleep(deadTime)
-	for _, cluster := range [][]*simNode{w.live(), strangers} {
+	for _, cluster := range [][]*simNode{w.live(), otherCluster} {
 		x := cluster[0]
 		isWarned := slices.ContainsFunc(x.Warnings(), func(w Warning) bool { return w.Cause == WarnOtherCluster })
 		if got := x.members.View().CountLive(); got != len(cluster) || !isWarned {
 			w.errorf("MERGED: %s has %d members and warns of %v, want %d and the other cluster", x.name, got, x.Warnings(), len(cluster))
 		}
 	}
-	for _, x := range strangers {
+	for _, x := range otherCluster {
 		w.crash(x, true)
 	}
 	w.replace(host, false)

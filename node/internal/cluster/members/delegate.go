@@ -72,9 +72,9 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 // it returns an error, this side merges nothing.
 func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	otherRelease, incompatible := d.checkReleases(nodes), d.admitAll(nodes)
-	other := d.describeParty(nodes)
+	other := d.describeRemote(nodes)
 	if otherRelease == nil && incompatible == nil {
-		d.meet(other)
+		d.mergeClusters(other)
 	}
 	if err := d.checkCluster(other); err != nil { // its names mean nothing here
 		return cmp.Or(otherRelease, incompatible, err)

@@ -52,7 +52,7 @@ func (m *Members) greetLoop() {
 		case <-tick.C:
 			m.sendDeadList()
 			m.sendLaterStarts()
-			if m.View().OtherCluster != m.describeStranger() {
+			if m.View().OtherCluster != m.describeOtherCluster() {
 				signal(m.tableChanged)
 			}
 			if !m.View().NoGossip {

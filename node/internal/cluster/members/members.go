@@ -61,10 +61,10 @@ type Members struct {
 	replaced           chan struct{} // to joinLoop
 	fatal              chan error    // buffers one error
 
-	mu       sync.Mutex // protects the following fields
-	self     meta       // this node's metadata; selfLoop passes it on to memberlist
-	absorbed uint64     // the ID of a cluster that is merging into this one, or 0
-	stranger stranger   // the other cluster that this node has last refused
+	mu          sync.Mutex     // protects the following fields
+	self        meta           // this node's metadata; selfLoop passes it on to memberlist
+	absorbed    uint64         // the ID of a cluster that is merging into this one, or 0
+	lastRefused refusedCluster // the other cluster that this node has last refused
 
 	// hasFoundCluster says that a seed has led to a member, or that a cluster has called this node back.
 	hasFoundCluster atomic.Bool
@@ -272,7 +272,7 @@ func (m *Members) publish() {
 	cluster := m.self.Cluster
 	m.mu.Unlock()
 	choice, claim := m.cfg.HashKey.Current()
-	next := &View{Self: m.cfg.Name, HashKey: choice, Cluster: cluster, OtherCluster: m.describeStranger()}
+	next := &View{Self: m.cfg.Name, HashKey: choice, Cluster: cluster, OtherCluster: m.describeOtherCluster()}
 	next.Members, next.Refused = m.table.snapshot(self, claim)
 	m.describeSeeds(next)
 	isLivePeer := func(o Member) bool { return o.Name != next.Self && o.Live() }
