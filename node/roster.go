@@ -25,7 +25,7 @@ type rosterState struct {
 	digest      uint64
 	file        *rosterFile // nil without Config.Data
 
-	stored roster.Roster // as the node has loaded it
+	stored roster.Stored // as the node has loaded it
 	// isColdStart says that the starting node has seen other members, of which none served.
 	isColdStart bool
 	// isGuessed says that the nodes have started without a roster: see describeGuess.
@@ -55,7 +55,7 @@ func (lp *loop) startRoster() {
 	}
 	r.Keeper = roster.NewKeeper(roster.Config{Self: lp.cfg.Name, Settle: lp.cfg.Timers.AnnounceEvery, NewOrigin: lp.newOrigin}, stored.Roster)
 	r.members = roster.Members{}
-	r.stored = stored.Roster
+	r.stored = stored
 	r.formerPeers = stored.Peers
 	if stored.Node == 0 { // release 0.6.0 has stored only the seats
 		r.formerPeers = r.Holders()
@@ -179,10 +179,11 @@ func (lp *loop) describeJoin() roster.Join {
 
 func (lp *loop) foundRosterIfDue(isColdStart bool) {
 	reason := lp.roster.FoundIfDue(lp.roster.members, roster.Start{
-		Join:      lp.describeJoin(),
-		Stored:    lp.roster.stored,
-		IsCold:    isColdStart,
-		HasWaited: time.Since(lp.servingSince) >= lp.cfg.Timers.AnnounceEvery,
+		Join:            lp.describeJoin(),
+		Stored:          lp.roster.stored.Roster,
+		FormerAddresses: lp.roster.stored.JoinAddresses,
+		IsCold:          isColdStart,
+		HasWaited:       time.Since(lp.servingSince) >= lp.cfg.Timers.AnnounceEvery,
 	})
 	if reason != roster.NotFounded {
 		lp.log.Info("new roster", "because", string(reason))

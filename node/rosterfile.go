@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,8 +19,9 @@ const retryRosterSave = 10 * time.Second
 
 // A rosterFile keeps the roster under Config.Data. It may be nil.
 type rosterFile struct {
-	unsaved atomic.Pointer[roster.Stored]
-	saver   *saver.Saver
+	unsaved  atomic.Pointer[roster.Stored]
+	saver    *saver.Saver
+	stopOnce sync.Once // for savePlannedStop
 
 	// Only the loop uses these. They describe the last call of saveRoster.
 	last   roster.Stored
@@ -65,7 +67,11 @@ func openRosterFile(dir, name string, log *slog.Logger) (*rosterFile, roster.Sto
 func (lp *loop) saveRoster() {
 	f := lp.roster.file
 	current, digest := lp.roster.Roster()
-	if f == nil || !current.Exists() || lp.Phase() == Leaving {
+	if f == nil || !current.Exists() {
+		return
+	}
+	if lp.Phase() == Leaving {
+		f.stopOnce.Do(lp.savePlannedStop)
 		return
 	}
 	if digest == f.digest && lp.view == f.view {
@@ -80,6 +86,19 @@ func (lp *loop) saveRoster() {
 	f.last = next
 	f.digest = digest
 	f.view = lp.view
+}
+
+// savePlannedStop adds roster.Stored.JoinAddresses to the file of a node that begins to leave.
+func (lp *loop) savePlannedStop() {
+	f := lp.roster.file
+	hasCountedSide := lp.side.Whole > 0
+	if !hasCountedSide || !lp.side.IsWhole() {
+		return
+	}
+	final := f.last
+	final.JoinAddresses = lp.describeJoin().Addresses
+	f.unsaved.Store(&final)
+	f.saver.SaveNow()
 }
 
 // peersWithCounters returns roster.Stored.Peers.

@@ -244,22 +244,37 @@ func TestTheLastNodeRestartsAlone(t *testing.T) {
 	})
 }
 
+func (w *week) stopTogether(hosts ...string) {
+	var stops sync.WaitGroup
+	for _, host := range hosts {
+		x := w.get(host)
+		stops.Go(func() { w.leave(x) })
+	}
+	stops.Wait()
+}
+
+// startWithJoin starts nodes on their disks. Each letter of join is a host.
+func (w *week) startWithJoin(join string, hosts ...string) {
+	for _, host := range hosts {
+		w.data = w.machines[host].disk
+		w.seeds = strings.Split(join, "")
+		w.start(host, false)
+	}
+	time.Sleep(30 * time.Second)
+}
+
 func TestSomeNodesReturnFromAFullStop(t *testing.T) {
-	for _, join := range []string{"ab", "abcde"} {
+	for join, outlook := range map[string]string{"ab": "Start those nodes", "abcde": "Limits are off"} {
 		t.Run("--join "+join, func(t *testing.T) {
 			inWeek(t, 1, 5, true, func(w *week) {
 				w.during(&w.mainMayFail, 4*noticeTime, func() {
-					var stops sync.WaitGroup
-					for _, x := range w.live() {
-						stops.Go(func() { w.leave(x) })
+					w.stopTogether(w.running()...)
+					w.startWithJoin(join, "a", "b")
+					via := w.ask(w.get("a"), w.newKey(), 1, transport.SplitDeny).Via
+					if decides := via != transport.ViaUnavailable; decides != (join == "ab") {
+						w.errorf("a decides: %v, want that only if the others were taken out of --join", decides)
 					}
-					stops.Wait()
-					for _, name := range []string{"a", "b"} {
-						w.data, w.seeds = w.machines[name].disk, strings.Split(join, "")
-						w.start(name, false)
-					}
-					time.Sleep(30 * time.Second)
-					w.wantWarning(w.get("a"), "missing-members", "restarted without c, d, e", "Limits are off", "stint forget c d e")
+					w.wantWarning(w.get("a"), "missing-members", "restarted without c, d, e", outlook, "stint forget c d e")
 					w.obeyWarning("a")
 					for _, name := range []string{"c", "d", "e"} {
 						delete(w.machines, name)
@@ -268,6 +283,15 @@ func TestSomeNodesReturnFromAFullStop(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAShorterJoinMakesNoSecondMajority(t *testing.T) {
+	inWeek(t, 1, 5, true, func(w *week) {
+		w.partition("d", "e")
+		w.stopTogether("d", "e")
+		w.startWithJoin("de", "d", "e")
+		w.checkOneMajority()
+	})
 }
 
 func TestASecondClusterReusesAnAddress(t *testing.T) {

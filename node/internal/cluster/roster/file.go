@@ -27,6 +27,8 @@ type Stored struct {
 	Node    uint64 `json:"node,omitempty"`    // the node's own: see Seat.ID
 	// Peers has the other members that may have had counters. One that is leaving has some, but no seat.
 	Peers []string `json:"peers,omitempty"`
+	// JoinAddresses is Join.Addresses if the node has stopped gracefully while no member was missing, or else 0.
+	JoinAddresses int `json:"join_addresses,omitempty"`
 }
 
 type file struct {

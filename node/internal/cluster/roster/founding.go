@@ -23,6 +23,8 @@ type Start struct {
 	// Stored is the roster from before the node stopped. Nodes that stop in turn leave all seats to the
 	// last one, which may never return. Only the first ones then remember the whole cluster.
 	Stored Roster
+	// FormerAddresses is Stored.JoinAddresses.
+	FormerAddresses int
 	// IsCold says that the node begins to serve at this moment, and has found only nodes that were starting too.
 	IsCold bool
 	// HasWaited says that the node has served for Config.Settle, so nodes that started with it have had their time.
@@ -84,9 +86,11 @@ func (s situation) isNewCluster() bool {
 }
 
 // joinRulesOutOthers reports whether the absent members were renamed or scaled away while the cluster was
-// stopped. A list of two addresses says nothing about the other three members of five.
+// stopped. A list of two addresses says nothing about the other three members of five, unless it had
+// all five until a planned stop. Then the operator has taken them out.
 func (s situation) joinRulesOutOthers() bool {
-	listsAll := s.Join.IsDiscovered || s.Join.Addresses >= len(s.current.seatsByHolder())
+	addresses := max(s.Join.Addresses, s.FormerAddresses)
+	listsAll := s.Join.IsDiscovered || addresses >= len(s.current.seatsByHolder())
 	return listsAll && s.Join.Silent == 0 && 2*s.members.CountResponding() > s.Join.Addresses
 }
 

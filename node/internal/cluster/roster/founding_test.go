@@ -16,6 +16,11 @@ func TestWhenARosterIsFounded(t *testing.T) {
 	cold := func(current, stored, responding string, join Join) situation {
 		return situation{current: seatsOf(current), members: serving(responding), Start: Start{IsCold: true, Stored: seatsOf(stored), Join: join}}
 	}
+	shortened := func(from int, join Join) situation {
+		s := cold("abcde", "abcde", "ab", join)
+		s.FormerAddresses = from
+		return s
+	}
 	starting, silent := Member{Responds: true}, Member{Serving: true}
 	twoGone := seatsOf("abcde").annotate(func(s Seat) Seat { return s.withDeparture(s.Holder > "c") })
 	for _, x := range []struct {
@@ -38,6 +43,9 @@ func TestWhenARosterIsFounded(t *testing.T) {
 		{"most nodes return", cold("abc", "abc", "ab", Join{Addresses: 3}), "", NotFounded},
 		{"half of the nodes return", cold("abcd", "abcd", "ab", Join{Addresses: 4}), "", NotFounded},
 		{"--join lists only those", cold("abcde", "abcde", "ab", Join{Addresses: 2}), "", NotFounded},
+		{"the others were taken out of --join", shortened(5, Join{Addresses: 2}), "ab", NoOtherNodes},
+		{"one was never in it", shortened(4, Join{Addresses: 2}), "", NotFounded},
+		{"one is still in it, and silent", shortened(5, Join{Addresses: 3, Live: 1, Silent: 1}), "", NotFounded},
 		{"DNS has only those", cold("abcde", "abcde", "ab", Join{Addresses: 2, IsDiscovered: true}), "ab", NoOtherNodes},
 		{"the others have new names", cold("abc", "abc", "axy", Join{Addresses: 3}), "axy", NoOtherNodes},
 		{"but an address is silent", cold("abc", "abc", "axy", Join{Addresses: 4, Live: 2, Silent: 1}), "", NotFounded},
