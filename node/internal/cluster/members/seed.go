@@ -222,7 +222,7 @@ func (m *Members) recordJoin(a netip.AddrPort, o Seed) {
 		case s.silentSince.IsZero():
 			s.silentSince = time.Now()
 		case time.Since(s.silentSince) >= seedWarnAfter && m.established():
-			m.warn("seed "+s.text, "cannot join through this --join address", "seed", s.text, "cause", o.State.String(), "why", o.Why)
+			m.warn("seed "+s.text, "cannot join through seed", "seed", s.text, "cause", o.State.String(), "why", o.Why)
 		}
 	}
 	signal(m.tableChanged)

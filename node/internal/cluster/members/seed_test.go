@@ -181,7 +181,7 @@ func TestASeedThatHasJoinedStartsANewSilence(t *testing.T) {
 		time.Sleep(time.Minute)
 		seed.Close()
 		await(w, first, time.Minute, func(v *View) bool { return live(v) == 2 })
-		hasWarned := func() bool { return strings.Contains(w.log.String(), "cannot join through this --join address") }
+		hasWarned := func() bool { return strings.Contains(w.log.String(), "cannot join through seed") }
 		time.Sleep(seedWarnAfter - time.Second)
 		if hasWarned() {
 			t.Errorf("the warning comes before the seed has been missing for %v:\n%s", seedWarnAfter, w.log.String())
