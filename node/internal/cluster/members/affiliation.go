@@ -32,6 +32,10 @@ type affiliation struct {
 	Identity
 	Requested uint64 // the ID of another cluster to which the node's seeds lead, or 0
 	SeedsHash uint64 // of Config.Seeds; 0: there are none
+	// Absorbed is the ID of a cluster that is merging into this one, or 0. Often only one side has the evidence for
+	// a merge, and this tells the other. Its members cannot rely on finding themselves in this node's list:
+	// memberlist ignores a restarted node until that has accepted a list, and refuted its own death there.
+	Absorbed uint64
 }
 
 func newAffiliation(stored Identity, addr netip.AddrPort, seeds []*seed) affiliation {
@@ -77,7 +81,7 @@ func (m *Members) own() meta {
 func (m *Members) isOwnCluster(id uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return id != 0 && (id == m.self.Cluster || id == m.absorbed)
+	return id != 0 && (id == m.self.Cluster || id == m.self.Absorbed)
 }
 
 // changeAffiliation calls change with m.mu held, and gossips the result at once.
@@ -140,7 +144,7 @@ func (m *Members) checkAffiliation(n *memberlist.Node) error {
 	if isSameCluster || !other.hasIdentity() || m.table.knowsRun(n.Name, other.startID) {
 		return nil
 	}
-	if other.Cluster != 0 && m.table.memberAt(hostPort(n.Addr, n.Port)) == n.Name {
+	if other.Cluster != 0 && m.table.hasEarlierRun(n.Name, run{hostPort(n.Addr, n.Port), other.startID}) {
 		// The node has a member's name and address. It answers that member's probes, so memberlist misses the crash.
 		m.table.setGone(n.Name)
 		signal(m.tableChanged)
@@ -154,6 +158,14 @@ func (t *table) knowsRun(name string, startID uint64) bool {
 	defer t.mu.Unlock()
 	p := t.peers[name]
 	return p != nil && p.meta.startID == startID
+}
+
+// hasEarlierRun reports whether a member has the name and the address of a run, and has started before it.
+// Delayed gossip about a member's predecessor says nothing about the member.
+func (t *table) hasEarlierRun(name string, r run) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.memberAtLocked(r.addr) == name && t.peers[name].meta.startID < r.startID
 }
 
 // knowsAll reports whether each of these nodes has the name and the address of a present or former member.

@@ -25,6 +25,7 @@ type remoteSide struct {
 	isAtSeed       bool // one of them has an address of this node's seeds
 	hasSameSeeds   bool // one of them has the same Config.Seeds as this node
 	requestsOurs   bool // the seeds of one of them lead to this node's cluster
+	absorbsOurs    bool // one of them has decided that this node's cluster merges into theirs
 	hasRestarted   bool // all are members of this node's cluster that have restarted in place
 	isAwaited      bool // it is the first cluster that this node's seeds have ever led to
 }
@@ -50,6 +51,7 @@ func (m *Members) describeRemote(nodes []*memberlist.Node) (r remoteSide) {
 		r.isAtSeed = r.isAtSeed || m.isSeed(hostPort(n.Addr, n.Port))
 		r.hasSameSeeds = r.hasSameSeeds || (other.SeedsHash != 0 && other.SeedsHash == self.SeedsHash)
 		r.requestsOurs = r.requestsOurs || (other.Requested != 0 && other.Requested == self.Cluster)
+		r.absorbsOurs = r.absorbsOurs || (other.Absorbed != 0 && other.Absorbed == self.Cluster)
 	}
 	// A single node founds no cluster, so it has brought its ID from elsewhere.
 	r.hasRestarted = len(r.members) > 1 && m.table.knowsAll(r.members)
@@ -72,7 +74,7 @@ func (m *Members) isSeed(a netip.AddrPort) bool {
 func (r remoteSide) belongsWith(self affiliation, isCalledBack bool) bool {
 	isRequested := self.Requested == r.cluster
 	switch {
-	case r.hasKnownMember:
+	case r.hasKnownMember, r.absorbsOurs:
 		return true
 	case self.Cluster == 0:
 		return isRequested || (r.hasSameSeeds && r.isAtSeed) || isCalledBack
@@ -102,12 +104,12 @@ func (m *Members) mergeClusters(r remoteSide) {
 		m.hasFoundCluster.Store(true)
 	}
 	m.followCluster(r.cluster, r.isRunning)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	// A starting node may have brought its ID from a cluster that runs elsewhere. It must drop that first.
-	if r.isRunning && r.cluster != m.self.Cluster {
-		m.absorbed = r.cluster
-	}
+	m.changeAffiliation(func(a *affiliation) {
+		// A starting node may have brought its ID from a cluster that runs elsewhere. It must drop that first.
+		if r.isRunning && r.cluster != a.Cluster {
+			a.Absorbed = r.cluster
+		}
+	})
 }
 
 // otherClusterFormat begins the refusal of another cluster. readRefusal gets the ID from it.

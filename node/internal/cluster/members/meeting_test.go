@@ -158,15 +158,22 @@ func TestSeedsThatListNobodyElseRejoinOnlyUnderTheirNames(t *testing.T) {
 			simulate(t, func(w *simulation) {
 				seeds := w.foundPair(7, "n", 0, nil)
 				others := w.foundPair(7, "n", 10, nil, 0, 1)
+				for ring := range uint64(5) { // the next runs stay below these incarnation numbers
+					for _, m := range seeds {
+						m.SetLocal(Local{Serving: true, RingID: ring})
+					}
+					time.Sleep(time.Second)
+				}
 				w.net.Link(isOnSameSide)
 				seeds[0].Close()
 				seeds[1].Close()
 				seeds = w.foundPair(8, prefix, 0, nil)
 				w.net.Link(nil)
-				time.Sleep(30 * time.Second)
+				time.Sleep(15 * time.Second) // memberlist still remembers the dead runs
 				if merge {
 					w.wantCluster(7, append(seeds, others...)...)
 				} else {
+					time.Sleep(20 * time.Second)
 					w.wantCluster(7, others...)
 					w.wantCluster(8, seeds...)
 				}
@@ -224,6 +231,24 @@ func TestWhichNodeAtAMembersAddressIsCalledBack(t *testing.T) {
 					w.Errorf("it is in cluster %d, want %d", got, x.want)
 				}
 			})
+		})
+	}
+}
+
+func TestOnlyALaterRunInAnotherClusterEndsAMember(t *testing.T) {
+	for startID, want := range map[uint64]State{1: Alive, 3: Dead} {
+		simulate(t, func(w *simulation) {
+			pair := w.foundPair(7, "n", 0, nil)
+			other := pair[1].own() // its start ID is 2
+			other.startID = startID
+			other.Cluster = 8
+			n := asNode("n1", at(1))
+			n.Meta = other.encode()
+			err := pair[0].checkAffiliation(n)
+			time.Sleep(time.Second)
+			if got, _ := pair[0].View().Get("n1"); err == nil || got.State != want {
+				w.Errorf("checkAffiliation(run %d) = %v, and n1 is %v; want an error and %v", startID, err, got.State, want)
+			}
 		})
 	}
 }

@@ -63,7 +63,6 @@ type Members struct {
 
 	mu          sync.Mutex     // protects the following fields
 	self        meta           // this node's metadata; selfLoop passes it on to memberlist
-	absorbed    uint64         // the ID of a cluster that is merging into this one, or 0
 	lastRefused refusedCluster // the other cluster that this node has last refused
 
 	// hasFoundCluster says that a seed has led to a member, or that a cluster has called this node back.
