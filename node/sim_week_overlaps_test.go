@@ -130,7 +130,7 @@ func (w *week) reuseAddress(host string) {
 	var otherCluster []*simNode
 	for _, at := range hosts {
 		w.data, w.seeds = "", hosts
-		otherCluster = append(strangers, w.start(at, false))
+		otherCluster = append(otherCluster, w.start(at, false))
 		w.mu.Lock()
 		delete(w.up, at)
 		w.mu.Unlock()
@@ -225,6 +225,44 @@ func TestNamesakesReplaceMostMembers(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A StatefulSet without volumes replaces pods under their names, at new addresses.
+func TestNamesakesReplaceHalfOfTheMembers(t *testing.T) {
+	for _, half := range [][]string{{"a"}, {"c", "d"}} {
+		for _, end := range []string{"stopped", "lost"} {
+			t.Run(fmt.Sprint(len(half), " ", end), func(t *testing.T) {
+				inWeek(t, 1, 2*len(half), false, func(w *week) {
+					w.during(&w.mainMayFail, 4*noticeTime, func() {
+						if end == "stopped" {
+							w.stopTogether(half...)
+						}
+						for _, name := range half {
+							if end == "lost" {
+								w.crash(w.get(name), true)
+							}
+							delete(w.machines, name)
+						}
+						for _, name := range half {
+							w.startAs(name, false)
+						}
+					})
+				})
+			})
+		}
+	}
+}
+
+func TestAReplacedHalfThatStillRunsIsNoMajority(t *testing.T) {
+	inWeek(t, 1, 4, false, func(w *week) {
+		w.during(&w.mainMayFail, 4*noticeTime, func() {
+			w.partition("c", "d")
+			w.startAs("c", false)
+			w.startAs("d", false)
+		})
+		w.namesakes = []string{"c", "d"}
+		w.checkOneMajority()
+	})
 }
 
 func TestTheLastNodeRestartsAlone(t *testing.T) {

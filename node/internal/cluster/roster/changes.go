@@ -98,15 +98,31 @@ func (k *Keeper) resumeOwnSeats(members Members) {
 }
 
 // passSeatsToSuccessors gives a namesake the seat of a holder that has certainly ended. That needs no
-// quorum, because the holder counts for no other side.
+// quorum, because the holder counts for no other side. Nor does the replacement of half the cluster.
 func (k *Keeper) passSeatsToSuccessors(members Members) {
+	isHalfReplaced := k.isHalfReplaced(members)
 	for i, seat := range k.roster.Seats {
 		successor := members[seat.Holder]
 		hasEnded := seat.hasDeparted() || successor.ClosedID == seat.ID
-		if members.hasNamesake(seat) && successor.Responds && hasEnded {
+		mayPass := hasEnded || isHalfReplaced
+		if members.hasNamesake(seat) && successor.Responds && mayPass {
 			k.set(k.roster.handOver(i, members.seatFor(seat.Holder)))
 		}
 	}
+}
+
+// isHalfReplaced reports whether this side holds exactly half of the seats, and has a namesake for each other
+// one. An example is a StatefulSet of two pods without volumes that has lost a machine.
+//
+// If the other half still runs, it is no majority. It becomes one only if this whole half is replaced there too,
+// which is the same mistake as an operator's removal on both sides.
+func (k *Keeper) isHalfReplaced(members Members) bool {
+	isUnfilled := func(seat Seat) bool { return !members[seat.Holder].isPresent() }
+	if k.roster.has(isUnfilled) || !k.HaveAllReported(members) {
+		return false
+	}
+	ours, theirs := k.roster.tally(members.heldBy(members.responds), func(Seat) bool { return false })
+	return ours == theirs
 }
 
 // handOverSpareSeat gives a newcomer a seat that this node has inherited. It waits until the other

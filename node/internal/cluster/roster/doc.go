@@ -11,8 +11,9 @@
 //     agreed once a quorum has reported the same roster.
 //
 // A seat belongs to a node, not to a name. A namesake, which is another node with the holder's name, gets
-// the seat from a quorum, or once the holder has certainly ended. The seat also records that its holder
-// has departed, so that nodes which join later count as those do that saw it.
+// the seat from a quorum, or once the holder has certainly ended. Half of the seats are enough if all others
+// have namesakes (see isHalfReplaced). The seat also records that its holder has departed,
+// so that nodes which join later count as those do that saw it.
 //
 // There is no leader and no election. Two rosters merge seat by seat, in any order, and concurrent
 // proposals are combined. Until a proposal is agreed, a quorum must be a majority whether or not it

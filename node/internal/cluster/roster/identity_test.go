@@ -112,3 +112,14 @@ func TestAProposedHolderIsExpectedUntilItDeparts(t *testing.T) {
 		t.Error("Expects(d) = true after it has left")
 	}
 }
+
+func TestHalfOfTheSeatsPassOnceAllHaveNamesakes(t *testing.T) {
+	c := newCluster(t, "abcd")
+	c.stop("d", Member{})
+	c.startNamesake("c")
+	c.run(time.Second)
+	c.expect("abc", 2, 4, "c", "d")
+	c.startNamesake("d")
+	c.run(time.Second)
+	c.expect("abcd", 4, 4)
+}
