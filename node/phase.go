@@ -70,7 +70,7 @@ func (lp *loop) beginServing(how startup.Mode) {
 	lp.beginWithRoster()
 	lp.updateSplit()
 	if lp.beganAlone && lp.split.Load() != nil {
-		lp.log.Warn("no --join address reachable, serving alone", "on_split", lp.cfg.OnSplit.String(),
+		lp.log.Warn("no seed reachable, serving alone", "on_split", lp.cfg.OnSplit.String(),
 			"hint", "the node acts as one side of a network partition")
 		lp.mayWarn(stillAlone, 0) // suppresses an immediate repeat
 		return

@@ -21,7 +21,7 @@ func (s *Server) openGRPC(l net.Listener) {
 		Services:     []grpcserver.Service{s.doors.envoy, s.doors.proc, s.doors.rls, s.doors.guber},
 		Ready:        s.node.Ready,
 		IdleTimeout:  s.c.IdleTimeout,
-		Log:          s.logger("integrations"),
+		Log:          s.logger("doors"),
 		Connections:  s.budgets.Of(resources.GRPC, resources.Connections),
 		Requests:     s.budgets.Of(resources.GRPC, resources.Requests),
 		Messages:     s.budgets.Of(resources.GRPC, resources.Messages),

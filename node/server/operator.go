@@ -91,7 +91,7 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 		HashKeyName: s.directory.HashKeyName(),
 		Policies:    s.policies,
 		Changed:     s.blockWatchers.Notify,
-		Log:         s.logger("overrides"),
+		Log:         s.logger("steering"),
 	})
 	if err == nil {
 		err = s.checkStoredHashes()
@@ -115,7 +115,7 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 		Private:            c.NotifyPrivate,
 		Policies:           s.policies,
 		CertificateWarning: func(now time.Time) string { return status.CertificateWarning(s.cert, c.TLSCert, now) },
-		Log:                s.logger("webhooks"),
+		Log:                s.logger("notices"),
 	})
 	return nil
 }
@@ -271,7 +271,7 @@ func (s *Server) openPortal() {
 		History:    s.History,
 		Customers:  func() customers.Lookup { return s.policies.All() },
 		Export:     s.history.Export,
-		Log:        s.logger("integrations"),
+		Log:        s.logger("doors"),
 	})
 }
 

@@ -26,7 +26,7 @@ func (s *Server) open(ports listeners) {
 		Guard:        s.access.guards[resources.Checks].Check,
 		Unauthorized: s.reportUnauthorized,
 		IdleTimeout:  s.c.IdleTimeout,
-		Log:          s.logger("integrations"),
+		Log:          s.logger("doors"),
 		Connections:  s.budgets.Of(resources.Checks, resources.Connections),
 		Bodies:       s.budgets.Of(resources.Checks, resources.Messages),
 	}))

@@ -111,7 +111,7 @@ func Start(c Config) (_ *Server, err error) {
 		Policies:    s.policies.All,
 		Clock:       s.clock,
 		FailureMode: c.FailureMode,
-		Log:         s.logger("integrations"),
+		Log:         s.logger("doors"),
 		MaxBody:     c.MaxBody,
 	}, s.node.Missing, s.budgets.Of(resources.Checks, resources.Connections), s.telemetry)
 	s.doors.check.Node = s.c.Name

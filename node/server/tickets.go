@@ -69,7 +69,7 @@ func (s *Server) resumeRequests() {
 		case err == nil:
 			s.history.Resume(startID)
 		case !errors.Is(err, fs.ErrNotExist):
-			s.logger("integrations").Error("cannot resume running requests", "file", path, "error", err, "hint", "usage reports have a gap for them")
+			s.logger("doors").Error("cannot resume running requests", "file", path, "error", err, "hint", "usage reports have a gap for them")
 		}
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
-	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
 )
 
@@ -122,23 +121,7 @@ func queryHealth(page string, timeout time.Duration) (warnings []string, err err
 	if len(lines) > 1 {
 		lines = lines[1:] // the first line is the node's phase, which the reasons below it explain
 	}
-	for i, line := range lines {
-		if cause, text, ok := strings.Cut(line, ": "); ok {
-			lines[i] = causeName(node.Cause(cause)) + ": " + text
-		}
-	}
 	return nil, errors.New(cmp.Or(strings.Join(lines, "; "), http.StatusText(status)))
-}
-
-// causeName returns the manual's term for a cause. /readyz and the metrics keep the released names.
-func causeName(cause node.Cause) string {
-	switch cause {
-	case node.CauseSeeds:
-		return "join"
-	case node.CauseSteering:
-		return "overrides"
-	}
-	return string(cause)
 }
 
 // querySettled checks once whether every counter is replicated. If not, the error has the reasons.

@@ -63,7 +63,7 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 		return err
 	}
 	for _, o := range v.NotReady {
-		fmt.Fprintf(w, "this node is not ready: %s: %s\n", causeName(o.Cause), show.Plain(o.Text))
+		fmt.Fprintf(w, "this node is not ready: %s: %s\n", o.Cause, show.Plain(o.Text))
 	}
 	for _, d := range v.PolicyDifferences {
 		fmt.Fprintln(w, show.Plain(d.String()))
