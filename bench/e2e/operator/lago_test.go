@@ -18,8 +18,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// A lago takes events as Lago's reference describes POST /api/v1/events, and refuses a duplicate as its
-// source does.
+// A lago takes batches of one event, and refuses a duplicate as Lago's source does.
 type lago struct {
 	mu     sync.Mutex
 	events map[string]string
@@ -30,7 +29,7 @@ type lago struct {
 func validationError(field, code string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusUnprocessableEntity)
-		fmt.Fprintf(w, `{"status":422,"error":"Unprocessable Entity","code":"validation_errors","error_details":{%q:[%q]}}`, field, code)
+		fmt.Fprintf(w, `{"status":422,"error":"Unprocessable Entity","code":"validation_errors","error_details":{"0":{%q:[%q]}}}`, field, code)
 	}
 }
 
@@ -38,7 +37,7 @@ func (l *lago) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var body struct {
-		Event struct {
+		Events [1]struct {
 			ID           string `json:"transaction_id"`
 			Subscription string `json:"external_subscription_id"`
 			Code         string
@@ -47,17 +46,17 @@ func (l *lago) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	err := json.NewDecoder(r.Body).Decode(&body)
-	switch e, fault := body.Event, l.fault; {
+	switch e, fault := body.Events[0], l.fault; {
 	case fault != nil:
 		l.fault = nil
 		fault(w, r)
-	case err != nil || r.URL.Path != "/api/v1/events" || r.Header.Get("Authorization") != "Bearer key" || e.Code == "":
+	case err != nil || r.URL.Path != "/api/v1/events/batch" || r.Header.Get("Authorization") != "Bearer key" || e.Code == "":
 		w.WriteHeader(http.StatusBadRequest)
 	case l.events[e.ID] != "":
 		validationError("transaction_id", "value_already_exist")(w, r)
 	default:
 		l.events[e.ID] = fmt.Sprint(e.Subscription, " ", e.Timestamp, " ", e.Properties.Hits)
-		fmt.Fprint(w, `{"event":{}}`)
+		fmt.Fprint(w, `{"events":[{}]}`)
 	}
 }
 

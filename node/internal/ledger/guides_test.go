@@ -109,6 +109,7 @@ func TestTheGuidesInvoiceAQuarter(t *testing.T) {
 			})
 			runJob(t, b.days, false)
 			runJob(t, b.days, true)
+			runBesideReleasedJob(t, b.days[0])
 		})
 	}
 }
@@ -307,41 +308,81 @@ type lago struct {
 	invoices map[invoice]int64
 }
 
+type lagoEvent struct {
+	ID           string `json:"transaction_id"`
+	Subscription string `json:"external_subscription_id"`
+	Code         string
+	Timestamp    int64
+	Properties   struct{ Hits int64 }
+}
+
+// ServeHTTP takes one event, or a batch. Lago inserts a batch in one transaction, which a duplicate rolls back.
 func (l *lago) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var body struct {
-		Event struct {
-			ID           string `json:"transaction_id"`
-			Subscription string `json:"external_subscription_id"`
-			Code         string
-			Timestamp    int64
-			Properties   struct{ Hits int64 }
-		}
+		Event  lagoEvent
+		Events []lagoEvent
 	}
 	json.NewDecoder(r.Body).Decode(&body)
-	e := body.Event
-	switch id := [2]string{e.Subscription, e.ID}; {
-	case l.seen[id]:
+	if r.URL.Path != "/api/v1/events/batch" {
+		body.Events = []lagoEvent{body.Event}
+	}
+	if slices.ContainsFunc(body.Events, func(e lagoEvent) bool { return l.seen[[2]string{e.Subscription, e.ID}] }) {
 		http.Error(w, `{"error_details":{"transaction_id":["value_already_exist"]}}`, http.StatusUnprocessableEntity)
-	case e.Code != "requests": // that rule has no price
-		l.seen[id] = true
-		l.invoices[invoice{e.Subscription, time.Unix(e.Timestamp, 0).UTC().Month()}] += e.Properties.Hits
+		return
+	}
+	for _, e := range body.Events {
+		if e.Code != "requests" { // that rule has no price
+			l.seen[[2]string{e.Subscription, e.ID}] = true
+			l.invoices[invoice{e.Subscription, time.Unix(e.Timestamp, 0).UTC().Month()}] += e.Properties.Hits
+		}
+	}
+}
+
+func newLago() *lago { return &lago{seen: map[[2]string]bool{}, invoices: map[invoice]int64{}} }
+
+// run runs a job on the day's report.
+func (day billingDay) run(t *testing.T, script, lagoURL string) ([]byte, error) {
+	const stint = `stint() { [ "$*" = "usage --billing last --column subscription --json --strict" ] && cat report && $IS_COMPLETE; }`
+	job := exec.Command("sh", "-c", stint+"\n"+script)
+	job.Dir = t.TempDir()
+	job.Env = append(job.Environ(), "LAGO_URL="+lagoURL, fmt.Sprint("IS_COMPLETE=", day.isComplete))
+	os.WriteFile(filepath.Join(job.Dir, "report"), day.report, 0o600)
+	return job.CombinedOutput()
+}
+
+// runBesideReleasedJob sends a period with the jobs of both manuals. One of its customers has had two subscriptions.
+func runBesideReleasedJob(t *testing.T, day billingDay) {
+	released, err := os.ReadFile("testdata/billing-job-0.6.0.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	current := printed(t, "billing.md", "sh", 0)
+	for first, jobs := range map[string][]string{"released": {string(released), current}, "current": {current, string(released)}} {
+		receiver := newLago()
+		api := httptest.NewServer(receiver)
+		t.Cleanup(api.Close)
+		var after []map[invoice]int64
+		for _, job := range jobs {
+			if out, err := day.run(t, job, api.URL); err != nil {
+				t.Fatalf("with the %s job first, a job returns %v and prints %q", first, err, out)
+			}
+			after = append(after, maps.Clone(receiver.invoices))
+		}
+		if len(after[0]) == 0 || !maps.Equal(after[0], after[1]) {
+			t.Errorf("the %s job invoices %v, and the other makes that %v; want no change", first, after[0], after[1])
+		}
 	}
 }
 
 func runJob(t *testing.T, days []billingDay, billsEstimates bool) {
-	receiver := &lago{seen: map[[2]string]bool{}, invoices: map[invoice]int64{}}
+	receiver := newLago()
 	api := httptest.NewServer(receiver)
 	defer api.Close()
-	script := `stint() { [ "$*" = "usage --billing last --column subscription --json --strict" ] && cat report && $IS_COMPLETE; }` + "\n" +
-		strings.Replace(printed(t, "billing.md", "sh", 0), "bill_estimates=false", fmt.Sprint("bill_estimates=", billsEstimates), 1)
+	script := strings.Replace(printed(t, "billing.md", "sh", 0), "bill_estimates=false", fmt.Sprint("bill_estimates=", billsEstimates), 1)
 	for i, day := range days {
-		job := exec.Command("sh", "-c", script)
-		job.Dir = t.TempDir()
-		job.Env = append(job.Environ(), "LAGO_URL="+api.URL, fmt.Sprint("IS_COMPLETE=", day.isComplete))
-		os.WriteFile(filepath.Join(job.Dir, "report"), day.report, 0o600)
-		out, err := job.CombinedOutput()
+		out, err := day.run(t, script, api.URL)
 		if (err == nil) != day.isComplete || strings.Contains(string(out), "held back") == day.isComplete {
 			t.Errorf("run %d returns %v and prints %q, want it to hold back rows and fail: %v", i, err, out, !day.isComplete)
 		}
