@@ -52,6 +52,8 @@ type Head struct {
 	Received int64 `json:"received,omitempty"`
 	// KeyWarnings has the warnings that only the node which saw the secrets could find, one on each line.
 	KeyWarnings string `json:"key_warnings,omitempty"`
+	// PageWarning says why the source may have more rows than it has sent.
+	PageWarning string `json:"page_warning,omitempty"`
 }
 
 // A tableCopy is one version of a table. It never changes.
@@ -192,6 +194,9 @@ const maxWarnings = 20
 // review returns the likely mistakes in a copy, under the rules of the latest policy.
 func (f *follower) review(c *tableCopy) []string {
 	warnings := cmp.Or(f.user.Load(), f.reader).Review(c.version)
+	if c.PageWarning != "" {
+		warnings = append([]string{c.PageWarning}, warnings...)
+	}
 	if c.KeyWarnings != "" {
 		warnings = yamlfile.AppendUnique(warnings, strings.Split(c.KeyWarnings, "\n")...)
 	}

@@ -32,13 +32,16 @@ func readHeaders(p *table.Paging, h http.Header) {
 			p.Pages.Add("the header "+name, count)
 		}
 	}
-	for _, name := range []string{"X-Next-Page", "X-Next-Cursor", "X-Has-More", "Next-Range", "X-Ms-Continuation"} {
+	for _, name := range []string{"X-Next-Page", "X-Next-Cursor", "Next-Range", "X-Ms-Continuation"} {
 		p.AddCursor("the header "+name, strings.ToLower(h.Get(name)))
+	}
+	if hasMore, _ := strconv.ParseBool(h.Get("X-Has-More")); hasMore {
+		p.More = "the header X-Has-More"
 	}
 	if m := contentRange.FindStringSubmatch(h.Get("Content-Range")); m != nil && m[1] != "bytes" {
 		count, unknown := strconv.Atoi(m[3])
 		if hasRows := m[2] != ""; unknown != nil && hasRows {
-			p.More = "the header Content-Range, which has no total,"
+			p.Doubt = "the header Content-Range, which has no total,"
 		} else {
 			p.Rows.Add("the header Content-Range", count)
 		}
@@ -47,7 +50,7 @@ func readHeaders(p *table.Paging, h http.Header) {
 		rel := relation.FindStringSubmatch(strings.ToLower(link[2]))
 		if rel != nil && slices.Contains(strings.Fields(rel[1]+rel[2]), "next") {
 			p.Next = strings.TrimSpace(link[1])
-			p.More = "the header Link"
+			p.Doubt = "the header Link"
 		}
 	}
 }

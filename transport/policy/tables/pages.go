@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/internal/engine/table"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 	"github.com/stint-limiter/stint/transport/jwks"
 )
 
@@ -31,6 +32,8 @@ var errShifted = errors.New("rows were deleted during the pagination, so others 
 
 // A query without a stable order can return a row on two pages, and another on none. The total still fits.
 var errRepeated = errors.New("the pagination repeats rows, so others may be missing: sort by a unique column, and include it in the rows")
+
+var errLoop = errors.New("the pagination leads back to an earlier page: the last page must have no next link")
 
 // get fetches a source. known has the validators for a conditional request, if any.
 func (k *Keeper) get(ctx context.Context, s source, known Head) (*response, error) {
@@ -97,10 +100,15 @@ func (w *walk) run(ctx context.Context, known Head) (*response, error) {
 		if err := w.add(page); err != nil {
 			return nil, err
 		}
-		if page.Next == "" {
+		// Some sources link to a next page forever. After the last row, that is a new empty page or the same one.
+		emptyPages := w.number - w.lastWithRows
+		if page.Next == "" || emptyPages > maxEmptyPages {
 			return w.finish(page)
 		}
-		if err := w.advance(page.Next); err != nil {
+		switch err := w.advance(page.Next); {
+		case errors.Is(err, errLoop) && emptyPages > 0:
+			return w.finish(page)
+		case err != nil:
 			return nil, err
 		}
 	}
@@ -127,7 +135,7 @@ func (w *walk) decode(r *response) (*table.Page, error) {
 	return page, nil
 }
 
-// onlyPage returns a response without a next link, if it is the whole table.
+// onlyPage returns a response without a next link, unless it says that rows are missing.
 func onlyPage(r *response, page *table.Page) (*response, error) {
 	if missing := page.Missing(page.Count, 1); missing != "" {
 		return nil, notWhole(missing)
@@ -140,7 +148,17 @@ func onlyPage(r *response, page *table.Page) (*response, error) {
 	if mentionsPages(r.header) { // the body stays the same when a second page appears
 		r.etag, r.modified = "", ""
 	}
+	r.warning = doubtOf(page)
 	return r, nil
+}
+
+// doubtOf returns the warning for a last page that may not be the last, or "".
+func doubtOf(last *table.Page) string {
+	if last.Doubt == "" {
+		return ""
+	}
+	return fmt.Sprintf("rows may be missing: %.100s suggests more pages "+
+		"(turn off pagination, or send a link with every page but the last)", yamlfile.Printable(last.Doubt))
 }
 
 func notWhole(missing string) error {
@@ -165,9 +183,6 @@ func (w *walk) add(page *table.Page) error {
 	if w.joined.Rows > before {
 		w.lastWithRows = w.number
 	}
-	if w.number-w.lastWithRows > maxEmptyPages {
-		return fmt.Errorf("the pagination goes on after %d empty pages: the last page must have no next link", maxEmptyPages)
-	}
 	if w.joined.Bytes >= table.MaxBytes {
 		return errTooLarge
 	}
@@ -184,7 +199,7 @@ func (w *walk) finish(last *table.Page) (*response, error) {
 	if w.joined.Rows-w.joined.TakeRepeats() < whole.Rows.Count {
 		return nil, errRepeated
 	}
-	r := new(response)
+	r := &response{warning: doubtOf(last)}
 	r.body, r.format = w.joined.File()
 	return r, nil
 }
@@ -205,7 +220,7 @@ func (w *walk) advance(link string) error {
 	next.User = w.at.User
 	w.seen[sha256.Sum256([]byte(w.at.RequestURI()))] = true
 	if w.seen[sha256.Sum256([]byte(next.RequestURI()))] {
-		return errors.New("the pagination leads back to an earlier page: the last page must have no next link")
+		return errLoop
 	}
 	w.at = next
 	return nil

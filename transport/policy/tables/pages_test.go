@@ -102,19 +102,15 @@ func TestOtherSignsOfPages(t *testing.T) {
 	}
 	inWorld(t, func(t *testing.T, w *world) {
 		w.set("", send(rows))
-		n := w.start(nil, "a")[0]
+		nodes := w.start(nil, "a", "b")
+		n := nodes[0]
 		for i, c := range []struct {
 			source http.HandlerFunc
 			want   string
 		}{
 			{beside(`"has_more": true`), "paginated without a next link: the field has_more"},
 			{beside(`"has_more": false, "next_cursor": "abc"`), ""},
-			{beside(`"response_metadata": {"next_cursor": "abc"}`), "the field next_cursor"},
-			{beside(`"paging": {"next": {"after": "abc"}}`), "the field next "},
-			{beside(`"cursor": "abc"`), "the field cursor"},
 			{beside(`"cursor": "abc", "next_cursor": null`), ""},
-			{beside(`"next_page": 2`), "the field next_page"},
-			{beside(`"offset": "itr/rec"`), "the field offset"},
 			{beside(`"offset": 0, "next": null, "count": 1, "pages": 1, "last": true`), ""},
 			{beside(`"last": false`), "the field last"},
 			{beside(`"total": 2, "count": 1`), "the field total says that there are 2 rows, not 1"},
@@ -124,10 +120,9 @@ func TestOtherSignsOfPages(t *testing.T) {
 			{send(rows, "Content-Range", "0-0/2"), "the header Content-Range says that there are 2 rows"},
 			{partial("items 0-0/2"), "the header Content-Range says"},
 			{partial("bytes 0-66/900"), "206 Partial Content"},
-			{send(rows, "Content-Range", "0-0/*"), "Content-Range, which has no total"},
 			{send(rows, "Content-Range", "0-0/1"), ""},
+			{send(rows, "X-Has-More", "True"), "the header X-Has-More"},
 			{send(rows, "X-Total-Pages", "2"), "the header X-Total-Pages"},
-			{send(rows, "X-Next-Page", "2"), "the header X-Next-Page"},
 			{send(customers(1), "X-Total-Count", "2"), "the header X-Total-Count"},
 			{send(customers(1), "X-Total-Count", "1"), ""},
 			{beside(`"next": "http://localhost:81/?marker"`), "another origin, http://localhost:81:"},
@@ -140,6 +135,27 @@ func TestOtherSignsOfPages(t *testing.T) {
 			if strings.Contains(fmt.Sprint(err), "marker") {
 				t.Errorf("the error %q has a part of the URL", err)
 			}
+		}
+		// A whole table can have these signs too, so it loads with a warning.
+		for i, c := range []struct {
+			source http.HandlerFunc
+			want   string
+		}{
+			{beside(`"response_metadata": {"next_cursor": "abc"}`), "the field next_cursor"},
+			{beside(`"paging": {"next": {"after": "abc"}}`), "the field next "},
+			{beside(`"cursor": "abc"`), "the field cursor"},
+			{beside(`"next_page": 2`), "the field next_page"},
+			{beside(`"offset": "itr/rec"`), "the field offset"},
+			{send(rows, "Content-Range", "0-0/*"), "Content-Range, which has no total"},
+			{send(rows, "X-Next-Page", "2"), "the header X-Next-Page"},
+			{send(rows), ""},
+			{beside(`"has_more": false, "next_cursor": "abc"`), ""},
+			{beside(`"cursor": "abc", "next_cursor": null`), ""},
+		} {
+			w.set("", c.source)
+			wantError(t, fmt.Sprint("Refresh of doubtful source ", i), n.refresh(false).Err, "")
+			time.Sleep(time.Second) // a refresh does not wait for a peer that has the same rows
+			wantWarning(t, c.want, nodes...)
 		}
 		if got := w.lastHeader("Prefer"); len(got) != 1 || got[0] != "count=exact" {
 			t.Errorf("the request has Prefer: %q, want count=exact", got)
@@ -160,14 +176,14 @@ func afterFirstPage(rest http.HandlerFunc) http.HandlerFunc {
 
 func TestLaterPagesThatFail(t *testing.T) {
 	for want, rest := range map[string]http.HandlerFunc{
-		"page 2: the response is 503": unavailable,
-		"another format":              send(`{"detail": "Invalid page."}`),
-		"reports an error":            send(`{"results": [], "error": "timeout"}`),
-		"it is empty":                 send(""),
-		"25 rows, not 10":             send(`{"results": []}`),
-		"rows were deleted":           restFramework.of(24),
-		"repeats rows":                pager{body: "[ROWS," + fmt.Sprintf(objectRow, 3) + "]", row: objectRow, separator: ",", links: []string{"<NEXT>; rel=next"}}.of(23),
-		"after 100 empty pages":       inEnvelope(`{"results": [], "next": "NEXT"}`).of(5000),
+		"page 2: the response is 503":         unavailable,
+		"another format":                      send(`{"detail": "Invalid page."}`),
+		"reports an error":                    send(`{"results": [], "error": "timeout"}`),
+		"it is empty":                         send(""),
+		"25 rows, not 10":                     send(`{"results": []}`),
+		"rows were deleted":                   restFramework.of(24),
+		"repeats rows":                        pager{body: "[ROWS," + fmt.Sprintf(objectRow, 3) + "]", row: objectRow, separator: ",", links: []string{"<NEXT>; rel=next"}}.of(23),
+		"page 102: the response is paginated": inEnvelope(`{"results": [], "next": "NEXT"}`).of(5000),
 		"takes longer than 1m0s": func(out http.ResponseWriter, r *http.Request) {
 			time.Sleep(7 * time.Second)
 			restFramework.of(1000)(out, r)
@@ -226,4 +242,24 @@ func TestAnInsertionMayRepeatARow(t *testing.T) {
 		w.set("", afterFirstPage(shifted.of(25)))
 		wantRule(t, "secret-24", "pro", w.start(nil, "a")...)
 	})
+}
+
+func TestWholeTableThatAlwaysLinksToANextPage(t *testing.T) {
+	for _, empty := range []http.HandlerFunc{
+		inEnvelope(`{"results": [], "next": "NEXT"}`).of(5000),
+		send(`{"results": [], "next": "?from=10"}`),
+	} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.set("", func(out http.ResponseWriter, r *http.Request) {
+				if r.URL.Query().Has("from") {
+					empty(out, r)
+				} else {
+					inEnvelope(`{"results": [ROWS], "next": "?from=10"}`).of(7)(out, r)
+				}
+			})
+			n := w.start(nil, "a")[0]
+			wantRule(t, "secret-6", "pro", n)
+			wantWarning(t, "the field next suggests more pages", n)
+		})
+	}
 }

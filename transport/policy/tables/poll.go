@@ -159,6 +159,7 @@ func (f *follower) copyOf(r *response, before *tableCopy) (*tableCopy, error) {
 		return &next, nil
 	}
 	h := Head{Format: r.format, ETag: r.etag, Modified: r.modified, Body: sumOf(r.body), Received: time.Now().UnixMilli()}
+	h.PageWarning = r.warning
 	if before != nil && before.Received != 0 && before.Body == h.Body && before.Format == h.Format {
 		h.Sum, h.Size, h.Rows = before.Sum, before.Size, before.Rows
 		h.KeyWarnings = before.KeyWarnings

@@ -130,6 +130,8 @@ type response struct {
 	format         string
 	etag, modified string
 	header         http.Header
+	// warning says why rows may be missing, or is "".
+	warning string
 }
 
 // request fetches the current page. known has the validators for a conditional request, if any.

@@ -42,6 +42,9 @@ func (f *File) MissingPages() string {
 		return ""
 	}
 	p := f.page()
+	if p.Next != "" {
+		return "it has a link to a next page"
+	}
 	return p.Missing(p.Count, 1)
 }
 
@@ -63,11 +66,13 @@ func (f *File) page() *Page {
 			p.readScope(scope, 0)
 		}
 	}
-	if p.More == "" && !p.namesNext && p.Rows.Sign == "" {
+	if p.Doubt == "" && !p.namesNext && p.Rows.Sign == "" {
 		p.AddCursor(cursorSign, p.cursor)
 	}
 	if p.isLast {
-		p.Next, p.More = "", ""
+		p.Next = ""
+		p.More = ""
+		p.Doubt = ""
 	}
 	if rows == nil || reportsError(f.json[0]) {
 		return p
@@ -123,8 +128,8 @@ func (j *Joiner) Read(name string, src []byte, budget *Budget) (*Page, error) {
 	}
 	f.hasLines = f.hasLines || j.form == linesForm // the last page may have a single line
 	p := f.page()
-	if j.Pages > 0 && p.More == cursorSign { // a source with links only repeats the cursor of the request
-		p.More = ""
+	if j.Pages > 0 && p.Doubt == cursorSign { // a source with links only repeats the cursor of the request
+		p.Doubt = ""
 	}
 	return p, nil
 }

@@ -13,6 +13,8 @@ type Paging struct {
 	Next string
 	// More is a sign that there is a next page, or "".
 	More string
+	// Doubt is a sign that there may be one, or "". For example, many APIs send a cursor with their last page too.
+	Doubt string
 	// Rows and Pages are the size of the whole table.
 	Rows, Pages Total
 
@@ -50,7 +52,7 @@ func (p *Paging) AddNext(sign, value string) {
 // AddCursor takes a value that stands for the next page.
 func (p *Paging) AddCursor(sign, value string) {
 	if !slices.Contains([]string{"", "0", "-1", "false"}, value) {
-		p.More = sign
+		p.Doubt = sign
 	}
 }
 
@@ -63,7 +65,7 @@ func (p *Paging) Missing(rows, pages int) string {
 	case pages < p.Pages.Count:
 		return fmt.Sprintf("%s says that there are %d pages, not %d", p.Pages.Sign, p.Pages.Count, pages)
 	case p.More != "":
-		return p.More + " says that more rows may follow"
+		return p.More + " says that more rows follow"
 	}
 	return ""
 }
