@@ -267,7 +267,7 @@ func (a *api) asSecrets(text string) []overrides.Record {
 	return records
 }
 
-// store stores records on all nodes. It fails if the release of a node cannot apply one.
+// store stores records on all nodes. It fails if the release of a node can apply none.
 // A node that has not responded is only named, because it catches up by itself.
 func (a *api) store(records []overrides.Record, reason, author string) (*ChangeResult, error) {
 	response := &ChangeResult{Records: records, Region: a.region(), Missed: []string{}}
@@ -291,9 +291,12 @@ func (a *api) store(records []overrides.Record, reason, author string) (*ChangeR
 				": an older release runs there. It applies there after the upgrade, and on the other nodes now"
 		}
 	}
-	if conflict != "" {
+	// A bare value has records for rules too, which every release applies.
+	isForRules := slices.ContainsFunc(records, func(r Record) bool { return r.Policy != DirectPolicy })
+	if conflict != "" && !isForRules {
 		return nil, problem(http.StatusConflict, conflict)
 	}
+	response.addNote(conflict)
 	slices.Sort(response.Missed)
 	response.Missed = slices.Compact(response.Missed)
 	response.Record = records[0]
@@ -320,8 +323,9 @@ func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*Ch
 	if response.Superseded {
 		return response, nil
 	}
-	response.Note = a.note(r, s)
-	response.Remains = r.Removed && response.Note != ""
+	note := a.note(r, s)
+	response.Remains = r.Removed && note != ""
+	response.addNote(note)
 	response.addNote(s.unchangedNote(r))
 	response.addNote(s.afterAddressNote(r))
 	response.addNote(s.lifted(r))

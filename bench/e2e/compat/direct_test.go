@@ -34,6 +34,9 @@ rules: { users: { key: [user], limits: 1/1h } }
 			kit.Expect(t, kit.ExitOK, "0 of 1 remaining", "check", key, "1/1h", "--addr="+current.Checks())
 		}
 	}
+	// The release accepts a bare value too, which may now also be the key of a direct check.
+	kit.Expect(t, kit.ExitOK, "that arrive at "+other.Name, "override", "set", "carol", "70/1h", at)
+	kit.Expect(t, kit.ExitOK, "user=carol", "override", "remove", "carol", at)
 
 	restartAs(t, c, other, kit.Binary)
 	kit.Expect(t, kit.ExitOK, "48 of 50 remaining", "check", "user=ann", "1/1h", "--addr="+other.Checks())

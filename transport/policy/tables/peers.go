@@ -195,11 +195,11 @@ func (f *follower) announceFailure() {
 	})
 }
 
-const noResponse = ": no response"
+const refusesVersion = ": it refuses this version: "
 
-// IsDown reports whether an item of [Refreshed.Missed] is about a peer that has not responded. Such a peer gets
-// the table by itself when it returns.
-func IsDown(missed string) bool { return strings.HasSuffix(missed, noResponse) }
+// IsRefusal reports whether an item of [Refreshed.Missed] is about a peer that keeps its previous version. Any other
+// peer gets the table by itself, or does not need it.
+func IsRefusal(missed string) bool { return strings.Contains(missed, refusesVersion) }
 
 // spread is announce, and waits until the peers use the copy or a later one. It returns those that do not.
 func (f *follower) spread() (missed []string) {
@@ -211,14 +211,14 @@ func (f *follower) spread() (missed []string) {
 			case err != nil:
 				failures++
 				if failures == 2 {
-					return peer + noResponse
+					return peer + ": no response"
 				}
 			case !r.Follows:
 				return peer + ": its policies do not have this table, or have another URL for it"
 			case r.Head.Sum == have.Sum || r.Head.Stamp > have.Stamp:
 				return ""
 			case r.Refusal != "":
-				return peer + ": " + r.Refusal
+				return peer + refusesVersion + r.Refusal
 			}
 			if time.Now().After(until) || sleep.For(f.running, spreadInterval) != nil {
 				return peer + ": still loading"

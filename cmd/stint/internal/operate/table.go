@@ -38,8 +38,8 @@ func newTableRefresh() *cobra.Command {
 refresh every table that has a URL.
 
 Exit status:
-  0  all nodes that respond use the current table, also if it has warnings
-  1  it cannot be fetched or was refused, or a node keeps its previous version
+  0  the table is current, also if it has warnings
+  1  it cannot be fetched or a node has refused it; the last good version stays
   2  usage error
   3  the node is unreachable or refused the request`,
 		Example: `  stint table refresh customers
@@ -77,7 +77,7 @@ Exit status:
 }
 
 func isLeftUndone(t admin.RefreshedTable) bool {
-	return slices.ContainsFunc(t.Missed, func(missed string) bool { return !tables.IsDown(missed) })
+	return slices.ContainsFunc(t.Missed, tables.IsRefusal)
 }
 
 func printRefreshed(w io.Writer, all []admin.RefreshedTable) {

@@ -7,7 +7,7 @@ import (
 )
 
 func TestRefreshFailsOnlyForANodeThatKeepsItsVersion(t *testing.T) {
-	for missed, want := range map[string]bool{"n1: no response": false, "n1: not enough memory": true, "n1: still loading": true} {
+	for missed, want := range map[string]bool{"n1: no response": false, "n1: it refuses this version: not enough memory": true, "n1: still loading": false} {
 		if got := isLeftUndone(admin.RefreshedTable{Missed: []string{missed}}); got != want {
 			t.Errorf("isLeftUndone(%q) = %t, want %t", missed, got, want)
 		}
