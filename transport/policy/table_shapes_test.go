@@ -38,11 +38,10 @@ func TestMapsAndPaths(t *testing.T) {
 	}
 }
 
-func TestFilesThatAreEmptyOrOnePage(t *testing.T) {
+func TestFilesThatAreEmpty(t *testing.T) {
 	for table, want := range map[string]string{
 		`[]`:              "has no rows",
 		`{"results": []}`: "has no rows",
-		`{"count": 9, "results": [{"user": "ann", "quota": 20}]}`: "is only one page: the field count says that there are 9 rows, not 1",
 	} {
 		p, problems := loadNamedTable(withQuotas, "t.json", table)
 		wantMessage(t, problems, `warning: table "customers" `+want)

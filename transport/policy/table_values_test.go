@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 // withRules returns a policy whose attribute v comes from a table.
@@ -43,7 +44,6 @@ func TestOnlyLikelyMistakesInValuesAreWarnings(t *testing.T) {
 		{pro + team + rest, "team professional", `no rule names the value "professional"`},
 		{pro + team + rest, "pro promo", ""},
 		{"a: { when: { v: false }, limits: 1/1m }", "f 0 t NULL", `row 5, column v: "NULL" is neither true nor false`},
-		{"a: { when: { v: false }, key: [v], limits: 1/1m }", "f", `the policy has "false"`},
 	} {
 		t.Run(c.values, func(t *testing.T) {
 			table := "user,v\n"
@@ -53,5 +53,20 @@ func TestOnlyLikelyMistakesInValuesAreWarnings(t *testing.T) {
 			_, problems := loadTable(withRules(c.rules), table)
 			wantMessage(t, problems, c.want)
 		})
+	}
+}
+
+func TestTablesThatPassedAStrictCheckGetOnlyNotes(t *testing.T) {
+	policy := withRules("a: { when: { v: false }, key: [v], limits: 1/1m }")
+	policy = strings.Replace(policy, "X-User", "X-User, secret: true", 1)
+	for table, want := range map[string]string{
+		"user,v\nann,f\n":            `the policy has "false"`,
+		"user,v\n$2b$12$abc,false\n": "is a hash, but not SHA-256",
+		`{"count": 9, "results": [{"user": "ann", "v": "false"}]}`: "is only one page: the field count says that there are 9 rows, not 1",
+	} {
+		_, problems := ParseAll(time.Now(), []File{{Name: "a.yaml", Src: []byte(policy)}, {Name: "customers.csv", Src: []byte(table)}})
+		if len(problems.Of(Note)) != len(problems) || !strings.Contains(fmt.Sprint(problems), want) {
+			t.Errorf("%q has the problems %v, want only notes, with %q", table, problems, want)
+		}
 	}
 }

@@ -90,8 +90,9 @@ func (d *parser) lintShortLockout(r *Rule) {
 		"rule %s denies a caller for longer than its lockout of %s, because %s is still used up by then", yamlfile.Quote(r.Name), lockout.After(1), l)
 }
 
-// lintResetOfLongerLimit warns about a lockout that also resets a limit which is meant to cap a shorter one.
+// lintResetOfLongerLimit notes a lockout that also resets a limit which is meant to cap a shorter one.
 // Under [5/15m, 20/1d], a lockout of 15m returns the 20 daily attempts whenever they are used up.
+// A warning would fail --strict for policies that a release has passed.
 func (d *parser) lintResetOfLongerLimit(r *Rule) {
 	lists := [][]transport.Limit{r.Limits}
 	for i := range r.Overrides {
@@ -105,7 +106,7 @@ func (d *parser) lintResetOfLongerLimit(r *Rule) {
 		l := limits[i].Limit
 		lockout := l.Lockout.After(1)
 		l.Lockout = bucket.Lockout{}
-		d.At(yamlfile.Warning, r.at.name, "to keep "+l.String()+" as a maximum, move it to a rule of its own, without a lockout that resets",
+		d.At(yamlfile.Note, r.at.name, "to keep "+l.String()+" as a maximum, move it to a rule of its own, without a lockout that resets",
 			"rule %s allows more than %s, because its lockout of %s resets that limit too", yamlfile.Quote(r.Name), l, lockout)
 		return
 	}

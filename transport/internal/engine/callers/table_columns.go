@@ -69,7 +69,7 @@ func (r *tableReader) open(name string, src []byte) bool {
 		return r.unreadable(err)
 	}
 	if missing := r.content.MissingPages(); missing != "" {
-		r.once(yamlfile.Warning, r.at, "export it without pagination",
+		r.once(r.advisory(), r.at, "export it without pagination",
 			"table "+yamlfile.Quote(r.Name)+" is only one page: "+yamlfile.Printable(missing))
 	}
 	return true

@@ -315,13 +315,16 @@ func (c *tableColumn) textKey(row table.Row, part int) (key, alias string) {
 			shown = "the secret"
 		}
 		c.report(yamlfile.Warning, row.Number, c.keys[part], hint, "%s %s, so the row may match nobody", shown, problem)
+	} else if a.Secret && isOtherHash(key) {
+		c.report(c.file.advisory(), row.Number, c.keys[part], "export the SHA-256 of the key, without a salt",
+			"the secret is a hash, but not SHA-256, so the row may match nobody")
 	}
 	return key, ""
 }
 
 // isOrdinaryKey reports whether a key has none of the problems below. It spares most keys their patterns.
 func isOrdinaryKey(key string) bool {
-	isSpecial := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`*:/'=[#+\$`, r) }
+	isSpecial := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`*:/'=[#+`, r) }
 	if key == "" || strings.ContainsFunc(key, isSpecial) {
 		return false
 	}
@@ -348,6 +351,10 @@ var damagedKeys = []struct {
 // otherHash matches bytes as PostgreSQL writes them, and the hashes of password libraries.
 var otherHash = regexp.MustCompile(`^\\+x[[:xdigit:]]+$|^\$(?:2[aby]|argon2\w*)\$|^(?:pbkdf2_\w+|sha512)\$`)
 
+func isOtherHash(key string) bool {
+	return strings.ContainsAny(key, `\$`) && otherHash.MatchString(key)
+}
+
 // keyProblem explains why a key is unlikely to match any request. It returns "" for an ordinary key.
 func (c *tableColumn) keyProblem(key string, secret bool) (problem, hint string) {
 	isInvisible := func(r rune) bool { return unicode.IsControl(r) || yamlfile.IsInvisible(r) || r == utf8.RuneError }
@@ -370,8 +377,6 @@ func (c *tableColumn) keyProblem(key string, secret bool) (problem, hint string)
 		return "is a spreadsheet error", "repair the formula and export the sheet again"
 	case secret && strings.HasPrefix(strings.ToLower(key), HashPrefix):
 		return "is not a complete hash", "write sha256: and 16 or 64 hex digits"
-	case secret && otherHash.MatchString(key):
-		return "is a hash, but not SHA-256", "export the SHA-256 of the key, without a salt"
 	case strings.ContainsFunc(key, isInvisible):
 		return "contains an invisible or damaged character", "type the key again"
 	case c.file.content.GuessedEncoding && utf8.RuneCountInString(key) < len(key):

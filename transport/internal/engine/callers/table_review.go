@@ -36,6 +36,15 @@ func (t *Table) Review(v *TableVersion) []string {
 	return slices.Concat(v.review.ofNames, v.review.ofRows)
 }
 
+// advisory returns the severity of a likely mistake that a release has not reported. In a file it is a note, because
+// what has passed `stint policy check --strict` must keep passing.
+func (r *tableReader) advisory() yamlfile.Severity {
+	if r.Origin == nil || r.isLocalCopy {
+		return yamlfile.Note
+	}
+	return yamlfile.Warning
+}
+
 // naming describes all that checkNames takes from the rules.
 func (t *Table) naming() string {
 	var b strings.Builder
