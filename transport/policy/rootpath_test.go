@@ -86,13 +86,19 @@ func TestOtherPatternsShowWhetherWildcardsAndIndexesIncludeTheRootPath(t *testin
 		sent   []string
 		want   string
 	}{
-		{segment("1") + "rules: { a: { key: [t], limits: 9/1h } }", []string{short, long}, "t=acme"},
+		{segment("1") + "rules: { a: { key: [t], limits: 9/1h } }", []string{short}, "t=acme"},
 		{segment("2") + "rules: { a: { match: /api/, key: [t], limits: 9/1h } }", []string{short, long}, "t=acme"},
 		{segment("2") + "rules: { a: { match: /acme/, key: [t], limits: 9/1h } }", []string{short, long}, "t=login"},
 		{segment("2") + "rules: { a: { key: [t], limits: 9/1h } }", []string{long}, "t=acme"},
-		{wildcard + `rules: { a: { match: "/{t}/{b}", key: [t], limits: 9/1h } }`, []string{short, long}, "t=acme"},
+		{wildcard + `rules: { a: { match: "/{t}/{b}", key: [t], limits: 9/1h } }`, []string{short}, "t=acme"},
 		{wildcard + `rules: { a: { match: "/{a}/{t}/{b}", key: [t], limits: 9/1h } }`, []string{long}, "t=acme"},
 		{`exempt: ["/{a}/{b}"]` + "\nrules: { a: { match: /api/, key: everyone, limits: 9/1h } }", []string{short, long}, "everyone"},
+		// Without a rule that tells, the path is the one that the middleware sends first, as in 0.6.0.
+		{segment("1") + "rules: { a: { key: [t], limits: 9/1h } }", []string{long}, "t=api"},
+		{segment("2") + "exempt: [/healthz]\nrules: { a: { key: [t], limits: 9/1h } }", []string{long}, "t=acme"},
+		{wildcard + `rules: { a: { match: "/{a}/{t}/", key: [t], limits: 9/1h } }`, []string{long}, "t=acme"},
+		{`attributes: { t: { expr: 'request.path.endsWith("/login") ? request.path.split("/")[2] : "none"' } }` +
+			"\nrules: { a: { key: [t], limits: 9/1h } }", []string{long}, "t=acme"},
 	} {
 		p, problems := Parse("api.yaml", []byte("name: api\n"+c.policy))
 		if p == nil {

@@ -58,7 +58,7 @@ func TestRootPath(t *testing.T) {
 		"FastAPI":                    {uvicorn, "/api", kit.Binary, either},
 		"Uvicorn and FastAPI":        {uvicorn + " --root-path /api", "/api", kit.Binary, short},
 		"Uvicorn with an old node":   {uvicorn + " --root-path /api", "", released, []string{"/login"}},
-		"Hypercorn with an old node": {hypercorn + " --root-path /api", "", released, []string{"/api/login", "/signup"}},
+		"Hypercorn with an old node": {hypercorn + " --root-path /api", "", released, either[1:]},
 		"FastAPI with an old node":   {uvicorn, "/api", released, either[1:]},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, MutableMapping
 from typing import Any
 from urllib.parse import quote, unquote
@@ -14,6 +15,7 @@ Scope = MutableMapping[str, Any]
 PROXY_HINT = "list the proxy in Uvicorn's --forwarded-allow-ips, or return the address from `key`"
 
 _MAX_WRAPPERS = 32  # of middleware around an application
+_UVICORN_PROTOCOLS = ("uvicorn.protocols.http.h11_impl", "uvicorn.protocols.http.httptools_impl")
 
 
 def describe_scope(scope: Scope, own_root_path: str) -> dict[str, Any]:
@@ -76,8 +78,8 @@ def targets_in(scope: Scope, own_root_path: str) -> tuple[str, str | None]:
     """Returns the path and the query, with the prefixes of mounts, and their alias under a root path.
 
     A router removes the root path if a request has it, so a client reaches a route with it and without it. Policies
-    match both. A node of 0.6.0 gets only the first: that lacks the application's own root path, and has the server's
-    if the scope's path has it.
+    match both. An expression that counts segments reads the first, which a client therefore must not be able to vary.
+    It has the root path only under Uvicorn's --root-path, because Uvicorn adds that to every request.
     """
     path, raw_path = scope["path"], scope.get("raw_path")
     root = scope.get("root_path", "")
@@ -88,17 +90,18 @@ def targets_in(scope: Scope, own_root_path: str) -> tuple[str, str | None]:
 
     prefix = (own_root_path or top).rstrip("/")
     is_own = bool(own_root_path or (top and _outermost_root_path(scope) == top))
+    is_optional = is_own or not any(name in sys.modules for name in _UVICORN_PROTOCOLS)
     mounts = root[len(top):]
     if mounts and raw_path and unquote(raw_path.decode("latin-1")).endswith(mounts + path):
         # Starlette before 0.33 removes the mounts from the path, so they are the root path of the mounted application.
-        path, prefix, is_own = mounts + path, mounts, False
+        path, prefix, is_optional = mounts + path, mounts, False
     as_given = target(path, raw_path)
     if not prefix.startswith("/") or not path.startswith("/"):
         return as_given, None
     if not (path + "/").startswith(prefix + "/"):
         return as_given, quote(prefix) + as_given
     without = target(path[len(prefix):], raw_path and raw_path.removeprefix(quote(prefix).encode()))
-    return (without, as_given) if is_own else (as_given, without)
+    return (without, as_given) if is_optional else (as_given, without)
 
 
 def _outermost_root_path(scope: Scope) -> str:

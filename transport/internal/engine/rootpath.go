@@ -14,7 +14,7 @@ func (p *Policy) spellingOf(t *pattern.Target) (s pattern.Spelling) {
 		s |= t.SpellingIn(rule.Patterns)
 	}
 	for i := range p.exempt {
-		s |= t.SpellingIn(p.exempt[i].Patterns)
+		s |= t.SpellingIn(p.exempt[i].Patterns).OnlyWithRoot() // /healthz often lies outside the root path
 	}
 	return s
 }

@@ -49,6 +49,9 @@ func (t *Target) SpellingIn(patterns []Pattern) (s Spelling) {
 	return s
 }
 
+// OnlyWithRoot drops the evidence that paths lack the root path.
+func (s Spelling) OnlyWithRoot() Spelling { return s & withRoot }
+
 // SetSpelling says how all patterns of the policy write paths.
 func (t *Target) SetSpelling(s Spelling) { t.spelling = s }
 
@@ -82,12 +85,12 @@ func (p *Pattern) spellingOf(t *Target, ignoreCase bool) *Target {
 	long, short := t.spellings()
 	firstLiteral := slices.IndexFunc(p.Segments, func(s segment) bool { return !s.Wild || s.Before+s.After != "" })
 	switch {
-	case firstLiteral < 0 && t.spelling == 0 && p.matchPath(short, ignoreCase):
-		return short
-	case firstLiteral < 0: // /{org}/{repo} means /api/login only where other patterns have the root path
+	case firstLiteral < 0: // /{org}/{repo} does not tell
 		return t.usualSpelling()
 	case firstLiteral == 0 && p.matchPath(long, ignoreCase):
 		return long
+	case p.matchPath(t.usualSpelling(), ignoreCase): // /{a}/x/ may match both
+		return t.usualSpelling()
 	case p.matchPath(short, ignoreCase):
 		return short
 	}
@@ -103,12 +106,10 @@ func (t *Target) SpellingFor(expression string) *Target {
 	}
 	long, short := t.spellings()
 	named := firstSegmentsIn(expression)
-	// With the root path, the first segment would be the same for all requests.
-	takesFirstSegment := strings.Contains(expression, `split("/")[1]`) || strings.Contains(expression, `split('/')[1]`)
 	switch {
 	case slices.Contains(named, root):
 		return long
-	case len(named) > 0, takesFirstSegment && t.spelling != withRoot:
+	case len(named) > 0:
 		return short
 	}
 	return t.usualSpelling()
@@ -120,6 +121,9 @@ func firstSegmentsIn(expression string) (segments []string) {
 	for i := 1; i < len(expression); i++ {
 		if expression[i] != '/' || strings.IndexByte(`"'^(|`, expression[i-1]) < 0 {
 			continue
+		}
+		if call := expression[:i-1]; strings.HasSuffix(call, "endsWith(") || strings.HasSuffix(call, "contains(") {
+			continue // not the start of a path
 		}
 		end := i + 1
 		for end < len(expression) && yamlfile.IsAlnumOr(expression[end:end+1], "-_.~") {

@@ -1,9 +1,12 @@
 """What the shared scenarios do not show of the middleware in Django and FastAPI."""
 
 import asyncio
+import sys
+import types
 import unittest
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Annotated, Any
+from unittest import mock
 
 import django
 import stint
@@ -28,6 +31,7 @@ django.setup()
 
 ALLOWED = {"allowed": True, "via": "holder", "headers": {"X-Left": "4"}}
 DENIED = {"allowed": False, "status": 402, "headers": {"Content-Type": "text/plain"}, "body": "pay"}
+UVICORN = {"uvicorn.protocols.http.h11_impl": types.ModuleType("h11_impl")}  # the modules that show that it runs
 
 
 def allowing_node(test: unittest.TestCase) -> FakeNode:
@@ -114,7 +118,7 @@ class PathTest(unittest.TestCase):
 
     def test_root_path_of_the_application(self) -> None:
         for way in ("added", "wrapped", "dependency"):
-            with self.subTest(way):
+            with self.subTest(way), mock.patch.dict(sys.modules, UVICORN):
                 node = allowing_node(self)
                 client = TestClient(self.limited(node, way, root_path="/api"))
                 paths = {"/login": "/login", "/api/login": "/login", "/api/a%2Fb?q": "/a%2Fb?q", "/apis": "/apis"}
@@ -128,7 +132,9 @@ class PathTest(unittest.TestCase):
         node = allowing_node(self)
         client = TestClient(self.limited(node, "added"), root_path="/api")
         self.expect(node, client, "/login", "/login", "/api/login")
-        self.expect(node, client, "/api/login", "/api/login", "/login")
+        self.expect(node, client, "/api/login", "/login", "/api/login")
+        with mock.patch.dict(sys.modules, UVICORN):  # it adds the prefix to every request
+            self.expect(node, client, "/api/login", "/api/login", "/login")
         self.expect(node, TestClient(self.limited(node, "added")), "/login", "/login", "")
 
     def test_mounts_of_old_and_new_starlette(self) -> None:
