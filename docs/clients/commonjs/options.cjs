@@ -9,7 +9,8 @@ const OF_OTHER_LIMITERS = /^(limit|max|rates?|points|window|windowMs|timeWindow|
 const EXAMPLE = 'as in rateLimit(client, { limits: "5/1m" })'
 
 function usesLimits(options) {
-  if (options.policy) return false // a program may pass its whole configuration, with the limits of its other calls
+  // A program may pass its whole configuration, with the limits of its other calls.
+  if (OF_POLICY.some((name) => options[name])) return false
   if (options.limits !== undefined) return true
   const has = (/** @type {string} */ name) => name in Object(options)
   return has("limits") && !OF_POLICY.some(has) // a missing variable must not switch the limit off
@@ -26,13 +27,11 @@ function validateOptions(options) {
   const hasLimits = usesLimits(options)
   const unused = given.filter((name) => !(hasLimits ? OF_LIMITS : OF_POLICY).includes(name))
   if (unused.length === 0) return
-  if (hasLimits && unused.some((name) => OF_POLICY.includes(name))) {
-    throw new TypeError(`limits replaces ${OF_POLICY.join(", ")}: for both, add a second middleware`)
-  }
   const text = `rateLimit does not use ${unused.join(", ")}: it takes limits with key and name, ${EXAMPLE}, ` +
     `or else ${OF_POLICY.join(", ")}`
   const meansPolicy = OF_POLICY.some((name) => name in options)
-  const meansLimit = unused.some((name) => OF_OTHER_LIMITERS.test(name))
+  const foreign = unused.filter((name) => !OF_LIMITS.includes(name))
+  const meansLimit = foreign.length > 0 && foreign.every((name) => OF_OTHER_LIMITERS.test(name))
   if (hasLimits || (meansLimit && !meansPolicy)) throw new TypeError(text)
   process.emitWarning(text, "Stint")
 }
