@@ -53,6 +53,7 @@ def rate_limit(
     options = Options(client._cluster, _PROXY_HINT, limits=limits or (), key=_blocking(key), name=name)
     reporter = Reporter(client)
 
+    # A view's exception must pass: ATOMIC_REQUESTS rolls back on it, and middleware may handle it.
     def decorate(view: _View) -> _View:
         def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
             exchange = _Exchange(client, reporter, request)
@@ -202,6 +203,7 @@ class _Exchange:
         if not verdict:
             status, headers, body = denial(verdict, request.method)
             return HttpResponse(body, status=status, headers=dict(headers))
+        request._stint_innermost = verdict
         _environ.change_headers(request.META, verdict)
         vars(request).pop("headers", None)  # it is a cached copy of META
         if "ticket" in verdict:
@@ -223,8 +225,10 @@ class _Exchange:
             else:
                 ticket.write(response.content)
                 self._reporter.report(ticket, "answered")
-        for name, value in policy_headers(self._verdict["headers"]):
-            response.setdefault(name, value)
+        # If a decorated view has raised an exception, its decorator has not seen this response.
+        for verdict in (self._request._stint_innermost, self._verdict):
+            for name, value in policy_headers(verdict["headers"]):
+                response.setdefault(name, value)
         result: HttpResponseBase = response
         return result
 

@@ -15,7 +15,7 @@ import stint.fastapi
 import stint.flask
 import stint.wsgi
 from django.conf.urls.i18n import i18n_patterns
-from django.http import HttpResponse
+from django.http import Http404, HttpResponse
 from django.test import Client as DjangoClient, override_settings
 from django.urls import path
 from django.utils.decorators import method_decorator
@@ -98,6 +98,18 @@ class LimitsTest(unittest.TestCase):
                 "PUT /a/7": ["all", "/a/<int:n>"], "GET /form": ["all"], "POST /form": ["all", "POST /form"],
                 "GET /de/b": ["all", "/b"],
             })
+
+    def test_django_view_that_raises(self) -> None:
+        limiter = stint.Client([NODE], timeout=PATIENCE)
+
+        @stint.django.rate_limit(limiter, "5/1m", name=unique())
+        def view(request: object) -> HttpResponse:
+            raise Http404
+
+        options = {"CLIENT": limiter, "LIMITS": "9/1m", "NAME": unique()}
+        with override_settings(ROOT_URLCONF=(path("a", view),), MIDDLEWARE=["stint.django.RateLimitMiddleware"], STINT=options):
+            got = DjangoClient().get("/a")
+        self.assertEqual((got.status_code, got["X-RateLimit-Remaining"]), (404, "4"))
 
     def test_fastapi(self) -> None:
         limiter = async_client(self.node)
