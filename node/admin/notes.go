@@ -10,10 +10,14 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // This file writes the notes in the response to a ChangeRequest.
+
+// codePolicy is the policy under which middleware sends the limits in its code.
+const codePolicy = "code"
 
 // note describes what an operator may not expect: where a record has no effect, or what still
 // applies after a removal.
@@ -49,6 +53,12 @@ func (a *api) note(r *overrides.Record, s *subject) string {
 	if names := a.programRuleNames(s); isForAllRules && len(names) > 1 {
 		return "this override applies to each of the rules " + strings.Join(names, ", ") +
 			" that counts by this key. Specify one rule to leave the others unchanged"
+	}
+	_, isAddress := caller.Address([]byte(r.Key))
+	hasLimitsInCode := slices.ContainsFunc(a.foreignPrograms(s), func(p Program) bool { return p.Policy == codePolicy })
+	if r.Kind == overrides.Block && isAddress && hasLimitsInCode {
+		return "limits in code that count by `key` send no address, so this block misses their requests: " +
+			"block the key too, or add a limit without `key` to the whole application"
 	}
 	isUnknown := len(s.Own) == 0 && len(s.reached) == 0
 	if r.Kind == overrides.Block && isUnknown && len(a.Rules()) > 0 {

@@ -61,22 +61,34 @@ func (a *api) reset(o *ChangeRequest, s *subject, unresolved error) (any, error)
 		// The pattern itself was tried as a key too.
 		maps.DeleteFunc(t.callers, func(key string, isReset bool) bool { return isReset && g.rules[key] == nil })
 	}
-	// The nodes know the limits of recent direct checks, unless one of them has not reported its own.
-	hasNoDirectCounter := o.allowsDirect(s) && s.isSeenDirectly() && len(t.direct) == 0
 	if t.found == 0 && g.failure() == "" {
-		if hasNoDirectCounter && s.hasAllSent {
-			return a.resetOnlyPause(o, s, nil)
-		}
 		return a.resetOnlyPause(o, s, cmp.Or(unresolved, nothingToReset(o, g)))
 	}
 
 	response := a.describeReset(o, g, &t)
 	a.Log.Info("operator: reset", "key", a.keyToStore(s, response.Key), "policy", o.Policy, "rule", o.Rule, "slots", o.Slots,
 		"callers", len(t.callers), "author", o.Author, "reason", o.Reason)
-	if hasNoDirectCounter && !s.hasAllSent {
-		response.addNote("a node has not said which limits direct checks send, so their counters may be left: specify those limits")
+	if len(named) == 0 && o.allowsDirect(s) {
+		response.addNote(t.directNote(s))
 	}
 	return response, t.failure(g)
+}
+
+// directNote says which counters of direct checks a reset may have missed, or returns "". Counters survive a
+// restart, but a node finds them only under the limits that checks have sent since.
+func (t *resetTally) directNote(s *subject) string {
+	isIdleBareValue := s.Attribute != "" && !s.Listed && len(s.reached) == 0
+	switch {
+	case len(t.direct) > 0:
+		windows := firstDistinct(t.direct, func(c transport.Check) string { return c.Limits[0].Window.String() })
+		return "this resets direct checks with a window of " + strings.Join(windows, ", ") +
+			": add --limit for a limit that no check has sent since the nodes started"
+	case s.isSeenDirectly() && !s.hasAllSent:
+		return "a node has not said which limits direct checks send, so their counters may be left: specify those limits"
+	case s.isSeenDirectly() || isIdleBareValue:
+		return "no counter of a direct check was reset: if you meant one, add --limit"
+	}
+	return ""
 }
 
 // onlySharesCounters reports whether rules count the subject only by what follows from it.

@@ -280,3 +280,35 @@ func TestChangesNameTheBlockThatStillDenies(t *testing.T) {
 	x.order("PUT /v1/overrides", `{"key":"user=ann","rule":"all","limits":["9/1h"]}`, "still blocked by user=a*")
 	x.order("PUT /v1/overrides", `{"key":"user=ann","limits":["9/1h"]}`, "200 ", "not still blocked")
 }
+
+func TestAResetAfterARestartSaysWhatItCannotFind(t *testing.T) {
+	t.Parallel()
+	c := Config{Port: freeBasePort(t), Data: t.TempDir()}
+	x := &site{t: t, s: start(t, c), admin: "http://" + hostPort(DefaultBind, c.Port+AdminOffset)}
+	x.direct(`"key":"k","limits":["1/1d"]`, allowedCheck)
+	x.s.Close()
+	x.s = start(t, c)
+	defer x.s.Close()
+	x.order("PUT /v1/reset", `{"key":"k"}`, "400 ", "specify those limits")
+	x.direct(`"key":"k","limits":["9/1h"]`, allowedCheck)
+	x.order("PUT /v1/reset", `{"key":"k"}`, "200 ", "a window of 1h: add --limit")
+	x.order("PUT /v1/reset", `{"key":"k"}`, "400 ", "specify those limits")
+	x.order("PUT /v1/reset", `{"key":"k","limits":["1/1d"]}`, "200 ", "not --limit")
+	x.direct(`"key":"k","limits":["1/1d"]`, allowedCheck)
+}
+
+func TestAResetOfAnIdleBareValueSaysThatItWasForARule(t *testing.T) {
+	x := newSite(t, "attributes: { user: { header: X-User } }\nrules: { all: { key: [user], limits: 1/1h } }", "")
+	x.order("PUT /v1/reset", `{"key":"job:7"}`, "200 ", "no counter of a direct check was reset")
+	x.order("PUT /v1/reset", `{"key":"user=7"}`, "200 ", "not direct check")
+}
+
+func TestABlockOfAnAddressSaysThatItMissesKeysFromCode(t *testing.T) {
+	x := newBareSite(t)
+	x.order("PUT /v1/blocks", `{"key":"203.0.113.8"}`, "200 ", "not limits in code")
+	x.direct(`"key":"\u0001code\u001flogin\u001fkey=ann","limits":["5/1h"]`, allowedCheck)
+	for _, address := range []string{"203.0.113.9", "ip=198.51.100.0/24"} {
+		x.order("PUT /v1/blocks", `{"key":"`+address+`"}`, "200 ", "this block misses their requests")
+	}
+	x.order("PUT /v1/blocks", `{"key":"key=ann"}`, "200 ", "not limits in code")
+}
