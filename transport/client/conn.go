@@ -28,6 +28,7 @@ type nodeConn struct {
 	resp    fasthttp.Response // the last response
 	used    bool              // it has carried a request
 	usedAt  int64             // when the last exchange ended
+	latency time.Duration     // of the last request of a stream
 	maxIdle int64             // the client does not reuse it after this much idle time
 
 	name       *string // of the node that responds; nil if it is unknown or varies

@@ -93,6 +93,20 @@ func (k *call) isRoutable() bool {
 
 func (l *stream) isPreferredUp() bool { return l.c.nodes[l.preferredNode].state.Load() == up }
 
+// holderPatience returns the longest timeout for the request in flight. A holder needs no time to forward.
+// If it hangs, though, the cluster may begin its failover only with the retry, which so needs half the time.
+func (l *stream) holderPatience(ln *nodeConn) time.Duration {
+	c := l.c
+	isToHolder := !l.isDefault && ln.node == c.nodes[l.preferredNode]
+	if !isToHolder || ln.name == nil {
+		return c.cfg.Attempt
+	}
+	if slices.ContainsFunc(l.inFlight, func(k *call) bool { return !c.mayRetry(k) }) {
+		return c.cfg.Attempt
+	}
+	return c.cfg.Attempt/2 + ln.latency // the node may be far away
+}
+
 // asksForHolders reports whether the request in flight asks for holders. Large batches do not, because it
 // would slow them down. All others do, routable or not, because a node is quickest while the headers repeat.
 func (l *stream) asksForHolders() bool {

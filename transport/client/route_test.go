@@ -134,7 +134,7 @@ func TestRouteAroundAStalledHolder(t *testing.T) {
 		h.nodes["n1:1"].set(func(f *fakeNode) {
 			f.handle = func(int, *fasthttp.RequestCtx) bool { <-resume; return false }
 		})
-		go allowed(h.t, h.c, "1", "1000/1h")
+		go within(h.t, 400*time.Millisecond, 400*time.Millisecond, func() { allowed(h.t, h.c, "1", "1000/1h") })
 		synctest.Wait()
 		within(h.t, 0, 0, func() { allowed(h.t, h.c, "2", "1000/1h") })
 		h.expect([]int{0, 0}, hitOn("1"))
@@ -142,6 +142,20 @@ func TestRouteAroundAStalledHolder(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		h.expect([]int{0, 1}, hitOn("1"))
 	})
+}
+
+func TestRouteWaitsForASlowHolder(t *testing.T) {
+	for retry, delays := range map[Retry][]time.Duration{RetryOnce: {300, 600}, RetryNever: {600}} {
+		withHolders(t, heldAddrs, func(h *heldCluster) {
+			h.c.cfg.Retry = retry
+			h.identify()
+			h.expect([]int{0, 1}, hitOn("1"))
+			for _, ms := range delays {
+				h.nodes["n1:1"].set(func(f *fakeNode) { f.before = func(int) { time.Sleep(ms * time.Millisecond) } })
+				h.expect([]int{1}, hitOn("1"))
+			}
+		})
+	}
 }
 
 func TestRouteAroundALeavingHolder(t *testing.T) {

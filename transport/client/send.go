@@ -75,11 +75,12 @@ func (l *stream) sendTo(n *node) {
 	c := l.c
 	began := c.now()
 	connect, patience := l.patience(began)
-	until := c.startedAt.Add(time.Duration(began) + patience)
 	ln := l.connect(n, began, connect)
 	if ln == nil {
 		return
 	}
+	patience = min(patience, l.holderPatience(ln))
+	until := c.startedAt.Add(time.Duration(began) + patience)
 	fresh := !ln.used
 	request := l.writeRequest(n, patience)
 	sent := c.now()
@@ -92,6 +93,7 @@ func (l *stream) sendTo(n *node) {
 	c.stats.checks.Add(uint64(checks))
 	r, err := ln.exchange(request, maxResponseSize(l.inFlight), until, sent)
 	ln.used, ln.usedAt = true, c.now()
+	ln.latency = time.Duration(ln.usedAt - sent)
 	if err != nil || !r.keepAlive {
 		l.closeConn() // r.body stays valid after the close
 	}
@@ -122,7 +124,7 @@ func (l *stream) sendTo(n *node) {
 			return
 		}
 		l.learnHolders(ln, names)
-		l.handleDecisions(n, r.keepAlive, patience, time.Duration(ln.usedAt-sent))
+		l.handleDecisions(n, r.keepAlive, patience, ln.latency)
 	case r.status == http.StatusBadRequest || r.status == http.StatusRequestEntityTooLarge:
 		l.badRequest(n, &r)
 	case r.status == http.StatusServiceUnavailable || r.status < 500:

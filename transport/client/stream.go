@@ -14,7 +14,8 @@ import (
 // nodes if needed), and complete the calls.
 type stream struct {
 	c             *Client
-	preferredNode int // index of the node to use while it is up
+	preferredNode int  // index of the node to use while it is up
+	isDefault     bool // if not, it gets only calls whose keys preferredNode holds
 
 	mu             sync.Mutex // protects the following fields
 	cond           sync.Cond  // the goroutine waits here while idle
