@@ -125,6 +125,11 @@ func (c *Call) Flush() {
 // Wait blocks until every sent check has a result, at most a few milliseconds past the latest deadline.
 // Stalls of this node extend the deadlines.
 func (c *Call) Wait() {
+	if len(c.idleStreams) == 1 && c.idleStreams[0].borrow(c) {
+		c.idleStreams[0].sendBorrowed()
+		c.idleStreams[0] = nil
+		c.idleStreams = c.idleStreams[:0]
+	}
 	c.Flush()
 	n := c.sent
 	c.sent = 0

@@ -173,14 +173,15 @@ func (s *controlStream) recordTimeout(err error) {
 //   - The member stalled, and requests a retry.
 func (s *controlStream) send(until time.Time, stalls uint64) error {
 	s.buf = s.finish(s.buf)
-	_, sends, err := s.roundTrip(s.buf, 0, until)
-	if sends > 1 && errors.Is(err, errStale) {
+	first := s.roundTrip(s.buf, 0, until)
+	err := first.err
+	if first.sends > 1 && errors.Is(err, errStale) {
 		return nil // an earlier attempt arrived
 	}
 	retryable := errors.Is(err, errConnBroken) || errors.Is(err, errAgain)
 	if retryable && s.client.stalls.Load() == stalls && s.client.ctx.Err() == nil {
 		reconnects := s.conn.current == nil
-		_, _, err = s.roundTrip(s.buf, 0, until)
+		err = s.roundTrip(s.buf, 0, until).err
 		if reconnects && errors.Is(err, errConnBroken) {
 			return fmt.Errorf("%w: %w", ErrHungUp, err)
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // A requester is the part that streams of checks and control streams share. It sends one request at
-// a time, and gives each a sequence number. Only the stream's goroutine may use it, except for
+// a time, and gives each a sequence number. Only one goroutine at a time may use it, except for
 // conn.interrupt.
 type requester struct {
 	client      *Client
@@ -84,59 +84,85 @@ func (r *requester) timeLimit() time.Duration {
 	return r.timeout + r.client.networkDelay(r.conn.current != nil)
 }
 
+// A reply is the outcome of a request and its hedged attempts.
+type reply struct {
+	payload []byte // what follows the response header; valid until the next request
+	sends   int    // how many times the whole request may have arrived
+	err     error  // one of those of connSlot.exchange and openResponse
+}
+
 // roundTrip sends the latest request, and hedges it if the response is late. The response must have
-// count entries. It returns the payload after the response header, which is valid until the next
-// request. sends is how many times the whole request may have arrived.
-//
-// The errors are those of connSlot.exchange and openResponse.
-func (r *requester) roundTrip(request []byte, count int, until time.Time) (payload []byte, sends int, err error) {
-	a, sent, hedge := r.exchange(request, until)
-	if err = a.err; err == nil {
-		payload, err = r.openResponse(a.body, count)
-		if err != nil && !errors.Is(err, errAgain) && !errors.Is(err, errStale) {
-			r.conn.drop()
-		}
+// count entries.
+func (r *requester) roundTrip(request []byte, count int, until time.Time) reply {
+	c := r.client
+	pause := r.resendAfter(len(request))
+	if pause == 0 {
+		a, sent := r.conn.exchange(c.ctx, c, request, maxResponseBody, until)
+		return r.replyOf(a, sent, count)
+	}
+	sentAt := time.Now()
+	if r.conn.current == nil {
+		return r.hedge(request, count, sentAt, pause+c.networkDelay(true), until)
+	}
+	a, sent := r.sendOnce(request, sentAt, pause, until)
+	if sent && socket.IsTimeout(a.err) {
+		return r.hedge(request, count, sentAt, pause, until)
+	}
+	return r.replyOf(a, sent, count)
+}
+
+// sendOnce sends a request on the open connection, and waits at most wait for the response. After a
+// timeout with sent set, the connection stays open and the caller must call hedge.
+func (r *requester) sendOnce(request []byte, now time.Time, wait time.Duration, until time.Time) (a attempt, sent bool) {
+	readBy := now.Add(min(wait, until.Sub(now)))
+	body, keepAlive, sent, err := r.conn.current.send(request, maxResponseBody, readBy, until)
+	isLate := sent && socket.IsTimeout(err)
+	if !keepAlive && !isLate {
+		r.conn.drop()
+	}
+	return attempt{body: body, took: time.Since(now), err: wrapBroken(err)}, sent
+}
+
+// hedge returns the first response to a request that is late, or for which there is no connection.
+func (r *requester) hedge(request []byte, count int, sentAt time.Time, pause time.Duration, until time.Time) reply {
+	h, a := r.client.hedge(request, r.conn.swap(nil), sentAt, pause, until)
+	r.conn.swap(a.conn)
+	payload, err := r.payloadOf(a, count)
+	sends := h.end(err == nil || errors.Is(err, errStale))
+	r.closeSparesAfter(err)
+	return reply{payload, sends, err}
+}
+
+// replyOf returns the reply to a request that was not hedged.
+func (r *requester) replyOf(a attempt, sent bool, count int) reply {
+	payload, err := r.payloadOf(a, count)
+	r.closeSparesAfter(err)
+	if !sent {
+		return reply{err: err}
+	}
+	return reply{payload, 1, err}
+}
+
+// payloadOf opens the response of an attempt, and records its round-trip time.
+func (r *requester) payloadOf(a attempt, count int) ([]byte, error) {
+	if a.err != nil {
+		return nil, a.err
+	}
+	payload, err := r.openResponse(a.body, count)
+	if err != nil && !errors.Is(err, errAgain) && !errors.Is(err, errStale) {
+		r.conn.drop()
 	}
 	if err == nil && r.measuresRTT {
 		r.client.rtt.add(a.took, r.client.now())
 	}
-	switch {
-	case hedge != nil:
-		sends = hedge.end(err == nil || errors.Is(err, errStale))
-	case sent:
-		sends = 1
-	}
-	if socket.IsTimeout(err) {
-		r.client.spareConns.closeAll() // they are probably dead too
-	}
-	return payload, sends, err
+	return payload, err
 }
 
-// exchange returns the first response to a request. If the request was hedged, the returned hedge
-// counts the sends, and the caller must end it.
-func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent bool, _ *hedge) {
-	c := r.client
-	pause := r.resendAfter(len(request))
-	if pause == 0 {
-		a, sent = r.conn.exchange(c.ctx, c, request, maxResponseBody, until)
-		return a, sent, nil
+// closeSparesAfter closes the spare connections after a timeout, because they are probably dead too.
+func (r *requester) closeSparesAfter(err error) {
+	if socket.IsTimeout(err) {
+		r.client.spareConns.closeAll()
 	}
-	sentAt := time.Now()
-	if conn := r.conn.current; conn == nil {
-		pause += c.networkDelay(true)
-	} else {
-		readBy := sentAt.Add(min(pause, until.Sub(sentAt)))
-		body, keepAlive, sent, err := conn.send(request, maxResponseBody, readBy, until)
-		if !sent || !socket.IsTimeout(err) {
-			if !keepAlive {
-				r.conn.drop()
-			}
-			return attempt{body: body, took: time.Since(sentAt), err: wrapBroken(err)}, sent, nil
-		}
-	}
-	hedge, a := c.hedge(request, r.conn.swap(nil), sentAt, pause, until)
-	r.conn.swap(a.conn)
-	return a, false, hedge
 }
 
 // resendAfter returns how long to wait before hedging a request of this size, or 0 if it must not

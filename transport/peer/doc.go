@@ -37,7 +37,8 @@
 // waits once for all of them. The checks of one call on one key are decided in order.
 //
 // A stream has a queue, a connection and one batch in flight. Checks that arrive meanwhile go into
-// the next batch. An idle stream sends immediately, and a slow member gets larger batches.
+// the next batch. An idle stream sends immediately, on the caller's goroutine. A slow member gets
+// larger batches.
 //
 // A client measures the round-trip time to its member, and extends its timeouts by it. It uses one
 // stream for a nearby member. For a distant one it uses up to seven, so that a check does not wait

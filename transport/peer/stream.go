@@ -17,7 +17,8 @@ import (
 //
 //	wait for checks ─▶ build a batch ─▶ send it, with retries ─▶ complete the checks
 //
-// Checks that arrive meanwhile accumulate in the queue, for the next batch.
+// Checks that arrive meanwhile accumulate in the queue, for the next batch. A caller that finds the
+// stream idle takes the place of the goroutine for one batch: see stream_borrow.go.
 //
 // # Who completes a check
 //
@@ -50,7 +51,10 @@ type stream struct {
 	done     int
 	sent     int
 	building bool // the goroutine is reading the requests of flight[done:] without the lock
-	pacer    pacer
+	borrowed bool // a caller does the work of the goroutine, which waits meanwhile
+	// sharing is a moving average of how often a flight had the checks of several calls, from 0 to 1.
+	sharing float64
+	pacer   pacer
 
 	notBefore int64 // the queue is held until then, by Client.now; see chooseStream
 	// abandoned is not nil while the batch in flight has an expired check. It is closed when the
@@ -60,10 +64,12 @@ type stream struct {
 	sweepAt int64 // when the next sweep runs, by Client.now; 0 if none is scheduled
 	timer   *time.Timer
 
-	// Owned by the goroutine.
+	// Owned by the goroutine, or by the caller that has borrowed the stream.
 
 	senderID uint64        // frame.SenderID of this node
 	batch    batch         // in flight, or the last one
+	began    int64         // when its first try began, by Client.now
+	stalls   uint64        // Client.stalls at that time
 	limit    time.Duration // how long that batch may take
 	timedOut bool          // it took longer, and was sent again
 	result   Result        // the result of the current entry
@@ -123,7 +129,7 @@ func (s *stream) push(check *Check, deadline int64) Code {
 	if s.sweepAt == 0 || deadline < s.sweepAt {
 		s.arm(deadline)
 	}
-	idle := s.idle
+	idle := s.idle && !s.borrowed
 	s.mu.Unlock()
 	check.call.sent++
 	if idle {
@@ -156,33 +162,8 @@ func (s *stream) run() {
 			continue
 		}
 		s.awaitAbandoned()
-		sent := s.buildBatch()
-		var took int64
-		if len(s.batch.entries) > 0 {
-			results, code, err := s.send()
-			now := s.client.now()
-			t := now - s.pacer.sentAt
-			inTime := err == nil && t < int64(s.limit)
-			// Otherwise the arrival time of the response is unknown. And a stall of this node must
-			// not look like a slow member, or checks would be shed.
-			if (inTime || s.timedOut || socket.IsTimeout(err)) && s.client.stalled(now) <= s.batch.stalled {
-				took = t
-				s.client.stats.Latency.Add(time.Duration(took))
-			}
-			if err == nil {
-				code, err = Failed, s.completeBatch(results)
-			}
-			if err != nil {
-				s.giveUp(code)
-			}
-		}
-		s.mu.Lock()
-		if took > 0 {
-			s.pacer.observe(took, len(s.batch.entries), sent < len(s.flight), s.done > 0)
-		}
-		s.done = sent
-		s.clearAbandoned()
-		s.mu.Unlock()
+		s.buildBatch()
+		s.sendBatch()
 		// The callers that were just woken may send more checks. If they run first, those checks
 		// join the next batch instead of the one after it. Under load this makes batches 50 %
 		// larger and a check 10 % cheaper. If nothing else is runnable, Gosched returns
@@ -194,20 +175,66 @@ func (s *stream) run() {
 	s.timer.Stop()
 }
 
+// sendBatch sends the batch that was built, and completes its checks.
+func (s *stream) sendBatch() {
+	if len(s.batch.entries) == 0 {
+		s.endBatch(0)
+		return
+	}
+	s.startTimeLimit()
+	s.finishBatch(s.try(s.began))
+}
+
+// finishBatch completes the checks of the batch after its first try. It blocks only if that has failed.
+func (s *stream) finishBatch(first reply) {
+	results, code, err := s.retry(first)
+	now := s.client.now()
+	t := now - s.pacer.sentAt
+	inTime := err == nil && t < int64(s.limit)
+	// Otherwise the arrival time of the response is unknown. And a stall of this node must
+	// not look like a slow member, or checks would be shed.
+	var took int64
+	if (inTime || s.timedOut || socket.IsTimeout(err)) && s.client.stalled(now) <= s.batch.stalled {
+		took = t
+		s.client.stats.Latency.Add(time.Duration(took))
+	}
+	if err == nil {
+		code, err = Failed, s.completeBatch(results)
+	}
+	if err != nil {
+		s.giveUp(code)
+	}
+	s.endBatch(took)
+}
+
+// endBatch records that the checks of the batch are complete. took is 0 if its time is unknown.
+func (s *stream) endBatch(took int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if took > 0 {
+		s.pacer.observe(took, len(s.batch.entries), s.sent < len(s.flight), s.done > 0)
+	}
+	s.done = s.sent
+	s.clearAbandoned()
+}
+
+// hasWork reports whether the goroutine has checks to send, or must stop. s.mu must be held.
+func (s *stream) hasWork() bool { return len(s.queue) > 0 || s.done < len(s.flight) || s.closed }
+
 // take waits until there is something to send, and moves the queue into the flight. It returns
 // false when the stream is closed.
 func (s *stream) take() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.done < len(s.flight) && !s.closed {
-		s.building = true
-		return true
-	}
-	for len(s.queue) == 0 && !s.closed {
+	for s.borrowed || !s.hasWork() {
 		s.idle = true
 		s.pacer.idle()
 		s.cond.Wait()
 		s.idle = false
+	}
+	if s.done < len(s.flight) && !s.closed {
+		s.building = true
+		return true
 	}
 	if s.notBefore != 0 {
 		wait := time.Duration(s.notBefore - s.client.now())
@@ -219,6 +246,12 @@ func (s *stream) take() bool {
 	if s.closed {
 		return false
 	}
+	s.beginFlight()
+	return true
+}
+
+// beginFlight moves the queue into the flight. s.mu must be held.
+func (s *stream) beginFlight() {
 	if s.client.streams.filling.Load() == s {
 		s.client.streams.filling.Store(nil)
 	}
@@ -228,13 +261,12 @@ func (s *stream) take() bool {
 	}
 	s.flight, s.queue = s.queue, s.flight[:0]
 	s.done, s.sent = 0, 0
+	s.observeSharing()
 	s.building = true
-	return true
 }
 
-// buildBatch builds a batch from flight[done:], and returns the index at which it ends. It
-// completes expired checks and leaves them out.
-func (s *stream) buildBatch() (end int) {
+// buildBatch builds a batch from flight[done:]. It completes expired checks and leaves them out.
+func (s *stream) buildBatch() {
 	now := s.client.now()
 	b := &s.batch
 	b.reset(&s.template, s.pacer.maxEntries)
@@ -242,7 +274,8 @@ func (s *stream) buildBatch() (end int) {
 	b.builtAt, b.stalls = now, s.client.stalls.Load()
 	b.stalled = s.client.stalled(now)
 	runTime := now - b.stalled
-	for end = s.done; end < len(s.flight); end++ {
+	end := s.done
+	for ; end < len(s.flight); end++ {
 		queued := &s.flight[end]
 		if atomic.LoadUint32(&queued.check.ticket) != queued.ticket {
 			continue
@@ -270,5 +303,4 @@ func (s *stream) buildBatch() (end int) {
 		b.buf = s.finish(b.buf)
 		s.client.stats.Checks.Add(uint64(len(b.entries)))
 	}
-	return end
 }

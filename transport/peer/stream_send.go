@@ -9,7 +9,25 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/httpmsg"
 )
 
-// send sends the stream's batch until it gets a response, and returns the encoded results. On
+// startTimeLimit must precede the first try of a batch.
+func (s *stream) startTimeLimit() {
+	s.began = s.client.now()
+	s.stalls = s.client.stalls.Load()
+	s.limit = s.timeLimit()
+	s.timedOut = false
+}
+
+// try sends the stream's batch once, within the time limit that started at began.
+func (s *stream) try(began int64) reply {
+	return s.roundTrip(s.batch.buf, len(s.batch.entries), s.limitFrom(began))
+}
+
+// limitFrom returns the end of the batch's time limit, if that started at began, by Client.now.
+func (s *stream) limitFrom(began int64) time.Time {
+	return s.client.created.Add(time.Duration(began) + s.limit)
+}
+
+// retry sends the stream's batch again until it has a response, and returns the encoded results. On
 // failure it returns the code for the pending checks: Unsent if certainly no member decided them,
 // and otherwise Failed.
 //
@@ -29,22 +47,23 @@ import (
 // A batch that was never sent whole was not decided. Neither was one that was sent once and
 // rejected, because the authenticated rejection says so. After two sends, the first may have been
 // decided.
-func (s *stream) send() ([]byte, Code, error) {
+func (s *stream) retry(last reply) ([]byte, Code, error) {
 	c, b := s.client, &s.batch
-	began, stalls := c.now(), c.stalls.Load()
+	began, stalls := s.began, s.stalls
 	stalled := b.stalled
 	code, sends := Unsent, 0
-	s.limit, s.timedOut = s.timeLimit(), false
 	for try := 1; ; try++ {
-		now, until := c.now(), began+int64(s.limit)
+		now, until := began, began+int64(s.limit)
 		if try > 1 {
 			c.stats.Retries.Add(1)
+			now = c.now()
+			last = s.try(began)
 		}
-		results, sent, err := s.roundTrip(b.buf, len(b.entries), c.created.Add(time.Duration(until)))
-		if sent > 0 {
+		if last.sends > 0 {
 			code = Failed
-			sends += sent
+			sends += last.sends
 		}
+		err := last.err
 		if err == nil {
 			c.stats.Batches.Add(1)
 			// a response that was read late says nothing about the member's health now
@@ -52,7 +71,7 @@ func (s *stream) send() ([]byte, Code, error) {
 				c.closeCircuit()
 				c.recordResponse(at)
 			}
-			return results, Decided, nil
+			return last.payload, Decided, nil
 		}
 		if errors.Is(err, errAgain) {
 			sends--
