@@ -152,6 +152,7 @@ func (k *cachedHead) match(b []byte) (body []byte, used int) {
 // without a request, await therefore does a normal read, which sees the EOF.
 func (c *conn) readFastPath(b []byte) (int, error) {
 	for {
+		began := time.Now()
 		for range readsBeforePolling {
 			n, err := c.await(b)
 			if n == 0 {
@@ -161,6 +162,9 @@ func (c *conn) readFastPath(b []byte) (int, error) {
 			if len(rest) > 0 || err != nil {
 				return copy(b, rest), err
 			}
+		}
+		if time.Since(began)/readsBeforePolling > maxPollPause {
+			continue // the timer would often fire, and waking the process costs more than the empty reads
 		}
 		if n, err := c.readEach(b); n > 0 || err != nil {
 			return n, err
@@ -174,6 +178,8 @@ const (
 	// pollTimeout is longer than the pauses of a busy client, but short enough for a client that
 	// waits for the connection to close.
 	pollTimeout = 50 * time.Millisecond
+	// maxPollPause is the average time between requests up to which a client counts as busy.
+	maxPollPause = pollTimeout / 3
 )
 
 // readEach serves requests with the cached head as they arrive, and returns the bytes of the first
