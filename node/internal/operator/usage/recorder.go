@@ -245,6 +245,7 @@ func (r *Recorder) Rotate(now time.Time) Slice {
 	r.totals = addRules(r.totals, s.Rules)
 	recent := Slice{Begins: s.Begins, Ends: s.Ends, Sums: s.heaviest(recentEntries)}
 	recent.trim(MaxEntries)
+	recent.compactKeys()
 	r.onsets = r.onsets.next(&recent)
 	r.ended = append(r.ended, recent)
 	if len(r.ended) > recentSlices {

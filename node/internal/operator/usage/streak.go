@@ -2,6 +2,7 @@ package usage
 
 import (
 	"maps"
+	"strings"
 	"time"
 )
 
@@ -32,6 +33,7 @@ func (all streaks) annotate(s *Slice) {
 		}
 		k.ends = s.Ends
 		if known || len(all) < maxStreaks {
+			id.key = strings.Clone(id.key) // see KeyArena; an assignment also replaces a known key
 			all[id] = k
 		}
 		e.Since = k.begins.UnixMilli()

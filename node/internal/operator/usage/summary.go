@@ -37,6 +37,7 @@ type summary struct {
 	extraHits []int64
 	counters  []counter     // up to its capacity
 	keys      []counterText // of the counters; unused elements keep their memory for reuse
+	spareText []byte        // the rest of the chunk from which keys get their first buffers
 	repeats   repeatCounts
 	// estimated has Counts.Estimated of the counters that have any, by their ID.
 	estimated map[uint64]int64
@@ -133,7 +134,7 @@ func (s *summary) add(hash uint64, a *Decision) {
 			return
 		}
 		i = s.insert(id, rule)
-		s.keys[i].set(a.Key, a.Columns)
+		s.setText(i, a)
 		s.counters[i].calendar = a.Calendar
 		s.repeats.reset(i)
 	}
@@ -163,6 +164,23 @@ func (s *summary) add(hash uint64, a *Decision) {
 		c.limit, c.remaining = a.Limit, a.Remaining
 	}
 }
+
+// setText stores the key and the columns of a new counter.
+func (s *summary) setText(i int, a *Decision) {
+	const granule = 16 // so that the buffer fits most later keys of the same form
+	size := (len(a.Key) + len(a.Columns) + granule - 1) / granule * granule
+	if s.keys[i].text == nil && size <= maxSharedText {
+		if len(s.spareText) < size {
+			s.spareText = make([]byte, keyChunk)
+		}
+		s.keys[i].text = s.spareText[:0:size]
+		s.spareText = s.spareText[size:]
+	}
+	s.keys[i].set(a.Key, a.Columns)
+}
+
+// maxSharedText bounds the part of a chunk that is wasted when a counter outgrows its first buffer.
+const maxSharedText = 64
 
 // prefetchCounters loads the counters that add will read. of has a bit for each hash that will be
 // added. It assumes that all decisions are of the last rule; a wrong guess is harmless.
@@ -331,10 +349,11 @@ func (s *summary) sums(entries []Entry) Sums {
 	for i := range s.cells {
 		out.Unseen, out.UnseenHits = max(out.Unseen, int64(s.cells[i].requests)), max(out.UnseenHits, s.hits(i))
 	}
+	var keys KeyArena
 	for i := range s.counters {
 		c := &s.counters[i]
 		out.Entries = append(out.Entries, Entry{
-			Key:       string(s.keys[i].key()),
+			Key:       keys.String(s.keys[i].key()),
 			Detail:    s.detailOf(i),
 			Rule:      s.rules[c.rule].Rule,
 			Calendar:  c.calendar,

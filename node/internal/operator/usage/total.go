@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/stint-limiter/stint/transport/caller"
 )
@@ -29,6 +30,10 @@ type Total struct {
 	// keepsDetail is set for a history. Otherwise the entries have no Detail.
 	keepsDetail bool
 	added       int // how many sums
+
+	// The memory for new entries.
+	keys  KeyArena
+	spare []addedEntry
 }
 
 type addedID struct {
@@ -116,7 +121,8 @@ func (t *Total) Add(s *Sums) {
 		}
 		a := t.entries[id]
 		if a == nil {
-			a = &addedEntry{Entry: Entry{Key: id.key, Rule: id.rule, Calendar: id.calendar}}
+			a = t.newEntry(id)
+			id.key = a.Key
 			t.entries[id] = a
 			t.sizes[classOf(id.key)]++
 		}
@@ -148,6 +154,24 @@ func (t *Total) Add(s *Sums) {
 			t.cut(class, maxEntries)
 		}
 	}
+}
+
+// entryChunk is the most entries that share an allocation.
+const entryChunk = 128
+
+// newEntry returns an empty entry with a copy of the key. Entries share allocations only until the
+// first cut, because the few that survive each cut would keep all chunks alive.
+func (t *Total) newEntry(id addedID) *addedEntry {
+	if t.dropped {
+		return &addedEntry{Entry: Entry{Key: strings.Clone(id.key), Rule: id.rule, Calendar: id.calendar}}
+	}
+	if len(t.spare) == 0 {
+		t.spare = make([]addedEntry, min(len(t.entries)+1, entryChunk))
+	}
+	a := &t.spare[0]
+	t.spare = t.spare[1:]
+	a.Entry = Entry{Key: t.keys.clone(id.key), Rule: id.rule, Calendar: id.calendar}
+	return a
 }
 
 // unseenFor returns the bound for keys like that of an entry.

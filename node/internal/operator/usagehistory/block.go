@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"sync"
 
 	"github.com/vmihailenco/msgpack/v5"
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
 
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
@@ -119,6 +121,28 @@ func compress(plain []byte) []byte {
 	return bytes.Clone(out.Bytes())
 }
 
+// A keyDecoder decodes keys without an allocation for each.
+type keyDecoder struct {
+	arena  usage.KeyArena
+	buffer [math.MaxUint8]byte
+}
+
+func (k *keyDecoder) decode(d *msgpack.Decoder) (string, error) {
+	code, err := d.PeekCode()
+	if err != nil {
+		return "", err
+	}
+	if !msgpcode.IsFixedString(code) && code != msgpcode.Str8 { // it may not fit in the buffer
+		return d.DecodeString()
+	}
+	length, err := d.DecodeBytesLen()
+	if err != nil {
+		return "", err
+	}
+	err = d.ReadFull(k.buffer[:length])
+	return k.arena.String(k.buffer[:length]), err
+}
+
 // decode decodes a block, and charges its size to left. It returns the keys that wanted selects, or
 // none if wanted is nil.
 func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *decodeLimits) (s usage.Sums, err error) {
@@ -180,13 +204,16 @@ func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *deco
 		fail(end)
 	}
 	var positions []int // of the entries in the block
+	var keys keyDecoder
 	keyValues := 0
 	if wanted != nil {
 		keyValues = array()
 	}
 	for n := 0; n < keyValues && err == nil; n += keyFields[format] {
 		total()
-		e := usage.Entry{Key: text()}
+		key, failed := keys.decode(d)
+		fail(failed)
+		e := usage.Entry{Key: key}
 		index := number()
 		e.Counts = usage.Counts{Allowed: number(), Denied: number(), Hits: number()}
 		e.Error, e.HitsError = number(), number()
