@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"net/netip"
 	"strings"
+	"unsafe"
 
 	"github.com/stint-limiter/stint/transport/caller"
 )
@@ -31,7 +32,9 @@ func (a *Addresses) Add(other Addresses) {
 
 // NetworkOf returns the network of a key that ends in an address, and that address as a set.
 func NetworkOf(key string) (network netip.Prefix, address Addresses, ok bool) {
-	prefix, ok := caller.Address([]byte(key[strings.LastIndex(key, ",")+1:]))
+	last := key[strings.LastIndex(key, ",")+1:]
+	// A conversion would allocate, and Address only reads its argument.
+	prefix, ok := caller.Address(unsafe.Slice(unsafe.StringData(last), len(last)))
 	if !ok {
 		return network, address, false
 	}

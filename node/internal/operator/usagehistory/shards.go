@@ -56,6 +56,9 @@ func pack(s *usage.Sums, sliceCount int) []byte {
 	if len(s.Entries) > unshardedEntries {
 		shards = make([][]*usage.Entry, shardCount)
 	}
+	for i := range shards {
+		shards[i] = make([]*usage.Entry, 0, len(s.Entries)/len(shards)*5/4)
+	}
 	// Entries are large, so pointers to them are sorted, and only one shard is copied at a time.
 	for i := range s.Entries {
 		e := &s.Entries[i]
