@@ -82,12 +82,11 @@ func (p *Partition) SetSeq(seq uint64) {
 	p.own.seq = max(p.own.seq, seq)
 }
 
-// recordChange tracks a change for replication. Every check calls it, so it is kept small enough to
-// be inlined.
+// recordChange tracks a change for replication.
 func (p *Partition) recordChange(e *entry) {
 	if e.id.Entry >= minReplicatedID {
 		p.own.seq++
-		if e.header&changedMask == 0 {
+		if e.header&changedMask == 0 || !p.isListed {
 			p.markChanged(e)
 		}
 	}
@@ -97,6 +96,7 @@ func (p *Partition) recordChange(e *entry) {
 func (p *Partition) markChanged(e *entry) {
 	e.header |= changedMask
 	p.changedRanges.set(e.id.Key)
+	p.listAsChanged()
 	if e.kind() != token || len(p.others) == 0 {
 		return
 	}
@@ -136,6 +136,7 @@ func (p *Partition) MarkChangedAgain(export *Export) {
 		return
 	}
 	p.own.seq++
+	p.listAsChanged()
 	if export.Full {
 		p.exportAllNext = true
 		return

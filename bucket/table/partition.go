@@ -42,9 +42,8 @@ const (
 type Partition struct {
 	mu     sync.Mutex // protects following fields
 	access AccessState
-	// exportAllNext forces the next ExportChanges to be full, because changedRanges does not cover
-	// all changes.
-	exportAllNext bool
+	// isListed is the partition's bit in Table.changed, in a cache line that a check loads anyway.
+	isListed bool
 	// hasReplica keeps expired entries until their last change is exported.
 	hasReplica bool
 	// mayHaveQueues is set while pending has a queue. It spares other checks the cache miss on pending.
@@ -66,7 +65,11 @@ type Partition struct {
 	changedRanges keyRanges       // ranges of keys that may have entries marked as changed
 	table         *Table          // the one that this partition belongs to
 	pending       *pendingRefunds // leases, reservations and waiters of this epoch; nil if there were none
-	preparedCount int             // outstanding Prepareds; while there are any, nothing is evicted
+	preparedCount int32           // outstanding Prepareds; while there are any, nothing is evicted
+	index         uint16          // in the table
+	// exportAllNext forces the next ExportChanges to be full, because changedRanges does not cover
+	// all changes.
+	exportAllNext bool
 
 	// retired lists the removed generations, which must not be counted again.
 	retired retiredList

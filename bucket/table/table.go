@@ -32,6 +32,8 @@ type Table struct {
 	historyLayers atomic.Int64 // the capacity of all histories; see maxHistoryLayers
 	peerLead      atomic.Int64 // in µs; see ObservePeerClock
 
+	changed []atomic.Uint64 // a bit for each partition: see TakeChanged
+
 	// expireCursor counts the partitions that Expire has visited, so the next call resumes there.
 	expireCursor atomic.Uint64
 	trimCursor   atomic.Uint64 // the same for Trim
@@ -47,7 +49,7 @@ type Table struct {
 
 // A Config configures a Table.
 type Config struct {
-	// Partitions is the number of partitions. A node has ring.Partitions.
+	// Partitions is the number of partitions, at most 65,536. A node has ring.Partitions.
 	Partitions int
 	// MaxEntries is the maximum number of counters in the table, including replicas. Default:
 	// 8,388,608, which takes about 640 MB.
@@ -67,9 +69,11 @@ func NewTable(c Config) *Table {
 		c.MaxEntries = DefaultMaxEntries
 	}
 	t := &Table{partitions: make([]Partition, max(1, c.Partitions)), wakeRemote: c.WakeRemote}
+	t.changed = make([]atomic.Uint64, (len(t.partitions)+63)/64)
 	t.SetMaxEntries(c.MaxEntries)
 	for i := range t.partitions {
 		t.partitions[i].table = t
+		t.partitions[i].index = uint16(i)
 	}
 	return t
 }
