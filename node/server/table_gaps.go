@@ -26,10 +26,7 @@ type tableGaps struct {
 
 func (s *Server) watchTableGaps() {
 	s.recordTableGaps()
-	go wait.Until(s.running, tableGapInterval, func() bool {
-		s.recordTableGaps()
-		return false
-	})
+	go wait.Every(s.running.Done(), tableGapInterval, s.recordTableGaps)
 }
 
 func (s *Server) recordTableGaps() {

@@ -18,6 +18,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/jwks"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -120,15 +121,15 @@ func (k *Keeper) save(time.Time, bool) error {
 func (k *Keeper) Run(running context.Context) {
 	tick := time.NewTicker(pullInterval)
 	defer tick.Stop()
-	review := time.NewTicker(reviewInterval)
-	defer review.Stop()
+	review := wait.Next(reviewInterval)
 	for {
 		select {
 		case <-running.Done():
 			return
 		case <-tick.C:
 			k.Pull(running)
-		case <-review.C:
+		case <-review:
+			review = wait.Next(reviewInterval)
 			k.review(false)
 		}
 	}

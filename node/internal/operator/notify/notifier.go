@@ -124,14 +124,12 @@ func (n *Notifier) Start(of Node, view func() *members.View) {
 func (n *Notifier) Watcher() *Watcher { return n.watch.Load() }
 
 func (n *Notifier) run() {
-	tick := time.NewTicker(stepInterval)
-	defer tick.Stop()
 	var polled time.Time
 	for {
 		select {
 		case <-n.ended:
 			return
-		case <-tick.C:
+		case <-wait.Next(stepInterval):
 		case <-n.wake:
 		}
 		now := time.Now()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
@@ -177,21 +178,14 @@ func (w *Watch) Follow(table Table, members func() int, ended <-chan struct{}) {
 	if w.cfg.OwnsProcess && !hasGOGC() {
 		go new(idleCollector).run(ended)
 	}
-	go func() {
-		poll, repay := time.NewTicker(memoryPollInterval), time.NewTicker(repayInterval)
-		defer poll.Stop()
-		defer repay.Stop()
-		for {
-			select {
-			case <-ended:
-				return
-			case <-poll.C:
-				w.followLimits(table, members())
-			case <-repay.C:
-			}
-			w.rebalance(table)
+	polledAt := time.Now()
+	go wait.Every(ended, repayInterval, func() {
+		if time.Since(polledAt) > memoryPollInterval-repayInterval/2 {
+			polledAt = time.Now()
+			w.followLimits(table, members())
 		}
-	}()
+		w.rebalance(table)
+	})
 }
 
 // followLimits applies a new plan if what it depends on has changed.
