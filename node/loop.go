@@ -21,6 +21,8 @@ const (
 	// takes long. It visits all partitions once per sweepRound.
 	sweepEvery = 100 * time.Millisecond
 	sweepRound = 10 * time.Second
+	// smallTable is the number of entries up to which a sweep takes about 0.1 ms.
+	smallTable = 200_000
 	// keepExpired is how long an expired entry stays. Without it a limit could be exceeded:
 	//
 	//  1. A check begins at instant 1, when the entry still denies.
@@ -36,7 +38,7 @@ const (
 	// ticksPerPoll is the number of ticks between two polls of which members are reachable.
 	ticksPerPoll = 3
 	// idleAfter is how long a node must get no checks to count as idle. An idle node sends
-	// heartbeats and polls for changes to replicate less often.
+	// heartbeats less often.
 	idleAfter = 5 * time.Second
 )
 
@@ -103,8 +105,9 @@ type loop struct {
 
 	// A replica has acknowledged a full sync, or a message could not carry all changes, so the
 	// state machine may have more to send.
-	moreToReplicate bool
-	frozenSince     [ring.Partitions]time.Duration // by partition; 0: not frozen
+	moreToReplicate  bool
+	replicationTimer replicationTimer
+	frozenSince      [ring.Partitions]time.Duration // by partition; 0: not frozen
 }
 
 // run is the loop. It feeds the state machine one event at a time, and applies the effects before
@@ -119,23 +122,14 @@ func (lp *loop) run() {
 	t := &lp.cfg.Timers
 	tick := time.NewTicker(t.Tick)
 	defer tick.Stop()
-	replication := time.NewTicker(t.ReplicateEvery)
-	defer replication.Stop()
+	lp.replicationTimer = replicationTimer{Timer: time.NewTimer(t.ReplicateEvery), isArmed: true, nextAt: t.ReplicateEvery}
+	defer lp.replicationTimer.Stop()
 	timers := time.NewTimer(time.Hour)
 	defer timers.Stop()
-	armed, resting := false, false
+	armed := false
 	lp.tick()
 	lp.updateView()
 	for {
-		if rests := lp.isIdle() && lp.machine.IsQuiescent(); rests != resting {
-			resting = rests
-			if rests {
-				replication.Reset(logEvery)
-			} else {
-				lp.replicate()
-				replication.Reset(t.ReplicateEvery)
-			}
-		}
 		if !armed && (lp.moreToReplicate || lp.machine.HasTimers()) {
 			armed = true
 			timers.Reset(timerStep)
@@ -145,6 +139,7 @@ func (lp *loop) run() {
 			return
 		case <-tick.C:
 			lp.tick()
+			lp.scheduleReplication()
 			if lp.due(&lp.polledAt, ticksPerPoll*t.Tick) {
 				lp.followRoundTrips()
 				lp.checkReachability()
@@ -156,7 +151,7 @@ func (lp *loop) run() {
 				lp.resendRecentEnds()
 			}
 			if lp.due(&lp.sweptAt, sweepEvery) {
-				lp.background.Go(lp.sweep)
+				lp.startSweep()
 			}
 			if lp.due(&lp.housekeptAt, logEvery) {
 				lp.housekeep()
@@ -169,8 +164,8 @@ func (lp *loop) run() {
 			armed = false
 			lp.step(hold.RunTimers{})
 			lp.continueReplication()
-		case <-replication.C:
-			lp.replicate()
+		case <-lp.replicationTimer.C:
+			lp.replicateOnSchedule()
 		case <-lp.cfg.Gossip.Changed():
 			lp.updateView()
 		}
@@ -201,14 +196,23 @@ func (lp *loop) housekeep() {
 	lp.updateWarnings()
 }
 
-// sweep drops the expired entries of some partitions. It runs outside the loop, because it takes 5
-// ms with ten million entries.
-func (n *Node) sweep() {
+// startSweep sweeps a large table outside the loop, because that takes 5 ms with ten million entries.
+// For a small table, waking another thread would cost more than the sweep.
+func (lp *loop) startSweep() {
+	if lp.table.Stats().Entries <= min(smallTable, int64(lp.table.MaxEntries())) {
+		lp.sweep(func() {})
+		return
+	}
+	lp.background.Go(func() { lp.sweep(runtime.Gosched) })
+}
+
+// sweep drops the expired entries of some partitions, and calls pause after each.
+func (n *Node) sweep(pause func()) {
 	now := n.clock.Now().Add(-keepExpired)
 	for range ring.Partitions*int(sweepEvery)/int(sweepRound) + 1 {
 		n.table.Expire(now, 1)
 		n.table.Trim(now, trimPartitions)
-		runtime.Gosched()
+		pause()
 	}
 }
 

@@ -68,7 +68,7 @@ func (lp *loop) replicate() {
 	lp.replication.exported = 0
 	lp.replication.at = lp.clock.Now()
 	clear(lp.replication.changes[:])
-	lp.step(hold.ReplicationDue{Seq: lp.changes})
+	lp.step(hold.ReplicationDue{Seq: lp.changes, Changed: lp.table.TakeChanged})
 }
 
 // changes returns a partition's change sequence number.

@@ -1,5 +1,7 @@
 package hold
 
+import "iter"
+
 // An Event tells the machine that something happened.
 type Event interface{ event() }
 
@@ -76,10 +78,13 @@ type CheckFailed struct {
 // RelayFound reports that another member reaches a holder that this node does not.
 type RelayFound struct{ Holder, Through string }
 
-// ReplicationDue comes every Timers.ReplicateEvery. The machine then sends changes to the replicas.
+// ReplicationDue comes every Timers.ReplicateEvery, while counters change or NeedsReplication holds.
+// The machine then sends changes to the replicas.
 type ReplicationDue struct {
 	// Seq returns the partition's sequence number, which counts its changes.
 	Seq func(partition int) uint64
+	// Changed yields the partitions whose counters have changed since the last event. nil: any may have.
+	Changed iter.Seq[int]
 }
 
 // Restored reports that this version of a partition was loaded from a snapshot into the table.

@@ -70,18 +70,6 @@ func TestTheFirstCheckEndsTheSlowPace(t *testing.T) {
 	}
 }
 
-func TestOnlyRoutineEventsLeaveAMachineQuiescent(t *testing.T) {
-	b := fixtureIn(t, "held")
-	b.replicateTo("a")
-	expect(t, "after a message, IsQuiescent()", b.m.IsQuiescent(), false)
-	b.wait(1100 * ms)
-	b.from("a", &hold.Heartbeat{})
-	b.changesUpTo(5)
-	expect(t, "after ticks and a heartbeat, IsQuiescent()", b.m.IsQuiescent(), true)
-	b.changesUpTo(6)
-	expect(t, "with a batch in flight, IsQuiescent()", b.m.IsQuiescent(), false)
-}
-
 func TestADeafNodeLetsAnotherHandleItsChecks(t *testing.T) {
 	b := fixtureIn(t, "held")
 	expect(t, "before any packet, ReachesMembers()", b.m.ReachesMembers(), false)

@@ -126,11 +126,15 @@ func (m *Machine) ReplicationLag(seq func(partition int) uint64) (partitions int
 	if !m.hasLivePeer() {
 		return 0, 0
 	}
+	lookedAt := m.replicatedAt
+	if m.IsQuiescent() { // there are no rounds without changes
+		lookedAt = max(lookedAt, m.now-m.timers.ReplicateEvery)
+	}
 	for i := range m.partitions {
 		replicas, now := m.partitions[i].replicas, seq(i)
 		if len(replicas) > 0 && !slices.ContainsFunc(replicas, func(rep *replication) bool { return rep.hasAll(now) }) {
 			partitions++
-			oldest = max(oldest, m.now-cmp.Or(replicas[0].behindSince, m.replicatedAt), 1)
+			oldest = max(oldest, m.now-cmp.Or(replicas[0].behindSince, lookedAt), 1)
 		}
 	}
 	return partitions, oldest

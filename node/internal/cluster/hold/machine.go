@@ -2,7 +2,6 @@ package hold
 
 import (
 	"math/rand/v2"
-	"slices"
 	"time"
 )
 
@@ -47,7 +46,7 @@ type Machine struct {
 	lastTick       time.Duration
 	rebalanceAt    time.Duration // next rebalance
 	announceAt     time.Duration // next announcement to unlisted members
-	lastActivityAt time.Duration // last event that was not routine
+	lastActivityAt time.Duration // see quiescence.go
 	// numbers rounds, probes, batches and returns, so that late replies are recognized
 	lastNumber uint64
 
@@ -72,6 +71,7 @@ type Machine struct {
 
 	replicatedAt  time.Duration       // last ReplicationDue
 	replicateFrom int                 // the partition that it started with
+	toReplicate   partitionSet        // what the next one visits, besides the partitions that have changed by then
 	collecting    []*peer             // members whose next batch replicateAll is filling
 	replicaNames  [MaxReplicas]string // backs the result of replicasFor
 
@@ -92,6 +92,7 @@ func New(cfg Config) *Machine {
 		rand:          cfg.Rand,
 		partitions:    make([]partition, cfg.Partitions),
 		timersNeeded:  newPartitionSet(cfg.Partitions),
+		toReplicate:   newPartitionSet(cfg.Partitions),
 		peers:         newPeerTable(cfg.Name),
 		checksums:     holdChecksums{byRun: map[uint64]uint64{}},
 		roundLimiter:  roundLimiter{requestsAllowed: minRequests},
@@ -127,7 +128,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		}
 	}
 	if !isRoutine(e) {
-		m.lastActivityAt, m.rebalanceAt = m.now, min(m.rebalanceAt, m.now+m.timers.RebalanceEvery)
+		m.recordActivity()
 	}
 	switch e := e.(type) {
 	case Tick:
@@ -136,13 +137,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		m.choosePace(e.Idle)
 		m.endRelays()
 		m.runTimers()
-		if m.now >= m.rebalanceAt {
-			m.rebalanceAt = m.now + m.timers.RebalanceEvery
-			if m.IsQuiescent() {
-				m.rebalanceAt = m.now + m.timers.AnnounceEvery
-			}
-			m.rebalance()
-		}
+		m.scanIfDue()
 		everySecond := m.now >= m.announceAt
 		if everySecond {
 			m.announceAt = m.now + m.timers.AnnounceEvery*9/10 + m.jitter(m.timers.AnnounceEvery/5)
@@ -181,30 +176,14 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		m.removeMember(e.Name)
 	}
 	m.peers.invalidateEligible()
+	if len(m.changedRoutes) > 0 {
+		m.recordActivity()
+	}
 	for _, i := range m.changedRoutes {
 		m.partitions[i].routeChanged = false
 		m.emit(RouteChanged{i})
 	}
 	return m.effects
-}
-
-// isRoutine reports whether an event is periodic, and occurs even in an idle cluster.
-func isRoutine(e Event) bool {
-	switch e := e.(type) {
-	case Tick, ReplicationDue:
-		return true
-	case *Received:
-		_, alive := e.Message.(*Heartbeat)
-		return alive
-	}
-	return false
-}
-
-// IsQuiescent reports whether nothing has happened for a while and no batch is in flight. Scanning
-// all partitions once a second is then enough.
-func (m *Machine) IsQuiescent() bool {
-	awaitsReply := func(name string) bool { return m.peers.byName[name].sender.sent != nil }
-	return m.now-m.lastActivityAt > m.timers.AnnounceEvery && !slices.ContainsFunc(m.peers.names, awaitsReply)
 }
 
 func (m *Machine) emit(e Effect) { m.effects = append(m.effects, e) }

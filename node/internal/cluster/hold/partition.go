@@ -46,6 +46,7 @@ type holder struct {
 	needsRound bool                 // it is unsure, and must win a round: a Confirm message is not enough
 	generation table.GenerationName // the generation in which new hits are counted
 	heldSince  time.Duration        // when this node got the hold
+	dueSeq     uint64               // the sequence number at the last ReplicationDue that visited it
 	// claimedAt is when the partition was last claimed, or 0 for never. Hits from before may be
 	// missing.
 	claimedAt     time.Duration
@@ -144,6 +145,12 @@ func newPartitionSet(partitions int) partitionSet { return make(partitionSet, (p
 func (s partitionSet) add(i int)    { s[i/64] |= 1 << (i % 64) }
 func (s partitionSet) remove(i int) { s[i/64] &^= 1 << (i % 64) }
 
+func (s partitionSet) addAll(partitions int) {
+	for i := range partitions {
+		s.add(i)
+	}
+}
+
 func (s partitionSet) isEmpty() bool {
 	for _, word := range s {
 		if word != 0 {
@@ -162,5 +169,20 @@ func (s partitionSet) all(yield func(int) bool) {
 				return
 			}
 		}
+	}
+}
+
+// startingAt is like all, but begins at a partition and wraps around.
+func (s partitionSet) startingAt(first int, visit func(int)) {
+	for i := range s.all {
+		if i >= first {
+			visit(i)
+		}
+	}
+	for i := range s.all {
+		if i >= first {
+			return
+		}
+		visit(i)
 	}
 }

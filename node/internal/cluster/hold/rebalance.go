@@ -11,6 +11,10 @@ func (m *Machine) rebalance() {
 	}
 	for i := range m.partitions {
 		p := &m.partitions[i]
+		if m.isSettled(i) {
+			continue
+		}
+		m.recordActivity()
 		m.dropOrphaned(i)
 		switch {
 		case p.state == StateHeld && !p.unsure:
@@ -33,6 +37,18 @@ func (m *Machine) rebalance() {
 				m.startBackgroundClaim(i)
 			}
 		}
+	}
+}
+
+// isSettled reports whether this node has nothing to do about a partition's ownership, now or after a timeout.
+func (m *Machine) isSettled(i int) bool {
+	switch p := &m.partitions[i]; {
+	case p.orphanedAt != 0, p.claim != nil:
+		return false
+	case p.state == StateHeld:
+		return !p.unsure && m.staysHere(i)
+	default:
+		return p.hold.Known() && p.hold.StartID != m.self.StartID && !m.isGone(p.hold) && !m.isBeingReplaced(p.hold)
 	}
 }
 

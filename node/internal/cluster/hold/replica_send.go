@@ -181,6 +181,7 @@ func (m *Machine) batchTimedOut(member *peer) {
 		return
 	}
 	m.abandonBatch(member)
+	m.recordActivity()
 	to.missed++
 	if len(to.fullSyncs) > 0 || to.missed >= maxMissedAcks {
 		m.avoid(member, m.timers.RefusedPause<<min(to.missed-1, maxDoublings))

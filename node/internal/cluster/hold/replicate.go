@@ -67,11 +67,19 @@ func (m *Machine) replicateAll(e ReplicationDue) {
 	}
 	m.replicatedAt = m.now
 	m.expireBatches()
+	if e.Changed != nil {
+		for i := range e.Changed {
+			m.toReplicate.add(i)
+		}
+	}
+	if e.Changed == nil || !m.IsQuiescent() {
+		m.toReplicate.addAll(len(m.partitions))
+	}
 	// A batch may not have capacity for all changes. Starting at a different partition each time
 	// keeps any of them from starving. The stride is prime, so that the start varies widely.
 	m.replicateFrom = (m.replicateFrom + 997) % len(m.partitions)
-	for k := range m.partitions {
-		i := (m.replicateFrom + k) % len(m.partitions)
+	m.toReplicate.startingAt(m.replicateFrom, func(i int) {
+		m.toReplicate.remove(i)
 		switch p := &m.partitions[i]; {
 		case p.state != StateHeld:
 		case !p.unsure:
@@ -79,7 +87,7 @@ func (m *Machine) replicateAll(e ReplicationDue) {
 		case m.deaf && m.now-m.deafSince < lastChangesAckTimeouts*m.timers.AckTimeout:
 			m.sendLastChanges(i, e.Seq(i))
 		}
-	}
+	})
 	m.sendBatches()
 }
 
@@ -114,6 +122,15 @@ func (m *Machine) replicate(i int, seq uint64) {
 			m.addUpdate(i, rep)
 		}
 	}
+	p.dueSeq = seq
+	if !p.isReplicated() {
+		m.toReplicate.add(i)
+	}
+}
+
+// isReplicated reports whether the replicas have acknowledged all changes that the machine knows of.
+func (p *partition) isReplicated() bool {
+	return !slices.ContainsFunc(p.replicas, func(rep *replication) bool { return !rep.hasAll(p.dueSeq) })
 }
 
 // setReplicas makes the named members the replicas. Existing replicas keep their state.
@@ -258,6 +275,9 @@ func (m *Machine) updateAcknowledged(i int, rep *replication, v Version) {
 	rep.acked = v
 	rep.complete = true
 	rep.behindSince = 0
+	if p.isReplicated() {
+		m.toReplicate.remove(i)
+	}
 	first := p.replicas[slices.IndexFunc(p.replicas, func(rep *replication) bool { return rep.complete })]
 	allComplete := !slices.ContainsFunc(p.replicas, func(rep *replication) bool { return !rep.complete })
 	drop := len(p.staleReplicas) > 0 && len(p.replicas) >= m.requiredReplicas() && allComplete

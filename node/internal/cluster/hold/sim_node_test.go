@@ -64,6 +64,7 @@ type partition struct {
 	accessState accessState
 	route       hold.Route // as of the last RouteChanged
 	entries     *entries
+	reportedSeq uint64 // of entries, at the last ReplicationDue
 	frozenAt    time.Duration
 	decisions   map[uint64]bool   // by ask, what this node decided, for asks that come twice
 	sent        map[uint64][2]int // by Seq of an update, the hits that it included
@@ -139,7 +140,16 @@ func (n *node) loops() {
 		for p := range n.partitions {
 			n.partitions[p].shared = nil
 		}
-		n.step(hold.ReplicationDue{Seq: func(p int) uint64 { return n.partitions[p].entries.seq }})
+		var changed []int
+		for p := range n.partitions {
+			if part := &n.partitions[p]; part.entries.seq != part.reportedSeq {
+				part.reportedSeq = part.entries.seq
+				changed = append(changed, p)
+			}
+		}
+		if len(changed) > 0 || n.machine.NeedsReplication() {
+			n.step(hold.ReplicationDue{Seq: func(p int) uint64 { return n.partitions[p].entries.seq }, Changed: slices.Values(changed)})
+		}
 	})
 }
 
