@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -23,6 +24,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the nodes are small and short-lived
+
 	_ = new(fasthttp.Response).String() // starts the goroutine that updates the date, outside any bubble
 	goleak.VerifyTestMain(m,            // these end some seconds after the last server
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,11 @@ var (
 	showLogs   = flag.Bool("logs", false, "print the logs of the nodes")
 	showLedger = flag.Bool("ledger", false, "print what happened to each request")
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // simulations allocate a lot, and keep little
+	m.Run()
+}
 
 const (
 	// warmUp is the time in which a cluster forms and spreads its partitions.
