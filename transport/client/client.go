@@ -52,7 +52,7 @@ type Config struct {
 	// Attempt is the timeout of one request to one node, after which the node counts as failed. The
 	// default, 800ms, is longer than a cluster needs to fail over. While a retry on another node is
 	// still possible, a request gets at most three quarters of the remaining time: 750ms with a
-	// Timeout of 1s. A request that goes straight to a holder may be retried after half of Attempt.
+	// Timeout of 1s.
 	Attempt time.Duration
 	// OnError is the failure mode for checks that no node can decide. Allow fails open and Deny
 	// fails closed. ByDefault fails open if no node is reachable, and otherwise follows the failure

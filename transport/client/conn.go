@@ -28,11 +28,14 @@ type nodeConn struct {
 	resp    fasthttp.Response // the last response
 	used    bool              // it has carried a request
 	usedAt  int64             // when the last exchange ended
-	latency time.Duration     // of the last request of a stream
 	maxIdle int64             // the client does not reuse it after this much idle time
 
 	name       *string // of the node that responds; nil if it is unknown or varies
 	isBalanced bool    // several nodes have responded
+
+	// If onLate is set, a read that times out calls it and goes on until lateUntil.
+	onLate    func()
+	lateUntil time.Time
 }
 
 const headEnd = "\r\n\r\n"
@@ -63,7 +66,24 @@ func (c *Client) dial(n *node, until time.Time) (*nodeConn, error) {
 		return nil, fmt.Errorf("connect: %w", err)
 	}
 	c.stats.dials.Add(1)
-	return &nodeConn{node: n, conn: conn, br: bufio.NewReaderSize(conn, 16<<10), maxIdle: int64(defaultMaxIdle)}, nil
+	ln := &nodeConn{node: n, conn: conn, maxIdle: int64(defaultMaxIdle)}
+	ln.br = bufio.NewReaderSize(ln, 16<<10)
+	return ln, nil
+}
+
+// Read fills ln.br. It detects a late response by the connection's deadline, which saves a timer for
+// each request.
+func (ln *nodeConn) Read(p []byte) (int, error) {
+	n, err := ln.conn.Read(p)
+	if n > 0 || ln.onLate == nil || !socket.IsTimeout(err) {
+		return n, err
+	}
+	ln.onLate()
+	ln.onLate = nil
+	if err := ln.conn.SetDeadline(ln.lateUntil); err != nil {
+		return 0, err
+	}
+	return ln.conn.Read(p)
 }
 
 // A reply is a node's HTTP response. Its body is valid until the connection's next exchange.

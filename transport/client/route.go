@@ -47,6 +47,10 @@ func (c *Client) streamFor(k *call) *stream {
 		c.stats.toHolder.Add(uint64(len(k.items)))
 		return l
 	}
+	return c.defaultStream(k)
+}
+
+func (c *Client) defaultStream(k *call) *stream {
 	return c.streams[k.items[0].hash%uint64(c.cfg.Conns)]
 }
 
@@ -93,18 +97,30 @@ func (k *call) isRoutable() bool {
 
 func (l *stream) isPreferredUp() bool { return l.c.nodes[l.preferredNode].state.Load() == up }
 
-// holderPatience returns the longest timeout for the request in flight. A holder needs no time to forward.
-// If it hangs, though, the cluster may begin its failover only with the retry, which so needs half the time.
-func (l *stream) holderPatience(ln *nodeConn) time.Duration {
+// watchHolder arranges for promptFailover to run if the request in flight goes to a holder, and has no
+// response after half of Config.Attempt. It returns the deadline with which the exchange must begin.
+func (l *stream) watchHolder(ln *nodeConn, now int64, until time.Time) time.Time {
 	c := l.c
-	isToHolder := !l.isDefault && ln.node == c.nodes[l.preferredNode]
-	if !isToHolder || ln.name == nil {
-		return c.cfg.Attempt
+	ln.onLate = nil
+	isToHolder := !l.isDefault && ln.node == c.nodes[l.preferredNode] && ln.name != nil
+	lateAt := c.startedAt.Add(time.Duration(now) + c.cfg.Attempt/2)
+	if !isToHolder || !lateAt.Before(until) {
+		return until
 	}
-	if slices.ContainsFunc(l.inFlight, func(k *call) bool { return !c.mayRetry(k) }) {
-		return c.cfg.Attempt
-	}
-	return c.cfg.Attempt/2 + ln.latency // the node may be far away
+	ln.onLate = l.onLateHolder
+	ln.lateUntil = until
+	return lateAt
+}
+
+// promptFailover peeks at a key of the request in flight through its default node. Only a forward shows
+// the cluster that a holder hangs, and a failover that began with the retry would end too late. An
+// earlier retry would count twice whenever the holder resumes.
+func (l *stream) promptFailover() {
+	k := l.inFlight[0]
+	first := &k.items[0]
+	r := msgpack.Reader{B: k.buf[first.from+1 : first.keyEnd]}
+	r.Skip() // the name of the field
+	l.c.defaultStream(k).pushPeek(r.Text())
 }
 
 // asksForHolders reports whether the request in flight asks for holders. Large batches do not, because it
@@ -189,10 +205,15 @@ func (c *Client) identifyStreams(now int64) {
 		if l.hasResponded.Swap(false) || !l.isPreferredUp() {
 			continue
 		}
-		k := newCall() // nobody waits for it
-		k.addCheck(c, probeKeys[0], probeLimits, 0, 0, false, jobOf{})
-		k.decisions = make([]Decision, 1)
-		k.deadline = now + int64(c.cfg.Attempt)
-		_ = l.push(k) // a full or closed stream needs no peek
+		l.pushPeek(probeKeys[0])
 	}
+}
+
+// pushPeek queues a peek that nobody waits for.
+func (l *stream) pushPeek(key []byte) {
+	k := newCall()
+	k.addCheck(l.c, key, probeLimits, 0, 0, false, jobOf{})
+	k.decisions = make([]Decision, 1)
+	k.deadline = l.c.now() + int64(l.c.cfg.Attempt)
+	_ = l.push(k) // a full or closed stream needs no peek
 }

@@ -22,6 +22,8 @@ type heldCluster struct {
 	t     *testing.T
 	c     *Client
 	shift atomic.Int32
+
+	lastPeek atomic.Value // the key, as a string
 }
 
 var heldAddrs = []string{"n0:1", "n1:1", "n2:1"}
@@ -29,6 +31,9 @@ var heldAddrs = []string{"n0:1", "n1:1", "n2:1"}
 func (h *heldCluster) Check(r *transport.Request) {
 	h.counter.Check(r)
 	for i := range r.Checks {
+		if r.Checks[i].Hits == 0 {
+			h.lastPeek.Store(string(r.Checks[i].Key))
+		}
 		r.Decisions[i].Holder = fmt.Sprint("node", (int32(r.Checks[i].Key[0]-'0')+h.shift.Load())%3)
 	}
 }
@@ -134,7 +139,7 @@ func TestRouteAroundAStalledHolder(t *testing.T) {
 		h.nodes["n1:1"].set(func(f *fakeNode) {
 			f.handle = func(int, *fasthttp.RequestCtx) bool { <-resume; return false }
 		})
-		go within(h.t, 400*time.Millisecond, 400*time.Millisecond, func() { allowed(h.t, h.c, "1", "1000/1h") })
+		go within(h.t, 750*time.Millisecond, 750*time.Millisecond, func() { allowed(h.t, h.c, "1", "1000/1h") })
 		synctest.Wait()
 		within(h.t, 0, 0, func() { allowed(h.t, h.c, "2", "1000/1h") })
 		h.expect([]int{0, 0}, hitOn("1"))
@@ -144,18 +149,23 @@ func TestRouteAroundAStalledHolder(t *testing.T) {
 	})
 }
 
-func TestRouteWaitsForASlowHolder(t *testing.T) {
-	for retry, delays := range map[Retry][]time.Duration{RetryOnce: {300, 600}, RetryNever: {600}} {
-		withHolders(t, heldAddrs, func(h *heldCluster) {
-			h.c.cfg.Retry = retry
-			h.identify()
-			h.expect([]int{0, 1}, hitOn("1"))
-			for _, ms := range delays {
-				h.nodes["n1:1"].set(func(f *fakeNode) { f.before = func(int) { time.Sleep(ms * time.Millisecond) } })
-				h.expect([]int{1}, hitOn("1"))
-			}
-		})
-	}
+func TestALateHolderCausesAPeekAndNoSecondHit(t *testing.T) {
+	withHolders(t, heldAddrs, func(h *heldCluster) {
+		h.identify()
+		h.expect([]int{0, 1}, hitOn("1"))
+		const stall = 600 * time.Millisecond
+		h.nodes["n1:1"].set(func(f *fakeNode) { f.before = func(int) { time.Sleep(stall) } })
+		go within(h.t, stall, stall, func() { allowed(h.t, h.c, "1", "1000/1h") })
+		time.Sleep(450 * time.Millisecond)
+		if key := h.lastPeek.Load(); key != "1" {
+			h.t.Errorf("the last peek was at %q, want the key of the late check", key)
+		}
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if spent := h.spent("1", "1000/1h"); spent != 3 {
+			h.t.Errorf("3 checks have spent %d hits", spent)
+		}
+	})
 }
 
 func TestRouteAroundALeavingHolder(t *testing.T) {

@@ -79,7 +79,6 @@ func (l *stream) sendTo(n *node) {
 	if ln == nil {
 		return
 	}
-	patience = min(patience, l.holderPatience(ln))
 	until := c.startedAt.Add(time.Duration(began) + patience)
 	fresh := !ln.used
 	request := l.writeRequest(n, patience)
@@ -91,9 +90,9 @@ func (l *stream) sendTo(n *node) {
 	}
 	c.stats.requests.Add(1)
 	c.stats.checks.Add(uint64(checks))
+	until = l.watchHolder(ln, sent, until)
 	r, err := ln.exchange(request, maxResponseSize(l.inFlight), until, sent)
 	ln.used, ln.usedAt = true, c.now()
-	ln.latency = time.Duration(ln.usedAt - sent)
 	if err != nil || !r.keepAlive {
 		l.closeConn() // r.body stays valid after the close
 	}
@@ -124,7 +123,7 @@ func (l *stream) sendTo(n *node) {
 			return
 		}
 		l.learnHolders(ln, names)
-		l.handleDecisions(n, r.keepAlive, patience, ln.latency)
+		l.handleDecisions(n, r.keepAlive, patience, time.Duration(ln.usedAt-sent))
 	case r.status == http.StatusBadRequest || r.status == http.StatusRequestEntityTooLarge:
 		l.badRequest(n, &r)
 	case r.status == http.StatusServiceUnavailable || r.status < 500:

@@ -17,6 +17,8 @@ type stream struct {
 	preferredNode int  // index of the node to use while it is up
 	isDefault     bool // if not, it gets only calls whose keys preferredNode holds
 
+	onLateHolder func() // promptFailover, bound once so that a request does not allocate
+
 	mu             sync.Mutex // protects the following fields
 	cond           sync.Cond  // the goroutine waits here while idle
 	idle           bool       // the goroutine waits for a call
@@ -49,6 +51,7 @@ const maxKeptRequest = 256 << 10
 func newStream(c *Client, home int) *stream {
 	l := &stream{c: c, preferredNode: home}
 	l.cond.L = &l.mu
+	l.onLateHolder = l.promptFailover
 	return l
 }
 
