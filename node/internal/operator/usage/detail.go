@@ -24,9 +24,12 @@ type Loss struct {
 	Bound
 }
 
-// AddShare adds a share to the one with the same columns.
+// AddShare adds a share to the one with the same columns. Shares without columns, which only reports have,
+// stay apart by their order.
 func (d *Detail) AddShare(s Share) {
-	i := slices.IndexFunc(d.Shares, func(own Share) bool { return own.Columns == s.Columns })
+	i := slices.IndexFunc(d.Shares, func(own Share) bool {
+		return own.Columns == s.Columns && (s.Columns != "" || own.Order == s.Order)
+	})
 	if i < 0 {
 		d.Shares = append(d.Shares, s)
 		return

@@ -130,8 +130,11 @@ func (g *reporter) findAccounts(ctx context.Context, keys part, since time.Time)
 			return nil, err
 		}
 		found.windows[accountOf(&e)] = window{from.Unix(), to.Unix()}
-		if row := (rowKey{e.Key, e.Rule}); len(e.Shares()) > 0 {
-			found.shares[row] = append(found.shares[row], e.Shares()...)
+		row := rowKey{e.Key, e.Rule}
+		for _, share := range e.Shares() {
+			if hasColumns(share) {
+				found.shares[row] = append(found.shares[row], share)
+			}
 		}
 	}
 	inheritCalendars(found.windows)

@@ -1,8 +1,10 @@
 package usagehistory
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport/lifetime"
@@ -45,10 +47,61 @@ func keepColumns(entries []usage.Entry, names []string) {
 	}
 }
 
+// maxDatedRuns bounds the shares that addDatedShares gives a row. The runs of a rollback are the latest.
+const maxDatedRuns = 64
+
+// endsOfRunsWithoutColumns returns when the latest runs of earlier releases ended, in Unix milliseconds.
+func (h *History) endsOfRunsWithoutColumns() map[RunID]int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	runs := slices.DeleteFunc(slices.Collect(maps.Values(h.runs)), func(r *run) bool { return r.BooksColumns })
+	slices.SortFunc(runs, func(a, b *run) int {
+		return cmp.Or(cmp.Compare(b.Through, a.Through), cmp.Compare(a.Node, b.Node), cmp.Compare(b.Start, a.Start))
+	})
+	ends := map[RunID]int64{}
+	for _, r := range runs[:min(len(runs), maxDatedRuns)] {
+		ends[r.RunID] = time.Unix(r.Through, 0).UnixMilli()
+	}
+	return ends
+}
+
+// addDatedShares gives each entry without shares one that has only a time. Usage during a rollback can then be
+// told from usage before the first upgrade. The time is that of the run, because a rollup changes that of a block.
+func addDatedShares(entries []usage.Entry, runEnd int64) {
+	for i := range entries {
+		if e := &entries[i]; len(e.Shares()) == 0 {
+			share := usage.Share{Order: runEnd, Hits: e.Hits, Estimated: e.Estimated}
+			e.Detail = &usage.Detail{Shares: []usage.Share{share}, Losses: e.Losses()}
+		}
+	}
+}
+
+func hasColumns(s usage.Share) bool { return s.Columns != "" }
+
+// foldDatedShares adds each of some sorted shares that has no columns to the next that has, or else to the last.
+// It returns those with columns.
+func foldDatedShares(shares []usage.Share) []usage.Share {
+	booked := slices.DeleteFunc(slices.Clone(shares), func(s usage.Share) bool { return !hasColumns(s) })
+	if len(booked) == 0 {
+		return nil
+	}
+	next := 0
+	for _, s := range shares {
+		if hasColumns(s) {
+			next = min(next+1, len(booked)-1)
+			continue
+		}
+		booked[next].Hits += s.Hits
+		booked[next].Estimated += s.Estimated
+	}
+	return booked
+}
+
 // setColumns sets the columns of a row, and its parts if they have changed. later has the shares of its
 // customer after the period.
 func (g *reporter) setColumns(row *ExportedRow, shares, later []usage.Share) {
 	slices.SortFunc(shares, byOrder)
+	shares = foldDatedShares(shares)
 	defaults := g.defaultColumns(row, shares, later)
 	unshared := usage.Share{Hits: row.Hits, Estimated: row.Estimated}
 	for _, s := range shares {

@@ -126,10 +126,14 @@ type summed struct {
 
 // sum adds up blocks. With an error, it lacks those that cannot be read. The caller holds h.reading.
 func (h *History) sum(blocks []block, sel selection) (result summed, err error) {
+	var runEnds map[RunID]int64
+	if len(sel.columns) > 0 {
+		runEnds = h.endsOfRunsWithoutColumns()
+	}
 	var unreadable error
 	readErr := h.read(blocks, func(data [][]byte) {
 		var contents []content
-		for _, stored := range data {
+		for i, stored := range data {
 			if stored == nil {
 				continue
 			}
@@ -138,6 +142,7 @@ func (h *History) sum(blocks []block, sel selection) (result summed, err error) 
 				unreadable = err
 				continue
 			}
+			c.runEnd = runEnds[blocks[i].Run]
 			contents = append(contents, c)
 		}
 		result.Sums, result.dropped, err = sel.sum(contents)

@@ -143,6 +143,46 @@ func TestARowKeepsItsColumns(t *testing.T) {
 	}
 }
 
+// bookInEarlierRelease adds a run that books no columns, with 100 hits for each key in an hour of monday.
+func (h *History) bookInEarlierRelease(hour int, keys ...string) {
+	at := monday.Add(time.Duration(hour) * time.Hour)
+	r := &run{RunID: RunID{h.Self.Node, uint64(at.Unix())}, Began: at.Unix(), Through: at.Add(time.Minute).Unix(), Ended: true}
+	h.runs[r.RunID] = r
+	for i, key := range keys {
+		s := slice(at, key, search, 1)
+		s.Entries[0].Hits = 100
+		h.put(blockID{Run: r.RunID, Unit: levels[0], Start: at.Unix(), Serial: uint64(i)}, pack(&s.Sums, 1))
+		r.addSlices(monday.Unix(), 1)
+	}
+}
+
+func TestUsageDuringARollbackGetsNoOutdatedColumns(t *testing.T) {
+	h := withRequests(0)
+	h.bookAt(1, used("moves", 1, "sub", "a"), used("subscribes", 1, "sub", ""), used("idle", 1, "sub", "a"), used("absent", 1, "sub", "a"))
+	h.bookAt(2, used("idle", 2, "sub", "b"))
+	h.bookInEarlierRelease(0, "moves", "absent")
+	h.bookInEarlierRelease(3, "moves", "subscribes", "idle", "removed")
+	h.bookAt(5, used("moves", 2, "sub", "b"), used("subscribes", 2, "sub", "b"), used("absent", 2, "sub", "b"))
+	h.bookAt(6, used("moves", 4, "sub", "c"))
+	h.bookAt(13, used("idle", 1, "sub", "next"))
+	part := func(sub string, hits int64) RowPart { return RowPart{map[string]string{"sub": sub}, hits, 0} }
+	e := morning
+	e.Columns, e.Tables = []string{"sub"}, fakeCustomers{lacksColumns: true}
+	for range 2 {
+		b := billOf(t, only(h), e)
+		for key, want := range map[string][]RowPart{
+			"moves":      {part("a", 101), part("b", 102), part("c", 4)},
+			"subscribes": {{map[string]string{}, 1, 0}, part("b", 102)},
+			"idle":       {part("a", 1), part("b", 102)},
+			"absent":     {part("a", 101), part("b", 2)},
+		} {
+			expectEqual(t, key, b.rows[key+" search"].Parts, want)
+		}
+		expectEqual(t, "the rows that are held back", b.heldBack(), []string{"removed search"})
+		h.endMonday()
+	}
+}
+
 func TestABoundedDetailLosesNoHit(t *testing.T) {
 	var d usage.Detail
 	for i := int64(maxLosses + 1); i >= 0; i-- {

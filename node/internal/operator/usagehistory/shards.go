@@ -29,6 +29,8 @@ type content struct {
 	slices  int // how many slices of the recorder it sums
 	entries int
 	shards  [][]byte
+	// runEnd is set for a query with columns, if an earlier release has booked the block. See addDatedShares.
+	runEnd int64
 }
 
 func shardOf(key string) int {
@@ -138,8 +140,8 @@ func (sel selection) newTotal(capacity usage.Capacity) *usage.Total {
 // sum adds up blocks one shard at a time, which bounds the memory that it needs beyond its result.
 // It reports whether entries were dropped. With an error, the sums lack the unreadable shards.
 func (sel selection) sum(blocks []content) (sums usage.Sums, dropped bool, err error) {
-	add := func(to *usage.Total, shard []byte) {
-		s, failed := decode(shard, sel.hasEntry, newDecodeLimits())
+	add := func(to *usage.Total, b content, shard int) {
+		s, failed := decode(b.shards[shard], sel.hasEntry, newDecodeLimits())
 		if failed != nil {
 			err = failed
 			return
@@ -147,13 +149,16 @@ func (sel selection) sum(blocks []content) (sums usage.Sums, dropped bool, err e
 		if !sel.hasAllColumns {
 			keepColumns(s.Entries, sel.columns)
 		}
+		if b.runEnd != 0 {
+			addDatedShares(s.Entries, b.runEnd)
+		}
 		to.Add(&s)
 	}
 	var sharded []content
 	small := sel.newTotal(sel.capacity)
 	for _, b := range blocks {
 		if len(b.shards) == 1 {
-			add(small, b.shards[0])
+			add(small, b, 0)
 		} else {
 			sharded = append(sharded, b)
 		}
@@ -175,7 +180,7 @@ func (sel selection) sum(blocks []content) (sums usage.Sums, dropped bool, err e
 		total := sel.newTotal(share)
 		total.Add(&smallShards[shard])
 		for _, b := range sharded {
-			add(total, b.shards[shard])
+			add(total, b, shard)
 		}
 		s := total.All()
 		if sums.Entries == nil {

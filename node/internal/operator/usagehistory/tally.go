@@ -117,7 +117,7 @@ func (t *tally) tableGaps(e *usage.Entry, row *ExportedRow) []Gap {
 		gaps = t.checkBillingDay(key, period)
 	}
 	lacksColumns := len(t.Columns) > 0 && len(row.Columns) == 0
-	if lacksColumns && len(e.Shares()) == 0 {
+	if lacksColumns && !slices.ContainsFunc(e.Shares(), hasColumns) {
 		gaps = append(gaps, t.checkColumns(key, period)...)
 	}
 	return t.addCustomerGaps(gaps, t.from, t.to)
