@@ -16,7 +16,12 @@ type Share struct {
 	// Order is higher for the share that was used later. It is about the time in Unix milliseconds.
 	Order           int64
 	Hits, Estimated int64
+	// Span is how long before Order the share was first used.
+	Span int64
 }
+
+// FirstUse is like Order, for the share's first request.
+func (s Share) FirstUse() int64 { return s.Order - s.Span }
 
 // A Loss is some requests whose final cost has not arrived.
 type Loss struct {
@@ -35,7 +40,9 @@ func (d *Detail) AddShare(s Share) {
 		return
 	}
 	own := &d.Shares[i]
+	first := min(own.FirstUse(), s.FirstUse())
 	own.Order = max(own.Order, s.Order)
+	own.Span = own.Order - first
 	own.Hits += s.Hits
 	own.Estimated += s.Estimated
 }

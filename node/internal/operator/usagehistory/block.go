@@ -39,8 +39,8 @@ import (
 //
 // It has those two lists, and goes on, if a key has a detail. Release 0.6.0 skips this part:
 //
-//	[columns, key index, order, hits, estimated hits, …]   the shares
-//	[key index, from, to, requests, hits, …]               the losses
+//	[columns, key index, order, span, hits, estimated hits, …]   the shares
+//	[key index, from, to, requests, hits, …]                     the losses
 //
 // The key index and the order of a share are relative to the previous share, and its hits to those of its key.
 

@@ -78,18 +78,22 @@ func addDatedShares(entries []usage.Entry, runEnd int64) {
 
 func hasColumns(s usage.Share) bool { return s.Columns != "" }
 
-// foldDatedShares adds each of some sorted shares that has no columns to the next that has, or else to the last.
-// It returns those with columns.
+// foldDatedShares adds each of some sorted shares that has no columns to the oldest that was still used
+// afterward, or else to the last. It returns those with columns.
 func foldDatedShares(shares []usage.Share) []usage.Share {
 	booked := slices.DeleteFunc(slices.Clone(shares), func(s usage.Share) bool { return !hasColumns(s) })
 	if len(booked) == 0 {
 		return nil
 	}
-	next := 0
 	for _, s := range shares {
 		if hasColumns(s) {
-			next = min(next+1, len(booked)-1)
 			continue
+		}
+		next := len(booked) - 1
+		for i, b := range booked {
+			if b.Order >= s.Order && byFirstUse(b, booked[next]) < 0 {
+				next = i
+			}
 		}
 		booked[next].Hits += s.Hits
 		booked[next].Estimated += s.Estimated
@@ -140,7 +144,8 @@ func appendPart(parts []RowPart, p RowPart) []RowPart {
 // defaultColumns returns the values for usage that was booked without a column, by an earlier release or before
 // the policy had it. Those are the first that were booked afterward, or else today's.
 func (g *reporter) defaultColumns(row *ExportedRow, shares, later []usage.Share) map[string]string {
-	slices.SortFunc(later, byOrder)
+	shares = slices.SortedFunc(slices.Values(shares), byFirstUse)
+	slices.SortFunc(later, byFirstUse)
 	values := map[string]string{}
 	for _, s := range slices.Backward(slices.Concat(shares, later)) {
 		maps.Insert(values, lifetime.Columns(s.Columns))

@@ -18,12 +18,16 @@ const (
 	maxShares = 32
 	maxLosses = 100
 
-	shareFields = 5
+	shareFields = 6
 	lossFields  = 5
 )
 
 func byOrder(a, b usage.Share) int {
 	return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.Columns, b.Columns))
+}
+
+func byFirstUse(a, b usage.Share) int {
+	return cmp.Or(cmp.Compare(a.FirstUse(), b.FirstUse()), byOrder(a, b))
 }
 
 // boundDetail makes a detail fit into a block, and loses no hit. The oldest shares take the columns of the
@@ -68,7 +72,7 @@ func encodeDetails(e *msgpack.Encoder, entries []usage.Entry) {
 	for i := range entries {
 		for _, s := range entries[i].Shares() {
 			_ = e.EncodeString(s.Columns)
-			ints(int64(i)-lastIndex, s.Order-lastOrder, s.Hits-entries[i].Hits, s.Estimated-entries[i].Estimated)
+			ints(int64(i)-lastIndex, s.Order-lastOrder, s.Span, s.Hits-entries[i].Hits, s.Estimated-entries[i].Estimated)
 			lastIndex = int64(i)
 			lastOrder = s.Order
 		}
@@ -103,7 +107,7 @@ func decodeDetails(d *msgpack.Decoder, entries []usage.Entry, positions []int) e
 	err := decodeRecords(d, shareFields, func() error {
 		var s usage.Share
 		var step int64
-		err := d.DecodeMulti(&s.Columns, &step, &s.Order, &s.Hits, &s.Estimated)
+		err := d.DecodeMulti(&s.Columns, &step, &s.Order, &s.Span, &s.Hits, &s.Estimated)
 		index += step
 		order += s.Order
 		if e := entryAt(index); e != nil {

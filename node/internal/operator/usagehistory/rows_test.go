@@ -183,6 +183,29 @@ func TestUsageDuringARollbackGetsNoOutdatedColumns(t *testing.T) {
 	}
 }
 
+func TestAValueThatReturnsIsStillTheFirst(t *testing.T) {
+	h := withRequests(0)
+	h.bookInEarlierRelease(0, "upgraded", "closed")
+	h.bookAt(1, used("added", 100))
+	for i, sub := range []string{"a", "", "a"} {
+		h.bookAt(2+i, used("upgraded", 1, "sub", sub), used("added", 1, "sub", sub))
+	}
+	for i, sub := range []string{"a", "b", "a"} {
+		h.bookAt(13+i, used("closed", 1, "sub", sub))
+	}
+	first := map[string]string{"sub": "a"}
+	e := morning
+	e.Columns = []string{"sub"}
+	for range 2 {
+		b := billOf(t, only(h), e)
+		for _, key := range []string{"upgraded", "added"} {
+			expectEqual(t, key, b.rows[key+" search"].Parts, []RowPart{{map[string]string{}, 1, 0}, {first, 102, 0}})
+		}
+		expectEqual(t, "closed", b.rows["closed search"].Columns, first)
+		h.endMonday()
+	}
+}
+
 func TestABoundedDetailLosesNoHit(t *testing.T) {
 	var d usage.Detail
 	for i := int64(maxLosses + 1); i >= 0; i-- {
