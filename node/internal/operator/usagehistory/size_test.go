@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // customerSums returns the usage of customers with random IDs under some rules. Each has up to a
@@ -221,7 +222,10 @@ func TestAHandoverOutlastsItsTimeout(t *testing.T) {
 	}
 }
 
-func TestAnInterruptedHandoverSendsDaysFirstAndFails(t *testing.T) {
+// The clock is virtual, because a round that takes long is paused, and the next one costs more messages.
+func TestAnInterruptedHandoverSendsDaysFirstAndFails(t *testing.T) { bubble.Test(t, interruptHandover) }
+
+func interruptHandover(t *testing.T) {
 	const days = 4
 	for messages, wantDays := range map[int]int64{13: days, 7: 2} { // a day takes two or three messages
 		old, each := leaver(t, days, bulkKeys)
