@@ -85,6 +85,11 @@ func TestWhatEndsQuiescence(t *testing.T) {
 			refusesBatch("a", hold.StoreNoCapacity, hold.Hold{})(b)
 			b.waitInContact(5500 * ms)
 		},
+		"a member that is heard although gossip has lost it": func(b *fixture) {
+			b.members = b.members[:1]
+			b.view()
+			b.waitInContact(3 * time.Second)
+		},
 		"a handoff that has been waiting": func(b *fixture) {
 			homeIs("c")(b)
 			b.waitInContact(3 * time.Second)
