@@ -94,6 +94,8 @@ type call struct {
 	head      [5]byte
 	read      func(any) error
 	evict     func() bool
+	// cancelRead is set if the call must stay open after its eviction.
+	cancelRead context.CancelFunc
 
 	slot   budget.Transfer // of Config.Requests
 	memory budget.Transfer // of Config.Messages
@@ -124,10 +126,17 @@ func (c *call) end() {
 	c.slot.End()
 	c.memory.End()
 	c.ctx = nil
+	c.cancelRead = nil
 }
+
+func (c *call) isEvicted() bool { return c.slot.Evicted() || c.memory.Evicted() }
 
 // interrupt aborts the call but not its connection, which may carry other clients' calls.
 func (c *call) interrupt() bool {
+	if c.cancelRead != nil {
+		c.cancelRead()
+		return true
+	}
 	return grpc.ServerTransportStreamFromContext(c.ctx).(transportStream).WriteStatus(evicted) == nil
 }
 
@@ -135,7 +144,7 @@ func (c *call) interrupt() bool {
 const chunkSize = 256 << 10
 
 // readChunks reads a message of the given length.
-func (c *call) readChunks(in transportStream, length int) (mem.BufferSlice, error) {
+func (c *call) readChunks(in messageReader, length int) (mem.BufferSlice, error) {
 	data, err := in.Read(min(length, chunkSize))
 	for left := length - chunkSize; left > 0 && err == nil; left -= chunkSize {
 		c.slot.Received(chunkSize)
@@ -154,9 +163,13 @@ func (c *call) readChunks(in transportStream, length int) (mem.BufferSlice, erro
 // transportStream exposes methods of grpc-go's internal stream. grpc-go itself would read a message
 // of any allowed length without consulting the budget.
 type transportStream interface {
+	messageReader
+	WriteStatus(*status.Status) error
+}
+
+type messageReader interface {
 	ReadMessageHeader(head []byte) error
 	Read(n int) (mem.BufferSlice, error)
-	WriteStatus(*status.Status) error
 }
 
 var protoCodec = encoding.GetCodecV2(proto.Name)
@@ -174,20 +187,8 @@ func (c *call) readMessage(message any) error {
 	if length > c.maxLength {
 		return status.Errorf(codes.ResourceExhausted, "the message is %d bytes; the maximum is %d", length, c.maxLength)
 	}
-	size := MessageMemory(length)
-	if err := c.server.checkFits(length, size); err != nil {
-		return err
-	}
-	if err := c.takeMemory(size); err != nil {
-		return err
-	}
-	c.memory.Await()
-	data, err := c.readChunks(in, int(length))
+	data, err := c.readWithinBudget(in, length)
 	if err != nil {
-		return readError(err)
-	}
-	if err := c.readEnd(in); err != nil {
-		data.Free()
 		return err
 	}
 	whole := data.MaterializeToBuffer(mem.DefaultBufferPool())
@@ -199,40 +200,43 @@ func (c *call) readMessage(message any) error {
 	return nil
 }
 
-// carriesBodies reports whether the call is one of a LongService. A gateway's clients then choose the size of its
-// messages, and an error makes the gateway fail open.
-func (c *call) carriesBodies() bool { return c.maxLength > transport.MaxRequest }
-
-// takeMemory reserves the memory for the message of a unary call.
-func (c *call) takeMemory(size int64) error {
-	if size == 0 || !c.carriesBodies() {
-		return c.server.checkBudget(c.memory.TakeSoon(size, readWait))
+// readWithinBudget reserves the memory for the message of a unary call, and reads it.
+func (c *call) readWithinBudget(in messageReader, length int64) (mem.BufferSlice, error) {
+	size := MessageMemory(length)
+	if err := c.server.checkFits(length, size); err != nil {
+		return nil, err
 	}
-	wait := readWait
-	if deadline, ok := c.ctx.Deadline(); ok {
-		wait = min(time.Until(deadline)/4, streamReadWait)
+	if size > 0 && c.carriesBodies() {
+		return c.readWithBody(in, length)
 	}
-	if !c.memory.TakeSoon(size, wait) { // no connection is closed for it, because that has other clients' calls
-		return noMemoryError{}
+	if err := c.server.checkBudget(c.memory.TakeSoon(size, readWait)); err != nil {
+		return nil, err
 	}
-	return nil
+	return c.readToEnd(in, length)
 }
 
-// A noMemoryError is errBusy for the caller, and ErrNoMemory for a service that has a better answer.
-type noMemoryError struct{}
-
-func (noMemoryError) Error() string              { return errBusy.Error() }
-func (noMemoryError) GRPCStatus() *status.Status { return status.Convert(errBusy) }
-func (noMemoryError) Unwrap() error              { return ErrNoMemory }
+// readToEnd reads a message that has its memory, and the end of the request.
+func (c *call) readToEnd(in messageReader, length int64) (mem.BufferSlice, error) {
+	c.memory.Await()
+	data, err := c.readChunks(in, int(length))
+	if err != nil {
+		return nil, readError(err)
+	}
+	if err := c.readEnd(in); err != nil {
+		data.Free()
+		return nil, err
+	}
+	return data, nil
+}
 
 // readEnd waits for the end of the request. Afterward the call cannot be evicted.
-func (c *call) readEnd(in transportStream) error {
+func (c *call) readEnd(in messageReader) error {
 	if err := in.ReadMessageHeader(c.head[:]); err != io.EOF {
 		return readError(err)
 	}
 	c.slot.Pause()
 	c.memory.Pause()
-	if c.slot.Evicted() || c.memory.Evicted() {
+	if c.isEvicted() {
 		return evicted.Err()
 	}
 	return nil

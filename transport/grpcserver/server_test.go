@@ -51,7 +51,12 @@ func (e echo) Register(r grpc.ServiceRegistrar) {
 // serve starts a server with the service and returns a client's connection to it.
 func serve(t *testing.T, c Config, e echo) (*Server, *grpc.ClientConn) {
 	t.Helper()
-	c.Services = []Service{e}
+	return serveService(t, c, e)
+}
+
+func serveService(t *testing.T, c Config, service Service) (*Server, *grpc.ClientConn) {
+	t.Helper()
+	c.Services = []Service{service}
 	s := New(c)
 	l := sockettest.Listen(t)
 	served := make(chan error, 1)
