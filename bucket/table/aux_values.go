@@ -119,11 +119,14 @@ func (e *entry) hasOnlyCheck(check uint32) bool {
 	return uint32(at) == check
 }
 
-// keepValue makes the check of a job final.
+// keepValue makes the check of a job final, unless it was undone. The settlement need not name the value.
 func (p *Partition) keepValue(now bucket.Instant, req *LimitRequest, job bucket.JobID) {
-	recent := p.recentSightings(now)
-	if i := recent.find(permitID(bucket.JobID(req.Value), req), job, 0); i >= 0 {
-		recent.keep(i)
+	recent, limit := p.recentSightings(now), permitKey(req.ID)
+	for i, s := range slices.Backward(*recent) {
+		if s.job == job && s.value.Key == limit {
+			recent.keep(i)
+			return
+		}
 	}
 }
 

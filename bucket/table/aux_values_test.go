@@ -340,6 +340,21 @@ func TestOverlappingReservationsOfAValue(t *testing.T) {
 	}
 }
 
+// A request that counts but costs nothing is settled without its value.
+func TestASettlementWithoutItsValueMakesItFinal(t *testing.T) {
+	p := openPartition(50)
+	w, other := scoped(mustParse(t, "1/1h distinct lockout=1h"), "k"), scoped(mustParse(t, "1/2h distinct lockout=1h"), "k")
+	w.Refundable, other.Refundable = bucket.RefundableAll, bucket.RefundableAll
+	do(t, p, noon, Job{bucket.Reserve, 1}, 1, withValue(w, 1), withValue(other, 1))
+	do(t, p, noon, Job{bucket.Settle, 1}, 0, w)
+	if out := do(t, p, noon, Job{bucket.Reserve, 2}, 1, withValue(other, 2)); out.Allowed || out.LockedOut {
+		t.Errorf("another value under the unsettled limit = %+v, want a denial without a lockout", out)
+	}
+	if out := do(t, p, noon, Job{bucket.Reserve, 3}, 1, withValue(w, 2)); !out.LockedOut {
+		t.Errorf("another value under the settled limit = %+v, want a lockout", out)
+	}
+}
+
 // The next holder can still refund overlapping reservations, and locks nobody out meanwhile.
 func TestOverlappingReservationsOfAValueMove(t *testing.T) {
 	p, w := openPartition(50), scoped(mustParse(t, "1/1h distinct lockout=1h"), "k")

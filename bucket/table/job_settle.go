@@ -31,9 +31,8 @@ func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.J
 			p.settleTicket(now, req, job, bucket.AsReserved)
 			if cost == 0 && !repeat {
 				p.refundValue(now, p.countedAt(now, job), req, job)
-			} else {
-				p.keepValue(now, req, job)
 			}
+			p.keepValue(now, req, job)
 		case req.Limit.Unit == bucket.Requests:
 			requests := int64(bucket.AsReserved)
 			if cost == 0 && req.Refundable == bucket.RefundableAll {

@@ -149,6 +149,9 @@ func (r *Reservation) appendSettlement(checks []transport.Check, limits []transp
 	if counts {
 		c.Refundable = bucket.RefundableHits // the request counts even if it cost nothing
 	}
+	if counts && r.Cost == 0 {
+		c.Value = 0 // a settlement of 0 hits would refund the distinct value that it names
+	}
 	if counts && r.Cost == r.Check.Hits {
 		c.Hits = bucket.AsReserved
 	}
