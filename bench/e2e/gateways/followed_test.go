@@ -264,7 +264,7 @@ func TestLargeBodiesMakeNoFilterFailOpen(t *testing.T) {
 	s := startSite(t, "256MiB")
 	const indent = "\n                      "
 	overGRPC := replace(t, kit.RecipeBlock(t, "envoy.md", "yaml", blockBootstrap), "timeout: 0.2s", "timeout: 5s"+indent+withRequestBody,
-		"{ timeout: 1s", "{ timeout: 10s", "connect_timeout: 0.1s", "connect_timeout: 10s")
+		"{ timeout: 1s", "{ timeout: 10s")
 	overHTTP := replace(t, overGRPC, "grpc_service:", "http_service:", "timeout: 5s", "",
 		"envoy_grpc: { cluster_name: stint }", `server_uri: { uri: "http://stint", cluster: checks, timeout: 5s }`,
 		"initial_metadata: [{ key: stint-token, value: TOKEN }]", `path_prefix: "/v1/auth;timeout_ms=1000"`,
