@@ -133,6 +133,9 @@ func decodeMeta(b []byte) (meta, error) {
 		m.tzdata = tzdata
 		_, _ = binary.Decode(rest, binary.BigEndian, &m.affiliation) // release 0.6.0 has only padding here
 	}
+	if !m.hasIdentity() {
+		m.affiliation = affiliation{}
+	}
 	return m, nil
 }
 
