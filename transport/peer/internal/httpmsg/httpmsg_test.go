@@ -3,6 +3,7 @@ package httpmsg
 import (
 	"bufio"
 	"bytes"
+	"math"
 	"net/http"
 	"testing"
 )
@@ -25,7 +26,8 @@ func FuzzReply(f *testing.F) {
 		if err != nil {
 			return // net/http is stricter about fields that do not matter here
 		}
-		if resp.StatusCode != code || (code == 200 && resp.ContentLength != int64(h.Length)) {
+		length := min(resp.ContentLength, math.MaxInt32) // the parser saturates, far above the longest body that is read
+		if resp.StatusCode != code || (code == 200 && length != int64(h.Length)) {
 			t.Fatalf("%q: %+v, net/http: %d, %d bytes", b, h, resp.StatusCode, resp.ContentLength)
 		}
 	})
