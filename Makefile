@@ -24,6 +24,8 @@ COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose
 # Every target compiles as the released binary is compiled, so all share one set of cached packages.
 export CGO_ENABLED = 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+# Less garbage collection in the compiler shortens the first build. The output is the same.
+BUILD = GOGC=400 GOMEMLIMIT=1GiB $(GO) build
 
 .PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference screenshots version docs manifest kubernetes release vulncheck bench bench-all image compose clean
 .PHONY: containers ledger soak openapi installs everything
@@ -32,10 +34,10 @@ help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t12
 
 build: ## build bin/stint, a static binary
-	$(GO) build -ldflags '$(LDFLAGS)' -o bin/stint ./cmd/stint
+	$(BUILD) -ldflags '$(LDFLAGS)' -o bin/stint ./cmd/stint
 
 run: build ## start three nodes on loopback, show that they share a limit, and keep them running
-	@$(GO) build -o bin/demo ./bench/demo/run
+	@$(BUILD) -o bin/demo ./bench/demo/run
 	@bin/demo -stint bin/stint
 
 # make lint runs vet. Here it would first analyze every dependency, which is slow with an empty cache.
