@@ -52,11 +52,13 @@ linters:
             - { pkg: github.com/stint-limiter/stint/node/admin, desc: connect it in node/server }
             - { pkg: github.com/stint-limiter/stint/node/server, desc: connect it in node/server }
             - { pkg: github.com/stint-limiter/stint/transport/policy, desc: connect it in node/server }
+            - { pkg: github.com/stint-limiter/stint/transport/private/policy, desc: connect it in node/server }
             - { pkg: go.yaml.in/yaml, desc: connect it in node/server }
         # integrations → policy, admission → engine
         policy:
           files:
             - "${base-path}/transport/policy/**"
+            - "${base-path}/transport/private/policy/**"
             - "${base-path}/transport/internal/admission/**"
             - "${base-path}/transport/internal/engine/**"
             - "${base-path}/transport/lifetime/**"
@@ -65,7 +67,7 @@ linters:
             - { pkg: github.com/stint-limiter/stint/transport/client, desc: imports point down }
             - { pkg: github.com/stint-limiter/stint/transport/door, desc: imports point down }
             - { pkg: github.com/stint-limiter/stint/transport/envoy, desc: imports point down }
-            - { pkg: github.com/stint-limiter/stint/transport/extproc, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/private/protocol/extproc, desc: imports point down }
             - { pkg: github.com/stint-limiter/stint/transport/forwardauth, desc: imports point down }
             - { pkg: github.com/stint-limiter/stint/transport/grpcserver, desc: imports point down }
             - { pkg: github.com/stint-limiter/stint/transport/gubernator, desc: imports point down }
@@ -74,7 +76,7 @@ linters:
             - { pkg: github.com/stint-limiter/stint/transport/native, desc: imports point down }
             - { pkg: github.com/stint-limiter/stint/transport/proxy, desc: imports point down }
             - { pkg: github.com/stint-limiter/stint/transport/resp, desc: imports point down }
-            - { pkg: github.com/stint-limiter/stint/transport/ticket, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/transport/private/protocol/ticket, desc: imports point down }
             - { pkg: github.com/stint-limiter/stint/transport/internal/gate, desc: imports point down }
     staticcheck:
       # The QF checks are an editor's refactorings, not findings. Staticcheck itself disables these ST checks.

@@ -23,9 +23,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/peer"
-	"github.com/stint-limiter/stint/transport/peer/peernet"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer/peernet"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 // memberlist may have a probe under way at the end, which lasts for up to a second.

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 // Now returns the instant at which to decide a batch from another member.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
-	"github.com/stint-limiter/stint/transport/peer"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 // A node names a member whose messages it cannot read, until that member restarts.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 // inSim runs a test on a cluster of whole nodes, in simulated time.

@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/sys/condtimer"
 	"github.com/stint-limiter/stint/node/internal/sys/textlist"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 // A node that the other members cannot reach must not hold partitions.

@@ -14,8 +14,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 	"github.com/stint-limiter/stint/ring"
-	"github.com/stint-limiter/stint/transport/peer"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 // Five of eight members die and never return. Those whose process was killed are removed, and stop

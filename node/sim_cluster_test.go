@@ -21,8 +21,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet"
 	"github.com/stint-limiter/stint/node/internal/cluster/watchdog"
 	"github.com/stint-limiter/stint/ring"
-	"github.com/stint-limiter/stint/transport/peer"
-	"github.com/stint-limiter/stint/transport/peer/peernet"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer/peernet"
 )
 
 // A sim is a cluster of whole nodes in one synctest bubble. It has real gossip over gossipnet.MemNet,

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/peer/peernet"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer/peernet"
 )
 
 // The node's own connections still work, so it can tell that the others are running.

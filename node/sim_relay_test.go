@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 // An admissions counts what a cluster admits for each of some keys, which have a limit of 10.

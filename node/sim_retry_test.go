@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 // loseInBursts cuts one direction of a link ten times for 200 ms, beside the schedule.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/roster"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 // The events of a week. Each returns when an operator or an orchestrator would go on.

@@ -14,8 +14,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/peer"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 // aloneGossip is the gossip of a node without other members.

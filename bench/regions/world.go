@@ -18,7 +18,7 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/admin"
-	"github.com/stint-limiter/stint/transport/testing/certs"
+	"github.com/stint-limiter/stint/transport/private/testing/certs"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 

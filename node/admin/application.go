@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/inspect"
+	"github.com/stint-limiter/stint/transport/private/policy/inspect"
 )
 
 // applicationWarningTime is how long health reports a warning for middleware. Some occur only in the first

@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/inspect"
+	"github.com/stint-limiter/stint/transport/private/policy/inspect"
 )
 
 // This file finds overrides that do less than they say. One is refused only if it certainly has no

@@ -15,7 +15,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // Holders know counters only by their hashes, so none can list those of a network or a wildcard. This

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/inspect"
-	"github.com/stint-limiter/stint/transport/policy/tokens"
+	"github.com/stint-limiter/stint/transport/private/policy/inspect"
+	"github.com/stint-limiter/stint/transport/private/policy/tokens"
 )
 
 // maxStall is how long the node's loop may stall before /livez fails, which restarts the process.

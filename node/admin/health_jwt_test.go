@@ -9,7 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/jwks"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/tokens"
+	"github.com/stint-limiter/stint/transport/private/policy/tokens"
 )
 
 func TestAnIssuerWithSeveralEntriesHasOneWarning(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/customers"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/billing"
+	"github.com/stint-limiter/stint/transport/private/policy/billing"
 )
 
 // defaultPeriod applies to a request without `since`: the day before `until`.

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/transport/peer"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 func TestMembersShowTheirPolicies(t *testing.T) {

@@ -1,6 +1,6 @@
 package admin
 
-import "github.com/stint-limiter/stint/transport/policy/tokens"
+import "github.com/stint-limiter/stint/transport/private/policy/tokens"
 
 // collectJWT reports on the tokens and keys of the policies that have a `jwt` section.
 func (a *api) collectJWT(to scrape) {

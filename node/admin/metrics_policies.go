@@ -1,6 +1,6 @@
 package admin
 
-import "github.com/stint-limiter/stint/transport/policy/inspect"
+import "github.com/stint-limiter/stint/transport/private/policy/inspect"
 
 // collectPolicies reports which policies the node applies, and the activity of their rules and
 // webhooks.

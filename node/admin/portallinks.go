@@ -9,7 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/billing"
+	"github.com/stint-limiter/stint/transport/private/policy/billing"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/inspect"
+	"github.com/stint-limiter/stint/transport/private/policy/inspect"
 )
 
 // This file has the responses of the admin API. The port writes these types, and the stint commands

@@ -13,13 +13,13 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/envoy"
 	"github.com/stint-limiter/stint/transport/envoyrls"
-	"github.com/stint-limiter/stint/transport/extproc"
 	"github.com/stint-limiter/stint/transport/forwardauth"
 	"github.com/stint-limiter/stint/transport/gubernator"
 	"github.com/stint-limiter/stint/transport/native"
 	"github.com/stint-limiter/stint/transport/openapi"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/ticket"
+	"github.com/stint-limiter/stint/transport/private/protocol/extproc"
+	"github.com/stint-limiter/stint/transport/private/protocol/ticket"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 	"github.com/stint-limiter/stint/node/internal/operator/webhook"
 	"github.com/stint-limiter/stint/transport/jwks"
-	"github.com/stint-limiter/stint/transport/policy/tokens"
+	"github.com/stint-limiter/stint/transport/private/policy/tokens"
 )
 
 // startTokens starts to fetch the keys for JSON Web Tokens. Whoever may push a policy need not have

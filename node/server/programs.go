@@ -5,7 +5,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // A program's middleware may apply rules that no policy of the node has. Operators' commands know such

@@ -7,8 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/forwardauth"
 	"github.com/stint-limiter/stint/transport/native"
+	"github.com/stint-limiter/stint/transport/private/protocol/ticket"
 	"github.com/stint-limiter/stint/transport/refusal"
-	"github.com/stint-limiter/stint/transport/ticket"
 )
 
 // doorOfRoute names the door behind each route that decides checks: HTTP paths, and gRPC methods.

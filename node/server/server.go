@@ -28,9 +28,9 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/grpcserver"
 	"github.com/stint-limiter/stint/transport/httpserver"
-	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/tables"
+	"github.com/stint-limiter/stint/transport/private/policy/tables"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 	"github.com/stint-limiter/stint/transport/proxy"
 	"github.com/stint-limiter/stint/transport/resp"
 )

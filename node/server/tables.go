@@ -7,7 +7,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/operator/tablestore"
 	"github.com/stint-limiter/stint/node/internal/operator/webhook"
-	"github.com/stint-limiter/stint/transport/policy/tables"
+	"github.com/stint-limiter/stint/transport/private/policy/tables"
 )
 
 // maxTableWait is how long a starting node stays unready for the tables that it takes from URLs.

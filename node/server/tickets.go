@@ -15,8 +15,8 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
-	"github.com/stint-limiter/stint/transport/peer"
-	"github.com/stint-limiter/stint/transport/ticket"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/ticket"
 )
 
 // openTickets creates the door for middleware in other processes.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // This file implements transport.Checker, so that a door can use a Client in place of a local node.

@@ -21,7 +21,7 @@ import (
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/native"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 func post(d *native.Door, body string) string {

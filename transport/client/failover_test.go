@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/internal/socket"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 func cannotDecide(allow bool) func(*transport.Check, *transport.Decision) {

@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/internal/testnode"
 	"github.com/stint-limiter/stint/transport/native"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 // withBuckets makes the network's nodes count in real buckets.

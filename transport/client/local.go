@@ -11,9 +11,9 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/internal/codelimit"
 	"github.com/stint-limiter/stint/transport/internal/local"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // Local, as Config.OnError, makes the client enforce its share of each limit while no node can decide. See

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport/internal/socket"
-	"github.com/stint-limiter/stint/transport/testing/certs"
+	"github.com/stint-limiter/stint/transport/private/testing/certs"
 )
 
 // With TLS too the client sees that a node has closed an idle connection before it sends a request.

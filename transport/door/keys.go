@@ -5,7 +5,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/jwks"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/tables"
+	"github.com/stint-limiter/stint/transport/private/policy/tables"
 )
 
 // fetchingKeys wraps policies, so that a program without a node of its own fetches their JWT keys and tables.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/stint-limiter/stint/transport/noredirect"
+	"github.com/stint-limiter/stint/transport/private/noredirect"
 )
 
 // A Location says where an issuer's keys are. Without URL and SecretFile, they are found by OpenID

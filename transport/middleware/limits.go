@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/internal/codelimit"
 	"github.com/stint-limiter/stint/transport/internal/engine/response"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // Limit returns a middleware that limits each client address, and needs no policy:

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/transport/internal/testnode"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 func TestAPauseSpendsNothing(t *testing.T) {

@@ -19,10 +19,10 @@ import (
 	"github.com/pires/go-proxyproto"
 	"golang.org/x/time/rate"
 
-	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/socket"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // A TCP load balancer sends a PROXY protocol header before the client's first byte, and so before

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 	"github.com/stint-limiter/stint/transport/policy/accesslog"
-	"github.com/stint-limiter/stint/transport/testing/websocket"
+	"github.com/stint-limiter/stint/transport/private/testing/websocket"
 )
 
 // streamRules are a policy that counts only the opening request, and one that counts messages.

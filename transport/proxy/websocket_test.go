@@ -15,7 +15,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 	"github.com/stint-limiter/stint/transport/policy/accesslog"
-	"github.com/stint-limiter/stint/transport/testing/websocket"
+	"github.com/stint-limiter/stint/transport/private/testing/websocket"
 )
 
 const byUser = "name: api\nattributes: { user: { query: user } }\nkey: [user]\n"

@@ -24,10 +24,10 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
-// Hostile frames. They follow the formats of transport/peer/internal/frame and query.go, but do not
+// Hostile frames. They follow the formats of transport/private/protocol/peer/internal/frame and query.go, but do not
 // use their encoders, which cannot write invalid frames. One valid batch shows that the others are
 // rejected for the intended reason. With a secret, most frames have a valid MAC, because the
 // decoders run only after that check.

@@ -20,7 +20,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/conformance/model"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport/middleware"
-	"github.com/stint-limiter/stint/transport/ticket/tickettest"
+	"github.com/stint-limiter/stint/transport/private/protocol/ticket/tickettest"
 )
 
 // send has the node decide a request through an integration. id names the exchange to the API.

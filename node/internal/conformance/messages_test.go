@@ -14,7 +14,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/conformance/model"
 	"github.com/stint-limiter/stint/node/internal/conformance/scenario"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/testing/websocket"
+	"github.com/stint-limiter/stint/transport/private/testing/websocket"
 )
 
 // A socket is the same WebSocket at each cluster of a run.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/transport/ticket"
+	"github.com/stint-limiter/stint/transport/private/protocol/ticket"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 // maxResponse fits the largest record, which has pushed policies.

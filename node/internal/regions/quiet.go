@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 // A counter that is raised to a total must not get the same hits again as charges. So totals are compared only

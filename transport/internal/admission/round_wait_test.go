@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 // A denialCounter is a node that counts the recorded denials of checks that are no peeks.

@@ -34,9 +34,9 @@ import (
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/native"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/tokens"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
-	"github.com/stint-limiter/stint/transport/ticket"
+	"github.com/stint-limiter/stint/transport/private/policy/tokens"
+	"github.com/stint-limiter/stint/transport/private/protocol/ticket"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 // The limit of a response shows whether the token's claims have applied.

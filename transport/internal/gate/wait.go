@@ -6,7 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/tokens"
+	"github.com/stint-limiter/stint/transport/private/policy/tokens"
 )
 
 // LongestWait returns how long all waits of one call can take together. If that is 0, the call needs no OnWait.

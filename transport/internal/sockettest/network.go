@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/transport/peer/peernet"
-	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer/peernet"
+	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
 // Patience bounds a wait for something that is certain to happen. It is long because it only

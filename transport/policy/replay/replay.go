@@ -24,7 +24,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/local"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/inspect"
+	"github.com/stint-limiter/stint/transport/private/policy/inspect"
 )
 
 // MaxLines is the maximum number of counters in a replay, each of about 80 bytes. It equals a

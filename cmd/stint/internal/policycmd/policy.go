@@ -15,7 +15,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/tables"
+	"github.com/stint-limiter/stint/transport/private/policy/tables"
 )
 
 // Command returns `stint policy`, with all commands below it.

@@ -5,7 +5,7 @@ package control
 import (
 	"testing"
 
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 // After a pause, a node sends messages for all its partitions at once. If each one allocated, the

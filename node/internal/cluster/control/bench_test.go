@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 // perMessage reports the time for each of the n messages of an operation.

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/billing"
+	"github.com/stint-limiter/stint/transport/private/policy/billing"
 )
 
 // A Lookup is the policies that were active at one moment.

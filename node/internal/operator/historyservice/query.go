@@ -6,7 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 const (

@@ -20,9 +20,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/jwks"
-	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/tokens"
+	"github.com/stint-limiter/stint/transport/private/policy/tokens"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 const (

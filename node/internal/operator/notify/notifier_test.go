@@ -26,8 +26,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

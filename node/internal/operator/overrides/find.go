@@ -9,7 +9,7 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // Find runs for every check, so it reads an immutable radix tree and takes no lock. A change builds

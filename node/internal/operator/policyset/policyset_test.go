@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 func shopFile(limit string) overrides.File {

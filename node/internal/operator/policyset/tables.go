@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/tables"
+	"github.com/stint-limiter/stint/transport/private/policy/tables"
 )
 
 // How long a change of policies waits for the tables that it takes from URLs.

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/senders"
 	"github.com/stint-limiter/stint/node/internal/operator/targets"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 // A liveReport is the response to peer.QueryLive.

@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/sentlimits"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
-	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
 // queryTimeout is how long other nodes may take to report.

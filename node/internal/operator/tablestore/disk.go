@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
-	"github.com/stint-limiter/stint/transport/policy/tables"
+	"github.com/stint-limiter/stint/transport/private/policy/tables"
 )
 
 // A Disk implements tables.Disk. It is a directory with two files for each table. ID has a line of JSON, and

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/node/internal/operator/wiretest"
-	"github.com/stint-limiter/stint/transport/policy/tables"
+	"github.com/stint-limiter/stint/transport/private/policy/tables"
 )
 
 func TestEncodings(t *testing.T) {

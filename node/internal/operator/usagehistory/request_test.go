@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
-	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 func TestInvalidQueriesAndRequestsAreRefused(t *testing.T) {

@@ -23,8 +23,8 @@ import (
 	"code.dny.dev/ssrf"
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
-	"github.com/stint-limiter/stint/transport/noredirect"
 	"github.com/stint-limiter/stint/transport/pace"
+	"github.com/stint-limiter/stint/transport/private/noredirect"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // This file parses the conditions in `when`, and the values that attributes are compared with:

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // This file finds the rule for a descriptor: the list of names and values by which Envoy describes

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/internal/engine/expr"
 	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // inputs supplies a request's values to an expression. It implements expr.Values.

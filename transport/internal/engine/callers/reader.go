@@ -6,12 +6,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/internal/engine/expr"
 	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/table"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
+	"github.com/stint-limiter/stint/transport/private/caller"
 	"go.yaml.in/yaml/v4"
 )
 

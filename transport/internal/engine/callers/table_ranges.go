@@ -8,8 +8,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // A range of addresses is indexed as several networks, and a lookup takes the longest prefix. But the row with the

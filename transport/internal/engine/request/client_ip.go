@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // This file finds the client's address in a list such as X-Forwarded-For. Each proxy appends the

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 func TestClientIP(t *testing.T) {

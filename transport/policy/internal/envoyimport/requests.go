@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
+	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
 // This file builds rules that match requests. It combines the descriptor that Envoy sends for a

@@ -1,0 +1,110 @@
+package billing_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/policy/billing"
+)
+
+const billedFromATable = `
+name: t
+tables: { customers: customers.csv }
+attributes:
+  user: { header: X-User }
+  day:  { table: customers, by: user, column: day }
+  plan: { table: customers, by: user, column: plan }
+key: [user]
+rules:
+  vip:   { when: { plan: vip }, limits: unlimited }
+  pro:   { match: /p, when: { plan: pro }, limits: 1000/month fixed_window, renews_on: day }
+  all:   { match: /a, limits: 1000/month fixed_window, renews_on: day }
+  fixed: { match: /f, limits: 1000/month fixed_window renews_on=10 }
+  login: { match: /l, key: [ip], limits: 5/1m }
+`
+
+func parseCustomers(t *testing.T, rows string) *policy.Policy {
+	t.Helper()
+	files := []policy.File{{Name: "a.yaml", Src: []byte(billedFromATable)}, {Name: "customers.csv", Src: []byte("user,day,plan\n" + rows)}}
+	policies, problems := policy.ParseAll(time.Now(), files)
+	if problems.Err() {
+		t.Fatal(problems)
+	}
+	return policies[0]
+}
+
+func TestACustomerWithoutARowIsFound(t *testing.T) {
+	p := parseCustomers(t, "ann,15,pro\nfirst,,pro\nempty,,\ndowngraded,15,free\n")
+	for _, x := range []struct {
+		key, rule     string
+		lacks, hadRow bool
+	}{
+		{"user=ann", "pro", false, false},
+		{"user=first", "pro", false, false},
+		{"user=empty", "all", false, false},
+		{"user=downgraded", "pro", false, false},
+		{"user=gone", "pro", true, true},
+		{"user=gone", "vip", true, true},
+		{"user=gone", "all", true, false},
+		{"user=gone", "fixed", false, false},
+	} {
+		if lacks, hadRow := billing.LacksRow(p, x.key, x.rule, 0); lacks != x.lacks || hadRow != x.hadRow {
+			t.Errorf("LacksRow(%s, %s) = %v, %v; want %v, %v", x.key, x.rule, lacks, hadRow, x.lacks, x.hadRow)
+		}
+	}
+}
+
+func TestAKeyThatIsHashedForItsLengthKeepsItsRow(t *testing.T) {
+	long := strings.Repeat("u", 200)
+	p := parseCustomers(t, long+",15,pro\n")
+	key := "user=" + policy.HashSecret(nil, []byte(long))
+	month, err := billing.Month(p, key, "pro", 0)
+	if plan := billing.CustomerValues(p, key, []string{"plan"})["plan"]; err != nil || month.RenewsOn != 15 || plan != "pro" {
+		t.Errorf("%s has the day %d and the plan %q (%v), want 15 and pro", key, month.RenewsOn, plan, err)
+	}
+	if lacks, _ := billing.LacksRow(p, "user=sha256:0123456789abcdef", "all", 0); !lacks {
+		t.Error("another hash has a row")
+	}
+	if lacks, _ := billing.LacksRow(p, "sha256:0123456789abcdef", "all", 0); !lacks {
+		t.Error("a key that is hashed as a whole has a row")
+	}
+}
+
+func TestARuleCountsOnlyKeysWithItsAttributes(t *testing.T) {
+	p := parseCustomers(t, "ann,15,pro\n")
+	for rule, want := range map[string]bool{"all": true, "vip": true, "removed": true, "login": false} {
+		if got := billing.MayCount(p, "user=ann", rule); got != want {
+			t.Errorf("MayCount(user=ann, %s) = %v, want %v", rule, got, want)
+		}
+	}
+}
+
+// A blocked request that no rule counts is booked under the rule "inline".
+func TestTheDenialsOfABlockFollowTheCustomersMonth(t *testing.T) {
+	month, err := billing.Month(parseCustomers(t, "ann,15,pro\n"), "user=ann", "inline", 0)
+	if err != nil || month.RenewsOn != 15 {
+		t.Errorf("Month = %v, %v; want one that renews on the 15th", month, err)
+	}
+}
+
+func TestTheColumnsOfAKey(t *testing.T) {
+	p := parseCustomers(t, "ann,15,pro\nfirst,,free\n")
+	for _, x := range []struct {
+		key, rule, columns string
+		hasLost            bool
+	}{
+		{"user=ann", "pro", "day=2:15plan=3:pro", false},
+		{"user=first", "pro", "day=0:plan=4:free", false},
+		{"user=gone", "pro", "", true},
+		{"user=gone", "all", "", false},
+		{"user=gone", "renamed", "", false},
+		{"ip=192.0.2.1", "pro", "", false},
+		{"team:7", "pro", "", false},
+	} {
+		if got, hasLost := billing.Columns(p, x.key), billing.HasLostColumns(p, x.key, x.rule); got != x.columns || hasLost != x.hasLost {
+			t.Errorf("got the columns %q, and lost: %v; want %+v", got, hasLost, x)
+		}
+	}
+}
