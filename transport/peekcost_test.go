@@ -7,23 +7,16 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/local"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
-// An interleaved node calls `after` between a request and its response, as if other clients were
+// An interleaved node calls After between a request and its response, as if other clients were
 // active then.
-type interleaved struct {
-	*local.Node
-	after func(r *transport.Request)
-}
-
-func (n *interleaved) Check(r *transport.Request) {
-	n.Node.Check(r)
-	n.after(r)
-}
+type interleaved struct{ fake.Checker }
 
 func (n *interleaved) decide(k transport.Check) transport.Decision {
 	r := transport.Request{Checks: []transport.Check{k}}
-	n.Node.Check(&r)
+	n.Next.Check(&r)
 	return r.Decisions[0]
 }
 
@@ -40,7 +33,7 @@ func lookDuringRefund(t *testing.T, meanwhile func(n *interleaved, k transport.C
 		}
 		k.Limits = append(k.Limits, transport.NewLimit("api", "calls", l))
 	}
-	n := &interleaved{Node: local.New(bucket.Instant(time.Now().UnixMicro()), 1, 100), after: func(*transport.Request) {}}
+	n := &interleaved{fake.Checker{Next: local.New(bucket.Instant(time.Now().UnixMicro()), 1, 100)}}
 	checks := []transport.Check{k}
 	spent := n.decide(k)
 	peek := transport.Request{Checks: transport.AppendLooks(nil, checks)}
@@ -48,8 +41,8 @@ func lookDuringRefund(t *testing.T, meanwhile func(n *interleaved, k transport.C
 	n.decide(transport.AppendGiveBack(nil, checks, []transport.Decision{spent})[0])
 
 	wasAllowed := false
-	n.after = func(r *transport.Request) {
-		n.after = func(*transport.Request) {}
+	n.After = func(r *transport.Request) {
+		n.After = func(*transport.Request) {}
 		wasAllowed = r.Decisions[0].Allowed
 		meanwhile(n, k, &r.Decisions[0])
 	}

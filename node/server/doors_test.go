@@ -16,22 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/forwardauth"
 	"github.com/stint-limiter/stint/transport/native"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
-
-// in30s allows every check, with a reset in 30 seconds.
-type in30s struct{}
-
-func (in30s) Check(r *transport.Request) {
-	r.Decisions = r.Decisions[:0]
-	for range r.Checks {
-		var d transport.Decision
-		d.Allowed = true
-		d.Limit = 5
-		d.Remaining = 4
-		d.Reset = 30 * time.Second
-		r.Decisions = append(r.Decisions, d)
-	}
-}
 
 // A reset time agrees with the response's Date header, even after the wall clock was corrected. The
 // test gives the doors their own wall clock.
@@ -42,7 +28,9 @@ func TestResetsFollowACorrectedWallClock(t *testing.T) {
 		t.Fatal(err)
 	}
 	unobserved := &telemetry{latency: map[string]*door.Histogram{}}
-	routes := newDoors(door.Config{Policies: policies.All, Checker: in30s{}, Clock: transport.NewClockBy(func() time.Time { return wall }), Log: slog.New(slog.DiscardHandler)}, func(string) bool { return false }, nil, unobserved).routes()
+	in30s := fake.Allowing(5)
+	in30s.Decision.Reset = 30 * time.Second
+	routes := newDoors(door.Config{Policies: policies.All, Checker: in30s, Clock: transport.NewClockBy(func() time.Time { return wall }), Log: slog.New(slog.DiscardHandler)}, func(string) bool { return false }, nil, unobserved).routes()
 	for _, correction := range []time.Duration{0, time.Hour, -3578 * time.Second} {
 		wall = wall.Add(correction)
 		want := strconv.FormatInt(wall.Unix()+30, 10)

@@ -22,15 +22,12 @@ import (
 	"github.com/stint-limiter/stint/transport/gubernator"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/middleware"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
-
-type checkerFunc func(*transport.Request)
-
-func (f checkerFunc) Check(r *transport.Request) { f(r) }
 
 // copying is a program's Checker that passes on a copy of each request, with a prefix before its keys.
 func copying(to transport.Checker, prefix string) transport.Checker {
-	return checkerFunc(func(r *transport.Request) {
+	return fake.Func(func(r *transport.Request) {
 		own := *r
 		own.Checks = slices.Clone(r.Checks)
 		for i := range own.Checks {
@@ -99,8 +96,8 @@ func TestARequestIsRecordedOnce(t *testing.T) {
 					t.Fatal(err)
 				}
 				serveThrough(t, map[string]transport.Checker{
-					"node": s, "wrapped node": checkerFunc(s.Check), "copied for the node": copying(s, ""),
-					"client": remote, "wrapped client": checkerFunc(remote.Check),
+					"node": s, "wrapped node": fake.Func(s.Check), "copied for the node": copying(s, ""),
+					"client": remote, "wrapped client": fake.Func(remote.Check),
 				}[way], c.rules)
 				defer remote.Close()
 				checkUsage(t, s, c.want)

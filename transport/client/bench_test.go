@@ -15,32 +15,11 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/httpserver"
 	"github.com/stint-limiter/stint/transport/native"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
-
-// allowAll allows every check at no cost, so the benchmarks measure only the round trip.
-type allowAll struct{ deny *atomic.Bool }
-
-func (y allowAll) Check(r *transport.Request) {
-	if cap(r.Decisions) < len(r.Checks) {
-		r.Decisions = make([]transport.Decision, len(r.Checks))
-	}
-	r.Decisions = r.Decisions[:len(r.Checks)]
-	no := y.deny.Load()
-	for i := range r.Checks {
-		d := &r.Decisions[i]
-		*d = transport.Decision{Outcome: bucket.Outcome{Allowed: !no}}
-		d.Limit = 100
-		d.Remaining = 99
-		d.Reset = time.Minute
-		if no {
-			d.Retry = time.Minute
-		}
-	}
-}
 
 type server struct {
 	addr string
@@ -52,8 +31,18 @@ func serveAllowAll(t testing.TB) *server {
 	t.Helper()
 	ln := listen(t)
 	s := &server{addr: ln.Addr().String()}
+	checker := fake.Allowing(100) // it costs nothing, so the benchmarks measure only the round trip
+	checker.After = func(r *transport.Request) {
+		if !s.deny.Load() {
+			return
+		}
+		for i := range r.Decisions {
+			r.Decisions[i].Allowed = false
+			r.Decisions[i].Retry = time.Minute
+		}
+	}
 	h := httpserver.New(httpserver.Config{Routes: map[string]fasthttp.RequestHandler{
-		native.Path: native.New(native.Config{Checker: allowAll{&s.deny}}).Handle,
+		native.Path: native.New(native.Config{Checker: checker}).Handle,
 	}})
 	served := make(chan error, 1)
 	go func() { served <- h.Serve(ln) }()

@@ -20,6 +20,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/native"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
@@ -49,7 +50,7 @@ type network struct {
 	conns map[net.Conn]bool
 
 	outages      []reportedOutage
-	lacksOutages bool // as nodes of 0.6.0 do
+	lacksOutages bool // as behind a gateway that forwards only checks
 }
 
 // A fakeNode is a node that counts in the simplest way.
@@ -215,25 +216,22 @@ func (f *fakeNode) unable(allow, late bool) {
 
 // partly returns the door of a node that cannot decide keys with this prefix, and decides all others.
 func (nw *network) partly(prefix string) *native.Door {
-	return native.New(native.Config{Checker: partly{nw, prefix}})
+	return native.New(native.Config{Checker: nw.without(prefix)})
 }
 
-type partly struct {
-	nw     *network
-	prefix string
-}
-
-func (p partly) Check(r *transport.Request) {
-	var rest transport.Request
-	r.Decisions = make([]transport.Decision, len(r.Checks))
-	for i := range r.Checks {
-		if strings.HasPrefix(string(r.Checks[i].Key), p.prefix) {
-			cannotDecide(true)(nil, &r.Decisions[i])
-			continue
+// without returns the Checker of such a node.
+func (nw *network) without(prefix string) fake.Func {
+	return func(r *transport.Request) {
+		r.Decisions = make([]transport.Decision, len(r.Checks))
+		for i := range r.Checks {
+			if strings.HasPrefix(string(r.Checks[i].Key), prefix) {
+				cannotDecide(true)(nil, &r.Decisions[i])
+				continue
+			}
+			one := transport.Request{Checks: r.Checks[i : i+1]}
+			nw.counter.Check(&one)
+			r.Decisions[i] = one.Decisions[0]
 		}
-		rest.Checks = r.Checks[i : i+1]
-		p.nw.counter.Check(&rest)
-		r.Decisions[i] = rest.Decisions[0]
 	}
 }
 

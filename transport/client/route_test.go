@@ -14,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/native"
 	"github.com/stint-limiter/stint/transport/private/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 // A heldCluster has three named nodes and a client. The first digit of a key, plus shift, is its holder.
@@ -28,8 +29,7 @@ type heldCluster struct {
 
 var heldAddrs = []string{"n0:1", "n1:1", "n2:1"}
 
-func (h *heldCluster) Check(r *transport.Request) {
-	h.counter.Check(r)
+func (h *heldCluster) nameHolders(r *transport.Request) {
 	for i := range r.Checks {
 		if r.Checks[i].Hits == 0 {
 			h.lastPeek.Store(string(r.Checks[i].Key))
@@ -43,7 +43,7 @@ func withHolders(t *testing.T, addrs []string, test func(h *heldCluster)) {
 		h := &heldCluster{network: newNetwork(heldAddrs...), t: t}
 		defer h.close()
 		for i, addr := range heldAddrs {
-			h.nodes[addr].door = native.New(native.Config{Checker: h})
+			h.nodes[addr].door = native.New(native.Config{Checker: &fake.Checker{Next: h.counter, After: h.nameHolders}})
 			h.nodes[addr].door.Node = fmt.Sprint("node", i)
 		}
 		h.c = newTestClient(t, h.network, Config{Addrs: addrs})

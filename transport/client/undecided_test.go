@@ -231,7 +231,7 @@ func TestMissingPolicy(t *testing.T) {
 				t.Fatal(problems)
 			}
 			has := native.Config{Checker: nw.counter, Policies: func() []*policy.Policy { return []*policy.Policy{p} }}
-			complete, lacks := native.New(has), native.New(native.Config{Checker: partly{nw, "x"}})
+			complete, lacks := native.New(has), native.New(native.Config{Checker: nw.without("x")})
 			lacks.Missing = func(string) bool { return true }
 			n0, n1 := nw.nodes["n0:1"], nw.nodes["n1:1"]
 			n0.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { lacks.Handle(ctx); return true }

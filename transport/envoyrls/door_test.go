@@ -22,6 +22,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/testnode"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 func short(r *rls.RateLimitResponse) string {
@@ -313,9 +314,15 @@ func TestNobodyDecides(t *testing.T) {
 // A response does not wait for slow refunds, which are still applied.
 func TestSlowRefund(t *testing.T) {
 	w := newFixture(t, messaging)
-	slow := &slowRefund{Checker: w.counter, wait: make(chan struct{}), done: make(chan []transport.Check, 1)}
+	proceed, refunded := make(chan struct{}), make(chan []transport.Check, 1)
 	config := w.door.gate.Config
-	config.Checker = slow
+	config.Checker = fake.Func(func(r *transport.Request) {
+		if r.Undo {
+			<-proceed
+			defer func() { refunded <- r.Checks }()
+		}
+		w.counter.Check(r)
+	})
 	w.door.gate = gate.New(config)
 	w.call("messaging_prod", "to=7+5")
 	for range 8 { // other calls must not get the memory that is still used
@@ -323,25 +330,9 @@ func TestSlowRefund(t *testing.T) {
 			t.Fatalf("got %s, want %s", got, want)
 		}
 		w.call("messaging_prod", "long=3+0")
-		slow.wait <- struct{}{}
-		if back := <-slow.done; len(back) != 1 || string(back[0].Key) != "to=8" || back[0].Hits != -1 {
+		proceed <- struct{}{}
+		if back := <-refunded; len(back) != 1 || string(back[0].Key) != "to=8" || back[0].Hits != -1 {
 			t.Fatalf("refunds = %v, want 1 hit for to=8", back)
 		}
 	}
-}
-
-type slowRefund struct {
-	transport.Checker
-	wait chan struct{}
-	done chan []transport.Check
-}
-
-func (s *slowRefund) Check(r *transport.Request) {
-	if !r.Undo {
-		s.Checker.Check(r)
-		return
-	}
-	<-s.wait
-	s.Checker.Check(r)
-	s.done <- r.Checks
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 func TestMain(m *testing.M) {
@@ -371,25 +372,15 @@ func TestUnplanned(t *testing.T) {
 	expect(t, callAuth(t, d, "", a...), 429, "-", "59", "-")
 }
 
-// deadlines records the deadlines of the requests that it gets.
-type deadlines struct {
-	*doortest.Counter
-	last time.Time
-}
-
-func (d *deadlines) Check(r *transport.Request) {
-	d.last = r.Deadline
-	d.Counter.Check(r)
-}
-
 func TestDeadline(t *testing.T) {
-	c := &deadlines{Counter: doortest.New()}
+	var deadline time.Time
+	c := &fake.Checker{Next: doortest.New(), Before: func(r *transport.Request) { deadline = r.Deadline }}
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	for query, want := range map[string]time.Duration{"": time.Second, "?timeout_ms=20": 20 * time.Millisecond, "?timeout_ms=10000&denial=1": 10 * time.Second} {
 		from := time.Now()
 		callAuth(t, d, query, get("/assets", "192.0.2.1")...)
-		if to := time.Now(); c.last.Before(from.Add(want)) || c.last.After(to.Add(want)) {
-			t.Errorf("%s: the deadline is %v after the request came", query, c.last.Sub(from))
+		if to := time.Now(); deadline.Before(from.Add(want)) || deadline.After(to.Add(want)) {
+			t.Errorf("%s: the deadline is %v after the request came", query, deadline.Sub(from))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 // FuzzRequest compares the parser with the protobuf library, which is stricter: it rejects strings
@@ -17,7 +18,14 @@ func FuzzRequest(f *testing.F) {
 	f.Add([]byte(clientSent))
 	f.Add([]byte("\n\x04\n\x02ab"))
 	f.Add([]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f})
-	d := New(Config{Checker: valid{f, doortest.New()}})
+	requireValid := func(r *transport.Request) {
+		for i := range r.Checks {
+			if err := r.Checks[i].Valid(); err != nil {
+				panic(err) // a fuzz target must not call f.Error
+			}
+		}
+	}
+	d := New(Config{Checker: &fake.Checker{Next: doortest.New(), Before: requireValid}})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c := &call{message: message{Bytes: b}}
 		err := c.decide(d, time.Now())
@@ -39,19 +47,4 @@ func FuzzRequest(f *testing.F) {
 			t.Fatalf("the response %q is not valid protobuf: %v", out, err)
 		}
 	})
-}
-
-// valid is a Checker that requires valid checks.
-type valid struct {
-	testing.TB
-	*doortest.Counter
-}
-
-func (v valid) Check(r *transport.Request) {
-	for i := range r.Checks {
-		if err := r.Checks[i].Valid(); err != nil {
-			v.Errorf("a bad check: %v", err)
-		}
-	}
-	v.Counter.Check(r)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 	"github.com/stint-limiter/stint/transport/native"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 func TestMain(m *testing.M) {
@@ -35,23 +36,11 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"))
 }
 
-// allowAll allows every check.
-type allowAll struct{}
-
-func (allowAll) Check(r *transport.Request) {
-	r.Decisions = make([]transport.Decision, len(r.Checks))
-	for i := range r.Decisions {
-		r.Decisions[i].Allowed = true
-		r.Decisions[i].Limit = 10
-		r.Decisions[i].Remaining = 9
-	}
-}
-
 // started runs a server on an in-memory listener until the test ends.
 func started(t *testing.T, c Config) (*Server, *fasthttputil.InmemoryListener) {
 	t.Helper()
 	if c.Routes == nil {
-		c.Routes = map[string]fasthttp.RequestHandler{native.Path: native.New(native.Config{Checker: allowAll{}}).Handle}
+		c.Routes = map[string]fasthttp.RequestHandler{native.Path: native.New(native.Config{Checker: fake.Allowing(10)}).Handle}
 	}
 	s := New(c)
 	l := fasthttputil.NewInmemoryListener()
@@ -413,7 +402,7 @@ func FuzzServer(f *testing.F) {
 	f.Add([]byte("POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{\"che\r\n"))
 	f.Add([]byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"))
 	f.Add([]byte("GET //v1//check/../check?%zz HTTP/1.0\r\n\r\n"))
-	s := New(Config{Routes: map[string]fasthttp.RequestHandler{native.Path: native.New(native.Config{Checker: allowAll{}}).Handle}})
+	s := New(Config{Routes: map[string]fasthttp.RequestHandler{native.Path: native.New(native.Config{Checker: fake.Allowing(10)}).Handle}})
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		c := &fixedInputConn{in: bytes.NewReader(raw)}
 		_ = s.fast.ServeConn(s.conn(c))

@@ -5,11 +5,8 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
-
-type checkerFunc func(*transport.Request)
-
-func (f checkerFunc) Check(r *transport.Request) { f(r) }
 
 // A node lists what reaches it.
 type node struct{ events []string }
@@ -40,7 +37,7 @@ func checkOf(key string, hits int64) *transport.Request {
 // changing returns a wrapper that passes on a changed copy of each request.
 func changing(change func(*transport.Request)) func(*node) transport.Checker {
 	return func(n *node) transport.Checker {
-		return checkerFunc(func(r *transport.Request) {
+		return fake.Func(func(r *transport.Request) {
 			own := *r
 			own.Checks = slices.Clone(r.Checks)
 			change(&own)
@@ -57,7 +54,7 @@ func TestANodeRecordsTheRequestOrItsChecks(t *testing.T) {
 		want []string
 	}{
 		"no wrapper":    {func(n *node) transport.Checker { return n }, request},
-		"a wrapper":     {func(n *node) transport.Checker { return checkerFunc(n.Check) }, request},
+		"a wrapper":     {func(n *node) transport.Checker { return fake.Func(n.Check) }, request},
 		"a copy":        {changing(func(*transport.Request) {}), request},
 		"another key":   {changing(func(r *transport.Request) { r.Checks[0].Key = []byte("other") }), checks},
 		"other hits":    {changing(func(r *transport.Request) { r.Checks[0].Hits++ }), checks},
@@ -82,7 +79,7 @@ func TestANodeRecordsTheRequestOrItsChecks(t *testing.T) {
 
 func TestARecordFollowsItsOwnChecks(t *testing.T) {
 	nodes := map[string]*node{"a": {}, "b": {}}
-	d := DeciderOf(checkerFunc(func(r *transport.Request) {
+	d := DeciderOf(fake.Func(func(r *transport.Request) {
 		if n := nodes[string(r.Checks[0].Key)]; n != nil {
 			n.Check(r)
 		}
@@ -124,7 +121,7 @@ func TestUnlimitedUsageTakesAtMostOnePeek(t *testing.T) {
 }
 
 func TestAClientIsFoundBehindAWrapper(t *testing.T) {
-	d := DeciderOf(checkerFunc(func(r *transport.Request) { BookingOf(r).NoteRemote() }))
+	d := DeciderOf(fake.Func(func(r *transport.Request) { BookingOf(r).NoteRemote() }))
 	blocks := new(node)
 	d.RemoteBlocks = blocks
 	for range 2 {
@@ -144,7 +141,7 @@ func (r *recorder) Unrecord(refunds []transport.Check) { r.hits += refunds[0].Hi
 
 func TestReleasedHooks(t *testing.T) {
 	n := new(node)
-	b := open(DeciderOf(checkerFunc(func(r *transport.Request) {
+	b := open(DeciderOf(fake.Func(func(r *transport.Request) {
 		r.Source.Entrust(n) //nolint:staticcheck // as a released program may
 	})))
 	b.Check(checkOf("k", 1))

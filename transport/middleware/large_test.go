@@ -14,28 +14,27 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 // A loginSite is a middleware that counts its calls to the node and the body bytes that it reads.
 type loginSite struct {
 	http.Handler
-	node   transport.Checker
 	calls  int
 	before func(r *transport.Request) // called before each call of the node; may be nil
 }
 
-func (s *loginSite) Check(r *transport.Request) {
+func (s *loginSite) count(r *transport.Request) {
 	s.calls++
 	if s.before != nil {
 		s.before(r)
 	}
-	s.node.Check(r)
 }
 
 func newLoginSite(t *testing.T, text string, bodies *budget.Share) *loginSite {
-	s := &loginSite{node: newNode()}
+	s := &loginSite{}
 	policies := doortest.Policies(t, "name: api\nkey: [ip]\nattributes: { email: { json: email }, who: [{ json: who }, { header: X-Who }] }\n"+text+"\n")
-	s.Handler = With(Config{Checker: s, Policies: policies, Bodies: bodies})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	s.Handler = With(Config{Checker: &fake.Checker{Next: newNode(), Before: s.count}, Policies: policies, Bodies: bodies})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	return s
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 // A queue sends requests in order, and records when each gets its response.
@@ -57,18 +58,15 @@ func waiting(t *testing.T, rules string, test func(q *queue)) {
 	waitingAt(t, func() transport.Checker { return newNode() }, rules, test)
 }
 
-// A wakeless node loses every wake, so that what is released stays free until the next poll.
-type wakeless struct{ transport.Checker }
-
-func newWakeless() transport.Checker { return wakeless{newNode()} }
-
-func (n wakeless) Check(r *transport.Request) {
-	for _, k := range r.Checks {
-		if k.Waiter != nil {
-			k.Waiter.Wake = nil
+// newWakeless returns a node that loses every wake, so that what is released stays free until the next poll.
+func newWakeless() transport.Checker {
+	return &fake.Checker{Next: newNode(), Before: func(r *transport.Request) {
+		for _, k := range r.Checks {
+			if k.Waiter != nil {
+				k.Waiter.Wake = nil
+			}
 		}
-	}
-	n.Checker.Check(r)
+	}}
 }
 
 func waitingAt(t *testing.T, node func() transport.Checker, rules string, test func(q *queue)) {

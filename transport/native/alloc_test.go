@@ -8,10 +8,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 func TestCheckAllocatesNothing(t *testing.T) {
-	d := New(Config{Checker: allowAll{}})
+	d := New(Config{Checker: fake.Allowing(100)})
 	one := `{"checks":[{"key":"account:\u0034\u0032","limits":["100/1m","1000/1h"],"hits":1,"receipt":true}]}`
 	hundred := `{"checks":[` + strings.Repeat(`{"key":"account:42","limits":["100/1m","1000/1h"],"hits":1},`, 99) + `{"key":"x","limits":["2/1m"]}],"timeout_ms":50}`
 	for _, body := range []string{one, hundred, toMsgpack(t, one), toMsgpack(t, hundred)} {
@@ -23,7 +25,7 @@ func TestCheckAllocatesNothing(t *testing.T) {
 }
 
 func TestAnswerAllocatesNothing(t *testing.T) {
-	d := New(Config{Checker: allowAll{}})
+	d := New(Config{Checker: fake.Allowing(100)})
 	out := make([]byte, 0, 64<<10)
 	for _, checks := range []int{1, 100} {
 		_, body, _ := strings.Cut(string(benchRequest(checks)), "\r\n\r\n")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 // All plain checks of a request go out in one batch, in order, with the caller's deadline.
@@ -37,19 +38,9 @@ func TestOneBatch(t *testing.T) {
 	}
 }
 
-// deadlines records the deadlines of the requests that it gets.
-type deadlines struct {
-	*doortest.Counter
-	last time.Time
-}
-
-func (d *deadlines) Check(r *transport.Request) {
-	d.last = r.Deadline
-	d.Counter.Check(r)
-}
-
 func TestDeadline(t *testing.T) {
-	c := &deadlines{Counter: doortest.New()}
+	var deadline time.Time
+	c := &fake.Checker{Next: doortest.New(), Before: func(r *transport.Request) { deadline = r.Deadline }}
 	d := New(Config{Checker: c})
 	for body, want := range map[string]time.Duration{
 		`{"checks":[` + good + `]}`:                    time.Second,
@@ -59,8 +50,8 @@ func TestDeadline(t *testing.T) {
 	} {
 		from := time.Now()
 		post(t, d, body)
-		if to := time.Now(); c.last.Before(from.Add(want)) || c.last.After(to.Add(want)) {
-			t.Errorf("%s: the deadline is %v after the request came", body, c.last.Sub(from))
+		if to := time.Now(); deadline.Before(from.Add(want)) || deadline.After(to.Add(want)) {
+			t.Errorf("%s: the deadline is %v after the request came", body, deadline.Sub(from))
 		}
 	}
 }
@@ -94,25 +85,6 @@ func TestConcurrent(t *testing.T) {
 		})
 	}
 	wg.Wait()
-}
-
-// allowAll allows every check without inspecting it, and does not allocate.
-type allowAll struct{}
-
-func (allowAll) Check(r *transport.Request) {
-	if cap(r.Decisions) < len(r.Checks) {
-		r.Decisions = make([]transport.Decision, len(r.Checks))
-	}
-	r.Decisions = r.Decisions[:len(r.Checks)]
-	for i := range r.Decisions {
-		d := &r.Decisions[i]
-		d.Allowed = true
-		d.By = 0
-		d.Via = transport.ViaHolder
-		d.Limit = 100
-		d.Remaining = 99
-		d.Reset = time.Minute
-	}
 }
 
 // warm returns a function that calls the door, and can be called again and again. It uses one
@@ -171,7 +143,7 @@ func TestAnswer(t *testing.T) {
 }
 
 func BenchmarkCheck(b *testing.B) {
-	d := New(Config{Checker: allowAll{}})
+	d := New(Config{Checker: fake.Allowing(100)})
 	one := `{"checks":[{"key":"account:42","limits":["100/1m"],"hits":1}]}`
 	hundred := `{"checks":[` + strings.Repeat(`{"key":"account:42","limits":["100/1m"],"hits":1},`, 99) + `{"key":"x","limits":["2/1m"]}]}`
 	for _, x := range []struct{ name, body string }{

@@ -14,6 +14,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/stint-limiter/stint/transport/httpserver"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 // BenchmarkDoor measures what a request costs from the socket through the door to a Checker that
@@ -23,7 +24,7 @@ import (
 //	memory     the connection is in memory, so only the server's own code counts
 //	loopback   one caller waits for each response over TCP; the kernel and the caller count, too
 func BenchmarkDoor(b *testing.B) {
-	d := New(Config{Checker: allowAll{}})
+	d := New(Config{Checker: fake.Allowing(100)})
 	s := httpserver.New(httpserver.Config{Routes: map[string]fasthttp.RequestHandler{Path: d.Handle}})
 	benchmarkServer(b, s.Serve, s.Shutdown)
 }

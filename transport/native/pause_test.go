@@ -5,6 +5,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/internal/testnode"
 	"github.com/stint-limiter/stint/transport/private/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 func TestAPauseSpendsNothing(t *testing.T) {
@@ -23,7 +24,7 @@ func TestAPauseSpendsNothing(t *testing.T) {
 }
 
 func TestAPauseThatFailsSaysSo(t *testing.T) {
-	expectResponse(t, New(Config{Checker: allowAll{}}), request(`{"key":"k","pause_ms":5000}`), 200, `{"decisions":[{"allowed":false,"via":"holder",`+
+	expectResponse(t, New(Config{Checker: fake.Allowing(100)}), request(`{"key":"k","pause_ms":5000}`), 200, `{"decisions":[{"allowed":false,"via":"holder",`+
 		`"paused":false,"error":"the key is not paused, because this server does not support pauses"}]}`)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/testnode"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
@@ -54,17 +55,17 @@ func TestRequestsAtSeveralNodesWaitInOrder(t *testing.T) {
 	})
 }
 
-// A withoutQueues is a holder of a release that keeps no queues.
-type withoutQueues struct{ transport.Checker }
-
-func (c withoutQueues) Check(r *transport.Request) {
-	checks := r.Checks
-	r.Checks = slices.Clone(checks)
-	for i := range r.Checks {
-		r.Checks[i].Waiter = nil
+// withoutQueues returns a holder of a release that keeps no queues.
+func withoutQueues(next transport.Checker) fake.Func {
+	return func(r *transport.Request) {
+		checks := r.Checks
+		r.Checks = slices.Clone(checks)
+		for i := range r.Checks {
+			r.Checks[i].Waiter = nil
+		}
+		next.Check(r)
+		r.Checks = checks
 	}
-	c.Checker.Check(r)
-	r.Checks = checks
 }
 
 func TestANodeKeepsTheOrderIfTheHolderDoesNot(t *testing.T) {
@@ -72,7 +73,7 @@ func TestANodeKeepsTheOrderIfTheHolderDoesNot(t *testing.T) {
 		check := func(hits, wait int) string {
 			return fmt.Sprintf(`{"checks":[{"key":"k","limits":["10/1s token_bucket"],"hits":%d}],"wait_ms":%d}`, hits, wait)
 		}
-		d := New(Config{Checker: withoutQueues{testnode.New()}})
+		d := New(Config{Checker: withoutQueues(testnode.New())})
 		got := sendInOrder(t, []*Door{d}, check(10, 1000), check(5, 1000), check(1, 1000), check(9, 500))
 		if want := []string{"true after 0", "true after 500", "true after 600", "false after 0"}; !slices.Equal(got, want) {
 			t.Errorf("got  %q\nwant %q", got, want)

@@ -3,23 +3,12 @@ package resp
 import (
 	"testing"
 
-	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
-
-// allowAll is a Checker that does not allocate once its decisions have capacity.
-type allowAll struct{}
-
-func (allowAll) Check(r *transport.Request) {
-	r.Decisions = r.Decisions[:0]
-	for range r.Checks {
-		r.Decisions = append(r.Decisions, transport.Decision{Outcome: bucket.Outcome{Allowed: true, State: bucket.State{Limit: 16, Remaining: 15, Current: 1}}})
-	}
-}
 
 // In steady state a command allocates nothing.
 func TestThrottleAllocatesNothing(t *testing.T) {
-	s := newSession(allowAll{}, nil)
+	s := newSession(fake.Allowing(16), nil)
 	in := []byte(array("CL.THROTTLE", "user:42", "15", "30", "60") + array("CL.THROTTLE", "user:43", "15", "30", "60"))
 	b := new(batch)
 	if n := testing.AllocsPerRun(100, func() {

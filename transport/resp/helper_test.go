@@ -9,21 +9,23 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/local"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // A countingChecker counts as a node does, with a clock that the test controls.
 type countingChecker struct {
-	*local.Node
+	fake.Checker
+	node    *local.Node
 	batches []int // how many checks each request had
 }
 
-func newCountingChecker() *countingChecker { return &countingChecker{Node: local.New(1<<50, 1, 1<<12)} }
-
-func (c *countingChecker) Check(r *transport.Request) {
-	c.batches = append(c.batches, len(r.Checks))
-	c.Node.Check(r)
+func newCountingChecker() *countingChecker {
+	c := &countingChecker{node: local.New(1<<50, 1, 1<<12)}
+	c.Next = c.node
+	c.Before = func(r *transport.Request) { c.batches = append(c.batches, len(r.Checks)) }
+	return c
 }
 
 // newSession returns a session at a door without connections.

@@ -18,6 +18,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 	"github.com/stint-limiter/stint/transport/internal/testnode"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 // served starts a server, and stops it when the test ends.
@@ -134,7 +135,12 @@ func TestConnectionsAreLimited(t *testing.T) {
 func TestRefusedAtConnectionLimit(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		waits, finish := make(chan struct{}), make(chan struct{})
-		_, addr := served(t, Config{Connections: budget.NewShare("resp", "connections", 1, nil), Checker: slow{waits, finish}})
+		slow := fake.Allowing(16)
+		slow.Before = func(*transport.Request) {
+			waits <- struct{}{}
+			<-finish
+		}
+		_, addr := served(t, Config{Connections: budget.NewShare("resp", "connections", 1, nil), Checker: slow})
 		defer close(finish)
 		for range 2 {
 			c, replies := dial(t, addr)
@@ -145,15 +151,6 @@ func TestRefusedAtConnectionLimit(t *testing.T) {
 		expect(t, c, refused, "", "-ERR max number of clients reached\r\n")
 		expectEnd(t, refused)
 	})
-}
-
-// slow decides when it is told to.
-type slow struct{ waits, finish chan struct{} }
-
-func (s slow) Check(r *transport.Request) {
-	s.waits <- struct{}{}
-	<-s.finish
-	allowAll{}.Check(r)
 }
 
 // If a client does not read, the server buffers only about flushSize of its replies.

@@ -37,7 +37,7 @@ func TestThrottleAnswersAsRedisCell(t *testing.T) {
 		{0, "CL.THROTTLE untouched 9 1 1 0", "[0 10 10 -1 0]"},
 		{0, "CL.THROTTLE largest 4294967294 1 31622400 4294967295", "[0 4294967295 0 -1 135817173789408000]"},
 	} {
-		c.Now = c.Now.Add(x.after)
+		c.node.Now = c.node.Now.Add(x.after)
 		if got := execute(t, s, x.command); got != x.want {
 			t.Errorf("%s: %s, want %s", x.command, got, x.want)
 		}
@@ -85,14 +85,14 @@ func TestThrottleIsGCRA(t *testing.T) {
 		var model gcra
 		for range 40 {
 			if r.IntN(3) > 0 {
-				c.Now += bucket.Instant(r.Int64N(int64(3 * 1e6 * x.period / x.count * (1 + x.maxBurst/4))))
+				c.node.Now += bucket.Instant(r.Int64N(int64(3 * 1e6 * x.period / x.count * (1 + x.maxBurst/4))))
 			}
 			x.quantity = 1
 			if r.IntN(3) == 0 {
 				x.quantity = r.Uint64N(x.maxBurst + 3)
 			}
 			command := fmt.Sprintf("CL.THROTTLE key:%d %d %d %d %d", key, x.maxBurst, x.count, x.period, x.quantity)
-			want, nearly := model.decide(int64(c.Now), &x)
+			want, nearly := model.decide(int64(c.node.Now), &x)
 			got := execute(t, s, command)
 			if got == fmt.Sprint(want) {
 				denied += int(want[0])
@@ -101,7 +101,7 @@ func TestThrottleIsGCRA(t *testing.T) {
 			want[4]--
 			if !nearly || got != fmt.Sprint(want) {
 				want[4]++
-				t.Fatalf("%s at %d: %s, want %v", command, c.Now, got, want)
+				t.Fatalf("%s at %d: %s, want %v", command, c.node.Now, got, want)
 			}
 		}
 	}

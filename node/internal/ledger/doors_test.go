@@ -11,6 +11,7 @@ import (
 	integration "github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 // This file puts an application for each door beside a node. All run on the node's machine, except
@@ -29,11 +30,6 @@ func (c *cluster) addressOf(d door, index int) string {
 	return c.nodes[index].address(ports[d])
 }
 
-// A wrapper is a user's own Checker. It hides all other methods of the node.
-type wrapper struct{ next transport.Checker }
-
-func (w wrapper) Check(r *transport.Request) { w.next.Check(r) }
-
 func (c *cluster) startApplications(s *scenario, index int) {
 	n := c.nodes[index]
 	limited := func(checker transport.Checker, policies func() []*policy.Policy) http.Handler {
@@ -46,7 +42,7 @@ func (c *cluster) startApplications(s *scenario, index int) {
 	}
 	for d, application := range map[door]http.Handler{
 		embeddedDoor: limited(n.Server, n.Policies),
-		wrappedDoor:  limited(wrapper{n.Server}, n.Policies),
+		wrappedDoor:  limited(&fake.Checker{Next: n.Server}, n.Policies),
 		clientDoor:   limited(c.newClient(s, index), func() []*policy.Policy { return []*policy.Policy{own} }),
 		ticketDoor:   c.ticketed(index),
 		envoyDoor:    c.processed(n),

@@ -9,23 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/admission/machine"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
-	"github.com/stint-limiter/stint/transport/internal/local"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
-
-// An interleaved node runs one of its steps after each request, as if other clients were active then.
-type interleaved struct {
-	*local.Node
-	steps []func(r *transport.Request)
-}
-
-func (n *interleaved) Check(r *transport.Request) {
-	n.Node.Check(r)
-	if len(n.steps) > 0 {
-		step := n.steps[0]
-		n.steps = n.steps[1:]
-		step(r)
-	}
-}
 
 type largeBody struct{ request.Stream }
 
@@ -44,8 +29,16 @@ rules:
 	if problems.Err() {
 		t.Fatal(problems)
 	}
-	node := &interleaved{Node: newLocal()}
-	d := NewDriver(Config{Checker: node, Clock: transport.NewClock()})
+	node := newLocal()
+	var steps []func(r *transport.Request) // one runs after each request, as if other clients were active then
+	takeStep := func(r *transport.Request) {
+		if len(steps) > 0 {
+			step := steps[0]
+			steps = steps[1:]
+			step(r)
+		}
+	}
+	d := NewDriver(Config{Checker: &fake.Checker{Next: node, After: takeStep}, Clock: transport.NewClock()})
 	deniesBeforeBody := func() bool {
 		c := NewCall()
 		defer c.Release()
@@ -60,22 +53,22 @@ rules:
 	send := func(hits int64) transport.Decision {
 		other.Hits = hits
 		r := transport.Request{Checks: []transport.Check{other}}
-		node.Node.Check(&r)
+		node.Check(&r)
 		return r.Decisions[0]
 	}
 
-	node.steps = append(node.steps, func(peek *transport.Request) { other = detached(peek.Checks[0]) })
+	steps = append(steps, func(peek *transport.Request) { other = detached(peek.Checks[0]) })
 	deniesBeforeBody()
 	send(1)
-	node.steps = append(node.steps,
+	steps = append(steps,
 		func(*transport.Request) { send(-1) },
 		func(confirmation *transport.Request) {
 			if !confirmation.Decisions[0].Allowed || send(1).Allowed {
 				t.Error("the confirmation has not taken the refunded hit")
 			}
 		})
-	if deniesBeforeBody() || len(node.steps) > 0 {
-		t.Fatalf("the request was denied, or %d steps did not run", len(node.steps))
+	if deniesBeforeBody() || len(steps) > 0 {
+		t.Fatalf("the request was denied, or %d steps did not run", len(steps))
 	}
 	if d := send(0); d.LockedOut || d.Current != 0 {
 		t.Errorf("locked out: %v, with %d hits; want no lockout and no hits", d.LockedOut, d.Current)

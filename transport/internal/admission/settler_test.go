@@ -8,11 +8,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/private/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
-
-type checkerFunc func(*transport.Request)
-
-func (f checkerFunc) Check(r *transport.Request) { f(r) }
 
 func settlements(n int) []transport.Check {
 	return slices.Repeat([]transport.Check{{Op: bucket.Settle}}, n)
@@ -22,7 +19,7 @@ func settlements(n int) []transport.Check {
 func TestSettlementsThatWaitAreBounded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var d *Driver
-		d = NewDriver(Config{Checker: checkerFunc(func(r *transport.Request) {
+		d = NewDriver(Config{Checker: fake.Func(func(r *transport.Request) {
 			r.Decisions = slices.Repeat([]transport.Decision{{Via: transport.ViaUnavailable}}, len(r.Checks))
 			d.settler.add(d, d.decider, settlements(len(r.Checks)))
 		})})

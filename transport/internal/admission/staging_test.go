@@ -9,24 +9,24 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/local"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
 
 // A stageLog is a node that lists the checks of each batch.
 type stageLog struct {
-	*local.Node
+	fake.Checker
 	isRemote bool
 	batches  []string
 }
 
 func (n *stageLog) Remote() bool { return n.isRemote }
 
-func (n *stageLog) Check(r *transport.Request) {
+func (n *stageLog) list(r *transport.Request) {
 	var checks []string
 	for _, k := range r.Checks {
 		checks = append(checks, fmt.Sprintf("%s:%v%+d", k.Key, k.Op, k.Hits))
 	}
 	n.batches = append(n.batches, fmt.Sprint(checks))
-	n.Node.Check(r)
 }
 
 func checkOf(t *testing.T, key string, limits ...string) transport.Check {
@@ -72,7 +72,8 @@ func TestStages(t *testing.T) {
 			[]string{"[a:reserve+2]", "[a:settle-1]"},
 		},
 	} {
-		node := &stageLog{Node: newLocal(), isRemote: x.isRemote}
+		node := &stageLog{isRemote: x.isRemote}
+		node.Checker = fake.Checker{Next: newLocal(), Before: node.list}
 		r := Round{Checks: x.checks}
 		r.AllOrNothing(0)
 		NewDriver(Config{Checker: node}).Decide(&r)

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"time"
 
 	ratelimit "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	auth "github.com/envoyproxy/go-control-plane/envoy/service/auth/v3"
@@ -21,26 +20,8 @@ import (
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/native"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/testing/fake"
 )
-
-// A fixedChecker allows or denies without looking at the checks.
-type fixedChecker struct{ denies bool }
-
-func (s fixedChecker) Check(r *transport.Request) {
-	if cap(r.Decisions) < len(r.Checks) {
-		r.Decisions = make([]transport.Decision, len(r.Checks))
-	}
-	r.Decisions = r.Decisions[:len(r.Checks)]
-	for i := range r.Decisions {
-		d := &r.Decisions[i]
-		d.Allowed = !s.denies || i > 0
-		d.By = 0
-		d.Via = transport.ViaHolder
-		d.Limit = 100
-		d.Remaining = 99
-		d.Reset = time.Minute
-	}
-}
 
 // BenchmarkDoors measures what a request under two keys costs at each door, without a port and
 // without a node.
@@ -56,10 +37,12 @@ rules:
 	if problems.Err() {
 		b.Fatal(problems)
 	}
-	for _, s := range []fixedChecker{{false}, {true}} {
+	denying := fake.Allowing(100)
+	denying.After = func(r *transport.Request) { r.Decisions[0].Allowed = false }
+	for verdict, s := range map[string]*fake.Checker{"allowed": fake.Allowing(100), "denied": denying} {
 		c := door.Config{Checker: s, Policies: func() []*policy.Policy { return []*policy.Policy{p} }}
 		for name, send := range doors(b, c) {
-			b.Run(name+map[bool]string{false: "/allowed", true: "/denied"}[s.denies], func(b *testing.B) {
+			b.Run(name+"/"+verdict, func(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					send()
