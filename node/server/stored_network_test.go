@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/simnet"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/testing/bubble"
@@ -57,8 +59,21 @@ func callStored(t *testing.T, s *Server, method, url, body string, into any) {
 }
 
 func TestRostersOfReleasesOpen(t *testing.T) {
+	for _, directory := range []string{"3430809e-roster", "bf2cc478-roster"} {
+		t.Run(directory, func(t *testing.T) { testRosterIn(t, directory) })
+	}
+}
+
+func TestClusterIDsOfReleasesOpen(t *testing.T) {
+	got := node.StoredIdentity(unpackStored(t, "bf2cc478-roster"), "n0")
+	if want := (members.Identity{Cluster: 1798794867421338625, Node: 13040774757546950715}); got != want {
+		t.Errorf("StoredIdentity() = %+v, want %+v", got, want)
+	}
+}
+
+func testRosterIn(t *testing.T, directory string) {
 	c := Config{Join: []string{"10.0.0.2"}, JoinWait: time.Second}
-	withStoredNode(t, "3430809e-roster", c, func(t *testing.T, s *Server) {
+	withStoredNode(t, directory, c, func(t *testing.T, s *Server) {
 		time.Sleep(10 * time.Second)
 		var missing []string
 		for _, m := range s.node.Stats().Missing {
@@ -82,11 +97,20 @@ rules:
 
 // The first customer spent 300 before their billing day changed from 15 to 20. The second has a running request.
 func TestTablesTicketsAndBillingPeriodsOfReleasesOpen(t *testing.T) {
+	for directory, ticket := range map[string]string{
+		"3430809e-billing": "SxyESld_cg1FCqD6PBpvzaAqxW0Y9mECWEfVpQACbjA",
+		"bf2cc478-billing": "kol2tuYAIvnGECte2Spys_H0mi0Y9ppq7sVHQAACbjA",
+	} {
+		t.Run(directory, func(t *testing.T) { testBillingIn(t, directory, ticket) })
+	}
+}
+
+func testBillingIn(t *testing.T, directory, ticket string) {
 	c := Config{Policies: []string{filepath.Join(t.TempDir(), "chat.yaml")}}
 	if err := os.WriteFile(c.Policies[0], []byte(storedBillingPolicy), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	withStoredNode(t, "3430809e-billing", c, func(t *testing.T, s *Server) {
+	withStoredNode(t, directory, c, func(t *testing.T, s *Server) {
 		for key, day := range map[string]uint8{"api_key=sk-live-1": 20, "api_key=sk-live-2": 7} {
 			rows := policy.Callers(s.Policies(), key, bucket.Instant(time.Now().UnixMicro()))
 			if len(rows) != 1 || len(rows[0].Own) != 1 || rows[0].Own[0].Limits[0].RenewsOn != day {
@@ -94,7 +118,7 @@ func TestTablesTicketsAndBillingPeriodsOfReleasesOpen(t *testing.T) {
 			}
 		}
 
-		const report = `{"reports":[{"ticket":"SxyESld_cg1FCqD6PBpvzaAqxW0Y9mECWEfVpQACbjA","status":200,"headers":{"X-Cost":"42"}}]}`
+		report := `{"reports":[{"ticket":"` + ticket + `","status":200,"headers":{"X-Cost":"42"}}]}`
 		var ended struct{ Results []struct{ State string } }
 		callStored(t, s, http.MethodPost, "http://10.0.0.1:7070/v1/end", report, &ended)
 		const peek = `{"checks":[{"attributes":{"api_key":"sk-live-2"},"hits":0}]}`
@@ -121,6 +145,59 @@ func TestTablesTicketsAndBillingPeriodsOfReleasesOpen(t *testing.T) {
 		}
 		if want := map[string]int{"2026-12-15": 300, "2026-12-07": 42}; !maps.Equal(hits, want) || !usage.Complete {
 			t.Errorf("the hits by the start of their period are %v, complete=%t; want %v and no gap", hits, usage.Complete, want)
+		}
+	})
+}
+
+const storedColumnsPolicy = `name: api
+tables: { customers: { url: "http://127.0.0.1:7930/subscriptions.csv" } }
+attributes:
+  customer: { header: X-Customer }
+  subscription: { table: customers, by: customer, column: subscription }
+key: [customer]
+rules: { calls: { limits: 1000/month fixed_window } }
+`
+
+// One customer changed its subscription after three of five requests. A client let requests of the other pass uncounted.
+func TestColumnsAndNarrowGapsOfReleasesOpen(t *testing.T) {
+	c := Config{Policies: []string{filepath.Join(t.TempDir(), "api.yaml")}}
+	if err := os.WriteFile(c.Policies[0], []byte(storedColumnsPolicy), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	type part struct {
+		Columns struct{ Subscription string }
+		Hits    int
+	}
+	withStoredNode(t, "bf2cc478-columns", c, func(t *testing.T, s *Server) {
+		time.Sleep(10 * time.Second)
+		var usage struct {
+			Periods []struct {
+				Entries []struct {
+					part
+					Key      string
+					Complete bool
+					Parts    []part
+				}
+			}
+		}
+		callStored(t, s, http.MethodGet, "http://10.0.0.1:7073/v1/usage?billing=current&column=subscription", "", &usage)
+		hits, isComplete := map[string]int{}, map[string]bool{}
+		for _, period := range usage.Periods {
+			for _, row := range period.Entries {
+				isComplete[row.Key] = row.Complete
+				if len(row.Parts) == 0 {
+					row.Parts = []part{row.part}
+				}
+				for _, p := range row.Parts {
+					hits[p.Columns.Subscription] += p.Hits
+				}
+			}
+		}
+		if want := map[string]int{"old": 3, "new": 2, "only": 1}; !maps.Equal(hits, want) {
+			t.Errorf("the hits by subscription are %v, want %v", hits, want)
+		}
+		if want := map[string]bool{"customer=acme": true, "customer=globex": false}; !maps.Equal(isComplete, want) {
+			t.Errorf("the rows are complete: %v, want %v", isComplete, want)
 		}
 	})
 }

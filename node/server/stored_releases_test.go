@@ -54,6 +54,12 @@ var storedReleases = []storedRelease{
 		revokedLink: "BleO1FB7YLDuc_BKRUcXpQPF3uXu4Ny-Y90PLp2LSclgpk-G0198VmgUOOhPry_eCvW03v77ppDTgg",
 		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
 	},
+	{ // It added cluster IDs, columns, gaps of single customers and overrides of direct checks.
+		commit:      "bf2cc478",
+		validLink:   "BleO1FB7YLCbdnGduWRnaTonln_8VTRGlzwZroMQMw_CE-A6J2gYY-UTJFykAbjGfZfyJMaQYuI2yA",
+		revokedLink: "BleO1FB7YLD0S0gLKZ5fUVvirN14v9Nsr-PvapfwpWjvBWE2NB04A9bIgcG4GlugW1yw1-ILvjOdOw",
+		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
+	},
 }
 
 func withDataOf(t *testing.T, commit string, test func(t *testing.T, s *Server)) {
@@ -252,8 +258,24 @@ func testAcceptedGapOf(t *testing.T, commit string) {
 	})
 }
 
+func TestOverridesOfDirectChecksOfReleasesOpen(t *testing.T) {
+	withDataOf(t, "bf2cc478", func(t *testing.T, s *Server) {
+		for i := range 8 {
+			if got, want := allowed(t, s, "rate:ann", "1/30d"), i < 7; got != want {
+				t.Errorf("hit %d under 1/30d, with an override of 7/30d: allowed = %t, want %t", i+1, got, want)
+			}
+		}
+	})
+}
+
 func TestSuspensionsOfReleasesOpen(t *testing.T) {
-	withDataOf(t, "3430809e", func(t *testing.T, s *Server) {
+	for _, release := range storedReleases[3:] { // the earlier ones have none
+		t.Run(release.commit, func(t *testing.T) { testSuspensionsOf(t, release.commit) })
+	}
+}
+
+func testSuspensionsOf(t *testing.T, commit string) {
+	withDataOf(t, commit, func(t *testing.T, s *Server) {
 		for user, why := range map[string]string{"7": "whose rule is in shadow mode", "10": "who is unlimited"} {
 			if passed := passing(s, "X-User", user); passed != 10 {
 				t.Errorf("user %s, %s: %d of 10 requests pass, want all", user, why, passed)

@@ -35,11 +35,16 @@ var storedAt = map[string]time.Time{
 	"9ba4bdf0": time.Date(2026, 12, 26, 11, 53, 0, 0, time.UTC),
 	"add7aed7": time.Date(2026, 12, 29, 13, 17, 0, 0, time.UTC),
 	"3430809e": time.Date(2026, 12, 31, 15, 47, 0, 0, time.UTC),
+	"bf2cc478": time.Date(2027, 1, 1, 9, 32, 0, 0, time.UTC),
 
 	"add7aed7-region":  time.Date(2026, 12, 29, 13, 7, 0, 0, time.UTC),
 	"3430809e-region":  time.Date(2026, 12, 31, 15, 43, 0, 0, time.UTC),
 	"3430809e-roster":  time.Date(2026, 12, 31, 15, 43, 0, 0, time.UTC),
 	"3430809e-billing": time.Date(2026, 12, 31, 15, 43, 0, 0, time.UTC),
+	"bf2cc478-region":  time.Date(2027, 1, 1, 9, 15, 0, 0, time.UTC),
+	"bf2cc478-roster":  time.Date(2027, 1, 1, 9, 15, 0, 0, time.UTC),
+	"bf2cc478-billing": time.Date(2027, 1, 1, 9, 15, 0, 0, time.UTC),
+	"bf2cc478-columns": time.Date(2027, 1, 1, 9, 16, 0, 0, time.UTC),
 }
 
 // openStored starts a node on the files of a format, on the day on which they were written.

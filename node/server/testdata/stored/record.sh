@@ -5,6 +5,7 @@
 #   COMMIT-region/   a node whose other region is away
 #   COMMIT-roster/   one of three nodes that have crashed together
 #   COMMIT-billing/  a node with a table from a URL, a changed billing day and a running request
+#   COMMIT-columns/  a node with a changed column, and a gap of one customer
 #
 # It prints what the tests need to know. It runs until the quarter of an hour has ended, so that the
 # usage has one.
@@ -124,6 +125,30 @@ END
   keep billing "$commit-billing"
 }
 
+record_columns() {
+  cat > subscriptions.yaml << END
+name: api
+tables: { customers: { url: "http://127.0.0.1:$provider/subscriptions.csv" } }
+attributes:
+  customer: { header: X-Customer }
+  subscription: { table: customers, by: customer, column: subscription }
+key: [customer]
+rules: { calls: { limits: 1000/month fixed_window } }
+END
+  printf 'customer,subscription\nacme,old\nglobex,only\n' > provider/subscriptions.csv
+  serve columns "$port" --policy subscriptions.yaml
+  for customer in acme acme acme globex; do request customer "$customer"; done
+  sleep 12 # until they are booked
+  sed -i s/,old/,new/ provider/subscriptions.csv
+  operate table refresh customers > /dev/null
+  for _ in 1 2; do request customer acme; done
+  curl -fsS "127.0.0.1:$port/v1/undecided" \
+    -d '{"outages":[{"id":"9f2c41d0","requests":9,"first_age_ms":8000,"last_age_ms":100,"policy":"api","rule":"calls","key":"customer=globex"}]}'
+  sleep 12
+  stop "$node"
+  keep columns "$commit-columns"
+}
+
 record_counters() {
   local key limit
   while read -r key limit; do
@@ -177,6 +202,7 @@ END
   operate block ip=203.0.113.0/24 --author bob > /dev/null
   operate override set user=9 50/1m --rule pro --keep-others > /dev/null
   operate override set user=10 unlimited --for 30d > /dev/null
+  operate override set rate:ann 7/30d --direct > /dev/null
   operate shadow start --rule free --for 1h > /dev/null
   echo "valid link:   $(operate customer link user=7 | grep -o 'link=.*')"
   echo "revoked link: $(operate customer link user=8 | grep -o 'link=.*')"
@@ -201,6 +227,7 @@ start_provider
 record_region
 record_roster
 record_billing
+record_columns
 record_gap --notify-private --customer-pages https://limits.example.com
 began=$(date +%s)
 record_counters
