@@ -154,9 +154,6 @@ func (lp *loop) updateLinks() {
 			lp.log.Error("cannot create peer connection", "member", m.Name, "error", err,
 				"hint", "checks for its partitions cannot be forwarded")
 		}
-		if l := c.link.Load(); l != nil && l.StartID == m.StartID {
-			l.client.SetWireVersions(m.Wire)
-		}
 	}
 	lp.contacts.closeAllBut(keep, lp.awaitResponses)
 }

@@ -106,8 +106,6 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		lp.removeMember(m.Name, m.StartID, byOther)
 	case *control.Roster:
 		lp.roster.Receive(it.From, it.StartID, &m.Message)
-	case *control.NameRoster:
-		lp.roster.Receive(it.From, it.StartID, &m.Message)
 	case *control.Wake:
 		lp.table.Sleepers.Wake(m.Waiter)
 	case *control.Seek:

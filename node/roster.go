@@ -91,11 +91,7 @@ func (lp *loop) updateRoster() {
 }
 
 func (lp *loop) sendRoster(to string, m *roster.Message) {
-	if m.NamesOnly {
-		lp.post(to, &control.NameRoster{Message: *m})
-	} else {
-		lp.post(to, &control.Roster{Message: *m})
-	}
+	lp.post(to, &control.Roster{Message: *m})
 }
 
 // describeMembers fills rosterState.members.

@@ -267,11 +267,9 @@ func (a *api) asSecrets(text string) []overrides.Record {
 	return records
 }
 
-// store stores records on all nodes. It fails if the release of a node can apply none.
-// A node that has not responded is only named, because it catches up by itself.
+// store stores records on all nodes. A node that has not responded is only named, because it catches up by itself.
 func (a *api) store(records []overrides.Record, reason, author string) (*ChangeResult, error) {
 	response := &ChangeResult{Records: records, Region: a.region(), Missed: []string{}}
-	var conflict string
 	for i := range records {
 		r := &records[i]
 		r.Reason = reason
@@ -282,21 +280,11 @@ func (a *api) store(records []overrides.Record, reason, author string) (*ChangeR
 		}
 		r.Stamp = result.Stamp
 		response.Missed = append(response.Missed, result.Missed...)
-		switch {
-		case result.Newer != nil && !hasSameEffect(r, result.Newer):
+		if result.Newer != nil && !hasSameEffect(r, result.Newer) {
 			response.Superseded = true
 			response.Note = "not applied: another operator changed it at the same time. Now active: " + describe(result.Newer)
-		case len(result.Older) > 0:
-			conflict = "the change is stored, but not active for the direct checks that arrive at " + strings.Join(result.Older, ", ") +
-				": an older release runs there. It applies there after the upgrade, and on the other nodes now"
 		}
 	}
-	// A bare value has records for rules too, which every release applies.
-	isForRules := slices.ContainsFunc(records, func(r Record) bool { return r.Policy != DirectPolicy })
-	if conflict != "" && !isForRules {
-		return nil, problem(http.StatusConflict, conflict)
-	}
-	response.addNote(conflict)
 	slices.Sort(response.Missed)
 	response.Missed = slices.Compact(response.Missed)
 	response.Record = records[0]

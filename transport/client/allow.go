@@ -304,6 +304,19 @@ func (c *Client) add(k *call, check *Check, waiter *transport.Waiter) error {
 	return nil
 }
 
+// addReceipt appends the receipt of a refund to the call's last check. The refund gets an ID unless it has one, so
+// that it can be retried.
+func (k *call) addReceipt(c *Client, receipt Receipt) {
+	item := &k.items[len(k.items)-1]
+	k.buf = appendReceipt(k.buf, item.from, receipt)
+	if !item.idempotent {
+		job := jobOf{numericID: c.nextID()}
+		k.buf = job.append(k.buf, item.from)
+		item.idempotent = true
+	}
+	item.to = len(k.buf)
+}
+
 // hitsOf returns the hits of a check, with their default.
 func hitsOf(check *Check) int64 {
 	if check.Hits == 0 && !check.Peek && check.Op != Settle && check.Op != Renew {

@@ -46,8 +46,6 @@ type call struct {
 	decisions []Decision // one for each item
 	err       error      // if set, there are no decisions
 
-	omitsFields bool // see splitPairs
-
 	// parent is set if this call retries the checks of another that a node could not decide. See
 	// undecided.go.
 	parent *call
@@ -71,7 +69,6 @@ type item struct {
 	job        bool              // it has an explicit ID or Op, so it bypasses the denial cache
 	refunds    bool              // it may free hits or permits
 	idempotent bool              // it counts once, however often it is sent
-	refund     refundFields
 	// denialVersion is the version of the key's denialSet when the check was added.
 	denialVersion uint32
 }
@@ -117,7 +114,6 @@ func (k *call) reset() {
 	k.items = k.items[:0]
 	k.decisions = k.decisions[:0]
 	k.retried = false
-	k.omitsFields = false
 	k.decidedBy = nil
 	k.err = nil
 	k.limits = nil

@@ -26,7 +26,7 @@ const (
 	// pause of outageLength also begins a new one.
 	outagePause  = 500 * time.Millisecond
 	outageLength = time.Minute
-	// outageRetry is the pause after no node has taken a report. A node of 0.6.0 lacks the route.
+	// outageRetry is the pause after no node has taken a report.
 	outageRetry = 5 * time.Second
 	maxOutages  = 256
 	// maxOutageScopes is the number of keys and rules whose outages are kept apart.

@@ -208,7 +208,7 @@ func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	b := append(l.request[:headSpace], bodyHead...)
 	checks := 0
 	for _, k := range l.inFlight {
-		b = k.appendChecks(b)
+		b = append(b, k.buf...)
 		checks += len(k.items)
 	}
 	binary.BigEndian.PutUint16(b[headSpace+len(bodyHead)-2:], uint16(checks))
@@ -269,13 +269,6 @@ func (l *stream) badRequest(n *node, r *reply) {
 	}
 	if json.Unmarshal(r.body, &problem) != nil || problem.Detail == "" {
 		problem.Detail = statusError(r.status).Error()
-	}
-	mustResend := false
-	for _, k := range l.inFlight {
-		mustResend = k.splitPairs(problem.Detail) || mustResend
-	}
-	if mustResend {
-		return
 	}
 	says := func(detail string) error {
 		return &Error{Err: fmt.Errorf("%w: rejected by %s: %.300s", ErrInvalid, n.addr, detail)}

@@ -147,7 +147,7 @@ func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 			continue
 		}
 		if r == nil {
-			r = &call{parent: k, deadline: k.deadline, retried: k.retried, omitsFields: k.omitsFields}
+			r = &call{parent: k, deadline: k.deadline, retried: k.retried}
 		}
 		from := len(r.buf)
 		r.buf = append(r.buf, k.buf[old.from:old.to]...)
@@ -159,7 +159,6 @@ func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 			limits:     old.limits,
 			job:        old.job,
 			idempotent: old.idempotent,
-			refund:     old.refund,
 		})
 		r.retried = r.retried || (late && old.hits > 0 && !old.idempotent)
 	}

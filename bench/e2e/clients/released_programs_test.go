@@ -14,7 +14,7 @@ import (
 // A program is an example, and what each run of it must add to the usage.
 type program struct {
 	name string
-	// files has its source, api.yaml and any table.
+	// files has its source, and any api.yaml and tables.
 	files map[string]string
 	// setup runs once. command runs a script to its end, or starts a server on port 8080.
 	setup, command string
@@ -66,7 +66,7 @@ var (
 	loginAndTwentyUsage = map[string]used{"all": allowed(21), "login": allowed(1)}
 )
 
-// commonPrograms are in the manuals of 0.5.0 and 0.6.0.
+// commonPrograms are in every manual since 0.5.0.
 func (m releasedManual) commonPrograms() []program {
 	policy := m.code(pythonGuide, "yaml", "## ASGI middleware")
 	with := func(name, source string) map[string]string {
@@ -131,7 +131,6 @@ import (
 	"net/http"
 	"os"
 	"strconv"
-	"time"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/client"
@@ -220,4 +219,37 @@ func programsOf060(m releasedManual) []program {
 			files: with("main.go", m.goClient(m.code(outboundGuide, "go", "## Go")+callAPIInGo)),
 		},
 	)
+}
+
+// programsOf070 adds the limits in code. Each allows five logins, so there are two in each run.
+func programsOf070(m releasedManual) []program {
+	const gunicorn = "python3 -m gunicorn --no-control-socket example:app --bind 127.0.0.1:8080"
+	python := func(heading string) string { return m.python(pythonGuide, heading) }
+	javaScript := func(heading string) string { return m.javaScript(javaScriptGuide, heading) }
+	fastify := m.javaScriptApp("import Fastify from 'fastify'\nconst app = Fastify()\n", "### A Fastify route",
+		"await app.listen({ port: 8080, host: '127.0.0.1' })")
+	hono := m.javaScriptApp("import { Hono } from 'hono'\nimport { serve } from '@hono/node-server'\nconst app = new Hono()\n", "### A Hono route",
+		"serve({ fetch: app.fetch, port: 8080, hostname: '127.0.0.1' })")
+
+	all := programsOf060(m)
+	for _, app := range []struct{ name, rule, file, source, command string }{
+		{"Flask", "POST /login", "example.py", python("### A Flask route"), gunicorn},
+		{"Django", "/login", "example.py", python("### A Django view") + djangoAroundAView, gunicorn},
+		{"FastAPI", "POST /login", "example.py", python("### A FastAPI route"), "python3 -m uvicorn example:app --port 8080"},
+		{"Express", "POST /login", "example.mjs", javaScript("## Limit a route"), runJavaScript},
+		{"Fastify", "POST /login", "example.mjs", fastify, runJavaScript},
+		{"Hono", "POST /login", "example.mjs", hono, runJavaScript},
+	} {
+		all = append(all, program{
+			name: app.name + " route", command: app.command, files: map[string]string{app.file: app.source},
+			requests: []request{{"POST /login", 2, http.StatusOK, nil}}, usage: map[string]used{app.rule: allowed(2)},
+		})
+	}
+	return all
+}
+
+// javaScriptApp completes an example that shows only a route.
+func (m releasedManual) javaScriptApp(before, heading, after string) string {
+	const limiter = "import { Client } from 'stint-limiter'\nconst limiter = new Client(['10.0.0.1:7070'], { timeout: 30_000 })\n"
+	return limiter + before + m.javaScript(javaScriptGuide, heading) + after
 }

@@ -28,6 +28,7 @@ var releasedManuals = []struct {
 }{
 	{"0.5.0", "add7aed7", programsOf050},
 	{"0.6.0", "3430809e", programsOf060},
+	{"0.7.0", "bf2cc478", programsOf070},
 }
 
 // Each program of a released manual runs twice with today's packages and nodes. A server is stopped after the
@@ -96,7 +97,11 @@ func (e program) install(t *testing.T, addr string) *project {
 		}
 	}
 	write(strings.NewReplacer()) // the nodes need the policy first
-	nodes := kit.StartCluster(t, 3, "--policy", filepath.Join(dir, "api.yaml")).Nodes
+	var args []string
+	if e.files["api.yaml"] != "" {
+		args = []string{"--policy", filepath.Join(dir, "api.yaml")}
+	}
+	nodes := kit.StartCluster(t, 3, args...).Nodes
 	write(strings.NewReplacer("8080", kit.PortOf(addr),
 		"10.0.0.1:7070", nodes[0].Checks(), "10.0.0.2:7070", nodes[1].Checks(), "10.0.0.3:7070", nodes[2].Checks()))
 

@@ -9,36 +9,25 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The last release stores changes for direct checks, applies them to nothing, and loses none.
+// Overrides and shadow mode for direct checks apply on both releases, whichever gets the command.
 func TestControlsOfDirectChecksBesideARelease(t *testing.T) {
 	t.Parallel()
-	c := kit.StartCluster(t, 2, "--data", t.TempDir(), "--policy", kit.TempFile(t, "shop.yaml", `name: shop
-attributes: { user: { header: X-User } }
-rules: { users: { key: [user], limits: 1/1h } }
-`))
+	c := kit.StartCluster(t, 2, "--data", t.TempDir())
 	current, other := c.Nodes[0], c.Nodes[1]
-	at := "--admin=" + current.Admin()
-	kit.Expect(t, kit.ExitOK, "in direct checks", "override", "set", "user=ann", "50/1h", "--direct", at)
+	kit.Expect(t, kit.ExitOK, "in direct checks", "override", "set", "user=ann", "50/1h", "--direct", "--admin="+current.Admin())
 
 	restartAs(t, c, other, binaryOf(t, proc.Released))
-	kit.Expect(t, kit.ExitOK, "has 70/1h", "override", "set", "user=bob", "70/1h", "--admin="+other.Admin())
-	kit.Expect(t, kit.ExitDenied, "that arrive at "+other.Name, "shadow", "start", "--direct", "--for=1h", at)
-	kit.Expect(t, kit.ExitOK, "0 of 1 remaining", "check", "user=ann", "1/1h", "--addr="+other.Checks())
-	kit.Expect(t, kit.ExitDenied, "denied", "check", "user=ann", "1/1h", "--addr="+other.Checks())
-	kit.CheckPolicy(t, other, 1, "user=ann")
-	if kit.CheckPolicy(t, other, 1, "user=ann").Allowed {
-		t.Error("the release allows a second request under a rule, want the changes to leave rules alone")
-	}
-	for _, key := range []string{"user=bob", "a", "b", "c", "d", "e"} { // either node may be the holder
-		for range 2 {
-			kit.Expect(t, kit.ExitOK, "0 of 1 remaining", "check", key, "1/1h", "--addr="+current.Checks())
+	kit.Expect(t, kit.ExitOK, "49 of 50 remaining", "check", "user=ann", "1/1h", "--addr="+other.Checks())
+	kit.Expect(t, kit.ExitOK, "has 70/1h", "override", "set", "user=bob", "70/1h", "--direct", "--admin="+other.Admin())
+	kit.Expect(t, kit.ExitOK, "69 of 70 remaining", "check", "user=bob", "1/1h", "--addr="+current.Checks())
+	kit.Expect(t, kit.ExitOK, "for 1h", "shadow", "start", "--direct", "--for=1h", "--admin="+current.Admin())
+	for _, key := range []string{keyAt(t, current, "a"), keyAt(t, other, "b")} {
+		for _, n := range []*proc.Node{current, other} {
+			kit.Expect(t, kit.ExitOK, "allowed", "check", key, "1/1h", "--addr="+n.Checks())
 		}
 	}
-	// The release accepts a bare value too, which may now also be the key of a direct check.
-	kit.Expect(t, kit.ExitOK, "that arrive at "+other.Name, "override", "set", "carol", "70/1h", at)
-	kit.Expect(t, kit.ExitOK, "user=carol", "override", "remove", "carol", at)
 
 	restartAs(t, c, other, kit.Binary)
+	kit.Expect(t, kit.ExitOK, "", "shadow", "stop", "--direct", "--admin="+other.Admin())
 	kit.Expect(t, kit.ExitOK, "48 of 50 remaining", "check", "user=ann", "1/1h", "--addr="+other.Checks())
-	kit.Expect(t, kit.ExitOK, "allowed", "check", "a", "1/1h", "--addr="+other.Checks())
 }

@@ -25,8 +25,8 @@ import (
 const (
 	statusHeader = "X-Test-Status"
 	costHeader   = "X-Test-Cost"
-	// setupHeader has the node's address, and whether there is a callback. Each value gets a middleware
-	// of its own, so all scenarios share the processes and nothing else.
+	// setupHeader has the node's address, whether there is a callback, and any limits in code. Each value gets a
+	// middleware of its own, so all scenarios share the processes and nothing else.
 	setupHeader = "X-Test-Setup"
 	// sessionHeader has what the callback returns.
 	sessionHeader = "X-Test-Session"

@@ -2,22 +2,5 @@
 
 package oracle
 
-import "strings"
-
 // differences are the deliberate changes since the last release. Each must correct a wrong result.
-var differences = []*difference{
-	{
-		after:  "3430809e",
-		reason: "A lockout that resets runs from the last attempt, so that attempt reports an earlier reset.",
-		accepts: func(m *mismatch, field string) bool {
-			login, _ := m.scenario.rules()["login"].(object)
-			lockout, _ := login["lockout"].(object)
-			prefix, isReset := strings.CutSuffix(field, "-Reset")
-			if lockout["reset"] != true || !isReset {
-				return false
-			}
-			older, newer := m.counts(field)
-			return m.changes(prefix+"-Remaining", "0", "0") && newer < older
-		},
-	},
-}
+var differences = []*difference{}

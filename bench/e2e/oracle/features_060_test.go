@@ -11,7 +11,6 @@ import (
 
 // This file adds the features of 0.6.0 to a scenario that earlier releases could run.
 
-// featuresOf060 are texts by which a scenario shows that it has a feature. Each must occur in the default scenarios.
 var featuresOf060 = []string{
 	`"application"`, "--attribute", "basic_password", `"url"`, "table refresh", "map.json", "customer+ip\",\"column", "ranges.",
 	`"reset"`, `"default":0`, "on_disconnect", "shadow start", "--slots", "pause_ms", "--billing",

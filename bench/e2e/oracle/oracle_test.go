@@ -33,13 +33,13 @@ var (
 type oracle struct {
 	older, newer *side
 	known        []*difference // those that lie between the two sides
-	has060       bool          // see generate
+	releases     []featureSet  // those that both sides have
 
 	mu sync.Mutex
 	// protects following fields
 	matched  map[*difference]bool
 	ran      int
-	features map[string]int                 // in how many scenarios each of featuresOf060 has reached a node
+	features map[string]int                 // in how many scenarios each of the featureSet.texts has reached a node
 	statuses map[integration]map[string]int // of the requests that were compared
 }
 
@@ -51,8 +51,12 @@ func TestOracle(t *testing.T) {
 		features: map[string]int{},
 		statuses: map[integration]map[string]int{},
 	}
-	o.has060 = o.older.isAfter(t, "3430809e~")
-	for _, d := range slices.Concat(differencesFrom040, differencesFrom050, differences) {
+	for _, release := range featureSets {
+		if o.older.isAfter(t, release.commit+"~") {
+			o.releases = append(o.releases, release)
+		}
+	}
+	for _, d := range slices.Concat(differencesFrom040, differencesFrom050, differencesFrom060, differences) {
 		if !o.older.isAfter(t, d.after) && o.newer.isAfter(t, d.after) {
 			o.known = append(o.known, d)
 		}
@@ -103,7 +107,7 @@ func (o *oracle) test(t *testing.T, number int) {
 func (o *oracle) run(t *testing.T, number int, known []*difference) *result {
 	for {
 		began := time.Now().UTC()
-		fresh := func() *scenario { return generate(*seed, number, began, o.has060) }
+		fresh := func() *scenario { return generate(*seed, number, began, o.releases) }
 		forOlder, forNewer := fresh(), fresh()
 		r := &result{scenario: forNewer}
 		for _, d := range known {
@@ -139,6 +143,13 @@ func (o *oracle) auditsList() bool {
 		!slices.ContainsFunc(o.known, func(d *difference) bool { return d.after != o.older.commit })
 }
 
+func (o *oracle) featureTexts() (texts []string) {
+	for _, release := range o.releases {
+		texts = append(texts, release.texts...)
+	}
+	return texts
+}
+
 func (o *oracle) hasMatched(d *difference) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -152,7 +163,7 @@ func (o *oracle) record(r *result, accepted []*difference, compared int) {
 	for _, d := range accepted {
 		o.matched[d] = true
 	}
-	for _, text := range featuresOf060 {
+	for _, text := range o.featureTexts() {
 		if compared > 1 && r.scenario.mentions(text) {
 			o.features[text]++
 		}
@@ -181,8 +192,8 @@ func (o *oracle) checkCoverage(t *testing.T) {
 			t.Errorf("the statuses at %s are %v, want at least %d allowed and denied requests", via, n, enough)
 		}
 	}
-	for _, text := range featuresOf060 {
-		if o.has060 && o.features[text] == 0 {
+	for _, text := range o.featureTexts() {
+		if o.features[text] == 0 {
 			t.Errorf("no scenario with %s has run; the others are %v", text, o.features)
 		}
 	}

@@ -161,7 +161,7 @@ func (p *player) send(r *request) answer {
 		response, body = p.call(r.method, p.proxy, r.target, headers, r.body)
 		p.awaitSettlement()
 	default:
-		headers[setupHeader] = toJSON(object{"node": p.node.Checks(), "callback": len(p.scenario.supplied) > 0, "play": p.id})
+		headers[setupHeader] = toJSON(object{"node": p.node.Checks(), "callback": len(p.scenario.supplied) > 0, "limits": r.limits, "play": p.id})
 		headers[sessionHeader] = toJSON(r.session)
 		response, body = p.call(r.method, p.side.applications[via], r.target, headers, r.body)
 		p.awaitSettlement()

@@ -83,6 +83,8 @@ type request struct {
 	attributes map[string]string
 	// session is what the middleware's callback returns. A nil value is None or undefined.
 	session object
+	// limits, unless it is empty, sends the request to middleware that has these limits in code.
+	limits string
 	// status and cost are the API's response.
 	status, cost int
 }
@@ -142,6 +144,9 @@ func (s step) String() string {
 	switch r := s.request; {
 	case r != nil:
 		text := strings.TrimSpace(fmt.Sprint(r.method, " ", r.target, " ", toJSON(r.headers), " ", r.body))
+		if r.limits != "" {
+			text += ", limits in code " + r.limits
+		}
 		if r.session != nil {
 			text += ", callback " + toJSON(r.session)
 		}
@@ -191,9 +196,22 @@ type generator struct {
 	hours []int
 }
 
+// A featureSet is what a release has added to the scenarios.
+type featureSet struct {
+	commit string
+	add    func(*generator)
+	// texts show that a scenario has a feature. Each must occur in the default scenarios.
+	texts []string
+}
+
+var featureSets = []featureSet{
+	{"3430809e", (*generator).addFeaturesOf060, featuresOf060},
+	{"bf2cc478", (*generator).addFeaturesOf070, featuresOf070},
+}
+
 // generate returns the same scenario for the same seed and number. Only the periods of usage reports depend on now.
-// has060 says that both sides have the features of 0.6.0.
-func generate(seed uint64, number int, now time.Time, has060 bool) *scenario {
+// Both sides must have the features of the releases.
+func generate(seed uint64, number int, now time.Time, releases []featureSet) *scenario {
 	g := &generator{
 		scenario: &scenario{files: map[string]string{}, asCSV: map[string]string{}, via: integrations[number%len(integrations)]},
 		random:   rand.New(rand.NewPCG(seed, uint64(number))),
@@ -203,8 +221,8 @@ func generate(seed uint64, number int, now time.Time, has060 bool) *scenario {
 	}
 	g.generatePolicy()
 	g.generateSteps()
-	if has060 {
-		g.addFeaturesOf060()
+	for _, release := range releases {
+		release.add(g)
 	}
 	return g.scenario
 }

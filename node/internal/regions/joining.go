@@ -26,7 +26,7 @@ type profile struct {
 	Since int64 `json:"since,omitempty"`
 	// Rules has the limits of each rule that regions count together, by POLICY/RULE.
 	Rules map[string]string `json:"rules,omitempty"`
-	// Parts has all else in the policies that decides shared limits. Release 0.6.0 sends none.
+	// Parts has all else in the policies that decides shared limits.
 	Parts map[string]inspect.Part `json:"parts,omitempty"`
 	// Others has the third regions that respond to this one, if that was asked for.
 	Others []profile `json:"others,omitempty"`

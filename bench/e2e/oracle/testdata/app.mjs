@@ -16,8 +16,9 @@ const app = express()
 app.use((req, res, next) => {
   const setup = req.get("x-test-setup")
   if (!limited.has(setup)) {
-    const { node, callback } = JSON.parse(setup)
-    limited.set(setup, rateLimit(new Client([node], { timeout: 10_000 }), callback ? { attributes: session } : {}))
+    const { node, callback, limits } = JSON.parse(setup)
+    const forPolicy = callback ? { attributes: session } : {}
+    limited.set(setup, rateLimit(new Client([node], { timeout: 10_000 }), limits ? { limits } : forPolicy))
   }
   limited.get(setup)(req, res, next)
 })

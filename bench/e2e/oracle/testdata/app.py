@@ -14,6 +14,12 @@ import uvicorn
 limited = {}  # the middleware of each X-Test-Setup
 
 
+def arguments(options, session):
+    if options["limits"]:
+        return {"limits": options["limits"]}
+    return {"attributes": session if options["callback"] else None}
+
+
 def wsgi_api(environ, start_response):
     environ["wsgi.input"].read(int(environ.get("CONTENT_LENGTH") or 0))
     headers = [("X-Cost", environ["HTTP_X_TEST_COST"]), ("X-Test-Would-Deny", environ.get("HTTP_STINT_WOULD_DENY", ""))]
@@ -32,8 +38,7 @@ def wsgi(environ, start_response):
     if setup not in limited:
         options = json.loads(setup)
         client = stint.Client([options["node"]], timeout=10)
-        callback = wsgi_session if options["callback"] else None
-        limited[setup] = stint.wsgi.RateLimitMiddleware(wsgi_api, client, attributes=callback)
+        limited[setup] = stint.wsgi.RateLimitMiddleware(wsgi_api, client, **arguments(options, wsgi_session))
     return limited[setup](environ, start_response)
 
 
@@ -58,8 +63,7 @@ async def asgi(scope, receive, send):
     if setup not in limited:
         options = json.loads(setup)
         client = stint.aio.Client([options["node"]], timeout=10)
-        callback = asgi_session if options["callback"] else None
-        limited[setup] = stint.asgi.RateLimitMiddleware(asgi_api, client, attributes=callback)
+        limited[setup] = stint.asgi.RateLimitMiddleware(asgi_api, client, **arguments(options, asgi_session))
     await limited[setup](scope, receive, send)
 
 

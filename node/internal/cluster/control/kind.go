@@ -41,7 +41,7 @@ const (
 	KindCatchUp
 	KindCatchUpReply
 	KindRelayed
-	KindNameRoster
+	_ // 29 is retired
 	KindWake
 	KindRoster
 
@@ -111,7 +111,7 @@ func (k Kind) String() string {
 func (k Kind) onlyLatest() bool {
 	switch k {
 	case KindHolderInfo, KindHolderQuery, KindReplicaBatch, KindHeartbeat, KindPing, KindConfirm, KindConfirmed,
-		KindCatchUp, KindCatchUpReply, KindNameRoster, KindRoster:
+		KindCatchUp, KindCatchUpReply, KindRoster:
 		return true
 	}
 	return false

@@ -63,17 +63,7 @@ var memberMessages = []testMessage{
 			Seats:     []roster.Seat{{Term: 1, Holder: "a", ID: 5, Departures: 1}},
 			Proposals: []roster.Proposal{{Term: 2, Holder: "a", ID: 6, Departures: 2}},
 		}}},
-	}, func(r random, _ hold.PartitionID) hold.Message {
-		m := &Roster{roster.Message{Roster: roster.Roster{Origin: r.Uint64()}}}
-		for range r.IntN(5) {
-			m.Roster.Seats = append(m.Roster.Seats, roster.Seat{Holder: r.name(), ID: r.Uint64(), Departures: r.number()})
-			m.Roster.Proposals = append(m.Roster.Proposals, roster.Proposal{Holder: r.name(), ID: r.Uint64(), Departures: r.number()})
-		}
-		return m
-	}},
-	{KindNameRoster, map[string]hold.Message{
-		"roster": &NameRoster{roster.Message{
-			NamesOnly: true,
+		"roster": &Roster{roster.Message{
 			Roster: roster.Roster{
 				Origin:    1763780000123456789,
 				Seats:     []roster.Seat{{Term: 1, Holder: "node-1"}, {Term: 2, Handovers: 300, Holder: "node-2", Away: true}, {Term: 3}},
@@ -82,11 +72,12 @@ var memberMessages = []testMessage{
 			HasQuorum: true, Yours: 0x0123456789abcdef, Absences: []roster.Absence{{Name: "node-2", For: time.Second}},
 		}},
 	}, func(r random, _ hold.PartitionID) hold.Message {
-		m := &NameRoster{roster.Message{Roster: roster.Roster{Origin: r.Uint64()}, HasQuorum: r.bool(), Leaving: r.bool(), Yours: r.Uint64(), Unseen: r.bool()}}
-		m.NamesOnly = true
+		m := &Roster{roster.Message{Roster: roster.Roster{Origin: r.Uint64()}, HasQuorum: r.bool(), Leaving: r.bool(), Yours: r.Uint64(), Unseen: r.bool()}}
 		for range r.IntN(5) {
-			m.Roster.Seats = append(m.Roster.Seats, roster.Seat{Term: r.number(), Handovers: r.number(), Holder: r.name(), Away: r.bool()})
-			m.Roster.Proposals = append(m.Roster.Proposals, roster.Proposal{Index: r.number(), Term: r.number(), Holder: r.name()})
+			m.Roster.Seats = append(m.Roster.Seats, roster.Seat{Term: r.number(), Handovers: r.number(), Holder: r.name(), Away: r.bool(),
+				ID: r.Uint64(), Departures: r.number()})
+			m.Roster.Proposals = append(m.Roster.Proposals, roster.Proposal{Index: r.number(), Term: r.number(), Holder: r.name(),
+				ID: r.Uint64(), Departures: r.number()})
 			m.Absences = append(m.Absences, roster.Absence{Name: r.name(), For: r.duration()})
 		}
 		return m

@@ -215,8 +215,7 @@ var codecs = [KindCount]codec{
 		f.number(&x.Responding)
 		partitionList(f, &x.Pending, 2, f.partition)
 	}),
-	KindNameRoster: newCodec("name-roster", nameRosterFields),
-	KindRoster:     newCodec("roster", rosterFields),
+	KindRoster: newCodec("roster", rosterFields),
 
 	// Waiters.
 	KindWake: newCodec("wake", func(f *visitor, x *Wake) { f.fixed(&x.Waiter) }),

@@ -10,35 +10,10 @@ type Roster struct{ roster.Message }
 // Partition returns 0: a Roster is about no partition.
 func (Roster) Partition() int { return 0 }
 
-// A NameRoster is a Roster to or from release 0.6.0, which knows holders only by their names.
-type NameRoster struct{ roster.Message }
-
-// Partition returns 0, as for a Roster.
-func (NameRoster) Partition() int { return 0 }
-
 // maxRosterList limits each list in a Roster. A seat rarely has more than one proposal.
 const maxRosterList = 4 * roster.MaxSeats
 
 func rosterFields(f *visitor, x *Roster) {
-	commonRosterFields(f, &x.Message)
-	for i := range x.Roster.Seats {
-		f.fixed(&x.Roster.Seats[i].ID)
-		f.number(&x.Roster.Seats[i].Departures)
-	}
-	for i := range x.Roster.Proposals {
-		f.fixed(&x.Roster.Proposals[i].ID)
-		f.number(&x.Roster.Proposals[i].Departures)
-	}
-}
-
-func nameRosterFields(f *visitor, x *NameRoster) {
-	commonRosterFields(f, &x.Message)
-	if f.mode == reading {
-		x.NamesOnly = true
-	}
-}
-
-func commonRosterFields(f *visitor, x *roster.Message) {
 	f.fixed(&x.Roster.Origin)
 	boundedList(f, &x.Roster.Seats, maxRosterList, 4, func(seat *roster.Seat) {
 		f.number(&seat.Term)
@@ -59,4 +34,12 @@ func commonRosterFields(f *visitor, x *roster.Message) {
 		f.name(&a.Name)
 		f.duration(&a.For)
 	})
+	for i := range x.Roster.Seats {
+		f.fixed(&x.Roster.Seats[i].ID)
+		f.number(&x.Roster.Seats[i].Departures)
+	}
+	for i := range x.Roster.Proposals {
+		f.fixed(&x.Roster.Proposals[i].ID)
+		f.number(&x.Roster.Proposals[i].Departures)
+	}
 }

@@ -67,9 +67,6 @@ func hashSeeds(seeds []*seed, resolverConfig string) uint64 {
 	return xxh3.HashString(strings.Join(words, " ")) | 1
 }
 
-// hasIdentity is false for release 0.6.0, whose nodes every cluster admits.
-func (a affiliation) hasIdentity() bool { return a.Node != 0 }
-
 // own returns this node's metadata.
 func (m *Members) own() meta {
 	m.mu.Lock()
@@ -141,7 +138,7 @@ var errOtherCluster = errors.New("it is not a member of this cluster")
 func (m *Members) checkAffiliation(n *memberlist.Node) error {
 	other, _ := decodeMeta(n.Meta) // admit has read it
 	isSameCluster := other.Cluster == m.own().Cluster || m.isOwnCluster(other.Cluster)
-	if isSameCluster || !other.hasIdentity() || m.table.knowsRun(n.Name, other.startID) {
+	if isSameCluster || m.table.knowsRun(n.Name, other.startID) {
 		return nil
 	}
 	if other.Cluster != 0 && m.table.hasEarlierRun(n.Name, run{hostPort(n.Addr, n.Port), other.startID}) {

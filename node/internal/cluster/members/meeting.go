@@ -20,7 +20,6 @@ type remoteSide struct {
 
 	isRunning      bool // one of them serves under that ID
 	hasKnownMember bool // one of them has this cluster's ID, or is a run that this node knows
-	hasOldRelease  bool // one of them runs release 0.6.0
 	hasOwnName     bool // its list has this node's name, even if as dead
 	isAtSeed       bool // one of them has an address of this node's seeds
 	hasSameSeeds   bool // one of them has the same Config.Seeds as this node
@@ -47,7 +46,6 @@ func (m *Members) describeRemote(nodes []*memberlist.Node) (r remoteSide) {
 		r.members[n.Name] = run{hostPort(n.Addr, n.Port), other.startID}
 		r.isRunning = r.isRunning || (other.Serving && other.Cluster == r.cluster)
 		r.hasKnownMember = r.hasKnownMember || isSelf || m.isOwnCluster(other.Cluster) || m.table.knowsRun(n.Name, other.startID)
-		r.hasOldRelease = r.hasOldRelease || !other.hasIdentity()
 		r.isAtSeed = r.isAtSeed || m.isSeed(hostPort(n.Addr, n.Port))
 		r.hasSameSeeds = r.hasSameSeeds || (other.SeedsHash != 0 && other.SeedsHash == self.SeedsHash)
 		r.requestsOurs = r.requestsOurs || (other.Requested != 0 && other.Requested == self.Cluster)
@@ -120,8 +118,6 @@ func (m *Members) checkCluster(r remoteSide) error {
 	own := m.own().Cluster
 	switch {
 	case r.cluster == own, m.isOwnCluster(r.cluster), r.hasKnownMember:
-		return nil
-	case r.cluster == 0 && r.hasOldRelease:
 		return nil
 	case r.cluster == 0:
 		return refusal(SeedNoCluster, "it has not joined this cluster: give both nodes the same --join")

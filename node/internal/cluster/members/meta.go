@@ -89,9 +89,7 @@ func (m meta) encode() []byte {
 	b, _ = binary.Append(b, binary.BigEndian, trailer)
 	b = appendText(b, m.zone, MaxZone)
 	b = appendText(b, m.tzdata, maxTZData)
-	if m.hasIdentity() {
-		b, _ = binary.Append(b, binary.BigEndian, m.affiliation)
-	}
+	b, _ = binary.Append(b, binary.BigEndian, m.affiliation)
 	return append(b, make([]byte, m.pad())...)
 }
 
@@ -131,10 +129,7 @@ func decodeMeta(b []byte) (meta, error) {
 	}
 	if tzdata, rest, ok := cutText(b, maxTZData); ok {
 		m.tzdata = tzdata
-		_, _ = binary.Decode(rest, binary.BigEndian, &m.affiliation) // release 0.6.0 has only padding here
-	}
-	if !m.hasIdentity() {
-		m.affiliation = affiliation{}
+		_, _ = binary.Decode(rest, binary.BigEndian, &m.affiliation) // an older release, which admit refuses by name, has none
 	}
 	return m, nil
 }

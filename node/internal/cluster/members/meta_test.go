@@ -31,7 +31,6 @@ func TestEncodeMeta(t *testing.T) {
 		m.InMinority = rapid.Bool().Draw(t, "minority")
 		m.IsNamesake = rapid.Bool().Draw(t, "namesake")
 		m.affiliation = rapid.Make[affiliation]().Draw(t, "affiliation")
-		m.Node |= 1
 		var key hashkey.Key
 		copy(key[:], rapid.SliceOfN(rapid.Byte(), len(key), len(key)).Draw(t, "hash key"))
 		m.hashKey = hashkey.FromGossip(hashkey.Priority(rapid.Byte().Draw(t, "standing")), rapid.Uint64().Draw(t, "rank"), key, rapid.Uint64().Draw(t, "fingerprint"))
@@ -54,7 +53,6 @@ func TestEncodeMeta(t *testing.T) {
 func TestMetaIsSmall(t *testing.T) {
 	long := strings.Repeat("x", 1000)
 	m := meta{startID: math.MaxUint64, constants: long, version: long, zone: long, tzdata: long}
-	m.Node = 1
 	for m.pad() < maxPad {
 		m.startID--
 	}
@@ -71,7 +69,7 @@ func TestMetaIsSmall(t *testing.T) {
 func TestMetaWithoutTZData(t *testing.T) {
 	m := meta{startID: 1, hashKey: publicHashKey, constants: testConstants, version: "v1", zone: "z"}
 	b := m.encode()
-	b = b[:len(b)-m.pad()-1]
+	b = b[:len(b)-m.pad()-binary.Size(m.affiliation)-1]
 	for pad := range maxPad {
 		if got, err := decodeMeta(append(b, make([]byte, pad)...)); err != nil || got != m {
 			t.Errorf("decodeMeta() with %d zeros of padding = %+v, %v; want %+v", pad, got, err, m)
@@ -84,10 +82,12 @@ func TestMetaStays(t *testing.T) {
 	m := meta{
 		startID: 1, peerPort: 2, dataPort: 3, Local: Local{Serving: true, Unreached: true, RingID: 4, Policies: 5}, constants: "c=1", version: "v2",
 		hashKey: hashkey.Proposal{Priority: hashkey.Stored, Rank: 6, Key: hashkey.Key{7, 15: 8}, Fingerprint: 9}, patience: 10, wire: 11, zone: "z", tzdata: "t",
+		affiliation: affiliation{Identity: Identity{Cluster: 12, Node: 13}, Requested: 14, SeedsHash: 15, Absorbed: 16},
 	}
 	const want = "01" + "0000000000000001" + "0002" + "0003" + "05" + "0000000000000004" + "0000000000000009" + "03633d31" + "027632" +
 		"0000000a" + "0b" + "0000000000000005" + "03" + "0000000000000006" + "07000000000000000000000000000008" + "017a" +
-		"0174" // cdada140 ends after the zone, and ignores what follows
+		"0174" + // cdada140 ends after the zone, and ignores what follows
+		"000000000000000c" + "000000000000000d" + "000000000000000e" + "000000000000000f" + "0000000000000010"
 	if got := fmt.Sprintf("%x", m.encode()); got != want+strings.Repeat("00", m.pad()) {
 		t.Errorf("encode() =\n%s, want\n%s and padding", got, want)
 	}

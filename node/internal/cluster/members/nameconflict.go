@@ -177,10 +177,7 @@ func (l Local) claim() claim {
 // mayBeReplacedBy reports whether the rival serves, and has a better right to the name. It has replaced this
 // node if it does so in this node's cluster.
 func (m *Members) mayBeReplacedBy(r rival) bool {
-	order := cmp.Compare(r.startID, m.cfg.StartID)
-	if r.hasIdentity() { // release 0.6.0 goes by start IDs alone, and both must reach the same verdict
-		order = cmp.Or(cmp.Compare(r.claim(), m.own().claim()), order)
-	}
+	order := cmp.Or(cmp.Compare(r.claim(), m.own().claim()), cmp.Compare(r.startID, m.cfg.StartID))
 	return r.established() && order > 0
 }
 

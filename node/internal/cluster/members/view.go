@@ -30,7 +30,7 @@ func (s State) String() string {
 type Member struct {
 	Name    string
 	StartID uint64 // different for each run of the node
-	ID      uint64 // Identity.Node; 0: it runs release 0.6.0
+	ID      uint64 // Identity.Node
 	// The member listens here for gossip, for requests from members and for checks. Each is
 	// host:port with an IP address.
 	Addr, PeerAddr, DataAddr string

@@ -84,24 +84,6 @@ func TestARemovalInAMinorityEndsTheWaitForThoseAway(t *testing.T) {
 	}
 }
 
-// Members without an ID exchange only names, as release 0.6.0 does.
-func TestAQuorumOfOlderMembersSeatsANamesake(t *testing.T) {
-	c := newCluster(t, "abcde")
-	for _, name := range []string{"a", "b", "c"} {
-		c.start(name, Roster{})
-		c.nodes[name].id = 0
-	}
-	c.run(time.Second)
-	c.startNamesake("e")
-	c.run(5 * time.Second)
-	c.expect("de", 5, 5)
-	for name, n := range c.nodes {
-		if hasIDs := n.digest != n.namesDigest; !n.IsAtRest() || hasIDs != (n.id != 0) {
-			t.Errorf("%s has %+v, and is at rest: %v; want rest, and IDs only on newer members", name, n.roster, n.IsAtRest())
-		}
-	}
-}
-
 func TestAProposedHolderIsExpectedUntilItDeparts(t *testing.T) {
 	s := newSolo(seatsOf("abc").propose(map[int]string{3: "d"}, nil), serving("a"))
 	if !s.Expects("d") {

@@ -9,9 +9,7 @@ import (
 
 // A Message tells a member the sender's roster.
 type Message struct {
-	Roster Roster
-	// NamesOnly says that the sender or the receiver runs release 0.6.0, so the roster has no IDs and no departures.
-	NamesOnly bool
+	Roster    Roster
 	HasQuorum bool // the sender reaches a quorum of its roster
 	Leaving   bool // the sender must get no seat; gossip says so only later
 	// Yours is the digest of the receiver's roster as the sender last saw it, and Unseen says that
@@ -40,11 +38,10 @@ type Config struct {
 
 // A Keeper has the roster of one node. Call FoundIfDue and Step several times a second, unless it is at rest.
 type Keeper struct {
-	cfg         Config
-	roster      Roster
-	digest      uint64         // of roster
-	namesDigest uint64         // of roster, as a message with NamesOnly has it
-	seats       map[string]int // roster.seatsByHolder
+	cfg    Config
+	roster Roster
+	digest uint64         // of roster
+	seats  map[string]int // roster.seatsByHolder
 
 	state      state
 	inStateFor time.Duration
@@ -61,7 +58,6 @@ type Keeper struct {
 // An exchange is the state of the messages with one run of a member.
 type exchange struct {
 	startID     uint64
-	namesOnly   bool // see Message.NamesOnly
 	hasReported bool
 	isLeaving   bool
 	reported    uint64 // the digest of the roster that it last sent
@@ -81,7 +77,6 @@ func NewKeeper(cfg Config, stored Roster) *Keeper {
 func (k *Keeper) set(r Roster) {
 	k.roster = r
 	k.digest = r.digest()
-	k.namesDigest = r.annotate(Seat.nameOnly).digest()
 	k.seats = r.seatsByHolder()
 	k.isAtRest = false
 }
@@ -91,14 +86,6 @@ func (k *Keeper) annotate(f func(Seat) Seat) {
 	if k.roster.has(func(seat Seat) bool { return f(seat) != seat }) {
 		k.set(k.roster.annotate(f))
 	}
-}
-
-// digestFor returns the digest of the roster as a member gets it.
-func (k *Keeper) digestFor(e *exchange) uint64 {
-	if e.namesOnly {
-		return k.namesDigest
-	}
-	return k.digest
 }
 
 // Roster returns the current roster, and a digest that changes whenever it does.
@@ -156,18 +143,17 @@ func (k *Keeper) Receive(from string, startID uint64, m *Message) {
 	}
 	e.hasReported = true
 	e.reported = m.Roster.digest()
-	e.namesOnly = m.NamesOnly
 	e.isLeaving = m.Leaving
 	k.isAtRest = false
 	switch {
-	case e.reported == k.digestFor(e):
+	case e.reported == k.digest:
 	case m.Roster.Origin == k.roster.Origin:
 		k.set(k.roster.merge(m.Roster))
 	case k.prefers(m):
 		k.set(m.Roster.merge(m.Roster)) // sorts its proposals
 		k.enter(k.state.next(standing{hasQuorum: m.HasQuorum}))
 	}
-	e.needsReply = e.needsReply || m.Unseen || m.Yours != k.digestFor(e)
+	e.needsReply = e.needsReply || m.Unseen || m.Yours != k.digest
 	for _, a := range m.Absences {
 		if k.HasSeat(a.Name) && m.Roster.Origin == k.roster.Origin {
 			k.absentFor[a.Name] = max(k.absentFor[a.Name], a.For)
@@ -195,7 +181,7 @@ func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m
 	})
 	for name, m := range members {
 		if name != k.cfg.Self && m.Responds {
-			k.exchangeWith(name, m.StartID).namesOnly = m.ID == 0 || members[k.cfg.Self].ID == 0
+			k.exchangeWith(name, m.StartID)
 		}
 	}
 	if k.roster.Exists() {
@@ -219,7 +205,7 @@ func (k *Keeper) hasSameRoster(name string) bool {
 	if name == k.cfg.Self {
 		return true
 	}
-	return k.HasReported(name) && k.exchanges[name].reported == k.digestFor(k.exchanges[name])
+	return k.HasReported(name) && k.exchanges[name].reported == k.digest
 }
 
 func (k *Keeper) agreeIfConfirmed(members Members) {
@@ -252,10 +238,6 @@ func (k *Keeper) sendRoster(now time.Duration, members Members, send func(to str
 		}
 		e.needsReply, e.sent, e.sentAt = false, k.digest, now
 		m := &Message{Roster: k.roster, HasQuorum: k.HasQuorum(), Leaving: members[k.cfg.Self].Leaving, Yours: e.reported, Unseen: !e.hasReported}
-		if e.namesOnly {
-			m.NamesOnly = true
-			m.Roster = k.roster.annotate(Seat.nameOnly)
-		}
 		for absent, duration := range k.absentFor {
 			m.Absences = append(m.Absences, Absence{absent, duration})
 		}

@@ -4,7 +4,7 @@ import "slices"
 
 // A Member is what a node knows of a member now. The zero value is a member that it has never met.
 type Member struct {
-	ID       uint64 // see Seat.ID; 0: it runs release 0.6.0
+	ID       uint64 // see Seat.ID; 0: gossip does not list it
 	StartID  uint64 // of the run that messages go to
 	Responds bool   // to this node
 	Heard    bool   // by this node, or by a member that it has asked

@@ -51,7 +51,7 @@ func (r Roster) digest() uint64 {
 			b = binary.AppendUvarint(binary.AppendUvarint(b, seat.Term), seat.Handovers)
 			b = append(binary.AppendUvarint(b, uint64(len(seat.Holder))), seat.Holder...)
 			b = strconv.AppendBool(b, seat.Away)
-			if seat != seat.nameOnly() { // otherwise it must be the digest that release 0.6.0 computes
+			if seat != seat.nameOnly() { // all releases must compute the same digest
 				b = binary.AppendUvarint(binary.AppendUvarint(b, seat.ID), seat.Departures)
 			}
 		}

@@ -30,7 +30,7 @@ func (s Seat) withDeparture(hasDeparted bool) Seat {
 	return s
 }
 
-// nameOnly returns the seat as release 0.6.0 knows it.
+// nameOnly returns the seat without what tells its holder from a namesake.
 func (s Seat) nameOnly() Seat {
 	s.ID = 0
 	s.Departures = 0
@@ -38,7 +38,7 @@ func (s Seat) nameOnly() Seat {
 }
 
 // compare orders the versions of one seat. The higher one supersedes the lower. What nameOnly drops comes
-// last, so a seat that has passed through release 0.6.0 erases nothing.
+// last, so a seat from a file of release 0.6.0 erases nothing.
 func (s Seat) compare(o Seat) int {
 	return cmp.Or(cmp.Compare(s.Term, o.Term), cmp.Compare(s.Handovers, o.Handovers), cmp.Compare(s.Holder, o.Holder),
 		compareFlags(s.Away, o.Away), cmp.Compare(s.ID, o.ID), cmp.Compare(s.Departures, o.Departures))

@@ -44,8 +44,6 @@ const (
 // are active.
 type trial struct {
 	Files overrides.Files `json:"files,omitempty"`
-	// Compared is always set. Without it, a node of 0.6.0 would check the tables for a shrink again.
-	Compared bool `json:"compared,omitempty"`
 }
 
 // A trialResponse is the response to a trial.
@@ -53,14 +51,12 @@ type trialResponse struct {
 	overrides.Running
 	// Rejection says why the member cannot load the files. It is empty if it can.
 	Rejection string `json:"no,omitempty"`
-	// Large is always set. Without it, a node of 0.6.0 would refuse a large push.
-	Large bool `json:"large,omitempty"`
 	// Regions is Regions.Settings, or empty if the member is not joined with other regions.
 	Regions string `json:"regions,omitempty"`
 }
 
 func (s *Manager) handleTrial(_ peer.Member, q *trial) (trialResponse, error) {
-	a := trialResponse{Running: s.policies.Running(), Large: true}
+	a := trialResponse{Running: s.policies.Running()}
 	if s.regions != nil {
 		a.Regions = s.regions.Settings()
 	}
@@ -135,7 +131,7 @@ func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
 	if len(others) == 0 {
 		return nil
 	}
-	question, err := json.Marshal(trial{Files: files, Compared: true})
+	question, err := json.Marshal(trial{Files: files})
 	if err != nil {
 		return err
 	}

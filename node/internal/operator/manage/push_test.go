@@ -49,8 +49,7 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 						return &members.View{Self: "n0", Members: []members.Member{{Name: "n0"}, other}}
 					},
 					query: func(_ context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error) {
-						if member != "n1" || kind != peer.QueryTrial || !strings.Contains(string(question), "shop.yaml") ||
-							!strings.Contains(string(question), `"compared":true`) {
+						if member != "n1" || kind != peer.QueryTrial || !strings.Contains(string(question), "shop.yaml") {
 							t.Errorf("queried %s with kind %d and %s; want a trial of shop.yaml at n1", member, kind, question)
 						}
 						return []byte(c.response), c.err

@@ -105,8 +105,6 @@ type PutResult struct {
 	Push   int64    // the number of pushed policies
 	Stamp  int64    // of the stored record
 	Missed []string // members that did not respond
-	// Older are the members whose release stores the record, but does not apply it.
-	Older []string
 	// Refused describes the checks that the new policies reject. It is empty if there are none.
 	Refused string
 	// InClear names the columns of pushed tables that have secrets and could not be hashed.

@@ -52,21 +52,15 @@ type Response struct {
 	Records  []json.RawMessage `json:"records,omitempty"` // that the sender lacks
 	Wanted   []uint64          `json:"wanted,omitempty"`  // IDs of the records that the receiver lacks
 	Accepted int               `json:"news,omitempty"`    // how many of the request's records were new
-	// Groups is constant. Without it, a node of 0.6.0 would report the receiver as too old.
-	Groups bool `json:"groups,omitempty"`
 	// Revision says which records the receiver applies.
 	Revision int `json:"revision,omitempty"`
 	// Starting says that the receiver has not finished its own initial sync, so its table may be outdated.
 	Starting bool `json:"starting,omitempty"`
 }
 
-// revision is the value of Response.Revision. Release 0.6.0 has 2, and 3 adds DirectPolicy.
+// revision is the value of Response.Revision. With a lower one, a node of 0.7.0 would tell its operator that this
+// node ignores the records of DirectPolicy.
 const revision = 3
-
-// Ignores reports whether the peer that has sent the response does not apply a record.
-func (r *Response) Ignores(record *Record) bool {
-	return r.Revision < revision && record.Policy == DirectPolicy && !record.Removed
-}
 
 // Push returns a request that makes a peer merge records.
 func Push(raws ...json.RawMessage) Request { return Request{Records: raws} }
@@ -77,7 +71,6 @@ func (t *Table) HandleRequest(now time.Time, q *Request) (r Response, accepted [
 		accepted, err = t.Merge(now, q.Records)
 		r.Accepted = len(accepted)
 		r.Records = t.newerThan(q.Records)
-		r.Groups = true
 		r.Revision = revision
 		return r, accepted, err
 	}

@@ -26,7 +26,7 @@ type nodeReport struct {
 	Programs []admin.Program `json:"programs,omitempty"`
 	// IsCopyingHistory is set while other members lack replicas of the node's usage history.
 	IsCopyingHistory bool `json:"copying_history,omitempty"`
-	// SentLimits is nil in a report of all keys, and from release 0.6.0.
+	// SentLimits is nil in a report of all keys.
 	SentLimits []sentlimits.Limit `json:"sent_limits,omitzero"`
 }
 

@@ -15,8 +15,6 @@ type catalog struct {
 	Held []holding `json:"held"`
 	// IsLoading is set while the blocks and runs in the node's file are not known.
 	IsLoading bool `json:"loading,omitempty"`
-	// HasQuarters is always set. Without it, a node of 0.6.0 would ask for minutes instead.
-	HasQuarters bool `json:"quarters,omitempty"`
 	// Since is when the first run began that the node knows, in any range.
 	Since int64 `json:"since,omitempty"`
 }
@@ -32,7 +30,7 @@ type holding struct {
 func (h *History) catalog(from, to int64) (Response, error) {
 	from = Day.startOf(from)
 	h.mu.Lock()
-	c := catalog{Self: h.Self, Runs: h.runsSince(from), HasQuarters: true}
+	c := catalog{Self: h.Self, Runs: h.runsSince(from)}
 	for _, r := range h.runs {
 		c.Since = earlier(c.Since, r.Began)
 	}

@@ -107,7 +107,6 @@ func (f *fetching) queryNode(ctx context.Context, name string, source Source) er
 // querySpan queries one node. If the response does not fit in one message, it halves the span.
 func (f *fetching) querySpan(ctx context.Context, name string, source Source, s Span) error {
 	request := Request{
-		Format: blockFormat,
 		Unit:   s.Unit,
 		From:   s.From.Unix(),
 		To:     s.To.Unix(),

@@ -15,7 +15,6 @@ import (
 
 // A Request queries one node's history. The tags are the names on the wire.
 type Request struct {
-	Format int   `msgpack:"Format"` // always blockFormat; a node of 0.6.0 responds in this one
 	Unit   Unit  `msgpack:"Unit"`
 	From   int64 `msgpack:"From"`   // Unix seconds, inclusive
 	To     int64 `msgpack:"To"`     // Unix seconds, exclusive
@@ -23,7 +22,7 @@ type Request struct {
 	ByRule bool  `msgpack:"ByRule"` // only the totals of rules
 	// ByCalendar asks for an entry for each calendar of a key.
 	ByCalendar bool `msgpack:"ByCalendar,omitempty"`
-	// Columns names those that the entries should have. A node of 0.6.0 sends none.
+	// Columns names those that the entries should have.
 	Columns []string `msgpack:"Columns,omitempty"`
 	// Key, Policy and Rule filter the usage. An empty one matches everything.
 	Key    string `msgpack:"Key"`

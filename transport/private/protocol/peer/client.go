@@ -79,7 +79,6 @@ type Client struct {
 	ended        atomic.Pointer[error] // why the client has stopped for good, or nil
 	lastHeard    atomic.Int64          // when the member last responded, by now(); 0 if never
 	stalls       atomic.Uint64         // number of calls of NodeStalled
-	version      atomic.Int32          // the newest protocol version that the member supports; 0: unknown
 
 	rtt        rttEstimator
 	spareConns spareConns
@@ -199,13 +198,6 @@ func (c *Client) Send(check *Check) {
 		c.stats.Failed.Add(1)
 		check.Code = code
 	}
-}
-
-// SetWireVersions sets the protocol versions that the member supports, encoded like WireVersions.
-// Until it is called, the client sends only what every member understands.
-func (c *Client) SetWireVersions(versions uint8) {
-	_, newest := versionRange(versions)
-	c.version.Store(int32(newest))
 }
 
 // Stats returns the client's counters.

@@ -48,12 +48,12 @@ var wireExchanges = []wireExchange{
 	{name: "query-refused", domain: seal.QueryRequest, run: func(t *testing.T, p *Client) { p.Query(t.Context(), 200, []byte("body")) }},
 }
 
-// In a rolling upgrade, nodes of two releases exchange these messages. testdata/3430809e.txt has
-// the bytes that release 0.6.0 sent and received: name, mode, request and response on each line.
+// In a rolling upgrade, nodes of two releases exchange these messages. testdata/bf2cc478.txt has
+// the bytes that release 0.7.0 sent and received: name, mode, request and response on each line.
 // This build must produce the same bytes. Nonces are random, so sealed messages are compared after
 // decryption.
 func TestMessagesMatchThePreviousRelease(t *testing.T) {
-	file, err := os.ReadFile("testdata/3430809e.txt")
+	file, err := os.ReadFile("testdata/bf2cc478.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,8 +123,7 @@ func (x wireExchange) record(t *testing.T, secret string) *recording {
 			x.server(sc)
 		}
 	})
-	p.client.SetWireVersions(speaks(7, 13)) // those of the recorded release
-	synctest.Wait()                         // the streams are idle, so all checks go into one batch
+	synctest.Wait() // the streams are idle, so all checks go into one batch
 	if x.run != nil {
 		x.run(t, p.client)
 	}
@@ -162,7 +161,7 @@ func sendEveryKindOfCheck(t *testing.T, p *Client) {
 	zoned.Limit.Window, zoned.Limit.Algorithm = bucket.Month, bucket.FixedWindow
 	zoned.Calendar = monthly.CalendarAt(1e15)
 
-	c := GetCall(14)
+	c := GetCall(15)
 	defer c.Release()
 	fill(c, 0, 7, 1, perMinute(7, 2))
 	fill(c, 1, 9, 2, tokens, shadow).AllStates = true
@@ -180,6 +179,9 @@ func sendEveryKindOfCheck(t *testing.T, p *Client) {
 	fill(c, 11, 42, 1, zoned)
 	fill(c, 12, 43, 3, perMinute(43, 10)).Job = table.Job{Op: bucket.Reserve, ID: 99}
 	fill(c, 13, 44, 1, perMinute(44, 1))
+	refundOnce := fill(c, 14, 45, -1, perMinute(45, 2))
+	refundOnce.Receipt = 56
+	refundOnce.Job = table.Job{Op: bucket.Once, ID: 98}
 	for i := range c.Checks {
 		c.Checks[i].Epoch = uint64(300 + i)
 		p.Send(&c.Checks[i])

@@ -289,7 +289,7 @@ func (s *stream) buildBatch() {
 		if check.Relay && check.ID.Batch == 0 && len(b.entries) < b.maxEntries {
 			check.ID = frame.CheckID{Batch: b.id, Index: uint16(len(b.entries)) | frame.ExplicitID}
 		}
-		if !b.add(s.client.forVersion(check), end, queued.deadline, left) {
+		if !b.add(check, end, queued.deadline, left) {
 			break
 		}
 	}

@@ -71,16 +71,3 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	b.latest = max(b.latest, deadline)
 	return true
 }
-
-// forVersion returns a check as the client's member understands it. It does not modify check.
-//
-// Version 13 gets a refund with a job ID without its receipt. It then refunds the oldest hits, but only once.
-func (c *Client) forVersion(check *Check) *Check {
-	hasBoth := check.Receipt != 0 && check.Job.ID != 0
-	if !hasBoth || c.version.Load() >= versionOfReceiptsInJobs {
-		return check
-	}
-	older := &Check{Request: check.Request, Relayed: check.Relayed}
-	older.Receipt = 0
-	return older
-}

@@ -5,23 +5,20 @@ import "fmt"
 // Versions of the peer protocol, which covers batches, control messages and queries.
 //
 //	version  what a member understands
-//	13       everything that release 0.6.0 sends
-//	14       also a refund with both a receipt and a job ID, and a roster with IDs and departures
+//	14       everything that release 0.7.0 sends
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
 //
 // To change the protocol, raise newestWire, add a row above, and send the new feature only to
-// members that support it. A release works only with the one before it (docs/guides/upgrading.md).
+// members that support it (members.Member.Wire). A release works only with the one before it (docs/guides/upgrading.md).
 // So after a release, raise oldestWire to its version, and delete what only older ones need.
 const (
-	oldestWire = 13
+	oldestWire = 14
 	newestWire = 14
 
-	versionOfReceiptsInJobs = 14
-
 	// oldestRelease is the first release that supports oldestWire.
-	oldestRelease = "0.6.0"
+	oldestRelease = "0.7.0"
 )
 
 // WireVersions encodes the versions that this build supports. The low five bits are the newest

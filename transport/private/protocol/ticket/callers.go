@@ -11,8 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// callersEntry, among the headers of a request, asks for Verdict.Callers. It is not a field, because a node of
-// 0.6.0 refuses an unknown one.
+// callersEntry, among the headers of a request, asks for Verdict.Callers. Released clients send it there.
 const callersEntry = "(callers)"
 
 // Callers says how the policies tell callers apart, so that middleware can do the same in an outage. The names of
