@@ -16,6 +16,9 @@ func TestEveryArtifactHasTheSameVersion(t *testing.T) {
 	for _, artifact := range []struct{ file, line string }{
 		{"docs/deploy/chart/Chart.yaml", "version: %s"},
 		{"docs/deploy/chart/Chart.yaml", "appVersion: %q"},
+		{"transport/python/pyproject.toml", "version = %q"},
+		{"transport/javascript/package.json", `  "version": %q,`},
+		{"package.json", `  "version": %q,`},
 		{"docs/clients/pyproject.toml", "version = %q"},
 		{"docs/clients/package.json", `  "version": %q,`},
 	} {

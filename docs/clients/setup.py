@@ -1,3 +1,4 @@
+# Generated from .ci/clients/python/setup.py.in by `.ci/clients/python/generate`. Do not edit.
 """Installs stint.py as stint/__init__.py, so that the single file and the package have one source."""
 
 from setuptools import setup

@@ -1,30 +1,5 @@
-// Generated from JSDoc by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/core by `.ci/clients/javascript/generate`. Do not edit.
 /// <reference types="node" />
-/** @typedef {string | number | bigint | boolean | { toString(): string }} Value anything that is sent as text */
-/** @typedef {Record<string, Value | null | undefined>} Attributes */
-/**
- * @typedef {object} CheckFields the optional fields of a check by key
- * @property {number} [hits] the hits to spend: 0 is a peek, and a negative number is a refund
- * @property {Value} [id] an idempotency key: checks with the same id count once
- * @property {Value} [value] the value that a `distinct` limit counts
- * @property {Value} [tenant] shares the limits fairly among the tenants of the key
- * @property {number} [weight] the size of the tenant's share
- * @property {boolean | string} [receipt] true requests a receipt; with negative hits, the receipt to refund
- * @property {boolean} [charge] spends the hits even if they exceed the limits
- * @property {boolean} [reserve]
- * @property {boolean} [settle]
- * @property {boolean} [renew]
- * @property {number} [pause_ms] pauses the key instead of spending; see Client.pause
- */
-/**
- * A check in the API's format. It has either a key and limits, or attributes.
- * @typedef {CheckFields & { key?: Value, limits?: string[], attributes?: Attributes, policy?: string, render?: boolean }} Check
- */
-/**
- * @typedef {object} Waiting
- * @property {number} [wait] how many milliseconds the check may wait for its turn
- * @property {AbortSignal} [signal] makes the call reject, and frees its turn
- */
 /** The result of one check. If no limit applied, for example because no node responded, the numbers are 0. */
 export class Decision {
     /** @param {Partial<Decision>} fields */
@@ -75,6 +50,26 @@ export class Denied extends Error {
     /** @param {Decision} decision */
     constructor(decision: Decision);
     decision: Decision;
+}
+/** A running job, returned by Client.acquire. End it by calling settle(). */
+export class Job {
+    /**
+     * @param {() => Promise<Decision>} renew
+     * @param {(cost?: number) => Promise<Decision>} settle
+     * @param {string[]} limits
+     * @param {Decision} decision
+     */
+    constructor(renew: () => Promise<Decision>, settle: (cost?: number) => Promise<Decision>, limits: string[], decision: Decision);
+    decision: Decision;
+    /** Aborted if the job's slot has expired and another job may hold it. Stop the work when that happens. */
+    signal: AbortSignal;
+    /**
+     * Reports the actual cost in hits and releases the slot. The cost defaults to the reserved amount. If no node
+     * responds, the client retries for a minute.
+     * @param {number} [cost]
+     */
+    settle(cost?: number): Promise<Decision>;
+    #private;
 }
 /** Sends checks to the nodes of one cluster. Concurrent checks share requests, and a denial is cached for up to a second. */
 export class Client {
@@ -148,26 +143,6 @@ export class Client {
     };
     #private;
 }
-/** A running job, returned by Client.acquire. End it by calling settle(). */
-export class Job {
-    /**
-     * @param {() => Promise<Decision>} renew
-     * @param {(cost?: number) => Promise<Decision>} settle
-     * @param {string[]} limits
-     * @param {Decision} decision
-     */
-    constructor(renew: () => Promise<Decision>, settle: (cost?: number) => Promise<Decision>, limits: string[], decision: Decision);
-    decision: Decision;
-    /** Aborted if the job's slot has expired and another job may hold it. Stop the work when that happens. */
-    signal: AbortSignal;
-    /**
-     * Reports the actual cost in hits and releases the slot. The cost defaults to the reserved amount. If no node
-     * responds, the client retries for a minute.
-     * @param {number} [cost]
-     */
-    settle(cost?: number): Promise<Decision>;
-    #private;
-}
 /**
  * anything that is sent as text
  */
@@ -235,15 +210,6 @@ export type Waiting = {
      */
     signal?: AbortSignal | undefined;
 };
-/**
- * a route that takes a list
- */
-export type Route = {
-    path: string;
-    items: string;
-    answers: string;
-    maxItems: number;
-};
 export type Fields = Record<string, any>;
 export type Item = {
     fields: Fields;
@@ -253,29 +219,24 @@ export type Item = {
     wait?: unknown;
     hasGeneratedId?: boolean;
 };
-export type SendOptions = {
-    trace?: Record<string, string>;
-    signal?: AbortSignal;
-    first?: unknown;
-};
-export type Call = {
-    item: Item;
-    options: SendOptions;
-    resolve(decision: Decision): void;
-    reject(error: unknown): void;
-};
-export type Lane = {
-    route: Route;
-    first: unknown;
-    isUpload: boolean;
-    queue: Call[];
-    workers: number;
-    isStarting: boolean;
+/**
+ * a route that takes a list
+ */
+export type Route = {
+    path: string;
+    items: string;
+    answers: string;
+    maxItems: number;
 };
 export type Clock = {
     timeout: number;
     spent: number;
     isBackground?: boolean;
+};
+export type SendOptions = {
+    trace?: Record<string, string>;
+    signal?: AbortSignal;
+    first?: unknown;
 };
 /**
  * The part of a limit that one process enforces. The clients for Go and Python do the same.
@@ -315,5 +276,19 @@ export type KnownDenial = {
     until: number;
     hits: number;
     by: string;
+};
+export type Call = {
+    item: Item;
+    options: SendOptions;
+    resolve(decision: Decision): void;
+    reject(error: unknown): void;
+};
+export type Lane = {
+    route: Route;
+    first: unknown;
+    isUpload: boolean;
+    queue: Call[];
+    workers: number;
+    isStarting: boolean;
 };
 import https from "node:https";

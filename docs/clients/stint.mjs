@@ -1,3 +1,4 @@
+// Generated from transport/javascript/core by `.ci/clients/javascript/generate`. Do not edit.
 /**
  * A client for Stint, a distributed rate limiter. Install the package, or copy this file into your project.
  * It requires Node.js 18 or later and has no dependencies. For TypeScript, also copy stint.d.mts.
@@ -14,35 +15,10 @@ import http from "node:http"
 import https from "node:https"
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises"
 
-const MAX_IN_FLIGHT = 4 // requests of one lane, each with a connection
-const MAX_BATCH_BYTES = 256 * 1024
-const BYTES_PER_MS = 4096 // a call gets more time for the bodies that it carries
-const MAX_WAIT_MS = 300_000 // the longest wait_ms that a node accepts
-const MAX_WAITED_MS = 3_600_000
-const TURN_PAUSE = 250 // the longest pause between two checks that keep a place, and how long a node holds a poll for wakes
-const TURN_GRACE = 50 // a turn may come at the very end, and each waiter ahead takes its own a little late
-const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last given a place
-const MAX_HITS = 2 ** 32 - 1
-const PROBE_PAUSE = 250 // between two probes of a node that has failed
-const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
-const NO_ROUTE_FOR = 10_000 // how long a gateway in front of a node is taken to pass only checks
-const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
-const TICKS = 20 // of a timeout; each is a turn of the event loop
-const TIMED_OUT = "request timed out"
-const PAIR_REJECTION = "receipt and id are mutually exclusive" // from a node of 0.6.0
-const DENIAL_FOR = 1000 // bounds how late the client notices a raised limit, or a refund through another client
-const MAX_DENIALS = 4096
+// -------------------------------------------------------------------------------------------------------------------------------
+// check.mjs: The fields of a check, and their conversion to the API's types.
+
 const MAX_PAUSE = 3_600_000
-const MAX_LOCAL = 20_000 // counters of onError: "local"; it remembers as many denials, and as many jobs
-const EVICTION_SAMPLE = 16
-const SLOTS = 20 // of a local window: hits count for up to a twentieth longer
-const REPEAT_FOR = 60_000 // how long checks with the same id count once
-const OUTAGE_PAUSE = 500 // an outage is reported once nothing has passed undecided for so long
-const OUTAGE_FOR = 60_000 // or once it has lasted so long; a pause of this length also begins a new one
-const OLD_NODE_FOR = 5000 // after which a node may have been upgraded
-const MAX_OUTAGES = 256 // in one report
-const MAX_OUTAGE_SCOPES = 16 // keys and rules whose outages are kept apart
-const MAX_KEY_BYTES = 512
 
 /** @typedef {string | number | bigint | boolean | { toString(): string }} Value anything that is sent as text */
 /** @typedef {Record<string, Value | null | undefined>} Attributes */
@@ -72,6 +48,44 @@ const MAX_KEY_BYTES = 512
  * @property {number} [wait] how many milliseconds the check may wait for its turn
  * @property {AbortSignal} [signal] makes the call reject, and frees its turn
  */
+
+/** @typedef {Record<string, any>} Fields */
+
+/** @param {Fields} fields */
+function hasReceipt({ hits, receipt }) {
+  return hits < 0 && typeof receipt === "string"
+}
+
+/** @param {unknown} value */
+function textOf(value) {
+  return value === null || value === undefined ? value : String(value)
+}
+
+/** @param {Attributes} values */
+function textsOf(values) {
+  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, textOf(value)]))
+}
+
+/**
+ * Rounds a number up, as a policy rounds a cost. Anything else becomes text, which the node rejects.
+ * @param {unknown} value
+ */
+function wholeOf(value) {
+  if (value === null || value === undefined) return undefined
+  const number = value === "" ? NaN : Math.ceil(Number(value))
+  return Number.isFinite(number) ? number : String(value)
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// warn.mjs: The warnings of the client.
+
+/** @param {string} text */
+function warn(text) {
+  process.emitWarning(text, "Stint")
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// decision.mjs: The result of a check.
 
 /** The result of one check. If no limit applied, for example because no node responded, the numbers are 0. */
 export class Decision {
@@ -140,243 +154,42 @@ export class Denied extends Error {
   }
 }
 
-/** Sends checks to the nodes of one cluster. Concurrent checks share requests, and a denial is cached for up to a second. */
-export class Client {
-  #cluster
-  #denials = new DenialCache()
-  #settling = 0 // the number of settlements being retried
+// Has the decisions that no node has in its usage, with the reason.
+/** @type {WeakMap<Decision, "failure" | "timeout">} */
+const unanswered = new WeakMap()
 
-  /**
-   * @param {string[]} addresses HOST:PORT of some or all nodes, or https://HOST:PORT for TLS
-   * @param {object} options
-   * @param {string} [options.token] the token to send, if the nodes require one
-   * @param {number} [options.timeout] the total time for a request in milliseconds, including failover
-   * @param {"allow" | "deny" | "local"} [options.onError] the decision if no node responds: fail open, fail closed, or local
-   * @param {number} [options.instances] how many processes share the limits; with "local", each enforces its share by itself
-   * @param {import("node:https").AgentOptions} [options.tls] TLS options, such as { ca } if Node.js does not trust the nodes' CA
-   * @param {(headers: Record<string, string>) => unknown} [options.traceContext] writes the current trace's headers
-   */
-  constructor(addresses, { token, timeout = 1000, onError = "allow", instances = 1, tls, traceContext, ...unused } = {}) {
-    if (Object.keys(unused).length > 0) warn(`Client does not use the option ${Object.keys(unused).join(", ")}`)
-    if (!["allow", "deny", "local"].includes(onError)) {
-      throw new TypeError(`onError must be "allow", "deny" or "local", got ${onError}`)
-    }
-    if (!Number.isInteger(instances) || instances < 1) {
-      throw new TypeError(`instances must be an integer of at least 1, got ${JSON.stringify(instances)}`)
-    }
-    if (addresses.length === 0) throw new TypeError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
-    const first = Math.floor(Math.random() * addresses.length) // spreads the load across the nodes
-    const nodes = [...addresses.slice(first), ...addresses.slice(0, first)].map((address) => new Node(address, tls))
-    this.#cluster = new Cluster(nodes, token, timeout, onError, instances, traceContext)
-    Object.defineProperty(this, Symbol.for("stint.cluster"), { value: this.#cluster }) // for the middleware
-  }
+/**
+ * Returns the decision for an invalid check.
+ * @param {string} message
+ */
+function invalid(message) {
+  warn(`invalid check denied: ${message}`)
+  const headers = { "Content-Type": "text/plain" }
+  return new Decision({ allowed: false, never: true, error: message, status: 400, headers, body: "bad request\n" })
+}
 
-  /**
-   * Spends hits under all limits or none. Other options are sent as fields of the check.
-   * @param {Value} key
-   * @param {string | string[]} limits
-   * @param {CheckFields & Waiting} options
-   */
-  allow(key, limits, { wait, signal, ...more } = {}) {
-    return this.#decide({ key, limits: [limits].flat(), ...more }, wait, signal)
-  }
+// -------------------------------------------------------------------------------------------------------------------------------
+// errors.mjs: The ways in which a call can fail.
 
-  /**
-   * Checks a request against the nodes' policy, given its method, path, host, ip and other attributes.
-   * @param {Attributes} attributes
-   * @param {{ policy?: string, render?: boolean, hits?: number } & Waiting} options
-   */
-  check(attributes, { wait, signal, ...more } = {}) {
-    return this.#decide({ attributes, ...more }, wait, signal)
-  }
+/** A node has rejected an item, and nothing was spent. */
+class Invalid extends TypeError {}
 
+/** An attempt has failed. Unless its kind is "unknown", nothing was spent. */
+class Failure extends Error {
   /**
-   * Starts a job by reserving hits, or a slot under a limit such as "20 concurrent max=5m".
-   * Throws Denied if the limits do not allow it within `wait` ms. Other options are sent as fields of the check.
-   * @param {Value} key
-   * @param {string | string[]} limits
-   * @param {Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting} options
+   * @param {string} message
+   * @param {"unknown" | "unsent" | "busy" | "unsupported"} kind the last two are no fault of the node
    */
-  async acquire(key, limits, { hits, wait, signal, id = randomUUID(), ...more } = {}) {
-    const check = { key, limits: [limits].flat(), id, ...more }
-    const renew = () => this.#decide({ ...check, renew: true })
-    const settle = (/** @type {number | undefined} */ cost) => this.#settle({ ...check, settle: true, hits: hitsOfCost(cost) })
-    const decision = await this.#decide({ ...check, hits, reserve: true }, wait, signal).catch((error) => {
-      settle(0) // a node may have made the reservation
-      throw error
-    })
-    if (decision.allowed) return new Job(renew, settle, check.limits, decision)
-    if (["unavailable", "local"].includes(decision.via)) await settle(0) // a node may have made the reservation anyway
-    throw new Denied(decision)
-  }
-
-  /**
-   * Makes the whole cluster deny a key for up to an hour, and spends nothing. The latest deadline wins. Returns whether
-   * the key is paused. If that has failed, a warning says why.
-   * @param {Value} key
-   * @param {number} ms
-   */
-  async pause(key, ms) {
-    const { paused, error } = await this.#decide({ key, hits: 0, pause_ms: Math.min(Math.max(ms, 0), MAX_PAUSE) })
-    if (error && !paused) warn(`cannot pause a key: ${error}`)
-    return paused
-  }
-
-  /**
-   * Sends up to 1000 checks in the API's format. If one is invalid, throws a TypeError and spends nothing.
-   * @param {Check[]} checks
-   * @returns {Promise<Decision[]>}
-   */
-  async batch(checks) {
-    const items = checks.map(itemOfCheck)
-    const batch = new Batch(this.#cluster, ROUTES.check, items, { trace: this.#cluster.trace() })
-    await this.#denials.duringRefunds(items, () => this.#cluster.sendWhole(batch))
-    const decisions = batch.decisions().map((decision, n) => this.#cluster.complete(items[n].fields, decision))
-    return decisions.map((decision, n) => this.#cluster.count(items[n].fields, decision))
-  }
-
-  /**
-   * Returns how many checks this client has decided, and how many of them were allowed or denied because no node could
-   * decide: by the failure mode, or by a local limit. Requests through middleware count as checks.
-   * @returns {{ checks: number, failedOpen: number, failedClosed: number, localAllowed: number, localDenied: number }}
-   */
-  stats() {
-    return { ...this.#cluster.counts }
-  }
-
-  /**
-   * @param {Check} check
-   * @param {number} wait
-   * @param {AbortSignal} [signal]
-   * @returns {Promise<Decision>}
-   */
-  async #decide(check, wait = 0, signal = undefined) {
-    signal?.throwIfAborted()
-    const [item, options] = [itemOfCheck(check), { trace: this.#cluster.trace(), signal }]
-    const deciding = wait > 0 ? this.#wait(item, options, wait) : this.#ask(item, options)
-    return this.#cluster.count(check, await untilAborted(deciding, signal))
-  }
-
-  /**
-   * Repeats a check until its decision is final.
-   * @param {Item} item
-   * @param {SendOptions} options
-   * @param {number} time
-   */
-  async #wait(item, { trace, signal }, time) {
-    const cluster = this.#cluster
-    const wait = new Wait(cluster, item, time)
-    signal?.addEventListener("abort", wait.wake)
-    try {
-      for (;;) {
-        // It goes without the signal, because only its decision tells whether there is a place to give up.
-        const answer = await this.#denials.duringRefunds([item], () => cluster.submit(ROUTES.check, wait.item, { trace }))
-        const decision = wait.complete(answer)
-        const pause = wait.record(decision)
-        if (pause === undefined) return decision
-        await wait.sleep(pause)
-        signal?.throwIfAborted()
-      }
-    } finally {
-      signal?.removeEventListener("abort", wait.wake)
-      wait.end()
-    }
-  }
-
-  /**
-   * @param {Item} item
-   * @param {SendOptions} options
-   */
-  async #ask(item, options) {
-    const denials = this.#denials
-    const cached = denials.find(item.fields)
-    if (cached) return cached
-    const [version, asked] = [denials.version, performance.now()]
-    const decision = await denials.duringRefunds([item], () => this.#cluster.submit(ROUTES.check, item, options))
-    denials.store(item.fields, decision, version, asked)
-    return this.#cluster.complete(item.fields, decision)
-  }
-
-  /**
-   * Settles a job. If no node can decide, retries in the background.
-   * @param {Check} check
-   */
-  async #settle(check) {
-    const decision = await this.#decide(check)
-    if (decision.via === "unavailable" && this.#settling < 1000) {
-      this.#settling++
-      this.#settleLater(check, performance.now() + 60_000)
-    }
-    return decision
-  }
-
-  /**
-   * Retries once a second until `end`. After that, the reserved hits stay spent and the slot expires.
-   * @param {Check} check
-   * @param {number} end
-   */
-  #settleLater(check, end) {
-    const again = async () => {
-      const { via } = await this.#decide(check)
-      if (via === "unavailable" && performance.now() < end) this.#settleLater(check, end)
-      else this.#settling--
-    }
-    setTimeout(again, 1000).unref()
+  constructor(message, kind) {
+    super(message)
+    this.kind = kind
   }
 }
 
-/** A running job, returned by Client.acquire. End it by calling settle(). */
-export class Job {
-  #settle
-  #timer
-
-  /**
-   * @param {() => Promise<Decision>} renew
-   * @param {(cost?: number) => Promise<Decision>} settle
-   * @param {string[]} limits
-   * @param {Decision} decision
-   */
-  constructor(renew, settle, limits, decision) {
-    this.decision = decision
-    this.#settle = settle
-    const lost = new AbortController()
-    /** Aborted if the job's slot has expired and another job may hold it. Stop the work when that happens. */
-    this.signal = lost.signal
-    const places = [...limits.join("\n").matchAll(/concurrent\s+max=(\S+)/g)]
-    const lasts = Math.min(...places.map(([, time]) => parseDuration(time)))
-    if (places.length === 0 || ["unavailable", "full"].includes(decision.via)) return
-    let ends = performance.now() + lasts
-    this.#timer = setInterval(async () => {
-      const asked = performance.now()
-      const { allowed, via, never } = await renew()
-      if (allowed && via !== "unavailable") ends = asked + lasts
-      if (never || performance.now() >= ends) lost.abort()
-    }, lasts / 3).unref()
-  }
-
-  /**
-   * Reports the actual cost in hits and releases the slot. The cost defaults to the reserved amount. If no node
-   * responds, the client retries for a minute.
-   * @param {number} [cost]
-   */
-  settle(cost) {
-    clearInterval(this.#timer)
-    return this.#settle(cost)
-  }
-}
-
-// The rest of this file is not exported.
+// -------------------------------------------------------------------------------------------------------------------------------
+// routes.mjs: The routes of a node's API.
 
 /** @typedef {{ path: string, items: string, answers: string, maxItems: number }} Route a route that takes a list */
-/** @typedef {Record<string, any>} Fields */
-// An item's weight is the bytes of a body to read. Its wait adds a turn to each attempt.
-/**
- * @typedef {{ fields: Fields, json: string, attached?: Buffer, weight: number, wait?: unknown,
- *   hasGeneratedId?: boolean }} Item
- */
-/** @typedef {{ trace?: Record<string, string>, signal?: AbortSignal, first?: unknown }} SendOptions */
-/** @typedef {{ item: Item, options: SendOptions, resolve(decision: Decision): void, reject(error: unknown): void }} Call */
-/** @typedef {{ route: Route, first: unknown, isUpload: boolean, queue: Call[], workers: number, isStarting: boolean }} Lane */
 
 const ROUTES = {
   check: { path: "/v1/check", items: "checks", answers: "decisions", maxItems: 1000 },
@@ -384,6 +197,155 @@ const ROUTES = {
   wait: { path: "/v1/wait", items: "tickets", answers: "verdicts", maxItems: 256 },
   end: { path: "/v1/end", items: "reports", answers: "results", maxItems: 256 },
 }
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// node.mjs: Sends requests to one node, and keeps its health.
+
+const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
+const TICKS = 20 // of a timeout; each is a turn of the event loop
+const TIMED_OUT = "request timed out"
+
+/** @typedef {{ timeout: number, spent: number, isBackground?: boolean }} Clock */
+
+/** One node. After a failure it is tried last. Once a probe has failed too, it is down, and no call waits for it. */
+class Node {
+  failures = 0 // since the last response
+  why = "" // describes the last failure
+  isProbed = false
+  downUntil = 0 // it lapses if the probes stop
+  drainingUntil = 0
+  lacksTicketsUntil = 0
+  listenedUntil = 0
+  isPolled = false
+
+  /**
+   * @param {string} address
+   * @param {https.AgentOptions} [tls]
+   */
+  constructor(address, tls) {
+    if (!/:\d+\/?$/.test(address)) throw new TypeError(`invalid node address ${address}: use HOST:PORT or https://HOST:PORT`)
+    this.address = address
+    this.url = new URL(address.includes("://") ? address : `http://${address}`)
+    this.http = this.url.protocol === "https:" ? https : http
+    this.agent = new this.http.Agent({ keepAlive: true, timeout: 60_000, ...tls })
+  }
+
+  /**
+   * Returns the answers to `count` items. Throws Invalid or Failure.
+   * @param {Route} route
+   * @param {number} count
+   * @param {string | Buffer} body
+   * @param {Record<string, string>} headers
+   * @param {Clock} clock
+   * @returns {Promise<Fields[]>}
+   */
+  async ask(route, count, body, headers, clock) {
+    const { response, text } = await this.#post(route.path, body, headers, clock)
+    const status = response.statusCode ?? 0
+    let fields = {}
+    try {
+      if (response.headers["content-type"]?.includes("json")) fields = JSON.parse(text) // or a proxy's error page
+    } catch (error) {
+      throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
+    }
+    const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
+    if (response.headers.connection === "close") this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
+    if (Array.isArray(answers) && answers.length === count) return answers
+    const problem = String(detail ?? `unexpected status ${status} ${http.STATUS_CODES[status]}`)
+    if (status === 400 || status === 413) throw new Invalid(problem)
+    if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")
+    if (status === 408 || (status === 503 && problem.includes("large requests"))) throw new Failure(problem, "busy")
+    throw new Failure(problem, (status >= 300 && status < 500) || status === 503 ? "unsent" : "unknown")
+  }
+
+  /**
+   * Returns the IDs of a listener's turns that were woken, or none after a failure.
+   * @param {string} listener
+   * @param {Record<string, string>} headers
+   * @param {number} timeout
+   * @returns {Promise<Set<string>>}
+   */
+  async poll(listener, headers, timeout) {
+    const clock = { timeout, spent: 0, isBackground: true }
+    try {
+      const { text } = await this.#post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
+      return new Set(JSON.parse(text).woken)
+    } catch {
+      return new Set()
+    }
+  }
+
+  /**
+   * Reports outages, and returns false if they should be sent again.
+   * @param {string} body
+   * @param {Record<string, string>} headers
+   * @param {Clock} clock
+   */
+  async report(body, headers, clock) {
+    try {
+      const { response, text } = await this.#post("/v1/undecided", body, headers, clock)
+      if (response.statusCode === 400) warn(`usage reports will not show an outage: ${text}`)
+      return response.statusCode === 204 || response.statusCode === 400
+    } catch {
+      return false
+    }
+  }
+
+  /**
+   * The timeout counts only time in which the event loop runs. After a stall, a plain timer would fire before the loop
+   * has read the response that arrived long ago.
+   * @param {string} path
+   * @param {string | Buffer} body
+   * @param {Record<string, string>} headers
+   * @param {Clock} clock
+   * @returns {Promise<{ response: http.IncomingMessage, text: string }>}
+   */
+  #post(path, body, headers, clock) {
+    return new Promise((resolve, reject) => {
+      let connected = false
+      const fail = (/** @type {NodeJS.ErrnoException} */ error) => {
+        reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent"))
+      }
+      const options = { path, method: "POST", agent: this.agent, headers }
+      const request = this.http.request(this.url, options, (response) => {
+        let text = ""
+        response.setEncoding("utf8").on("data", (part) => (text += part)).on("error", fail)
+        response.on("end", () => resolve({ response, text }))
+      })
+      let ticks = 0
+      const timer = setInterval(() => {
+        clock.spent += clock.timeout / TICKS
+        if (++ticks === TICKS) request.destroy(new Error(TIMED_OUT))
+      }, clock.timeout / TICKS).unref()
+      request.on("error", fail).on("close", () => clearInterval(timer)).on("socket", (socket) => {
+        if (clock.isBackground) socket.unref()
+        connected = !socket.connecting
+        if (!connected) socket.once(this.http === https ? "secureConnect" : "connect", () => (connected = true))
+      })
+      request.end(body)
+    })
+  }
+
+  /** @param {string} why */
+  fail(why) {
+    this.why = why
+    if (this.failures++ === 0) warn(why)
+  }
+
+  recover() {
+    if (this.downUntil > 0) warn(`${this.address} responds again`)
+    this.failures = this.downUntil = 0
+  }
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// item.mjs: Encodes the entries of a call.
+
+// An item's weight is the bytes of a body to read. Its wait adds a turn to each attempt.
+/**
+ * @typedef {{ fields: Fields, json: string, attached?: Buffer, weight: number, wait?: unknown,
+ *   hasGeneratedId?: boolean }} Item
+ */
 
 /**
  * Converts the values of a check to the API's types.
@@ -401,497 +363,13 @@ function itemOfCheck(check) {
   return { fields, json: JSON.stringify(fields), weight: 0, hasGeneratedId }
 }
 
-/** @param {Fields} fields */
-function hasReceipt({ hits, receipt }) {
-  return hits < 0 && typeof receipt === "string"
-}
+// -------------------------------------------------------------------------------------------------------------------------------
+// wait.mjs: Keeps the place of a check in a node's queue.
 
-/** @param {unknown} value */
-function textOf(value) {
-  return value === null || value === undefined ? value : String(value)
-}
-
-/** @param {Attributes} values */
-function textsOf(values) {
-  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, textOf(value)]))
-}
-
-/**
- * Rounds a number up, as a policy rounds a cost. Anything else becomes text, which the node rejects.
- * @param {unknown} value
- */
-function wholeOf(value) {
-  if (value === null || value === undefined) return undefined
-  const number = value === "" ? NaN : Math.ceil(Number(value))
-  return Number.isFinite(number) ? number : String(value)
-}
-
-/**
- * Returns the hits of a settlement. An invalid one would leave the job's slot taken.
- * @param {unknown} cost
- */
-function hitsOfCost(cost) {
-  const hits = wholeOf(cost)
-  if (typeof hits === "number" && hits >= 0) return Math.min(hits, MAX_HITS)
-  if (hits !== undefined) warn(`a job's cost must be a number of at least 0, got ${hits}: charging the reserved hits`)
-  return undefined
-}
-
-/**
- * Returns the milliseconds in a duration such as 1h30m or 1.5h.
- * @param {string} text
- */
-function parseDuration(text) {
-  return [...text.matchAll(DURATION_PART)].reduce((sum, [, n, unit]) => sum + Number(n) * UNIT_MS[unit], 0)
-}
-
-/**
- * Returns the decision for an invalid check.
- * @param {string} message
- */
-function invalid(message) {
-  warn(`invalid check denied: ${message}`)
-  const headers = { "Content-Type": "text/plain" }
-  return new Decision({ allowed: false, never: true, error: message, status: 400, headers, body: "bad request\n" })
-}
-
-/** @param {string} text */
-function warn(text) {
-  process.emitWarning(text, "Stint")
-}
-
-/**
- * @template T
- * @param {Promise<T>} work
- * @param {AbortSignal} [signal]
- * @returns {Promise<T>}
- */
-function untilAborted(work, signal) {
-  if (!signal) return work
-  return new Promise((resolve, reject) => {
-    const abort = () => reject(signal.reason)
-    signal.addEventListener("abort", abort, { once: true })
-    work.then(resolve, (error) => reject(signal.aborted ? signal.reason : error))
-      .finally(() => signal.removeEventListener("abort", abort))
-  })
-}
-
-/** Has the latest denial of each key, for checks that have only a key, limits and hits. */
-class DenialCache {
-  /** It changes when a refund starts and when it ends. A denial that was in flight meanwhile may be out of date. */
-  version = 0
-  /** @type {Map<string, { limits: string, hits: number, received: number, until: number, decision: Decision }>} */
-  #denials = new Map()
-
-  /** @param {Fields} check */
-  find(check) {
-    const denial = this.#denials.get(check.key)
-    if (!denial || !isPlain(check) || check.limits.join("\n") !== denial.limits || (check.hits ?? 1) < denial.hits) return
-    const now = performance.now()
-    if (now >= denial.until) return
-    const left = (/** @type {number} */ ms) => Math.max(ms - Math.floor(now - denial.received), 0)
-    const { reset_ms, retry_ms } = denial.decision
-    return new Decision({ ...denial.decision, via: "denied-cache", reset_ms: left(reset_ms), retry_ms: left(retry_ms) })
-  }
-
-  /**
-   * @param {Fields} check
-   * @param {Decision} decision
-   * @param {number} version from before the check was sent
-   * @param {number} asked
-   */
-  store(check, decision, version, asked) {
-    if (decision.allowed || !decision.by || version !== this.version || !isPlain(check)) return
-    if (!this.#denials.delete(check.key) && this.#denials.size >= MAX_DENIALS) this.#denials.clear()
-    const until = asked + (decision.never ? DENIAL_FOR : Math.min(decision.retry_ms - 1, DENIAL_FOR))
-    const denial = { limits: check.limits.join("\n"), hits: check.hits ?? 1, received: performance.now(), until }
-    this.#denials.set(check.key, { ...denial, decision: new Decision(decision) })
-  }
-
-  /**
-   * Drops the denials of the keys that the items may refund or pause, before and after they are sent.
-   * @template T
-   * @param {Item[]} items
-   * @param {() => Promise<T>} send
-   */
-  duringRefunds(items, send) {
-    const refunds = items.filter(({ fields }) => fields.hits < 0 || fields.settle || fields.pause_ms)
-    if (refunds.length === 0) return send()
-    const drop = () => {
-      this.version++
-      for (const { fields } of refunds) this.#denials.delete(fields.key)
-    }
-    drop()
-    return send().finally(drop)
-  }
-}
-
-/** @param {Fields} check */
-function isPlain(check) {
-  const isOwn = (/** @type {string} */ name) => ["key", "limits", "hits"].includes(name) || check[name] === undefined
-  return Object.keys(check).every(isOwn) && (check.hits ?? 1) > 0
-}
-
-/** How a client reaches the nodes. Time in its queues counts against no timeout, so a flood never fails open. */
-class Cluster {
-  counts = { checks: 0, failedOpen: 0, failedClosed: 0, localAllowed: 0, localDenied: 0 }
-  listener = randomUUID() // names this client in its turns
-  /** @type {Set<Wait>} */
-  waits = new Set()
-  /** @type {Lane[]} */
-  #lanes = []
-  /** @type {(() => void)[]} */
-  #wholeQueue = []
-  #wholeInFlight = 0
-  #lastCall = 0
-  #warned = new Set()
-  #outages = new Outages(this)
-  #traceContext
-
-  /**
-   * @param {Node[]} nodes
-   * @param {string | undefined} token
-   * @param {number} timeout
-   * @param {string} onError
-   * @param {number} instances
-   * @param {(headers: Record<string, string>) => unknown} [traceContext]
-   */
-  constructor(nodes, token, timeout, onError, instances, traceContext) {
-    this.nodes = nodes
-    this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
-    this.timeout = timeout
-    this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
-    this.isLocal = onError === "local"
-    this.local = new Local(instances) // a middleware's limits and fallback use it too
-    this.#traceContext = traceContext
-  }
-
-  /** Returns the headers of the caller's trace, if it has one. */
-  trace() {
-    /** @type {Record<string, string>} */
-    const headers = {}
-    this.#traceContext?.(headers)
-    const valid = Object.entries(headers).filter(([, value]) => /^[ -~]*$/.test(value))
-    return valid.length > 0 ? Object.fromEntries(valid) : undefined
-  }
-
-  /**
-   * Applies onError: "local" to the result of one attempt.
-   * @param {Fields} check
-   * @param {Decision} decision
-   */
-  complete(check, decision) {
-    if (this.isLocal && !check.attributes) return this.local.complete(check, decision)
-    if (this.isLocal && decision.via === "unavailable") {
-      this.warnOnce('onError: "local" knows no limit for a check by attributes, so it is not enforced')
-    }
-    return decision
-  }
-
-  /**
-   * Counts the final decision of a check, and returns it.
-   * @param {Fields} check
-   * @param {Decision} decision
-   */
-  count(check, decision) {
-    if (check.settle || check.renew || check.pause_ms !== undefined) return decision
-    this.counts.checks++
-    if (decision.via === "unavailable") this.counts[decision.allowed ? "failedOpen" : "failedClosed"]++
-    if (decision.via === "local") this.counts[decision.allowed ? "localAllowed" : "localDenied"]++
-    const hasPassed = decision.allowed && (check.hits ?? 1) > 0
-    if (hasPassed && unanswered.has(decision)) this.#outages.add(check, unanswered.get(decision) === "timeout")
-    return decision
-  }
-
-  /** @param {string} text */
-  warnOnce(text) {
-    if (this.#warned.has(text) || this.#warned.size >= 100) return
-    this.#warned.add(text)
-    warn(text)
-  }
-
-  /** @param {string} error */
-  undecided(error, hasTimedOut = false) {
-    const decision = new Decision({ allowed: this.failsOpen, via: "unavailable", error })
-    unanswered.set(decision, hasTimedOut ? "timeout" : "failure")
-    return decision
-  }
-
-  /**
-   * Returns the nodes to try, healthy ones first. If all are down, returns none so that calls fail fast.
-   * @param {unknown} first
-   */
-  order(first) {
-    const now = (this.#lastCall = performance.now())
-    const rank = (/** @type {Node} */ n) => 4 * Number(n.failures > 0) + 2 * Number(n !== first) + Number(n.drainingUntil > now)
-    return this.nodes.filter((node) => node.downUntil <= now).sort((a, b) => rank(a) - rank(b))
-  }
-
-  /**
-   * Sends an item for the middleware.
-   * @param {keyof typeof ROUTES} route
-   * @param {Fields} fields
-   * @param {{ attached?: Buffer, weight?: number, first?: unknown, trace?: Record<string, string> }} options
-   */
-  call(route, fields, { attached, weight = attached?.length ?? 0, first, trace } = {}) {
-    const texts = fields.attributes && textsOf(fields.attributes)
-    const json = JSON.stringify(route === "wait" ? fields.ticket : { ...fields, attributes: texts, attached: attached?.length })
-    return this.submit(ROUTES[route], { fields, json, attached, weight }, { first, trace })
-  }
-
-  /**
-   * Queues an item. No timer is involved: those that arrive in one turn of the event loop leave together.
-   * @param {Route} route
-   * @param {Item} item
-   * @param {SendOptions} options
-   * @returns {Promise<Decision>}
-   */
-  submit(route, item, options) {
-    const { first } = options
-    const isUpload = route === ROUTES.begin && item.weight > 0 // it must not hold up other requests
-    let lane = this.#lanes.find((lane) => lane.route === route && lane.first === first && lane.isUpload === isUpload)
-    if (!lane) this.#lanes.push((lane = { route, first, isUpload, queue: [], workers: 0, isStarting: false }))
-    if (!lane.isStarting && lane.workers < MAX_IN_FLIGHT) this.#work(lane)
-    const { queue } = lane
-    return new Promise((resolve, reject) => queue.push({ item, options, resolve, reject }))
-  }
-
-  /**
-   * Sends a batch that the application has made. Throws a TypeError if an item is invalid.
-   * @param {Batch} batch
-   */
-  async sendWhole(batch) {
-    if (this.#wholeInFlight < MAX_IN_FLIGHT) this.#wholeInFlight++
-    else await new Promise((resolve) => this.#wholeQueue.push(() => resolve(undefined)))
-    try {
-      await this.#send(batch)
-    } finally {
-      const next = this.#wholeQueue.shift()
-      if (next) next()
-      else this.#wholeInFlight--
-    }
-  }
-
-  /** @param {Lane} lane */
-  async #work(lane) {
-    lane.isStarting = true
-    lane.workers++
-    await nextTurn()
-    lane.isStarting = false
-    while (lane.queue.length > 0) {
-      let count = 0
-      for (let size = 0; count < Math.min(lane.queue.length, lane.route.maxItems); count++) {
-        size += lane.queue[count].item.json.length + lane.queue[count].item.weight
-        if (count > 0 && size > MAX_BATCH_BYTES) break
-      }
-      const calls = lane.queue.splice(0, count).filter((call) => !call.options.signal?.aborted)
-      await this.#deliver(lane, calls).catch((error) => calls.forEach((call) => call.reject(error)))
-    }
-    lane.workers--
-  }
-
-  /**
-   * A node rejects a request as a whole. It is then halved, so that one caller's input never fails another's.
-   * @param {Lane} lane
-   * @param {Call[]} calls
-   */
-  async #deliver(lane, calls) {
-    const trace = calls.find((call) => call.options.trace)?.options.trace
-    const batch = new Batch(this, lane.route, calls.map((call) => call.item), { first: lane.first, trace })
-    let isRefused = false
-    try {
-      await this.#send(batch)
-    } catch (error) {
-      if (!(error instanceof Invalid)) throw error
-      if (calls.length === 1) return calls[0].resolve(this.#refusal(error))
-      isRefused = true
-    }
-    const again = new Set(calls.length > 1 && (isRefused || batch.isBusy) ? batch.pending : [])
-    batch.decisions().forEach((decision, n) => again.has(n) || calls[n].resolve(decision))
-    const rest = calls.filter((_, n) => again.has(n))
-    for (const half of [rest.splice(0, rest.length >> 1), rest]) if (half.length > 0) await this.#deliver(lane, half)
-  }
-
-  /**
-   * Returns the decision for an item that a node has rejected. The cause may be user input, so it is not thrown.
-   * @param {Error} error
-   */
-  #refusal({ message }) {
-    const aboutPolicies = /^checks\[\d+\]: ((?:no policy is loaded|several policies are loaded|unknown policy).*)/
-    const reason = aboutPolicies.exec(message)?.[1]
-    if (reason) {
-      this.warnOnce(`onError decides the checks: ${reason}`) // the operator's mistake, not the caller's
-      return this.undecided(reason)
-    }
-    return invalid(message)
-  }
-
-  /** @param {Batch} batch */
-  async #send(batch) {
-    await batch.send()
-    for (const node of this.nodes) if (node.failures > 0 && !node.isProbed) this.#probe(node)
-  }
-
-  /**
-   * Finds out when a node responds again, so that no caller has to. It does not keep the process alive.
-   * @param {Node} node
-   */
-  async #probe(node) {
-    node.isProbed = true
-    const body = JSON.stringify({ checks: [{ key: "stint-client-probe-0", limits: ["1/1s"], hits: 0 }] })
-    const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR
-    while (node.failures > 0 && isAwaited()) {
-      try {
-        await node.ask(ROUTES.check, 1, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
-        node.recover()
-      } catch {
-        if (node.failures > 0) node.downUntil = performance.now() + this.timeout + PROBE_PAUSE + 2000
-        await sleep(PROBE_PAUSE, undefined, { ref: false })
-      }
-    }
-    node.isProbed = false
-  }
-
-  /**
-   * Receives the wakes of all checks that wait through a node: their turn has come early, as when a slot is released.
-   * A wake is only a hint, so a failure says nothing about the node. It does not keep the process alive.
-   * @param {Node} node
-   */
-  async listen(node) {
-    node.listenedUntil = performance.now() + LISTEN_FOR
-    if (node.isPolled) return
-    node.isPolled = true
-    while (performance.now() < node.listenedUntil) {
-      const next = performance.now() + TURN_PAUSE // a node that fails or shuts down responds at once
-      const woken = await node.poll(this.listener, this.headers, this.timeout + TURN_PAUSE)
-      for (const wait of this.waits) if (woken.has(wait.id)) wait.wake()
-      if (woken.size === 0 && performance.now() < next) await sleep(next - performance.now(), undefined, { ref: false })
-    }
-    node.isPolled = false
-  }
-}
-
-// Has the decisions that no node has in its usage, with the reason.
-/** @type {WeakMap<Decision, "failure" | "timeout">} */
-const unanswered = new WeakMap()
-
-/** Requests that have passed without a node. */
-class Outage {
-  id = randomUUID()
-  requests = 0
-  timeouts = 0
-  first = performance.now()
-  last = this.first
-
-  /** @param {Fields} scope the policy, rule or key that all of them share */
-  constructor(scope) {
-    this.scope = scope
-  }
-
-  toJSON() {
-    const { scope, id, requests, timeouts } = this
-    const now = performance.now()
-    const ageOf = (/** @type {number} */ at) => Math.floor(Math.min(Math.max(now - at, 0), 365 * DAY))
-    return { ...scope, id, requests, timeouts, first_age_ms: ageOf(this.first), last_age_ms: ageOf(this.last) }
-  }
-}
-
-/** Tells a node how many requests have passed undecided, so that usage reports show them as a gap. */
-class Outages {
-  /** @type {Set<Outages>} those that have something to report */
-  static #running = new Set()
-  static #flushAll = () => Outages.#running.forEach((outages) => outages.#flush())
-
-  #cluster
-  /** @type {Map<string, Outage>} by scope */
-  #open = new Map()
-  /** @type {Outage[]} these never change, because a node counts each ID once */
-  #closed = []
-
-  /** @param {Cluster} cluster */
-  constructor(cluster) {
-    this.#cluster = cluster
-  }
-
-  arePending() {
-    return this.#open.size > 0 || this.#closed.length > 0
-  }
-
-  /**
-   * @param {Fields} check
-   * @param {boolean} hasTimedOut
-   */
-  add(check, hasTimedOut) {
-    this.#close(({ last }) => performance.now() - last >= OUTAGE_FOR)
-    const scope = this.#scopeOf(check)
-    const outage = this.#open.get(JSON.stringify(scope)) ?? new Outage(scope)
-    this.#open.set(JSON.stringify(scope), outage)
-    outage.last = performance.now()
-    outage.requests++
-    if (hasTimedOut) outage.timeouts++
-    if (!Outages.#running.has(this)) this.#run()
-  }
-
-  /**
-   * Returns the narrowest scope for which there is room.
-   * @param {Fields} check
-   */
-  #scopeOf({ key, policy, rule }) {
-    const text = textOf(key) ?? ""
-    const isValidKey = /^\P{C}+$/u.test(text) && Buffer.byteLength(text) <= MAX_KEY_BYTES
-    const wide = text ? { rule: "inline" } : { policy: policy || undefined }
-    const narrow = isValidKey ? { ...wide, key: text } : { rule, ...wide }
-    const fits = (/** @type {Fields} */ scope, /** @type {number} */ room) => {
-      return this.#open.has(JSON.stringify(scope)) || this.#open.size < room
-    }
-    if (fits(narrow, MAX_OUTAGE_SCOPES)) return narrow
-    return fits(wide, 2 * MAX_OUTAGE_SCOPES) ? wide : {}
-  }
-
-  /** @param {(outage: Outage) => boolean} isDue */
-  #close(isDue) {
-    for (const [name, outage] of this.#open) {
-      if (!isDue(outage) || this.#closed.length >= MAX_OUTAGES) continue
-      this.#closed.push(outage)
-      this.#open.delete(name)
-    }
-  }
-
-  /** It does not keep the process alive. */
-  async #run() {
-    Outages.#running.add(this)
-    process.off("beforeExit", Outages.#flushAll).once("beforeExit", Outages.#flushAll)
-    while (this.arePending()) {
-      await sleep(OUTAGE_PAUSE, undefined, { ref: false })
-      const nodes = this.#cluster.nodes.filter((node) => node.failures === 0) // the probes find the others
-      if (nodes.length === 0) continue
-      this.#close(({ first, last }) => performance.now() >= Math.min(last + OUTAGE_PAUSE, first + OUTAGE_FOR))
-      await this.#report(nodes, { timeout: this.#cluster.timeout, spent: 0, isBackground: true })
-      if (this.#closed.length > 0) await sleep(OLD_NODE_FOR, undefined, { ref: false }) // a node of 0.6.0 lacks the route
-    }
-    Outages.#running.delete(this)
-  }
-
-  /** Makes a last attempt, which takes a second at most. */
-  #flush() {
-    const nodes = [...this.#cluster.nodes].sort((a, b) => a.failures - b.failures)
-    this.#close(() => true)
-    this.#report(nodes, { timeout: Math.min(this.#cluster.timeout, 1000) / nodes.length, spent: 0 })
-  }
-
-  /**
-   * @param {Node[]} nodes
-   * @param {Clock} clock for each of them
-   */
-  async #report(nodes, clock) {
-    const outages = [...this.#closed]
-    for (const node of outages.length > 0 ? nodes : []) {
-      if (!(await node.report(JSON.stringify({ outages }), this.#cluster.headers, { ...clock }))) continue
-      this.#closed = this.#closed.filter((outage) => !outages.includes(outage))
-      return
-    }
-  }
-}
+const MAX_WAIT_MS = 300_000 // the longest wait_ms that a node accepts
+const MAX_WAITED_MS = 3_600_000
+const TURN_PAUSE = 250 // the longest pause between two checks that keep a place, and how long a node holds a poll
+const TURN_GRACE = 50 // a turn may come at the very end, and each waiter ahead takes its own a little late
 
 /**
  * One check that waits for its turn. It holds no connection. The check is repeated with the API's `turn`, so it fails
@@ -999,6 +477,15 @@ class Wait {
     this.#cluster.submit(ROUTES.check, this.item, {}).catch((error) => warn(`cannot leave a queue: ${error}`))
   }
 }
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// batch.mjs: Decides where a call goes next, and what may be retried.
+
+const BYTES_PER_MS = 4096 // a call gets more time for the bodies that it carries
+const NO_ROUTE_FOR = 10_000 // how long a gateway in front of a node is taken to pass only checks
+const PAIR_REJECTION = "receipt and id are mutually exclusive" // from a node of 0.6.0
+
+/** @typedef {{ trace?: Record<string, string>, signal?: AbortSignal, first?: unknown }} SendOptions */
 
 /** The failover state of one call: which items are still to be sent, and to which node. */
 class Batch {
@@ -1148,267 +635,10 @@ class Batch {
   }
 }
 
-/** A node has rejected an item, and nothing was spent. */
-class Invalid extends TypeError {}
+// -------------------------------------------------------------------------------------------------------------------------------
+// counters.mjs: The counters of local limits.
 
-/** An attempt has failed. Unless its kind is "unknown", nothing was spent. */
-class Failure extends Error {
-  /**
-   * @param {string} message
-   * @param {"unknown" | "unsent" | "busy" | "unsupported"} kind the last two are no fault of the node
-   */
-  constructor(message, kind) {
-    super(message)
-    this.kind = kind
-  }
-}
-
-/** @typedef {{ timeout: number, spent: number, isBackground?: boolean }} Clock */
-
-/** One node. After a failure it is tried last. Once a probe has failed too, it is down, and no call waits for it. */
-class Node {
-  failures = 0 // since the last response
-  why = "" // describes the last failure
-  isProbed = false
-  downUntil = 0 // it lapses if the probes stop
-  drainingUntil = 0
-  lacksTicketsUntil = 0
-  listenedUntil = 0
-  isPolled = false
-
-  /**
-   * @param {string} address
-   * @param {https.AgentOptions} [tls]
-   */
-  constructor(address, tls) {
-    if (!/:\d+\/?$/.test(address)) throw new TypeError(`invalid node address ${address}: use HOST:PORT or https://HOST:PORT`)
-    this.address = address
-    this.url = new URL(address.includes("://") ? address : `http://${address}`)
-    this.http = this.url.protocol === "https:" ? https : http
-    this.agent = new this.http.Agent({ keepAlive: true, timeout: 60_000, ...tls })
-  }
-
-  /**
-   * Returns the answers to `count` items. Throws Invalid or Failure.
-   * @param {Route} route
-   * @param {number} count
-   * @param {string | Buffer} body
-   * @param {Record<string, string>} headers
-   * @param {Clock} clock
-   * @returns {Promise<Fields[]>}
-   */
-  async ask(route, count, body, headers, clock) {
-    const { response, text } = await this.#post(route.path, body, headers, clock)
-    const status = response.statusCode ?? 0
-    let fields = {}
-    try {
-      if (response.headers["content-type"]?.includes("json")) fields = JSON.parse(text) // or a proxy's error page
-    } catch (error) {
-      throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
-    }
-    const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
-    if (response.headers.connection === "close") this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
-    if (Array.isArray(answers) && answers.length === count) return answers
-    const problem = String(detail ?? `unexpected status ${status} ${http.STATUS_CODES[status]}`)
-    if (status === 400 || status === 413) throw new Invalid(problem)
-    if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")
-    if (status === 408 || (status === 503 && problem.includes("large requests"))) throw new Failure(problem, "busy")
-    throw new Failure(problem, (status >= 300 && status < 500) || status === 503 ? "unsent" : "unknown")
-  }
-
-  /**
-   * Returns the IDs of a listener's turns that were woken, or none after a failure.
-   * @param {string} listener
-   * @param {Record<string, string>} headers
-   * @param {number} timeout
-   * @returns {Promise<Set<string>>}
-   */
-  async poll(listener, headers, timeout) {
-    const clock = { timeout, spent: 0, isBackground: true }
-    try {
-      const { text } = await this.#post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
-      return new Set(JSON.parse(text).woken)
-    } catch {
-      return new Set()
-    }
-  }
-
-  /**
-   * Reports outages, and returns false if they should be sent again.
-   * @param {string} body
-   * @param {Record<string, string>} headers
-   * @param {Clock} clock
-   */
-  async report(body, headers, clock) {
-    try {
-      const { response, text } = await this.#post("/v1/undecided", body, headers, clock)
-      if (response.statusCode === 400) warn(`usage reports will not show an outage: ${text}`)
-      return response.statusCode === 204 || response.statusCode === 400
-    } catch {
-      return false
-    }
-  }
-
-  /**
-   * The timeout counts only time in which the event loop runs. After a stall, a plain timer would fire before the loop
-   * has read the response that arrived long ago.
-   * @param {string} path
-   * @param {string | Buffer} body
-   * @param {Record<string, string>} headers
-   * @param {Clock} clock
-   * @returns {Promise<{ response: http.IncomingMessage, text: string }>}
-   */
-  #post(path, body, headers, clock) {
-    return new Promise((resolve, reject) => {
-      let connected = false
-      const fail = (/** @type {NodeJS.ErrnoException} */ error) => {
-        reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent"))
-      }
-      const options = { path, method: "POST", agent: this.agent, headers }
-      const request = this.http.request(this.url, options, (response) => {
-        let text = ""
-        response.setEncoding("utf8").on("data", (part) => (text += part)).on("error", fail)
-        response.on("end", () => resolve({ response, text }))
-      })
-      let ticks = 0
-      const timer = setInterval(() => {
-        clock.spent += clock.timeout / TICKS
-        if (++ticks === TICKS) request.destroy(new Error(TIMED_OUT))
-      }, clock.timeout / TICKS).unref()
-      request.on("error", fail).on("close", () => clearInterval(timer)).on("socket", (socket) => {
-        if (clock.isBackground) socket.unref()
-        connected = !socket.connecting
-        if (!connected) socket.once(this.http === https ? "secureConnect" : "connect", () => (connected = true))
-      })
-      request.end(body)
-    })
-  }
-
-  /** @param {string} why */
-  fail(why) {
-    this.why = why
-    if (this.failures++ === 0) warn(why)
-  }
-
-  recover() {
-    if (this.downUntil > 0) warn(`${this.address} responds again`)
-    this.failures = this.downUntil = 0
-  }
-}
-
-/**
- * The part of a limit that one process enforces. The clients for Go and Python do the same.
- *
- * Every window slides, which never admits more, and needs no calendar. Exceeding a share does not prove that the limit
- * was exceeded, so it starts no lockout.
- * @typedef {object} Share
- * @property {string} text that of the whole limit
- * @property {string} counter limits with the same window, algorithm and unit count together, however they are spelled
- * @property {string} kind "window", "token_bucket", "concurrent" or "distinct"
- * @property {number} ms
- * @property {number} rate in so many milliseconds
- * @property {number} size the most at once
- * @property {number} wholeSize
- * @property {boolean} countsHits otherwise each check costs 1
- */
-
-const DAY = 86_400_000
-const MAX_COUNT = 2 ** 32 - 1
-const CLOCK_WINDOWS = new Map([["second", 1000], ["minute", 60_000], ["hour", 3_600_000]])
-const CALENDAR_WINDOWS = new Map([["day", DAY], ["week", 7 * DAY], ["month", 31 * DAY]])
-/** @type {Record<string, number>} */
-const UNIT_MS = { us: 1e-3, "µs": 1e-3, "μs": 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY, w: 7 * DAY }
-const DURATION_PART = new RegExp(`(\\d+(?:\\.\\d*)?|\\.\\d+)(${Object.keys(UNIT_MS).join("|")})`, "g")
-const LIMIT_WORDS = Object.entries({
-  algorithm: /^(sliding_window|fixed_window|first_hit_window|token_bucket)$/,
-  unit: /^(requests|distinct)$/,
-  burst: /^burst=(\d+)$/,
-  lockout: /^lockout=(.+)$/,
-  timeZone: /^time_zone=([\w/+-]+)$/,
-  renewsOn: /^renews_on=(\d+)$/,
-})
-
-/**
- * Throws Invalid for what a node refuses, except for an unknown time zone. One table of cases tests all clients.
- * @param {string} text
- * @param {number} instances
- * @returns {Share}
- */
-function parseLimit(text, instances) {
-  const demand = (/** @type {unknown} */ isValid, /** @type {string} */ hint) => {
-    if (!isValid) throw new Invalid(`limit "${text}": ${hint}`)
-  }
-  const words = text.match(/[^ \t]+/g) ?? []
-  const [, digits, span, max] = /^(\d+)(?:\/(\S+)(?: .+)?| concurrent max=(\S+))$/.exec(words.join(" ")) ?? []
-  demand(digits && Buffer.byteLength(text) <= 128, "use COUNT/WINDOW, such as 100/1m")
-  const [count, window] = [Number(digits), span ?? max]
-  /** @type {Record<string, string>} */
-  const options = max ? { unit: "concurrent" } : {}
-  for (const word of max ? [] : words.slice(1)) {
-    const [name = "", form] = LIMIT_WORDS.find(([, candidate]) => candidate.test(word)) ?? []
-    demand(form && !(name in options), `unknown or repeated word "${word}"`)
-    options[name] = form?.exec(word)?.[1] ?? ""
-  }
-  const { algorithm = "sliding_window", unit = "hits", burst, lockout, timeZone, renewsOn } = options
-  const [wholeSize, isFixed, isMonth] = [Number(burst ?? count), algorithm === "fixed_window", window === "month"]
-  const ms = CLOCK_WINDOWS.get(window) ?? CALENDAR_WINDOWS.get(window) ?? wholeMs(window)
-
-  demand([count, wholeSize].every((n) => n > 0 && n <= MAX_COUNT), `a count must be from 1 to ${MAX_COUNT}`)
-  demand(ms >= 100 && ms <= 366 * DAY, "use COUNT/WINDOW with a window from 100ms to 366d, such as 100/1m")
-  demand(isFixed || !CALENDAR_WINDOWS.has(window), `${window} applies only to fixed_window`)
-  if (burst) demand(algorithm === "token_bucket", "burst applies only to token_bucket")
-  if (max) demand(count <= 1000 && ms >= 5000 && ms <= DAY, "concurrent needs a count of at most 1000, and a max from 5s to 1d")
-  if (unit === "distinct") {
-    const isSmall = count <= 1000 && ms <= 31 * DAY
-    demand(isSmall && algorithm === "sliding_window", "distinct needs a sliding window, and at most 1000/31d")
-  }
-  if (lockout) demand(isLockout(lockout), "a lockout has up to four growing durations, such as 2m/1h/3d")
-  if (timeZone) demand(isFixed && (isMonth || ms === DAY || ms === 7 * DAY), "time_zone needs a fixed day, week or month")
-  if (renewsOn) {
-    demand(isMonth && Number(renewsOn) >= 1 && Number(renewsOn) <= 31, "renews_on needs a fixed month, and a day from 1 to 31")
-  }
-
-  const kind = [unit, algorithm].find((word) => ["concurrent", "distinct", "token_bucket"].includes(word)) ?? "window"
-  const [rate, size] = [count, wholeSize].map((whole) => Math.max(Math.floor(whole / instances), 1))
-  const counter = `${isMonth ? window : ms} ${algorithm} ${unit}`
-  return { text, counter, kind, ms, rate, size, wholeSize, countsHits: unit === "hits" }
-}
-
-/**
- * Returns the milliseconds in a duration, or 0 if it is malformed or they are not whole.
- * @param {string} text
- */
-function wholeMs(text) {
-  if (text.replace(DURATION_PART, "") !== "") return 0
-  const ms = parseDuration(text)
-  return Math.abs(ms - Math.round(ms)) < 1e-4 ? Math.round(ms) : 0
-}
-
-/** @param {string} text */
-function isLockout(text) {
-  const durations = text.replace(/\+reset$/, "").split("/").map(wholeMs)
-  const units = [..."smhd"].map((name) => UNIT_MS[name]) // a node stores up to 1023 of one of them
-  return durations.length <= 4 && durations.every((ms, n) => {
-    return ms > (durations[n - 1] ?? 0) && ms <= 365 * DAY && units.some((unit) => ms % unit === 0 && ms / unit <= 1023)
-  })
-}
-
-/**
- * Returns one share for each counter. Of the limits that count together, the lowest applies. Throws Invalid.
- * @param {unknown[]} limits
- * @param {number} instances
- */
-function sharesOf(limits, instances) {
-  /** @type {Map<string, Share>} */
-  const shares = new Map()
-  for (const text of limits) {
-    const share = parseLimit(String(text), instances)
-    const other = shares.get(share.counter) ?? share
-    const lowest = share.wholeSize < other.wholeSize ? share : other
-    shares.set(share.counter, { ...lowest, rate: Math.min(share.rate, other.rate) })
-  }
-  return [...shares.values()]
-}
+const SLOTS = 20 // of a local window: hits count for up to a twentieth longer
 
 /** What a key has spent in a sliding window, or its slots, or its distinct values. */
 class Window {
@@ -1517,6 +747,143 @@ class TokenBucket {
     this.spend(now, -amount)
   }
 }
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// duration.mjs: Parses the durations in a limit.
+
+const DAY = 86_400_000
+
+/** @type {Record<string, number>} */
+const UNIT_MS = { us: 1e-3, "µs": 1e-3, "μs": 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY, w: 7 * DAY }
+const DURATION_PART = new RegExp(`(\\d+(?:\\.\\d*)?|\\.\\d+)(${Object.keys(UNIT_MS).join("|")})`, "g")
+
+/**
+ * Returns the milliseconds in a duration such as 1h30m or 1.5h.
+ * @param {string} text
+ */
+function parseDuration(text) {
+  return [...text.matchAll(DURATION_PART)].reduce((sum, [, n, unit]) => sum + Number(n) * UNIT_MS[unit], 0)
+}
+
+/**
+ * Returns the milliseconds in a duration, or 0 if it is malformed or they are not whole.
+ * @param {string} text
+ */
+function wholeMs(text) {
+  if (text.replace(DURATION_PART, "") !== "") return 0
+  const ms = parseDuration(text)
+  return Math.abs(ms - Math.round(ms)) < 1e-4 ? Math.round(ms) : 0
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// share.mjs: Parses a limit into the share that one process enforces.
+
+/**
+ * The part of a limit that one process enforces. The clients for Go and Python do the same.
+ *
+ * Every window slides, which never admits more, and needs no calendar. Exceeding a share does not prove that the limit
+ * was exceeded, so it starts no lockout.
+ * @typedef {object} Share
+ * @property {string} text that of the whole limit
+ * @property {string} counter limits with the same window, algorithm and unit count together, however they are spelled
+ * @property {string} kind "window", "token_bucket", "concurrent" or "distinct"
+ * @property {number} ms
+ * @property {number} rate in so many milliseconds
+ * @property {number} size the most at once
+ * @property {number} wholeSize
+ * @property {boolean} countsHits otherwise each check costs 1
+ */
+
+const MAX_COUNT = 2 ** 32 - 1
+const CLOCK_WINDOWS = new Map([["second", 1000], ["minute", 60_000], ["hour", 3_600_000]])
+const CALENDAR_WINDOWS = new Map([["day", DAY], ["week", 7 * DAY], ["month", 31 * DAY]])
+const LIMIT_WORDS = Object.entries({
+  algorithm: /^(sliding_window|fixed_window|first_hit_window|token_bucket)$/,
+  unit: /^(requests|distinct)$/,
+  burst: /^burst=(\d+)$/,
+  lockout: /^lockout=(.+)$/,
+  timeZone: /^time_zone=([\w/+-]+)$/,
+  renewsOn: /^renews_on=(\d+)$/,
+})
+
+/**
+ * Throws Invalid for what a node refuses, except for an unknown time zone. One table of cases tests all clients.
+ * @param {string} text
+ * @param {number} instances
+ * @returns {Share}
+ */
+function parseLimit(text, instances) {
+  const demand = (/** @type {unknown} */ isValid, /** @type {string} */ hint) => {
+    if (!isValid) throw new Invalid(`limit "${text}": ${hint}`)
+  }
+  const words = text.match(/[^ \t]+/g) ?? []
+  const [, digits, span, max] = /^(\d+)(?:\/(\S+)(?: .+)?| concurrent max=(\S+))$/.exec(words.join(" ")) ?? []
+  demand(digits && Buffer.byteLength(text) <= 128, "use COUNT/WINDOW, such as 100/1m")
+  const [count, window] = [Number(digits), span ?? max]
+  /** @type {Record<string, string>} */
+  const options = max ? { unit: "concurrent" } : {}
+  for (const word of max ? [] : words.slice(1)) {
+    const [name = "", form] = LIMIT_WORDS.find(([, candidate]) => candidate.test(word)) ?? []
+    demand(form && !(name in options), `unknown or repeated word "${word}"`)
+    options[name] = form?.exec(word)?.[1] ?? ""
+  }
+  const { algorithm = "sliding_window", unit = "hits", burst, lockout, timeZone, renewsOn } = options
+  const [wholeSize, isFixed, isMonth] = [Number(burst ?? count), algorithm === "fixed_window", window === "month"]
+  const ms = CLOCK_WINDOWS.get(window) ?? CALENDAR_WINDOWS.get(window) ?? wholeMs(window)
+
+  demand([count, wholeSize].every((n) => n > 0 && n <= MAX_COUNT), `a count must be from 1 to ${MAX_COUNT}`)
+  demand(ms >= 100 && ms <= 366 * DAY, "use COUNT/WINDOW with a window from 100ms to 366d, such as 100/1m")
+  demand(isFixed || !CALENDAR_WINDOWS.has(window), `${window} applies only to fixed_window`)
+  if (burst) demand(algorithm === "token_bucket", "burst applies only to token_bucket")
+  if (max) demand(count <= 1000 && ms >= 5000 && ms <= DAY, "concurrent needs a count of at most 1000, and a max from 5s to 1d")
+  if (unit === "distinct") {
+    const isSmall = count <= 1000 && ms <= 31 * DAY
+    demand(isSmall && algorithm === "sliding_window", "distinct needs a sliding window, and at most 1000/31d")
+  }
+  if (lockout) demand(isLockout(lockout), "a lockout has up to four growing durations, such as 2m/1h/3d")
+  if (timeZone) demand(isFixed && (isMonth || ms === DAY || ms === 7 * DAY), "time_zone needs a fixed day, week or month")
+  if (renewsOn) {
+    demand(isMonth && Number(renewsOn) >= 1 && Number(renewsOn) <= 31, "renews_on needs a fixed month, and a day from 1 to 31")
+  }
+
+  const kind = [unit, algorithm].find((word) => ["concurrent", "distinct", "token_bucket"].includes(word)) ?? "window"
+  const [rate, size] = [count, wholeSize].map((whole) => Math.max(Math.floor(whole / instances), 1))
+  const counter = `${isMonth ? window : ms} ${algorithm} ${unit}`
+  return { text, counter, kind, ms, rate, size, wholeSize, countsHits: unit === "hits" }
+}
+
+/** @param {string} text */
+function isLockout(text) {
+  const durations = text.replace(/\+reset$/, "").split("/").map(wholeMs)
+  const units = [..."smhd"].map((name) => UNIT_MS[name]) // a node stores up to 1023 of one of them
+  return durations.length <= 4 && durations.every((ms, n) => {
+    return ms > (durations[n - 1] ?? 0) && ms <= 365 * DAY && units.some((unit) => ms % unit === 0 && ms / unit <= 1023)
+  })
+}
+
+/**
+ * Returns one share for each counter. Of the limits that count together, the lowest applies. Throws Invalid.
+ * @param {unknown[]} limits
+ * @param {number} instances
+ */
+function sharesOf(limits, instances) {
+  /** @type {Map<string, Share>} */
+  const shares = new Map()
+  for (const text of limits) {
+    const share = parseLimit(String(text), instances)
+    const other = shares.get(share.counter) ?? share
+    const lowest = share.wholeSize < other.wholeSize ? share : other
+    shares.set(share.counter, { ...lowest, rate: Math.min(share.rate, other.rate) })
+  }
+  return [...shares.values()]
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// local.mjs: Decides checks in this process, for onError: "local".
+
+const MAX_LOCAL = 20_000 // counters of onError: "local"; it remembers as many denials, and as many jobs
+const EVICTION_SAMPLE = 16
+const REPEAT_FOR = 60_000 // how long checks with the same id count once
 
 /** @typedef {{ until: number, hits: number, by: string }} KnownDenial */
 
@@ -1801,4 +1168,705 @@ function denialBy(counter, check, now) {
   if (cost > share.wholeSize) return Object.assign(stateOf(counter, now), { never: true })
   const time = cost <= share.size ? counter.timeUntilFreed(now, excess) : 1000 // only a node can allow it
   return Object.assign(stateOf(counter, now), { retry_ms: Math.max(Math.ceil(time), 1) })
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// outages.mjs: Reports the requests that have passed without a node.
+
+const OUTAGE_PAUSE = 500 // an outage is reported once nothing has passed undecided for so long
+const OUTAGE_FOR = 60_000 // or once it has lasted so long; a pause of this length also begins a new one
+const OLD_NODE_FOR = 5000 // after which a node may have been upgraded
+const MAX_OUTAGES = 256 // in one report
+const MAX_OUTAGE_SCOPES = 16 // keys and rules whose outages are kept apart
+const MAX_KEY_BYTES = 512
+
+/** Requests that have passed without a node. */
+class Outage {
+  id = randomUUID()
+  requests = 0
+  timeouts = 0
+  first = performance.now()
+  last = this.first
+
+  /** @param {Fields} scope the policy, rule or key that all of them share */
+  constructor(scope) {
+    this.scope = scope
+  }
+
+  toJSON() {
+    const { scope, id, requests, timeouts } = this
+    const now = performance.now()
+    const ageOf = (/** @type {number} */ at) => Math.floor(Math.min(Math.max(now - at, 0), 365 * DAY))
+    return { ...scope, id, requests, timeouts, first_age_ms: ageOf(this.first), last_age_ms: ageOf(this.last) }
+  }
+}
+
+/** Tells a node how many requests have passed undecided, so that usage reports show them as a gap. */
+class Outages {
+  /** @type {Set<Outages>} those that have something to report */
+  static #running = new Set()
+  static #flushAll = () => Outages.#running.forEach((outages) => outages.#flush())
+
+  #cluster
+  /** @type {Map<string, Outage>} by scope */
+  #open = new Map()
+  /** @type {Outage[]} these never change, because a node counts each ID once */
+  #closed = []
+
+  /** @param {Cluster} cluster */
+  constructor(cluster) {
+    this.#cluster = cluster
+  }
+
+  arePending() {
+    return this.#open.size > 0 || this.#closed.length > 0
+  }
+
+  /**
+   * @param {Fields} check
+   * @param {boolean} hasTimedOut
+   */
+  add(check, hasTimedOut) {
+    this.#close(({ last }) => performance.now() - last >= OUTAGE_FOR)
+    const scope = this.#scopeOf(check)
+    const outage = this.#open.get(JSON.stringify(scope)) ?? new Outage(scope)
+    this.#open.set(JSON.stringify(scope), outage)
+    outage.last = performance.now()
+    outage.requests++
+    if (hasTimedOut) outage.timeouts++
+    if (!Outages.#running.has(this)) this.#run()
+  }
+
+  /**
+   * Returns the narrowest scope for which there is room.
+   * @param {Fields} check
+   */
+  #scopeOf({ key, policy, rule }) {
+    const text = textOf(key) ?? ""
+    const isValidKey = /^\P{C}+$/u.test(text) && Buffer.byteLength(text) <= MAX_KEY_BYTES
+    const wide = text ? { rule: "inline" } : { policy: policy || undefined }
+    const narrow = isValidKey ? { ...wide, key: text } : { rule, ...wide }
+    const fits = (/** @type {Fields} */ scope, /** @type {number} */ room) => {
+      return this.#open.has(JSON.stringify(scope)) || this.#open.size < room
+    }
+    if (fits(narrow, MAX_OUTAGE_SCOPES)) return narrow
+    return fits(wide, 2 * MAX_OUTAGE_SCOPES) ? wide : {}
+  }
+
+  /** @param {(outage: Outage) => boolean} isDue */
+  #close(isDue) {
+    for (const [name, outage] of this.#open) {
+      if (!isDue(outage) || this.#closed.length >= MAX_OUTAGES) continue
+      this.#closed.push(outage)
+      this.#open.delete(name)
+    }
+  }
+
+  /** It does not keep the process alive. */
+  async #run() {
+    Outages.#running.add(this)
+    process.off("beforeExit", Outages.#flushAll).once("beforeExit", Outages.#flushAll)
+    while (this.arePending()) {
+      await sleep(OUTAGE_PAUSE, undefined, { ref: false })
+      const nodes = this.#cluster.nodes.filter((node) => node.failures === 0) // the probes find the others
+      if (nodes.length === 0) continue
+      this.#close(({ first, last }) => performance.now() >= Math.min(last + OUTAGE_PAUSE, first + OUTAGE_FOR))
+      await this.#report(nodes, { timeout: this.#cluster.timeout, spent: 0, isBackground: true })
+      if (this.#closed.length > 0) await sleep(OLD_NODE_FOR, undefined, { ref: false }) // a node of 0.6.0 lacks the route
+    }
+    Outages.#running.delete(this)
+  }
+
+  /** Makes a last attempt, which takes a second at most. */
+  #flush() {
+    const nodes = [...this.#cluster.nodes].sort((a, b) => a.failures - b.failures)
+    this.#close(() => true)
+    this.#report(nodes, { timeout: Math.min(this.#cluster.timeout, 1000) / nodes.length, spent: 0 })
+  }
+
+  /**
+   * @param {Node[]} nodes
+   * @param {Clock} clock for each of them
+   */
+  async #report(nodes, clock) {
+    const outages = [...this.#closed]
+    for (const node of outages.length > 0 ? nodes : []) {
+      if (!(await node.report(JSON.stringify({ outages }), this.#cluster.headers, { ...clock }))) continue
+      this.#closed = this.#closed.filter((outage) => !outages.includes(outage))
+      return
+    }
+  }
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// cluster.mjs: Queues the calls of a client and its middleware, and sends them in batches.
+
+const MAX_IN_FLIGHT = 4 // requests of one lane, each with a connection
+const MAX_BATCH_BYTES = 256 * 1024
+const PROBE_PAUSE = 250 // between two probes of a node that has failed
+const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
+const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last given a place
+
+/** @typedef {{ item: Item, options: SendOptions, resolve(decision: Decision): void, reject(error: unknown): void }} Call */
+/** @typedef {{ route: Route, first: unknown, isUpload: boolean, queue: Call[], workers: number, isStarting: boolean }} Lane */
+
+/** How a client reaches the nodes. Time in its queues counts against no timeout, so a flood never fails open. */
+class Cluster {
+  counts = { checks: 0, failedOpen: 0, failedClosed: 0, localAllowed: 0, localDenied: 0 }
+  listener = randomUUID() // names this client in its turns
+  /** @type {Set<Wait>} */
+  waits = new Set()
+  /** @type {Lane[]} */
+  #lanes = []
+  /** @type {(() => void)[]} */
+  #wholeQueue = []
+  #wholeInFlight = 0
+  #lastCall = 0
+  #warned = new Set()
+  #outages = new Outages(this)
+  #traceContext
+
+  /**
+   * @param {Node[]} nodes
+   * @param {string | undefined} token
+   * @param {number} timeout
+   * @param {string} onError
+   * @param {number} instances
+   * @param {(headers: Record<string, string>) => unknown} [traceContext]
+   */
+  constructor(nodes, token, timeout, onError, instances, traceContext) {
+    this.nodes = nodes
+    this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
+    this.timeout = timeout
+    this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
+    this.isLocal = onError === "local"
+    this.local = new Local(instances) // a middleware's limits and fallback use it too
+    this.#traceContext = traceContext
+  }
+
+  /** Returns the headers of the caller's trace, if it has one. */
+  trace() {
+    /** @type {Record<string, string>} */
+    const headers = {}
+    this.#traceContext?.(headers)
+    const valid = Object.entries(headers).filter(([, value]) => /^[ -~]*$/.test(value))
+    return valid.length > 0 ? Object.fromEntries(valid) : undefined
+  }
+
+  /**
+   * Applies onError: "local" to the result of one attempt.
+   * @param {Fields} check
+   * @param {Decision} decision
+   */
+  complete(check, decision) {
+    if (this.isLocal && !check.attributes) return this.local.complete(check, decision)
+    if (this.isLocal && decision.via === "unavailable") {
+      this.warnOnce('onError: "local" knows no limit for a check by attributes, so it is not enforced')
+    }
+    return decision
+  }
+
+  /**
+   * Counts the final decision of a check, and returns it.
+   * @param {Fields} check
+   * @param {Decision} decision
+   */
+  count(check, decision) {
+    if (check.settle || check.renew || check.pause_ms !== undefined) return decision
+    this.counts.checks++
+    if (decision.via === "unavailable") this.counts[decision.allowed ? "failedOpen" : "failedClosed"]++
+    if (decision.via === "local") this.counts[decision.allowed ? "localAllowed" : "localDenied"]++
+    const hasPassed = decision.allowed && (check.hits ?? 1) > 0
+    if (hasPassed && unanswered.has(decision)) this.#outages.add(check, unanswered.get(decision) === "timeout")
+    return decision
+  }
+
+  /** @param {string} text */
+  warnOnce(text) {
+    if (this.#warned.has(text) || this.#warned.size >= 100) return
+    this.#warned.add(text)
+    warn(text)
+  }
+
+  /** @param {string} error */
+  undecided(error, hasTimedOut = false) {
+    const decision = new Decision({ allowed: this.failsOpen, via: "unavailable", error })
+    unanswered.set(decision, hasTimedOut ? "timeout" : "failure")
+    return decision
+  }
+
+  /**
+   * Returns the nodes to try, healthy ones first. If all are down, returns none so that calls fail fast.
+   * @param {unknown} first
+   */
+  order(first) {
+    const now = (this.#lastCall = performance.now())
+    const rank = (/** @type {Node} */ n) => 4 * Number(n.failures > 0) + 2 * Number(n !== first) + Number(n.drainingUntil > now)
+    return this.nodes.filter((node) => node.downUntil <= now).sort((a, b) => rank(a) - rank(b))
+  }
+
+  /**
+   * Sends an item for the middleware.
+   * @param {keyof typeof ROUTES} route
+   * @param {Fields} fields
+   * @param {{ attached?: Buffer, weight?: number, first?: unknown, trace?: Record<string, string> }} options
+   */
+  call(route, fields, { attached, weight = attached?.length ?? 0, first, trace } = {}) {
+    const texts = fields.attributes && textsOf(fields.attributes)
+    const json = JSON.stringify(route === "wait" ? fields.ticket : { ...fields, attributes: texts, attached: attached?.length })
+    return this.submit(ROUTES[route], { fields, json, attached, weight }, { first, trace })
+  }
+
+  /**
+   * Queues an item. No timer is involved: those that arrive in one turn of the event loop leave together.
+   * @param {Route} route
+   * @param {Item} item
+   * @param {SendOptions} options
+   * @returns {Promise<Decision>}
+   */
+  submit(route, item, options) {
+    const { first } = options
+    const isUpload = route === ROUTES.begin && item.weight > 0 // it must not hold up other requests
+    let lane = this.#lanes.find((lane) => lane.route === route && lane.first === first && lane.isUpload === isUpload)
+    if (!lane) this.#lanes.push((lane = { route, first, isUpload, queue: [], workers: 0, isStarting: false }))
+    if (!lane.isStarting && lane.workers < MAX_IN_FLIGHT) this.#work(lane)
+    const { queue } = lane
+    return new Promise((resolve, reject) => queue.push({ item, options, resolve, reject }))
+  }
+
+  /**
+   * Sends a batch that the application has made. Throws a TypeError if an item is invalid.
+   * @param {Batch} batch
+   */
+  async sendWhole(batch) {
+    if (this.#wholeInFlight < MAX_IN_FLIGHT) this.#wholeInFlight++
+    else await new Promise((resolve) => this.#wholeQueue.push(() => resolve(undefined)))
+    try {
+      await this.#send(batch)
+    } finally {
+      const next = this.#wholeQueue.shift()
+      if (next) next()
+      else this.#wholeInFlight--
+    }
+  }
+
+  /** @param {Lane} lane */
+  async #work(lane) {
+    lane.isStarting = true
+    lane.workers++
+    await nextTurn()
+    lane.isStarting = false
+    while (lane.queue.length > 0) {
+      let count = 0
+      for (let size = 0; count < Math.min(lane.queue.length, lane.route.maxItems); count++) {
+        size += lane.queue[count].item.json.length + lane.queue[count].item.weight
+        if (count > 0 && size > MAX_BATCH_BYTES) break
+      }
+      const calls = lane.queue.splice(0, count).filter((call) => !call.options.signal?.aborted)
+      await this.#deliver(lane, calls).catch((error) => calls.forEach((call) => call.reject(error)))
+    }
+    lane.workers--
+  }
+
+  /**
+   * A node rejects a request as a whole. It is then halved, so that one caller's input never fails another's.
+   * @param {Lane} lane
+   * @param {Call[]} calls
+   */
+  async #deliver(lane, calls) {
+    const trace = calls.find((call) => call.options.trace)?.options.trace
+    const batch = new Batch(this, lane.route, calls.map((call) => call.item), { first: lane.first, trace })
+    let isRefused = false
+    try {
+      await this.#send(batch)
+    } catch (error) {
+      if (!(error instanceof Invalid)) throw error
+      if (calls.length === 1) return calls[0].resolve(this.#refusal(error))
+      isRefused = true
+    }
+    const again = new Set(calls.length > 1 && (isRefused || batch.isBusy) ? batch.pending : [])
+    batch.decisions().forEach((decision, n) => again.has(n) || calls[n].resolve(decision))
+    const rest = calls.filter((_, n) => again.has(n))
+    for (const half of [rest.splice(0, rest.length >> 1), rest]) if (half.length > 0) await this.#deliver(lane, half)
+  }
+
+  /**
+   * Returns the decision for an item that a node has rejected. The cause may be user input, so it is not thrown.
+   * @param {Error} error
+   */
+  #refusal({ message }) {
+    const aboutPolicies = /^checks\[\d+\]: ((?:no policy is loaded|several policies are loaded|unknown policy).*)/
+    const reason = aboutPolicies.exec(message)?.[1]
+    if (reason) {
+      this.warnOnce(`onError decides the checks: ${reason}`) // the operator's mistake, not the caller's
+      return this.undecided(reason)
+    }
+    return invalid(message)
+  }
+
+  /** @param {Batch} batch */
+  async #send(batch) {
+    await batch.send()
+    for (const node of this.nodes) if (node.failures > 0 && !node.isProbed) this.#probe(node)
+  }
+
+  /**
+   * Finds out when a node responds again, so that no caller has to. It does not keep the process alive.
+   * @param {Node} node
+   */
+  async #probe(node) {
+    node.isProbed = true
+    const body = JSON.stringify({ checks: [{ key: "stint-client-probe-0", limits: ["1/1s"], hits: 0 }] })
+    const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR
+    while (node.failures > 0 && isAwaited()) {
+      try {
+        await node.ask(ROUTES.check, 1, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
+        node.recover()
+      } catch {
+        if (node.failures > 0) node.downUntil = performance.now() + this.timeout + PROBE_PAUSE + 2000
+        await sleep(PROBE_PAUSE, undefined, { ref: false })
+      }
+    }
+    node.isProbed = false
+  }
+
+  /**
+   * Receives the wakes of all checks that wait through a node: their turn has come early, as when a slot is released.
+   * A wake is only a hint, so a failure says nothing about the node. It does not keep the process alive.
+   * @param {Node} node
+   */
+  async listen(node) {
+    node.listenedUntil = performance.now() + LISTEN_FOR
+    if (node.isPolled) return
+    node.isPolled = true
+    while (performance.now() < node.listenedUntil) {
+      const next = performance.now() + TURN_PAUSE // a node that fails or shuts down responds at once
+      const woken = await node.poll(this.listener, this.headers, this.timeout + TURN_PAUSE)
+      for (const wait of this.waits) if (woken.has(wait.id)) wait.wake()
+      if (woken.size === 0 && performance.now() < next) await sleep(next - performance.now(), undefined, { ref: false })
+    }
+    node.isPolled = false
+  }
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// denial-cache.mjs: Repeats a recent denial, so that a caller who keeps retrying causes no requests.
+
+const DENIAL_FOR = 1000 // bounds how late the client notices a raised limit, or a refund through another client
+const MAX_DENIALS = 4096
+
+/** Has the latest denial of each key, for checks that have only a key, limits and hits. */
+class DenialCache {
+  /** It changes when a refund starts and when it ends. A denial that was in flight meanwhile may be out of date. */
+  version = 0
+  /** @type {Map<string, { limits: string, hits: number, received: number, until: number, decision: Decision }>} */
+  #denials = new Map()
+
+  /** @param {Fields} check */
+  find(check) {
+    const denial = this.#denials.get(check.key)
+    if (!denial || !isPlain(check) || check.limits.join("\n") !== denial.limits || (check.hits ?? 1) < denial.hits) return
+    const now = performance.now()
+    if (now >= denial.until) return
+    const left = (/** @type {number} */ ms) => Math.max(ms - Math.floor(now - denial.received), 0)
+    const { reset_ms, retry_ms } = denial.decision
+    return new Decision({ ...denial.decision, via: "denied-cache", reset_ms: left(reset_ms), retry_ms: left(retry_ms) })
+  }
+
+  /**
+   * @param {Fields} check
+   * @param {Decision} decision
+   * @param {number} version from before the check was sent
+   * @param {number} asked
+   */
+  store(check, decision, version, asked) {
+    if (decision.allowed || !decision.by || version !== this.version || !isPlain(check)) return
+    if (!this.#denials.delete(check.key) && this.#denials.size >= MAX_DENIALS) this.#denials.clear()
+    const until = asked + (decision.never ? DENIAL_FOR : Math.min(decision.retry_ms - 1, DENIAL_FOR))
+    const denial = { limits: check.limits.join("\n"), hits: check.hits ?? 1, received: performance.now(), until }
+    this.#denials.set(check.key, { ...denial, decision: new Decision(decision) })
+  }
+
+  /**
+   * Drops the denials of the keys that the items may refund or pause, before and after they are sent.
+   * @template T
+   * @param {Item[]} items
+   * @param {() => Promise<T>} send
+   */
+  duringRefunds(items, send) {
+    const refunds = items.filter(({ fields }) => fields.hits < 0 || fields.settle || fields.pause_ms)
+    if (refunds.length === 0) return send()
+    const drop = () => {
+      this.version++
+      for (const { fields } of refunds) this.#denials.delete(fields.key)
+    }
+    drop()
+    return send().finally(drop)
+  }
+}
+
+/** @param {Fields} check */
+function isPlain(check) {
+  const isOwn = (/** @type {string} */ name) => ["key", "limits", "hits"].includes(name) || check[name] === undefined
+  return Object.keys(check).every(isOwn) && (check.hits ?? 1) > 0
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// job.mjs: A job between its reservation and its settlement.
+
+const MAX_HITS = 2 ** 32 - 1
+
+/** A running job, returned by Client.acquire. End it by calling settle(). */
+export class Job {
+  #settle
+  #timer
+
+  /**
+   * @param {() => Promise<Decision>} renew
+   * @param {(cost?: number) => Promise<Decision>} settle
+   * @param {string[]} limits
+   * @param {Decision} decision
+   */
+  constructor(renew, settle, limits, decision) {
+    this.decision = decision
+    this.#settle = settle
+    const lost = new AbortController()
+    /** Aborted if the job's slot has expired and another job may hold it. Stop the work when that happens. */
+    this.signal = lost.signal
+    const places = [...limits.join("\n").matchAll(/concurrent\s+max=(\S+)/g)]
+    const lasts = Math.min(...places.map(([, time]) => parseDuration(time)))
+    if (places.length === 0 || ["unavailable", "full"].includes(decision.via)) return
+    let ends = performance.now() + lasts
+    this.#timer = setInterval(async () => {
+      const asked = performance.now()
+      const { allowed, via, never } = await renew()
+      if (allowed && via !== "unavailable") ends = asked + lasts
+      if (never || performance.now() >= ends) lost.abort()
+    }, lasts / 3).unref()
+  }
+
+  /**
+   * Reports the actual cost in hits and releases the slot. The cost defaults to the reserved amount. If no node
+   * responds, the client retries for a minute.
+   * @param {number} [cost]
+   */
+  settle(cost) {
+    clearInterval(this.#timer)
+    return this.#settle(cost)
+  }
+}
+
+/**
+ * Returns the hits of a settlement. An invalid one would leave the job's slot taken.
+ * @param {unknown} cost
+ */
+function hitsOfCost(cost) {
+  const hits = wholeOf(cost)
+  if (typeof hits === "number" && hits >= 0) return Math.min(hits, MAX_HITS)
+  if (hits !== undefined) warn(`a job's cost must be a number of at least 0, got ${hits}: charging the reserved hits`)
+  return undefined
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// client.mjs: The client that applications call.
+
+/** Sends checks to the nodes of one cluster. Concurrent checks share requests, and a denial is cached for up to a second. */
+export class Client {
+  #cluster
+  #denials = new DenialCache()
+  #settling = 0 // the number of settlements being retried
+
+  /**
+   * @param {string[]} addresses HOST:PORT of some or all nodes, or https://HOST:PORT for TLS
+   * @param {object} options
+   * @param {string} [options.token] the token to send, if the nodes require one
+   * @param {number} [options.timeout] the total time for a request in milliseconds, including failover
+   * @param {"allow" | "deny" | "local"} [options.onError] the decision if no node responds: fail open, fail closed, or local
+   * @param {number} [options.instances] how many processes share the limits; with "local", each enforces its share by itself
+   * @param {import("node:https").AgentOptions} [options.tls] TLS options, such as { ca } if Node.js does not trust the nodes' CA
+   * @param {(headers: Record<string, string>) => unknown} [options.traceContext] writes the current trace's headers
+   */
+  constructor(addresses, { token, timeout = 1000, onError = "allow", instances = 1, tls, traceContext, ...unused } = {}) {
+    if (Object.keys(unused).length > 0) warn(`Client does not use the option ${Object.keys(unused).join(", ")}`)
+    if (!["allow", "deny", "local"].includes(onError)) {
+      throw new TypeError(`onError must be "allow", "deny" or "local", got ${onError}`)
+    }
+    if (!Number.isInteger(instances) || instances < 1) {
+      throw new TypeError(`instances must be an integer of at least 1, got ${JSON.stringify(instances)}`)
+    }
+    if (addresses.length === 0) throw new TypeError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
+    const first = Math.floor(Math.random() * addresses.length) // spreads the load across the nodes
+    const nodes = [...addresses.slice(first), ...addresses.slice(0, first)].map((address) => new Node(address, tls))
+    this.#cluster = new Cluster(nodes, token, timeout, onError, instances, traceContext)
+    Object.defineProperty(this, Symbol.for("stint.cluster"), { value: this.#cluster }) // for the middleware
+  }
+
+  /**
+   * Spends hits under all limits or none. Other options are sent as fields of the check.
+   * @param {Value} key
+   * @param {string | string[]} limits
+   * @param {CheckFields & Waiting} options
+   */
+  allow(key, limits, { wait, signal, ...more } = {}) {
+    return this.#decide({ key, limits: [limits].flat(), ...more }, wait, signal)
+  }
+
+  /**
+   * Checks a request against the nodes' policy, given its method, path, host, ip and other attributes.
+   * @param {Attributes} attributes
+   * @param {{ policy?: string, render?: boolean, hits?: number } & Waiting} options
+   */
+  check(attributes, { wait, signal, ...more } = {}) {
+    return this.#decide({ attributes, ...more }, wait, signal)
+  }
+
+  /**
+   * Starts a job by reserving hits, or a slot under a limit such as "20 concurrent max=5m".
+   * Throws Denied if the limits do not allow it within `wait` ms. Other options are sent as fields of the check.
+   * @param {Value} key
+   * @param {string | string[]} limits
+   * @param {Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting} options
+   */
+  async acquire(key, limits, { hits, wait, signal, id = randomUUID(), ...more } = {}) {
+    const check = { key, limits: [limits].flat(), id, ...more }
+    const renew = () => this.#decide({ ...check, renew: true })
+    const settle = (/** @type {number | undefined} */ cost) => this.#settle({ ...check, settle: true, hits: hitsOfCost(cost) })
+    const decision = await this.#decide({ ...check, hits, reserve: true }, wait, signal).catch((error) => {
+      settle(0) // a node may have made the reservation
+      throw error
+    })
+    if (decision.allowed) return new Job(renew, settle, check.limits, decision)
+    if (["unavailable", "local"].includes(decision.via)) await settle(0) // a node may have made the reservation anyway
+    throw new Denied(decision)
+  }
+
+  /**
+   * Makes the whole cluster deny a key for up to an hour, and spends nothing. The latest deadline wins. Returns whether
+   * the key is paused. If that has failed, a warning says why.
+   * @param {Value} key
+   * @param {number} ms
+   */
+  async pause(key, ms) {
+    const { paused, error } = await this.#decide({ key, hits: 0, pause_ms: Math.min(Math.max(ms, 0), MAX_PAUSE) })
+    if (error && !paused) warn(`cannot pause a key: ${error}`)
+    return paused
+  }
+
+  /**
+   * Sends up to 1000 checks in the API's format. If one is invalid, throws a TypeError and spends nothing.
+   * @param {Check[]} checks
+   * @returns {Promise<Decision[]>}
+   */
+  async batch(checks) {
+    const items = checks.map(itemOfCheck)
+    const batch = new Batch(this.#cluster, ROUTES.check, items, { trace: this.#cluster.trace() })
+    await this.#denials.duringRefunds(items, () => this.#cluster.sendWhole(batch))
+    const decisions = batch.decisions().map((decision, n) => this.#cluster.complete(items[n].fields, decision))
+    return decisions.map((decision, n) => this.#cluster.count(items[n].fields, decision))
+  }
+
+  /**
+   * Returns how many checks this client has decided, and how many of them were allowed or denied because no node could
+   * decide: by the failure mode, or by a local limit. Requests through middleware count as checks.
+   * @returns {{ checks: number, failedOpen: number, failedClosed: number, localAllowed: number, localDenied: number }}
+   */
+  stats() {
+    return { ...this.#cluster.counts }
+  }
+
+  /**
+   * @param {Check} check
+   * @param {number} wait
+   * @param {AbortSignal} [signal]
+   * @returns {Promise<Decision>}
+   */
+  async #decide(check, wait = 0, signal = undefined) {
+    signal?.throwIfAborted()
+    const [item, options] = [itemOfCheck(check), { trace: this.#cluster.trace(), signal }]
+    const deciding = wait > 0 ? this.#wait(item, options, wait) : this.#ask(item, options)
+    return this.#cluster.count(check, await untilAborted(deciding, signal))
+  }
+
+  /**
+   * Repeats a check until its decision is final.
+   * @param {Item} item
+   * @param {SendOptions} options
+   * @param {number} time
+   */
+  async #wait(item, { trace, signal }, time) {
+    const cluster = this.#cluster
+    const wait = new Wait(cluster, item, time)
+    signal?.addEventListener("abort", wait.wake)
+    try {
+      for (;;) {
+        // It goes without the signal, because only its decision tells whether there is a place to give up.
+        const answer = await this.#denials.duringRefunds([item], () => cluster.submit(ROUTES.check, wait.item, { trace }))
+        const decision = wait.complete(answer)
+        const pause = wait.record(decision)
+        if (pause === undefined) return decision
+        await wait.sleep(pause)
+        signal?.throwIfAborted()
+      }
+    } finally {
+      signal?.removeEventListener("abort", wait.wake)
+      wait.end()
+    }
+  }
+
+  /**
+   * @param {Item} item
+   * @param {SendOptions} options
+   */
+  async #ask(item, options) {
+    const denials = this.#denials
+    const cached = denials.find(item.fields)
+    if (cached) return cached
+    const [version, asked] = [denials.version, performance.now()]
+    const decision = await denials.duringRefunds([item], () => this.#cluster.submit(ROUTES.check, item, options))
+    denials.store(item.fields, decision, version, asked)
+    return this.#cluster.complete(item.fields, decision)
+  }
+
+  /**
+   * Settles a job. If no node can decide, retries in the background.
+   * @param {Check} check
+   */
+  async #settle(check) {
+    const decision = await this.#decide(check)
+    if (decision.via === "unavailable" && this.#settling < 1000) {
+      this.#settling++
+      this.#settleLater(check, performance.now() + 60_000)
+    }
+    return decision
+  }
+
+  /**
+   * Retries once a second until `end`. After that, the reserved hits stay spent and the slot expires.
+   * @param {Check} check
+   * @param {number} end
+   */
+  #settleLater(check, end) {
+    const again = async () => {
+      const { via } = await this.#decide(check)
+      if (via === "unavailable" && performance.now() < end) this.#settleLater(check, end)
+      else this.#settling--
+    }
+    setTimeout(again, 1000).unref()
+  }
+}
+
+/**
+ * @template T
+ * @param {Promise<T>} work
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<T>}
+ */
+function untilAborted(work, signal) {
+  if (!signal) return work
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason)
+    signal.addEventListener("abort", abort, { once: true })
+    work.then(resolve, (error) => reject(signal.aborted ? signal.reason : error))
+      .finally(() => signal.removeEventListener("abort", abort))
+  })
 }

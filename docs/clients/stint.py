@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_core by `.ci/clients/python/generate`. Do not edit.
 """A client for Stint, a distributed rate limiter. Install the package, or copy stint.py into your project.
 
 It requires Python 3.9 or later and has no dependencies.
@@ -32,41 +33,21 @@ import time
 import uuid
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, SupportsFloat
+from typing import Any, Literal, NamedTuple, SupportsFloat, TYPE_CHECKING
 from urllib.parse import urlsplit
 
 if TYPE_CHECKING:
     import ssl
 
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# log.py: The logger of the whole package.
+
 _log = logging.getLogger("stint")
 
-_IDLE_SECONDS = 60  # an idle connection is not reused after this time
-_SETTLE_SECONDS = 60  # how long a failed settlement is retried
-_MAX_SETTLING = 100  # settlements that are retried at once
-_PAIR_REJECTION = b"receipt and id are mutually exclusive"  # from a node of 0.6.0
-_PROBE_PAUSE = 0.25  # seconds between two probes of a node that has failed
-_PROBE_SECONDS = 60  # how long the probes go on after the application's last call
-_OLD_NODE_SECONDS = 5  # after which a node may have been upgraded
-_NO_ROUTE_SECONDS = 10  # how long a gateway in front of a node is taken to pass only checks
-_DRAINING_SECONDS = 10  # how long other nodes are preferred to one that shuts down
-_MAX_WAIT_SECONDS = 300  # the longest wait that a node accepts in a turn
-_MAX_WAITED_SECONDS = 3600
-_TURN_PAUSE = 0.25  # the longest pause between two checks that keep a place, and how long a node holds a poll for wakes
-_TURN_GRACE = 0.05  # a turn may come at the very end, and each waiter ahead takes its own a little late
-_LISTEN_SECONDS = 1  # how long a node is polled for wakes after it has last given a place
-_MAX_HITS = 2**32 - 1
-_MAX_PAUSE_SECONDS = 3600
-_MAX_LOCAL = 20_000  # counters of on_error="local"; it remembers as many denials, and as many jobs
-_EVICTION_SAMPLE = 16
-_SLOTS = 20  # of a local window: hits count for up to a twentieth longer
-_REPEAT_SECONDS = 60  # how long checks with the same id count once
-_BYTES_PER_SECOND = 4 << 20  # a call gets more time for the bodies that it carries
-_OUTAGE_PAUSE = 0.5  # an outage is reported once nothing has passed undecided for so many seconds
-_OUTAGE_SECONDS = 60  # or once it has lasted so long; a pause of this length also begins a new one
-_MAX_OUTAGES = 256  # in one report
-_MAX_OUTAGE_SCOPES = 16  # keys and rules whose outages are kept apart
-_MAX_OUTAGE_AGE = 365 * 86400
-_MAX_KEY_BYTES = 512
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# decision.py: The result of a check.
 
 
 class Decision(dict[str, Any]):
@@ -123,6 +104,16 @@ class Denied(Exception):
         return f"Denied({str(self)!r})"
 
 
+def _invalid(error: ValueError) -> Decision:
+    _log.warning("invalid check denied: %s", error)
+    headers = {"Content-Type": "text/plain"}
+    return Decision(allowed=False, never=True, error=str(error), status=400, headers=headers, body="bad request\n")
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# stats.py: The counts that a client reports.
+
+
 class _StatsTuple(NamedTuple):
     checks: int
     failed_open: int  # allowed because no node could decide
@@ -145,168 +136,62 @@ class Stats(_StatsTuple):
         return f"{super().__repr__()[:-1]}, local_allowed={self.local_allowed}, local_denied={self.local_denied})"
 
 
-class Client:
-    """Sends checks to the nodes of one cluster. It is safe for concurrent use.
+# --------------------------------------------------------------------------------------------------------------------------------
+# check.py: Converts and reads the fields of a check.
 
-    addresses:     HOST:PORT of some or all nodes, or https://HOST:PORT for TLS
-    token:         the token to send, if the nodes require one
-    timeout:       the total time for a request in seconds, including failover
-    on_error:      the decision if no node responds: "allow" (fail open), "deny" (fail closed), or "local"
-    instances:     the number of processes that share the limits; with "local", each enforces its share by itself
-    tls:           an ssl.SSLContext, if the system does not trust the nodes' CA
-    trace_context: a function that writes the current trace's headers into a dict, such as opentelemetry.propagate.inject
-    """
+_MAX_PAUSE_SECONDS = 3600
 
-    def __init__(
-        self,
-        addresses: Sequence[str],
-        token: str | None = None,
-        timeout: float = 1.0,
-        on_error: Literal["allow", "deny", "local"] = "allow",
-        tls: ssl.SSLContext | None = None,
-        trace_context: Callable[[dict[str, str]], object] | None = None,
-        instances: int = 1,
-    ) -> None:
-        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances, tls)
-        self._pools = {node: _Pool(node, tls) for node in self._cluster.nodes}
-        self._probes: dict[_Node, threading.Thread] = {}
-        self._polls: dict[_Node, threading.Thread] = {}
-        self._starting_poll = threading.Lock()
-        self._settling = threading.Semaphore(_MAX_SETTLING)
 
-    def allow(self, key: object, *limits: str, hits: float = 1, wait: float = 0.0, **more: Any) -> Decision:
-        """Spends hits under all limits or none. Waits up to `wait` seconds for its turn.
+def _text(value: object) -> str | None:
+    """Returns a value as a policy spells it, and as the JavaScript client sends it."""
+    if value is None or isinstance(value, str):
+        return value
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, float) and value.is_integer():
+        return str(int(value))
+    if isinstance(value, (bytes, bytearray)):
+        return value.decode(errors="backslashreplace")
+    return _text(value.value) if isinstance(value, enum.Enum) else str(value)
 
-        Other keyword arguments are sent as fields of the check.
-        """
-        return self._decide({"key": key, "limits": limits, "hits": hits, **more}, wait)
 
-    def check(
-        self, attributes: Mapping[str, object], policy: str | None = None, render: bool = False, wait: float = 0.0
-    ) -> Decision:
-        """Checks a request against the nodes' policy, given its method, path, host, ip and other attributes."""
-        return self._decide({"attributes": attributes, "policy": policy, "render": render}, wait)
+def _texts(values: Mapping[str, object]) -> dict[str, str | None]:
+    return {str(name): _text(value) for name, value in values.items()}
 
-    def acquire(self, key: object, *limits: str, hits: float = 1, wait: float = 0.0, **more: Any) -> Job:
-        """Starts a job by reserving hits, or a slot under a limit such as "20 concurrent max=5m".
 
-        Raises Denied if the limits do not allow it within `wait` seconds. Other keyword arguments, such as tenant,
-        are sent as fields of the check.
-        """
-        check = {"key": key, "limits": limits, "id": uuid.uuid4().hex, **more}
-        decision = self._decide({**check, "hits": hits, "reserve": True}, wait)
-        if not decision:
-            if decision["via"] in ("unavailable", "local"):  # a node may have made the reservation anyway
-                self._settle({**check, "hits": 0})
-            raise Denied(decision)
-        return Job(self, check, decision)
+def _whole(number: Any) -> Any:
+    """Rounds a number up, as a policy rounds a cost. Anything else becomes text, which the node rejects."""
+    if number is None:
+        return None
+    try:
+        return math.ceil(float(number))
+    except (TypeError, ValueError, OverflowError):
+        return str(number)
 
-    def pause(self, key: object, seconds: float) -> bool:
-        """Makes the whole cluster deny a key for up to an hour, and spends nothing. The latest deadline wins.
 
-        Returns whether the key is paused. If that has failed, the log says why.
-        """
-        return self._cluster.has_paused(self._decide(_pause_check(key, seconds)))
+def _pause_check(key: object, seconds: float) -> dict[str, Any]:
+    return {"key": key, "hits": 0, "pause_ms": min(max(seconds, 0), _MAX_PAUSE_SECONDS) * 1000}
 
-    def batch(self, checks: Iterable[dict[str, Any]]) -> list[Decision]:
-        """Sends up to 1000 checks in the API's format. If one is invalid, raises ValueError and spends nothing."""
-        batch = _Batch(self._cluster, _CHECK, [_Item.of_check(c) for c in checks], trace=self._cluster.trace())
-        self._send(batch)
-        return [self._cluster.finish(item.fields, decision) for item, decision in zip(batch.items, batch.decisions)]
 
-    def stats(self) -> Stats:
-        """Returns how many checks this client has decided, and how many of them without a node."""
-        return self._cluster.stats()
+def _has_receipt(check: Mapping[str, Any]) -> bool:
+    return _is_refund(check) and isinstance(check.get("receipt"), str)
 
-    def _decide(self, check: dict[str, Any], wait: float = 0.0) -> Decision:
-        item, trace = _Item.of_check(check), self._cluster.trace()
-        if wait > 0:
-            return self._cluster.count(check, self._wait(item, trace, wait))
-        return self._cluster.finish(item.fields, self._call(_Batch(self._cluster, _CHECK, [item], trace=trace)))
 
-    def _wait(self, item: _Item, trace: dict[str, str], seconds: float) -> Decision:
-        """Repeats a check until its decision is final."""
-        woken = threading.Event()
-        wait = _Wait(self._cluster, item, seconds, woken.set)
-        try:
-            while True:
-                woken.clear()
-                decision = wait.complete(self._call(_Batch(self._cluster, _CHECK, [wait.item], trace=trace)))
-                pause = wait.record(decision)
-                if pause is None:
-                    return decision
-                if decision._node:
-                    self._listen(decision._node)
-                woken.wait(pause)
-        finally:
-            if departure := wait.end():
-                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-                    threading.Thread(target=self._call, args=(_Batch(self._cluster, _CHECK, [departure]),), daemon=True).start()
+def _is_refund(check: Mapping[str, Any]) -> bool:
+    return isinstance(check.get("hits"), int) and check["hits"] < 0
 
-    def _listen(self, node: _Node) -> None:
-        with self._starting_poll:
-            if node.needs_poll() and not (node in self._polls and self._polls[node].is_alive()):
-                self._polls[node] = threading.Thread(target=self._poll, args=(node,), name="stint-wakes", daemon=True)
-                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-                    self._polls[node].start()
 
-    def _poll(self, node: _Node) -> None:
-        """Receives the wakes of all checks that wait through a node."""
-        while node.needs_poll():
-            poll = _Poll(self._cluster)
-            self._attempt(poll, node, poll.time_left)
-            if pause := poll.pause():
-                time.sleep(pause)
+def _hits_of(check: Mapping[str, Any]) -> int:
+    hits = check.get("hits")
+    return hits if isinstance(hits, int) else 1
 
-    def _call(self, batch: _Batch) -> Decision:
-        """Sends a batch of one item."""
-        try:
-            self._send(batch)
-        except ValueError as error:
-            return self._cluster.refusal(error)
-        return batch.decisions[0]
 
-    def _send(self, batch: _Batch) -> None:
-        for node, seconds in batch.attempts():
-            self._attempt(batch, node, seconds)
-        for node in self._cluster.nodes:
-            if node.failures and not (node in self._probes and self._probes[node].is_alive()):
-                self._probes[node] = threading.Thread(target=self._probe, args=(node,), name="stint-probe", daemon=True)
-                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-                    self._probes[node].start()
+# --------------------------------------------------------------------------------------------------------------------------------
+# job.py: A job between its reservation and its settlement.
 
-    def _attempt(self, batch: _Batch, node: _Node, seconds: float) -> None:
-        began = time.monotonic()
-        try:
-            batch.record_response(node, self._pools[node].post(batch, seconds))
-        except (OSError, http.client.HTTPException) as error:
-            batch.record_failure(node, error)
-        batch.time_left -= min(time.monotonic() - began, seconds)
-
-    def _probe(self, node: _Node) -> None:
-        """Finds out when a node responds again, so that no caller has to."""
-        while self._cluster.needs_probe(node):
-            self._attempt(_Probe(self._cluster), node, self._cluster.timeout)
-            if node.failures:
-                time.sleep(_PROBE_PAUSE)
-
-    def _settle(self, check: dict[str, Any]) -> Decision:
-        """Settles a job. If no node can decide, retries in a background thread."""
-        check = {**check, "settle": True}
-        decision = self._decide(check)
-        if decision["via"] == "unavailable" and self._settling.acquire(blocking=False):
-            with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-                threading.Thread(target=self._settle_later, args=(check,), daemon=True).start()
-        return decision
-
-    def _settle_later(self, check: dict[str, Any]) -> None:
-        """Retries for a minute. After that, the reserved hits stay spent and the slot expires."""
-        deadline = time.monotonic() + _SETTLE_SECONDS
-        while time.monotonic() < deadline:
-            time.sleep(1)
-            if self._decide(check)["via"] != "unavailable":
-                break
-        self._settling.release()
+_SETTLE_SECONDS = 60  # how long a failed settlement is retried
+_MAX_SETTLING = 100  # settlements that are retried at once
+_MAX_HITS = 2**32 - 1
 
 
 class Job(contextlib.AbstractContextManager["Job"]):
@@ -337,210 +222,40 @@ class Job(contextlib.AbstractContextManager["Job"]):
         self.settle()
 
 
-class _Pool:
-    """The blocking connections to one node."""
-
-    def __init__(self, node: _Node, tls: ssl.SSLContext | None) -> None:
-        self.idle: list[tuple[http.client.HTTPConnection, float, int]] = []  # with the time of last use and the pid
-        self.node = node
-        self.tls = tls
-
-    def post(self, batch: _Batch, seconds: float) -> _Response:
-        began = time.monotonic()
-        connection = self._reuse() or self._connect(seconds)
-        seconds = max(seconds - (time.monotonic() - began), seconds / 2)  # this thread may have been the slow one
-        try:
-            body = batch.encode(seconds)
-            connection.sock.settimeout(seconds)
-            connection.request("POST", batch.route.path, body, batch.headers)
-            response = connection.getresponse()
-            body = response.read()
-        except BaseException:
-            connection.close()
-            raise
-        if not response.will_close:
-            self.idle.append((connection, time.monotonic(), os.getpid()))
-        return _Response(response.status, response.headers.get("Content-Type", ""), body, response.will_close)
-
-    def _reuse(self) -> http.client.HTTPConnection | None:
-        while True:
-            try:
-                connection, since, pid = self.idle.pop()
-            except IndexError:
-                return None
-            if pid == os.getpid() and time.monotonic() - since < _IDLE_SECONDS and _is_open(connection.sock):
-                return connection
-            connection.close()
-
-    def _connect(self, seconds: float) -> http.client.HTTPConnection:
-        connection: http.client.HTTPConnection
-        if self.node.https:
-            connection = http.client.HTTPSConnection(self.node.host, self.node.port, timeout=seconds, context=self.tls)
-        else:
-            connection = http.client.HTTPConnection(self.node.host, self.node.port, timeout=seconds)
-        try:
-            connection.connect()
-        except OSError as error:
-            raise _NothingSpent(str(error)) from error
-        return connection
-
-    def __del__(self) -> None:
-        for connection, _, _ in self.idle:
-            connection.close()
+def _cost(cost: object) -> int | None:
+    """Returns the hits of a settlement. An invalid one would leave the job's slot taken."""
+    hits = _whole(cost)
+    if isinstance(hits, int) and hits >= 0:
+        return min(hits, _MAX_HITS)
+    if cost is not None:
+        _log.warning("a job's cost must be a number of at least 0, got %r: charging the reserved hits", cost)
+    return None
 
 
-def _is_open(sock: socket.socket) -> bool:
-    """Reports whether an idle connection is still usable."""
-    sock.setblocking(False)
-    try:
-        socket.socket.recv(sock, 1, socket.MSG_PEEK)
-        return False  # closed by the node, or has unsolicited data
-    except OSError as error:
-        return isinstance(error, BlockingIOError)
+class _Slot:
+    """The expiry of a job's concurrency slot. The lifetime is 0 if the job holds none."""
+
+    def __init__(self, limits: Sequence[str], decision: Decision) -> None:
+        lifetimes = [_parse_duration(text) for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
+        self.lifetime = 0.0 if decision["via"] in ("unavailable", "full") else min(lifetimes, default=0.0)
+        self.renewal_interval = self.lifetime / 3
+        self.expires = time.monotonic() + self.lifetime
+
+    def record_renewal(self, sent: float, decision: Decision) -> bool:
+        """Returns whether the job still holds the slot."""
+        if decision and decision["via"] != "unavailable":
+            self.expires = sent + self.lifetime
+        return not decision["never"] and time.monotonic() < self.expires
 
 
-class _Outage:
-    """Requests that have passed without a node. `scope` has the policy, rule or key that all of them share."""
-
-    def __init__(self, scope: dict[str, str]) -> None:
-        self.fields: dict[str, Any] = {**scope, "id": uuid.uuid4().hex, "requests": 0, "timeouts": 0}
-        self.first = self.last = time.monotonic()
-
-    def item(self) -> _Item:
-        now = time.monotonic()
-        first_age, last_age = (int(min(max(now - at, 0), _MAX_OUTAGE_AGE) * 1000) for at in (self.first, self.last))
-        return _Item.of({**self.fields, "first_age_ms": first_age, "last_age_ms": last_age})
+def _parse_duration(text: str) -> float:
+    """Returns the seconds in a duration such as 1h30m or 1.5h."""
+    units = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
+    return sum(float(number) * units[unit] for number, unit in re.findall(r"([\d.]+)(ms|[smhdw])", text))
 
 
-class _Outages:
-    """Tells a node how many requests have passed undecided, so that usage reports show them as a gap.
-
-    It has a thread while there is something to report. The asyncio client uses it too: an outage can outlast its event loop.
-    """
-
-    def __init__(self, cluster: _Cluster, tls: ssl.SSLContext | None) -> None:
-        self._cluster = cluster
-        self._tls = tls
-        self._start_anew()
-
-    def _start_anew(self) -> None:
-        self._lock = threading.Lock()
-        self._open: dict[str, _Outage] = {}  # by scope
-        self._closed: list[_Outage] = []  # these never change, because a node counts each ID once
-        self._has_thread = False
-        self._pid = os.getpid()
-
-    def are_pending(self) -> bool:
-        return bool(self._open or self._closed) and self._pid == os.getpid()
-
-    def add(self, check: Mapping[str, Any], has_timed_out: bool) -> None:
-        if self._pid != os.getpid():  # the parent of a fork reports its own
-            self._start_anew()
-        with self._lock:
-            now = time.monotonic()
-            self._close(lambda outage: now - outage.last >= _OUTAGE_SECONDS)
-            scope = self._scope_of(check)
-            outage = self._open.get(repr(scope)) or self._open.setdefault(repr(scope), _Outage(scope))
-            outage.last = time.monotonic()
-            outage.fields["requests"] += 1
-            outage.fields["timeouts"] += has_timed_out
-            if not self._has_thread:
-                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-                    threading.Thread(target=self._run, name="stint-outages", daemon=True).start()
-                    atexit.register(self.flush)
-                    self._has_thread = True
-
-    def flush(self) -> None:
-        """Makes a last attempt, which takes about a second at most."""
-        if not self.are_pending():
-            return
-        nodes = sorted(self._cluster.nodes, key=lambda node: node.failures)
-        self._report(nodes, min(self._cluster.timeout, 1.0) / len(nodes), lambda _: True)
-
-    def _scope_of(self, check: Mapping[str, Any]) -> dict[str, str]:
-        """Returns the narrowest scope for which there is room."""
-        key = _text(check.get("key"))
-        if key:
-            wide = {"rule": "inline"}
-            narrow = {**wide, "key": key} if key.isprintable() and len(key.encode()) <= _MAX_KEY_BYTES else wide
-        else:
-            wide = {"policy": str(check["policy"])} if check.get("policy") else {}
-            narrow = {**wide, "rule": check["rule"]} if check.get("rule") else wide
-        for scope, room in ((narrow, _MAX_OUTAGE_SCOPES), (wide, 2 * _MAX_OUTAGE_SCOPES)):
-            if repr(scope) in self._open or len(self._open) < room:
-                return scope
-        return {}
-
-    def _close(self, is_due: Callable[[_Outage], bool]) -> None:
-        for name, outage in list(self._open.items()):
-            if is_due(outage) and len(self._closed) < _MAX_OUTAGES:
-                self._closed.append(self._open.pop(name))
-
-    def _run(self) -> None:
-        def is_due(outage: _Outage) -> bool:
-            return time.monotonic() >= min(outage.last + _OUTAGE_PAUSE, outage.first + _OUTAGE_SECONDS)
-
-        while True:
-            time.sleep(_OUTAGE_PAUSE)
-            nodes = [node for node in self._cluster.nodes if not node.failures]  # the probes find the others
-            if nodes and not self._report(nodes, self._cluster.timeout, is_due):
-                time.sleep(_OLD_NODE_SECONDS)
-            with self._lock:
-                if not self.are_pending():
-                    atexit.unregister(self.flush)
-                    self._has_thread = False
-                    return
-
-    def _report(self, nodes: list[_Node], seconds: float, is_due: Callable[[_Outage], bool]) -> bool:
-        """Returns False if no node takes what is due. A node of 0.6.0 lacks the route."""
-        with self._lock:
-            self._close(is_due)
-            outages = list(self._closed)
-        for node in nodes if outages else ():
-            report = _OutageReport(self._cluster, _UNDECIDED, [outage.item() for outage in outages])
-            try:
-                response = _Pool(node, self._tls).post(report, seconds)
-            except (OSError, http.client.HTTPException):
-                continue
-            if response.status == 400:
-                _log.warning("usage reports will not show an outage: %s", response.body.decode(errors="replace"))
-            if response.status in (204, 400):
-                with self._lock:
-                    self._closed = [outage for outage in self._closed if outage not in outages]
-                return True
-        return not outages
-
-
-# The rest of this file does no I/O. The asyncio client shares it.
-
-
-class _NothingSpent(OSError):
-    """A failure after which the node has certainly not counted the checks."""
-
-
-class _Busy(_NothingSpent):
-    """The node is healthy, but has no memory for a call of this size."""
-
-
-class _Unsupported(_NothingSpent):
-    """A gateway in front of the node does not pass this route."""
-
-
-class _Route(NamedTuple):
-    """A route that takes a list of items, and returns a list of answers."""
-
-    path: str
-    items: str
-    answers: str
-    max_items: int
-
-
-_CHECK = _Route("/v1/check", "checks", "decisions", 1000)
-_WAKES = _Route("/v1/wakes", "listener", "woken", 0)
-_BEGIN = _Route("/v1/begin", "requests", "verdicts", 256)
-_WAIT = _Route("/v1/wait", "tickets", "verdicts", 256)
-_END = _Route("/v1/end", "reports", "results", 256)
-_UNDECIDED = _Route("/v1/undecided", "outages", "", _MAX_OUTAGES)
+# --------------------------------------------------------------------------------------------------------------------------------
+# item.py: Encodes the entries of a call.
 
 
 class _Item(NamedTuple):
@@ -579,72 +294,10 @@ class _Item(NamedTuple):
 _encode_json = json.JSONEncoder(separators=(",", ":"), default=str).encode
 
 
-def _text(value: object) -> str | None:
-    """Returns a value as a policy spells it, and as the JavaScript client sends it."""
-    if value is None or isinstance(value, str):
-        return value
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    if isinstance(value, float) and value.is_integer():
-        return str(int(value))
-    if isinstance(value, (bytes, bytearray)):
-        return value.decode(errors="backslashreplace")
-    return _text(value.value) if isinstance(value, enum.Enum) else str(value)
+# --------------------------------------------------------------------------------------------------------------------------------
+# node.py: What a client knows of one node.
 
-
-def _texts(values: Mapping[str, object]) -> dict[str, str | None]:
-    return {str(name): _text(value) for name, value in values.items()}
-
-
-def _whole(number: Any) -> Any:
-    """Rounds a number up, as a policy rounds a cost. Anything else becomes text, which the node rejects."""
-    if number is None:
-        return None
-    try:
-        return math.ceil(float(number))
-    except (TypeError, ValueError, OverflowError):
-        return str(number)
-
-
-def _pause_check(key: object, seconds: float) -> dict[str, Any]:
-    return {"key": key, "hits": 0, "pause_ms": min(max(seconds, 0), _MAX_PAUSE_SECONDS) * 1000}
-
-
-def _cost(cost: object) -> int | None:
-    """Returns the hits of a settlement. An invalid one would leave the job's slot taken."""
-    hits = _whole(cost)
-    if isinstance(hits, int) and hits >= 0:
-        return min(hits, _MAX_HITS)
-    if cost is not None:
-        _log.warning("a job's cost must be a number of at least 0, got %r: charging the reserved hits", cost)
-    return None
-
-
-class _Response(NamedTuple):
-    status: int
-    content_type: str
-    body: bytes
-    closes: bool  # a node that is shutting down closes each connection
-
-    def answers(self, route: _Route, count: int) -> list[Decision]:
-        """Raises ValueError if an item is invalid, and OSError if the node failed."""
-        try:
-            fields = json.loads(self.body) if "json" in self.content_type else {}  # or a proxy's error page
-            answers = [Decision(a) for a in fields.get(route.answers, ())]
-        except (ValueError, TypeError, AttributeError) as error:
-            raise OSError(f"malformed response: {error}") from error
-        if len(answers) == count:
-            return answers
-        problem = str(fields.get("detail") or f"unexpected status {self.status} {http.client.responses.get(self.status, '')}")
-        if self.status in (400, 413):
-            raise ValueError(problem)
-        if self.status == 404 and route is not _CHECK:
-            raise _Unsupported(problem)
-        if self.status == 408 or (self.status == 503 and "large requests" in problem):
-            raise _Busy(problem)
-        if 300 <= self.status < 500 or self.status == 503:
-            raise _NothingSpent(problem)
-        raise OSError(problem)
+_OLD_NODE_SECONDS = 5  # after which a node may have been upgraded
 
 
 class _Node:
@@ -684,118 +337,79 @@ class _Node:
         self.failures, self.down_until = 0, 0.0
 
 
-class _Cluster:
-    """A client's nodes, settings and counts."""
+# --------------------------------------------------------------------------------------------------------------------------------
+# routes.py: The routes of a node's API.
 
-    def __init__(
-        self,
-        addresses: Sequence[str],
-        token: str | None,
-        timeout: float,
-        on_error: str,
-        trace_context: Callable[[dict[str, str]], object] | None,
-        instances: int,
-        tls: ssl.SSLContext | None,
-    ) -> None:
-        if on_error not in ("allow", "deny", "local"):
-            raise ValueError(f'on_error must be "allow", "deny" or "local", got {on_error!r}')
-        if not isinstance(instances, int) or instances < 1:
-            raise ValueError(f"instances must be an integer of at least 1, got {instances!r}")
-        if not addresses:
-            raise ValueError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
-        self.nodes = random.sample([_Node(a) for a in addresses], len(addresses))  # spreads the load
-        self.headers = {"Content-Type": "application/json", **({"Stint-Token": token} if token else {})}
-        self.timeout = timeout
-        self.fail_open = on_error != "deny"  # "local" fails open where it knows no limit
-        self.is_local = on_error == "local"
-        self.local = _Local(instances)  # a middleware's limits and fallback use it too
-        self.outages = _Outages(self, tls)
-        self.waits: set[_Wait] = set()
-        self._name = uuid.uuid4().hex
-        self._trace_context = trace_context
-        self._last_call = 0.0
-        self._counts = dict.fromkeys((*Stats._fields, "local_allowed", "local_denied"), 0)
-        self._warned: set[str] = set()
-
-    def order(self, first: _Node | None) -> list[_Node]:
-        """Returns the nodes to try, healthy ones first. If all are down, returns none so that calls fail fast."""
-        now = self._last_call = time.monotonic()
-        nodes = [node for node in self.nodes if node.down_until <= now]
-        return sorted(nodes, key=lambda n: (n.failures > 0, n is not first, n.draining_until > now))
-
-    @property
-    def listener(self) -> str:
-        """Names this client in its turns. A forked process must not take the wakes of its parent."""
-        return f"{self._name}-{os.getpid()}"
-
-    def needs_probe(self, node: _Node) -> bool:
-        is_awaited = self.outages.are_pending() or time.monotonic() - self._last_call < _PROBE_SECONDS
-        return node.failures > 0 and is_awaited
-
-    def trace(self) -> dict[str, str]:
-        """Returns the headers of the caller's trace."""
-        headers: dict[str, str] = {}
-        if self._trace_context:
-            self._trace_context(headers)
-        return {name: value for name, value in headers.items() if re.fullmatch(r"[ -~]*", value)}
-
-    def undecided(self, error: str, has_timed_out: bool = False) -> Decision:
-        decision = Decision(allowed=self.fail_open, via="unavailable", error=error)
-        decision._unanswered = "timeout" if has_timed_out else "failure"
-        return decision
-
-    def refusal(self, error: ValueError) -> Decision:
-        """Returns the decision for an item that a node has rejected. The cause may be user input, so it is not raised."""
-        if re.match(r"checks\[\d+\]: (no policy is loaded|several policies are loaded|unknown policy)", str(error)):
-            reason = str(error).partition(": ")[2]
-            self.warn_once(f"on_error decides the checks: {reason}")  # the operator's mistake, not the caller's
-            return self.undecided(reason)
-        return _invalid(error)
-
-    def warn_once(self, text: str) -> None:
-        if text not in self._warned and len(self._warned) < 100:
-            self._warned.add(text)
-            _log.warning("%s", text)
-
-    def has_paused(self, decision: Decision) -> bool:
-        if decision["error"] and not decision["paused"]:
-            _log.warning("cannot pause a key: %s", decision["error"])
-        return bool(decision["paused"])
-
-    def complete(self, check: Mapping[str, Any], decision: Decision) -> Decision:
-        """Applies on_error="local" to the result of one attempt."""
-        if self.is_local and check.get("attributes") is None:
-            return self.local.complete(check, decision)
-        if self.is_local and decision["via"] == "unavailable":
-            self.warn_once('on_error="local" knows no limit for a check by attributes, so it is not enforced')
-        return decision
-
-    def finish(self, check: Mapping[str, Any], decision: Decision) -> Decision:
-        """Completes and counts the only attempt of a check."""
-        return self.count(check, self.complete(check, decision))
-
-    def count(self, check: Mapping[str, Any], decision: Decision) -> Decision:
-        """Counts the final decision of a check, and returns it."""
-        if not check.get("settle") and not check.get("renew") and check.get("pause_ms") is None:
-            self._counts["checks"] += 1
-            if decision["via"] == "unavailable":
-                self._counts["failed_open" if decision else "failed_closed"] += 1
-            elif decision["via"] == "local":
-                self._counts["local_allowed" if decision else "local_denied"] += 1
-            if decision._unanswered and decision and _hits_of(check) > 0:
-                self.outages.add(check, decision._unanswered == "timeout")
-        return decision
-
-    def stats(self) -> Stats:
-        stats = Stats(*(self._counts[name] for name in Stats._fields))
-        stats.local_allowed, stats.local_denied = self._counts["local_allowed"], self._counts["local_denied"]
-        return stats
+_MAX_OUTAGES = 256  # in one report
 
 
-def _invalid(error: ValueError) -> Decision:
-    _log.warning("invalid check denied: %s", error)
-    headers = {"Content-Type": "text/plain"}
-    return Decision(allowed=False, never=True, error=str(error), status=400, headers=headers, body="bad request\n")
+class _Route(NamedTuple):
+    """A route that takes a list of items, and returns a list of answers."""
+
+    path: str
+    items: str
+    answers: str
+    max_items: int
+
+
+_CHECK = _Route("/v1/check", "checks", "decisions", 1000)
+_WAKES = _Route("/v1/wakes", "listener", "woken", 0)
+_BEGIN = _Route("/v1/begin", "requests", "verdicts", 256)
+_WAIT = _Route("/v1/wait", "tickets", "verdicts", 256)
+_END = _Route("/v1/end", "reports", "results", 256)
+_UNDECIDED = _Route("/v1/undecided", "outages", "", _MAX_OUTAGES)
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# response.py: Decodes a node's response into answers, or into the kind of its failure.
+
+
+class _NothingSpent(OSError):
+    """A failure after which the node has certainly not counted the checks."""
+
+
+class _Busy(_NothingSpent):
+    """The node is healthy, but has no memory for a call of this size."""
+
+
+class _Unsupported(_NothingSpent):
+    """A gateway in front of the node does not pass this route."""
+
+
+class _Response(NamedTuple):
+    status: int
+    content_type: str
+    body: bytes
+    closes: bool  # a node that is shutting down closes each connection
+
+    def answers(self, route: _Route, count: int) -> list[Decision]:
+        """Raises ValueError if an item is invalid, and OSError if the node failed."""
+        try:
+            fields = json.loads(self.body) if "json" in self.content_type else {}  # or a proxy's error page
+            answers = [Decision(a) for a in fields.get(route.answers, ())]
+        except (ValueError, TypeError, AttributeError) as error:
+            raise OSError(f"malformed response: {error}") from error
+        if len(answers) == count:
+            return answers
+        problem = str(fields.get("detail") or f"unexpected status {self.status} {http.client.responses.get(self.status, '')}")
+        if self.status in (400, 413):
+            raise ValueError(problem)
+        if self.status == 404 and route is not _CHECK:
+            raise _Unsupported(problem)
+        if self.status == 408 or (self.status == 503 and "large requests" in problem):
+            raise _Busy(problem)
+        if 300 <= self.status < 500 or self.status == 503:
+            raise _NothingSpent(problem)
+        raise OSError(problem)
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# batch.py: Decides where a call goes next, and what may be retried. It does no I/O.
+
+_PAIR_REJECTION = b"receipt and id are mutually exclusive"  # from a node of 0.6.0
+_NO_ROUTE_SECONDS = 10  # how long a gateway in front of a node is taken to pass only checks
+_DRAINING_SECONDS = 10  # how long other nodes are preferred to one that shuts down
+_BYTES_PER_SECOND = 4 << 20  # a call gets more time for the bodies that it carries
 
 
 class _Batch:
@@ -947,258 +561,10 @@ class _Batch:
         return not self._retried and not _is_refund(fields)
 
 
-class _Probe(_Batch):
-    """A peek that asks whether a node responds."""
+# --------------------------------------------------------------------------------------------------------------------------------
+# counters.py: The counters of local limits.
 
-    def __init__(self, cluster: _Cluster) -> None:
-        super().__init__(cluster, _CHECK, [_Item.of({"key": "stint-client-probe-0", "limits": ["1/1s"], "hits": 0})])
-
-    def record_response(self, node: _Node, response: _Response) -> None:
-        with contextlib.suppress(ValueError):
-            response.answers(_CHECK, 1)
-        node.recover()
-
-    def record_failure(self, node: _Node, error: Exception) -> None:
-        if node.failures:  # otherwise it has answered a caller meanwhile
-            node.down_until = time.monotonic() + self.cluster.timeout + _PROBE_PAUSE + 2
-
-
-class _OutageReport(_Batch):
-    def encode(self, seconds: float) -> bytes:
-        return b'{"outages":[%s]}' % b",".join(item.json for item in self.items)
-
-
-class _Wait:
-    """One check that waits for its turn. It holds no connection.
-
-    The check is repeated with the API's `turn`. So it fails over like any other, and keeps its place at the next node.
-    """
-
-    def __init__(self, cluster: _Cluster, item: _Item, seconds: float, wake: Callable[[], None]) -> None:
-        self.id: str = item.fields.get("id") or uuid.uuid4().hex  # the checks of one job count once, so they share a place
-        self.item = item._replace(wait=self)
-        self.wake = wake
-        self._cluster = cluster
-        self._arrived = time.monotonic()
-        self._deadline = self._arrived + seconds
-        self._due: float | None = None  # the predicted turn, while the check has a place
-        self._was_queued = False
-        self._failures = 0  # attempts in a row that no node has decided
-        cluster.waits.add(self)
-
-    def encode(self) -> bytes:
-        """Returns the check for an attempt that starts now."""
-        now = time.monotonic()
-        turn: dict[str, object] = {
-            "id": self.id,
-            "wait_ms": math.ceil(min(max(self._deadline - now, 0), _MAX_WAIT_SECONDS) * 1000),
-            "waited_ms": int(min(now - self._arrived, _MAX_WAITED_SECONDS) * 1000),
-            "listener": self._cluster.listener,
-        }
-        return _encode_json({**self.item.fields, "turn": turn}).encode()
-
-    def complete(self, decision: Decision) -> Decision:
-        """Applies on_error="local" to an attempt, unless `record` will keep the check's place through the failure."""
-        now = time.monotonic()
-        if decision["via"] == "unavailable" and self._due is not None:
-            if now < self._due or (self._failures == 0 and now < self._deadline):
-                return decision
-        return self._cluster.complete(self.item.fields, decision)
-
-    def record(self, decision: Decision) -> float | None:
-        """Returns the seconds until the next attempt, or None if the decision is final."""
-        now = time.monotonic()
-        pause: float = (decision["retry_ms"] or 1000) / 1000
-        self._failures = self._failures + 1 if decision["via"] == "unavailable" else 0
-        if decision.pop("queued", False) and decision._node:
-            if not self._was_queued:
-                self._deadline += _TURN_GRACE
-            self._due, self._was_queued = now + pause, True
-            decision._node.listened_until = now + _LISTEN_SECONDS
-            return min(pause, _TURN_PAUSE)
-        if not self._failures:
-            self._due = None
-        elif self._due is not None and self._failures == 1 and now < self._deadline:
-            return 0.0  # if its node was also the holder, the attempt has ended during the failover
-        elif self._due is not None and now < self._due:
-            return min(self._due - now, _TURN_PAUSE)  # if on_error applied earlier, it would release all waiters at once
-        if self._was_queued:
-            decision["waited_ms"] = math.ceil((now - self._arrived) * 1000)
-        if decision or decision["never"] or now + pause > self._deadline:
-            return None
-        if decision["via"] == "local":
-            return min(pause, _TURN_PAUSE)  # a node may allow it sooner
-        return pause - _MAX_WAIT_SECONDS + 1 if pause > _MAX_WAIT_SECONDS else pause  # it can then get a place
-
-    def end(self) -> _Item | None:
-        """Returns the peek that gives up the check's place, if it has one. Otherwise the place lasts a second."""
-        self._cluster.waits.discard(self)
-        if self._due is None:
-            return None
-        kept = ("key", "limits", "attributes", "policy")
-        fields: dict[str, Any] = {name: value for name, value in self.item.fields.items() if name in kept}
-        self._deadline, self.item = 0.0, _Item.of({**fields, "hits": 0})._replace(wait=self)
-        return self.item
-
-
-class _Poll(_Batch):
-    """A long poll for the waiters whose turn has come early, as when a slot is released.
-
-    A wake is only a hint, so a failure says nothing about the node.
-    """
-
-    def __init__(self, cluster: _Cluster) -> None:
-        super().__init__(cluster, _WAKES, [])
-        self.time_left += _TURN_PAUSE
-        self._next_at = time.monotonic() + _TURN_PAUSE  # a node that fails or shuts down responds at once
-
-    def encode(self, seconds: float) -> bytes:
-        return _encode_json({"listener": self.cluster.listener}).encode()
-
-    def record_response(self, node: _Node, response: _Response) -> None:
-        with contextlib.suppress(ValueError, TypeError, KeyError):
-            if woken := set(json.loads(response.body)["woken"]):
-                self._next_at = 0.0
-                for wait in list(self.cluster.waits):
-                    if wait.id in woken:
-                        wait.wake()
-
-    def record_failure(self, node: _Node, error: Exception) -> None:
-        _log.debug("%s failed a poll for wakes: %s", node.address, error)
-
-    def pause(self) -> float:
-        """Returns the seconds until the next poll."""
-        return max(self._next_at - time.monotonic(), 0)
-
-
-def _has_receipt(check: Mapping[str, Any]) -> bool:
-    return _is_refund(check) and isinstance(check.get("receipt"), str)
-
-
-def _is_refund(check: Mapping[str, Any]) -> bool:
-    return isinstance(check.get("hits"), int) and check["hits"] < 0
-
-
-class _Slot:
-    """The expiry of a job's concurrency slot. The lifetime is 0 if the job holds none."""
-
-    def __init__(self, limits: Sequence[str], decision: Decision) -> None:
-        lifetimes = [_parse_duration(text) for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
-        self.lifetime = 0.0 if decision["via"] in ("unavailable", "full") else min(lifetimes, default=0.0)
-        self.renewal_interval = self.lifetime / 3
-        self.expires = time.monotonic() + self.lifetime
-
-    def record_renewal(self, sent: float, decision: Decision) -> bool:
-        """Returns whether the job still holds the slot."""
-        if decision and decision["via"] != "unavailable":
-            self.expires = sent + self.lifetime
-        return not decision["never"] and time.monotonic() < self.expires
-
-
-def _parse_duration(text: str) -> float:
-    """Returns the seconds in a duration such as 1h30m or 1.5h."""
-    units = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
-    return sum(float(number) * units[unit] for number, unit in re.findall(r"([\d.]+)(ms|[smhdw])", text))
-
-
-class _Share(NamedTuple):
-    """The part of a limit that one process enforces. The clients for Go and JavaScript do the same.
-
-    Every window slides, which never admits more, and needs no calendar. Exceeding a share does not prove that the limit
-    was exceeded, so it starts no lockout.
-    """
-
-    text: str  # of the whole limit
-    counter: str  # limits with the same window, algorithm and unit count together, however they are spelled
-    kind: str  # "window", "token_bucket", "concurrent" or "distinct"
-    seconds: float
-    rate: int  # in so many seconds
-    size: int  # the most at once
-    whole_size: int
-    counts_hits: bool  # otherwise each check costs 1
-
-
-_DAY_MS = 86_400_000
-_CLOCK_WINDOWS = {"second": 1000, "minute": 60_000, "hour": 3_600_000}
-_CALENDAR_WINDOWS = {"day": _DAY_MS, "week": 7 * _DAY_MS, "month": 31 * _DAY_MS}
-_UNIT_MS = {"us": 1e-3, "µs": 1e-3, "μs": 1e-3, "ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": _DAY_MS, "w": 7 * _DAY_MS}
-_DURATION_PART = rf"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(_UNIT_MS)})"
-_LIMIT_WORDS = {
-    "algorithm": "(sliding_window|fixed_window|first_hit_window|token_bucket)", "unit": "(requests|distinct)",
-    "burst": "burst=([0-9]+)", "lockout": "lockout=(.+)", "time_zone": r"time_zone=([\w/+-]+)", "renews_on": "renews_on=([0-9]+)",
-}
-
-
-@functools.lru_cache(maxsize=1024)
-def _parse_limit(text: str, instances: int) -> _Share:
-    """Raises ValueError for what a node refuses, except for an unknown time zone. One table of cases tests all clients."""
-    def require(is_valid: object, hint: str) -> None:
-        if not is_valid:
-            raise ValueError(f"limit {text!r}: {hint}")
-
-    words = re.findall(r"[^ \t]+", text)
-    match = re.fullmatch(r"([0-9]+)(?:/(\S+)(?: .+)?| concurrent max=(\S+))", " ".join(words))
-    if not match or len(text.encode(errors="replace")) > 128:
-        raise ValueError(f"limit {text!r}: use COUNT/WINDOW, such as 100/1m")
-    count, window = int(match[1]), match[2] or match[3]
-    options = {"unit": "concurrent"} if match[3] else {}
-    for word in words[1:] if match[2] else ():
-        found = {name: value[1] for name, form in _LIMIT_WORDS.items() if (value := re.fullmatch(form, word))}
-        require(found and not found.keys() & options.keys(), f"unknown or repeated word {word!r}")
-        options.update(found)
-    algorithm, unit = options.get("algorithm", "sliding_window"), options.get("unit", "hits")
-    size, is_fixed, is_month = int(options.get("burst", count)), algorithm == "fixed_window", window == "month"
-    ms = _CLOCK_WINDOWS.get(window) or _CALENDAR_WINDOWS.get(window) or _whole_ms(window)
-
-    require(0 < count <= _MAX_HITS and 0 < size <= _MAX_HITS, f"a count must be from 1 to {_MAX_HITS}")
-    require(100 <= ms <= 366 * _DAY_MS, "use COUNT/WINDOW with a window from 100ms to 366d, such as 100/1m")
-    require(is_fixed or window not in _CALENDAR_WINDOWS, f"{window} applies only to fixed_window")
-    require(algorithm == "token_bucket" or "burst" not in options, "burst applies only to token_bucket")
-    if unit == "concurrent":
-        require(count <= 1000 and 5000 <= ms <= _DAY_MS, "concurrent needs a count of at most 1000, and a max from 5s to 1d")
-    if unit == "distinct":
-        is_small = count <= 1000 and ms <= 31 * _DAY_MS
-        require(is_small and algorithm == "sliding_window", "distinct needs a sliding window, and at most 1000/31d")
-    if "lockout" in options:
-        require(_is_lockout(options["lockout"]), "a lockout has up to four growing durations, such as 2m/1h/3d")
-    if "time_zone" in options:
-        require(is_fixed and (is_month or ms in (_DAY_MS, 7 * _DAY_MS)), "time_zone needs a fixed day, week or month")
-    if "renews_on" in options:
-        require(is_month and 1 <= int(options["renews_on"]) <= 31, "renews_on needs a fixed month, and a day from 1 to 31")
-
-    kind = "token_bucket" if algorithm == "token_bucket" else "window"
-    if unit in ("concurrent", "distinct"):
-        kind = unit
-    counter = f"{window if is_month else ms} {algorithm} {unit}"
-    return _Share(text, counter, kind, ms / 1000, max(count // instances, 1), max(size // instances, 1), size, unit == "hits")
-
-
-def _whole_ms(text: str) -> int:
-    """Returns the milliseconds in a duration, or 0 if it is malformed or they are not whole."""
-    if not re.fullmatch(f"(?:{_DURATION_PART})+", text):
-        return 0
-    ms = sum(float(number) * _UNIT_MS[unit] for number, unit in re.findall(_DURATION_PART, text))
-    return round(ms) if abs(ms - round(ms)) < 1e-4 else 0
-
-
-def _is_lockout(text: str) -> bool:
-    durations = [_whole_ms(part) for part in text.removesuffix("+reset").split("/")]
-    units = [_UNIT_MS[name] for name in "smhd"]  # a node stores up to 1023 of one of them
-    return len(durations) <= 4 and all(
-        previous < ms <= 365 * _DAY_MS and any(ms % unit == 0 and ms // unit <= 1023 for unit in units)
-        for previous, ms in zip([0, *durations], durations)
-    )
-
-
-def _shares_of(limits: Iterable[object], instances: int) -> list[_Share]:
-    """Returns one share for each counter. Of the limits that count together, the lowest applies. Raises ValueError."""
-    shares: dict[str, _Share] = {}
-    for text in limits:
-        share = _parse_limit(str(text), instances)
-        other = shares.get(share.counter, share)
-        lowest = min(share, other, key=lambda candidate: candidate.whole_size)
-        shares[share.counter] = lowest._replace(rate=min(share.rate, other.rate))
-    return list(shares.values())
+_SLOTS = 20  # of a local window: hits count for up to a twentieth longer
 
 
 class _Window:
@@ -1261,6 +627,119 @@ class _TokenBucket:
 
     def refund(self, now: float, amount: int, own: object = None) -> None:
         self.spend(now, -amount)
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# share.py: Parses a limit into the share that one process enforces.
+
+
+class _Share(NamedTuple):
+    """The part of a limit that one process enforces. The clients for Go and JavaScript do the same.
+
+    Every window slides, which never admits more, and needs no calendar. Exceeding a share does not prove that the limit
+    was exceeded, so it starts no lockout.
+    """
+
+    text: str  # of the whole limit
+    counter: str  # limits with the same window, algorithm and unit count together, however they are spelled
+    kind: str  # "window", "token_bucket", "concurrent" or "distinct"
+    seconds: float
+    rate: int  # in so many seconds
+    size: int  # the most at once
+    whole_size: int
+    counts_hits: bool  # otherwise each check costs 1
+
+
+_MAX_COUNT = 2**32 - 1
+_DAY_MS = 86_400_000
+_CLOCK_WINDOWS = {"second": 1000, "minute": 60_000, "hour": 3_600_000}
+_CALENDAR_WINDOWS = {"day": _DAY_MS, "week": 7 * _DAY_MS, "month": 31 * _DAY_MS}
+_UNIT_MS = {"us": 1e-3, "µs": 1e-3, "μs": 1e-3, "ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": _DAY_MS, "w": 7 * _DAY_MS}
+_DURATION_PART = rf"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(_UNIT_MS)})"
+_LIMIT_WORDS = {
+    "algorithm": "(sliding_window|fixed_window|first_hit_window|token_bucket)", "unit": "(requests|distinct)",
+    "burst": "burst=([0-9]+)", "lockout": "lockout=(.+)", "time_zone": r"time_zone=([\w/+-]+)", "renews_on": "renews_on=([0-9]+)",
+}
+
+
+@functools.lru_cache(maxsize=1024)
+def _parse_limit(text: str, instances: int) -> _Share:
+    """Raises ValueError for what a node refuses, except for an unknown time zone. One table of cases tests all clients."""
+    def require(is_valid: object, hint: str) -> None:
+        if not is_valid:
+            raise ValueError(f"limit {text!r}: {hint}")
+
+    words = re.findall(r"[^ \t]+", text)
+    match = re.fullmatch(r"([0-9]+)(?:/(\S+)(?: .+)?| concurrent max=(\S+))", " ".join(words))
+    if not match or len(text.encode(errors="replace")) > 128:
+        raise ValueError(f"limit {text!r}: use COUNT/WINDOW, such as 100/1m")
+    count, window = int(match[1]), match[2] or match[3]
+    options = {"unit": "concurrent"} if match[3] else {}
+    for word in words[1:] if match[2] else ():
+        found = {name: value[1] for name, form in _LIMIT_WORDS.items() if (value := re.fullmatch(form, word))}
+        require(found and not found.keys() & options.keys(), f"unknown or repeated word {word!r}")
+        options.update(found)
+    algorithm, unit = options.get("algorithm", "sliding_window"), options.get("unit", "hits")
+    size, is_fixed, is_month = int(options.get("burst", count)), algorithm == "fixed_window", window == "month"
+    ms = _CLOCK_WINDOWS.get(window) or _CALENDAR_WINDOWS.get(window) or _whole_ms(window)
+
+    require(0 < count <= _MAX_COUNT and 0 < size <= _MAX_COUNT, f"a count must be from 1 to {_MAX_COUNT}")
+    require(100 <= ms <= 366 * _DAY_MS, "use COUNT/WINDOW with a window from 100ms to 366d, such as 100/1m")
+    require(is_fixed or window not in _CALENDAR_WINDOWS, f"{window} applies only to fixed_window")
+    require(algorithm == "token_bucket" or "burst" not in options, "burst applies only to token_bucket")
+    if unit == "concurrent":
+        require(count <= 1000 and 5000 <= ms <= _DAY_MS, "concurrent needs a count of at most 1000, and a max from 5s to 1d")
+    if unit == "distinct":
+        is_small = count <= 1000 and ms <= 31 * _DAY_MS
+        require(is_small and algorithm == "sliding_window", "distinct needs a sliding window, and at most 1000/31d")
+    if "lockout" in options:
+        require(_is_lockout(options["lockout"]), "a lockout has up to four growing durations, such as 2m/1h/3d")
+    if "time_zone" in options:
+        require(is_fixed and (is_month or ms in (_DAY_MS, 7 * _DAY_MS)), "time_zone needs a fixed day, week or month")
+    if "renews_on" in options:
+        require(is_month and 1 <= int(options["renews_on"]) <= 31, "renews_on needs a fixed month, and a day from 1 to 31")
+
+    kind = "token_bucket" if algorithm == "token_bucket" else "window"
+    if unit in ("concurrent", "distinct"):
+        kind = unit
+    counter = f"{window if is_month else ms} {algorithm} {unit}"
+    return _Share(text, counter, kind, ms / 1000, max(count // instances, 1), max(size // instances, 1), size, unit == "hits")
+
+
+def _whole_ms(text: str) -> int:
+    """Returns the milliseconds in a duration, or 0 if it is malformed or they are not whole."""
+    if not re.fullmatch(f"(?:{_DURATION_PART})+", text):
+        return 0
+    ms = sum(float(number) * _UNIT_MS[unit] for number, unit in re.findall(_DURATION_PART, text))
+    return round(ms) if abs(ms - round(ms)) < 1e-4 else 0
+
+
+def _is_lockout(text: str) -> bool:
+    durations = [_whole_ms(part) for part in text.removesuffix("+reset").split("/")]
+    units = [_UNIT_MS[name] for name in "smhd"]  # a node stores up to 1023 of one of them
+    return len(durations) <= 4 and all(
+        previous < ms <= 365 * _DAY_MS and any(ms % unit == 0 and ms // unit <= 1023 for unit in units)
+        for previous, ms in zip([0, *durations], durations)
+    )
+
+
+def _shares_of(limits: Iterable[object], instances: int) -> list[_Share]:
+    """Returns one share for each counter. Of the limits that count together, the lowest applies. Raises ValueError."""
+    shares: dict[str, _Share] = {}
+    for text in limits:
+        share = _parse_limit(str(text), instances)
+        other = shares.get(share.counter, share)
+        lowest = min(share, other, key=lambda candidate: candidate.whole_size)
+        shares[share.counter] = lowest._replace(rate=min(share.rate, other.rate))
+    return list(shares.values())
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# local.py: Decides checks in this process, for on_error="local".
+
+_MAX_LOCAL = 20_000  # counters of on_error="local"; it remembers as many denials, and as many jobs
+_EVICTION_SAMPLE = 16
+_REPEAT_SECONDS = 60  # how long checks with the same id count once
 
 
 class _Local:
@@ -1456,11 +935,6 @@ def _digest_of_check(check: Mapping[str, Any]) -> bytes:
     return _digest(check.get("key"), limits, check.get("value"), check.get("tenant"))
 
 
-def _hits_of(check: Mapping[str, Any]) -> int:
-    hits = check.get("hits")
-    return hits if isinstance(hits, int) else 1
-
-
 def _own_part(share: _Share, check: Mapping[str, Any]) -> bytes | None:
     """Names the slot or the distinct value of a check."""
     field = {"concurrent": "id", "distinct": "value"}.get(share.kind)
@@ -1484,3 +958,615 @@ def _denial_by(counter: _Window | _TokenBucket, check: Mapping[str, Any], now: f
         return Decision(_state_of(counter, now), never=True)
     seconds = counter.seconds_until_freed(now, excess) if cost <= share.size else 1.0  # only a node can allow it
     return Decision(_state_of(counter, now), retry_ms=max(math.ceil(seconds * 1000), 1))
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# pool.py: Sends calls over blocking connections.
+
+_IDLE_SECONDS = 60  # an idle connection is not reused after this time
+
+
+class _Pool:
+    """The blocking connections to one node."""
+
+    def __init__(self, node: _Node, tls: ssl.SSLContext | None) -> None:
+        self.idle: list[tuple[http.client.HTTPConnection, float, int]] = []  # with the time of last use and the pid
+        self.node = node
+        self.tls = tls
+
+    def post(self, batch: _Batch, seconds: float) -> _Response:
+        began = time.monotonic()
+        connection = self._reuse() or self._connect(seconds)
+        seconds = max(seconds - (time.monotonic() - began), seconds / 2)  # this thread may have been the slow one
+        try:
+            body = batch.encode(seconds)
+            connection.sock.settimeout(seconds)
+            connection.request("POST", batch.route.path, body, batch.headers)
+            response = connection.getresponse()
+            body = response.read()
+        except BaseException:
+            connection.close()
+            raise
+        if not response.will_close:
+            self.idle.append((connection, time.monotonic(), os.getpid()))
+        return _Response(response.status, response.headers.get("Content-Type", ""), body, response.will_close)
+
+    def _reuse(self) -> http.client.HTTPConnection | None:
+        while True:
+            try:
+                connection, since, pid = self.idle.pop()
+            except IndexError:
+                return None
+            if pid == os.getpid() and time.monotonic() - since < _IDLE_SECONDS and _is_open(connection.sock):
+                return connection
+            connection.close()
+
+    def _connect(self, seconds: float) -> http.client.HTTPConnection:
+        connection: http.client.HTTPConnection
+        if self.node.https:
+            connection = http.client.HTTPSConnection(self.node.host, self.node.port, timeout=seconds, context=self.tls)
+        else:
+            connection = http.client.HTTPConnection(self.node.host, self.node.port, timeout=seconds)
+        try:
+            connection.connect()
+        except OSError as error:
+            raise _NothingSpent(str(error)) from error
+        return connection
+
+    def __del__(self) -> None:
+        for connection, _, _ in self.idle:
+            connection.close()
+
+
+def _is_open(sock: socket.socket) -> bool:
+    """Reports whether an idle connection is still usable."""
+    sock.setblocking(False)
+    try:
+        socket.socket.recv(sock, 1, socket.MSG_PEEK)
+        return False  # closed by the node, or has unsolicited data
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# outages.py: Reports the requests that have passed without a node.
+
+_OUTAGE_PAUSE = 0.5  # an outage is reported once nothing has passed undecided for so many seconds
+_OUTAGE_SECONDS = 60  # or once it has lasted so long; a pause of this length also begins a new one
+_MAX_OUTAGE_SCOPES = 16  # keys and rules whose outages are kept apart
+_MAX_OUTAGE_AGE = 365 * 86400
+_MAX_KEY_BYTES = 512
+
+
+class _Outage:
+    """Requests that have passed without a node. `scope` has the policy, rule or key that all of them share."""
+
+    def __init__(self, scope: dict[str, str]) -> None:
+        self.fields: dict[str, Any] = {**scope, "id": uuid.uuid4().hex, "requests": 0, "timeouts": 0}
+        self.first = self.last = time.monotonic()
+
+    def item(self) -> _Item:
+        now = time.monotonic()
+        first_age, last_age = (int(min(max(now - at, 0), _MAX_OUTAGE_AGE) * 1000) for at in (self.first, self.last))
+        return _Item.of({**self.fields, "first_age_ms": first_age, "last_age_ms": last_age})
+
+
+class _Outages:
+    """Tells a node how many requests have passed undecided, so that usage reports show them as a gap.
+
+    It has a thread while there is something to report. The asyncio client uses it too: an outage can outlast its event loop.
+    """
+
+    def __init__(self, cluster: _Cluster, tls: ssl.SSLContext | None) -> None:
+        self._cluster = cluster
+        self._tls = tls
+        self._start_anew()
+
+    def _start_anew(self) -> None:
+        self._lock = threading.Lock()
+        self._open: dict[str, _Outage] = {}  # by scope
+        self._closed: list[_Outage] = []  # these never change, because a node counts each ID once
+        self._has_thread = False
+        self._pid = os.getpid()
+
+    def are_pending(self) -> bool:
+        return bool(self._open or self._closed) and self._pid == os.getpid()
+
+    def add(self, check: Mapping[str, Any], has_timed_out: bool) -> None:
+        if self._pid != os.getpid():  # the parent of a fork reports its own
+            self._start_anew()
+        with self._lock:
+            now = time.monotonic()
+            self._close(lambda outage: now - outage.last >= _OUTAGE_SECONDS)
+            scope = self._scope_of(check)
+            outage = self._open.get(repr(scope)) or self._open.setdefault(repr(scope), _Outage(scope))
+            outage.last = time.monotonic()
+            outage.fields["requests"] += 1
+            outage.fields["timeouts"] += has_timed_out
+            if not self._has_thread:
+                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                    threading.Thread(target=self._run, name="stint-outages", daemon=True).start()
+                    atexit.register(self.flush)
+                    self._has_thread = True
+
+    def flush(self) -> None:
+        """Makes a last attempt, which takes about a second at most."""
+        if not self.are_pending():
+            return
+        nodes = sorted(self._cluster.nodes, key=lambda node: node.failures)
+        self._report(nodes, min(self._cluster.timeout, 1.0) / len(nodes), lambda _: True)
+
+    def _scope_of(self, check: Mapping[str, Any]) -> dict[str, str]:
+        """Returns the narrowest scope for which there is room."""
+        key = _text(check.get("key"))
+        if key:
+            wide = {"rule": "inline"}
+            narrow = {**wide, "key": key} if key.isprintable() and len(key.encode()) <= _MAX_KEY_BYTES else wide
+        else:
+            wide = {"policy": str(check["policy"])} if check.get("policy") else {}
+            narrow = {**wide, "rule": check["rule"]} if check.get("rule") else wide
+        for scope, room in ((narrow, _MAX_OUTAGE_SCOPES), (wide, 2 * _MAX_OUTAGE_SCOPES)):
+            if repr(scope) in self._open or len(self._open) < room:
+                return scope
+        return {}
+
+    def _close(self, is_due: Callable[[_Outage], bool]) -> None:
+        for name, outage in list(self._open.items()):
+            if is_due(outage) and len(self._closed) < _MAX_OUTAGES:
+                self._closed.append(self._open.pop(name))
+
+    def _run(self) -> None:
+        def is_due(outage: _Outage) -> bool:
+            return time.monotonic() >= min(outage.last + _OUTAGE_PAUSE, outage.first + _OUTAGE_SECONDS)
+
+        while True:
+            time.sleep(_OUTAGE_PAUSE)
+            nodes = [node for node in self._cluster.nodes if not node.failures]  # the probes find the others
+            if nodes and not self._report(nodes, self._cluster.timeout, is_due):
+                time.sleep(_OLD_NODE_SECONDS)
+            with self._lock:
+                if not self.are_pending():
+                    atexit.unregister(self.flush)
+                    self._has_thread = False
+                    return
+
+    def _report(self, nodes: list[_Node], seconds: float, is_due: Callable[[_Outage], bool]) -> bool:
+        """Returns False if no node takes what is due. A node of 0.6.0 lacks the route."""
+        with self._lock:
+            self._close(is_due)
+            outages = list(self._closed)
+        for node in nodes if outages else ():
+            report = _OutageReport(self._cluster, _UNDECIDED, [outage.item() for outage in outages])
+            try:
+                response = _Pool(node, self._tls).post(report, seconds)
+            except (OSError, http.client.HTTPException):
+                continue
+            if response.status == 400:
+                _log.warning("usage reports will not show an outage: %s", response.body.decode(errors="replace"))
+            if response.status in (204, 400):
+                with self._lock:
+                    self._closed = [outage for outage in self._closed if outage not in outages]
+                return True
+        return not outages
+
+
+class _OutageReport(_Batch):
+    def encode(self, seconds: float) -> bytes:
+        return b'{"outages":[%s]}' % b",".join(item.json for item in self.items)
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# cluster.py: The state that the blocking client, the asyncio client and the middleware work on.
+
+_PROBE_SECONDS = 60  # how long the probes go on after the application's last call
+
+
+class _Cluster:
+    """A client's nodes, settings and counts."""
+
+    def __init__(
+        self,
+        addresses: Sequence[str],
+        token: str | None,
+        timeout: float,
+        on_error: str,
+        trace_context: Callable[[dict[str, str]], object] | None,
+        instances: int,
+        tls: ssl.SSLContext | None,
+    ) -> None:
+        if on_error not in ("allow", "deny", "local"):
+            raise ValueError(f'on_error must be "allow", "deny" or "local", got {on_error!r}')
+        if not isinstance(instances, int) or instances < 1:
+            raise ValueError(f"instances must be an integer of at least 1, got {instances!r}")
+        if not addresses:
+            raise ValueError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
+        self.nodes = random.sample([_Node(a) for a in addresses], len(addresses))  # spreads the load
+        self.headers = {"Content-Type": "application/json", **({"Stint-Token": token} if token else {})}
+        self.timeout = timeout
+        self.fail_open = on_error != "deny"  # "local" fails open where it knows no limit
+        self.is_local = on_error == "local"
+        self.local = _Local(instances)  # a middleware's limits and fallback use it too
+        self.outages = _Outages(self, tls)
+        self.waits: set[_Wait] = set()
+        self._name = uuid.uuid4().hex
+        self._trace_context = trace_context
+        self._last_call = 0.0
+        self._counts = dict.fromkeys((*Stats._fields, "local_allowed", "local_denied"), 0)
+        self._warned: set[str] = set()
+
+    def order(self, first: _Node | None) -> list[_Node]:
+        """Returns the nodes to try, healthy ones first. If all are down, returns none so that calls fail fast."""
+        now = self._last_call = time.monotonic()
+        nodes = [node for node in self.nodes if node.down_until <= now]
+        return sorted(nodes, key=lambda n: (n.failures > 0, n is not first, n.draining_until > now))
+
+    @property
+    def listener(self) -> str:
+        """Names this client in its turns. A forked process must not take the wakes of its parent."""
+        return f"{self._name}-{os.getpid()}"
+
+    def needs_probe(self, node: _Node) -> bool:
+        is_awaited = self.outages.are_pending() or time.monotonic() - self._last_call < _PROBE_SECONDS
+        return node.failures > 0 and is_awaited
+
+    def trace(self) -> dict[str, str]:
+        """Returns the headers of the caller's trace."""
+        headers: dict[str, str] = {}
+        if self._trace_context:
+            self._trace_context(headers)
+        return {name: value for name, value in headers.items() if re.fullmatch(r"[ -~]*", value)}
+
+    def undecided(self, error: str, has_timed_out: bool = False) -> Decision:
+        decision = Decision(allowed=self.fail_open, via="unavailable", error=error)
+        decision._unanswered = "timeout" if has_timed_out else "failure"
+        return decision
+
+    def refusal(self, error: ValueError) -> Decision:
+        """Returns the decision for an item that a node has rejected. The cause may be user input, so it is not raised."""
+        if re.match(r"checks\[\d+\]: (no policy is loaded|several policies are loaded|unknown policy)", str(error)):
+            reason = str(error).partition(": ")[2]
+            self.warn_once(f"on_error decides the checks: {reason}")  # the operator's mistake, not the caller's
+            return self.undecided(reason)
+        return _invalid(error)
+
+    def warn_once(self, text: str) -> None:
+        if text not in self._warned and len(self._warned) < 100:
+            self._warned.add(text)
+            _log.warning("%s", text)
+
+    def has_paused(self, decision: Decision) -> bool:
+        if decision["error"] and not decision["paused"]:
+            _log.warning("cannot pause a key: %s", decision["error"])
+        return bool(decision["paused"])
+
+    def complete(self, check: Mapping[str, Any], decision: Decision) -> Decision:
+        """Applies on_error="local" to the result of one attempt."""
+        if self.is_local and check.get("attributes") is None:
+            return self.local.complete(check, decision)
+        if self.is_local and decision["via"] == "unavailable":
+            self.warn_once('on_error="local" knows no limit for a check by attributes, so it is not enforced')
+        return decision
+
+    def finish(self, check: Mapping[str, Any], decision: Decision) -> Decision:
+        """Completes and counts the only attempt of a check."""
+        return self.count(check, self.complete(check, decision))
+
+    def count(self, check: Mapping[str, Any], decision: Decision) -> Decision:
+        """Counts the final decision of a check, and returns it."""
+        if not check.get("settle") and not check.get("renew") and check.get("pause_ms") is None:
+            self._counts["checks"] += 1
+            if decision["via"] == "unavailable":
+                self._counts["failed_open" if decision else "failed_closed"] += 1
+            elif decision["via"] == "local":
+                self._counts["local_allowed" if decision else "local_denied"] += 1
+            if decision._unanswered and decision and _hits_of(check) > 0:
+                self.outages.add(check, decision._unanswered == "timeout")
+        return decision
+
+    def stats(self) -> Stats:
+        stats = Stats(*(self._counts[name] for name in Stats._fields))
+        stats.local_allowed, stats.local_denied = self._counts["local_allowed"], self._counts["local_denied"]
+        return stats
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# probe.py: The call that finds out when a failed node responds again. It does no I/O.
+
+_PROBE_PAUSE = 0.25  # seconds between two probes of a node that has failed
+
+
+class _Probe(_Batch):
+    """A peek that asks whether a node responds."""
+
+    def __init__(self, cluster: _Cluster) -> None:
+        super().__init__(cluster, _CHECK, [_Item.of({"key": "stint-client-probe-0", "limits": ["1/1s"], "hits": 0})])
+
+    def record_response(self, node: _Node, response: _Response) -> None:
+        with contextlib.suppress(ValueError):
+            response.answers(_CHECK, 1)
+        node.recover()
+
+    def record_failure(self, node: _Node, error: Exception) -> None:
+        if node.failures:  # otherwise it has answered a caller meanwhile
+            node.down_until = time.monotonic() + self.cluster.timeout + _PROBE_PAUSE + 2
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# wait.py: Keeps the place of a check in a node's queue. It does no I/O.
+
+_MAX_WAIT_SECONDS = 300  # the longest wait that a node accepts in a turn
+_MAX_WAITED_SECONDS = 3600
+_TURN_PAUSE = 0.25  # the longest pause between two checks that keep a place, and how long a node holds a poll for wakes
+_TURN_GRACE = 0.05  # a turn may come at the very end, and each waiter ahead takes its own a little late
+_LISTEN_SECONDS = 1  # how long a node is polled for wakes after it has last given a place
+
+
+class _Wait:
+    """One check that waits for its turn. It holds no connection.
+
+    The check is repeated with the API's `turn`. So it fails over like any other, and keeps its place at the next node.
+    """
+
+    def __init__(self, cluster: _Cluster, item: _Item, seconds: float, wake: Callable[[], None]) -> None:
+        self.id: str = item.fields.get("id") or uuid.uuid4().hex  # the checks of one job count once, so they share a place
+        self.item = item._replace(wait=self)
+        self.wake = wake
+        self._cluster = cluster
+        self._arrived = time.monotonic()
+        self._deadline = self._arrived + seconds
+        self._due: float | None = None  # the predicted turn, while the check has a place
+        self._was_queued = False
+        self._failures = 0  # attempts in a row that no node has decided
+        cluster.waits.add(self)
+
+    def encode(self) -> bytes:
+        """Returns the check for an attempt that starts now."""
+        now = time.monotonic()
+        turn: dict[str, object] = {
+            "id": self.id,
+            "wait_ms": math.ceil(min(max(self._deadline - now, 0), _MAX_WAIT_SECONDS) * 1000),
+            "waited_ms": int(min(now - self._arrived, _MAX_WAITED_SECONDS) * 1000),
+            "listener": self._cluster.listener,
+        }
+        return _encode_json({**self.item.fields, "turn": turn}).encode()
+
+    def complete(self, decision: Decision) -> Decision:
+        """Applies on_error="local" to an attempt, unless `record` will keep the check's place through the failure."""
+        now = time.monotonic()
+        if decision["via"] == "unavailable" and self._due is not None:
+            if now < self._due or (self._failures == 0 and now < self._deadline):
+                return decision
+        return self._cluster.complete(self.item.fields, decision)
+
+    def record(self, decision: Decision) -> float | None:
+        """Returns the seconds until the next attempt, or None if the decision is final."""
+        now = time.monotonic()
+        pause: float = (decision["retry_ms"] or 1000) / 1000
+        self._failures = self._failures + 1 if decision["via"] == "unavailable" else 0
+        if decision.pop("queued", False) and decision._node:
+            if not self._was_queued:
+                self._deadline += _TURN_GRACE
+            self._due, self._was_queued = now + pause, True
+            decision._node.listened_until = now + _LISTEN_SECONDS
+            return min(pause, _TURN_PAUSE)
+        if not self._failures:
+            self._due = None
+        elif self._due is not None and self._failures == 1 and now < self._deadline:
+            return 0.0  # if its node was also the holder, the attempt has ended during the failover
+        elif self._due is not None and now < self._due:
+            return min(self._due - now, _TURN_PAUSE)  # if on_error applied earlier, it would release all waiters at once
+        if self._was_queued:
+            decision["waited_ms"] = math.ceil((now - self._arrived) * 1000)
+        if decision or decision["never"] or now + pause > self._deadline:
+            return None
+        if decision["via"] == "local":
+            return min(pause, _TURN_PAUSE)  # a node may allow it sooner
+        return pause - _MAX_WAIT_SECONDS + 1 if pause > _MAX_WAIT_SECONDS else pause  # it can then get a place
+
+    def end(self) -> _Item | None:
+        """Returns the peek that gives up the check's place, if it has one. Otherwise the place lasts a second."""
+        self._cluster.waits.discard(self)
+        if self._due is None:
+            return None
+        kept = ("key", "limits", "attributes", "policy")
+        fields: dict[str, Any] = {name: value for name, value in self.item.fields.items() if name in kept}
+        self._deadline, self.item = 0.0, _Item.of({**fields, "hits": 0})._replace(wait=self)
+        return self.item
+
+
+class _Poll(_Batch):
+    """A long poll for the waiters whose turn has come early, as when a slot is released.
+
+    A wake is only a hint, so a failure says nothing about the node.
+    """
+
+    def __init__(self, cluster: _Cluster) -> None:
+        super().__init__(cluster, _WAKES, [])
+        self.time_left += _TURN_PAUSE
+        self._next_at = time.monotonic() + _TURN_PAUSE  # a node that fails or shuts down responds at once
+
+    def encode(self, seconds: float) -> bytes:
+        return _encode_json({"listener": self.cluster.listener}).encode()
+
+    def record_response(self, node: _Node, response: _Response) -> None:
+        with contextlib.suppress(ValueError, TypeError, KeyError):
+            if woken := set(json.loads(response.body)["woken"]):
+                self._next_at = 0.0
+                for wait in list(self.cluster.waits):
+                    if wait.id in woken:
+                        wait.wake()
+
+    def record_failure(self, node: _Node, error: Exception) -> None:
+        _log.debug("%s failed a poll for wakes: %s", node.address, error)
+
+    def pause(self) -> float:
+        """Returns the seconds until the next poll."""
+        return max(self._next_at - time.monotonic(), 0)
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# client.py: The blocking client.
+
+
+class Client:
+    """Sends checks to the nodes of one cluster. It is safe for concurrent use.
+
+    addresses:     HOST:PORT of some or all nodes, or https://HOST:PORT for TLS
+    token:         the token to send, if the nodes require one
+    timeout:       the total time for a request in seconds, including failover
+    on_error:      the decision if no node responds: "allow" (fail open), "deny" (fail closed), or "local"
+    instances:     the number of processes that share the limits; with "local", each enforces its share by itself
+    tls:           an ssl.SSLContext, if the system does not trust the nodes' CA
+    trace_context: a function that writes the current trace's headers into a dict, such as opentelemetry.propagate.inject
+    """
+
+    def __init__(
+        self,
+        addresses: Sequence[str],
+        token: str | None = None,
+        timeout: float = 1.0,
+        on_error: Literal["allow", "deny", "local"] = "allow",
+        tls: ssl.SSLContext | None = None,
+        trace_context: Callable[[dict[str, str]], object] | None = None,
+        instances: int = 1,
+    ) -> None:
+        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances, tls)
+        self._pools = {node: _Pool(node, tls) for node in self._cluster.nodes}
+        self._probes: dict[_Node, threading.Thread] = {}
+        self._polls: dict[_Node, threading.Thread] = {}
+        self._starting_poll = threading.Lock()
+        self._settling = threading.Semaphore(_MAX_SETTLING)
+
+    def allow(self, key: object, *limits: str, hits: float = 1, wait: float = 0.0, **more: Any) -> Decision:
+        """Spends hits under all limits or none. Waits up to `wait` seconds for its turn.
+
+        Other keyword arguments are sent as fields of the check.
+        """
+        return self._decide({"key": key, "limits": limits, "hits": hits, **more}, wait)
+
+    def check(
+        self, attributes: Mapping[str, object], policy: str | None = None, render: bool = False, wait: float = 0.0
+    ) -> Decision:
+        """Checks a request against the nodes' policy, given its method, path, host, ip and other attributes."""
+        return self._decide({"attributes": attributes, "policy": policy, "render": render}, wait)
+
+    def acquire(self, key: object, *limits: str, hits: float = 1, wait: float = 0.0, **more: Any) -> Job:
+        """Starts a job by reserving hits, or a slot under a limit such as "20 concurrent max=5m".
+
+        Raises Denied if the limits do not allow it within `wait` seconds. Other keyword arguments, such as tenant,
+        are sent as fields of the check.
+        """
+        check = {"key": key, "limits": limits, "id": uuid.uuid4().hex, **more}
+        decision = self._decide({**check, "hits": hits, "reserve": True}, wait)
+        if not decision:
+            if decision["via"] in ("unavailable", "local"):  # a node may have made the reservation anyway
+                self._settle({**check, "hits": 0})
+            raise Denied(decision)
+        return Job(self, check, decision)
+
+    def pause(self, key: object, seconds: float) -> bool:
+        """Makes the whole cluster deny a key for up to an hour, and spends nothing. The latest deadline wins.
+
+        Returns whether the key is paused. If that has failed, the log says why.
+        """
+        return self._cluster.has_paused(self._decide(_pause_check(key, seconds)))
+
+    def batch(self, checks: Iterable[dict[str, Any]]) -> list[Decision]:
+        """Sends up to 1000 checks in the API's format. If one is invalid, raises ValueError and spends nothing."""
+        batch = _Batch(self._cluster, _CHECK, [_Item.of_check(c) for c in checks], trace=self._cluster.trace())
+        self._send(batch)
+        return [self._cluster.finish(item.fields, decision) for item, decision in zip(batch.items, batch.decisions)]
+
+    def stats(self) -> Stats:
+        """Returns how many checks this client has decided, and how many of them without a node."""
+        return self._cluster.stats()
+
+    def _decide(self, check: dict[str, Any], wait: float = 0.0) -> Decision:
+        item, trace = _Item.of_check(check), self._cluster.trace()
+        if wait > 0:
+            return self._cluster.count(check, self._wait(item, trace, wait))
+        return self._cluster.finish(item.fields, self._call(_Batch(self._cluster, _CHECK, [item], trace=trace)))
+
+    def _wait(self, item: _Item, trace: dict[str, str], seconds: float) -> Decision:
+        """Repeats a check until its decision is final."""
+        woken = threading.Event()
+        wait = _Wait(self._cluster, item, seconds, woken.set)
+        try:
+            while True:
+                woken.clear()
+                decision = wait.complete(self._call(_Batch(self._cluster, _CHECK, [wait.item], trace=trace)))
+                pause = wait.record(decision)
+                if pause is None:
+                    return decision
+                if decision._node:
+                    self._listen(decision._node)
+                woken.wait(pause)
+        finally:
+            if departure := wait.end():
+                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                    threading.Thread(target=self._call, args=(_Batch(self._cluster, _CHECK, [departure]),), daemon=True).start()
+
+    def _listen(self, node: _Node) -> None:
+        with self._starting_poll:
+            if node.needs_poll() and not (node in self._polls and self._polls[node].is_alive()):
+                self._polls[node] = threading.Thread(target=self._poll, args=(node,), name="stint-wakes", daemon=True)
+                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                    self._polls[node].start()
+
+    def _poll(self, node: _Node) -> None:
+        """Receives the wakes of all checks that wait through a node."""
+        while node.needs_poll():
+            poll = _Poll(self._cluster)
+            self._attempt(poll, node, poll.time_left)
+            if pause := poll.pause():
+                time.sleep(pause)
+
+    def _call(self, batch: _Batch) -> Decision:
+        """Sends a batch of one item."""
+        try:
+            self._send(batch)
+        except ValueError as error:
+            return self._cluster.refusal(error)
+        return batch.decisions[0]
+
+    def _send(self, batch: _Batch) -> None:
+        for node, seconds in batch.attempts():
+            self._attempt(batch, node, seconds)
+        for node in self._cluster.nodes:
+            if node.failures and not (node in self._probes and self._probes[node].is_alive()):
+                self._probes[node] = threading.Thread(target=self._probe, args=(node,), name="stint-probe", daemon=True)
+                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                    self._probes[node].start()
+
+    def _attempt(self, batch: _Batch, node: _Node, seconds: float) -> None:
+        began = time.monotonic()
+        try:
+            batch.record_response(node, self._pools[node].post(batch, seconds))
+        except (OSError, http.client.HTTPException) as error:
+            batch.record_failure(node, error)
+        batch.time_left -= min(time.monotonic() - began, seconds)
+
+    def _probe(self, node: _Node) -> None:
+        """Finds out when a node responds again, so that no caller has to."""
+        while self._cluster.needs_probe(node):
+            self._attempt(_Probe(self._cluster), node, self._cluster.timeout)
+            if node.failures:
+                time.sleep(_PROBE_PAUSE)
+
+    def _settle(self, check: dict[str, Any]) -> Decision:
+        """Settles a job. If no node can decide, retries in a background thread."""
+        check = {**check, "settle": True}
+        decision = self._decide(check)
+        if decision["via"] == "unavailable" and self._settling.acquire(blocking=False):
+            with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                threading.Thread(target=self._settle_later, args=(check,), daemon=True).start()
+        return decision
+
+    def _settle_later(self, check: dict[str, Any]) -> None:
+        """Retries for a minute. After that, the reserved hits stay spent and the slot expires."""
+        deadline = time.monotonic() + _SETTLE_SECONDS
+        while time.monotonic() < deadline:
+            time.sleep(1)
+            if self._decide(check)["via"] != "unavailable":
+                break
+        self._settling.release()

@@ -31,12 +31,12 @@ func TestReferenceHasAnExampleOfEveryOption(t *testing.T) {
 	t.Parallel()
 	options := map[string][]string{
 		"python": slices.Concat(
-			parameters(t, "stint.py", `class Client:.*?addresses: Seq(.*?)\) ->`, `(\w+): `),
-			parameters(t, "python/wsgi.py", `class RateLimitMiddleware:.*?\*,(.*?)\) ->`, `(\w+): `),
-			parameters(t, "python/httpx.py", `\*limits: (.*?)\*\*more`, `(\w+): `),
+			parameters(t, "python/stint/_core/client.py", `class Client:.*?addresses: Seq(.*?)\) ->`, `(\w+): `),
+			parameters(t, "python/stint/wsgi.py", `class RateLimitMiddleware:.*?\*,(.*?)\) ->`, `(\w+): `),
+			parameters(t, "python/stint/httpx.py", `\*limits: (.*?)\*\*more`, `(\w+): `),
 		),
 		"js": slices.Concat(
-			parameters(t, "stint.mjs", `constructor\(addresses, (\{.*?)\}`, `[{,] (\w+)`),
+			parameters(t, "javascript/core/client.mjs", `constructor\(addresses, (\{.*?)\}`, `[{,] (\w+)`),
 			parameters(t, "javascript/options.mjs", `\} Options(.*?)\*/`, `\} \[(\w+)\]`),
 			parameters(t, "javascript/pace.mjs", `function pacedFetch\(.*?(\{.*?)\}`, `[{,] (\w+)`),
 		),
@@ -75,11 +75,11 @@ func fieldsOf[T any](prefix string) (names []string) {
 	return names
 }
 
-// parameters returns the names in a signature of a file in docs/clients. Each pattern has one group.
+// parameters returns the names in a signature of a file under transport. Each pattern has one group.
 func parameters(t *testing.T, file, signature, name string) []string {
 	t.Helper()
 	var names []string
-	if found := regexp.MustCompile("(?s)" + signature).FindStringSubmatch(manual.Page(t, "docs/clients/"+file)); found != nil {
+	if found := regexp.MustCompile("(?s)" + signature).FindStringSubmatch(manual.Page(t, "transport/"+file)); found != nil {
 		for _, m := range regexp.MustCompile(name).FindAllStringSubmatch(found[1], -1) {
 			names = append(names, m[1])
 		}

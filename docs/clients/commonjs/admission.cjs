@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/admission.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Asks the nodes whether a request may proceed. It is the same for all frameworks.

@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/attributes.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // What the application's `attributes` callback supplies, and what it leaves without a value.

@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/callers.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Tells the callers of the nodes' policy apart while no node can be asked.

@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/exchange.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Follows a response of Node.js for a request that has a ticket.

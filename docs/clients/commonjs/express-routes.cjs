@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/express-routes.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Names the place of a middleware in an Express application, such as "POST /orgs/:org/login".

@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/express.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // The types name only what the middleware uses of Express, so the package does not depend on @types/express.

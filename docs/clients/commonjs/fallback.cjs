@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/fallback.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // The limit that middleware enforces by itself while no node can decide. The policy is at the nodes.

@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/fastify.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // The adapter is a hook, so the application chooses where it runs: before or after authentication, for all routes or for one.

@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/fetch.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Reads a Request and follows a Response of the Fetch API, where Node.js has no objects for them.

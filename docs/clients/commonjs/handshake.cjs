@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/handshake.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Follows a request that upgrades its connection. Node.js has no response object for it, only the socket.

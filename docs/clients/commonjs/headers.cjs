@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/headers.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Converts headers between the API, which has UTF-8, and Node.js, which has Latin-1.

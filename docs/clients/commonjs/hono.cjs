@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/hono.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // With @hono/node-server, the middleware follows the response of Node.js, because only that shows what the client gets.

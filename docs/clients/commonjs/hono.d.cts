@@ -1,4 +1,4 @@
-// Generated from JSDoc by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/hono.mjs by `.ci/clients/javascript/generate`. Do not edit.
 /// <reference types="node" />
 /** @typedef {import("./stint.cjs").Attributes} Attributes */
 /**

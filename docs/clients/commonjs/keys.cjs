@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/keys.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Writes the keys of middleware as a policy does, so that an operator names a caller in the same way.

@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/limits.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // The limits that are written in the application's code. The nodes take them as the rules of a policy named "code", so

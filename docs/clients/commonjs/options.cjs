@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/options.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // The options that rateLimit has in all frameworks.

@@ -1,4 +1,4 @@
-// Generated from JSDoc by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/options.mjs by `.ci/clients/javascript/generate`. Do not edit.
 /// <reference types="node" />
 /**
  * Says whether the middleware applies `limits` instead of the nodes' policies.

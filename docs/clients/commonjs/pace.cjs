@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/pace.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // A wrapper for fetch, with which all workers that call an API share its limits and its pauses.

@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/request.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Reads a request of Node.js, and leaves it as it was for the application.

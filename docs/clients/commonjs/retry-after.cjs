@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/retry-after.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Reads Retry-After as RetryAfter of the Go package transport/pace does. One table of cases tests all clients.

@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/core by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 const { createHash, randomUUID } = require("node:crypto")
@@ -6,35 +6,38 @@ const http = require("node:http")
 const https = require("node:https")
 const { setImmediate: nextTurn, setTimeout: sleep } = require("node:timers/promises")
 
-const MAX_IN_FLIGHT = 4 // requests of one lane, each with a connection
-const MAX_BATCH_BYTES = 256 * 1024
-const BYTES_PER_MS = 4096 // a call gets more time for the bodies that it carries
-const MAX_WAIT_MS = 300_000 // the longest wait_ms that a node accepts
-const MAX_WAITED_MS = 3_600_000
-const TURN_PAUSE = 250 // the longest pause between two checks that keep a place, and how long a node holds a poll for wakes
-const TURN_GRACE = 50 // a turn may come at the very end, and each waiter ahead takes its own a little late
-const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last given a place
-const MAX_HITS = 2 ** 32 - 1
-const PROBE_PAUSE = 250 // between two probes of a node that has failed
-const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
-const NO_ROUTE_FOR = 10_000 // how long a gateway in front of a node is taken to pass only checks
-const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
-const TICKS = 20 // of a timeout; each is a turn of the event loop
-const TIMED_OUT = "request timed out"
-const PAIR_REJECTION = "receipt and id are mutually exclusive" // from a node of 0.6.0
-const DENIAL_FOR = 1000 // bounds how late the client notices a raised limit, or a refund through another client
-const MAX_DENIALS = 4096
+// -------------------------------------------------------------------------------------------------------------------------------
+// check.mjs: The fields of a check, and their conversion to the API's types.
+
 const MAX_PAUSE = 3_600_000
-const MAX_LOCAL = 20_000 // counters of onError: "local"; it remembers as many denials, and as many jobs
-const EVICTION_SAMPLE = 16
-const SLOTS = 20 // of a local window: hits count for up to a twentieth longer
-const REPEAT_FOR = 60_000 // how long checks with the same id count once
-const OUTAGE_PAUSE = 500 // an outage is reported once nothing has passed undecided for so long
-const OUTAGE_FOR = 60_000 // or once it has lasted so long; a pause of this length also begins a new one
-const OLD_NODE_FOR = 5000 // after which a node may have been upgraded
-const MAX_OUTAGES = 256 // in one report
-const MAX_OUTAGE_SCOPES = 16 // keys and rules whose outages are kept apart
-const MAX_KEY_BYTES = 512
+
+function hasReceipt({ hits, receipt }) {
+  return hits < 0 && typeof receipt === "string"
+}
+
+function textOf(value) {
+  return value === null || value === undefined ? value : String(value)
+}
+
+function textsOf(values) {
+  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, textOf(value)]))
+}
+
+function wholeOf(value) {
+  if (value === null || value === undefined) return undefined
+  const number = value === "" ? NaN : Math.ceil(Number(value))
+  return Number.isFinite(number) ? number : String(value)
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// warn.mjs: The warnings of the client.
+
+function warn(text) {
+  process.emitWarning(text, "Stint")
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// decision.mjs: The result of a check.
 
 class Decision {
   allowed = false
@@ -84,151 +87,30 @@ class Denied extends Error {
   }
 }
 
-class Client {
-  #cluster
-  #denials = new DenialCache()
-  #settling = 0 // the number of settlements being retried
+// Has the decisions that no node has in its usage, with the reason.
+const unanswered = new WeakMap()
 
-  constructor(addresses, { token, timeout = 1000, onError = "allow", instances = 1, tls, traceContext, ...unused } = {}) {
-    if (Object.keys(unused).length > 0) warn(`Client does not use the option ${Object.keys(unused).join(", ")}`)
-    if (!["allow", "deny", "local"].includes(onError)) {
-      throw new TypeError(`onError must be "allow", "deny" or "local", got ${onError}`)
-    }
-    if (!Number.isInteger(instances) || instances < 1) {
-      throw new TypeError(`instances must be an integer of at least 1, got ${JSON.stringify(instances)}`)
-    }
-    if (addresses.length === 0) throw new TypeError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
-    const first = Math.floor(Math.random() * addresses.length) // spreads the load across the nodes
-    const nodes = [...addresses.slice(first), ...addresses.slice(0, first)].map((address) => new Node(address, tls))
-    this.#cluster = new Cluster(nodes, token, timeout, onError, instances, traceContext)
-    Object.defineProperty(this, Symbol.for("stint.cluster"), { value: this.#cluster }) // for the middleware
-  }
+function invalid(message) {
+  warn(`invalid check denied: ${message}`)
+  const headers = { "Content-Type": "text/plain" }
+  return new Decision({ allowed: false, never: true, error: message, status: 400, headers, body: "bad request\n" })
+}
 
-  allow(key, limits, { wait, signal, ...more } = {}) {
-    return this.#decide({ key, limits: [limits].flat(), ...more }, wait, signal)
-  }
+// -------------------------------------------------------------------------------------------------------------------------------
+// errors.mjs: The ways in which a call can fail.
 
-  check(attributes, { wait, signal, ...more } = {}) {
-    return this.#decide({ attributes, ...more }, wait, signal)
-  }
+class Invalid extends TypeError {}
 
-  async acquire(key, limits, { hits, wait, signal, id = randomUUID(), ...more } = {}) {
-    const check = { key, limits: [limits].flat(), id, ...more }
-    const renew = () => this.#decide({ ...check, renew: true })
-    const settle = (/** @type {number | undefined} */ cost) => this.#settle({ ...check, settle: true, hits: hitsOfCost(cost) })
-    const decision = await this.#decide({ ...check, hits, reserve: true }, wait, signal).catch((error) => {
-      settle(0) // a node may have made the reservation
-      throw error
-    })
-    if (decision.allowed) return new Job(renew, settle, check.limits, decision)
-    if (["unavailable", "local"].includes(decision.via)) await settle(0) // a node may have made the reservation anyway
-    throw new Denied(decision)
-  }
-
-  async pause(key, ms) {
-    const { paused, error } = await this.#decide({ key, hits: 0, pause_ms: Math.min(Math.max(ms, 0), MAX_PAUSE) })
-    if (error && !paused) warn(`cannot pause a key: ${error}`)
-    return paused
-  }
-
-  async batch(checks) {
-    const items = checks.map(itemOfCheck)
-    const batch = new Batch(this.#cluster, ROUTES.check, items, { trace: this.#cluster.trace() })
-    await this.#denials.duringRefunds(items, () => this.#cluster.sendWhole(batch))
-    const decisions = batch.decisions().map((decision, n) => this.#cluster.complete(items[n].fields, decision))
-    return decisions.map((decision, n) => this.#cluster.count(items[n].fields, decision))
-  }
-
-  stats() {
-    return { ...this.#cluster.counts }
-  }
-
-  async #decide(check, wait = 0, signal = undefined) {
-    signal?.throwIfAborted()
-    const [item, options] = [itemOfCheck(check), { trace: this.#cluster.trace(), signal }]
-    const deciding = wait > 0 ? this.#wait(item, options, wait) : this.#ask(item, options)
-    return this.#cluster.count(check, await untilAborted(deciding, signal))
-  }
-
-  async #wait(item, { trace, signal }, time) {
-    const cluster = this.#cluster
-    const wait = new Wait(cluster, item, time)
-    signal?.addEventListener("abort", wait.wake)
-    try {
-      for (;;) {
-        // It goes without the signal, because only its decision tells whether there is a place to give up.
-        const answer = await this.#denials.duringRefunds([item], () => cluster.submit(ROUTES.check, wait.item, { trace }))
-        const decision = wait.complete(answer)
-        const pause = wait.record(decision)
-        if (pause === undefined) return decision
-        await wait.sleep(pause)
-        signal?.throwIfAborted()
-      }
-    } finally {
-      signal?.removeEventListener("abort", wait.wake)
-      wait.end()
-    }
-  }
-
-  async #ask(item, options) {
-    const denials = this.#denials
-    const cached = denials.find(item.fields)
-    if (cached) return cached
-    const [version, asked] = [denials.version, performance.now()]
-    const decision = await denials.duringRefunds([item], () => this.#cluster.submit(ROUTES.check, item, options))
-    denials.store(item.fields, decision, version, asked)
-    return this.#cluster.complete(item.fields, decision)
-  }
-
-  async #settle(check) {
-    const decision = await this.#decide(check)
-    if (decision.via === "unavailable" && this.#settling < 1000) {
-      this.#settling++
-      this.#settleLater(check, performance.now() + 60_000)
-    }
-    return decision
-  }
-
-  #settleLater(check, end) {
-    const again = async () => {
-      const { via } = await this.#decide(check)
-      if (via === "unavailable" && performance.now() < end) this.#settleLater(check, end)
-      else this.#settling--
-    }
-    setTimeout(again, 1000).unref()
+class Failure extends Error {
+  constructor(message, kind) {
+    super(message)
+    this.kind = kind
   }
 }
 
-class Job {
-  #settle
-  #timer
+// -------------------------------------------------------------------------------------------------------------------------------
+// routes.mjs: The routes of a node's API.
 
-  constructor(renew, settle, limits, decision) {
-    this.decision = decision
-    this.#settle = settle
-    const lost = new AbortController()
-    this.signal = lost.signal
-    const places = [...limits.join("\n").matchAll(/concurrent\s+max=(\S+)/g)]
-    const lasts = Math.min(...places.map(([, time]) => parseDuration(time)))
-    if (places.length === 0 || ["unavailable", "full"].includes(decision.via)) return
-    let ends = performance.now() + lasts
-    this.#timer = setInterval(async () => {
-      const asked = performance.now()
-      const { allowed, via, never } = await renew()
-      if (allowed && via !== "unavailable") ends = asked + lasts
-      if (never || performance.now() >= ends) lost.abort()
-    }, lasts / 3).unref()
-  }
-
-  settle(cost) {
-    clearInterval(this.#timer)
-    return this.#settle(cost)
-  }
-}
-
-// The rest of this file is not exported.
-
-// An item's weight is the bytes of a body to read. Its wait adds a turn to each attempt.
 const ROUTES = {
   check: { path: "/v1/check", items: "checks", answers: "decisions", maxItems: 1000 },
   begin: { path: "/v1/begin", items: "requests", answers: "verdicts", maxItems: 256 },
@@ -236,6 +118,111 @@ const ROUTES = {
   end: { path: "/v1/end", items: "reports", answers: "results", maxItems: 256 },
 }
 
+// -------------------------------------------------------------------------------------------------------------------------------
+// node.mjs: Sends requests to one node, and keeps its health.
+
+const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
+const TICKS = 20 // of a timeout; each is a turn of the event loop
+const TIMED_OUT = "request timed out"
+
+class Node {
+  failures = 0 // since the last response
+  why = "" // describes the last failure
+  isProbed = false
+  downUntil = 0 // it lapses if the probes stop
+  drainingUntil = 0
+  lacksTicketsUntil = 0
+  listenedUntil = 0
+  isPolled = false
+
+  constructor(address, tls) {
+    if (!/:\d+\/?$/.test(address)) throw new TypeError(`invalid node address ${address}: use HOST:PORT or https://HOST:PORT`)
+    this.address = address
+    this.url = new URL(address.includes("://") ? address : `http://${address}`)
+    this.http = this.url.protocol === "https:" ? https : http
+    this.agent = new this.http.Agent({ keepAlive: true, timeout: 60_000, ...tls })
+  }
+
+  async ask(route, count, body, headers, clock) {
+    const { response, text } = await this.#post(route.path, body, headers, clock)
+    const status = response.statusCode ?? 0
+    let fields = {}
+    try {
+      if (response.headers["content-type"]?.includes("json")) fields = JSON.parse(text) // or a proxy's error page
+    } catch (error) {
+      throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
+    }
+    const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
+    if (response.headers.connection === "close") this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
+    if (Array.isArray(answers) && answers.length === count) return answers
+    const problem = String(detail ?? `unexpected status ${status} ${http.STATUS_CODES[status]}`)
+    if (status === 400 || status === 413) throw new Invalid(problem)
+    if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")
+    if (status === 408 || (status === 503 && problem.includes("large requests"))) throw new Failure(problem, "busy")
+    throw new Failure(problem, (status >= 300 && status < 500) || status === 503 ? "unsent" : "unknown")
+  }
+
+  async poll(listener, headers, timeout) {
+    const clock = { timeout, spent: 0, isBackground: true }
+    try {
+      const { text } = await this.#post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
+      return new Set(JSON.parse(text).woken)
+    } catch {
+      return new Set()
+    }
+  }
+
+  async report(body, headers, clock) {
+    try {
+      const { response, text } = await this.#post("/v1/undecided", body, headers, clock)
+      if (response.statusCode === 400) warn(`usage reports will not show an outage: ${text}`)
+      return response.statusCode === 204 || response.statusCode === 400
+    } catch {
+      return false
+    }
+  }
+
+  #post(path, body, headers, clock) {
+    return new Promise((resolve, reject) => {
+      let connected = false
+      const fail = (/** @type {NodeJS.ErrnoException} */ error) => {
+        reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent"))
+      }
+      const options = { path, method: "POST", agent: this.agent, headers }
+      const request = this.http.request(this.url, options, (response) => {
+        let text = ""
+        response.setEncoding("utf8").on("data", (part) => (text += part)).on("error", fail)
+        response.on("end", () => resolve({ response, text }))
+      })
+      let ticks = 0
+      const timer = setInterval(() => {
+        clock.spent += clock.timeout / TICKS
+        if (++ticks === TICKS) request.destroy(new Error(TIMED_OUT))
+      }, clock.timeout / TICKS).unref()
+      request.on("error", fail).on("close", () => clearInterval(timer)).on("socket", (socket) => {
+        if (clock.isBackground) socket.unref()
+        connected = !socket.connecting
+        if (!connected) socket.once(this.http === https ? "secureConnect" : "connect", () => (connected = true))
+      })
+      request.end(body)
+    })
+  }
+
+  fail(why) {
+    this.why = why
+    if (this.failures++ === 0) warn(why)
+  }
+
+  recover() {
+    if (this.downUntil > 0) warn(`${this.address} responds again`)
+    this.failures = this.downUntil = 0
+  }
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// item.mjs: Encodes the entries of a call.
+
+// An item's weight is the bytes of a body to read. Its wait adds a turn to each attempt.
 function itemOfCheck(check) {
   const fields = { ...check }
   for (const name of ["key", "id", "tenant", "value"]) if (name in fields) fields[name] = textOf(fields[name])
@@ -246,364 +233,13 @@ function itemOfCheck(check) {
   return { fields, json: JSON.stringify(fields), weight: 0, hasGeneratedId }
 }
 
-function hasReceipt({ hits, receipt }) {
-  return hits < 0 && typeof receipt === "string"
-}
+// -------------------------------------------------------------------------------------------------------------------------------
+// wait.mjs: Keeps the place of a check in a node's queue.
 
-function textOf(value) {
-  return value === null || value === undefined ? value : String(value)
-}
-
-function textsOf(values) {
-  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, textOf(value)]))
-}
-
-function wholeOf(value) {
-  if (value === null || value === undefined) return undefined
-  const number = value === "" ? NaN : Math.ceil(Number(value))
-  return Number.isFinite(number) ? number : String(value)
-}
-
-function hitsOfCost(cost) {
-  const hits = wholeOf(cost)
-  if (typeof hits === "number" && hits >= 0) return Math.min(hits, MAX_HITS)
-  if (hits !== undefined) warn(`a job's cost must be a number of at least 0, got ${hits}: charging the reserved hits`)
-  return undefined
-}
-
-function parseDuration(text) {
-  return [...text.matchAll(DURATION_PART)].reduce((sum, [, n, unit]) => sum + Number(n) * UNIT_MS[unit], 0)
-}
-
-function invalid(message) {
-  warn(`invalid check denied: ${message}`)
-  const headers = { "Content-Type": "text/plain" }
-  return new Decision({ allowed: false, never: true, error: message, status: 400, headers, body: "bad request\n" })
-}
-
-function warn(text) {
-  process.emitWarning(text, "Stint")
-}
-
-function untilAborted(work, signal) {
-  if (!signal) return work
-  return new Promise((resolve, reject) => {
-    const abort = () => reject(signal.reason)
-    signal.addEventListener("abort", abort, { once: true })
-    work.then(resolve, (error) => reject(signal.aborted ? signal.reason : error))
-      .finally(() => signal.removeEventListener("abort", abort))
-  })
-}
-
-class DenialCache {
-  version = 0
-  #denials = new Map()
-
-  find(check) {
-    const denial = this.#denials.get(check.key)
-    if (!denial || !isPlain(check) || check.limits.join("\n") !== denial.limits || (check.hits ?? 1) < denial.hits) return
-    const now = performance.now()
-    if (now >= denial.until) return
-    const left = (/** @type {number} */ ms) => Math.max(ms - Math.floor(now - denial.received), 0)
-    const { reset_ms, retry_ms } = denial.decision
-    return new Decision({ ...denial.decision, via: "denied-cache", reset_ms: left(reset_ms), retry_ms: left(retry_ms) })
-  }
-
-  store(check, decision, version, asked) {
-    if (decision.allowed || !decision.by || version !== this.version || !isPlain(check)) return
-    if (!this.#denials.delete(check.key) && this.#denials.size >= MAX_DENIALS) this.#denials.clear()
-    const until = asked + (decision.never ? DENIAL_FOR : Math.min(decision.retry_ms - 1, DENIAL_FOR))
-    const denial = { limits: check.limits.join("\n"), hits: check.hits ?? 1, received: performance.now(), until }
-    this.#denials.set(check.key, { ...denial, decision: new Decision(decision) })
-  }
-
-  duringRefunds(items, send) {
-    const refunds = items.filter(({ fields }) => fields.hits < 0 || fields.settle || fields.pause_ms)
-    if (refunds.length === 0) return send()
-    const drop = () => {
-      this.version++
-      for (const { fields } of refunds) this.#denials.delete(fields.key)
-    }
-    drop()
-    return send().finally(drop)
-  }
-}
-
-function isPlain(check) {
-  const isOwn = (/** @type {string} */ name) => ["key", "limits", "hits"].includes(name) || check[name] === undefined
-  return Object.keys(check).every(isOwn) && (check.hits ?? 1) > 0
-}
-
-class Cluster {
-  counts = { checks: 0, failedOpen: 0, failedClosed: 0, localAllowed: 0, localDenied: 0 }
-  listener = randomUUID() // names this client in its turns
-  waits = new Set()
-  #lanes = []
-  #wholeQueue = []
-  #wholeInFlight = 0
-  #lastCall = 0
-  #warned = new Set()
-  #outages = new Outages(this)
-  #traceContext
-
-  constructor(nodes, token, timeout, onError, instances, traceContext) {
-    this.nodes = nodes
-    this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
-    this.timeout = timeout
-    this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
-    this.isLocal = onError === "local"
-    this.local = new Local(instances) // a middleware's limits and fallback use it too
-    this.#traceContext = traceContext
-  }
-
-  trace() {
-    const headers = {}
-    this.#traceContext?.(headers)
-    const valid = Object.entries(headers).filter(([, value]) => /^[ -~]*$/.test(value))
-    return valid.length > 0 ? Object.fromEntries(valid) : undefined
-  }
-
-  complete(check, decision) {
-    if (this.isLocal && !check.attributes) return this.local.complete(check, decision)
-    if (this.isLocal && decision.via === "unavailable") {
-      this.warnOnce('onError: "local" knows no limit for a check by attributes, so it is not enforced')
-    }
-    return decision
-  }
-
-  count(check, decision) {
-    if (check.settle || check.renew || check.pause_ms !== undefined) return decision
-    this.counts.checks++
-    if (decision.via === "unavailable") this.counts[decision.allowed ? "failedOpen" : "failedClosed"]++
-    if (decision.via === "local") this.counts[decision.allowed ? "localAllowed" : "localDenied"]++
-    const hasPassed = decision.allowed && (check.hits ?? 1) > 0
-    if (hasPassed && unanswered.has(decision)) this.#outages.add(check, unanswered.get(decision) === "timeout")
-    return decision
-  }
-
-  warnOnce(text) {
-    if (this.#warned.has(text) || this.#warned.size >= 100) return
-    this.#warned.add(text)
-    warn(text)
-  }
-
-  undecided(error, hasTimedOut = false) {
-    const decision = new Decision({ allowed: this.failsOpen, via: "unavailable", error })
-    unanswered.set(decision, hasTimedOut ? "timeout" : "failure")
-    return decision
-  }
-
-  order(first) {
-    const now = (this.#lastCall = performance.now())
-    const rank = (/** @type {Node} */ n) => 4 * Number(n.failures > 0) + 2 * Number(n !== first) + Number(n.drainingUntil > now)
-    return this.nodes.filter((node) => node.downUntil <= now).sort((a, b) => rank(a) - rank(b))
-  }
-
-  call(route, fields, { attached, weight = attached?.length ?? 0, first, trace } = {}) {
-    const texts = fields.attributes && textsOf(fields.attributes)
-    const json = JSON.stringify(route === "wait" ? fields.ticket : { ...fields, attributes: texts, attached: attached?.length })
-    return this.submit(ROUTES[route], { fields, json, attached, weight }, { first, trace })
-  }
-
-  submit(route, item, options) {
-    const { first } = options
-    const isUpload = route === ROUTES.begin && item.weight > 0 // it must not hold up other requests
-    let lane = this.#lanes.find((lane) => lane.route === route && lane.first === first && lane.isUpload === isUpload)
-    if (!lane) this.#lanes.push((lane = { route, first, isUpload, queue: [], workers: 0, isStarting: false }))
-    if (!lane.isStarting && lane.workers < MAX_IN_FLIGHT) this.#work(lane)
-    const { queue } = lane
-    return new Promise((resolve, reject) => queue.push({ item, options, resolve, reject }))
-  }
-
-  async sendWhole(batch) {
-    if (this.#wholeInFlight < MAX_IN_FLIGHT) this.#wholeInFlight++
-    else await new Promise((resolve) => this.#wholeQueue.push(() => resolve(undefined)))
-    try {
-      await this.#send(batch)
-    } finally {
-      const next = this.#wholeQueue.shift()
-      if (next) next()
-      else this.#wholeInFlight--
-    }
-  }
-
-  async #work(lane) {
-    lane.isStarting = true
-    lane.workers++
-    await nextTurn()
-    lane.isStarting = false
-    while (lane.queue.length > 0) {
-      let count = 0
-      for (let size = 0; count < Math.min(lane.queue.length, lane.route.maxItems); count++) {
-        size += lane.queue[count].item.json.length + lane.queue[count].item.weight
-        if (count > 0 && size > MAX_BATCH_BYTES) break
-      }
-      const calls = lane.queue.splice(0, count).filter((call) => !call.options.signal?.aborted)
-      await this.#deliver(lane, calls).catch((error) => calls.forEach((call) => call.reject(error)))
-    }
-    lane.workers--
-  }
-
-  async #deliver(lane, calls) {
-    const trace = calls.find((call) => call.options.trace)?.options.trace
-    const batch = new Batch(this, lane.route, calls.map((call) => call.item), { first: lane.first, trace })
-    let isRefused = false
-    try {
-      await this.#send(batch)
-    } catch (error) {
-      if (!(error instanceof Invalid)) throw error
-      if (calls.length === 1) return calls[0].resolve(this.#refusal(error))
-      isRefused = true
-    }
-    const again = new Set(calls.length > 1 && (isRefused || batch.isBusy) ? batch.pending : [])
-    batch.decisions().forEach((decision, n) => again.has(n) || calls[n].resolve(decision))
-    const rest = calls.filter((_, n) => again.has(n))
-    for (const half of [rest.splice(0, rest.length >> 1), rest]) if (half.length > 0) await this.#deliver(lane, half)
-  }
-
-  #refusal({ message }) {
-    const aboutPolicies = /^checks\[\d+\]: ((?:no policy is loaded|several policies are loaded|unknown policy).*)/
-    const reason = aboutPolicies.exec(message)?.[1]
-    if (reason) {
-      this.warnOnce(`onError decides the checks: ${reason}`) // the operator's mistake, not the caller's
-      return this.undecided(reason)
-    }
-    return invalid(message)
-  }
-
-  async #send(batch) {
-    await batch.send()
-    for (const node of this.nodes) if (node.failures > 0 && !node.isProbed) this.#probe(node)
-  }
-
-  async #probe(node) {
-    node.isProbed = true
-    const body = JSON.stringify({ checks: [{ key: "stint-client-probe-0", limits: ["1/1s"], hits: 0 }] })
-    const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR
-    while (node.failures > 0 && isAwaited()) {
-      try {
-        await node.ask(ROUTES.check, 1, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
-        node.recover()
-      } catch {
-        if (node.failures > 0) node.downUntil = performance.now() + this.timeout + PROBE_PAUSE + 2000
-        await sleep(PROBE_PAUSE, undefined, { ref: false })
-      }
-    }
-    node.isProbed = false
-  }
-
-  async listen(node) {
-    node.listenedUntil = performance.now() + LISTEN_FOR
-    if (node.isPolled) return
-    node.isPolled = true
-    while (performance.now() < node.listenedUntil) {
-      const next = performance.now() + TURN_PAUSE // a node that fails or shuts down responds at once
-      const woken = await node.poll(this.listener, this.headers, this.timeout + TURN_PAUSE)
-      for (const wait of this.waits) if (woken.has(wait.id)) wait.wake()
-      if (woken.size === 0 && performance.now() < next) await sleep(next - performance.now(), undefined, { ref: false })
-    }
-    node.isPolled = false
-  }
-}
-
-// Has the decisions that no node has in its usage, with the reason.
-const unanswered = new WeakMap()
-
-class Outage {
-  id = randomUUID()
-  requests = 0
-  timeouts = 0
-  first = performance.now()
-  last = this.first
-
-  constructor(scope) {
-    this.scope = scope
-  }
-
-  toJSON() {
-    const { scope, id, requests, timeouts } = this
-    const now = performance.now()
-    const ageOf = (/** @type {number} */ at) => Math.floor(Math.min(Math.max(now - at, 0), 365 * DAY))
-    return { ...scope, id, requests, timeouts, first_age_ms: ageOf(this.first), last_age_ms: ageOf(this.last) }
-  }
-}
-
-class Outages {
-  static #running = new Set()
-  static #flushAll = () => Outages.#running.forEach((outages) => outages.#flush())
-
-  #cluster
-  #open = new Map()
-  #closed = []
-
-  constructor(cluster) {
-    this.#cluster = cluster
-  }
-
-  arePending() {
-    return this.#open.size > 0 || this.#closed.length > 0
-  }
-
-  add(check, hasTimedOut) {
-    this.#close(({ last }) => performance.now() - last >= OUTAGE_FOR)
-    const scope = this.#scopeOf(check)
-    const outage = this.#open.get(JSON.stringify(scope)) ?? new Outage(scope)
-    this.#open.set(JSON.stringify(scope), outage)
-    outage.last = performance.now()
-    outage.requests++
-    if (hasTimedOut) outage.timeouts++
-    if (!Outages.#running.has(this)) this.#run()
-  }
-
-  #scopeOf({ key, policy, rule }) {
-    const text = textOf(key) ?? ""
-    const isValidKey = /^\P{C}+$/u.test(text) && Buffer.byteLength(text) <= MAX_KEY_BYTES
-    const wide = text ? { rule: "inline" } : { policy: policy || undefined }
-    const narrow = isValidKey ? { ...wide, key: text } : { rule, ...wide }
-    const fits = (/** @type {Fields} */ scope, /** @type {number} */ room) => {
-      return this.#open.has(JSON.stringify(scope)) || this.#open.size < room
-    }
-    if (fits(narrow, MAX_OUTAGE_SCOPES)) return narrow
-    return fits(wide, 2 * MAX_OUTAGE_SCOPES) ? wide : {}
-  }
-
-  #close(isDue) {
-    for (const [name, outage] of this.#open) {
-      if (!isDue(outage) || this.#closed.length >= MAX_OUTAGES) continue
-      this.#closed.push(outage)
-      this.#open.delete(name)
-    }
-  }
-
-  async #run() {
-    Outages.#running.add(this)
-    process.off("beforeExit", Outages.#flushAll).once("beforeExit", Outages.#flushAll)
-    while (this.arePending()) {
-      await sleep(OUTAGE_PAUSE, undefined, { ref: false })
-      const nodes = this.#cluster.nodes.filter((node) => node.failures === 0) // the probes find the others
-      if (nodes.length === 0) continue
-      this.#close(({ first, last }) => performance.now() >= Math.min(last + OUTAGE_PAUSE, first + OUTAGE_FOR))
-      await this.#report(nodes, { timeout: this.#cluster.timeout, spent: 0, isBackground: true })
-      if (this.#closed.length > 0) await sleep(OLD_NODE_FOR, undefined, { ref: false }) // a node of 0.6.0 lacks the route
-    }
-    Outages.#running.delete(this)
-  }
-
-  #flush() {
-    const nodes = [...this.#cluster.nodes].sort((a, b) => a.failures - b.failures)
-    this.#close(() => true)
-    this.#report(nodes, { timeout: Math.min(this.#cluster.timeout, 1000) / nodes.length, spent: 0 })
-  }
-
-  async #report(nodes, clock) {
-    const outages = [...this.#closed]
-    for (const node of outages.length > 0 ? nodes : []) {
-      if (!(await node.report(JSON.stringify({ outages }), this.#cluster.headers, { ...clock }))) continue
-      this.#closed = this.#closed.filter((outage) => !outages.includes(outage))
-      return
-    }
-  }
-}
+const MAX_WAIT_MS = 300_000 // the longest wait_ms that a node accepts
+const MAX_WAITED_MS = 3_600_000
+const TURN_PAUSE = 250 // the longest pause between two checks that keep a place, and how long a node holds a poll
+const TURN_GRACE = 50 // a turn may come at the very end, and each waiter ahead takes its own a little late
 
 class Wait {
   #cluster
@@ -685,6 +321,13 @@ class Wait {
     this.#cluster.submit(ROUTES.check, this.item, {}).catch((error) => warn(`cannot leave a queue: ${error}`))
   }
 }
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// batch.mjs: Decides where a call goes next, and what may be retried.
+
+const BYTES_PER_MS = 4096 // a call gets more time for the bodies that it carries
+const NO_ROUTE_FOR = 10_000 // how long a gateway in front of a node is taken to pass only checks
+const PAIR_REJECTION = "receipt and id are mutually exclusive" // from a node of 0.6.0
 
 class Batch {
   isBusy = false // a node has had no room for the call
@@ -804,187 +447,10 @@ class Batch {
   }
 }
 
-class Invalid extends TypeError {}
+// -------------------------------------------------------------------------------------------------------------------------------
+// counters.mjs: The counters of local limits.
 
-class Failure extends Error {
-  constructor(message, kind) {
-    super(message)
-    this.kind = kind
-  }
-}
-
-class Node {
-  failures = 0 // since the last response
-  why = "" // describes the last failure
-  isProbed = false
-  downUntil = 0 // it lapses if the probes stop
-  drainingUntil = 0
-  lacksTicketsUntil = 0
-  listenedUntil = 0
-  isPolled = false
-
-  constructor(address, tls) {
-    if (!/:\d+\/?$/.test(address)) throw new TypeError(`invalid node address ${address}: use HOST:PORT or https://HOST:PORT`)
-    this.address = address
-    this.url = new URL(address.includes("://") ? address : `http://${address}`)
-    this.http = this.url.protocol === "https:" ? https : http
-    this.agent = new this.http.Agent({ keepAlive: true, timeout: 60_000, ...tls })
-  }
-
-  async ask(route, count, body, headers, clock) {
-    const { response, text } = await this.#post(route.path, body, headers, clock)
-    const status = response.statusCode ?? 0
-    let fields = {}
-    try {
-      if (response.headers["content-type"]?.includes("json")) fields = JSON.parse(text) // or a proxy's error page
-    } catch (error) {
-      throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
-    }
-    const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
-    if (response.headers.connection === "close") this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
-    if (Array.isArray(answers) && answers.length === count) return answers
-    const problem = String(detail ?? `unexpected status ${status} ${http.STATUS_CODES[status]}`)
-    if (status === 400 || status === 413) throw new Invalid(problem)
-    if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")
-    if (status === 408 || (status === 503 && problem.includes("large requests"))) throw new Failure(problem, "busy")
-    throw new Failure(problem, (status >= 300 && status < 500) || status === 503 ? "unsent" : "unknown")
-  }
-
-  async poll(listener, headers, timeout) {
-    const clock = { timeout, spent: 0, isBackground: true }
-    try {
-      const { text } = await this.#post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
-      return new Set(JSON.parse(text).woken)
-    } catch {
-      return new Set()
-    }
-  }
-
-  async report(body, headers, clock) {
-    try {
-      const { response, text } = await this.#post("/v1/undecided", body, headers, clock)
-      if (response.statusCode === 400) warn(`usage reports will not show an outage: ${text}`)
-      return response.statusCode === 204 || response.statusCode === 400
-    } catch {
-      return false
-    }
-  }
-
-  #post(path, body, headers, clock) {
-    return new Promise((resolve, reject) => {
-      let connected = false
-      const fail = (/** @type {NodeJS.ErrnoException} */ error) => {
-        reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent"))
-      }
-      const options = { path, method: "POST", agent: this.agent, headers }
-      const request = this.http.request(this.url, options, (response) => {
-        let text = ""
-        response.setEncoding("utf8").on("data", (part) => (text += part)).on("error", fail)
-        response.on("end", () => resolve({ response, text }))
-      })
-      let ticks = 0
-      const timer = setInterval(() => {
-        clock.spent += clock.timeout / TICKS
-        if (++ticks === TICKS) request.destroy(new Error(TIMED_OUT))
-      }, clock.timeout / TICKS).unref()
-      request.on("error", fail).on("close", () => clearInterval(timer)).on("socket", (socket) => {
-        if (clock.isBackground) socket.unref()
-        connected = !socket.connecting
-        if (!connected) socket.once(this.http === https ? "secureConnect" : "connect", () => (connected = true))
-      })
-      request.end(body)
-    })
-  }
-
-  fail(why) {
-    this.why = why
-    if (this.failures++ === 0) warn(why)
-  }
-
-  recover() {
-    if (this.downUntil > 0) warn(`${this.address} responds again`)
-    this.failures = this.downUntil = 0
-  }
-}
-
-const DAY = 86_400_000
-const MAX_COUNT = 2 ** 32 - 1
-const CLOCK_WINDOWS = new Map([["second", 1000], ["minute", 60_000], ["hour", 3_600_000]])
-const CALENDAR_WINDOWS = new Map([["day", DAY], ["week", 7 * DAY], ["month", 31 * DAY]])
-const UNIT_MS = { us: 1e-3, "µs": 1e-3, "μs": 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY, w: 7 * DAY }
-const DURATION_PART = new RegExp(`(\\d+(?:\\.\\d*)?|\\.\\d+)(${Object.keys(UNIT_MS).join("|")})`, "g")
-const LIMIT_WORDS = Object.entries({
-  algorithm: /^(sliding_window|fixed_window|first_hit_window|token_bucket)$/,
-  unit: /^(requests|distinct)$/,
-  burst: /^burst=(\d+)$/,
-  lockout: /^lockout=(.+)$/,
-  timeZone: /^time_zone=([\w/+-]+)$/,
-  renewsOn: /^renews_on=(\d+)$/,
-})
-
-function parseLimit(text, instances) {
-  const demand = (/** @type {unknown} */ isValid, /** @type {string} */ hint) => {
-    if (!isValid) throw new Invalid(`limit "${text}": ${hint}`)
-  }
-  const words = text.match(/[^ \t]+/g) ?? []
-  const [, digits, span, max] = /^(\d+)(?:\/(\S+)(?: .+)?| concurrent max=(\S+))$/.exec(words.join(" ")) ?? []
-  demand(digits && Buffer.byteLength(text) <= 128, "use COUNT/WINDOW, such as 100/1m")
-  const [count, window] = [Number(digits), span ?? max]
-  const options = max ? { unit: "concurrent" } : {}
-  for (const word of max ? [] : words.slice(1)) {
-    const [name = "", form] = LIMIT_WORDS.find(([, candidate]) => candidate.test(word)) ?? []
-    demand(form && !(name in options), `unknown or repeated word "${word}"`)
-    options[name] = form?.exec(word)?.[1] ?? ""
-  }
-  const { algorithm = "sliding_window", unit = "hits", burst, lockout, timeZone, renewsOn } = options
-  const [wholeSize, isFixed, isMonth] = [Number(burst ?? count), algorithm === "fixed_window", window === "month"]
-  const ms = CLOCK_WINDOWS.get(window) ?? CALENDAR_WINDOWS.get(window) ?? wholeMs(window)
-
-  demand([count, wholeSize].every((n) => n > 0 && n <= MAX_COUNT), `a count must be from 1 to ${MAX_COUNT}`)
-  demand(ms >= 100 && ms <= 366 * DAY, "use COUNT/WINDOW with a window from 100ms to 366d, such as 100/1m")
-  demand(isFixed || !CALENDAR_WINDOWS.has(window), `${window} applies only to fixed_window`)
-  if (burst) demand(algorithm === "token_bucket", "burst applies only to token_bucket")
-  if (max) demand(count <= 1000 && ms >= 5000 && ms <= DAY, "concurrent needs a count of at most 1000, and a max from 5s to 1d")
-  if (unit === "distinct") {
-    const isSmall = count <= 1000 && ms <= 31 * DAY
-    demand(isSmall && algorithm === "sliding_window", "distinct needs a sliding window, and at most 1000/31d")
-  }
-  if (lockout) demand(isLockout(lockout), "a lockout has up to four growing durations, such as 2m/1h/3d")
-  if (timeZone) demand(isFixed && (isMonth || ms === DAY || ms === 7 * DAY), "time_zone needs a fixed day, week or month")
-  if (renewsOn) {
-    demand(isMonth && Number(renewsOn) >= 1 && Number(renewsOn) <= 31, "renews_on needs a fixed month, and a day from 1 to 31")
-  }
-
-  const kind = [unit, algorithm].find((word) => ["concurrent", "distinct", "token_bucket"].includes(word)) ?? "window"
-  const [rate, size] = [count, wholeSize].map((whole) => Math.max(Math.floor(whole / instances), 1))
-  const counter = `${isMonth ? window : ms} ${algorithm} ${unit}`
-  return { text, counter, kind, ms, rate, size, wholeSize, countsHits: unit === "hits" }
-}
-
-function wholeMs(text) {
-  if (text.replace(DURATION_PART, "") !== "") return 0
-  const ms = parseDuration(text)
-  return Math.abs(ms - Math.round(ms)) < 1e-4 ? Math.round(ms) : 0
-}
-
-function isLockout(text) {
-  const durations = text.replace(/\+reset$/, "").split("/").map(wholeMs)
-  const units = [..."smhd"].map((name) => UNIT_MS[name]) // a node stores up to 1023 of one of them
-  return durations.length <= 4 && durations.every((ms, n) => {
-    return ms > (durations[n - 1] ?? 0) && ms <= 365 * DAY && units.some((unit) => ms % unit === 0 && ms / unit <= 1023)
-  })
-}
-
-function sharesOf(limits, instances) {
-  const shares = new Map()
-  for (const text of limits) {
-    const share = parseLimit(String(text), instances)
-    const other = shares.get(share.counter) ?? share
-    const lowest = share.wholeSize < other.wholeSize ? share : other
-    shares.set(share.counter, { ...lowest, rate: Math.min(share.rate, other.rate) })
-  }
-  return [...shares.values()]
-}
+const SLOTS = 20 // of a local window: hits count for up to a twentieth longer
 
 class Window {
   deniedUntil = 0 // the retry time of its latest denial
@@ -1057,6 +523,104 @@ class TokenBucket {
     this.spend(now, -amount)
   }
 }
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// duration.mjs: Parses the durations in a limit.
+
+const DAY = 86_400_000
+
+const UNIT_MS = { us: 1e-3, "µs": 1e-3, "μs": 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY, w: 7 * DAY }
+const DURATION_PART = new RegExp(`(\\d+(?:\\.\\d*)?|\\.\\d+)(${Object.keys(UNIT_MS).join("|")})`, "g")
+
+function parseDuration(text) {
+  return [...text.matchAll(DURATION_PART)].reduce((sum, [, n, unit]) => sum + Number(n) * UNIT_MS[unit], 0)
+}
+
+function wholeMs(text) {
+  if (text.replace(DURATION_PART, "") !== "") return 0
+  const ms = parseDuration(text)
+  return Math.abs(ms - Math.round(ms)) < 1e-4 ? Math.round(ms) : 0
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// share.mjs: Parses a limit into the share that one process enforces.
+
+const MAX_COUNT = 2 ** 32 - 1
+const CLOCK_WINDOWS = new Map([["second", 1000], ["minute", 60_000], ["hour", 3_600_000]])
+const CALENDAR_WINDOWS = new Map([["day", DAY], ["week", 7 * DAY], ["month", 31 * DAY]])
+const LIMIT_WORDS = Object.entries({
+  algorithm: /^(sliding_window|fixed_window|first_hit_window|token_bucket)$/,
+  unit: /^(requests|distinct)$/,
+  burst: /^burst=(\d+)$/,
+  lockout: /^lockout=(.+)$/,
+  timeZone: /^time_zone=([\w/+-]+)$/,
+  renewsOn: /^renews_on=(\d+)$/,
+})
+
+function parseLimit(text, instances) {
+  const demand = (/** @type {unknown} */ isValid, /** @type {string} */ hint) => {
+    if (!isValid) throw new Invalid(`limit "${text}": ${hint}`)
+  }
+  const words = text.match(/[^ \t]+/g) ?? []
+  const [, digits, span, max] = /^(\d+)(?:\/(\S+)(?: .+)?| concurrent max=(\S+))$/.exec(words.join(" ")) ?? []
+  demand(digits && Buffer.byteLength(text) <= 128, "use COUNT/WINDOW, such as 100/1m")
+  const [count, window] = [Number(digits), span ?? max]
+  const options = max ? { unit: "concurrent" } : {}
+  for (const word of max ? [] : words.slice(1)) {
+    const [name = "", form] = LIMIT_WORDS.find(([, candidate]) => candidate.test(word)) ?? []
+    demand(form && !(name in options), `unknown or repeated word "${word}"`)
+    options[name] = form?.exec(word)?.[1] ?? ""
+  }
+  const { algorithm = "sliding_window", unit = "hits", burst, lockout, timeZone, renewsOn } = options
+  const [wholeSize, isFixed, isMonth] = [Number(burst ?? count), algorithm === "fixed_window", window === "month"]
+  const ms = CLOCK_WINDOWS.get(window) ?? CALENDAR_WINDOWS.get(window) ?? wholeMs(window)
+
+  demand([count, wholeSize].every((n) => n > 0 && n <= MAX_COUNT), `a count must be from 1 to ${MAX_COUNT}`)
+  demand(ms >= 100 && ms <= 366 * DAY, "use COUNT/WINDOW with a window from 100ms to 366d, such as 100/1m")
+  demand(isFixed || !CALENDAR_WINDOWS.has(window), `${window} applies only to fixed_window`)
+  if (burst) demand(algorithm === "token_bucket", "burst applies only to token_bucket")
+  if (max) demand(count <= 1000 && ms >= 5000 && ms <= DAY, "concurrent needs a count of at most 1000, and a max from 5s to 1d")
+  if (unit === "distinct") {
+    const isSmall = count <= 1000 && ms <= 31 * DAY
+    demand(isSmall && algorithm === "sliding_window", "distinct needs a sliding window, and at most 1000/31d")
+  }
+  if (lockout) demand(isLockout(lockout), "a lockout has up to four growing durations, such as 2m/1h/3d")
+  if (timeZone) demand(isFixed && (isMonth || ms === DAY || ms === 7 * DAY), "time_zone needs a fixed day, week or month")
+  if (renewsOn) {
+    demand(isMonth && Number(renewsOn) >= 1 && Number(renewsOn) <= 31, "renews_on needs a fixed month, and a day from 1 to 31")
+  }
+
+  const kind = [unit, algorithm].find((word) => ["concurrent", "distinct", "token_bucket"].includes(word)) ?? "window"
+  const [rate, size] = [count, wholeSize].map((whole) => Math.max(Math.floor(whole / instances), 1))
+  const counter = `${isMonth ? window : ms} ${algorithm} ${unit}`
+  return { text, counter, kind, ms, rate, size, wholeSize, countsHits: unit === "hits" }
+}
+
+function isLockout(text) {
+  const durations = text.replace(/\+reset$/, "").split("/").map(wholeMs)
+  const units = [..."smhd"].map((name) => UNIT_MS[name]) // a node stores up to 1023 of one of them
+  return durations.length <= 4 && durations.every((ms, n) => {
+    return ms > (durations[n - 1] ?? 0) && ms <= 365 * DAY && units.some((unit) => ms % unit === 0 && ms / unit <= 1023)
+  })
+}
+
+function sharesOf(limits, instances) {
+  const shares = new Map()
+  for (const text of limits) {
+    const share = parseLimit(String(text), instances)
+    const other = shares.get(share.counter) ?? share
+    const lowest = share.wholeSize < other.wholeSize ? share : other
+    shares.set(share.counter, { ...lowest, rate: Math.min(share.rate, other.rate) })
+  }
+  return [...shares.values()]
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// local.mjs: Decides checks in this process, for onError: "local".
+
+const MAX_LOCAL = 20_000 // counters of onError: "local"; it remembers as many denials, and as many jobs
+const EVICTION_SAMPLE = 16
+const REPEAT_FOR = 60_000 // how long checks with the same id count once
 
 class Local {
   #instances
@@ -1260,4 +824,503 @@ function denialBy(counter, check, now) {
   return Object.assign(stateOf(counter, now), { retry_ms: Math.max(Math.ceil(time), 1) })
 }
 
-module.exports = { Decision, Denied, Client, Job }
+// -------------------------------------------------------------------------------------------------------------------------------
+// outages.mjs: Reports the requests that have passed without a node.
+
+const OUTAGE_PAUSE = 500 // an outage is reported once nothing has passed undecided for so long
+const OUTAGE_FOR = 60_000 // or once it has lasted so long; a pause of this length also begins a new one
+const OLD_NODE_FOR = 5000 // after which a node may have been upgraded
+const MAX_OUTAGES = 256 // in one report
+const MAX_OUTAGE_SCOPES = 16 // keys and rules whose outages are kept apart
+const MAX_KEY_BYTES = 512
+
+class Outage {
+  id = randomUUID()
+  requests = 0
+  timeouts = 0
+  first = performance.now()
+  last = this.first
+
+  constructor(scope) {
+    this.scope = scope
+  }
+
+  toJSON() {
+    const { scope, id, requests, timeouts } = this
+    const now = performance.now()
+    const ageOf = (/** @type {number} */ at) => Math.floor(Math.min(Math.max(now - at, 0), 365 * DAY))
+    return { ...scope, id, requests, timeouts, first_age_ms: ageOf(this.first), last_age_ms: ageOf(this.last) }
+  }
+}
+
+class Outages {
+  static #running = new Set()
+  static #flushAll = () => Outages.#running.forEach((outages) => outages.#flush())
+
+  #cluster
+  #open = new Map()
+  #closed = []
+
+  constructor(cluster) {
+    this.#cluster = cluster
+  }
+
+  arePending() {
+    return this.#open.size > 0 || this.#closed.length > 0
+  }
+
+  add(check, hasTimedOut) {
+    this.#close(({ last }) => performance.now() - last >= OUTAGE_FOR)
+    const scope = this.#scopeOf(check)
+    const outage = this.#open.get(JSON.stringify(scope)) ?? new Outage(scope)
+    this.#open.set(JSON.stringify(scope), outage)
+    outage.last = performance.now()
+    outage.requests++
+    if (hasTimedOut) outage.timeouts++
+    if (!Outages.#running.has(this)) this.#run()
+  }
+
+  #scopeOf({ key, policy, rule }) {
+    const text = textOf(key) ?? ""
+    const isValidKey = /^\P{C}+$/u.test(text) && Buffer.byteLength(text) <= MAX_KEY_BYTES
+    const wide = text ? { rule: "inline" } : { policy: policy || undefined }
+    const narrow = isValidKey ? { ...wide, key: text } : { rule, ...wide }
+    const fits = (/** @type {Fields} */ scope, /** @type {number} */ room) => {
+      return this.#open.has(JSON.stringify(scope)) || this.#open.size < room
+    }
+    if (fits(narrow, MAX_OUTAGE_SCOPES)) return narrow
+    return fits(wide, 2 * MAX_OUTAGE_SCOPES) ? wide : {}
+  }
+
+  #close(isDue) {
+    for (const [name, outage] of this.#open) {
+      if (!isDue(outage) || this.#closed.length >= MAX_OUTAGES) continue
+      this.#closed.push(outage)
+      this.#open.delete(name)
+    }
+  }
+
+  async #run() {
+    Outages.#running.add(this)
+    process.off("beforeExit", Outages.#flushAll).once("beforeExit", Outages.#flushAll)
+    while (this.arePending()) {
+      await sleep(OUTAGE_PAUSE, undefined, { ref: false })
+      const nodes = this.#cluster.nodes.filter((node) => node.failures === 0) // the probes find the others
+      if (nodes.length === 0) continue
+      this.#close(({ first, last }) => performance.now() >= Math.min(last + OUTAGE_PAUSE, first + OUTAGE_FOR))
+      await this.#report(nodes, { timeout: this.#cluster.timeout, spent: 0, isBackground: true })
+      if (this.#closed.length > 0) await sleep(OLD_NODE_FOR, undefined, { ref: false }) // a node of 0.6.0 lacks the route
+    }
+    Outages.#running.delete(this)
+  }
+
+  #flush() {
+    const nodes = [...this.#cluster.nodes].sort((a, b) => a.failures - b.failures)
+    this.#close(() => true)
+    this.#report(nodes, { timeout: Math.min(this.#cluster.timeout, 1000) / nodes.length, spent: 0 })
+  }
+
+  async #report(nodes, clock) {
+    const outages = [...this.#closed]
+    for (const node of outages.length > 0 ? nodes : []) {
+      if (!(await node.report(JSON.stringify({ outages }), this.#cluster.headers, { ...clock }))) continue
+      this.#closed = this.#closed.filter((outage) => !outages.includes(outage))
+      return
+    }
+  }
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// cluster.mjs: Queues the calls of a client and its middleware, and sends them in batches.
+
+const MAX_IN_FLIGHT = 4 // requests of one lane, each with a connection
+const MAX_BATCH_BYTES = 256 * 1024
+const PROBE_PAUSE = 250 // between two probes of a node that has failed
+const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
+const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last given a place
+
+class Cluster {
+  counts = { checks: 0, failedOpen: 0, failedClosed: 0, localAllowed: 0, localDenied: 0 }
+  listener = randomUUID() // names this client in its turns
+  waits = new Set()
+  #lanes = []
+  #wholeQueue = []
+  #wholeInFlight = 0
+  #lastCall = 0
+  #warned = new Set()
+  #outages = new Outages(this)
+  #traceContext
+
+  constructor(nodes, token, timeout, onError, instances, traceContext) {
+    this.nodes = nodes
+    this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
+    this.timeout = timeout
+    this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
+    this.isLocal = onError === "local"
+    this.local = new Local(instances) // a middleware's limits and fallback use it too
+    this.#traceContext = traceContext
+  }
+
+  trace() {
+    const headers = {}
+    this.#traceContext?.(headers)
+    const valid = Object.entries(headers).filter(([, value]) => /^[ -~]*$/.test(value))
+    return valid.length > 0 ? Object.fromEntries(valid) : undefined
+  }
+
+  complete(check, decision) {
+    if (this.isLocal && !check.attributes) return this.local.complete(check, decision)
+    if (this.isLocal && decision.via === "unavailable") {
+      this.warnOnce('onError: "local" knows no limit for a check by attributes, so it is not enforced')
+    }
+    return decision
+  }
+
+  count(check, decision) {
+    if (check.settle || check.renew || check.pause_ms !== undefined) return decision
+    this.counts.checks++
+    if (decision.via === "unavailable") this.counts[decision.allowed ? "failedOpen" : "failedClosed"]++
+    if (decision.via === "local") this.counts[decision.allowed ? "localAllowed" : "localDenied"]++
+    const hasPassed = decision.allowed && (check.hits ?? 1) > 0
+    if (hasPassed && unanswered.has(decision)) this.#outages.add(check, unanswered.get(decision) === "timeout")
+    return decision
+  }
+
+  warnOnce(text) {
+    if (this.#warned.has(text) || this.#warned.size >= 100) return
+    this.#warned.add(text)
+    warn(text)
+  }
+
+  undecided(error, hasTimedOut = false) {
+    const decision = new Decision({ allowed: this.failsOpen, via: "unavailable", error })
+    unanswered.set(decision, hasTimedOut ? "timeout" : "failure")
+    return decision
+  }
+
+  order(first) {
+    const now = (this.#lastCall = performance.now())
+    const rank = (/** @type {Node} */ n) => 4 * Number(n.failures > 0) + 2 * Number(n !== first) + Number(n.drainingUntil > now)
+    return this.nodes.filter((node) => node.downUntil <= now).sort((a, b) => rank(a) - rank(b))
+  }
+
+  call(route, fields, { attached, weight = attached?.length ?? 0, first, trace } = {}) {
+    const texts = fields.attributes && textsOf(fields.attributes)
+    const json = JSON.stringify(route === "wait" ? fields.ticket : { ...fields, attributes: texts, attached: attached?.length })
+    return this.submit(ROUTES[route], { fields, json, attached, weight }, { first, trace })
+  }
+
+  submit(route, item, options) {
+    const { first } = options
+    const isUpload = route === ROUTES.begin && item.weight > 0 // it must not hold up other requests
+    let lane = this.#lanes.find((lane) => lane.route === route && lane.first === first && lane.isUpload === isUpload)
+    if (!lane) this.#lanes.push((lane = { route, first, isUpload, queue: [], workers: 0, isStarting: false }))
+    if (!lane.isStarting && lane.workers < MAX_IN_FLIGHT) this.#work(lane)
+    const { queue } = lane
+    return new Promise((resolve, reject) => queue.push({ item, options, resolve, reject }))
+  }
+
+  async sendWhole(batch) {
+    if (this.#wholeInFlight < MAX_IN_FLIGHT) this.#wholeInFlight++
+    else await new Promise((resolve) => this.#wholeQueue.push(() => resolve(undefined)))
+    try {
+      await this.#send(batch)
+    } finally {
+      const next = this.#wholeQueue.shift()
+      if (next) next()
+      else this.#wholeInFlight--
+    }
+  }
+
+  async #work(lane) {
+    lane.isStarting = true
+    lane.workers++
+    await nextTurn()
+    lane.isStarting = false
+    while (lane.queue.length > 0) {
+      let count = 0
+      for (let size = 0; count < Math.min(lane.queue.length, lane.route.maxItems); count++) {
+        size += lane.queue[count].item.json.length + lane.queue[count].item.weight
+        if (count > 0 && size > MAX_BATCH_BYTES) break
+      }
+      const calls = lane.queue.splice(0, count).filter((call) => !call.options.signal?.aborted)
+      await this.#deliver(lane, calls).catch((error) => calls.forEach((call) => call.reject(error)))
+    }
+    lane.workers--
+  }
+
+  async #deliver(lane, calls) {
+    const trace = calls.find((call) => call.options.trace)?.options.trace
+    const batch = new Batch(this, lane.route, calls.map((call) => call.item), { first: lane.first, trace })
+    let isRefused = false
+    try {
+      await this.#send(batch)
+    } catch (error) {
+      if (!(error instanceof Invalid)) throw error
+      if (calls.length === 1) return calls[0].resolve(this.#refusal(error))
+      isRefused = true
+    }
+    const again = new Set(calls.length > 1 && (isRefused || batch.isBusy) ? batch.pending : [])
+    batch.decisions().forEach((decision, n) => again.has(n) || calls[n].resolve(decision))
+    const rest = calls.filter((_, n) => again.has(n))
+    for (const half of [rest.splice(0, rest.length >> 1), rest]) if (half.length > 0) await this.#deliver(lane, half)
+  }
+
+  #refusal({ message }) {
+    const aboutPolicies = /^checks\[\d+\]: ((?:no policy is loaded|several policies are loaded|unknown policy).*)/
+    const reason = aboutPolicies.exec(message)?.[1]
+    if (reason) {
+      this.warnOnce(`onError decides the checks: ${reason}`) // the operator's mistake, not the caller's
+      return this.undecided(reason)
+    }
+    return invalid(message)
+  }
+
+  async #send(batch) {
+    await batch.send()
+    for (const node of this.nodes) if (node.failures > 0 && !node.isProbed) this.#probe(node)
+  }
+
+  async #probe(node) {
+    node.isProbed = true
+    const body = JSON.stringify({ checks: [{ key: "stint-client-probe-0", limits: ["1/1s"], hits: 0 }] })
+    const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR
+    while (node.failures > 0 && isAwaited()) {
+      try {
+        await node.ask(ROUTES.check, 1, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
+        node.recover()
+      } catch {
+        if (node.failures > 0) node.downUntil = performance.now() + this.timeout + PROBE_PAUSE + 2000
+        await sleep(PROBE_PAUSE, undefined, { ref: false })
+      }
+    }
+    node.isProbed = false
+  }
+
+  async listen(node) {
+    node.listenedUntil = performance.now() + LISTEN_FOR
+    if (node.isPolled) return
+    node.isPolled = true
+    while (performance.now() < node.listenedUntil) {
+      const next = performance.now() + TURN_PAUSE // a node that fails or shuts down responds at once
+      const woken = await node.poll(this.listener, this.headers, this.timeout + TURN_PAUSE)
+      for (const wait of this.waits) if (woken.has(wait.id)) wait.wake()
+      if (woken.size === 0 && performance.now() < next) await sleep(next - performance.now(), undefined, { ref: false })
+    }
+    node.isPolled = false
+  }
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// denial-cache.mjs: Repeats a recent denial, so that a caller who keeps retrying causes no requests.
+
+const DENIAL_FOR = 1000 // bounds how late the client notices a raised limit, or a refund through another client
+const MAX_DENIALS = 4096
+
+class DenialCache {
+  version = 0
+  #denials = new Map()
+
+  find(check) {
+    const denial = this.#denials.get(check.key)
+    if (!denial || !isPlain(check) || check.limits.join("\n") !== denial.limits || (check.hits ?? 1) < denial.hits) return
+    const now = performance.now()
+    if (now >= denial.until) return
+    const left = (/** @type {number} */ ms) => Math.max(ms - Math.floor(now - denial.received), 0)
+    const { reset_ms, retry_ms } = denial.decision
+    return new Decision({ ...denial.decision, via: "denied-cache", reset_ms: left(reset_ms), retry_ms: left(retry_ms) })
+  }
+
+  store(check, decision, version, asked) {
+    if (decision.allowed || !decision.by || version !== this.version || !isPlain(check)) return
+    if (!this.#denials.delete(check.key) && this.#denials.size >= MAX_DENIALS) this.#denials.clear()
+    const until = asked + (decision.never ? DENIAL_FOR : Math.min(decision.retry_ms - 1, DENIAL_FOR))
+    const denial = { limits: check.limits.join("\n"), hits: check.hits ?? 1, received: performance.now(), until }
+    this.#denials.set(check.key, { ...denial, decision: new Decision(decision) })
+  }
+
+  duringRefunds(items, send) {
+    const refunds = items.filter(({ fields }) => fields.hits < 0 || fields.settle || fields.pause_ms)
+    if (refunds.length === 0) return send()
+    const drop = () => {
+      this.version++
+      for (const { fields } of refunds) this.#denials.delete(fields.key)
+    }
+    drop()
+    return send().finally(drop)
+  }
+}
+
+function isPlain(check) {
+  const isOwn = (/** @type {string} */ name) => ["key", "limits", "hits"].includes(name) || check[name] === undefined
+  return Object.keys(check).every(isOwn) && (check.hits ?? 1) > 0
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// job.mjs: A job between its reservation and its settlement.
+
+const MAX_HITS = 2 ** 32 - 1
+
+class Job {
+  #settle
+  #timer
+
+  constructor(renew, settle, limits, decision) {
+    this.decision = decision
+    this.#settle = settle
+    const lost = new AbortController()
+    this.signal = lost.signal
+    const places = [...limits.join("\n").matchAll(/concurrent\s+max=(\S+)/g)]
+    const lasts = Math.min(...places.map(([, time]) => parseDuration(time)))
+    if (places.length === 0 || ["unavailable", "full"].includes(decision.via)) return
+    let ends = performance.now() + lasts
+    this.#timer = setInterval(async () => {
+      const asked = performance.now()
+      const { allowed, via, never } = await renew()
+      if (allowed && via !== "unavailable") ends = asked + lasts
+      if (never || performance.now() >= ends) lost.abort()
+    }, lasts / 3).unref()
+  }
+
+  settle(cost) {
+    clearInterval(this.#timer)
+    return this.#settle(cost)
+  }
+}
+
+function hitsOfCost(cost) {
+  const hits = wholeOf(cost)
+  if (typeof hits === "number" && hits >= 0) return Math.min(hits, MAX_HITS)
+  if (hits !== undefined) warn(`a job's cost must be a number of at least 0, got ${hits}: charging the reserved hits`)
+  return undefined
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// client.mjs: The client that applications call.
+
+class Client {
+  #cluster
+  #denials = new DenialCache()
+  #settling = 0 // the number of settlements being retried
+
+  constructor(addresses, { token, timeout = 1000, onError = "allow", instances = 1, tls, traceContext, ...unused } = {}) {
+    if (Object.keys(unused).length > 0) warn(`Client does not use the option ${Object.keys(unused).join(", ")}`)
+    if (!["allow", "deny", "local"].includes(onError)) {
+      throw new TypeError(`onError must be "allow", "deny" or "local", got ${onError}`)
+    }
+    if (!Number.isInteger(instances) || instances < 1) {
+      throw new TypeError(`instances must be an integer of at least 1, got ${JSON.stringify(instances)}`)
+    }
+    if (addresses.length === 0) throw new TypeError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
+    const first = Math.floor(Math.random() * addresses.length) // spreads the load across the nodes
+    const nodes = [...addresses.slice(first), ...addresses.slice(0, first)].map((address) => new Node(address, tls))
+    this.#cluster = new Cluster(nodes, token, timeout, onError, instances, traceContext)
+    Object.defineProperty(this, Symbol.for("stint.cluster"), { value: this.#cluster }) // for the middleware
+  }
+
+  allow(key, limits, { wait, signal, ...more } = {}) {
+    return this.#decide({ key, limits: [limits].flat(), ...more }, wait, signal)
+  }
+
+  check(attributes, { wait, signal, ...more } = {}) {
+    return this.#decide({ attributes, ...more }, wait, signal)
+  }
+
+  async acquire(key, limits, { hits, wait, signal, id = randomUUID(), ...more } = {}) {
+    const check = { key, limits: [limits].flat(), id, ...more }
+    const renew = () => this.#decide({ ...check, renew: true })
+    const settle = (/** @type {number | undefined} */ cost) => this.#settle({ ...check, settle: true, hits: hitsOfCost(cost) })
+    const decision = await this.#decide({ ...check, hits, reserve: true }, wait, signal).catch((error) => {
+      settle(0) // a node may have made the reservation
+      throw error
+    })
+    if (decision.allowed) return new Job(renew, settle, check.limits, decision)
+    if (["unavailable", "local"].includes(decision.via)) await settle(0) // a node may have made the reservation anyway
+    throw new Denied(decision)
+  }
+
+  async pause(key, ms) {
+    const { paused, error } = await this.#decide({ key, hits: 0, pause_ms: Math.min(Math.max(ms, 0), MAX_PAUSE) })
+    if (error && !paused) warn(`cannot pause a key: ${error}`)
+    return paused
+  }
+
+  async batch(checks) {
+    const items = checks.map(itemOfCheck)
+    const batch = new Batch(this.#cluster, ROUTES.check, items, { trace: this.#cluster.trace() })
+    await this.#denials.duringRefunds(items, () => this.#cluster.sendWhole(batch))
+    const decisions = batch.decisions().map((decision, n) => this.#cluster.complete(items[n].fields, decision))
+    return decisions.map((decision, n) => this.#cluster.count(items[n].fields, decision))
+  }
+
+  stats() {
+    return { ...this.#cluster.counts }
+  }
+
+  async #decide(check, wait = 0, signal = undefined) {
+    signal?.throwIfAborted()
+    const [item, options] = [itemOfCheck(check), { trace: this.#cluster.trace(), signal }]
+    const deciding = wait > 0 ? this.#wait(item, options, wait) : this.#ask(item, options)
+    return this.#cluster.count(check, await untilAborted(deciding, signal))
+  }
+
+  async #wait(item, { trace, signal }, time) {
+    const cluster = this.#cluster
+    const wait = new Wait(cluster, item, time)
+    signal?.addEventListener("abort", wait.wake)
+    try {
+      for (;;) {
+        // It goes without the signal, because only its decision tells whether there is a place to give up.
+        const answer = await this.#denials.duringRefunds([item], () => cluster.submit(ROUTES.check, wait.item, { trace }))
+        const decision = wait.complete(answer)
+        const pause = wait.record(decision)
+        if (pause === undefined) return decision
+        await wait.sleep(pause)
+        signal?.throwIfAborted()
+      }
+    } finally {
+      signal?.removeEventListener("abort", wait.wake)
+      wait.end()
+    }
+  }
+
+  async #ask(item, options) {
+    const denials = this.#denials
+    const cached = denials.find(item.fields)
+    if (cached) return cached
+    const [version, asked] = [denials.version, performance.now()]
+    const decision = await denials.duringRefunds([item], () => this.#cluster.submit(ROUTES.check, item, options))
+    denials.store(item.fields, decision, version, asked)
+    return this.#cluster.complete(item.fields, decision)
+  }
+
+  async #settle(check) {
+    const decision = await this.#decide(check)
+    if (decision.via === "unavailable" && this.#settling < 1000) {
+      this.#settling++
+      this.#settleLater(check, performance.now() + 60_000)
+    }
+    return decision
+  }
+
+  #settleLater(check, end) {
+    const again = async () => {
+      const { via } = await this.#decide(check)
+      if (via === "unavailable" && performance.now() < end) this.#settleLater(check, end)
+      else this.#settling--
+    }
+    setTimeout(again, 1000).unref()
+  }
+}
+
+function untilAborted(work, signal) {
+  if (!signal) return work
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason)
+    signal.addEventListener("abort", abort, { once: true })
+    work.then(resolve, (error) => reject(signal.aborted ? signal.reason : error))
+      .finally(() => signal.removeEventListener("abort", abort))
+  })
+}
+
+module.exports = { Decision, Denied, Job, Client }

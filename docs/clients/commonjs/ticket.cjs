@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/ticket.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Reports to the nodes what happens to a request that has a ticket.

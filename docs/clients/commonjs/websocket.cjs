@@ -1,4 +1,4 @@
-// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/websocket.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
 // Node.js passes a WebSocket handshake to the server's "upgrade" listeners, where no middleware sees it.

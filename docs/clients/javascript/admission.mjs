@@ -1,3 +1,4 @@
+// Generated from transport/javascript/admission.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Asks the nodes whether a request may proceed. It is the same for all frameworks.
 
 import { SuppliedAttributes, nameOfObject, valuesOf } from "./attributes.mjs"

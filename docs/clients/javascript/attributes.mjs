@@ -1,3 +1,4 @@
+// Generated from transport/javascript/attributes.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // What the application's `attributes` callback supplies, and what it leaves without a value.
 
 /** @typedef {import("../stint.mjs").Attributes} Attributes */

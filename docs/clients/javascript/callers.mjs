@@ -1,3 +1,4 @@
+// Generated from transport/javascript/callers.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Tells the callers of the nodes' policy apart while no node can be asked.
 
 import { addressKey, parseAddress, prefixOf } from "./keys.mjs"

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/exchange.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Follows a response of Node.js for a request that has a ticket.
 
 import { latin1Headers, setHeaders } from "./headers.mjs"

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/express-routes.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Names the place of a middleware in an Express application, such as "POST /orgs/:org/login".
 //
 // req.route has only the last part of the pattern. req.baseUrl has the rest as the client has spelled it, so a client could

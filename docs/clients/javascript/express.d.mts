@@ -1,4 +1,4 @@
-// Generated from JSDoc by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/express.mjs by `.ci/clients/javascript/generate`. Do not edit.
 /// <reference types="node" />
 /**
  * @typedef {import("node:http").IncomingMessage &

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/express.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // The types name only what the middleware uses of Express, so the package does not depend on @types/express.
 
 import { Admission } from "./admission.mjs"

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/fallback.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // The limit that middleware enforces by itself while no node can decide. The policy is at the nodes.
 
 import { randomUUID } from "node:crypto"

@@ -1,4 +1,4 @@
-// Generated from JSDoc by `.ci/clients/lint --write`. Do not edit.
+// Generated from transport/javascript/fastify.mjs by `.ci/clients/javascript/generate`. Do not edit.
 /// <reference types="node" />
 /**
  * Returns a hook for onRequest, preValidation or preHandler that applies `limits` to each request, or else the

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/fastify.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // The adapter is a hook, so the application chooses where it runs: before or after authentication, for all routes or for one.
 
 import { Admission } from "./admission.mjs"

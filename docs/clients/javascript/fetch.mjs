@@ -1,3 +1,4 @@
+// Generated from transport/javascript/fetch.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Reads a Request and follows a Response of the Fetch API, where Node.js has no objects for them.
 
 import { setImmediate as nextTurn } from "node:timers/promises"

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/handshake.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Follows a request that upgrades its connection. Node.js has no response object for it, only the socket.
 
 import { STATUS_CODES } from "node:http"

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/headers.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Converts headers between the API, which has UTF-8, and Node.js, which has Latin-1.
 
 /**

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/hono.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // With @hono/node-server, the middleware follows the response of Node.js, because only that shows what the client gets.
 // Without a server, as with app.request(), it follows the Response that the handler returns.
 

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/keys.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Writes the keys of middleware as a policy does, so that an operator names a caller in the same way.
 // One table of cases tests all clients.
 

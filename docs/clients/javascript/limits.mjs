@@ -1,3 +1,4 @@
+// Generated from transport/javascript/limits.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // The limits that are written in the application's code. The nodes take them as the rules of a policy named "code", so
 // the operator's commands apply to them.
 

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/options.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // The options that rateLimit has in all frameworks.
 
 /** @typedef {import("../stint.mjs").Attributes | null | undefined} MaybeAttributes */

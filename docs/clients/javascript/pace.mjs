@@ -1,3 +1,4 @@
+// Generated from transport/javascript/pace.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // A wrapper for fetch, with which all workers that call an API share its limits and its pauses.
 
 import { setTimeout as sleep } from "node:timers/promises"

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/request.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Reads a request of Node.js, and leaves it as it was for the application.
 
 /** @typedef {import("node:http").IncomingMessage} Request */

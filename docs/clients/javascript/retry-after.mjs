@@ -1,3 +1,4 @@
+// Generated from transport/javascript/retry-after.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Reads Retry-After as RetryAfter of the Go package transport/pace does. One table of cases tests all clients.
 // Date.parse and Number would not do: they use the local time zone, and find a date or a number in almost any text.
 

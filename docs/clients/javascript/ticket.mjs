@@ -1,3 +1,4 @@
+// Generated from transport/javascript/ticket.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Reports to the nodes what happens to a request that has a ticket.
 
 import { headerObject } from "./headers.mjs"

@@ -1,3 +1,4 @@
+// Generated from transport/javascript/websocket.mjs by `.ci/clients/javascript/generate`. Do not edit.
 // Node.js passes a WebSocket handshake to the server's "upgrade" listeners, where no middleware sees it.
 
 import { Admission } from "./admission.mjs"

@@ -1,3 +1,4 @@
+# Generated from .ci/clients/python/__init__.py.in by `.ci/clients/python/generate`. Do not edit.
 """Stands in for stint.py in an editable install. A regular install has stint.py itself in its place."""
 
 import pathlib

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_aiopool.py by `.ci/clients/python/generate`. Do not edit.
 """HTTP/1.1 connections for the asyncio client. The standard library has no asynchronous HTTP client."""
 
 from __future__ import annotations
@@ -10,7 +11,10 @@ import time
 from collections.abc import Awaitable
 from typing import TypeVar
 
-from stint import _IDLE_SECONDS, _Batch, _Node, _NothingSpent, _Response
+from stint import _Batch
+from stint import _Node
+from stint import _IDLE_SECONDS
+from stint import _NothingSpent, _Response
 
 _T = TypeVar("_T")
 

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_blocking.py by `.ci/clients/python/generate`. Do not edit.
 """Makes the middleware's calls over the blocking client."""
 
 from __future__ import annotations
@@ -10,7 +11,12 @@ import weakref
 from collections import deque
 from collections.abc import Callable
 
-from stint import _END, _SETTLE_SECONDS, Client, Decision, _Batch, _Item, _Node
+from stint import Client, Decision
+from stint import _Batch
+from stint import _Item
+from stint import _SETTLE_SECONDS
+from stint import _Node
+from stint import _END
 from stint._middleware import Admission, Ticket, cancellation, must_repeat
 
 _INCOMPLETE = Decision(allowed=False, status=400, headers={"Content-Type": "text/plain"}, body="the request is incomplete\n")

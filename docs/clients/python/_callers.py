@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_callers.py by `.ci/clients/python/generate`. Do not edit.
 """Tells the callers of the nodes' policy apart while no node can be asked."""
 
 from __future__ import annotations

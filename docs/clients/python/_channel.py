@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_channel.py by `.ci/clients/python/generate`. Do not edit.
 """Stands between an ASGI server and its application for one request: asks for a verdict, and obeys it."""
 
 from __future__ import annotations
@@ -7,7 +8,11 @@ import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
-from stint import _END, _SETTLE_SECONDS, Decision, _Item, _Node
+from stint import Decision
+from stint import _Item
+from stint import _SETTLE_SECONDS
+from stint import _Node
+from stint import _END
 from stint._incoming import Incoming, Message, Receive
 from stint._middleware import (
     MAX_DRAIN_SECONDS, Admission, Headers, Ticket, cancellation, denial, must_repeat, policy_headers, with_policy_headers,

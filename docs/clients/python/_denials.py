@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_denials.py by `.ci/clients/python/generate`. Do not edit.
 """The denial cache of the asyncio client. A caller that keeps retrying causes no requests."""
 
 from __future__ import annotations
@@ -7,7 +8,9 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from stint import Decision, _is_refund, _Item
+from stint import Decision
+from stint import _is_refund
+from stint import _Item
 
 _MAX_SECONDS = 1.0  # bounds how late the client notices a raised limit, or a refund through another client
 _MAX_KEYS = 4096

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_django_streams.py by `.ci/clients/python/generate`. Do not edit.
 """Reports the streaming responses of Django for requests that have a ticket."""
 
 from __future__ import annotations

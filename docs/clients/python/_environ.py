@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_environ.py by `.ci/clients/python/generate`. Do not edit.
 """Reads a request from a WSGI environ, and leaves it as it was for the application."""
 
 from __future__ import annotations

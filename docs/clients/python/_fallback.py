@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_fallback.py by `.ci/clients/python/generate`. Do not edit.
 """The limit that middleware enforces by itself while no node can decide. The policy is at the nodes."""
 
 from __future__ import annotations
@@ -7,8 +8,9 @@ import uuid
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from stint import Decision, _Cluster
+from stint import Decision
 from stint._callers import Callers
+from stint import _Cluster
 from stint._limits import rates_of
 
 _ASKS_FOR_CALLERS = "(callers)"  # an entry of the headers, because a node of 0.6.0 refuses an unknown field

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_incoming.py by `.ci/clients/python/generate`. Do not edit.
 """Reads the messages of an ASGI request, and leaves them as they were for the application."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_limits.py by `.ci/clients/python/generate`. Do not edit.
 """The limits that are written in the application's code. It does no I/O.
 
 The nodes take them as the rules of a policy named "code", so the operator's commands apply to them.
@@ -14,8 +15,12 @@ from collections.abc import Iterable, Mapping, MutableMapping, Sequence
 from typing import Any
 from urllib.parse import quote
 
-from stint import Decision, _Cluster, _encode_json, _parse_limit, _text
+from stint import Decision
 from stint._callers import forwarded_addresses
+from stint import _text
+from stint import _Cluster
+from stint import _encode_json
+from stint import _parse_limit
 from stint._keys import address_key, parse_address, value_key
 
 WHOLE_APPLICATION = "all"

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_middleware.py by `.ci/clients/python/generate`. Do not edit.
 """What all middleware shares: the calls to /v1/begin, /v1/wait and /v1/end, without I/O."""
 
 from __future__ import annotations
@@ -9,7 +10,12 @@ from collections.abc import Iterable, Iterator, Mapping, MutableMapping
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
-from stint import _BEGIN, _CHECK, _WAIT, Decision, _Cluster, _encode_json, _Item, _Node, _Route, _texts
+from stint import Decision
+from stint import _texts
+from stint import _Cluster
+from stint import _Item, _encode_json
+from stint import _Node
+from stint import _BEGIN, _CHECK, _WAIT, _Route
 from stint._fallback import Fallback
 from stint._limits import Limits, share_headers
 

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_options.py by `.ci/clients/python/generate`. Do not edit.
 """Validates the options that all middleware has, and begins the admission of each request by them."""
 
 from __future__ import annotations

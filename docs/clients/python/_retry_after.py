@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_retry_after.py by `.ci/clients/python/generate`. Do not edit.
 """Reads Retry-After as RetryAfter of the Go package transport/pace does. One table of cases tests all clients."""
 
 from __future__ import annotations

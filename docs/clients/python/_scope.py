@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_scope.py by `.ci/clients/python/generate`. Do not edit.
 """Reads a request from an ASGI scope."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/_sender.py by `.ci/clients/python/generate`. Do not edit.
 """How the asyncio client reaches the nodes: batches, a bounded number of connections, probes, and polls for wakes."""
 
 from __future__ import annotations
@@ -7,8 +8,15 @@ import ssl
 from collections import deque
 from typing import NamedTuple
 
-from stint import _BEGIN, _PROBE_PAUSE, Decision, _Batch, _Cluster, _Item, _Node, _Poll, _Probe, _Route
+from stint import Decision
 from stint._aiopool import Pool, Stopwatch
+from stint import _Batch
+from stint import _Cluster
+from stint import _Item
+from stint import _Node
+from stint import _PROBE_PAUSE, _Probe
+from stint import _BEGIN, _Route
+from stint import _Poll
 
 MAX_IN_FLIGHT = 4  # requests of one lane, each with a connection
 _MAX_BATCH_BYTES = 256 << 10

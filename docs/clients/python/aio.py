@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/aio.py by `.ci/clients/python/generate`. Do not edit.
 """The asyncio client. It has the methods and the failover of stint.Client. Its checks use no threads.
 
 Concurrent checks share requests, and a denial is cached for up to a second.
@@ -17,9 +18,14 @@ import uuid
 from collections.abc import Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from typing import Any, Literal, SupportsFloat, TypeVar
 
-from stint import (
-    _CHECK, _MAX_SETTLING, _SETTLE_SECONDS, Decision, Denied, Stats, _Batch, _Cluster, _cost, _Item, _pause_check, _Slot, _Wait,
-)
+from stint import Decision, Denied, Stats
+from stint import _Batch
+from stint import _pause_check
+from stint import _Cluster
+from stint import _Item
+from stint import _MAX_SETTLING, _SETTLE_SECONDS, _Slot, _cost
+from stint import _CHECK
+from stint import _Wait
 from stint._denials import DenialCache
 from stint._sender import Sender
 

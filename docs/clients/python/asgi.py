@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/asgi.py by `.ci/clients/python/generate`. Do not edit.
 """ASGI middleware, for FastAPI, Starlette, Django and other frameworks that run on asyncio."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/django.py by `.ci/clients/python/generate`. Do not edit.
 """Django middleware, for WSGI and ASGI. It runs after the authentication that precedes it in MIDDLEWARE.
 
     MIDDLEWARE = [..., "django.contrib.auth.middleware.AuthenticationMiddleware", "stint.django.RateLimitMiddleware"]

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/fastapi.py by `.ci/clients/python/generate`. Do not edit.
 """A FastAPI dependency, for single routes and for applications that know their user only from other dependencies.
 
     app.add_middleware(ResponseMiddleware)

@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/flask.py by `.ci/clients/python/generate`. Do not edit.
 """A decorator for the views of Flask. stint.wsgi has the middleware for a whole application.
 
     @app.post("/login")

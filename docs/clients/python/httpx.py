@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/httpx.py by `.ci/clients/python/generate`. Do not edit.
 """Transports for httpx and httpx2, with which all workers that call an API share its limits and its pauses.
 
     api = httpx.Client(transport=stint.httpx.Transport(limiter, "github", "5000/1h"))
@@ -17,7 +18,8 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from stint import Client, Decision, Denied, _pause_check, aio
+from stint import Client, Decision, Denied, aio
+from stint import _pause_check
 from stint._retry_after import retry_after, retry_after_ms
 
 __all__ = ["AsyncTransport", "Transport"]

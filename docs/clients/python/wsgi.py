@@ -1,3 +1,4 @@
+# Generated from transport/python/stint/wsgi.py by `.ci/clients/python/generate`. Do not edit.
 """WSGI middleware, for Flask, Django and other frameworks."""
 
 from __future__ import annotations

@@ -1,0 +1,168 @@
+// Decides where a call goes next, and what may be retried.
+
+import { hasReceipt } from "./check.mjs"
+import { Decision } from "./decision.mjs"
+import { Failure, Invalid } from "./errors.mjs"
+import { TIMED_OUT } from "./node.mjs"
+import { ROUTES } from "./routes.mjs"
+import { Wait } from "./wait.mjs"
+
+/** @import { Fields } from "./check.mjs" */
+/** @import { Cluster } from "./cluster.mjs" */
+/** @import { Item } from "./item.mjs" */
+/** @import { Node } from "./node.mjs" */
+/** @import { Route } from "./routes.mjs" */
+
+const BYTES_PER_MS = 4096 // a call gets more time for the bodies that it carries
+const NO_ROUTE_FOR = 10_000 // how long a gateway in front of a node is taken to pass only checks
+const PAIR_REJECTION = "receipt and id are mutually exclusive" // from a node of 0.6.0
+
+/** @typedef {{ trace?: Record<string, string>, signal?: AbortSignal, first?: unknown }} SendOptions */
+
+/** The failover state of one call: which items are still to be sent, and to which node. */
+export class Batch {
+  isBusy = false // a node has had no room for the call
+  /** @type {Decision[]} */
+  #answers = []
+  #lacksRoute = false
+  #hasTimedOut = false // in its latest failure
+  #retried = false
+  #cluster
+  #route
+  #items
+  #options
+  #error
+
+  /**
+   * @param {Cluster} cluster
+   * @param {Route} route
+   * @param {Item[]} items
+   * @param {SendOptions} options
+   */
+  constructor(cluster, route, items, options) {
+    this.#cluster = cluster
+    this.#route = route
+    this.#items = items
+    this.#options = options
+    this.#error = cluster.nodes[0].why
+    /** The indexes of the items that may be sent. */
+    this.pending = [...items.keys()]
+  }
+
+  decisions() {
+    return this.#items.map((_, n) => this.#answers[n] ?? this.#withoutAnswer())
+  }
+
+  /** Tries the nodes for as long as items are pending and time remains. */
+  async send() {
+    const all = this.#cluster.order(this.#options.first)
+    const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now())
+    this.#lacksRoute = nodes.length < all.length
+    let left = this.#cluster.timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
+    for (const node of nodes) {
+      const share = node === nodes.at(-1) ? 1 : node.failures ? 0.25 : 0.75 // leave time for failover
+      if (this.pending.length === 0 || left * share < 1) break
+      left -= Math.min(await this.#attempt(node, left * share), left * share)
+    }
+  }
+
+  /**
+   * @param {Node} node
+   * @param {number} time
+   * @returns {Promise<number>} the time that it took
+   */
+  async #attempt(node, time) {
+    const clock = { timeout: time, spent: 0 }
+    const headers = { ...this.#options.trace, ...this.#cluster.headers }
+    try {
+      this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time), headers, clock))
+    } catch (error) {
+      if (error instanceof Invalid && error.message.includes(PAIR_REJECTION) && this.#splitPairs()) {
+        return clock.spent + await this.#attempt(node, Math.max(time - clock.spent, 1))
+      }
+      if (!(error instanceof Failure)) throw error
+      this.#recordFailure(node, error)
+    }
+    return clock.spent
+  }
+
+  /**
+   * Leaves each refund with either its receipt or its id, for a node of 0.6.0. The id stays if it may be all that
+   * prevents a second refund.
+   * @returns {boolean} whether a refund had both
+   */
+  #splitPairs() {
+    const pairs = this.pending.map((n) => this.#items[n]).filter(({ fields }) => hasReceipt(fields) && fields.id)
+    for (const item of pairs) {
+      delete item.fields[item.hasGeneratedId && !this.#retried ? "id" : "receipt"]
+      item.json = JSON.stringify(item.fields)
+    }
+    return pairs.length > 0
+  }
+
+  /** @param {number} time */
+  #encode(time) {
+    const items = this.pending.map((n) => this.#items[n])
+    const texts = items.map(({ wait, json }) => (wait instanceof Wait ? wait.encode() : json))
+    const timeout = Math.min(Math.max(Math.floor(time * 0.9), 1), 10_000) // the node must time out before the client
+    const text = `{"${this.#route.items}":[${texts.join(",")}],"timeout_ms":${timeout}}\n`
+    const attached = items.flatMap((item) => item.attached ?? [])
+    return attached.length > 0 ? Buffer.concat([Buffer.from(text), ...attached]) : text
+  }
+
+  /**
+   * @param {Node} node
+   * @param {Fields[]} answers
+   */
+  #recordAnswers(node, answers) {
+    node.recover()
+    this.pending = this.pending.filter((n, at) => {
+      const answer = new Decision(answers[at])
+      if (this.#route === ROUTES.begin && answer.error) { // nothing was spent
+        this.#error = answer.error
+        this.#cluster.warnOnce(`${node.address} cannot decide requests: ${answer.error}`)
+        return true
+      }
+      this.#answers[n] = answer
+      if ("ticket" in answer || "queued" in answer) Object.defineProperty(answer, "owner", { value: node })
+      return this.#route === ROUTES.check && answer.via === "unavailable"
+    })
+    if (this.#route === ROUTES.check) this.#dropUnsafeRetries()
+  }
+
+  /**
+   * @param {Node} node
+   * @param {Failure} failure
+   */
+  #recordFailure(node, failure) {
+    this.#error = `${node.address} failed: ${failure.message}`
+    this.#hasTimedOut = failure.message === TIMED_OUT
+    if (failure.kind === "unsupported") {
+      node.lacksTicketsUntil = performance.now() + NO_ROUTE_FOR
+      this.#lacksRoute = true
+    } else if (failure.kind === "busy") {
+      this.isBusy = true
+    } else {
+      node.fail(this.#error)
+    }
+    for (const n of this.pending) if (this.#answers[n]) this.#answers[n].error = this.#error
+    if (failure.kind === "unknown") this.#dropUnsafeRetries()
+  }
+
+  /** A node may have counted the pending items. Some count only once. Others are retried once, except for refunds. */
+  #dropUnsafeRetries() {
+    this.pending = this.pending.filter((n) => {
+      const { id, ticket, hits } = this.#items[n].fields
+      return id || ticket || hits === 0 || !(this.#retried || hits < 0)
+    })
+    this.#retried = true
+  }
+
+  #withoutAnswer() {
+    if (this.isBusy && this.#route === ROUTES.begin) { // otherwise large requests could switch the limits off
+      const headers = { "Retry-After": "1", "Content-Type": "text/plain" }
+      return new Decision({ error: this.#error, status: 503, headers, body: "try again later\n" })
+    }
+    return Object.assign(this.#cluster.undecided(this.#error, this.#hasTimedOut), this.#lacksRoute && { unsupported: true })
+  }
+}

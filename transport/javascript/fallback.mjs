@@ -1,0 +1,81 @@
+// The limit that middleware enforces by itself while no node can decide. The policy is at the nodes.
+
+import { randomUUID } from "node:crypto"
+import { Callers } from "./callers.mjs"
+import { ratesOf } from "./limits.mjs"
+
+/** @typedef {import("./ticket.mjs").Cluster} Cluster */
+/** @typedef {import("./ticket.mjs").Verdict} Verdict */
+
+const ASKS_FOR_CALLERS = "(callers)" // an entry of the headers, because a node of 0.6.0 refuses an unknown field
+const REFRESH_AFTER = 1000 // the policy may have changed
+
+export class Fallback {
+  #cluster
+  #limits
+  #by
+  #isActive
+  #name = randomUUID() // each middleware has its own counters
+  #callers = new Callers()
+  #refreshAt = 0
+
+  /**
+   * @param {Cluster} cluster
+   * @param {string | string[] | undefined} limits
+   * @param {string | undefined} by
+   * @param {boolean} hasAttributes
+   */
+  constructor(cluster, limits, by, hasAttributes) {
+    this.#cluster = cluster
+    this.#limits = ratesOf(cluster, "fallback", limits)
+    this.#by = by
+    this.#isActive = this.#limits.length > 0 || cluster.isLocal
+    if (by && by !== "ip" && !(this.#limits.length > 0 && hasAttributes)) {
+      throw new TypeError(`fallbackBy needs a fallback, and an attributes function that returns ${by}`)
+    }
+  }
+
+  /**
+   * Returns the headers with which a request for /v1/begin asks how the policy tells callers apart, if that is due.
+   * @returns {Record<string, string>}
+   */
+  asking() {
+    return this.#isActive && performance.now() >= this.#refreshAt ? { [ASKS_FOR_CALLERS]: "1" } : {}
+  }
+
+  /** @param {Verdict} verdict */
+  noteCallers(verdict) {
+    if (!verdict.callers) return
+    this.#callers = new Callers(verdict.callers)
+    this.#refreshAt = performance.now() + REFRESH_AFTER
+    delete verdict.callers
+  }
+
+  /**
+   * Learns from a node's verdict, or replaces the failure mode's.
+   * @param {import("./admission.mjs").Incoming} incoming
+   * @param {import("./stint.mjs").Attributes} attributes those of the application
+   * @param {Verdict} verdict
+   * @param {boolean} hasReadBody
+   * @returns {Verdict}
+   */
+  complete(incoming, attributes, verdict, hasReadBody) {
+    if (!this.#isActive) return verdict
+    const { local } = this.#cluster
+    const sameRequest = { key: `${this.#name} ${this.#callers.identity(incoming, attributes)}`, limits: [] }
+    if (verdict.via !== "unavailable") {
+      const isOwnDenial = verdict.by && !hasReadBody // the body may have named the caller
+      if (verdict.allowed || isOwnDenial) local.learn(sameRequest, { ...verdict, paused: false })
+      return verdict
+    }
+    if (verdict.ticket || (verdict.status && !verdict.allowed)) return verdict // a node follows it, or its policy fails closed
+    const denial = local.knownDenial(sameRequest)
+    if (denial) return Object.assign(denial, { error: verdict.error })
+    if (this.#limits.length === 0) {
+      this.#cluster.warnOnce('onError: "local" knows no limit for middleware, so requests pass: give it a fallback')
+      return verdict
+    }
+    const key = `${this.#name} ${this.#callers.key(incoming, attributes, this.#by)}`
+    return local.replace({ key, limits: this.#limits }, verdict)
+  }
+}

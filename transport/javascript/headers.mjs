@@ -1,0 +1,47 @@
+// Converts headers between the API, which has UTF-8, and Node.js, which has Latin-1.
+
+/**
+ * Returns headers in the API's format, without the pseudo-headers of HTTP/2.
+ * @param {import("node:http").OutgoingHttpHeaders} headers
+ * @returns {Record<string, unknown>}
+ */
+export function headerObject(headers) {
+  const present = Object.entries(headers).filter(([name, value]) => name[0] !== ":" && value !== undefined && value !== null)
+  return Object.fromEntries(present.map(([name, value]) => [name, Array.isArray(value) ? value.map(utf8) : utf8(value)]))
+}
+
+/** @param {unknown} value */
+function utf8(value) {
+  const text = String(value)
+  if (!/[\x80-\xff]/.test(text)) return text
+  const bytes = Buffer.from(text, "latin1")
+  return Buffer.from(bytes.toString()).equals(bytes) ? bytes.toString() : { latin1: bytes.toString("latin1") }
+}
+
+/**
+ * Returns a policy's headers with one character for each byte. Node.js throws on other characters.
+ * @param {Record<string, string>} headers
+ */
+export function latin1Headers(headers) {
+  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, Buffer.from(value).toString("latin1")]))
+}
+
+/**
+ * @param {import("node:http").ServerResponse} res
+ * @param {Record<string, string>} headers a policy's
+ */
+export function setHeaders(res, headers) {
+  for (const [name, value] of Object.entries(latin1Headers(headers))) res.setHeader(name, value)
+}
+
+/**
+ * Replaces the headers of a request as a verdict says.
+ * @param {import("node:http").IncomingHttpHeaders} headers
+ * @param {import("./ticket.mjs").Verdict} verdict
+ */
+export function replaceRequestHeaders(headers, verdict) {
+  for (const [name, value] of Object.entries(verdict.request_headers ?? {})) {
+    if (value) headers[name.toLowerCase()] = value
+    else delete headers[name.toLowerCase()]
+  }
+}

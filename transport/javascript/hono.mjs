@@ -1,0 +1,137 @@
+// With @hono/node-server, the middleware follows the response of Node.js, because only that shows what the client gets.
+// Without a server, as with app.request(), it follows the Response that the handler returns.
+
+import { Admission } from "./admission.mjs"
+import { followResponse } from "./exchange.mjs"
+import { followFetchResponse, readFetchBody } from "./fetch.mjs"
+import { followHandshake, incomingHandshake } from "./handshake.mjs"
+import { latin1Headers, replaceRequestHeaders } from "./headers.mjs"
+import { routeName } from "./limits.mjs"
+import { encodeParsed, incomingRequest } from "./request.mjs"
+
+/** @typedef {import("./stint.mjs").Attributes} Attributes */
+
+/**
+ * Returns Hono middleware that applies `limits` to each request, or else the nodes' policies. Later handlers find the
+ * decision in `c.get("stint")`.
+ * @template {import("hono").Env} [E=any]
+ * @param {Pick<import("./stint.mjs").Client, "check">} client
+ * @param {import("./options.mjs").Options<import("hono").Context<E>>} options
+ * @returns {import("hono").MiddlewareHandler<E>}
+ */
+export function rateLimit(client, options = {}) {
+  const admission = new Admission(client, options, { routeOf, proxyHint: "return the address that it sets from `key`" })
+
+  return async (/** @type {import("hono").Context} */ c, next) => {
+    const { req, res } = nodeObjects(c)
+    if (!req) admission.warnOnce("a request has not come through @hono/node-server, so its address is taken to be 127.0.0.1")
+    const { verdict, ticket } = (await admission.decide(c, incomingOf(c))) ?? {}
+    if (!verdict) return new Response(null, { status: 499 }) // nobody reads it
+    c.set("stint", verdict)
+    if (!verdict.allowed) {
+      const { status, headers, body } = verdict.answer()
+      return c.newResponse(body ? Buffer.from(body) : null, /** @type {any} */ (status), latin1Headers(headers))
+    }
+    const proceed = () => {
+      if (req) replaceRequestHeaders(req.headers, verdict)
+      for (const [name, value] of Object.entries(verdict.request_headers ?? {})) {
+        if (value) c.req.raw.headers.set(name, value)
+        else c.req.raw.headers.delete(name)
+      }
+      return next()
+    }
+    if (req) {
+      if (res) followResponse(req, res, verdict, ticket)
+      else followHandshake(req.socket, verdict, ticket)
+      return proceed()
+    }
+    const response = await followFetchResponse(c.req.method, verdict, ticket, async () => {
+      await proceed()
+      return c.finalized ? c.res : undefined
+    })
+    if (!response) return undefined // Hono reports the missing response
+    c.res = undefined // otherwise Hono copies the old headers over the new ones
+    return (c.res = response)
+  }
+}
+
+/** @param {import("hono").Context} c */
+function routeOf({ req }) {
+  const { method, path } = req.matchedRoutes[req.routeIndex] // that with which the middleware was added
+  return method === "ALL" && path === "/*" ? "" : routeName([method], path)
+}
+
+/**
+ * Returns what @hono/node-server passes. A WebSocket handshake has no response.
+ * @param {import("hono").Context} c
+ * @returns {{ req?: import("node:http").IncomingMessage, res?: import("node:http").ServerResponse }}
+ */
+function nodeObjects(c) {
+  const { incoming, outgoing } = c.env?.server?.incoming ? c.env.server : c.env ?? {}
+  const isReal = typeof incoming?.read === "function" // a test may pass a mock that has only an address
+  return isReal ? { req: incoming, res: outgoing } : {}
+}
+
+/**
+ * @param {import("hono").Context} c
+ * @returns {import("./admission.mjs").Incoming}
+ */
+function incomingOf(c) {
+  const { req, res } = nodeObjects(c)
+  // The URL of the context lacks the prefix of a mounted application.
+  const known = req && { path: String(Reflect.get(req, "originalUrl") ?? req.url), peer: req.socket.remoteAddress }
+  // Hono routes a handshake as a GET request, whatever method the client has sent.
+  if (req && known && !res) return { ...incomingHandshake(req, req.socket, known), method: c.req.method }
+  const head = req && known && res ? incomingRequest(req, res, { ...known, parsed: () => undefined }) : incomingWithoutServer(c)
+  let readSize = 0
+  return {
+    ...head,
+    async readAhead(wanted) {
+      const body = await readBody(c.req, wanted).catch((error) => {
+        if (head.hasClientLeft()) return undefined
+        throw error
+      })
+      readSize = body?.bytes?.length ?? 0
+      return body
+    },
+    received: () => Math.max(head.received(), readSize),
+  }
+}
+
+/**
+ * @param {import("hono").Context} c
+ * @returns {Omit<import("./admission.mjs").Incoming, "readAhead">}
+ */
+function incomingWithoutServer(c) {
+  const { raw } = c.req
+  const url = new URL(raw.url)
+  const length = Number(raw.headers.get("content-length") ?? NaN)
+  const size = Number.isSafeInteger(length) && length >= 0 ? length : raw.body ? -1 : 0
+  return {
+    method: raw.method,
+    path: url.pathname + url.search,
+    headers: { host: url.host, ...c.req.header() },
+    peer: c.env?.incoming?.socket?.remoteAddress ?? "127.0.0.1",
+    size,
+    received: () => Math.max(size, 0),
+    hasClientLeft: () => raw.signal.aborted,
+    isAnswered: () => false,
+  }
+}
+
+/**
+ * Reads the body through Hono, because @hono/node-server refuses one that was read from the request of Node.js.
+ * @param {import("hono").HonoRequest} request
+ * @param {number} wanted
+ * @returns {Promise<import("./admission.mjs").Body>}
+ */
+async function readBody(request, wanted) {
+  if (!request.raw.bodyUsed) return { bytes: await readFetchBody(request.raw, wanted) }
+  const [cachedAs] = Object.keys(request.bodyCache)
+  if (!cachedAs) return {}
+  if (cachedAs !== "formData") return { bytes: Buffer.from(await request.arrayBuffer()) }
+  // Hono would encode the form with a boundary that the Content-Type does not name.
+  const fields = Object.entries(await request.parseBody({ all: true }))
+  const texts = fields.map(([name, values]) => [name, [values].flat().filter((value) => typeof value === "string")])
+  return encodeParsed(Object.fromEntries(texts), undefined)
+}

@@ -1,0 +1,174 @@
+// The limits that are written in the application's code. The nodes take them as the rules of a policy named "code", so
+// the operator's commands apply to them.
+
+import { nameOfObject } from "./attributes.mjs"
+import { forwardedAddresses } from "./callers.mjs"
+import { addressKey, parseAddress, sha256, valueKey } from "./keys.mjs"
+
+/** @typedef {import("./admission.mjs").Incoming} Incoming */
+/** @typedef {import("./ticket.mjs").Cluster} Cluster */
+/** @typedef {import("./ticket.mjs").Verdict} Verdict */
+
+const POLICY = "code"
+const WHOLE_APPLICATION = "all"
+const MAX_LIMITS = 16 // of a check
+const MAX_NAME = 64
+const NOT_IN_NAME = /[^ -~]|["\\]/gu
+const PROXY_HEADERS = ["x-forwarded-for", "x-real-ip", "forwarded"]
+const ROUTES = Symbol.for("stint.routes") // the property of a request that has the routes of its limits so far
+const TIGHTEST = Symbol.for("stint.tightest") // the property that has its verdict with the fewest hits left
+const QUOTA_EXCEEDED = {
+  type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
+  title: "Request cannot be satisfied as assigned quota has been exceeded",
+  status: 429,
+}
+
+/** @template {object} R the framework's request */
+export class Limits {
+  #cluster
+  #limits
+  #key
+  #name
+  #framework
+
+  /**
+   * @param {Cluster | undefined} cluster
+   * @param {import("./options.mjs").Options<R>} options
+   * @param {import("./admission.mjs").Framework<R>} framework
+   */
+  constructor(cluster, { limits, key, name }, framework) {
+    if (!cluster) throw new TypeError("limits needs a Client: use rateLimit(new Client([…]), { limits })")
+    this.#cluster = cluster
+    this.#limits = ratesOf(cluster, "limits", limits)
+    this.#key = key
+    this.#name = name
+    this.#framework = framework
+    if (this.#limits.length === 0 || this.#limits.length > MAX_LIMITS) {
+      throw new TypeError(`limits must have 1 to ${MAX_LIMITS} rates, such as "5/1m"`)
+    }
+    if (key !== undefined && typeof key !== "function") throw new TypeError("key must be a function of the request")
+    if (name !== undefined && !isName(name)) {
+      throw new TypeError(`name must have 1 to ${MAX_NAME} ASCII characters, without quotes or backslashes; got ${name}`)
+    }
+  }
+
+  /**
+   * Returns a verdict with the response that a policy has by default.
+   * @param {R} request
+   * @param {Incoming} incoming
+   */
+  async decide(request, incoming) {
+    const cluster = this.#cluster
+    const rule = this.#name ?? this.#ruleOf(request)
+    const caller = this.#callerOf(incoming, await this.#key?.(request))
+    const check = { key: `\x01${POLICY}\x1f${rule}\x1f${caller}`, limits: this.#limits }
+    let verdict = await cluster.call("check", check, { trace: cluster.trace() })
+    if (cluster.failsOpen) verdict = cluster.local.complete(check, verdict)
+    verdict.rule = rule
+    if (verdict.by) this.#render(verdict) // there is none in shadow mode, for example
+    if (verdict.by && verdict.allowed) keepTightestHeaders(request, verdict)
+    return cluster.count({ policy: POLICY, rule }, verdict)
+  }
+
+  /**
+   * A second limit on a route is another rule.
+   * @param {R} request
+   */
+  #ruleOf(request) {
+    const route = this.#framework.routeOf(request) || WHOLE_APPLICATION
+    const routes = [...(Reflect.get(Object(request), ROUTES) ?? []), route]
+    Reflect.set(request, ROUTES, routes)
+    const ordinal = routes.filter((other) => other === route).length
+    const name = route.replace(NOT_IN_NAME, encodeURIComponent) + (ordinal > 1 ? ` #${ordinal}` : "")
+    return name.length > MAX_NAME ? `${name.slice(0, MAX_NAME - 9)}~${sha256(name).slice(0, 8)}` : name
+  }
+
+  /**
+   * @param {Incoming} incoming
+   * @param {import("./stint.mjs").Value | null | undefined} value the result of the key function
+   */
+  #callerOf({ peer = "", headers }, value) {
+    if (nameOfObject({ value })) throw new TypeError("the key function returned an object: return a string or a number")
+    const text = value === false ? "" : String(value ?? "") // false comes from `isLoggedIn && user.id`
+    if (text) return valueKey(text)
+    if (isProxy(peer, headers)) {
+      this.#cluster.warnOnce(`a proxy hides the clients' addresses, so they all share one limit: ${this.#framework.proxyHint}`)
+    }
+    return addressKey(peer)
+  }
+
+  /** @param {Verdict} verdict */
+  #render(verdict) {
+    const reset = (Date.now() + verdict.reset_ms) / 1000
+    const endsOnASecond = verdict.by.includes("fixed_window")
+    const [count, window] = verdict.by.split(" ")[0].split("/")
+    verdict.headers = {
+      "X-RateLimit-Limit": String(verdict.limit || (window ? count : 0)),
+      "X-RateLimit-Remaining": String(verdict.remaining),
+      "X-RateLimit-Reset": String(endsOnASecond ? Math.round(reset) : Math.ceil(reset)),
+    }
+    if (verdict.allowed) return
+    if (verdict.retryAfter) verdict.headers["Retry-After"] = String(verdict.retryAfter)
+    verdict.headers["Content-Type"] = "application/problem+json"
+    const violated = window && this.#limits.length > 1 ? `${verdict.rule}-${window}` : verdict.rule
+    verdict.status = 429
+    verdict.body = JSON.stringify({ ...QUOTA_EXCEEDED, "violated-policies": [violated] })
+  }
+}
+
+/**
+ * Of several limits that have allowed a request, the headers report the one with the fewest hits left, as in a policy.
+ * @param {object} request
+ * @param {Verdict} verdict
+ */
+function keepTightestHeaders(request, verdict) {
+  const earlier = Reflect.get(request, TIGHTEST)
+  if (earlier && earlier.remaining <= verdict.remaining) verdict.headers = earlier.headers
+  else Reflect.set(request, TIGHTEST, verdict)
+}
+
+/**
+ * Throws a TypeError unless middleware can enforce the limits without seeing the response.
+ * @param {Cluster} cluster
+ * @param {string} option
+ * @param {string | string[] | undefined} limits
+ */
+export function ratesOf(cluster, option, limits) {
+  const texts = [limits ?? []].flat()
+  for (const text of texts) {
+    if (["concurrent", "distinct"].includes(cluster.local.shareOf(text).kind)) {
+      throw new TypeError(`${option} must be a rate such as 100/1m, got ${text}`)
+    }
+  }
+  return texts
+}
+
+/**
+ * Returns a name such as "POST /login". The methods are the route's: a client could vary the request's.
+ * @param {string[]} methods
+ * @param {string} pattern
+ */
+export function routeName(methods, pattern) {
+  const [method, ...others] = new Set(methods.map((name) => name.toUpperCase().replace("HEAD", "GET")))
+  const path = pattern.replace(/(?<=.)\/$/, "")
+  return method && method !== "ALL" && others.length === 0 ? `${method} ${path}` : path
+}
+
+/** @param {unknown} name */
+function isName(name) {
+  if (typeof name !== "string") return false
+  return name.length >= 1 && name.length <= MAX_NAME && name.search(NOT_IN_NAME) < 0
+}
+
+/**
+ * A framework that knows of the proxy reports an address from its headers.
+ * @param {string} peer
+ * @param {import("node:http").IncomingHttpHeaders} headers
+ */
+function isProxy(peer, headers) {
+  if (!peer) return true
+  const entries = PROXY_HEADERS.flatMap((name) => forwardedAddresses(headers, name))
+  if (entries.length === 0 || entries.includes(peer)) return false
+  const own = parseAddress(peer)?.value
+  return !entries.some((entry) => parseAddress(entry)?.value === own)
+}

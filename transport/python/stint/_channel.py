@@ -1,0 +1,290 @@
+"""Stands between an ASGI server and its application for one request: asks for a verdict, and obeys it."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Any
+
+from stint import Decision
+from stint._core.item import _Item
+from stint._core.job import _SETTLE_SECONDS
+from stint._core.node import _Node
+from stint._core.routes import _END
+from stint._incoming import Incoming, Message, Receive
+from stint._middleware import (
+    MAX_DRAIN_SECONDS, Admission, Headers, Ticket, cancellation, denial, must_repeat, policy_headers, with_policy_headers,
+)
+from stint._options import Options
+from stint._scope import Scope, decode_headers, describe_scope, route_of
+from stint.aio import Client, _start
+
+Send = Callable[[Message], Awaitable[None]]
+Application = Callable[[Scope, Receive, Send], Awaitable[None]]
+
+_MESSAGES_WITH_HEADERS = ("http.response.start", "websocket.accept", "websocket.http.response.start")
+_MESSAGES_WITH_BODY = ("http.response.body", "websocket.http.response.body")
+_MAX_REPEATS = 1000  # ends that are repeated at once
+_POLICY_VIOLATION = 1008  # the close code of a WebSocket
+
+
+class Channel:
+    """Has the `receive` and `send` for the application. A request can be admitted before or while that runs.
+
+    Each admission puts itself in front of the earlier ones. Leaving the `async with` block ends them all.
+    """
+
+    def __init__(self, receive: Receive, send: Send, own_root_path: str) -> None:
+        self._incoming = Incoming(receive)
+        self._receive: Receive = self._incoming.receive
+        self._send = send
+        self._own_root_path = own_root_path
+        self._exchanges: list[_Exchange] = []
+        self._has_responded = False
+        self._is_refused = False  # the application's response goes nowhere
+
+    async def __aenter__(self) -> Channel:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        try:
+            await _finish_all(self._exchanges, kind)
+        finally:
+            self._incoming.close()
+
+    async def receive(self) -> Message:
+        return await self._receive()
+
+    async def send(self, message: Message) -> None:
+        self._has_responded = True
+        self._incoming.stop_recording()
+        if not self._is_refused:
+            await self._send(message)
+
+    async def admit(self, client: Client, scope: Scope, options: Options, result: object) -> Decision | None:
+        """Returns the verdict, and responds if it is a denial. Returns None if the client leaves first.
+
+        `result` is that of the application's function.
+        """
+        request = describe_scope(scope, self._own_root_path)
+        verdict = await self._decide(client, options.begin(request, result, scope, lambda: route_of(scope)), scope, request)
+        self._incoming.stop_recording()
+        if verdict is None:
+            self._is_refused = True
+            return None
+        scope["stint.decision"] = verdict
+        if not verdict:
+            self._is_refused = True
+            await self._deny(scope, verdict)
+            return verdict
+        for name, value in _encode(policy_headers(verdict.get("request_headers", {}))):
+            scope["headers"] = [h for h in scope["headers"] if h[0].lower() != name] + ([(name, value)] if value else [])
+        if "ticket" in verdict:
+            self._observe(client, verdict, scope, request)
+        else:
+            self._send = _adding_headers(self._send, verdict)
+        return verdict
+
+    async def _decide(self, client: Client, admission: Admission, scope: Scope, request: dict[str, Any]) -> Decision | None:
+        while call := admission.call:
+            answer = client._sender.submit(call.route, call.item, call.first, call.trace)
+            try:
+                admission.record(call, await asyncio.shield(answer))
+            except asyncio.CancelledError:
+                answer.add_done_callback(lambda done: _give_back(client, done.result()) if _has_result(done) else None)
+                raise
+            if admission.wanted_bytes:
+                admission.attach(await self._incoming.read_ahead(admission.wanted_bytes))
+            elif admission.verdict.get("queued"):
+                self._watch(scope, request)
+            if self._incoming.has_client_left:
+                _give_back(client, admission.verdict)
+                return None
+        return admission.verdict
+
+    def _observe(self, client: Client, verdict: Decision, scope: Scope, request: dict[str, Any]) -> None:
+        if "extensions" in scope:  # these would send a body that the middleware does not see
+            hidden = ("http.response.pathsend", "http.response.zerocopysend")
+            scope["extensions"] = {name: value for name, value in (scope["extensions"] or {}).items() if name not in hidden}
+        ticket = Ticket(verdict, request["method"])
+        ticket.size = max(request["size"], 0)
+        self._watch(scope, request)
+        exchange = _Exchange(client, ticket, self._incoming, self._receive, self._send, is_websocket=scope["type"] == "websocket")
+        self._exchanges.append(exchange)
+        self._receive, self._send = exchange.receive, exchange.send
+
+    def _watch(self, scope: Scope, request: dict[str, Any]) -> None:
+        if scope["type"] == "http":
+            self._incoming.watch(at_once="expect" not in request["headers"])  # a read would ask the client for its body
+
+    async def _deny(self, scope: Scope, decision: Decision) -> None:
+        response = "http.response"
+        if scope["type"] == "websocket":
+            if self._has_responded:  # an earlier dependency has accepted it
+                await self._send({"type": "websocket.close", "code": _POLICY_VIOLATION})
+                return
+            await self._receive()  # websocket.connect
+            response = "websocket.http.response"
+            if response not in (scope.get("extensions") or {}):
+                await self._send({"type": "websocket.close"})  # the server responds with 403
+                return
+        status, headers, body = denial(decision, scope.get("method", "GET"))
+        await self._send({"type": f"{response}.start", "status": status, "headers": _encode(headers)})
+        await self._send({"type": f"{response}.body", "body": body})
+
+
+class _Exchange:
+    """Passes on the response to a request that has a ticket.
+
+    The node learns the status before the client does, and the end before the client has the last byte. So a client's
+    next request never runs into the reservation of its previous one.
+    """
+
+    def __init__(
+        self, client: Client, ticket: Ticket, incoming: Incoming, receive: Receive, send: Send, is_websocket: bool
+    ) -> None:
+        self._client = client
+        self._ticket = ticket
+        self._incoming = incoming
+        self._server_receive = receive
+        self._server_send = send
+        self._is_websocket = is_websocket
+        self._head: Message | None = None  # until the server has it
+        self._ended = asyncio.get_running_loop().create_future()
+        self._renewal = asyncio.get_running_loop().call_later(ticket.renew_seconds, self._start_renewal)
+
+    async def finish(self, error: type[BaseException] | None) -> None:
+        """Ends the request when the application has returned, or has raised an error of this type."""
+        if error and issubclass(error, asyncio.CancelledError):
+            await self._end("abandoned")
+            return
+        if self._is_websocket and not error:
+            await self._end("answered")
+        elif self._ticket.has_client_left or self._incoming.has_client_left:
+            await self._end("abandoned")
+        else:
+            await self._end("cut")
+        await self._send_head()
+
+    async def receive(self) -> Message:
+        message = await self._server_receive()
+        if message["type"] == "http.disconnect" and not self._ticket.has_ended:
+            self._ticket.has_client_left = True
+            if self._ticket.drains and self._incoming.is_body_complete:  # the token counts come last
+                await asyncio.wait([self._ended], timeout=MAX_DRAIN_SECONDS)
+        return message
+
+    async def send(self, message: Message) -> None:
+        ticket, kind = self._ticket, message["type"]
+        ticket.has_client_left |= self._incoming.has_client_left and kind.startswith("http.")
+        if kind in _MESSAGES_WITH_HEADERS:
+            self._head = message = {**message, "headers": list(message.get("headers") or ())}
+            ticket.start(message.get("status", 101) if kind != "websocket.accept" else 101, decode_headers(message["headers"]))
+            if ticket.length is None:  # otherwise the body follows at once, and one report does for both
+                await self._report_if_due()
+                await self._send_head()
+            return
+        if kind in _MESSAGES_WITH_BODY:
+            ticket.write(message.get("body", b""))
+            if ticket.is_complete() or not message.get("more_body"):
+                await self._end("answered")
+            await self._report_if_due()
+        elif kind == "websocket.close" and not ticket.status:
+            ticket.start(403, [])  # as the server responds
+            await self._end("answered")
+        await self._send_head()
+        await self._pass_on(message)
+
+    async def _send_head(self) -> None:
+        head, self._head = self._head, None
+        if head:
+            await self._pass_on(_with_headers(head, self._ticket.verdict))
+
+    async def _pass_on(self, message: Message) -> None:
+        try:
+            await self._server_send(message)
+        except OSError:  # some servers say in this way that the client has left
+            self._ticket.has_client_left = True
+            if not self._ticket.drains:
+                raise
+
+    async def _report_if_due(self) -> None:
+        if self._ticket.is_report_due():
+            await self._send_reports(self._ticket.reports())
+
+    async def _end(self, ending: str) -> None:
+        if self._ended.done():
+            return
+        self._ended.set_result(None)
+        self._renewal.cancel()
+        self._ticket.received = self._incoming.size
+        self._ticket.has_body_failed = self._incoming.has_client_left and not self._incoming.is_body_complete
+        reports = list(self._ticket.reports(ending))
+        # A task of its own, so that canceling the request does not leak its slots.
+        await asyncio.shield(_start(self._client._settlements, self._send_reports(reports)))
+
+    async def _send_reports(self, reports: Iterable[_Item]) -> Decision:
+        for item in reports:
+            result = await _report(self._client, item, self._ticket.verdict._node)
+            self._ticket.record(self._client._cluster, result)
+        return result
+
+    def _start_renewal(self) -> None:
+        _start(self._client._renewals, self._renew())
+
+    async def _renew(self) -> None:
+        seconds = self._ticket.renew_seconds
+        if must_repeat(await self._send_reports([self._ticket.renewal()])):
+            seconds = min(seconds, 1)
+        if not self._ended.done():
+            self._renewal = asyncio.get_running_loop().call_later(seconds, self._start_renewal)
+
+
+async def _finish_all(exchanges: list[_Exchange], error: type[BaseException] | None) -> None:
+    """Finishes the innermost exchange first, and the others even if that raises."""
+    if exchanges:
+        try:
+            await exchanges[-1].finish(error)
+        finally:
+            await _finish_all(exchanges[:-1], error)
+
+
+async def _report(client: Client, item: _Item, node: _Node | None) -> Decision:
+    """Sends a report. An end that fails is repeated in the background."""
+    result = await client._sender.submit(_END, item, node)
+    if "ending" in item.fields and must_repeat(result) and len(client._retries) < _MAX_REPEATS:
+        _start(client._retries, _repeat(client, item, node))
+    return result
+
+
+async def _repeat(client: Client, item: _Item, node: _Node | None) -> None:
+    deadline = time.monotonic() + _SETTLE_SECONDS
+    while time.monotonic() < deadline:
+        await asyncio.sleep(1)
+        if not must_repeat(await client._sender.submit(_END, item, node)):
+            return
+
+
+def _give_back(client: Client, verdict: Decision) -> None:
+    if "ticket" in verdict:
+        _start(client._settlements, _report(client, cancellation(verdict), verdict._node))
+
+
+def _has_result(future: asyncio.Future[Decision]) -> bool:
+    return not future.cancelled() and future.exception() is None
+
+
+def _with_headers(message: Message, verdict: Decision) -> Message:
+    return {**message, "headers": _encode(with_policy_headers(decode_headers(message.get("headers") or ()), verdict))}
+
+
+def _adding_headers(send: Send, verdict: Decision) -> Send:
+    async def send_with_headers(message: Message) -> None:
+        await send(_with_headers(message, verdict) if message["type"] in _MESSAGES_WITH_HEADERS else message)
+
+    return send_with_headers
+
+
+def _encode(headers: Headers) -> list[tuple[bytes, bytes]]:
+    return [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]

@@ -1,0 +1,176 @@
+"""Decides where a call goes next, and what may be retried. It does no I/O."""
+
+from __future__ import annotations
+
+import json
+import socket
+import time
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from stint._core.check import _has_receipt, _is_refund
+from stint._core.decision import Decision
+from stint._core.item import _Item, _encode_json
+from stint._core.node import _OLD_NODE_SECONDS
+from stint._core.response import _Busy, _NothingSpent, _Unsupported
+from stint._core.routes import _BEGIN, _CHECK
+
+if TYPE_CHECKING:
+    from stint._core.cluster import _Cluster
+    from stint._core.node import _Node
+    from stint._core.response import _Response
+    from stint._core.routes import _Route
+
+_PAIR_REJECTION = b"receipt and id are mutually exclusive"  # from a node of 0.6.0
+_NO_ROUTE_SECONDS = 10  # how long a gateway in front of a node is taken to pass only checks
+_DRAINING_SECONDS = 10  # how long other nodes are preferred to one that shuts down
+_BYTES_PER_SECOND = 4 << 20  # a call gets more time for the bodies that it carries
+
+
+class _Batch:
+    """The failover state of one call: which items are still to be sent, and to which node."""
+
+    def __init__(
+        self,
+        cluster: _Cluster,
+        route: _Route,
+        items: list[_Item],
+        first: _Node | None = None,
+        trace: Mapping[str, str] | None = None,
+    ) -> None:
+        self.cluster = cluster
+        self.route = route
+        self.items = items
+        self.headers = {**trace, **cluster.headers} if trace else cluster.headers
+        self.pending = list(range(len(items)))  # the indexes of the items that may be sent
+        # Only time that is spent on nodes counts, not that in a queue or a stalled event loop.
+        self.time_left = cluster.timeout + sum(item.weight for item in items) / _BYTES_PER_SECOND
+        self.is_busy = False  # a node has had no room for the call
+        self._answers: dict[int, Decision] = {}
+        self._error = cluster.nodes[0].last_error
+        self._first = first
+        self._retried = False
+        self._lacks_route = False
+        self._has_timed_out = False  # in its latest failure
+        self._sends_aliases = True  # in the current attempt
+        self._repeats_attempt = False  # without what a node of 0.6.0 has rejected
+
+    @property
+    def decisions(self) -> list[Decision]:
+        return [self._answers[n] if n in self._answers else self._without_answer() for n in range(len(self.items))]
+
+    def _without_answer(self) -> Decision:
+        if self.is_busy and self.route is _BEGIN:  # otherwise large requests could switch the limits off
+            headers = {"Retry-After": "1", "Content-Type": "text/plain"}
+            return Decision(allowed=False, error=self._error, status=503, headers=headers, body="try again later\n")
+        decision = self.cluster.undecided(self._error, self._has_timed_out)
+        if self._lacks_route:
+            decision["unsupported"] = True
+        return decision
+
+    def attempts(self) -> Iterator[tuple[_Node, float]]:
+        """Yields a node and its seconds for as long as items are pending and time remains."""
+        nodes = self.cluster.order(self._first)
+        if self.route is _BEGIN:
+            with_route = [node for node in nodes if node.lacks_tickets_until <= time.monotonic()]
+            self._lacks_route = len(with_route) < len(nodes)
+            nodes = with_route
+        for node in nodes:
+            seconds = self.time_left
+            if node is not nodes[-1]:
+                seconds *= 0.25 if node.failures else 0.75  # leave time for failover
+            if not self.pending or seconds < 0.001:
+                return
+            self._sends_aliases = node.lacks_aliases_until <= time.monotonic()
+            yield node, seconds
+            if self._repeats_attempt:
+                self._repeats_attempt = self._sends_aliases = False
+                yield node, seconds
+
+    def encode(self, seconds: float) -> bytes:
+        """Returns the body of an attempt."""
+        items = [self.items[n] for n in self.pending]
+        if not self._sends_aliases:
+            items = [self._without_alias(item) for item in items]
+        texts = (item.wait.encode() if item.wait else item.json for item in items)
+        timeout_ms = min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
+        text = b'{"%s":[%s],"timeout_ms":%d}\n' % (self.route.items.encode(), b",".join(texts), timeout_ms)
+        return b"".join([text, *(item.attached for item in items)])
+
+    def _without_alias(self, item: _Item) -> _Item:
+        if "path_alias" not in item.fields:
+            return item
+        fields = json.loads(item.json)
+        alias = fields.pop("path_alias")
+        needed = "omit" if len(alias) > len(fields["path"]) else "include"
+        self.cluster.warn_once(
+            f"a node is older than 0.7.0, so its patterns match only if they {needed} the root path: upgrade all nodes"
+        )
+        return item._replace(json=_encode_json(fields).encode())
+
+    def record_response(self, node: _Node, response: _Response) -> None:
+        if response.status == 400 and _PAIR_REJECTION in response.body and self._split_pairs():
+            self._repeats_attempt = True
+            return
+        try:
+            answers = response.answers(self.route, len(self.pending))
+        except ValueError as error:
+            if self.route is not _BEGIN or 'unknown field "path_alias"' not in str(error):
+                raise
+            node.lacks_aliases_until = time.monotonic() + _OLD_NODE_SECONDS
+            self._repeats_attempt = True
+            return
+        node.recover()
+        if response.closes:
+            node.draining_until = time.monotonic() + _DRAINING_SECONDS
+        answered, self.pending = zip(self.pending, answers), []
+        for n, answer in answered:
+            if self.route is _BEGIN and answer["error"]:  # nothing was spent
+                self._error = answer["error"]
+                self.cluster.warn_once(f"{node.address} cannot decide requests: {self._error}")
+                self.pending.append(n)
+                continue
+            self._answers[n] = answer
+            if "ticket" in answer or answer.get("queued"):
+                answer._node = node
+            if self.route is _CHECK and answer["via"] == "unavailable":
+                self.pending.append(n)
+        if self.route is _CHECK:
+            self._drop_unsafe_retries()
+
+    def record_failure(self, node: _Node, error: Exception) -> None:
+        if isinstance(error, _Unsupported):
+            node.lacks_tickets_until = time.monotonic() + _NO_ROUTE_SECONDS
+            self._lacks_route = True
+        elif isinstance(error, _Busy):
+            self.is_busy = True
+        else:
+            node.fail(error)
+        self._has_timed_out = isinstance(error, (socket.timeout, TimeoutError))
+        self._error = f"{node.address} failed: {str(error) or type(error).__name__}"
+        for n in self.pending:
+            if n in self._answers:
+                self._answers[n]["error"] = self._error
+        if not isinstance(error, _NothingSpent):
+            self._drop_unsafe_retries()
+
+    def _split_pairs(self) -> bool:
+        """Leaves each refund with either its receipt or its id, for a node of 0.6.0. Reports whether one had both.
+
+        The id stays if it may be all that prevents a second refund.
+        """
+        pairs = [n for n in self.pending if _has_receipt(self.items[n].fields) and self.items[n].fields.get("id")]
+        for n in pairs:
+            omitted = "id" if self.items[n].has_generated_id and not self._retried else "receipt"
+            self.items[n] = _Item.of({name: value for name, value in self.items[n].fields.items() if name != omitted})
+        return bool(pairs)
+
+    def _drop_unsafe_retries(self) -> None:
+        self.pending = [n for n in self.pending if self._may_retry(self.items[n].fields)]
+        self._retried = True
+
+    def _may_retry(self, fields: dict[str, Any]) -> bool:
+        """Reports whether to retry an item that a node may have counted."""
+        if fields.get("id") or fields.get("ticket") or fields.get("hits") == 0:  # it counts only once, or not at all
+            return True
+        return not self._retried and not _is_refund(fields)

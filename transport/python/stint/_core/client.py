@@ -1,0 +1,193 @@
+"""The blocking client."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import threading
+import time
+import uuid
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Literal
+
+from stint._core.batch import _Batch
+from stint._core.check import _pause_check
+from stint._core.cluster import _Cluster
+from stint._core.decision import Denied
+from stint._core.item import _Item
+from stint._core.job import _MAX_SETTLING, _SETTLE_SECONDS, Job
+from stint._core.pool import _Pool
+from stint._core.probe import _PROBE_PAUSE, _Probe
+from stint._core.routes import _CHECK
+from stint._core.wait import _Poll, _Wait
+
+if TYPE_CHECKING:
+    import ssl
+
+    from stint._core.decision import Decision
+    from stint._core.node import _Node
+    from stint._core.stats import Stats
+
+
+class Client:
+    """Sends checks to the nodes of one cluster. It is safe for concurrent use.
+
+    addresses:     HOST:PORT of some or all nodes, or https://HOST:PORT for TLS
+    token:         the token to send, if the nodes require one
+    timeout:       the total time for a request in seconds, including failover
+    on_error:      the decision if no node responds: "allow" (fail open), "deny" (fail closed), or "local"
+    instances:     the number of processes that share the limits; with "local", each enforces its share by itself
+    tls:           an ssl.SSLContext, if the system does not trust the nodes' CA
+    trace_context: a function that writes the current trace's headers into a dict, such as opentelemetry.propagate.inject
+    """
+
+    def __init__(
+        self,
+        addresses: Sequence[str],
+        token: str | None = None,
+        timeout: float = 1.0,
+        on_error: Literal["allow", "deny", "local"] = "allow",
+        tls: ssl.SSLContext | None = None,
+        trace_context: Callable[[dict[str, str]], object] | None = None,
+        instances: int = 1,
+    ) -> None:
+        self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances, tls)
+        self._pools = {node: _Pool(node, tls) for node in self._cluster.nodes}
+        self._probes: dict[_Node, threading.Thread] = {}
+        self._polls: dict[_Node, threading.Thread] = {}
+        self._starting_poll = threading.Lock()
+        self._settling = threading.Semaphore(_MAX_SETTLING)
+
+    def allow(self, key: object, *limits: str, hits: float = 1, wait: float = 0.0, **more: Any) -> Decision:
+        """Spends hits under all limits or none. Waits up to `wait` seconds for its turn.
+
+        Other keyword arguments are sent as fields of the check.
+        """
+        return self._decide({"key": key, "limits": limits, "hits": hits, **more}, wait)
+
+    def check(
+        self, attributes: Mapping[str, object], policy: str | None = None, render: bool = False, wait: float = 0.0
+    ) -> Decision:
+        """Checks a request against the nodes' policy, given its method, path, host, ip and other attributes."""
+        return self._decide({"attributes": attributes, "policy": policy, "render": render}, wait)
+
+    def acquire(self, key: object, *limits: str, hits: float = 1, wait: float = 0.0, **more: Any) -> Job:
+        """Starts a job by reserving hits, or a slot under a limit such as "20 concurrent max=5m".
+
+        Raises Denied if the limits do not allow it within `wait` seconds. Other keyword arguments, such as tenant,
+        are sent as fields of the check.
+        """
+        check = {"key": key, "limits": limits, "id": uuid.uuid4().hex, **more}
+        decision = self._decide({**check, "hits": hits, "reserve": True}, wait)
+        if not decision:
+            if decision["via"] in ("unavailable", "local"):  # a node may have made the reservation anyway
+                self._settle({**check, "hits": 0})
+            raise Denied(decision)
+        return Job(self, check, decision)
+
+    def pause(self, key: object, seconds: float) -> bool:
+        """Makes the whole cluster deny a key for up to an hour, and spends nothing. The latest deadline wins.
+
+        Returns whether the key is paused. If that has failed, the log says why.
+        """
+        return self._cluster.has_paused(self._decide(_pause_check(key, seconds)))
+
+    def batch(self, checks: Iterable[dict[str, Any]]) -> list[Decision]:
+        """Sends up to 1000 checks in the API's format. If one is invalid, raises ValueError and spends nothing."""
+        batch = _Batch(self._cluster, _CHECK, [_Item.of_check(c) for c in checks], trace=self._cluster.trace())
+        self._send(batch)
+        return [self._cluster.finish(item.fields, decision) for item, decision in zip(batch.items, batch.decisions)]
+
+    def stats(self) -> Stats:
+        """Returns how many checks this client has decided, and how many of them without a node."""
+        return self._cluster.stats()
+
+    def _decide(self, check: dict[str, Any], wait: float = 0.0) -> Decision:
+        item, trace = _Item.of_check(check), self._cluster.trace()
+        if wait > 0:
+            return self._cluster.count(check, self._wait(item, trace, wait))
+        return self._cluster.finish(item.fields, self._call(_Batch(self._cluster, _CHECK, [item], trace=trace)))
+
+    def _wait(self, item: _Item, trace: dict[str, str], seconds: float) -> Decision:
+        """Repeats a check until its decision is final."""
+        woken = threading.Event()
+        wait = _Wait(self._cluster, item, seconds, woken.set)
+        try:
+            while True:
+                woken.clear()
+                decision = wait.complete(self._call(_Batch(self._cluster, _CHECK, [wait.item], trace=trace)))
+                pause = wait.record(decision)
+                if pause is None:
+                    return decision
+                if decision._node:
+                    self._listen(decision._node)
+                woken.wait(pause)
+        finally:
+            if departure := wait.end():
+                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                    threading.Thread(target=self._call, args=(_Batch(self._cluster, _CHECK, [departure]),), daemon=True).start()
+
+    def _listen(self, node: _Node) -> None:
+        with self._starting_poll:
+            if node.needs_poll() and not (node in self._polls and self._polls[node].is_alive()):
+                self._polls[node] = threading.Thread(target=self._poll, args=(node,), name="stint-wakes", daemon=True)
+                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                    self._polls[node].start()
+
+    def _poll(self, node: _Node) -> None:
+        """Receives the wakes of all checks that wait through a node."""
+        while node.needs_poll():
+            poll = _Poll(self._cluster)
+            self._attempt(poll, node, poll.time_left)
+            if pause := poll.pause():
+                time.sleep(pause)
+
+    def _call(self, batch: _Batch) -> Decision:
+        """Sends a batch of one item."""
+        try:
+            self._send(batch)
+        except ValueError as error:
+            return self._cluster.refusal(error)
+        return batch.decisions[0]
+
+    def _send(self, batch: _Batch) -> None:
+        for node, seconds in batch.attempts():
+            self._attempt(batch, node, seconds)
+        for node in self._cluster.nodes:
+            if node.failures and not (node in self._probes and self._probes[node].is_alive()):
+                self._probes[node] = threading.Thread(target=self._probe, args=(node,), name="stint-probe", daemon=True)
+                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                    self._probes[node].start()
+
+    def _attempt(self, batch: _Batch, node: _Node, seconds: float) -> None:
+        began = time.monotonic()
+        try:
+            batch.record_response(node, self._pools[node].post(batch, seconds))
+        except (OSError, http.client.HTTPException) as error:
+            batch.record_failure(node, error)
+        batch.time_left -= min(time.monotonic() - began, seconds)
+
+    def _probe(self, node: _Node) -> None:
+        """Finds out when a node responds again, so that no caller has to."""
+        while self._cluster.needs_probe(node):
+            self._attempt(_Probe(self._cluster), node, self._cluster.timeout)
+            if node.failures:
+                time.sleep(_PROBE_PAUSE)
+
+    def _settle(self, check: dict[str, Any]) -> Decision:
+        """Settles a job. If no node can decide, retries in a background thread."""
+        check = {**check, "settle": True}
+        decision = self._decide(check)
+        if decision["via"] == "unavailable" and self._settling.acquire(blocking=False):
+            with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                threading.Thread(target=self._settle_later, args=(check,), daemon=True).start()
+        return decision
+
+    def _settle_later(self, check: dict[str, Any]) -> None:
+        """Retries for a minute. After that, the reserved hits stay spent and the slot expires."""
+        deadline = time.monotonic() + _SETTLE_SECONDS
+        while time.monotonic() < deadline:
+            time.sleep(1)
+            if self._decide(check)["via"] != "unavailable":
+                break
+        self._settling.release()

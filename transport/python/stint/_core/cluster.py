@@ -1,0 +1,134 @@
+"""The state that the blocking client, the asyncio client and the middleware work on."""
+
+from __future__ import annotations
+
+import os
+import random
+import re
+import time
+import uuid
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from stint._core.check import _hits_of
+from stint._core.decision import Decision, _invalid
+from stint._core.local import _Local
+from stint._core.log import _log
+from stint._core.node import _Node
+from stint._core.outages import _Outages
+from stint._core.stats import Stats
+
+if TYPE_CHECKING:
+    import ssl
+
+    from stint._core.wait import _Wait
+
+_PROBE_SECONDS = 60  # how long the probes go on after the application's last call
+
+
+class _Cluster:
+    """A client's nodes, settings and counts."""
+
+    def __init__(
+        self,
+        addresses: Sequence[str],
+        token: str | None,
+        timeout: float,
+        on_error: str,
+        trace_context: Callable[[dict[str, str]], object] | None,
+        instances: int,
+        tls: ssl.SSLContext | None,
+    ) -> None:
+        if on_error not in ("allow", "deny", "local"):
+            raise ValueError(f'on_error must be "allow", "deny" or "local", got {on_error!r}')
+        if not isinstance(instances, int) or instances < 1:
+            raise ValueError(f"instances must be an integer of at least 1, got {instances!r}")
+        if not addresses:
+            raise ValueError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
+        self.nodes = random.sample([_Node(a) for a in addresses], len(addresses))  # spreads the load
+        self.headers = {"Content-Type": "application/json", **({"Stint-Token": token} if token else {})}
+        self.timeout = timeout
+        self.fail_open = on_error != "deny"  # "local" fails open where it knows no limit
+        self.is_local = on_error == "local"
+        self.local = _Local(instances)  # a middleware's limits and fallback use it too
+        self.outages = _Outages(self, tls)
+        self.waits: set[_Wait] = set()
+        self._name = uuid.uuid4().hex
+        self._trace_context = trace_context
+        self._last_call = 0.0
+        self._counts = dict.fromkeys((*Stats._fields, "local_allowed", "local_denied"), 0)
+        self._warned: set[str] = set()
+
+    def order(self, first: _Node | None) -> list[_Node]:
+        """Returns the nodes to try, healthy ones first. If all are down, returns none so that calls fail fast."""
+        now = self._last_call = time.monotonic()
+        nodes = [node for node in self.nodes if node.down_until <= now]
+        return sorted(nodes, key=lambda n: (n.failures > 0, n is not first, n.draining_until > now))
+
+    @property
+    def listener(self) -> str:
+        """Names this client in its turns. A forked process must not take the wakes of its parent."""
+        return f"{self._name}-{os.getpid()}"
+
+    def needs_probe(self, node: _Node) -> bool:
+        is_awaited = self.outages.are_pending() or time.monotonic() - self._last_call < _PROBE_SECONDS
+        return node.failures > 0 and is_awaited
+
+    def trace(self) -> dict[str, str]:
+        """Returns the headers of the caller's trace."""
+        headers: dict[str, str] = {}
+        if self._trace_context:
+            self._trace_context(headers)
+        return {name: value for name, value in headers.items() if re.fullmatch(r"[ -~]*", value)}
+
+    def undecided(self, error: str, has_timed_out: bool = False) -> Decision:
+        decision = Decision(allowed=self.fail_open, via="unavailable", error=error)
+        decision._unanswered = "timeout" if has_timed_out else "failure"
+        return decision
+
+    def refusal(self, error: ValueError) -> Decision:
+        """Returns the decision for an item that a node has rejected. The cause may be user input, so it is not raised."""
+        if re.match(r"checks\[\d+\]: (no policy is loaded|several policies are loaded|unknown policy)", str(error)):
+            reason = str(error).partition(": ")[2]
+            self.warn_once(f"on_error decides the checks: {reason}")  # the operator's mistake, not the caller's
+            return self.undecided(reason)
+        return _invalid(error)
+
+    def warn_once(self, text: str) -> None:
+        if text not in self._warned and len(self._warned) < 100:
+            self._warned.add(text)
+            _log.warning("%s", text)
+
+    def has_paused(self, decision: Decision) -> bool:
+        if decision["error"] and not decision["paused"]:
+            _log.warning("cannot pause a key: %s", decision["error"])
+        return bool(decision["paused"])
+
+    def complete(self, check: Mapping[str, Any], decision: Decision) -> Decision:
+        """Applies on_error="local" to the result of one attempt."""
+        if self.is_local and check.get("attributes") is None:
+            return self.local.complete(check, decision)
+        if self.is_local and decision["via"] == "unavailable":
+            self.warn_once('on_error="local" knows no limit for a check by attributes, so it is not enforced')
+        return decision
+
+    def finish(self, check: Mapping[str, Any], decision: Decision) -> Decision:
+        """Completes and counts the only attempt of a check."""
+        return self.count(check, self.complete(check, decision))
+
+    def count(self, check: Mapping[str, Any], decision: Decision) -> Decision:
+        """Counts the final decision of a check, and returns it."""
+        if not check.get("settle") and not check.get("renew") and check.get("pause_ms") is None:
+            self._counts["checks"] += 1
+            if decision["via"] == "unavailable":
+                self._counts["failed_open" if decision else "failed_closed"] += 1
+            elif decision["via"] == "local":
+                self._counts["local_allowed" if decision else "local_denied"] += 1
+            if decision._unanswered and decision and _hits_of(check) > 0:
+                self.outages.add(check, decision._unanswered == "timeout")
+        return decision
+
+    def stats(self) -> Stats:
+        stats = Stats(*(self._counts[name] for name in Stats._fields))
+        stats.local_allowed, stats.local_denied = self._counts["local_allowed"], self._counts["local_denied"]
+        return stats

@@ -1,0 +1,49 @@
+"""Encodes the entries of a call."""
+
+from __future__ import annotations
+
+import json
+import uuid
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from stint._core.check import _has_receipt, _text, _texts, _whole
+
+if TYPE_CHECKING:
+    from stint._core.wait import _Wait
+
+
+class _Item(NamedTuple):
+    """One entry of a call's list."""
+
+    fields: dict[str, Any]
+    json: bytes
+    attached: bytes = b""  # follows the call's JSON
+    weight: int = 0  # the bytes of a body that the node has to read
+    wait: _Wait | None = None  # adds a turn to each attempt
+    has_generated_id: bool = False
+
+    @staticmethod
+    def of(fields: dict[str, Any], attached: bytes | None = None, weight: int = 0) -> _Item:
+        if attached is None:
+            return _Item(fields, _encode_json(fields).encode())
+        return _Item(fields, _encode_json({**fields, "attached": len(attached)}).encode(), attached, weight or len(attached))
+
+    @staticmethod
+    def of_check(check: dict[str, Any]) -> _Item:
+        """Converts the values of a check to the API's types."""
+        check = dict(check)
+        for name in ("key", "id", "tenant", "value"):
+            if name in check:
+                check[name] = _text(check[name])
+        for name in ("hits", "weight", "pause_ms"):
+            if name in check and type(check[name]) is not int:
+                check[name] = _whole(check[name])
+        if isinstance(check.get("attributes"), Mapping):
+            check["attributes"] = _texts(check["attributes"])
+        if (check.get("charge") or _has_receipt(check)) and not check.get("id"):  # so that a retry counts once
+            return _Item.of({**check, "id": uuid.uuid4().hex})._replace(has_generated_id=True)
+        return _Item.of(check)
+
+
+_encode_json = json.JSONEncoder(separators=(",", ":"), default=str).encode

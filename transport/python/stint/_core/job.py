@@ -1,0 +1,81 @@
+"""A job between its reservation and its settlement."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import threading
+import time
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, SupportsFloat
+
+from stint._core.check import _whole
+from stint._core.log import _log
+
+if TYPE_CHECKING:
+    from stint._core.client import Client
+    from stint._core.decision import Decision
+
+_SETTLE_SECONDS = 60  # how long a failed settlement is retried
+_MAX_SETTLING = 100  # settlements that are retried at once
+_MAX_HITS = 2**32 - 1
+
+
+class Job(contextlib.AbstractContextManager["Job"]):
+    """A running job, returned by Client.acquire. End it by leaving its `with` block or calling settle()."""
+
+    def __init__(self, client: Client, check: dict[str, Any], decision: Decision) -> None:
+        self.decision = decision
+        self.cost: SupportsFloat | None = None  # the actual cost in hits; None charges the reserved amount
+        self.lost = False  # if true, the slot has expired and another job may hold it: stop the work
+        self._client = client
+        self._check = check
+        self._ended = threading.Event()
+        slot = _Slot(check["limits"], decision)
+        if slot.lifetime:
+            threading.Thread(target=self._renew, args=(slot,), daemon=True).start()
+
+    def settle(self, cost: SupportsFloat | None = None) -> Decision:
+        """Reports the actual cost and releases the slot. If no node responds, retries for a minute."""
+        self._ended.set()
+        return self._client._settle({**self._check, "hits": _cost(self.cost if cost is None else cost)})
+
+    def _renew(self, slot: _Slot) -> None:
+        while not self.lost and not self._ended.wait(slot.renewal_interval):
+            sent = time.monotonic()
+            self.lost = not slot.record_renewal(sent, self._client._decide({**self._check, "renew": True}))
+
+    def __exit__(self, *_: object) -> None:
+        self.settle()
+
+
+def _cost(cost: object) -> int | None:
+    """Returns the hits of a settlement. An invalid one would leave the job's slot taken."""
+    hits = _whole(cost)
+    if isinstance(hits, int) and hits >= 0:
+        return min(hits, _MAX_HITS)
+    if cost is not None:
+        _log.warning("a job's cost must be a number of at least 0, got %r: charging the reserved hits", cost)
+    return None
+
+
+class _Slot:
+    """The expiry of a job's concurrency slot. The lifetime is 0 if the job holds none."""
+
+    def __init__(self, limits: Sequence[str], decision: Decision) -> None:
+        lifetimes = [_parse_duration(text) for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
+        self.lifetime = 0.0 if decision["via"] in ("unavailable", "full") else min(lifetimes, default=0.0)
+        self.renewal_interval = self.lifetime / 3
+        self.expires = time.monotonic() + self.lifetime
+
+    def record_renewal(self, sent: float, decision: Decision) -> bool:
+        """Returns whether the job still holds the slot."""
+        if decision and decision["via"] != "unavailable":
+            self.expires = sent + self.lifetime
+        return not decision["never"] and time.monotonic() < self.expires
+
+
+def _parse_duration(text: str) -> float:
+    """Returns the seconds in a duration such as 1h30m or 1.5h."""
+    units = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
+    return sum(float(number) * units[unit] for number, unit in re.findall(r"([\d.]+)(ms|[smhdw])", text))

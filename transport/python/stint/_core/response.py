@@ -1,0 +1,52 @@
+"""Decodes a node's response into answers, or into the kind of its failure."""
+
+from __future__ import annotations
+
+import http.client
+import json
+from typing import TYPE_CHECKING, NamedTuple
+
+from stint._core.decision import Decision
+from stint._core.routes import _CHECK
+
+if TYPE_CHECKING:
+    from stint._core.routes import _Route
+
+
+class _NothingSpent(OSError):
+    """A failure after which the node has certainly not counted the checks."""
+
+
+class _Busy(_NothingSpent):
+    """The node is healthy, but has no memory for a call of this size."""
+
+
+class _Unsupported(_NothingSpent):
+    """A gateway in front of the node does not pass this route."""
+
+
+class _Response(NamedTuple):
+    status: int
+    content_type: str
+    body: bytes
+    closes: bool  # a node that is shutting down closes each connection
+
+    def answers(self, route: _Route, count: int) -> list[Decision]:
+        """Raises ValueError if an item is invalid, and OSError if the node failed."""
+        try:
+            fields = json.loads(self.body) if "json" in self.content_type else {}  # or a proxy's error page
+            answers = [Decision(a) for a in fields.get(route.answers, ())]
+        except (ValueError, TypeError, AttributeError) as error:
+            raise OSError(f"malformed response: {error}") from error
+        if len(answers) == count:
+            return answers
+        problem = str(fields.get("detail") or f"unexpected status {self.status} {http.client.responses.get(self.status, '')}")
+        if self.status in (400, 413):
+            raise ValueError(problem)
+        if self.status == 404 and route is not _CHECK:
+            raise _Unsupported(problem)
+        if self.status == 408 or (self.status == 503 and "large requests" in problem):
+            raise _Busy(problem)
+        if 300 <= self.status < 500 or self.status == 503:
+            raise _NothingSpent(problem)
+        raise OSError(problem)

@@ -1,0 +1,62 @@
+"""The limit that middleware enforces by itself while no node can decide. The policy is at the nodes."""
+
+from __future__ import annotations
+
+import time
+import uuid
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from stint import Decision
+from stint._callers import Callers
+from stint._core.cluster import _Cluster
+from stint._limits import rates_of
+
+_ASKS_FOR_CALLERS = "(callers)"  # an entry of the headers, because a node of 0.6.0 refuses an unknown field
+_REFRESH_SECONDS = 1  # after which the policy may have changed
+
+
+class Fallback:
+    """The `fallback` and `fallback_by` of one middleware. Threads can share it."""
+
+    def __init__(self, cluster: _Cluster, limits: str | Sequence[str] | None, by: str | None, has_attributes: bool) -> None:
+        self._cluster = cluster
+        self._limits = rates_of("fallback", limits or ())
+        self._by = by
+        self._name = uuid.uuid4().hex  # each middleware has its own counters
+        self._is_active = bool(self._limits) or cluster.is_local
+        self._callers = Callers()
+        self._refresh_at = 0.0
+        if by and by != "ip" and not (self._limits and has_attributes):
+            raise ValueError(f"fallback_by needs a fallback, and an attributes function that returns {by!r}")
+
+    def asking(self, request: dict[str, Any]) -> dict[str, Any]:
+        """Returns a request for /v1/begin that also asks how the policy tells callers apart, if that is due."""
+        if not self._is_active or time.monotonic() < self._refresh_at:
+            return request
+        return {**request, "headers": {**request["headers"], _ASKS_FOR_CALLERS: "1"}}
+
+    def note_callers(self, answer: Decision) -> None:
+        if described := answer.pop("callers", None):
+            self._callers = Callers(described)
+            self._refresh_at = time.monotonic() + _REFRESH_SECONDS
+
+    def complete(self, request: Mapping[str, Any], verdict: Decision, has_read_body: bool) -> Decision:
+        """Learns from a node's verdict on a request for /v1/begin, or replaces the failure mode's."""
+        if not self._is_active:
+            return verdict
+        local = self._cluster.local
+        same_request = {"key": f"{self._name} {self._callers.identity(request)}", "limits": ()}
+        if verdict["via"] != "unavailable":
+            if verdict or (verdict["by"] and not has_read_body):  # the body may have named the caller
+                local.learn(same_request, Decision(verdict, paused=False))
+            return verdict
+        if "ticket" in verdict or (verdict["status"] and not verdict):  # a node follows it, or its policy fails closed
+            return verdict
+        denial = local.known_denial(same_request)
+        if denial is not None:
+            return Decision(denial, error=verdict["error"])
+        if not self._limits:
+            self._cluster.warn_once('on_error="local" knows no limit for middleware, so requests pass: give it a fallback')
+            return verdict
+        return local.replace({"key": f"{self._name} {self._callers.key(request, self._by)}", "limits": self._limits}, verdict)

@@ -1,0 +1,62 @@
+"""Writes the keys of middleware as a policy does, so that an operator names a caller in the same way.
+
+One table of cases tests all clients.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import ipaddress
+import re
+from typing import Union
+
+Address = Union[ipaddress.IPv4Address, ipaddress.IPv6Address]
+
+_MAX_VALUE_BYTES = 128
+_NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
+_BARE = re.compile(r"[A-Za-z0-9._@~:+/-]+")  # more than in a policy, so that key=user:42 needs no quotes in a shell
+_INVISIBLE = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ud800-\udfff]")
+_WITH_PORT = re.compile(r"\[(.*)\](?::[0-9]{1,5})?|([^:]*):[0-9]{1,5}")
+
+
+def parse_address(text: str) -> Address | None:
+    """Reads an address as proxies write it, with an optional port, brackets and zone."""
+    if match := _WITH_PORT.fullmatch(text):
+        text = match[1] or match[2] or ""
+    try:
+        address = ipaddress.ip_address(text.partition("%")[0])
+    except ValueError:
+        return None
+    if isinstance(address, ipaddress.IPv6Address) and (address.ipv4_mapped or address in _NAT64):
+        return ipaddress.IPv4Address(address.packed[12:])
+    return address
+
+
+def address_key(text: str, ipv6_prefix: int = 64) -> str:
+    """Returns a key such as ip=203.0.113.9. An IPv6 client has a whole network."""
+    address = parse_address(text)
+    if address is None:  # a Unix socket has none, and a test client has a name
+        return f"ip={_written(text or 'unknown')}"
+    if address.version == 6:
+        return f"ip={ipaddress.IPv6Network((address, ipv6_prefix), strict=False)}"
+    return f"ip={address}"
+
+
+def value_key(text: str) -> str:
+    """Returns a key such as key=42 for the result of a key function. An address followed by anything else is no address."""
+    is_address = re.fullmatch(r"[0-9.]+|[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*", text) and parse_address(text)
+    return address_key(text) if is_address else f"key={_written(text)}"
+
+
+def _written(value: str) -> str:
+    written = value
+    if not _BARE.fullmatch(value):
+        escaped = value.replace("\\", "\\\\").replace('"', '\\"')
+        written = '"' + _INVISIBLE.sub(lambda match: "".join(f"\\x{byte:02x}" for byte in _utf8(match[0])), escaped) + '"'
+    if len(written.encode()) > _MAX_VALUE_BYTES:
+        return "sha256:" + hashlib.sha256(_utf8(value)).hexdigest()[:16]
+    return written
+
+
+def _utf8(text: str) -> bytes:
+    return text.encode(errors="surrogatepass")

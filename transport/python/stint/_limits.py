@@ -1,0 +1,161 @@
+"""The limits that are written in the application's code. It does no I/O.
+
+The nodes take them as the rules of a policy named "code", so the operator's commands apply to them.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import inspect
+import math
+import re
+import time
+from collections.abc import Iterable, Mapping, MutableMapping, Sequence
+from typing import Any
+from urllib.parse import quote
+
+from stint import Decision
+from stint._callers import forwarded_addresses
+from stint._core.check import _text
+from stint._core.cluster import _Cluster
+from stint._core.item import _encode_json
+from stint._core.share import _parse_limit
+from stint._keys import address_key, parse_address, value_key
+
+WHOLE_APPLICATION = "all"
+
+_POLICY = "code"
+_MAX_LIMITS = 16  # of a check
+_MAX_NAME = 64
+_NOT_IN_NAME = re.compile(r'[^ -~]|["\\]')
+_PROXY_HEADERS = ("x-forwarded-for", "x-real-ip", "forwarded")
+_PROBLEM_TYPE = "application/problem+json"
+_QUOTA_EXCEEDED = {
+    "type": "https://iana.org/assignments/http-problem-types#quota-exceeded",
+    "title": "Request cannot be satisfied as assigned quota has been exceeded",
+    "status": 429,
+}
+
+
+class Limits:
+    """The `limits` and `name` of one middleware. Threads can share it.
+
+    proxy_hint says how the framework learns the client's address behind a proxy.
+    """
+
+    def __init__(self, cluster: _Cluster, limits: str | Sequence[str], name: str | None, proxy_hint: str) -> None:
+        self._cluster = cluster
+        self._limits = rates_of("limits", limits)
+        self._name = name
+        self._proxy_hint = proxy_hint
+        if not 1 <= len(self._limits) <= _MAX_LIMITS:
+            raise ValueError(f'limits must have 1 to {_MAX_LIMITS} rates, such as "5/1m"')
+        if name is not None and (not 1 <= len(name) <= _MAX_NAME or _NOT_IN_NAME.search(name)):
+            raise ValueError(f"name must have 1 to {_MAX_NAME} ASCII characters, without quotes or backslashes; got {name!r}")
+
+    def rule(self, route: str, state: MutableMapping[str, Any]) -> str:
+        """Names the rule of a request. `state` is its environ or scope: a second limit on a route is another rule."""
+        if self._name:
+            return self._name
+        earlier = state.get("stint.routes", ())
+        state["stint.routes"] = (*earlier, route)
+        name = _NOT_IN_NAME.sub(lambda match: quote(match[0]), route)
+        if route in earlier:
+            name += f" #{earlier.count(route) + 1}"
+        if len(name) > _MAX_NAME:
+            return f"{name[:_MAX_NAME - 9]}~{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+        return name
+
+    def check(self, rule: str, request: Mapping[str, Any], value: object) -> dict[str, Any]:
+        """Returns the check of a request. `value` is the result of the key function."""
+        return {"key": f"\x01{_POLICY}\x1f{rule}\x1f{self._caller(request, value)}", "limits": self._limits}
+
+    def complete(self, rule: str, check: Mapping[str, Any], decision: Decision) -> Decision:
+        """Decides a check that no node has decided, and adds the response that a policy has by default."""
+        if self._cluster.fail_open:
+            decision = self._cluster.local.complete(check, decision)
+        self._cluster.count({"policy": _POLICY, "rule": rule}, decision)
+        decision["rule"] = rule
+        if decision["by"]:  # there is none in shadow mode, for example
+            self._render(decision)
+        return decision
+
+    def _caller(self, request: Mapping[str, Any], value: object) -> str:
+        if value is not None and type(value).__str__ is object.__str__ and not isinstance(value, (int, float, tuple)):
+            # Its text may have its address in memory, which would give each request a limit of its own.
+            raise TypeError(f"the key function returned a {type(value).__name__}: return a string, a number or None")
+        if value is not False and (text := _text(value)):  # False comes from `is_logged_in and user.id`
+            return value_key(text)
+        peer = request["peer"] or ""
+        if _is_proxy(peer, request["headers"]):
+            self._cluster.warn_once(f"a proxy hides the clients' addresses, so they all share one limit: {self._proxy_hint}")
+        return address_key(peer)
+
+    def _render(self, decision: Decision) -> None:
+        by = decision["by"]
+        reset = time.time() + decision["reset_ms"] / 1000
+        count, _, window = by.partition(" ")[0].partition("/")
+        decision["headers"] = {
+            "X-RateLimit-Limit": str(decision["limit"] or (count if window else 0)),
+            "X-RateLimit-Remaining": str(decision["remaining"]),
+            "X-RateLimit-Reset": str(round(reset) if "fixed_window" in by else math.ceil(reset)),  # that ends on a second
+        }
+        if decision:
+            return
+        if decision.retry_after:
+            decision["headers"]["Retry-After"] = str(decision.retry_after)
+        decision["headers"]["Content-Type"] = _PROBLEM_TYPE
+        violated = f"{decision['rule']}-{window}" if window and len(self._limits) > 1 else decision["rule"]
+        decision.update(status=429, body=_encode_json({**_QUOTA_EXCEEDED, "violated-policies": [violated]}))
+
+
+def share_headers(decision: Decision, state: MutableMapping[str, Any]) -> None:
+    """Makes all limits that have allowed a request report the one with the fewest hits left, as a policy does."""
+    if not decision or not decision["by"]:
+        return
+    shared = state.setdefault("stint.headers", decision["headers"])
+    if decision["remaining"] < int(shared["X-RateLimit-Remaining"]):
+        shared.update(decision["headers"])
+    decision["headers"] = shared
+
+
+def rates_of(option: str, limits: str | Sequence[str]) -> list[str]:
+    """Raises ValueError unless middleware can enforce the limits without seeing the response."""
+    texts = [limits] if isinstance(limits, str) or not isinstance(limits, Iterable) else list(limits)
+    for text in texts:
+        if not isinstance(text, str) or _parse_limit(text, 1).kind in ("concurrent", "distinct"):
+            raise ValueError(f"{option} must be a rate such as 100/1m, got {text!r}")
+    return texts
+
+
+def require_one_parameter(key: Any, parameter: str) -> None:
+    """Raises TypeError unless a key function, if there is one, can be called with the request."""
+    if key is None:
+        return
+    try:
+        inspect.signature(key).bind(None)
+    except TypeError:
+        raise TypeError(f"key must be a function with one parameter, as in key=lambda {parameter}: ...") from None
+    except ValueError:
+        pass  # a built-in function may have no signature
+
+
+def route_name(methods: Iterable[str], pattern: str) -> str:
+    """Returns a name such as "POST /login". The methods are the route's: a client could vary the request's."""
+    own = set(methods) - {"HEAD", "OPTIONS"}
+    return f"{own.pop()} {pattern}" if len(own) == 1 else pattern
+
+
+def methods_of_view(view: object) -> list[str]:
+    """Returns the HTTP method of a class-based view's handler, such as LoginView.post, and otherwise none."""
+    owner, _, name = getattr(view, "__qualname__", "").rpartition(".")
+    is_handler = owner and not owner.endswith("<locals>") and name in ("get", "post", "put", "patch", "delete")
+    return [name.upper()] if is_handler else []
+
+
+def _is_proxy(peer: str, headers: Mapping[str, Any]) -> bool:
+    """A framework that knows of the proxy reports an address from its headers."""
+    if not peer:
+        return True
+    entries = [entry for name in _PROXY_HEADERS for entry in forwarded_addresses(headers, name)]
+    return bool(entries) and peer not in entries and parse_address(peer) not in map(parse_address, entries)

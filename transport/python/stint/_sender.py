@@ -1,0 +1,165 @@
+"""How the asyncio client reaches the nodes: batches, a bounded number of connections, probes, and polls for wakes."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from collections import deque
+from typing import NamedTuple
+
+from stint import Decision
+from stint._aiopool import Pool, Stopwatch
+from stint._core.batch import _Batch
+from stint._core.cluster import _Cluster
+from stint._core.item import _Item
+from stint._core.node import _Node
+from stint._core.probe import _PROBE_PAUSE, _Probe
+from stint._core.routes import _BEGIN, _Route
+from stint._core.wait import _Poll
+
+MAX_IN_FLIGHT = 4  # requests of one lane, each with a connection
+_MAX_BATCH_BYTES = 256 << 10
+
+
+class _Call(NamedTuple):
+    item: _Item
+    trace: dict[str, str] | None
+    answer: asyncio.Future[Decision]
+
+
+class _Lane:
+    """The calls that may share a request. No timer is involved: those that arrive together leave together."""
+
+    def __init__(self, route: _Route, first: _Node | None) -> None:
+        self.route = route
+        self.first = first
+        self.queue: deque[_Call] = deque()
+        self.workers = 0
+        self.is_starting = False  # a worker has yet to take its first calls
+
+    def take(self) -> list[_Call]:
+        calls: list[_Call] = []
+        size = 0
+        while self.queue and len(calls) < self.route.max_items:
+            size += len(self.queue[0].item.json) + self.queue[0].item.weight
+            if calls and size > _MAX_BATCH_BYTES:
+                break
+            call = self.queue.popleft()
+            if not call.answer.cancelled():
+                calls.append(call)
+        return calls
+
+
+class Sender:
+    """Sends the calls of one event loop. Time in its queues counts against no timeout, so a flood never fails open."""
+
+    def __init__(self, cluster: _Cluster, tls: ssl.SSLContext | None) -> None:
+        self.loop = asyncio.get_running_loop()
+        self._cluster = cluster
+        self._pools = {node: Pool(node, tls) for node in cluster.nodes}
+        self._lanes: dict[tuple[_Route, _Node | None, bool], _Lane] = {}
+        self._workers: set[asyncio.Task[None]] = set()
+        self._probes: dict[_Node, asyncio.Task[None]] = {}
+        self._polls: dict[_Node, asyncio.Task[None]] = {}
+        self._whole_batches = asyncio.Semaphore(MAX_IN_FLIGHT)
+
+    def submit(
+        self, route: _Route, item: _Item, first: _Node | None = None, trace: dict[str, str] | None = None
+    ) -> asyncio.Future[Decision]:
+        """Queues an item. If the future is canceled in time, the item is not sent."""
+        key = (route, first, route is _BEGIN and item.weight > 0)  # uploads must not hold up other requests
+        lane = self._lanes.get(key) or self._lanes.setdefault(key, _Lane(route, first))
+        call = _Call(item, trace, self.loop.create_future())
+        lane.queue.append(call)
+        if not lane.is_starting and lane.workers < MAX_IN_FLIGHT:
+            lane.is_starting = True
+            lane.workers += 1
+            worker = self.loop.create_task(self._work(lane))
+            self._workers.add(worker)
+            worker.add_done_callback(self._workers.discard)
+        return call.answer
+
+    async def send_whole(self, batch: _Batch) -> None:
+        """Sends a batch that the application has made. Raises ValueError if an item is invalid."""
+        async with self._whole_batches:
+            await self._send(batch)
+
+    def listen(self, node: _Node) -> None:
+        """Receives the wakes of all checks that wait through a node."""
+        if node.needs_poll() and (node not in self._polls or self._polls[node].done()):
+            self._polls[node] = self.loop.create_task(self._poll(node))
+
+    async def close(self) -> None:
+        """Finishes the calls that are queued."""
+        while self._workers:
+            await asyncio.wait(self._workers)
+        background = [*self._probes.values(), *self._polls.values()]
+        for task in background:
+            task.cancel()
+        await asyncio.gather(*background, return_exceptions=True)
+        for pool in self._pools.values():
+            pool.close()
+
+    async def _work(self, lane: _Lane) -> None:
+        lane.is_starting = False
+        calls: list[_Call] = []
+        try:
+            while calls := lane.take():
+                try:
+                    await self._deliver(lane, calls)
+                except Exception as error:
+                    for call in calls:
+                        if not call.answer.done():
+                            call.answer.set_exception(error)
+        except asyncio.CancelledError:  # the loop is shutting down
+            for call in [*calls, *lane.queue]:
+                call.answer.cancel()
+            raise
+        finally:
+            lane.workers -= 1
+
+    async def _deliver(self, lane: _Lane, calls: list[_Call]) -> None:
+        """A node rejects a request as a whole. It is then halved, so that one caller's input never fails another's."""
+        trace = next((call.trace for call in calls if call.trace), None)
+        batch = _Batch(self._cluster, lane.route, [call.item for call in calls], lane.first, trace)
+        refusal = None
+        try:
+            await self._send(batch)
+        except ValueError as error:
+            refusal = error
+        again = batch.pending if len(calls) > 1 and (refusal or batch.is_busy) else []
+        decisions = [self._cluster.refusal(refusal)] if refusal and len(calls) == 1 else batch.decisions
+        for n in sorted(set(range(len(calls))).difference(again)):
+            if not calls[n].answer.done():
+                calls[n].answer.set_result(decisions[n])
+        for half in (again[:len(again) // 2], again[len(again) // 2:]):
+            if half:
+                await self._deliver(lane, [calls[n] for n in half])
+
+    async def _send(self, batch: _Batch) -> None:
+        for node, seconds in batch.attempts():
+            await self._attempt(batch, node, seconds)
+        for node in self._cluster.nodes:
+            if node.failures and (node not in self._probes or self._probes[node].done()):
+                self._probes[node] = self.loop.create_task(self._probe(node))
+
+    async def _attempt(self, batch: _Batch, node: _Node, seconds: float) -> None:
+        stopwatch = Stopwatch()
+        try:
+            batch.record_response(node, await self._pools[node].post(batch, seconds, stopwatch))
+        except OSError as error:
+            batch.record_failure(node, error)
+        batch.time_left -= min(stopwatch.seconds, seconds)
+
+    async def _probe(self, node: _Node) -> None:
+        """Finds out when a node responds again, so that no caller has to."""
+        while self._cluster.needs_probe(node):
+            await self._attempt(_Probe(self._cluster), node, self._cluster.timeout)
+            if node.failures:
+                await asyncio.sleep(_PROBE_PAUSE)
+
+    async def _poll(self, node: _Node) -> None:
+        while node.needs_poll():
+            poll = _Poll(self._cluster)
+            await self._attempt(poll, node, poll.time_left)
+            await asyncio.sleep(poll.pause())

@@ -1,0 +1,69 @@
+"""ASGI middleware, for FastAPI, Starlette, Django and other frameworks that run on asyncio."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Optional, Union
+
+from stint._channel import Application, Channel, Send
+from stint._incoming import Receive
+from stint._limits import require_one_parameter
+from stint._options import Options
+from stint._scope import PROXY_HINT, Scope, root_path_of
+from stint.aio import Client
+
+__all__ = ["RateLimitMiddleware"]
+
+_Values = Optional[Mapping[str, object]]
+_Attributes = Callable[[Scope], Union[_Values, Awaitable[_Values]]]
+
+
+class RateLimitMiddleware:
+    """Applies `limits` to each request, or else the nodes' policies, as stint proxy does.
+
+    limits:      one or more rates, such as "100/1m"
+    key:         a function of the scope, which returns who is counted; by default, and for None, the client's address
+    name:        limits with the same name count together
+
+    policy:      the name of the policy to apply; by default, all of them
+    attributes:  a function of the scope, which returns the attributes that the application supplies. It may be async.
+    fallback:    the limits that apply while no node can decide; each of the client's instances enforces its share
+    fallback_by: the attribute by which they count; by default, the policy's key or the client's address
+
+    A WebSocket handshake counts as a GET request. The application finds the decision in scope["stint.decision"].
+    """
+
+    def __init__(
+        self,
+        app: Application,
+        client: Client,
+        *,
+        limits: str | Sequence[str] | None = None,
+        key: Callable[[Scope], object] | None = None,
+        name: str | None = None,
+        policy: str | None = None,
+        attributes: _Attributes | None = None,
+        fallback: str | Sequence[str] | None = None,
+        fallback_by: str | None = None,
+    ) -> None:
+        if not isinstance(client, Client):
+            raise TypeError("ASGI middleware needs the asyncio client: pass a stint.aio.Client")
+        require_one_parameter(key, "scope")
+        self.app = app
+        self._client = client
+        self._options = Options(
+            client._cluster, PROXY_HINT, limits=limits, key=key, name=name,
+            policy=policy, attributes=attributes, fallback=fallback, fallback_by=fallback_by,
+        )
+        self._own_root_path = root_path_of(app)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] not in ("http", "websocket"):
+            await self.app(scope, receive, send)
+            return
+        result = self._options.function(scope) if self._options.function else None
+        if isinstance(result, Awaitable):
+            result = await result
+        async with Channel(receive, send, self._own_root_path) as channel:
+            if await channel.admit(self._client, scope, self._options, result):
+                await self.app(scope, channel.receive, channel.send)

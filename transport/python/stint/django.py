@@ -1,0 +1,283 @@
+"""Django middleware, for WSGI and ASGI. It runs after the authentication that precedes it in MIDDLEWARE.
+
+    MIDDLEWARE = [..., "django.contrib.auth.middleware.AuthenticationMiddleware", "stint.django.RateLimitMiddleware"]
+    STINT = {"CLIENT": stint.Client([...]), "ATTRIBUTES": lambda request: {"user": request.user.pk}}
+
+The decorator rate_limit limits one view, and needs neither setting.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import inspect
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar, cast
+
+from asgiref.sync import async_to_sync, iscoroutinefunction, markcoroutinefunction, sync_to_async
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+from django.core.handlers.wsgi import LimitedStream
+from django.http import HttpRequest, HttpResponse
+from django.http.response import HttpResponseBase
+from django.utils.module_loading import import_string
+from django.utils.translation import get_language
+
+from stint import Client, Decision, _environ, _scope
+from stint._blocking import Reporter, cancel, decide
+from stint._django_streams import observe_stream
+from stint._limits import WHOLE_APPLICATION, methods_of_view, require_one_parameter, route_name
+from stint._middleware import MAX_DRAIN_SECONDS, Ticket, content_length, denial, describe, policy_headers
+from stint._options import Options
+
+__all__ = ["RateLimitMiddleware", "rate_limit"]
+
+_SETTINGS = ("CLIENT", "LIMITS", "KEY", "NAME", "POLICY", "ATTRIBUTES", "FALLBACK", "FALLBACK_BY")
+_PROXY_HINT = "return the address that your proxy sets from `key`, or correct REMOTE_ADDR in earlier middleware"
+
+_View = TypeVar("_View", bound=Callable[..., Any])
+
+
+def rate_limit(
+    client: Client, limits: str | Sequence[str], *, key: Callable[[Any], object] | None = None, name: str | None = None
+) -> Callable[[_View], _View]:
+    """Returns a decorator that limits a view, which may be async. The view finds the decision in request.stint.
+
+    limits: one or more rates, such as "5/1m"
+    key:    a function of the request, which returns who is counted; by default, and for None, the client's address
+    name:   routes with the same name count together; by default, each route counts alone
+    """
+    if not isinstance(client, Client):
+        raise TypeError("rate_limit needs the blocking client: pass a stint.Client")
+    require_one_parameter(key, "request")
+    options = Options(client._cluster, _PROXY_HINT, limits=limits or (), key=_blocking(key), name=name)
+    reporter = Reporter(client)
+
+    # A view's exception must pass: ATOMIC_REQUESTS rolls back on it, and middleware may handle it.
+    def decorate(view: _View) -> _View:
+        def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
+            exchange = _Exchange(client, reporter, request)
+            refusal = exchange.admit(options, _route_of(request, view))
+            return refusal or exchange.respond(view(request, *args, **kwargs))
+
+        async def limited_async(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
+            exchange = _Exchange(client, reporter, request)
+            refusal = await sync_to_async(exchange.admit)(options, _route_of(request, view))
+            return refusal or exchange.respond(await view(request, *args, **kwargs))
+
+        wrapper: Callable[..., Any] = limited_async if iscoroutinefunction(view) else limited
+        return cast(_View, functools.wraps(view)(wrapper))
+
+    return decorate
+
+
+def _route_of(request: HttpRequest, view: Callable[..., Any]) -> str:
+    if request.resolver_match is None:  # a test has called the view
+        return view.__name__
+    # With i18n_patterns, a client could otherwise get the limit once for each language.
+    pattern = request.resolver_match.route.removeprefix(f"{get_language()}/")
+    return route_name(methods_of_view(view), "/" + pattern)
+
+
+class RateLimitMiddleware:
+    """Applies `limits` to each request, or else the nodes' policies, as stint proxy does. The setting STINT has these keys:
+
+    CLIENT:      a stint.Client, also under ASGI
+
+    LIMITS:      one or more rates, such as "100/1m"
+    KEY:         a function of the request, which returns who is counted; by default, and for None, the client's address
+    NAME:        limits with the same name count together
+
+    POLICY:      the name of the policy to apply; by default, all of them
+    ATTRIBUTES:  a function of the request, which returns the attributes that the application supplies
+    FALLBACK:    the limits that apply while no node can decide; each of the client's instances enforces its share
+    FALLBACK_BY: the attribute by which they count; by default, the policy's key or the client's address
+
+    CLIENT, KEY and ATTRIBUTES may also be import paths. Views find the decision in request.stint.
+    """
+
+    sync_capable = True
+    async_capable = True
+
+    def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:
+        self.get_response = get_response
+        options = getattr(settings, "STINT", {})
+        if unknown := [key for key in options if key not in _SETTINGS]:
+            raise ImproperlyConfigured(f"STINT has the unknown key {unknown[0]!r}; it can have {', '.join(_SETTINGS)}")
+        self.client: Client = _imported(options.get("CLIENT"))
+        if not isinstance(self.client, Client):
+            raise ImproperlyConfigured('the middleware needs the blocking client: set STINT = {"CLIENT": stint.Client([...])}')
+        given = {key.lower(): value for key, value in options.items() if key != "CLIENT"}
+        for key in ("KEY", "ATTRIBUTES"):
+            function = _imported(options.get(key))
+            if function is not None and not callable(function):
+                raise ImproperlyConfigured(f'STINT["{key}"] must be a function of the request, or the import path of one')
+            given[key.lower()] = _blocking(function)
+        try:
+            self._options = Options(self.client._cluster, _PROXY_HINT, **given)
+        except ValueError as error:
+            raise ImproperlyConfigured(f"STINT: {error}") from error
+        self._reporter = Reporter(self.client)
+        self._is_async = iscoroutinefunction(get_response)
+        if self._is_async:
+            markcoroutinefunction(self)
+
+    def __call__(self, request: HttpRequest) -> Any:
+        exchange = _Exchange(self.client, self._reporter, request)
+        if self._is_async:
+            return self._call_async(exchange, request)
+        if refusal := exchange.admit(self._options):
+            return refusal
+        try:
+            response = self.get_response(request)
+        except BaseException:  # Django turns an Exception into a response, unless DEBUG_PROPAGATE_EXCEPTIONS is set
+            exchange.end("cut")
+            raise
+        return exchange.respond(response)
+
+    async def _call_async(self, exchange: _Exchange, request: HttpRequest) -> HttpResponseBase:
+        """Makes the blocking calls in the request's own thread, where request.user can query the database."""
+        admitting = asyncio.ensure_future(sync_to_async(exchange.admit)(self._options))
+        try:
+            refusal = await asyncio.shield(admitting)
+        except asyncio.CancelledError:  # Django cancels a request whose client has left
+            exchange.leave()
+            await asyncio.wait([admitting])
+            await sync_to_async(exchange.cancel)()
+            raise
+        if refusal:
+            return refusal
+        if not exchange.ticket:
+            return exchange.respond(await self.get_response(request))
+        viewing = asyncio.ensure_future(self._view(exchange, request))
+        try:
+            return await asyncio.shield(viewing)
+        except asyncio.CancelledError:
+            exchange.leave()
+            if exchange.ticket.drains:  # the token counts come last
+                await asyncio.wait([viewing], timeout=MAX_DRAIN_SECONDS)
+            viewing.cancel()
+            await asyncio.wait([viewing])
+            if not viewing.cancelled():
+                await sync_to_async(viewing.result().close)()  # Django does not close a response that it never got
+            raise
+
+    async def _view(self, exchange: _Exchange, request: HttpRequest) -> HttpResponseBase:
+        try:
+            response = await self.get_response(request)
+            return await sync_to_async(exchange.respond)(response, asyncio.get_running_loop())
+        except BaseException as error:
+            await sync_to_async(exchange.end)("abandoned" if isinstance(error, asyncio.CancelledError) else "cut")
+            raise
+
+
+def _blocking(function: Any) -> Any:
+    return async_to_sync(function) if inspect.iscoroutinefunction(function) else function
+
+
+def _imported(value: object) -> Any:
+    return import_string(value) if isinstance(value, str) else value
+
+
+class _Exchange:
+    """One request and its response. The node learns the status and the end before the client does."""
+
+    def __init__(self, client: Client, reporter: Reporter, request: Any) -> None:
+        self.ticket: Ticket | None = None
+        self._client = client
+        self._reporter = reporter
+        self._request = request
+        self._is_asgi = not hasattr(request, "environ")
+        self._verdict = Decision(allowed=False)
+        self._size = 0  # of the request's body, or -1 if it is not declared
+        self._has_client_left = False
+
+    def admit(self, options: Options, route: str = WHOLE_APPLICATION) -> HttpResponse | None:
+        """Returns the response for a request that the view does not get."""
+        request = self._request
+        result = options.function(request) if options.function else None
+        described = _describe(request)
+        self._size = described["size"]
+        admission = options.begin(described, result, request.META, lambda: route)
+        verdict = self._verdict = request.stint = decide(self._client, admission, self._read_ahead, self._look_for_client)
+        if not verdict:
+            status, headers, body = denial(verdict, request.method)
+            return HttpResponse(body, status=status, headers=dict(headers))
+        request._stint_innermost = verdict
+        _environ.change_headers(request.META, verdict)
+        vars(request).pop("headers", None)  # it is a cached copy of META
+        if "ticket" in verdict:
+            self.ticket = Ticket(verdict, request.method)
+            self.ticket.size = max(self._size, 0)
+            # Under ASGI the whole body has arrived by now. Under WSGI, Django reads only one of a declared size.
+            if (self._size < 0 if self._is_asgi else self._size > 0) and not request._read_started:
+                request._stream = _environ.counted(request._stream, self.ticket)
+            self._reporter.keep(self.ticket)
+        return None
+
+    def respond(self, response: Any, loop: asyncio.AbstractEventLoop | None = None) -> HttpResponseBase:
+        """Reports the response, and adds the policy's headers except those that the application has set."""
+        if ticket := self.ticket:
+            self._look_for_client()
+            ticket.start(response.status_code, list(response.items()))
+            if response.streaming:
+                observe_stream(response, ticket, self._reporter, self._look_for_client, loop)
+            else:
+                ticket.write(response.content)
+                self._reporter.report(ticket, "answered")
+        # If a decorated view has raised an exception, its decorator has not seen this response.
+        for verdict in (self._request._stint_innermost, self._verdict):
+            for name, value in policy_headers(verdict["headers"]):
+                response.setdefault(name, value)
+        result: HttpResponseBase = response
+        return result
+
+    def leave(self) -> None:
+        self._has_client_left = True
+        self._look_for_client()
+
+    def cancel(self) -> None:
+        """Ends a request that the view will never get."""
+        if self.ticket:
+            self.ticket.has_ended = True
+            cancel(self._client, self._verdict)
+
+    def end(self, ending: str) -> None:
+        if self.ticket:
+            self._look_for_client()
+            self._reporter.report(self.ticket, ending)
+
+    def _look_for_client(self) -> bool:
+        """Reports whether the client has left, and tells the ticket."""
+        if _environ.has_client_left(self._request.META):
+            self._has_client_left = True
+        if self.ticket and self._has_client_left:
+            self.ticket.has_client_left = True
+        return self._has_client_left
+
+    def _read_ahead(self, wanted: int) -> bytes | None:
+        """request.body would refuse a large upload, or load all of it."""
+        request = self._request
+        if hasattr(request, "_body"):
+            return bytes(request._body[:wanted])
+        if request._read_started:
+            return None
+        environ = {"wsgi.input": request._stream, "wsgi.input_terminated": True} if self._is_asgi else request.environ
+        body = _environ.read_ahead(environ, self._size, wanted)
+        request._stream = environ["wsgi.input"]
+        if not self._is_asgi:
+            request._stream = LimitedStream(request._stream, content_length(environ.get("CONTENT_LENGTH")) or 0)
+        return body
+
+
+def _describe(request: Any) -> dict[str, Any]:
+    """Reads META, which earlier middleware may have corrected. FORCE_SCRIPT_NAME is a root path."""
+    meta, may_stream = request.META, False
+    root_path = (settings.FORCE_SCRIPT_NAME or "").rstrip("/")
+    if hasattr(request, "scope") and not hasattr(request, "environ"):
+        target, alias = _scope.targets_in(request.scope, root_path)
+        may_stream = _scope.may_stream(request.scope)
+    else:
+        target = _environ.target_in(meta, request.path if settings.FORCE_SCRIPT_NAME is None else request.path_info, "utf-8")
+        alias = _environ.target_in(meta, root_path + request.path_info, "utf-8") if root_path.startswith("/") else None
+    return describe(request.method, target, _environ.headers_in(meta), meta.get("REMOTE_ADDR"), may_stream, alias)

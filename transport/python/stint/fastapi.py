@@ -1,0 +1,110 @@
+"""A FastAPI dependency, for single routes and for applications that know their user only from other dependencies.
+
+    app.add_middleware(ResponseMiddleware)
+
+    @app.post("/login", dependencies=[Depends(rate_limit(limiter, limits="5/1m"))])
+    async def login(): ...
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any
+
+from fastapi import Depends, HTTPException
+from fastapi.requests import HTTPConnection
+
+from stint import Decision
+from stint._channel import Application, Channel, Send
+from stint._incoming import Receive
+from stint._options import Options
+from stint._scope import PROXY_HINT, Scope, root_path_of
+from stint.aio import Client
+
+__all__ = ["ResponseMiddleware", "rate_limit"]
+
+_CHANNEL = "stint.channel"
+_CLIENT_LEFT = 499
+
+
+class ResponseMiddleware:
+    """Lets rate_limit see and change the response, which a dependency cannot do by itself. It limits nothing.
+
+    Add it before all other middleware, so that it runs closest to the routes.
+    """
+
+    def __init__(self, app: Application) -> None:
+        self.app = app
+        self._own_root_path = root_path_of(app)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] not in ("http", "websocket"):
+            await self.app(scope, receive, send)
+            return
+        async with Channel(receive, send, self._own_root_path) as channel:
+            scope[_CHANNEL] = channel
+            await self.app(scope, channel.receive, channel.send)
+
+
+def rate_limit(
+    client: Client,
+    limits: str | Sequence[str] | None = None,
+    *,
+    key: Callable[..., Any] | None = None,
+    name: str | None = None,
+    policy: str | None = None,
+    attributes: Callable[..., Any] | None = None,
+    fallback: str | Sequence[str] | None = None,
+    fallback_by: str | None = None,
+) -> Callable[..., Awaitable[Decision]]:
+    """Returns a dependency that applies `limits` to a request, or else the nodes' policies. Its value is the decision.
+
+    limits:      one or more rates, such as "100/1m"
+    key:         a dependency that returns who is counted; by default, and for None, the client's address
+    name:        limits with the same name count together; by default, each route counts alone
+
+    policy:      the name of the policy to apply; by default, all of them
+    attributes:  a dependency that returns the attributes that the application supplies
+    fallback:    the limits that apply while no node can decide; each of the client's instances enforces its share
+    fallback_by: the attribute by which they count; by default, the policy's key or the client's address
+    """
+    if not isinstance(client, Client):
+        raise TypeError("the FastAPI dependency needs the asyncio client: pass a stint.aio.Client")
+    options = Options(
+        client._cluster, PROXY_HINT, limits=limits, key=_as_dependency(key) if key else None, name=name,
+        policy=policy, attributes=attributes, fallback=fallback, fallback_by=fallback_by,
+    )
+
+    async def dependency(connection: HTTPConnection, result: Any = Depends(options.function or _no_function)) -> Decision:
+        scope = connection.scope
+        channel: Channel | None = scope.get(_CHANNEL)
+        if channel is None:
+            raise RuntimeError("rate_limit cannot see the response: call app.add_middleware(stint.fastapi.ResponseMiddleware)")
+        headers = scope["headers"]
+        verdict = await channel.admit(client, scope, options, result)
+        if not verdict:  # the channel has responded, and discards the response to this exception
+            raise HTTPException(_CLIENT_LEFT if verdict is None else verdict.answer()[0])
+        if isinstance(headers, list):  # connection.headers may already be a view of this list
+            headers[:] = scope["headers"]
+        return verdict
+
+    return dependency
+
+
+def _as_dependency(key: Callable[..., Any]) -> Callable[..., Any]:
+    """Passes the request to a function such as `lambda request: ...`. FastAPI would read that parameter from the query."""
+    parameters = list(inspect.signature(key).parameters.values())
+    is_plain = [p.annotation is p.empty and p.default is p.empty for p in parameters] == [True]
+    if not is_plain:
+        return key
+
+    async def with_request(connection: HTTPConnection) -> Any:
+        result = key(connection)
+        return await result if isinstance(result, Awaitable) else result
+
+    return with_request
+
+
+async def _no_function() -> None:
+    """FastAPI would run a function that is not async in a thread."""

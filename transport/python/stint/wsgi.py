@@ -1,0 +1,176 @@
+"""WSGI middleware, for Flask, Django and other frameworks."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Optional
+
+from stint import Client
+from stint._blocking import Reporter, decide
+from stint._environ import PROXY_HINT, change_headers, counted, describe_environ, has_client_left, read_ahead
+from stint._limits import require_one_parameter
+from stint._middleware import MAX_DRAIN_SECONDS, Headers, Ticket, denial, with_policy_headers
+from stint._options import Options
+
+__all__ = ["RateLimitMiddleware"]
+
+_Application = Callable[[dict[str, Any], Any], Iterable[bytes]]
+_Attributes = Callable[[dict[str, Any]], Optional[Mapping[str, object]]]
+
+
+class RateLimitMiddleware:
+    """Applies `limits` to each request, or else the nodes' policies, as stint proxy does.
+
+    limits:      one or more rates, such as "100/1m"
+    key:         a function of the environ, which returns who is counted; by default, and for None, the client's address
+    name:        limits with the same name count together
+
+    policy:      the name of the policy to apply; by default, all of them
+    attributes:  a function of the environ, which returns the attributes that the application supplies
+    fallback:    the limits that apply while no node can decide; each of the client's instances enforces its share
+    fallback_by: the attribute by which they count; by default, the policy's key or the client's address
+
+    The application finds the decision in environ["stint.decision"].
+    """
+
+    def __init__(
+        self,
+        app: _Application,
+        client: Client,
+        *,
+        limits: str | Sequence[str] | None = None,
+        key: Callable[[dict[str, Any]], object] | None = None,
+        name: str | None = None,
+        policy: str | None = None,
+        attributes: _Attributes | None = None,
+        fallback: str | Sequence[str] | None = None,
+        fallback_by: str | None = None,
+    ) -> None:
+        if not isinstance(client, Client):
+            raise TypeError("WSGI middleware needs the blocking client: pass a stint.Client")
+        require_one_parameter(key, "environ")
+        self.app = app
+        self._client = client
+        self._options = Options(
+            client._cluster, PROXY_HINT, limits=limits, key=key, name=name,
+            policy=policy, attributes=attributes, fallback=fallback, fallback_by=fallback_by,
+        )
+        self._reporter = Reporter(client)
+
+    def __call__(self, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
+        request = describe_environ(environ)
+        result = self._options.function(environ) if self._options.function else None
+        verdict = environ["stint.decision"] = decide(
+            self._client,
+            self._options.begin(request, result, environ),
+            read_body=lambda wanted: read_ahead(environ, request["size"], wanted),
+            has_client_left=lambda: has_client_left(environ),
+        )
+        if not verdict:
+            status, headers, body = denial(verdict, request["method"])
+            start_response(f"{status} {http.client.responses.get(status, 'Denied')}", headers)
+            return [body]
+        change_headers(environ, verdict)
+        if "ticket" in verdict:
+            response = _Response(self._reporter, Ticket(verdict, request["method"]), environ, start_response)
+            return response.run(self.app, request["size"])
+
+        def start_with_headers(status: str, headers: Headers, exc_info: Any = None) -> Any:
+            return start_response(status, with_policy_headers(headers, verdict), exc_info)
+
+        return self.app(environ, start_with_headers)
+
+
+class _Response:
+    """Passes on the response to a request that has a ticket.
+
+    The node learns the status before the client does, and the end before the client has the last byte. So a client's
+    next request never runs into the reservation of its previous one.
+    """
+
+    def __init__(self, reporter: Reporter, ticket: Ticket, environ: dict[str, Any], start_response: Callable[..., Any]) -> None:
+        self._environ = environ
+        self._reporter = reporter
+        self._ticket = ticket
+        self._start_response = start_response
+        self._head: tuple[str, Headers, Any] | None = None  # until the server has it
+        self._server_write: Callable[[bytes], object] | None = None  # once the server has the head
+        self._result: Iterable[bytes] = ()
+        self._parts: Iterator[bytes] = iter(())
+
+    def run(self, app: _Application, size: int) -> _Response:
+        environ = self._environ
+        self._reporter.keep(self._ticket)
+        self._ticket.size = max(size, 0)
+        if size > 0 or (size < 0 and environ.get("wsgi.input_terminated")):
+            environ["wsgi.input"] = counted(environ["wsgi.input"], self._ticket)
+        with self._failure_ends_it():
+            self._result = app(environ, self._start)
+            self._parts = iter(self._result)
+        return self
+
+    def __iter__(self) -> _Response:
+        return self
+
+    def __next__(self) -> bytes:
+        with self._failure_ends_it():
+            part = next(self._parts, None)
+        self._observe(part)
+        if part is None:
+            raise StopIteration
+        return part
+
+    def close(self) -> None:
+        ticket = self._ticket
+        ticket.has_client_left = not ticket.has_ended
+        try:
+            if ticket.drains:  # the token counts come last
+                deadline = time.monotonic() + MAX_DRAIN_SECONDS
+                while not ticket.has_ended and time.monotonic() < deadline:
+                    next(self, None)
+        finally:
+            try:
+                if hasattr(self._result, "close"):
+                    self._result.close()
+            finally:
+                self._reporter.report(ticket, "abandoned")
+
+    def _start(self, status: str, headers: Headers, exc_info: Any = None) -> Callable[[bytes], None]:
+        if self._server_write:
+            self._start_response(status, headers, exc_info)  # the server raises, because it is too late
+        self._head = (status, headers, exc_info)
+        return self._write
+
+    def _write(self, part: bytes) -> None:
+        self._observe(part)
+        if self._server_write:
+            self._server_write(part)
+
+    def _observe(self, part: bytes | None) -> None:
+        """Reports what is due before the client gets a part of the body. None is the end."""
+        ticket, head, self._head = self._ticket, self._head, None
+        self._look_for_client()
+        if head:
+            ticket.start(int(head[0][:3]), head[1])
+        ticket.write(part or b"")
+        if part is None or ticket.is_complete():
+            self._reporter.report(ticket, "answered")
+        elif ticket.status and ticket.is_report_due():
+            self._reporter.report(ticket)
+        if head:
+            self._server_write = self._start_response(head[0], with_policy_headers(head[1], ticket.verdict), head[2])
+
+    def _look_for_client(self) -> None:
+        self._ticket.has_client_left = self._ticket.has_client_left or has_client_left(self._environ)
+
+    @contextlib.contextmanager
+    def _failure_ends_it(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:
+            self._look_for_client()
+            self._reporter.report(self._ticket, "cut")
+            raise
