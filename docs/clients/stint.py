@@ -204,8 +204,7 @@ class Job(contextlib.AbstractContextManager["Job"]):
         self._client = client
         self._check = check
         self._ended = threading.Event()
-        slot = _Slot(check["limits"], decision)
-        if slot.lifetime:
+        if slot := _Slot.of(check["limits"], decision):
             threading.Thread(target=self._renew, args=(slot,), daemon=True).start()
 
     def settle(self, cost: SupportsFloat | None = None) -> Decision:
@@ -233,13 +232,19 @@ def _cost(cost: object) -> int | None:
 
 
 class _Slot:
-    """The expiry of a job's concurrency slot. The lifetime is 0 if the job holds none."""
+    """The expiry of a job's concurrency slot."""
 
-    def __init__(self, limits: Sequence[str], decision: Decision) -> None:
-        lifetimes = [_parse_duration(text) for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
-        self.lifetime = 0.0 if decision["via"] in ("unavailable", "full") else min(lifetimes, default=0.0)
+    def __init__(self, lifetime: float) -> None:
+        self.lifetime = lifetime
         self.renewal_interval = self.lifetime / 3
         self.expires = time.monotonic() + self.lifetime
+
+    @staticmethod
+    def of(limits: Sequence[str], decision: Decision) -> _Slot | None:
+        """Returns None if the job holds no slot."""
+        lifetimes = [_parse_duration(text) for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
+        is_held = lifetimes and all(lifetimes) and decision["via"] not in ("unavailable", "full")
+        return _Slot(min(lifetimes)) if is_held else None
 
     def record_renewal(self, sent: float, decision: Decision) -> bool:
         """Returns whether the job still holds the slot."""
@@ -1032,7 +1037,8 @@ def _is_open(sock: socket.socket) -> bool:
 # outages.py: Reports the requests that have passed without a node.
 
 _OUTAGE_PAUSE = 0.5  # an outage is reported once nothing has passed undecided for so many seconds
-_OUTAGE_SECONDS = 60  # or once it has lasted so long; a pause of this length also begins a new one
+_OUTAGE_SECONDS = 60  # or once it has lasted so long
+_OUTAGE_GAP = 60  # a pause of so many seconds begins a new outage
 _MAX_OUTAGE_SCOPES = 16  # keys and rules whose outages are kept apart
 _MAX_OUTAGE_AGE = 365 * 86400
 _MAX_KEY_BYTES = 512
@@ -1077,7 +1083,7 @@ class _Outages:
             self._start_anew()
         with self._lock:
             now = time.monotonic()
-            self._close(lambda outage: now - outage.last >= _OUTAGE_SECONDS)
+            self._close(lambda outage: now - outage.last >= _OUTAGE_GAP)
             scope = self._scope_of(check)
             outage = self._open.get(repr(scope)) or self._open.setdefault(repr(scope), _Outage(scope))
             outage.last = time.monotonic()
@@ -1296,7 +1302,8 @@ class _Probe(_Batch):
 
 _MAX_WAIT_SECONDS = 300  # the longest wait that a node accepts in a turn
 _MAX_WAITED_SECONDS = 3600
-_TURN_PAUSE = 0.25  # the longest pause between two checks that keep a place, and how long a node holds a poll for wakes
+_TURN_PAUSE = 0.25  # the longest pause between two checks that keep a place
+_POLL_SECONDS = 0.25  # how long a node holds a poll for wakes
 _TURN_GRACE = 0.05  # a turn may come at the very end, and each waiter ahead takes its own a little late
 _LISTEN_SECONDS = 1  # how long a node is polled for wakes after it has last given a place
 
@@ -1382,8 +1389,8 @@ class _Poll(_Batch):
 
     def __init__(self, cluster: _Cluster) -> None:
         super().__init__(cluster, _WAKES, [])
-        self.time_left += _TURN_PAUSE
-        self._next_at = time.monotonic() + _TURN_PAUSE  # a node that fails or shuts down responds at once
+        self.time_left += _POLL_SECONDS
+        self._next_at = time.monotonic() + _POLL_SECONDS  # a node that fails or shuts down responds at once
 
     def encode(self, seconds: float) -> bytes:
         return _encode_json({"listener": self.cluster.listener}).encode()

@@ -102,9 +102,10 @@ function invalid(message) {
 class Invalid extends TypeError {}
 
 class Failure extends Error {
-  constructor(message, kind) {
+  constructor(message, kind, hasTimedOut = false) {
     super(message)
     this.kind = kind
+    this.hasTimedOut = hasTimedOut
   }
 }
 
@@ -116,107 +117,6 @@ const ROUTES = {
   begin: { path: "/v1/begin", items: "requests", answers: "verdicts", maxItems: 256 },
   wait: { path: "/v1/wait", items: "tickets", answers: "verdicts", maxItems: 256 },
   end: { path: "/v1/end", items: "reports", answers: "results", maxItems: 256 },
-}
-
-// -------------------------------------------------------------------------------------------------------------------------------
-// node.mjs: Sends requests to one node, and keeps its health.
-
-const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
-const TICKS = 20 // of a timeout; each is a turn of the event loop
-const TIMED_OUT = "request timed out"
-
-class Node {
-  failures = 0 // since the last response
-  why = "" // describes the last failure
-  isProbed = false
-  downUntil = 0 // it lapses if the probes stop
-  drainingUntil = 0
-  lacksTicketsUntil = 0
-  listenedUntil = 0
-  isPolled = false
-
-  constructor(address, tls) {
-    if (!/:\d+\/?$/.test(address)) throw new TypeError(`invalid node address ${address}: use HOST:PORT or https://HOST:PORT`)
-    this.address = address
-    this.url = new URL(address.includes("://") ? address : `http://${address}`)
-    this.http = this.url.protocol === "https:" ? https : http
-    this.agent = new this.http.Agent({ keepAlive: true, timeout: 60_000, ...tls })
-  }
-
-  async ask(route, count, body, headers, clock) {
-    const { response, text } = await this.#post(route.path, body, headers, clock)
-    const status = response.statusCode ?? 0
-    let fields = {}
-    try {
-      if (response.headers["content-type"]?.includes("json")) fields = JSON.parse(text) // or a proxy's error page
-    } catch (error) {
-      throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
-    }
-    const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
-    if (response.headers.connection === "close") this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
-    if (Array.isArray(answers) && answers.length === count) return answers
-    const problem = String(detail ?? `unexpected status ${status} ${http.STATUS_CODES[status]}`)
-    if (status === 400 || status === 413) throw new Invalid(problem)
-    if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")
-    if (status === 408 || (status === 503 && problem.includes("large requests"))) throw new Failure(problem, "busy")
-    throw new Failure(problem, (status >= 300 && status < 500) || status === 503 ? "unsent" : "unknown")
-  }
-
-  async poll(listener, headers, timeout) {
-    const clock = { timeout, spent: 0, isBackground: true }
-    try {
-      const { text } = await this.#post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
-      return new Set(JSON.parse(text).woken)
-    } catch {
-      return new Set()
-    }
-  }
-
-  async report(body, headers, clock) {
-    try {
-      const { response, text } = await this.#post("/v1/undecided", body, headers, clock)
-      if (response.statusCode === 400) warn(`usage reports will not show an outage: ${text}`)
-      return response.statusCode === 204 || response.statusCode === 400
-    } catch {
-      return false
-    }
-  }
-
-  #post(path, body, headers, clock) {
-    return new Promise((resolve, reject) => {
-      let connected = false
-      const fail = (/** @type {NodeJS.ErrnoException} */ error) => {
-        reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent"))
-      }
-      const options = { path, method: "POST", agent: this.agent, headers }
-      const request = this.http.request(this.url, options, (response) => {
-        let text = ""
-        response.setEncoding("utf8").on("data", (part) => (text += part)).on("error", fail)
-        response.on("end", () => resolve({ response, text }))
-      })
-      let ticks = 0
-      const timer = setInterval(() => {
-        clock.spent += clock.timeout / TICKS
-        if (++ticks === TICKS) request.destroy(new Error(TIMED_OUT))
-      }, clock.timeout / TICKS).unref()
-      request.on("error", fail).on("close", () => clearInterval(timer)).on("socket", (socket) => {
-        if (clock.isBackground) socket.unref()
-        connected = !socket.connecting
-        if (!connected) socket.once(this.http === https ? "secureConnect" : "connect", () => (connected = true))
-      })
-      request.end(body)
-    })
-  }
-
-  fail(why) {
-    this.why = why
-    if (this.failures++ === 0) warn(why)
-  }
-
-  recover() {
-    if (this.downUntil > 0) warn(`${this.address} responds again`)
-    this.failures = this.downUntil = 0
-  }
 }
 
 // -------------------------------------------------------------------------------------------------------------------------------
@@ -238,7 +138,8 @@ function itemOfCheck(check) {
 
 const MAX_WAIT_MS = 300_000 // the longest wait_ms that a node accepts
 const MAX_WAITED_MS = 3_600_000
-const TURN_PAUSE = 250 // the longest pause between two checks that keep a place, and how long a node holds a poll
+const MAX_SLEEP = 3_600_000 // a timer of more than 24 days would fire at once
+const TURN_PAUSE = 250 // the longest pause between two checks that keep a place
 const TURN_GRACE = 50 // a turn may come at the very end, and each waiter ahead takes its own a little late
 
 class Wait {
@@ -306,7 +207,7 @@ class Wait {
   }
 
   async sleep(pause) {
-    const timer = setTimeout(this.wake, Math.min(pause, MAX_WAITED_MS))
+    const timer = setTimeout(this.wake, Math.min(pause, MAX_SLEEP))
     if (!this.#isWoken) await new Promise((resolve) => (this.#endSleep = () => resolve(undefined)))
     clearTimeout(timer)
     this.#isWoken = false
@@ -417,7 +318,7 @@ class Batch {
 
   #recordFailure(node, failure) {
     this.#error = `${node.address} failed: ${failure.message}`
-    this.#hasTimedOut = failure.message === TIMED_OUT
+    this.#hasTimedOut = failure.hasTimedOut
     if (failure.kind === "unsupported") {
       node.lacksTicketsUntil = performance.now() + NO_ROUTE_FOR
       this.#lacksRoute = true
@@ -828,7 +729,8 @@ function denialBy(counter, check, now) {
 // outages.mjs: Reports the requests that have passed without a node.
 
 const OUTAGE_PAUSE = 500 // an outage is reported once nothing has passed undecided for so long
-const OUTAGE_FOR = 60_000 // or once it has lasted so long; a pause of this length also begins a new one
+const OUTAGE_FOR = 60_000 // or once it has lasted so long
+const OUTAGE_GAP = 60_000 // a pause of this length begins a new outage
 const OLD_NODE_FOR = 5000 // after which a node may have been upgraded
 const MAX_OUTAGES = 256 // in one report
 const MAX_OUTAGE_SCOPES = 16 // keys and rules whose outages are kept apart
@@ -870,7 +772,7 @@ class Outages {
   }
 
   add(check, hasTimedOut) {
-    this.#close(({ last }) => performance.now() - last >= OUTAGE_FOR)
+    this.#close(({ last }) => performance.now() - last >= OUTAGE_GAP)
     const scope = this.#scopeOf(check)
     const outage = this.#open.get(JSON.stringify(scope)) ?? new Outage(scope)
     this.#open.set(JSON.stringify(scope), outage)
@@ -938,6 +840,7 @@ const MAX_BATCH_BYTES = 256 * 1024
 const PROBE_PAUSE = 250 // between two probes of a node that has failed
 const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
 const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last given a place
+const POLL_FOR = 250 // how long a node holds a poll for wakes
 
 class Cluster {
   counts = { checks: 0, failedOpen: 0, failedClosed: 0, localAllowed: 0, localDenied: 0 }
@@ -1102,8 +1005,8 @@ class Cluster {
     if (node.isPolled) return
     node.isPolled = true
     while (performance.now() < node.listenedUntil) {
-      const next = performance.now() + TURN_PAUSE // a node that fails or shuts down responds at once
-      const woken = await node.poll(this.listener, this.headers, this.timeout + TURN_PAUSE)
+      const next = performance.now() + POLL_FOR // a node that fails or shuts down responds at once
+      const woken = await node.poll(this.listener, this.headers, this.timeout + POLL_FOR)
       for (const wait of this.waits) if (woken.has(wait.id)) wait.wake()
       if (woken.size === 0 && performance.now() < next) await sleep(next - performance.now(), undefined, { ref: false })
     }
@@ -1193,6 +1096,108 @@ function hitsOfCost(cost) {
   if (typeof hits === "number" && hits >= 0) return Math.min(hits, MAX_HITS)
   if (hits !== undefined) warn(`a job's cost must be a number of at least 0, got ${hits}: charging the reserved hits`)
   return undefined
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// node.mjs: Sends requests to one node, and keeps its health.
+
+const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
+const TICKS = 20 // of a timeout; each is a turn of the event loop
+
+class TimedOut extends Error {}
+
+class Node {
+  failures = 0 // since the last response
+  why = "" // describes the last failure
+  isProbed = false
+  downUntil = 0 // it lapses if the probes stop
+  drainingUntil = 0
+  lacksTicketsUntil = 0
+  listenedUntil = 0
+  isPolled = false
+
+  constructor(address, tls) {
+    if (!/:\d+\/?$/.test(address)) throw new TypeError(`invalid node address ${address}: use HOST:PORT or https://HOST:PORT`)
+    this.address = address
+    this.url = new URL(address.includes("://") ? address : `http://${address}`)
+    this.http = this.url.protocol === "https:" ? https : http
+    this.agent = new this.http.Agent({ keepAlive: true, timeout: 60_000, ...tls })
+  }
+
+  async ask(route, count, body, headers, clock) {
+    const { response, text } = await this.#post(route.path, body, headers, clock)
+    const status = response.statusCode ?? 0
+    let fields = {}
+    try {
+      if (response.headers["content-type"]?.includes("json")) fields = JSON.parse(text) // or a proxy's error page
+    } catch (error) {
+      throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
+    }
+    const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
+    if (response.headers.connection === "close") this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
+    if (Array.isArray(answers) && answers.length === count) return answers
+    const problem = String(detail ?? `unexpected status ${status} ${http.STATUS_CODES[status]}`)
+    if (status === 400 || status === 413) throw new Invalid(problem)
+    if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")
+    if (status === 408 || (status === 503 && problem.includes("large requests"))) throw new Failure(problem, "busy")
+    throw new Failure(problem, (status >= 300 && status < 500) || status === 503 ? "unsent" : "unknown")
+  }
+
+  async poll(listener, headers, timeout) {
+    const clock = { timeout, spent: 0, isBackground: true }
+    try {
+      const { text } = await this.#post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
+      return new Set(JSON.parse(text).woken)
+    } catch {
+      return new Set()
+    }
+  }
+
+  async report(body, headers, clock) {
+    try {
+      const { response, text } = await this.#post("/v1/undecided", body, headers, clock)
+      if (response.statusCode === 400) warn(`usage reports will not show an outage: ${text}`)
+      return response.statusCode === 204 || response.statusCode === 400
+    } catch {
+      return false
+    }
+  }
+
+  #post(path, body, headers, clock) {
+    return new Promise((resolve, reject) => {
+      let connected = false
+      const fail = (/** @type {NodeJS.ErrnoException} */ error) => {
+        reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent", error instanceof TimedOut))
+      }
+      const options = { path, method: "POST", agent: this.agent, headers }
+      const request = this.http.request(this.url, options, (response) => {
+        let text = ""
+        response.setEncoding("utf8").on("data", (part) => (text += part)).on("error", fail)
+        response.on("end", () => resolve({ response, text }))
+      })
+      let ticks = 0
+      const timer = setInterval(() => {
+        clock.spent += clock.timeout / TICKS
+        if (++ticks === TICKS) request.destroy(new TimedOut("request timed out"))
+      }, clock.timeout / TICKS).unref()
+      request.on("error", fail).on("close", () => clearInterval(timer)).on("socket", (socket) => {
+        if (clock.isBackground) socket.unref()
+        connected = !socket.connecting
+        if (!connected) socket.once(this.http === https ? "secureConnect" : "connect", () => (connected = true))
+      })
+      request.end(body)
+    })
+  }
+
+  fail(why) {
+    this.why = why
+    if (this.failures++ === 0) warn(why)
+  }
+
+  recover() {
+    if (this.downUntil > 0) warn(`${this.address} responds again`)
+    this.failures = this.downUntil = 0
+  }
 }
 
 // -------------------------------------------------------------------------------------------------------------------------------

@@ -228,11 +228,6 @@ export type Route = {
     answers: string;
     maxItems: number;
 };
-export type Clock = {
-    timeout: number;
-    spent: number;
-    isBackground?: boolean;
-};
 export type SendOptions = {
     trace?: Record<string, string>;
     signal?: AbortSignal;
@@ -290,5 +285,10 @@ export type Lane = {
     queue: Call[];
     workers: number;
     isStarting: boolean;
+};
+export type Clock = {
+    timeout: number;
+    spent: number;
+    isBackground?: boolean;
 };
 import https from "node:https";

@@ -3,7 +3,6 @@
 import { hasReceipt } from "./check.mjs"
 import { Decision } from "./decision.mjs"
 import { Failure, Invalid } from "./errors.mjs"
-import { TIMED_OUT } from "./node.mjs"
 import { ROUTES } from "./routes.mjs"
 import { Wait } from "./wait.mjs"
 
@@ -136,7 +135,7 @@ export class Batch {
    */
   #recordFailure(node, failure) {
     this.#error = `${node.address} failed: ${failure.message}`
-    this.#hasTimedOut = failure.message === TIMED_OUT
+    this.#hasTimedOut = failure.hasTimedOut
     if (failure.kind === "unsupported") {
       node.lacksTicketsUntil = performance.now() + NO_ROUTE_FOR
       this.#lacksRoute = true

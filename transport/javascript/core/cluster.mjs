@@ -9,7 +9,6 @@ import { Invalid } from "./errors.mjs"
 import { Local } from "./local.mjs"
 import { Outages } from "./outages.mjs"
 import { ROUTES } from "./routes.mjs"
-import { TURN_PAUSE } from "./wait.mjs"
 import { warn } from "./warn.mjs"
 
 /** @import { SendOptions } from "./batch.mjs" */
@@ -24,6 +23,7 @@ const MAX_BATCH_BYTES = 256 * 1024
 const PROBE_PAUSE = 250 // between two probes of a node that has failed
 const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
 const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last given a place
+const POLL_FOR = 250 // how long a node holds a poll for wakes
 
 /** @typedef {{ item: Item, options: SendOptions, resolve(decision: Decision): void, reject(error: unknown): void }} Call */
 /** @typedef {{ route: Route, first: unknown, isUpload: boolean, queue: Call[], workers: number, isStarting: boolean }} Lane */
@@ -258,8 +258,8 @@ export class Cluster {
     if (node.isPolled) return
     node.isPolled = true
     while (performance.now() < node.listenedUntil) {
-      const next = performance.now() + TURN_PAUSE // a node that fails or shuts down responds at once
-      const woken = await node.poll(this.listener, this.headers, this.timeout + TURN_PAUSE)
+      const next = performance.now() + POLL_FOR // a node that fails or shuts down responds at once
+      const woken = await node.poll(this.listener, this.headers, this.timeout + POLL_FOR)
       for (const wait of this.waits) if (woken.has(wait.id)) wait.wake()
       if (woken.size === 0 && performance.now() < next) await sleep(next - performance.now(), undefined, { ref: false })
     }

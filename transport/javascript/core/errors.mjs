@@ -8,9 +8,11 @@ export class Failure extends Error {
   /**
    * @param {string} message
    * @param {"unknown" | "unsent" | "busy" | "unsupported"} kind the last two are no fault of the node
+   * @param {boolean} hasTimedOut whether the client has given up waiting
    */
-  constructor(message, kind) {
+  constructor(message, kind, hasTimedOut = false) {
     super(message)
     this.kind = kind
+    this.hasTimedOut = hasTimedOut
   }
 }

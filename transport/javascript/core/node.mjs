@@ -11,7 +11,8 @@ import { warn } from "./warn.mjs"
 
 const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
 const TICKS = 20 // of a timeout; each is a turn of the event loop
-export const TIMED_OUT = "request timed out"
+
+class TimedOut extends Error {}
 
 /** @typedef {{ timeout: number, spent: number, isBackground?: boolean }} Clock */
 
@@ -112,7 +113,7 @@ export class Node {
     return new Promise((resolve, reject) => {
       let connected = false
       const fail = (/** @type {NodeJS.ErrnoException} */ error) => {
-        reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent"))
+        reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent", error instanceof TimedOut))
       }
       const options = { path, method: "POST", agent: this.agent, headers }
       const request = this.http.request(this.url, options, (response) => {
@@ -123,7 +124,7 @@ export class Node {
       let ticks = 0
       const timer = setInterval(() => {
         clock.spent += clock.timeout / TICKS
-        if (++ticks === TICKS) request.destroy(new Error(TIMED_OUT))
+        if (++ticks === TICKS) request.destroy(new TimedOut("request timed out"))
       }, clock.timeout / TICKS).unref()
       request.on("error", fail).on("close", () => clearInterval(timer)).on("socket", (socket) => {
         if (clock.isBackground) socket.unref()

@@ -10,7 +10,8 @@ import { DAY } from "./duration.mjs"
 /** @import { Clock, Node } from "./node.mjs" */
 
 const OUTAGE_PAUSE = 500 // an outage is reported once nothing has passed undecided for so long
-const OUTAGE_FOR = 60_000 // or once it has lasted so long; a pause of this length also begins a new one
+const OUTAGE_FOR = 60_000 // or once it has lasted so long
+const OUTAGE_GAP = 60_000 // a pause of this length begins a new outage
 const OLD_NODE_FOR = 5000 // after which a node may have been upgraded
 const MAX_OUTAGES = 256 // in one report
 const MAX_OUTAGE_SCOPES = 16 // keys and rules whose outages are kept apart
@@ -63,7 +64,7 @@ export class Outages {
    * @param {boolean} hasTimedOut
    */
   add(check, hasTimedOut) {
-    this.#close(({ last }) => performance.now() - last >= OUTAGE_FOR)
+    this.#close(({ last }) => performance.now() - last >= OUTAGE_GAP)
     const scope = this.#scopeOf(check)
     const outage = this.#open.get(JSON.stringify(scope)) ?? new Outage(scope)
     this.#open.set(JSON.stringify(scope), outage)

@@ -12,7 +12,8 @@ import { warn } from "./warn.mjs"
 
 const MAX_WAIT_MS = 300_000 // the longest wait_ms that a node accepts
 const MAX_WAITED_MS = 3_600_000
-export const TURN_PAUSE = 250 // the longest pause between two checks that keep a place, and how long a node holds a poll
+const MAX_SLEEP = 3_600_000 // a timer of more than 24 days would fire at once
+const TURN_PAUSE = 250 // the longest pause between two checks that keep a place
 const TURN_GRACE = 50 // a turn may come at the very end, and each waiter ahead takes its own a little late
 
 /**
@@ -105,7 +106,7 @@ export class Wait {
    * @param {number} pause
    */
   async sleep(pause) {
-    const timer = setTimeout(this.wake, Math.min(pause, MAX_WAITED_MS))
+    const timer = setTimeout(this.wake, Math.min(pause, MAX_SLEEP))
     if (!this.#isWoken) await new Promise((resolve) => (this.#endSleep = () => resolve(undefined)))
     clearTimeout(timer)
     this.#isWoken = false

@@ -200,8 +200,8 @@ class Job:
         self.lost = False  # if true, the slot has expired and another job may hold it: stop the work
         self._client = client
         self._check = check
-        slot = _Slot(check["limits"], decision)
-        self._renewal = _start(client._renewals, self._renew(slot)) if slot.lifetime else None
+        slot = _Slot.of(check["limits"], decision)
+        self._renewal = _start(client._renewals, self._renew(slot)) if slot else None
 
     async def settle(self, cost: SupportsFloat | None = None) -> Decision:
         """Reports the actual cost and releases the slot. If no node responds, retries for a minute."""

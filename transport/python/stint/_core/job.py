@@ -31,8 +31,7 @@ class Job(contextlib.AbstractContextManager["Job"]):
         self._client = client
         self._check = check
         self._ended = threading.Event()
-        slot = _Slot(check["limits"], decision)
-        if slot.lifetime:
+        if slot := _Slot.of(check["limits"], decision):
             threading.Thread(target=self._renew, args=(slot,), daemon=True).start()
 
     def settle(self, cost: SupportsFloat | None = None) -> Decision:
@@ -60,13 +59,19 @@ def _cost(cost: object) -> int | None:
 
 
 class _Slot:
-    """The expiry of a job's concurrency slot. The lifetime is 0 if the job holds none."""
+    """The expiry of a job's concurrency slot."""
 
-    def __init__(self, limits: Sequence[str], decision: Decision) -> None:
-        lifetimes = [_parse_duration(text) for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
-        self.lifetime = 0.0 if decision["via"] in ("unavailable", "full") else min(lifetimes, default=0.0)
+    def __init__(self, lifetime: float) -> None:
+        self.lifetime = lifetime
         self.renewal_interval = self.lifetime / 3
         self.expires = time.monotonic() + self.lifetime
+
+    @staticmethod
+    def of(limits: Sequence[str], decision: Decision) -> _Slot | None:
+        """Returns None if the job holds no slot."""
+        lifetimes = [_parse_duration(text) for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
+        is_held = lifetimes and all(lifetimes) and decision["via"] not in ("unavailable", "full")
+        return _Slot(min(lifetimes)) if is_held else None
 
     def record_renewal(self, sent: float, decision: Decision) -> bool:
         """Returns whether the job still holds the slot."""

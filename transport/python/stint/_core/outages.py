@@ -27,7 +27,8 @@ if TYPE_CHECKING:
     from stint._core.node import _Node
 
 _OUTAGE_PAUSE = 0.5  # an outage is reported once nothing has passed undecided for so many seconds
-_OUTAGE_SECONDS = 60  # or once it has lasted so long; a pause of this length also begins a new one
+_OUTAGE_SECONDS = 60  # or once it has lasted so long
+_OUTAGE_GAP = 60  # a pause of so many seconds begins a new outage
 _MAX_OUTAGE_SCOPES = 16  # keys and rules whose outages are kept apart
 _MAX_OUTAGE_AGE = 365 * 86400
 _MAX_KEY_BYTES = 512
@@ -72,7 +73,7 @@ class _Outages:
             self._start_anew()
         with self._lock:
             now = time.monotonic()
-            self._close(lambda outage: now - outage.last >= _OUTAGE_SECONDS)
+            self._close(lambda outage: now - outage.last >= _OUTAGE_GAP)
             scope = self._scope_of(check)
             outage = self._open.get(repr(scope)) or self._open.setdefault(repr(scope), _Outage(scope))
             outage.last = time.monotonic()

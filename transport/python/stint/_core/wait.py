@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 
 _MAX_WAIT_SECONDS = 300  # the longest wait that a node accepts in a turn
 _MAX_WAITED_SECONDS = 3600
-_TURN_PAUSE = 0.25  # the longest pause between two checks that keep a place, and how long a node holds a poll for wakes
+_TURN_PAUSE = 0.25  # the longest pause between two checks that keep a place
+_POLL_SECONDS = 0.25  # how long a node holds a poll for wakes
 _TURN_GRACE = 0.05  # a turn may come at the very end, and each waiter ahead takes its own a little late
 _LISTEN_SECONDS = 1  # how long a node is polled for wakes after it has last given a place
 
@@ -109,8 +110,8 @@ class _Poll(_Batch):
 
     def __init__(self, cluster: _Cluster) -> None:
         super().__init__(cluster, _WAKES, [])
-        self.time_left += _TURN_PAUSE
-        self._next_at = time.monotonic() + _TURN_PAUSE  # a node that fails or shuts down responds at once
+        self.time_left += _POLL_SECONDS
+        self._next_at = time.monotonic() + _POLL_SECONDS  # a node that fails or shuts down responds at once
 
     def encode(self, seconds: float) -> bytes:
         return _encode_json({"listener": self.cluster.listener}).encode()

@@ -152,6 +152,15 @@ test("what has passed without a node is reported", async (t) => {
   assert.deepEqual([policy, requests, timeouts, others], ["shop", 3, 0, []])
 })
 
+test("the report says how many have timed out", async (t) => {
+  const node = await fakeNode(({ key }) => (key === "slow" ? new Promise(() => {}) : { allowed: true }))
+  await new Client([node], { timeout: 200 }).allow("slow", "1/1h")
+  const keepAlive = setTimeout(() => {}, PATIENCE)
+  t.after(() => clearTimeout(keepAlive))
+  const [[{ key, requests, timeouts }]] = await once(reports, node)
+  assert.deepEqual([key, requests, timeouts], ["slow", 1, 1])
+})
+
 test("a long job keeps its local slot", async () => {
   const client = quarter(await refusingNode())
   const job = await client.acquire("k", "4 concurrent max=5s")
