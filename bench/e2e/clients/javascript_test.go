@@ -30,7 +30,22 @@ func TestJavaScriptFile(t *testing.T) {
 	runJavaScriptExample(p, importFile(javaScriptExample(t, "## The client", "## Jobs")))
 	p.write("client.test.mjs", importFile(manual.Page(t, "bench/e2e/clients/testdata/javascript/client.test.mjs")))
 	runJavaScriptTests(p, "client.test.mjs")
+
+	p.run("mkdir node_modules")
+	if err := frameworks(t).LinkNodeModules(p.dir); err != nil {
+		t.Fatal(err)
+	}
+	p.copyFiles("docs/clients/stint.d.mts")
+	p.write("typed.mts", `import { Client, type Check, type Decision } from "./stint.mjs"
+const checks: Check[] = [{ key: "a", limits: ["1/1m"] }]
+export const decisions: Decision[] = await new Client([]).batch(checks)
+// @ts-expect-error hits is a number
+new Client([]).allow("a", "1/1m", { hits: "2" })
+`)
+	p.run(checkTypes + "typed.mts")
 }
+
+const checkTypes = "node_modules/typescript/bin/tsc --strict --noEmit --module nodenext --target es2022 --skipLibCheck "
 
 // installJavaScript runs an npm command in a project that has a copy of the repository, and then adds the frameworks.
 func installJavaScript(p *project, command string) {
@@ -53,6 +68,8 @@ func installFromGit(t *testing.T) string {
 	return examples(t, javaScriptGuide, "sh", "# JavaScript and TypeScript")
 }
 
+const entryPointTests = "bench/e2e/clients/testdata/install/entry-points.test.mjs"
+
 func TestJavaScriptInstall(t *testing.T) {
 	t.Parallel()
 	archive := regexp.MustCompile("`(npm pack [^`]+)`").FindStringSubmatch(manual.Page(t, javaScriptGuide))
@@ -60,8 +77,9 @@ func TestJavaScriptInstall(t *testing.T) {
 		t.Fatal("the page does not say how to install an archive")
 	}
 	for name, command := range map[string]string{
-		"git":     installFromGit(t) + "npm ci; rm -rf stint",
-		"archive": archive[1] + "; rm -rf stint; npm ci",
+		"git":       installFromGit(t) + "npm ci; rm -rf stint",
+		"archive":   archive[1] + "; rm -rf stint; npm ci",
+		"directory": "npm install ./stint/docs/clients; rm -rf stint/transport",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -80,10 +98,23 @@ if (!require.resolve("stint-limiter").endsWith(".cjs")) throw new Error("it need
 `)
 			p.run("node required.cjs")
 			p.expectSpent("required", "5/1h", 1)
+			p.copyFiles(entryPointTests)
+			runJavaScriptTests(p, "entry-points.test.mjs")
 			p.copyFiles("bench/e2e/clients/testdata/javascript/types.*")
-			p.run("node_modules/typescript/bin/tsc --strict --noEmit --module nodenext --target es2022 --skipLibCheck types.mts types.cts")
+			p.run(checkTypes + "types.mts types.cts")
 		})
 	}
+}
+
+// The source has only the ES modules.
+func TestJavaScriptSourceInstall(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	installJavaScript(p, "npm install --install-links ./stint/transport/javascript; rm -rf stint")
+	runJavaScriptExample(p, javaScriptExample(t, "## The client", "## Jobs"))
+	p.copyFiles(entryPointTests)
+	p.env = append(p.env, "LOADERS=import")
+	runJavaScriptTests(p, "entry-points.test.mjs")
 }
 
 func TestJavaScriptPackage(t *testing.T) {

@@ -112,7 +112,8 @@ func newRepository(t *testing.T) string {
 	t.Helper()
 	parent := t.TempDir()
 	repository := filepath.Join(parent, "stint")
-	for _, path := range checkoutFiles(t, "docs/clients", ".gitignore", "package.json", "LICENSE", "go.mod") {
+	for _, path := range checkoutFiles(t, "docs/clients", "transport/python", "transport/javascript",
+		".gitattributes", ".gitignore", "package.json", "LICENSE", "go.mod") {
 		if err := os.MkdirAll(filepath.Join(repository, filepath.Dir(path)), 0o755); err != nil {
 			t.Fatal(err)
 		}

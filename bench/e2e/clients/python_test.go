@@ -27,7 +27,7 @@ func TestPythonFile(t *testing.T) {
 	p := newProject(t)
 	p.copyFiles("docs/clients/stint.py")
 	runPythonExample(p)
-	runPythonTests(p, "test_client")
+	runPythonTests(p, "test_client test_names.ClientTest")
 }
 
 func TestPythonPackage(t *testing.T) {
@@ -40,19 +40,34 @@ func TestPythonPackage(t *testing.T) {
 	}
 	fromGit := installPython(t, strings.Replace(line[1], "URL", "file://"+parent+"/stint", 1))
 
-	in := func(t *testing.T, venv string) *project {
-		t.Parallel()
+	using := func(t *testing.T, venv string) *project {
 		p := newProject(t)
 		p.env = append(p.env, "PATH="+venv+"/bin:"+os.Getenv("PATH"))
 		return p
 	}
-	t.Run("example from git", func(t *testing.T) { runPythonExample(in(t, fromGit)) })
-	t.Run("example from a checkout", func(t *testing.T) { runPythonExample(in(t, fromCheckout)) })
+	in := func(t *testing.T, venv string) *project {
+		t.Parallel()
+		return using(t, venv)
+	}
+	expectInstalled := func(p *project) {
+		runPythonExample(p)
+		runPythonTests(p, "test_names")
+	}
+	t.Run("from git", func(t *testing.T) { expectInstalled(in(t, fromGit)) })
+	t.Run("from a checkout", func(t *testing.T) { expectInstalled(in(t, fromCheckout)) })
+	for name, command := range map[string]string{
+		"editable": "pip install -e ./stint/docs/clients",
+		// This builds an sdist, and then the wheel from that. Old versions of pip also see only the one directory.
+		"from a wheel":    "mv stint/docs/clients .; rm -rf stint; pip install build; python3 -m build clients; pip install clients/dist/*.whl",
+		"from the source": "pip install ./stint/transport/python",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			expectInstalled(using(t, installPython(t, "cd "+newRepository(t)+"; "+command)))
+		})
+	}
 	t.Run("tests", func(t *testing.T) {
 		runPythonTests(in(t, fromGit), "test_client test_aio test_middleware test_frameworks test_limits test_outage test_httpx")
-	})
-	t.Run("example from an editable install", func(t *testing.T) {
-		runPythonExample(in(t, installPython(t, "pip install -e "+newRepository(t)+"/stint/docs/clients")))
 	})
 	t.Run("licence", func(t *testing.T) {
 		installed := in(t, fromGit).run(`python3 -c 'from importlib.metadata import files
