@@ -4,13 +4,14 @@ import posixpath
 import re
 from html.parser import HTMLParser
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any, Iterator, Optional
 from urllib.parse import unquote, urlsplit
 
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.exceptions import PluginError
 
 CONTENTS = "docs/README.md"
+RELEASED_ANCHORS = Path(__file__).parents[2] / "cmd/stint/testdata/anchors"
 
 
 def on_config(config: MkDocsConfig) -> MkDocsConfig:
@@ -56,8 +57,19 @@ class Page(HTMLParser):
                 self.links.add(value)
 
 
+def released_anchors() -> Iterator[tuple[str, str]]:
+    """Yields each page and anchor that the site of a release had. cmd/stint/anchors_test.go describes the files."""
+    for record in sorted(RELEASED_ANCHORS.glob("*.txt")):
+        page = ""
+        for line in record.read_text(encoding="utf-8").splitlines():
+            if line.startswith("\t"):
+                yield page, line.strip()
+            else:
+                page = line.replace("README.md", "index.md").removesuffix(".md") + ".html"
+
+
 def on_post_build(config: MkDocsConfig) -> None:
-    """Checks every link within the site. MkDocs 1.4 checks that pages exist, but not their anchors."""
+    """Checks every link within the site, and those into it. MkDocs 1.4 checks pages, but not their anchors."""
     site = Path(config.site_dir).resolve()
     pages = {path: Page(path) for path in site.rglob("*.html") if path.name != "404.html"}
     broken = []
@@ -70,5 +82,8 @@ def on_post_build(config: MkDocsConfig) -> None:
             lacks_anchor = url.fragment and target in pages and url.fragment not in pages[target].anchors
             if lacks_anchor or not target.exists():
                 broken.append(f"{path.relative_to(site)}: {link}")
+    for name, anchor in released_anchors():
+        if site / name not in pages or anchor not in pages[site / name].anchors:
+            broken.append(f"{name}#{anchor}, which a release had")
     if broken:
         raise PluginError("broken links:\n" + "\n".join(sorted(broken)))

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"unicode"
 
 	"github.com/stint-limiter/stint/docs/manual"
 )
@@ -59,24 +58,6 @@ func checkLink(t *testing.T, from, target, anchor string) {
 // prose returns a page without its code blocks.
 func prose(text string) string {
 	return regexp.MustCompile("(?ms)^ *```.*?^ *```").ReplaceAllString(text, "")
-}
-
-// anchors returns the names that GitHub gives a page's headings.
-func anchors(text string) []string {
-	var names []string
-	for _, h := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(prose(text), -1) {
-		heading := regexp.MustCompile(`\[(.*?)\]\(.*?\)`).ReplaceAllString(h[1], "$1")
-		names = append(names, strings.Map(func(r rune) rune {
-			switch {
-			case r == ' ':
-				return '-'
-			case r == '-', r == '_', unicode.IsLetter(r), unicode.IsDigit(r):
-				return unicode.ToLower(r)
-			}
-			return -1
-		}, heading))
-	}
-	return names
 }
 
 // The site takes its navigation from the contents page, so a page that is not listed is hard to find.
