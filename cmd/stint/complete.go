@@ -22,6 +22,19 @@ import (
 // completionTimeout is how long a completion waits for a node.
 const completionTimeout = 500 * time.Millisecond
 
+// addCompletionCommand adds cobra's command that prints the completion scripts, and gives it examples.
+func addCompletionCommand(root *cobra.Command) {
+	root.InitDefaultCompletionCmd()
+	for _, cmd := range root.Commands() {
+		if cmd.Name() == "completion" {
+			cmd.Long = reflow(`Print the script that completes commands, flags and keys in bash, zsh, fish or
+powershell. "stint completion SHELL --help" says how to install it for good.`)
+			cmd.Example = `  # Turn on completion in this bash session
+  source <(stint completion bash)`
+		}
+	}
+}
+
 // completeArguments registers completion for a command's arguments.
 func completeArguments(cmd *cobra.Command) {
 	if len(cmd.ValidArgs) > 0 {

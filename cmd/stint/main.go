@@ -25,6 +25,7 @@ func main() { os.Exit(run(os.Args[1:])) }
 // run is main without the exit, for tests.
 func run(args []string) int {
 	root := newRoot()
+	addCompletionCommand(root)
 	root.SetArgs(args)
 	end := exit.Of(root.Execute())
 	if end.Err != nil {

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 )
@@ -13,15 +16,16 @@ import (
 // connectionGroup is the title of the flags that all commands share that call a node.
 const connectionGroup = "Connection"
 
-// commandsReference returns a row for each command, and the flags that those with a node share. The
-// rest is in each command's help.
+const flagColumns = "flag | default | description"
+
+// commandsReference returns a list of the commands, the flags that those with a node share, and a
+// section with each command's help.
 func commandsReference() string {
-	var rows, shared []string
 	root := newRoot()
-	root.InitDefaultCompletionCmd()
+	addCompletionCommand(root)
+	var index, sections, shared []string
 	cli.Each(root, func(cmd *cobra.Command) {
-		isGroup := cmd.HasSubCommands() && !cmd.HasAvailableLocalFlags() && cmd.Name() != "completion"
-		if cmd == root || cmd.Hidden || isGroup || cmd.Parent().Name() == "completion" {
+		if cmd == root || cmd.Hidden || cmd.Parent().Name() == "completion" {
 			return
 		}
 		own, connection := commandFlags(cmd)
@@ -30,17 +34,44 @@ func commandsReference() string {
 				shared = append(shared, row)
 			}
 		}
-		flags := strings.Join(own, " ")
-		if cmd.Flags().Lookup("leave-timeout") != nil { // the command runs a node
-			flags = fmt.Sprintf("[Settings](settings.md#stint-%s)", cmd.Name())
-		}
-		rows = append(rows, fmt.Sprintf("| `%s %s` | %s | %s |", cmd.Parent().CommandPath(), inCell(cmd.Use), inCell(cmd.Short), flags))
+		name := cmd.CommandPath()
+		index = append(index, fmt.Sprintf("| [`%s`](#%s) | %s |", name, anchorOf(name), inCell(cmd.Short)))
+		sections = append(sections, commandSection(cmd, own, len(connection) > 0))
 	})
-	return manualTable("command | purpose | flags", rows) +
-		"\n## Connection flags\n\nCommands that call the admin port also have these flags:\n\n" + manualTable("flag | default | description", shared)
+	return manualTable("command | purpose", index) +
+		"\n## Connection flags\n\nCommands that call the admin port also have these flags:\n\n" + manualTable(flagColumns, shared) +
+		"\n" + strings.Join(sections, "\n")
 }
 
-// commandFlags returns the names of a command's own flags, and the table rows of its connection flags.
+// commandSection returns a command's help as Markdown. flags are the table rows of its own flags.
+func commandSection(cmd *cobra.Command, flags []string, hasConnectionFlags bool) string {
+	level := "###"
+	if cmd.Parent() == cmd.Root() {
+		level = "##"
+	}
+	parts := []string{
+		level + " " + cmd.CommandPath() + "\n",
+		codeBlock("text", cli.Synopsis(cmd)),
+		helpAsMarkdown(cmp.Or(cmd.Long, cmd.Short+".")),
+	}
+	// The examples of a command that only holds others repeat theirs.
+	onlyHoldsOthers := cmd.HasSubCommands() && len(flags) == 0 && !hasConnectionFlags && cmd.Name() != "completion"
+	if !onlyHoldsOthers {
+		parts = append(parts, codeBlock("sh", unindent(cmd.Example)))
+	}
+	switch {
+	case cmd.Flags().Lookup("leave-timeout") != nil: // the command runs a node
+		parts = append(parts, fmt.Sprintf("Its flags are in [Settings](settings.md#%s).\n", anchorOf(cmd.CommandPath())))
+	case len(flags) > 0:
+		parts = append(parts, manualTable(flagColumns, flags))
+	}
+	if hasConnectionFlags {
+		parts = append(parts, "It takes the [connection flags](#connection-flags).\n")
+	}
+	return strings.Join(parts, "\n")
+}
+
+// commandFlags returns the table rows of a command's own flags, and those of its connection flags.
 func commandFlags(cmd *cobra.Command) (own, connection []string) {
 	for _, group := range cli.FlagGroups(cmd.Flags()) {
 		for _, f := range group.Flags {
@@ -50,9 +81,92 @@ func commandFlags(cmd *cobra.Command) (own, connection []string) {
 			if group.Title == connectionGroup && cmd.Flags().Lookup("admin") != nil {
 				connection = append(connection, settingRow(f))
 			} else {
-				own = append(own, "`--"+f.Name+"`")
+				own = append(own, settingRow(f))
 			}
 		}
 	}
 	return own, connection
+}
+
+// keyParagraph begins the paragraph that the help of many commands has about their argument KEY.
+const keyParagraph = "KEY identifies a caller"
+
+var markdownEscapes = strings.NewReplacer("*", `\*`, "<", "&lt;")
+
+// helpAsMarkdown converts the description of a command. Indented lines become a code block.
+func helpAsMarkdown(text string) string {
+	var blocks []string
+	for paragraph := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
+		if strings.HasPrefix(paragraph, keyParagraph) {
+			blocks = append(blocks, "KEY [names a caller](overrides.md#naming-a-caller).\n")
+			continue
+		}
+		sentences, indented, hasIndented := strings.Cut("\n"+paragraph, "\n  ")
+		if sentences != "" {
+			line := strings.Join(strings.Fields(sentences), " ")
+			blocks = append(blocks, links(markdownEscapes.Replace(line))+"\n")
+		}
+		if hasIndented {
+			blocks = append(blocks, codeBlock("text", unindent(indented)))
+		}
+	}
+	return strings.Join(blocks, "\n")
+}
+
+// unindent returns the lines of a text without the two spaces by which help indents them.
+func unindent(text string) (lines []string) {
+	for line := range strings.SplitSeq(text, "\n") {
+		lines = append(lines, strings.TrimPrefix(line, "  "))
+	}
+	return lines
+}
+
+func codeBlock(language string, lines []string) string {
+	return "```" + language + "\n" + strings.Join(lines, "\n") + "\n```\n"
+}
+
+func TestHelpAsMarkdown(t *testing.T) {
+	const help = "Run \"stint block --dry-run\".\n\nAdd --for to match\ncorp-*.\n\n" +
+		"KEY identifies a caller, as in user=42.\n\nExit status:\n  0  done\n  1  not done"
+	const want = "Run `stint block --dry-run`.\n\nAdd `--for` to match corp-\\*.\n\n" +
+		"KEY [names a caller](overrides.md#naming-a-caller).\n\nExit status:\n\n```text\n0  done\n1  not done\n```\n"
+	if got := helpAsMarkdown(help); got != want {
+		t.Errorf("helpAsMarkdown(%q) = %q, want %q", help, got, want)
+	}
+}
+
+// The section of each command that runs no node has every flag and example of its --help.
+func TestCommandSectionsHaveFlagsAndExamples(t *testing.T) {
+	page := commandsReference()
+	eachCommand(t, func(t *testing.T, cmd *cobra.Command) {
+		if cmd.Hidden || !cmd.HasParent() {
+			return
+		}
+		_, section, found := strings.Cut(page, "## "+cmd.CommandPath()+"\n")
+		if !found {
+			t.Fatal("the page has no section for the command")
+		}
+		section, _, _ = strings.Cut(section, "\n##")
+		if cmd.HasSubCommands() && !cmd.HasAvailableLocalFlags() {
+			return
+		}
+		for line := range strings.SplitSeq(cmd.Example, "\n") {
+			if !strings.Contains(section, strings.TrimSpace(line)) {
+				t.Errorf("the section lacks the example %q", line)
+			}
+		}
+		if strings.Contains(section, "(settings.md#") {
+			return
+		}
+		if strings.Contains(section, "(#connection-flags)") {
+			_, shared, _ := strings.Cut(page, "## Connection flags\n")
+			shared, _, _ = strings.Cut(shared, "\n##")
+			section += shared
+		}
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden && !strings.Contains(section, settingRow(f)) {
+				t.Errorf("the section lacks the flag --%s", f.Name)
+			}
+		})
+	})
 }

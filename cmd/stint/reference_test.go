@@ -101,9 +101,12 @@ func manualTable(head string, rows []string) string {
 // inCell escapes a text for a cell of a table.
 func inCell(s string) string { return strings.ReplaceAll(s, "|", `\|`) }
 
-// links turns flags into code, and the names of pages into links from docs/reference.
+// links turns flags and quoted commands into code, and the names of pages into links from docs/reference.
 func links(s string) string {
 	s = regexp.MustCompile("(^|[ (])(--[a-z][a-z-]+)").ReplaceAllString(s, "$1`$2`")
+	s = regexp.MustCompile(`"stint [^"]+"`).ReplaceAllStringFunc(s, func(command string) string {
+		return strings.NewReplacer("`", "", `"`, "`").Replace(command)
+	})
 	return regexp.MustCompile(`docs/(?:\w+/)?([\w-]+)\.md(#[\w-]+)?`).ReplaceAllStringFunc(s, func(page string) string {
 		name, _, _ := strings.Cut(page, ".md")
 		target := strings.NewReplacer("docs/reference/", "", "docs/", "../").Replace(page)
