@@ -104,7 +104,7 @@ func post(body string) string {
 	return fmt.Sprintf("POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }
 
-const response = `{"decisions":[{"allowed":true,"limit":10,"remaining":9,"reset_ms":0,"retry_ms":0,"by":"10/1m","via":"holder"}]}`
+const response = `{"decisions":[{"allowed":true,"limit":10,"remaining":9,"reset_ms":60000,"retry_ms":0,"by":"10/1m","via":"holder"}]}`
 
 func TestServed(t *testing.T) {
 	_, l := started(t, Config{})

@@ -20,6 +20,7 @@ import (
 // A loginSite is a middleware that counts its calls to the node and the body bytes that it reads.
 type loginSite struct {
 	http.Handler
+	node   fake.Checker
 	calls  int
 	before func(r *transport.Request) // called before each call of the node; may be nil
 }
@@ -33,8 +34,9 @@ func (s *loginSite) count(r *transport.Request) {
 
 func newLoginSite(t *testing.T, text string, bodies *budget.Share) *loginSite {
 	s := &loginSite{}
+	s.node = fake.Checker{Next: newNode(), Before: s.count}
 	policies := doortest.Policies(t, "name: api\nkey: [ip]\nattributes: { email: { json: email }, who: [{ json: who }, { header: X-Who }] }\n"+text+"\n")
-	s.Handler = With(Config{Checker: &fake.Checker{Next: newNode(), Before: s.count}, Policies: policies, Bodies: bodies})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	s.Handler = With(Config{Checker: &s.node, Policies: policies, Bodies: bodies})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	return s
 }
 
@@ -163,7 +165,7 @@ func TestCapacityAfterThePeek(t *testing.T) {
 	s.calls = 0
 	s.before = func(*transport.Request) {
 		if s.calls == 2 {
-			s.node = newNode()
+			s.node.Next = newNode()
 		}
 	}
 	if w, _ := s.post(login(1<<20, `"email":"a"`)); w.Code != 200 || w.Header().Get("X-RateLimit-Remaining") != "1" {
