@@ -42,6 +42,10 @@ var circleOrder = func() []uint16 {
 }()
 
 func (r *Ring) findSuccessors() {
+	if len(r.names) == 1 { // the search would go around the whole circle for each partition
+		r.successors = slices.Repeat([][2]uint16{{noMember, noMember}}, Partitions)
+		return
+	}
 	zoneOf, numbers := make([]int, len(r.names)), map[string]int{}
 	for i, name := range r.names {
 		zone := r.zones[name]

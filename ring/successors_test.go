@@ -25,6 +25,15 @@ func TestCrashMovesPartitionsToTheirSuccessor(t *testing.T) {
 	}
 }
 
+func TestALoneMemberHasNoSuccessors(t *testing.T) {
+	r := build(t, "n0")
+	for p := range Partitions {
+		if got := r.Successors(p); got != [2]string{} {
+			t.Fatalf("Successors(%d) = %q, want none", p, got)
+		}
+	}
+}
+
 // Members have equal shares of the replicas, and none of their own partitions.
 func TestSuccessorsShareEvenly(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 4, 12, 100} {
