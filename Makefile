@@ -25,8 +25,10 @@ COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose
 # Every target compiles as the released binary is compiled, so all share one set of cached packages.
 export CGO_ENABLED = 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
-# Less garbage collection in the compiler shortens the first build. The output is the same.
-BUILD = GOGC=400 GOMEMLIMIT=1GiB $(GO) build
+# Less garbage collection in the compiler shortens the first build. The output is the same, and so are the
+# settings under which tests run.
+LESS_GC = -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB'
+BUILD = $(GO) build $(LESS_GC)
 
 .PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference screenshots version docs manifest kubernetes release vulncheck bench bench-all image compose clean
 .PHONY: containers ledger soak openapi installs everything
@@ -43,12 +45,12 @@ run: build ## start three nodes on loopback, show that they share a limit, and k
 
 # make lint runs vet. Here it would first analyze every dependency, which is slow with an empty cache.
 test: ## unit tests, models and simulations, then a smoke test of three real nodes
-	$(GO) test -vet=off $(FEW) -timeout 20m $(SIMULATED)
-	@$(GO) test -vet=off -timeout 20m $(UNSIMULATED)
+	$(GO) test $(LESS_GC) -vet=off $(FEW) -timeout 20m $(SIMULATED)
+	@$(GO) test $(LESS_GC) -vet=off -timeout 20m $(UNSIMULATED)
 	$(GO) test -vet=off -count=1 -tags e2e ./bench/e2e/smoke
 
 e2e: ## end-to-end tests with real processes
-	$(GO) test -count=1 -tags e2e -p 1 -timeout 20m ./bench/...
+	$(GO) test $(LESS_GC) -count=1 -tags e2e -p 1 -timeout 20m ./bench/...
 	$(GO) test -count=1 -tags e2e,fewpartitions -run TestTheGuides ./node/internal/ledger
 
 containers: ## the deployment tests, including those that run the image, the Compose files and the chart in Docker or Podman
@@ -58,8 +60,8 @@ containers: ## the deployment tests, including those that run the image, the Com
 	.ci/engine --compose $(GO) test -count=1 -tags e2e,containers -timeout 20m ./bench/e2e/deploy $(ARGS)
 
 race: ## unit tests with the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(GO) test -race $(FEW) -timeout 30m $(SIMULATED)
-	@CGO_ENABLED=1 $(GO) test -race -timeout 30m $(UNSIMULATED)
+	CGO_ENABLED=1 $(GO) test $(LESS_GC) -race $(FEW) -timeout 30m $(SIMULATED)
+	@CGO_ENABLED=1 $(GO) test $(LESS_GC) -race -timeout 30m $(UNSIMULATED)
 
 lint: ## golangci-lint on source and tests, linters and type checkers on the Python and JavaScript clients, then govulncheck (5 min, the first time)
 	@.ci/lint
