@@ -180,7 +180,7 @@ func TestColumnsAndNarrowGapsOfReleasesOpen(t *testing.T) {
 				}
 			}
 		}
-		callStored(t, s, http.MethodGet, "http://10.0.0.1:7073/v1/usage?billing=current&column=subscription", "", &usage)
+		callStored(t, s, http.MethodGet, "http://10.0.0.1:7073/v1/usage?billing=current&columns=subscription", "", &usage)
 		hits, isComplete := map[string]int{}, map[string]bool{}
 		for _, period := range usage.Periods {
 			for _, row := range period.Entries {
