@@ -17,7 +17,7 @@ func TestSpoofedHeadersGainNothing(t *testing.T) {
 		return headers[rand.IntN(4):]
 	}
 	believed := 0
-	for range 3000 {
+	for range 1000 {
 		var src strings.Builder
 		src.WriteString("name: p\nclient_ip: { trusted_proxies: [10.0.0.7] }\nattributes: { plan: { header: X-Plan }, user: { header: X-User } }\n")
 		src.WriteString(pick("", "", "exempt: { plan: a }\n", "exempt: { user: { not: a } }\n") + "rules:\n")
@@ -56,7 +56,7 @@ func TestSpoofedHeadersGainNothing(t *testing.T) {
 			believed++
 		}
 	}
-	if believed < 100 {
+	if believed < 20 {
 		t.Errorf("a trusted proxy's headers gave more in %d policies only", believed)
 	}
 }

@@ -128,15 +128,19 @@ func TestAddressOfACrashedMember(t *testing.T) {
 func TestSomeMembersGreet(t *testing.T) {
 	const members = 200
 	turns := map[string]int{}
+	var tables []*table
+	for i := range members {
+		tab := newTable(fmt.Sprint("m", i))
+		for j := range members {
+			if j != i {
+				tab.peers[fmt.Sprint("m", j)] = &peer{}
+			}
+		}
+		tables = append(tables, tab)
+	}
 	for startID := range uint64(50) {
 		greeting := 0
-		for i := range members {
-			tab := newTable(fmt.Sprint("m", i))
-			for j := range members {
-				if j != i {
-					tab.peers[fmt.Sprint("m", j)] = &peer{}
-				}
-			}
+		for _, tab := range tables {
 			if tab.greets("new", startID*1e9) {
 				greeting++
 				turns[tab.self]++
