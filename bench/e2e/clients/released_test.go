@@ -33,7 +33,7 @@ var releasedManuals = []struct {
 
 // Each program of a released manual runs twice with today's packages and nodes. A server is stopped after the
 // first run and killed after the second, as soon as it has responded. The usage must be exact.
-func TestProgramsOfReleasedManuals(t *testing.T) { // not parallel, because it compiles
+func TestProgramsOfReleasedManuals(t *testing.T) {
 	hasRun := map[string]bool{}
 	for _, release := range releasedManuals {
 		for _, example := range release.programs(releasedManual{t, release.commit}) {
@@ -57,6 +57,9 @@ func (m releasedManual) file(path string) string {
 }
 
 func (e program) test(t *testing.T) {
+	if e.setup != buildGo { // a compiler would starve the other programs
+		t.Parallel()
+	}
 	addr := kit.Loopback(kit.FreePorts(t, 1)[0])
 	p := e.install(t, addr)
 	command := strings.Replace(e.command, "8080", kit.PortOf(addr), 1)
