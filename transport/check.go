@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/private/limitrole"
 )
 
 // Size and time limits of a request.
@@ -61,7 +62,12 @@ type Limit struct {
 	// Shared reports whether the limit uses the same counter as an identical inline limit. See
 	// [Limit.Share].
 	Shared bool
+
+	roleField
 }
+
+// roleField is read and written with package limitrole. The alias keeps the embedded field unexported.
+type roleField = limitrole.Field
 
 // Blocked is the Text of a limit that denies every request. Such a limit counts nothing, because
 // every request costs more than it allows.

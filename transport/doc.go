@@ -11,7 +11,7 @@
 // all-or-nothing checks across keys ([Together]), and error responses ([Problem]).
 //
 // It makes no decisions, does no I/O and starts no goroutines. Of Stint's packages it imports only
-// bucket.
+// bucket and private/limitrole.
 //
 // # What is public
 //

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/private/limitrole"
 )
 
 // Applications send the same few limits with every check, as text. A LimitCache keeps the parsed
@@ -209,5 +210,9 @@ func parseLimits(texts [][]byte) ([]Limit, error) {
 		}
 		limits = append(limits, NewLimit("", Inline, l))
 	}
-	return FoldLimits(limits), nil
+	limits = FoldLimits(limits)
+	for i := range limits {
+		limitrole.Set(&limits[i], limitrole.OfSent(&limits[i].Limit))
+	}
+	return limits, nil
 }

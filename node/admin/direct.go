@@ -13,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/caller"
+	"github.com/stint-limiter/stint/transport/private/limitrole"
 )
 
 // This file finds what direct checks have spent, and decides whether a change is meant for them.
@@ -238,7 +239,7 @@ func (a *api) directLimitsOf(s *subject) (limits []transport.Limit) {
 		return nil
 	}
 	for _, counter := range a.sentCounters(s) {
-		if l := s.variantsOf(&counter)[0]; overrides.IsDirect(&l) && !l.Shared {
+		if l := s.variantsOf(&counter)[0]; overrides.IsDirect(&l) && limitrole.Of(&l) != limitrole.Override {
 			limits = append(limits, l)
 		}
 	}

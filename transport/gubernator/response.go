@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/private/limitrole"
 )
 
 // An itemResponse is gubernator's RateLimitResp.
@@ -63,7 +64,7 @@ func (c *call) respond(it *item, now bucket.Instant) itemResponse {
 }
 
 // isOverridden reports whether the node has replaced the limits of a check with an operator's.
-func isOverridden(c *transport.Check) bool { return c.Limits[0].Shared }
+func isOverridden(c *transport.Check) bool { return limitrole.Of(&c.Limits[0]) == limitrole.Override }
 
 // untilReset returns the time until the full limit is available again.
 func untilReset(l *bucket.Limit, d *transport.Decision, now bucket.Instant) time.Duration {

@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/caller"
+	"github.com/stint-limiter/stint/transport/private/limitrole"
 )
 
 // Over a client, nodes see only the keys by which rules count. To enforce a block on any other
@@ -25,7 +25,7 @@ const (
 )
 
 // neverExceeded is the limit of a peek that only a block denies.
-var neverExceeded = []transport.Limit{transport.NewLimit("", transport.Inline, bucket.Limit{Count: 999_999_937, Window: 1009})}
+var neverExceeded = []transport.Limit{transport.NewLimit("", transport.Inline, limitrole.BlockProbeLimit())}
 
 // remoteBlocks is the Checker and the policy.Blocks of a middleware over a client.
 type remoteBlocks struct {

@@ -237,10 +237,16 @@ func (s *Checker) overrideClientChecks(checks []transport.Check) {
 	}
 }
 
-// inShadowFor returns the test of shadow mode for a client's check. The API cannot express `limits:
-// blocked` or a quota of 0, so a client asks for two hits under a limit of one instead.
+// standsForBlocked reports whether a client's check is under `limits: blocked` or a quota of 0. The API
+// can express neither, so a client asks for two hits under a limit of one instead.
+func standsForBlocked(c *transport.Check) bool {
+	l := &c.Limits[0]
+	return len(c.Limits) == 1 && c.Hits == 2 && l.Count == 1 && l.Unit == bucket.Hits
+}
+
+// inShadowFor returns the test of shadow mode for a client's check.
 func (s *Checker) inShadowFor(c *transport.Check) func(*transport.Limit) bool {
-	if l := &c.Limits[0]; len(c.Limits) > 1 || c.Hits != 2 || l.Count != 1 || l.Unit != bucket.Hits {
+	if !standsForBlocked(c) {
 		return s.Table.InShadow
 	}
 	return func(l *transport.Limit) bool {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/private/limitrole"
 )
 
 // A holder keeps a job's reservation under each limit that has counted it, and the usage is corrected
@@ -51,7 +52,7 @@ func (s *Checker) limitsForReservation(c *transport.Check, own []transport.Limit
 		return nil
 	case c.Op == bucket.Settle:
 		return append(slices.Clip(own), reservationKeeper)
-	case c.Limits[0].Shared || s.isSuspended(c):
+	case limitrole.Of(&c.Limits[0]) == limitrole.Override || s.isSuspended(c):
 		return []transport.Limit{reservationKeeper}
 	}
 	return nil

@@ -9,23 +9,18 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/limitrole"
 )
 
 // This file applies operators' overrides to direct checks.
 
 // hasOwnLimits reports whether a check carries limits that an operator may change.
 func hasOwnLimits(c *transport.Check) bool {
-	return overrides.IsDirect(&c.Limits[0]) && !asksForBlock(c)
+	return overrides.IsDirect(&c.Limits[0]) && limitrole.Of(&c.Limits[0]) != limitrole.BlockProbe
 }
 
-// asksForBlock recognizes the peek with which the Go middleware asks whether a key is blocked. It
-// takes any denial for a block. Released clients send this limit, so it cannot change.
-func asksForBlock(c *transport.Check) bool {
-	return c.Limits[0].Count == 999_999_937 && c.Limits[0].Window == 1009
-}
-
-// overrideDirect replaces the limits of a direct check if its key has an override. All its limits are
-// then marked Shared, which tells them from those that a caller has sent.
+// overrideDirect replaces the limits of a direct check if its key has an override. All its limits
+// then have the role Override, also those that the override keeps.
 func (s *Checker) overrideDirect(c *transport.Check) {
 	if !s.Table.HasDirect() {
 		return
@@ -48,7 +43,7 @@ func (s *Checker) overrideDirect(c *transport.Check) {
 		return
 	}
 	for i := range limits {
-		limits[i].Shared = true
+		limitrole.Set(&limits[i], limitrole.Override)
 		limits[i].Shadow = c.Limits[0].Shadow // see direct_shadow.go for an unlimited one
 	}
 	c.Limits = transport.FoldLimits(limits)

@@ -4,6 +4,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/operator/sentlimits"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/private/limitrole"
 )
 
 // This file notes what operators can learn only from the checks themselves.
@@ -27,7 +28,7 @@ func (s *Checker) rememberLimits(checks []transport.Check) (hasPause bool) {
 		c := &checks[i]
 		hasPause = hasPause || c.Pause > 0
 		spends := c.Hits > 0 || c.Op == bucket.Reserve
-		if spends && isSent(&c.Limits[0]) {
+		if l := &c.Limits[0]; spends && isInline(l) && limitrole.Of(l) != limitrole.Override {
 			for k := range c.Limits {
 				s.sent.Add(&c.Limits[k])
 			}
@@ -36,9 +37,10 @@ func (s *Checker) rememberLimits(checks []transport.Check) (hasPause bool) {
 	return hasPause
 }
 
-// isSent reports whether a limit is the caller's own, and not that of a rule, an override or a block.
-func isSent(l *transport.Limit) bool {
-	return l.Rule == transport.Inline && !l.Shared && l.Text != transport.Blocked
+// isInline reports whether a limit belongs to neither a rule nor a block.
+func isInline(l *transport.Limit) bool {
+	isOfRule := l.Rule != transport.Inline || l.Shared // a client's rule is Shared, and may have any name
+	return !isOfRule && l.Text != transport.Blocked
 }
 
 func (s *Checker) logPauses(r *transport.Request) {
