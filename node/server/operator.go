@@ -27,7 +27,10 @@ import (
 
 // This file wires the packages under node/internal/operator, and exports what they offer.
 
-var _ lifetime.Node = (*Server)(nil)
+var (
+	_ lifetime.Node           = (*Server)(nil)
+	_ lifetime.IncidentKeeper = (*Server)(nil)
+)
 
 // Denied reports whether the node knows locally that a request is denied. See transport.Denier.
 func (s *Server) Denied(r *transport.Request) bool {
@@ -40,6 +43,10 @@ func (s *Server) Denied(r *transport.Request) bool {
 // Record receives the final record of a request from one of Stint's integrations. It is not for
 // other programs, and may change in any release.
 func (s *Server) Record(r *lifetime.Record) { s.checker.Record(r) }
+
+// RecordIncident receives an incident from one of Stint's integrations. It is not for other programs,
+// and may change in any release.
+func (s *Server) RecordIncident(in lifetime.Incident) { s.checker.RecordIncident(in) }
 
 // Running counts the requests that Stint's integrations have yet to record. It is not for other
 // programs, and may change in any release.

@@ -93,6 +93,13 @@ func (b *Booking) Record(r *Record) {
 	}
 }
 
+// RecordIncident passes an incident to the keeper, if that is a node.
+func (b *Booking) RecordIncident(in Incident) {
+	if node, ok := b.findKeeper().(IncidentKeeper); ok {
+		node.RecordIncident(in)
+	}
+}
+
 // Running is [Keeper.Running]. It reports whether there is a keeper, which then never changes.
 func (b *Booking) Running(delta int) (isCounted bool) {
 	keeper := b.findKeeper()

@@ -12,4 +12,5 @@
 //
 // A [Booking] takes the checks and the record to the same node or client.
 // [Ending] names every way to end, and what each costs.
+// An [Incident] is what a node must know apart from any record.
 package lifetime

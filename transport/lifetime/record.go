@@ -50,27 +50,9 @@ type Record struct {
 
 	// IsFromClient means that a client has made the record. It knows neither overrides nor blocks.
 	IsFromClient bool
-	// FoundQueueFull means that a request could not wait, because its integration has too many waiters.
-	// Such a record is CostOnly, and has nothing else.
-	FoundQueueFull bool
-	// Outage is nil unless a client reports one. Such a record is Lost, and has nothing else.
-	Outage *Outage
 
 	// Delivery is set by a keeper that sends the record to another process, if the request should wait for that.
 	Delivery *Delivery
-}
-
-// An Outage is a time in which a client has let requests pass that no node has decided.
-type Outage struct {
-	// ID is the same if the client repeats its report.
-	ID string
-	// First and Last are when the first and the last request passed.
-	First, Last time.Time
-	Requests    int64
-	// Timeouts is how many of the requests a node may have counted, and answered too late.
-	Timeouts int64
-	// Policy, Rule and Key are empty unless all the requests are known to share them.
-	Policy, Rule, Key string
 }
 
 // An Unlimited is the usage of a key under a rule that has `limits: unlimited` for it.
@@ -83,7 +65,7 @@ type Unlimited struct {
 	IsRepeat bool
 }
 
-// A Scope says what the checks of a record have in common.
+// A Scope says what the checks of a record stand for.
 type Scope uint8
 
 const (

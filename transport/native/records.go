@@ -219,8 +219,8 @@ func (c *call) readRecord(s source, r *lifetime.Record, mostChecks int) error {
 
 func (c *call) readRecordedCheck(s source, r *lifetime.Record) error {
 	check, d := transport.Check{Hits: 1}, transport.Decision{Outcome: bucket.Outcome{By: -1}}
-	cost := int64(-1)
-	var isEstimate, isRefunded, reserves, wouldDeny, isDenied bool
+	var cost int64
+	var hasCost, isEstimate, isRefunded, reserves, wouldDeny, isDenied bool
 	c.texts = c.texts[:0]
 	err := readObject(s, func(name []byte) (err error) {
 		var n int64
@@ -233,6 +233,7 @@ func (c *call) readRecordedCheck(s source, r *lifetime.Record) error {
 			check.Hits, err = readCount(s, transport.MaxHits)
 		case "cost":
 			cost, err = readCount(s, transport.MaxHits)
+			hasCost = true
 		case "estimate":
 			isEstimate, err = s.boolean()
 		case "refunded":
@@ -283,7 +284,7 @@ func (c *call) readRecordedCheck(s source, r *lifetime.Record) error {
 	if reserves {
 		check.Op = bucket.Reserve
 	}
-	if cost < 0 {
+	if !hasCost {
 		cost = check.Hits
 	}
 	r.Checks, r.Decisions, r.IsRefunded = append(r.Checks, check), append(r.Decisions, d), append(r.IsRefunded, isRefunded)

@@ -30,7 +30,7 @@ func (d *Door) HandleUndecided(ctx *fasthttp.RequestCtx) {
 			return err
 		}
 		for i := range outages {
-			d.gate.PassOn(&lifetime.Record{Scope: lifetime.Lost, Outage: &outages[i]})
+			d.gate.PassOnOutage(&outages[i])
 		}
 		return nil
 	})

@@ -17,8 +17,12 @@ type outageKeeper struct {
 	outages []lifetime.Outage
 }
 
-func (k *outageKeeper) Running(int)               {}
-func (k *outageKeeper) Record(r *lifetime.Record) { k.outages = append(k.outages, *r.Outage) }
+func (k *outageKeeper) Running(int)             {}
+func (k *outageKeeper) Record(*lifetime.Record) {}
+
+func (k *outageKeeper) RecordIncident(in lifetime.Incident) {
+	k.outages = append(k.outages, *in.(*lifetime.Outage))
+}
 
 func TestReportsOfOutages(t *testing.T) {
 	const valid = `{"id":"a","requests":9,"timeouts":2,"first_age_ms":8000,"last_age_ms":0,"policy":"p","rule":"r","key":"k"}`

@@ -24,6 +24,13 @@ func (d *Driver) PassOn(record *lifetime.Record) {
 	booking.Record(record)
 }
 
+// PassOnOutage passes on an outage that a client has reported.
+func (d *Driver) PassOnOutage(o *lifetime.Outage) {
+	var booking lifetime.Booking
+	booking.Open(d.decider)
+	booking.RecordIncident(o)
+}
+
 // Record records the requests of a round that Try has decided.
 func (d *Driver) Record(r *Round) {
 	from := 0

@@ -151,13 +151,16 @@ func (r *rig) Record(record *lifetime.Record) {
 			text += " again"
 		}
 	}
-	if record.FoundQueueFull {
-		text = "queue full"
-	}
 	if record.Routes != nil {
 		r.routes = append(r.routes, record.Routes.RouteOf(0))
 	}
 	r.records = append(r.records, text)
+}
+
+func (r *rig) RecordIncident(in lifetime.Incident) {
+	if in == (lifetime.FullQueue{}) {
+		r.locked(func() { r.records = append(r.records, "queue full") })
+	}
 }
 
 func (r *rig) Running(delta int)        { r.locked(func() { r.running += delta }) }

@@ -67,7 +67,7 @@ func (l *life) joinLocally(next *outlook) (hasJoined, isBehind bool) {
 	}
 	d.queues.mu.Unlock()
 	if isFull {
-		l.round.bookingAt(d).Record(&lifetime.Record{Scope: lifetime.CostOnly, FoundQueueFull: true})
+		l.round.bookingAt(d).RecordIncident(lifetime.FullQueue{})
 		d.queues.warnFull.Do(func() {
 			d.config.Log.Warn("too many requests wait; further ones are denied at once", "port_max", d.maxWaiters(),
 				"key_max", max(d.maxWaiters()/queueFraction, 1), "hint", "spread the waiters over more nodes, or raise the port's budget")

@@ -76,7 +76,10 @@ func New(c Config) *Checker {
 // Targets returns the sample of what the recorded requests hit.
 func (s *Checker) Targets() *targets.Sampler { return s.targets }
 
-var _ lifetime.Node = (*Checker)(nil)
+var (
+	_ lifetime.Node           = (*Checker)(nil)
+	_ lifetime.IncidentKeeper = (*Checker)(nil)
+)
 
 // Check decides a request. Unless it is Unrecorded or a record will follow, each of its checks is
 // recorded at once.

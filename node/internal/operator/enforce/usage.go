@@ -15,9 +15,6 @@ import (
 // Record reports a request to the usage, other regions, the denial log and the webhooks. It
 // implements lifetime.Node.
 func (s *Checker) Record(r *lifetime.Record) {
-	if r.FoundQueueFull {
-		s.CountRefusedWaiter()
-	}
 	if r.IsFromClient {
 		s.completeClientRecord(r)
 	}
@@ -26,9 +23,6 @@ func (s *Checker) Record(r *lifetime.Record) {
 		if s.regions != nil {
 			s.regions.Record(r)
 		}
-		return
-	case r.Outage != nil:
-		s.OnOutage(r.Outage)
 		return
 	case r.Scope == lifetime.Lost:
 		for i := range r.Checks {
@@ -50,6 +44,16 @@ func (s *Checker) Record(r *lifetime.Record) {
 	}
 	if w := s.notifier.Watcher(); w != nil {
 		w.Observe(r)
+	}
+}
+
+// RecordIncident implements lifetime.IncidentKeeper.
+func (s *Checker) RecordIncident(in lifetime.Incident) {
+	switch in := in.(type) {
+	case *lifetime.Outage:
+		s.OnOutage(in)
+	case lifetime.FullQueue:
+		s.CountRefusedWaiter()
 	}
 }
 
