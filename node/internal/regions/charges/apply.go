@@ -41,7 +41,7 @@ func Apply(n Node, b *Block, now bucket.Instant, deadline time.Time) (result Res
 	// Age omits the time in the network, and the clocks may differ. Either can tell that a block is late.
 	if max(b.Age, now.Sub(b.Sealed)) > lateAfter {
 		var peek batch
-		peek.add(receiptKey, transport.Check{Limits: receiptLimit, Op: bucket.Charge}, -1)
+		peek.add(receiptKey, transport.Check{Limits: receiptLimit, Op: bucket.Charge})
 		switch d := &peek.decide(n, deadline)[0]; {
 		case d.Via == transport.ViaUnavailable:
 			return allUndecided(b)
@@ -62,20 +62,25 @@ func Apply(n Node, b *Block, now bucket.Instant, deadline time.Time) (result Res
 		}
 	}
 	job := table.JobInSeries(b.Stream, uint16(b.Sequence))
-	all.add(receiptKey, transport.Check{Limits: receiptLimit, Op: bucket.Charge, Job: job, Hits: 1}, -1)
-	for k, d := range all.decide(n, deadline) {
-		result.count(all.positions[k], &d)
+	all.add(receiptKey, transport.Check{Limits: receiptLimit, Op: bucket.Charge, Job: job, Hits: 1})
+	decisions := all.decide(n, deadline)
+	for k, position := range all.positions {
+		result.count(position, &decisions[k])
 	}
+	result.Receipt = receiptOf(&decisions[len(decisions)-1])
 	return result
 }
 
-// count adds the decision for the charge at a position, or for the receipt at -1.
+func receiptOf(d *transport.Decision) uint64 {
+	if d.Via == transport.ViaFull {
+		return 1 // a full table keeps no receipt, and a retry would not help
+	}
+	return d.Current
+}
+
+// count adds a decision for the charge at a position.
 func (r *Result) count(position int, d *transport.Decision) {
 	switch {
-	case position < 0 && d.Via == transport.ViaFull:
-		r.Receipt = 1 // a full table keeps no receipt, and a retry would not help
-	case position < 0:
-		r.Receipt = d.Current
 	case d.Via == transport.ViaUnavailable:
 		r.Undecided = append(r.Undecided, position)
 	case d.Via == transport.ViaFull:
@@ -117,7 +122,7 @@ func (b *Block) Acknowledge(r *Result) (isDone bool) {
 	}
 	for i := range b.Charges {
 		if c := &b.Charges[i]; !undecided[i] {
-			c.Hits, c.Clears = 0, false
+			c.cancel()
 		}
 	}
 	if r.Receipt != 0 {
@@ -131,7 +136,7 @@ func (b *Block) Acknowledge(r *Result) (isDone bool) {
 func (b *Block) Cancel(counters map[Counter]bool) {
 	for i := range b.Charges {
 		if c := &b.Charges[i]; counters[c.Counter] {
-			c.Hits, c.Clears = 0, false
+			c.cancel()
 		}
 	}
 }
@@ -140,7 +145,7 @@ func (b *Block) Cancel(counters map[Counter]bool) {
 func (b *Block) CancelCompared() {
 	for i := range b.Charges {
 		if c := &b.Charges[i]; table.IsCompared(c.Limit.Window, c.Limit.Algorithm) {
-			c.Hits, c.Clears = 0, false
+			c.cancel()
 		}
 	}
 }
@@ -153,37 +158,42 @@ func (b *Block) SetAge(now bucket.Instant) {
 	}
 }
 
-// A batch is checks with the hashes of their keys, and the positions of their charges.
+// A batch is checks with the hashes of their keys.
 type batch struct {
-	checks    []transport.Check
-	keys      []table.KeyHash
+	checks []transport.Check
+	keys   []table.KeyHash
+	// positions has the position in the block of each check's charge. The receipt comes last, and has none.
 	positions []int
 }
 
-func (b *batch) add(key table.KeyHash, c transport.Check, position int) {
+func (b *batch) add(key table.KeyHash, c transport.Check) {
 	c.OnSplit = transport.SplitFull // what has been admitted counts on any side of a network partition
-	b.checks, b.keys, b.positions = append(b.checks, c), append(b.keys, key), append(b.positions, position)
+	b.checks, b.keys = append(b.checks, c), append(b.keys, key)
 }
 
 // addCharge adds the checks of a charge.
 func (b *batch) addCharge(c *Charge, limit []transport.Limit, of *Block, position int) {
 	sender := of.Sender
-	if c.IsCorrection {
+	add := func(check transport.Check) {
+		b.add(c.Key, check)
+		b.positions = append(b.positions, position)
+	}
+	if c.isCorrection() {
 		check := transport.Check{Limits: limit, Job: c.Serial.job(sender)}
-		check.Op, limit[0].Limit = table.RefundCorrection(c.Limit, c.Hits)
-		b.add(c.Key, check, position)
+		check.Op, limit[0].Limit = table.RefundCorrection(c.Limit, c.Correction)
+		add(check)
 		return
 	}
 	if c.Clears {
 		limits := []transport.Limit{limit[0].WithAnyLockout()}
-		b.add(c.Key, transport.Check{Limits: limits, Op: table.LateReset(of.Age), Job: c.Serial.clearJob(sender), Hits: -transport.MaxHits}, position)
+		add(transport.Check{Limits: limits, Op: table.LateReset(of.Age), Job: c.Serial.clearJob(sender), Hits: -transport.MaxHits})
 	}
 	check := transport.Check{Limits: limit, Op: table.LateInSeries(&c.Limit, of.ageOf(c)), Job: c.Serial.job(sender), Hits: c.Hits}
 	if c.Hits < 0 {
 		check.Op = bucket.Once
 	}
 	if c.Hits != 0 {
-		b.add(c.Key, check, position)
+		add(check)
 	}
 }
 

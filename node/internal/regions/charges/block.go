@@ -20,16 +20,20 @@ type Charge struct {
 	Clears bool
 	// Hits are negative for a refund.
 	Hits int64
-	// IsCorrection says that Hits change only the sum of the counter's refunds, by which regions recognize one that
-	// they have missed. See table.RefundCorrection.
-	IsCorrection bool
+	// Correction changes only the sum of the counter's refunds, by which regions recognize one that they have
+	// missed. A charge that has one has no Hits, and does not clear. See table.RefundCorrection.
+	Correction int64
 	// Expires is when the charge no longer counts, by the sender's clock. That also says when its hits were spent.
 	Expires bucket.Instant
 	Serial  Serial
 }
 
-func (c *Charge) isEmpty() bool  { return c.Hits == 0 && !c.Clears }
-func (c *Charge) isRefund() bool { return c.Hits < 0 && !c.Clears && !c.IsCorrection }
+func (c *Charge) isEmpty() bool      { return c.Hits == 0 && c.Correction == 0 && !c.Clears }
+func (c *Charge) isRefund() bool     { return c.Hits < 0 && !c.Clears }
+func (c *Charge) isCorrection() bool { return c.Correction != 0 }
+
+// cancel makes the charge empty.
+func (c *Charge) cancel() { c.Hits, c.Correction, c.Clears = 0, 0, false }
 
 // lockoutResetLife is for how long a reset is worth applying if it also ends a lockout.
 const lockoutResetLife = 31 * 24 * time.Hour
@@ -73,10 +77,11 @@ const (
 // A block is encoded as follows. u is an unsigned varint, and s a signed one:
 //
 //	u format, u sender, u stream, u sequence, u receipt, u sealed, u age in µs, u number of charges
-//	for each charge: 16 bytes of the key's hash, u 2 × the index of its terms + clears, s hits,
+//	for each charge: 16 bytes of the key's hash, u 2 × the index of its terms + clears, s amount,
 //	                 u series, 2 bytes number
 //
 // Terms that are new in the block follow their charge: u scope, u expires, u length, the limit's text.
+// The amount is the Correction if that text starts with correctionPrefix, and otherwise the Hits.
 
 // correctionPrefix precedes the limit's text in a correction. A release without corrections skips such a charge.
 const correctionPrefix = "refunded "
@@ -100,7 +105,7 @@ func (b *Block) Encode() []byte {
 	indexes := map[terms]uint64{}
 	for i := range b.Charges {
 		c := &b.Charges[i]
-		t := terms{c.Scope, c.Expires, c.Limit, c.IsCorrection}
+		t := terms{c.Scope, c.Expires, c.Limit, c.isCorrection()}
 		index, isKnown := indexes[t]
 		if !isKnown {
 			index = uint64(len(indexes))
@@ -110,15 +115,19 @@ func (b *Block) Encode() []byte {
 		if c.Clears {
 			reference++
 		}
+		amount := c.Hits
+		if t.isCorrection {
+			amount = c.Correction
+		}
 		key := c.Key.Bytes()
 		out = append(out, key[:]...)
 		out = binary.AppendUvarint(out, reference)
-		out = binary.AppendVarint(out, c.Hits)
+		out = binary.AppendVarint(out, amount)
 		out = binary.AppendUvarint(out, uint64(c.Serial.Series))
 		out = binary.LittleEndian.AppendUint16(out, c.Serial.Number)
 		if !isKnown {
 			text := c.Limit.String()
-			if c.IsCorrection {
+			if t.isCorrection {
 				text = correctionPrefix + text
 			}
 			out = binary.AppendUvarint(out, c.Scope)
@@ -149,11 +158,11 @@ func Decode(message []byte) (*Block, error) {
 	for ; n > 0 && r.err == nil; n-- {
 		var key [16]byte
 		copy(key[:], r.bytes(uint64(len(key))))
-		reference, hits, serial := r.uint(), r.int(), r.serial()
+		reference, amount, serial := r.uint(), r.int(), r.serial()
 		if reference/2 == uint64(len(known)) {
 			known = append(known, r.terms())
 		}
-		if reference/2 >= uint64(len(known)) || hits < -maxRefund || hits > bucket.MaxHits {
+		if reference/2 >= uint64(len(known)) || amount < -maxRefund || amount > bucket.MaxHits {
 			return nil, errMalformed
 		}
 		t := &known[reference/2]
@@ -162,13 +171,16 @@ func Decode(message []byte) (*Block, error) {
 			b.Unreadable++
 			continue
 		}
-		if hits != 0 && t.limit.Unit != bucket.Hits {
+		if amount != 0 && t.limit.Unit != bucket.Hits {
 			return nil, errMalformed
 		}
-		of := Counter{table.KeyHashOf(key), t.scope}
-		b.Charges = append(b.Charges, Charge{
-			Counter: of, Limit: t.limit, Clears: reference%2 == 1, Hits: hits, IsCorrection: t.isCorrection, Expires: t.expires, Serial: serial,
-		})
+		c := Charge{Counter: Counter{table.KeyHashOf(key), t.scope}, Limit: t.limit, Expires: t.expires, Serial: serial}
+		if t.isCorrection {
+			c.Correction = amount
+		} else {
+			c.Hits, c.Clears = amount, reference%2 == 1
+		}
+		b.Charges = append(b.Charges, c)
 	}
 	if r.err == nil && len(r.rest) > 0 {
 		r.err = errMalformed

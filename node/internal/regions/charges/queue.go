@@ -152,9 +152,8 @@ func SumsOf(list []Charge, at bucket.Instant) (sums []Sum) {
 	for _, c := range list {
 		s := Sum{of: c.Counter, limit: c.Limit, since: at, part: part{c.Hits, c.Expires}}
 		switch {
-		case c.IsCorrection:
-			s.refunded = c.Hits
-			s.hits = 0
+		case c.isCorrection():
+			s.refunded = c.Correction
 		case c.Hits < 0:
 			s.refunded = -c.Hits
 		}

@@ -148,14 +148,13 @@ func (b *backlog) appendCharges(to []Charge, now bucket.Instant, of Counter) []C
 // appendCorrection makes the receiver's sum of refunds grow by as much as this region's has. The receiver adds the
 // refund that it is sent, which lacks what has canceled hits, and which includes rollbacks.
 func (b *backlog) appendCorrection(to []Charge, now bucket.Instant, refund Charge) []Charge {
-	correction := refund
-	correction.IsCorrection = true
+	c := Charge{Counter: refund.Counter, Limit: refund.Limit, Correction: refund.Hits, Expires: refund.Expires}
 	if b.refunded.expires > now {
-		correction.Hits = min(max(refund.Hits+b.refunded.hits, -maxRefund), maxRefund)
-		correction.Expires = max(refund.Expires, b.refunded.expires)
+		c.Correction = min(max(refund.Hits+b.refunded.hits, -maxRefund), maxRefund)
+		c.Expires = max(refund.Expires, b.refunded.expires)
 	}
-	if correction.Hits == 0 || !table.IsCompared(b.limit.Window, b.limit.Algorithm) {
+	if c.isEmpty() || !table.IsCompared(b.limit.Window, b.limit.Algorithm) {
 		return to
 	}
-	return append(to, correction)
+	return append(to, c)
 }
