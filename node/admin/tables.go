@@ -35,7 +35,7 @@ type RefreshedTable struct {
 	Table   string `json:"table"`
 	Rows    int    `json:"rows"`
 	Changed bool   `json:"changed"`
-	// Missed names the members that do not use this version yet, each with the reason.
+	// Missed names the members that do not use this version yet, each with the reason. See tables.ParseMiss.
 	Missed []string `json:"missed"`
 	// Warnings are the likely mistakes in this version, which is in use all the same.
 	Warnings []string `json:"warnings,omitempty"`
@@ -64,7 +64,11 @@ func (a *api) refreshTables(r *http.Request) (any, error) {
 			failures = append(failures, fmt.Sprintf("cannot refresh table %s of policy %s: %v%s", t.Table, t.Policy, t.Err, shrinkAdvice(t.Table, t.Err)))
 			continue
 		}
-		response.Tables = append(response.Tables, RefreshedTable{t.Policy, t.Table, t.Rows, t.IsChanged, append([]string{}, t.Missed...), t.Warnings})
+		missed := []string{}
+		for _, miss := range t.Missed {
+			missed = append(missed, miss.String())
+		}
+		response.Tables = append(response.Tables, RefreshedTable{t.Policy, t.Table, t.Rows, t.IsChanged, missed, t.Warnings})
 	}
 	if failures != nil {
 		for _, t := range response.Tables {

@@ -77,7 +77,10 @@ Exit status:
 }
 
 func isLeftUndone(t admin.RefreshedTable) bool {
-	return slices.ContainsFunc(t.Missed, tables.IsRefusal)
+	return slices.ContainsFunc(t.Missed, func(text string) bool {
+		miss, ok := tables.ParseMiss(text)
+		return ok && miss.Reason == tables.Refused
+	})
 }
 
 func printRefreshed(w io.Writer, all []admin.RefreshedTable) {

@@ -50,7 +50,7 @@ func TestVersionsMustFitTheBudget(t *testing.T) {
 					t.Errorf("the budget has counted %d refusals, want any: %t", got, c.isCounted)
 				}
 				missed := w.start(nil, "b")[0].refresh(false).Missed
-				if got := strings.Join(missed, ""); (got == "") != (c.wantErr == "") || !strings.Contains(got, c.wantErr) {
+				if (len(missed) == 0) != (c.wantErr == "") || (len(missed) > 0 && !strings.Contains(missed[0].Refusal, c.wantErr)) {
 					t.Errorf("a peer's refresh has missed %q, want %q", missed, c.wantErr)
 				}
 			})

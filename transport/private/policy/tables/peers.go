@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -195,37 +194,38 @@ func (f *follower) announceFailure() {
 	})
 }
 
-const refusesVersion = ": it refuses this version: "
-
-// IsRefusal reports whether an item of [Refreshed.Missed] is about a peer that keeps its previous version. Any other
-// peer gets the table by itself, or does not need it.
-func IsRefusal(missed string) bool { return strings.Contains(missed, refusesVersion) }
-
 // spread is announce, and waits until the peers use the copy or a later one. It returns those that do not.
-func (f *follower) spread() (missed []string) {
+func (f *follower) spread() (missed []Miss) {
 	have, until := f.head(), time.Now().Add(spreadTimeout)
-	missed = eachPeer(f.keeper, func(peer string) string {
-		for failures := 0; ; {
-			r, err := f.askStatus(peer, &have)
-			switch {
-			case err != nil:
-				failures++
-				if failures == 2 {
-					return peer + ": no response"
-				}
-			case !r.Follows:
-				return peer + ": its policies do not have this table, or have another URL for it"
-			case r.Head.Sum == have.Sum || r.Head.Stamp > have.Stamp:
-				return ""
-			case r.Refusal != "":
-				return peer + refusesVersion + r.Refusal
-			}
-			if time.Now().After(until) || sleep.For(f.running, spreadInterval) != nil {
-				return peer + ": still loading"
-			}
+	for _, miss := range eachPeer(f.keeper, func(peer string) *Miss { return f.spreadTo(peer, &have, until) }) {
+		if miss != nil {
+			missed = append(missed, *miss)
 		}
-	})
-	return slices.DeleteFunc(missed, func(text string) bool { return text == "" })
+	}
+	return missed
+}
+
+// spreadTo returns nil once a peer uses a copy or a later one.
+func (f *follower) spreadTo(peer string, have *Head, until time.Time) *Miss {
+	for failures := 0; ; {
+		r, err := f.askStatus(peer, have)
+		switch {
+		case err != nil:
+			failures++
+			if failures == 2 {
+				return &Miss{Peer: peer, Reason: NoResponse}
+			}
+		case !r.Follows:
+			return &Miss{Peer: peer, Reason: NotFollowed}
+		case r.Head.Sum == have.Sum || r.Head.Stamp > have.Stamp:
+			return nil
+		case r.Refusal != "":
+			return &Miss{Peer: peer, Reason: Refused, Refusal: r.Refusal}
+		}
+		if time.Now().After(until) || sleep.For(f.running, spreadInterval) != nil {
+			return &Miss{Peer: peer, Reason: StillLoading}
+		}
+	}
 }
 
 // adopt takes a peer's copy if it is later than the follower's own. One from another URL never replaces one from

@@ -90,15 +90,14 @@ func TestRefreshNamesThePeersThatLackTheVersion(t *testing.T) {
 			return nil
 		})
 		w.set(customers(2), nil)
-		got := slices.Sorted(slices.Values(nodes[0].refresh(false).Missed))
+		var got []string
+		for _, miss := range nodes[0].refresh(false).Missed {
+			got = append(got, miss.String())
+		}
+		slices.Sort(got)
 		want := []string{"other: its policies do not have", `picky: it refuses this version: table "customers": unknown column`, "silent: no response", "slow: still loading"}
 		if !slices.EqualFunc(got, want, strings.HasPrefix) {
 			t.Errorf("Refresh has missed %q, want %q", got, want)
-		}
-		for _, missed := range got {
-			if want := strings.HasPrefix(missed, "picky"); IsRefusal(missed) != want {
-				t.Errorf("IsRefusal(%q) = %t, want %t", missed, !want, want)
-			}
 		}
 		wantProblem(t, "the version at a", nodes[2])
 	})

@@ -196,8 +196,8 @@ type Refreshed struct {
 	IsChanged     bool
 	// Warnings are the likely mistakes in the new version.
 	Warnings []string
-	// Missed names the peers that do not use the new version, each with the reason.
-	Missed []string
+	// Missed has the peers that do not use the new version.
+	Missed []Miss
 	Err    error
 }
 
