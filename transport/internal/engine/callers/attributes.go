@@ -24,7 +24,7 @@ import (
 // It is evaluated at most once per request, and only if a matching rule needs it.
 //
 // An empty value counts as absent. So do conflicting values (package request), and a value in a
-// body that the door did not see or cannot parse (body.go). If an attribute is absent, the rule
+// body that the door did not see or cannot parse (request/body_values.go). If an attribute is absent, the rule
 // falls back to its next key. Authors order keys so that a later one is never more permissive.
 // conditions.go covers the case in which no key is left.
 

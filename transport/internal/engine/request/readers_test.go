@@ -23,7 +23,7 @@ func readInChunks(text []byte, n int, paths ...string) (b *body, values []string
 	for ; len(text) > 0; text = text[min(n, len(text)):] {
 		b.json.Write(text[:min(n, len(text))])
 	}
-	for b.ended = true; len(values) < len(paths); {
+	for b.state = bodyFullyRead; len(values) < len(paths); {
 		value := "-"
 		if f := &b.fields[len(values)]; f.state == Present && b.isObject() {
 			value = string(b.values[f.from:f.to])

@@ -181,7 +181,7 @@ func (q *Reader) IsSent(s *Source) bool {
 		return hasPair(q.Targets[0].Query, s.Name, sameEscapedName)
 	case FromForm, FromJSON:
 		q.readBody(s)
-		return q.body.has(s)
+		return q.body.mayHave(s)
 	}
 	return slices.ContainsFunc(q.header(s.Header), s.isIn)
 }
