@@ -290,7 +290,8 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 		plan.concurrencyErr = moreSevere(plan.concurrencyErr, c.concurrencyErr)
 	}
 	if len(c.limits) == 0 {
-		if isUnlimited := c.override >= 0 && len(c.rule.sortedOverrides[c.override].limits) == 0; isUnlimited && !c.rule.Shadow {
+		o := c.override()
+		if isUnlimited := o != nil && len(o.limits) == 0; isUnlimited && !c.rule.Shadow {
 			plan.meter(c.rule.Name, plan.keys[c.key].text, plan.keys[c.key].columns)
 		}
 		return
@@ -350,7 +351,6 @@ func (plan *Plan) contribution(rule *Rule, m *pattern.Pattern, now bucket.Instan
 		c = contribution{
 			rule:        rule,
 			by:          a,
-			override:    -1,
 			key:         k,
 			combination: rule.limitSets[plan.seesResponse],
 			value:       plan.distinctValue(rule, m),
@@ -361,11 +361,12 @@ func (plan *Plan) contribution(rule *Rule, m *pattern.Pattern, now bucket.Instan
 		}
 		for j, o := range rule.sortedOverrides {
 			if plan.overrideApplies(o, a, m) && (o.until.IsZero() || now < bucket.Instant(o.until.UnixMicro())) {
-				c.override, c.combination = j, o.limitSets[plan.seesResponse]
+				c.source = limitSource{kind: fromOverride, override: uint32(j)}
+				c.combination = o.limitSets[plan.seesResponse]
 				break
 			}
 		}
-		if rule.Quota != nil && c.override < 0 {
+		if rule.Quota != nil && c.source.kind == fromRule {
 			plan.applyQuota(&c, m)
 		}
 		if rule.Renewal != nil {

@@ -21,13 +21,11 @@ const maxCombinations = 1024 // with 16 limits of about 100 bytes each, at most 
 
 // A contribution is what one rule adds to the check of one key.
 type contribution struct {
-	rule *Rule
-	by   *callers.Alternative
-	// override is an index into Rule.sortedOverrides, -1 for the rule's own limits, or -2-COUNT for
-	// a quota from the request.
-	override     int
+	rule         *Rule
+	by           *callers.Alternative
 	key          int          // index in Plan.keys
 	*combination              // this rule's limits alone
+	source       limitSource  // of those limits
 	cost         uint32       // hits
 	value        bucket.JobID // see Plan.distinctValue
 	settling     *cost.SettlementRule
@@ -35,6 +33,29 @@ type contribution struct {
 	billingDay   uint8             // see Plan.billingDay
 	unreadable   bool              // a part of the key was sent but cannot be parsed
 	dropped      bool              // a shadow rule whose key has too many limits
+}
+
+// A limitSource says where the limits of a contribution come from. The zero value is the rule itself.
+type limitSource struct {
+	kind     sourceKind
+	override uint32 // for fromOverride: the index in Rule.sortedOverrides
+	count    uint32 // for fromQuota: the COUNT that applies
+}
+
+type sourceKind uint8
+
+const (
+	fromRule     sourceKind = iota // its `limits`, or the `else` of a quota
+	fromOverride                   // one of its `overrides`
+	fromQuota                      // the request
+)
+
+// override returns the override of the rule that has given the limits, or nil.
+func (c *contribution) override() *override {
+	if c.source.kind != fromOverride {
+		return nil
+	}
+	return c.rule.sortedOverrides[c.source.override]
 }
 
 // sharesCheck reports whether two contributions to one key can go into the same check. A rule with
@@ -46,7 +67,13 @@ func (c *contribution) sharesCheck(o *contribution) bool {
 // appendCacheKey appends the bytes that identify the contribution within its policy.
 func (c *contribution) appendCacheKey(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(c.rule.Index))
-	b = binary.AppendVarint(b, int64(c.override))
+	b = append(b, byte(c.source.kind))
+	switch c.source.kind {
+	case fromOverride:
+		b = binary.AppendUvarint(b, uint64(c.source.override))
+	case fromQuota:
+		b = binary.AppendUvarint(b, uint64(c.source.count))
+	}
 	return append(b, c.billingDay)
 }
 

@@ -186,8 +186,7 @@ func (plan *Plan) describeLimits(c *contribution, m *pattern.Pattern) string {
 	if rule.Quota != nil {
 		text = "limits " + LimitTexts(c.limits) + ", because " + l.Describe(rule.Quota.From, m)
 	}
-	if c.override >= 0 {
-		by := rule.sortedOverrides[c.override]
+	if by := c.override(); by != nil {
 		text = "override " + by.words() + ", because " + l.ConditionsText(by.match)
 	}
 	if rule.Renewal != nil && len(c.limits) > 0 {

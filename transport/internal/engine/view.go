@@ -66,7 +66,7 @@ func (plan *Plan) view(rule *Rule, now bucket.Instant) *View {
 		v.Check.Key = bytes.Clone(key.text)
 		return v
 	}
-	if rule.Quota != nil && c.override == -1 && l.IsUnknown(rule.Quota.From) {
+	if rule.Quota != nil && c.source.kind == fromRule && l.IsUnknown(rule.Quota.From) {
 		v.DependsOn = l.Attributes[rule.Quota.From].Name
 		c.combination = rule.newCombination(rule.quotaLimits(rule.Quota.AtMost.Count)).renewing(c.billingDay)
 	}
