@@ -3,82 +3,91 @@ package admission
 import (
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/lifetime"
 )
 
-// DecideWithCharges is [Driver.Decide] for Envoy's rate limit service. All checks are one group,
-// except that those for which isCharge holds report a cost that was already incurred. They are spent
-// even if the call is denied.
+// A call of Envoy's rate limit service has two kinds of checks. Some ask whether a request may pass.
+// The others are charges: they report a cost that was already incurred, such as the tokens of a response.
+// If the call is denied, the first kind is rolled back as usual, but every charge must count.
+//
+// For example, a call has three checks, and the last one denies it:
+//
+//	check           remaining  decision  then
+//	1 request       10         allowed   rolled back, so 10 remain
+//	charge of 200   1000       allowed   stays spent, so 800 remain
+//	charge of 500   300        denied    sent again as an overdraft, so the limit is exceeded by 200
+
+// DecideWithCharges is [Driver.Decide] for Envoy's rate limit service. All checks are one group, but
+// those for which isCharge holds are spent even if the call is denied.
 //
 // It waits only until the deadline, because Envoy fails open on a late response. If isBusy, a
 // rollback still uses the round and its plans, so they must not be reused.
 func (d *Driver) DecideWithCharges(r *Round, isCharge func(check int) bool) (allowed, isBusy bool) {
-	n := len(r.Checks)
 	r.growDecisions()
 	r.recorded = recordedPlans{plans: r.added, isOneRequest: true}
-	if n == 0 {
-		r.recordAs(d, lifetime.OneRequest, lifetime.Admitted, 0, 0)
-		r.recordUnlimited(d, lifetime.Admitted, false)
-		return true, false
+	var sent []transport.Check
+	if len(r.Checks) > 0 {
+		sent = r.sendAsOneGroup(d)
 	}
-	start := time.Since(epoch)
-	r.isDeadlineStrict = true
-	r.AllOrNothing(0)
-	sent := r.send(d, r.batchOf(0, n), 0, r.groups)
-	r.completePeeks(d)
-	r.latency += time.Since(epoch) - start
-	ending := endingOf(r.Decisions)
+	n := len(r.Checks)
+	ending := endingOf(r.Decisions[:n])
 	r.recordAs(d, lifetime.OneRequest, ending, 0, n)
 	if ending == lifetime.Admitted {
 		r.recordUnlimited(d, lifetime.Admitted, false)
 		return true, false
 	}
-
-	var overdrafts transport.Request // the charges that were denied
-	var indexes []int
-	for i := range sent {
-		switch k, was := &r.Checks[i], &r.Decisions[i]; {
-		case !isCharge(i):
-			r.rollback.add(sent[i:i+1], r.Decisions[i:i+1])
-		case was.Allowed:
-			r.recordAs(d, lifetime.CostOnly, lifetime.Admitted, i, i+1)
-		case isDenial(*was) && k.Limits[was.By].Text != transport.Blocked:
-			charge := *k
-			charge.Op, charge.Each = bucket.Charge, false
-			overdrafts.Checks, indexes = append(overdrafts.Checks, charge), append(indexes, i)
-			was.Remaining = 0
-		}
-	}
-	if !r.finishByDeadline(d, &overdrafts) {
-		return false, true
-	}
-	for n, i := range indexes {
-		if was, now := &r.Decisions[i], &overdrafts.Decisions[n]; now.By >= 0 {
-			was.Reset, was.Retry = max(was.Reset, now.Reset), max(was.Retry, now.Reset)
-		}
-	}
-	return false, false
+	isDone := r.keepOnlyCharges(d, sent, isCharge)
+	return false, !isDone
 }
 
-// finishByDeadline sends the overdrafts and the rollback, and reports whether they were done in
-// time. If not, they continue in the background.
-func (r *Round) finishByDeadline(d *Driver, overdrafts *transport.Request) bool {
-	if len(overdrafts.Checks) == 0 && r.rollback.isEmpty() {
+// sendAsOneGroup decides all checks within the round's deadline, and returns them as they were sent.
+func (r *Round) sendAsOneGroup(d *Driver) (sent []transport.Check) {
+	start := time.Since(epoch)
+	r.isDeadlineStrict = true
+	r.AllOrNothing(0)
+	sent = r.send(d, r.batchOf(0, len(r.Checks)), 0, r.groups)
+	r.completePeeks(d)
+	r.latency += time.Since(epoch) - start
+	return sent
+}
+
+// keepOnlyCharges makes the charges of a denied call count, and rolls back its other checks. It reports
+// whether that was done by the deadline. If not, it continues in the background.
+func (r *Round) keepOnlyCharges(d *Driver, sent []transport.Check, isCharge func(check int) bool) (isDone bool) {
+	var denied overdrafts
+	for i := range sent {
+		check, decision := &r.Checks[i], &r.Decisions[i]
+		switch {
+		case !isCharge(i):
+			r.rollback.add(sent[i:i+1], r.Decisions[i:i+1])
+		case decision.Allowed:
+			r.recordAs(d, lifetime.CostOnly, lifetime.Admitted, i, i+1)
+		case mayOverdraw(check, decision):
+			denied.add(check, decision)
+		}
+	}
+	if denied.isEmpty() && r.rollback.isEmpty() {
 		return true
 	}
+	isDone = runUntil(r.Deadline, func() {
+		denied.send(d, r)
+		r.rollback.send(d, r)
+	})
+	if isDone {
+		denied.extendDenials()
+	}
+	return isDone
+}
+
+// runUntil runs work in the background, and reports whether it has finished by the deadline.
+func runUntil(deadline time.Time, work func()) (isDone bool) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if len(overdrafts.Checks) > 0 {
-			overdrafts.Deadline = transport.GiveBackBy(r.Deadline)
-			r.bookingAt(d).Ends().Check(overdrafts)
-			r.bookingAt(d).Record(&lifetime.Record{Scope: lifetime.Fragment, Checks: overdrafts.Checks, Decisions: overdrafts.Decisions})
-		}
-		r.rollback.send(d, r)
+		work()
 	}()
-	late := time.NewTimer(time.Until(r.Deadline))
+	late := time.NewTimer(time.Until(deadline))
 	defer late.Stop()
 	select {
 	case <-done:

@@ -34,6 +34,7 @@
 //	record.go      makes the records of a round
 //	route.go       names the route of a recorded request
 //	charges.go     decides the calls of Envoy's rate limit service, whose charges may overdraw a limit
+//	overdrafts.go  spends the charges that a limit has denied
 //	place.go       gets, renews and gives up a place in the queue of a key's holder
 //	outlook.go     reads from the decisions whether a request may wait
 //	waitqueue.go   bounds the waiting requests of an integration
