@@ -11,6 +11,14 @@ import (
 )
 
 // This file gives a row the columns that were booked with its usage.
+//
+// Columns come from the policy's tables at one of three moments. A later one applies only to what the
+// earlier ones have left without a value, because the customer's row may have changed or gone meanwhile:
+//
+//	when            for the usage of                               by
+//	at the request  the node's own policies                        the engine, in transport.Check.Columns
+//	at the booking  clients, whose checks and records have none    lookUpColumns
+//	at the report   releases and policies that lacked the column   defaultColumns
 
 // A RowPart is the usage of a row that was booked with the same values in the report's columns.
 type RowPart struct {
