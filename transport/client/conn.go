@@ -12,23 +12,21 @@ import (
 	"strings"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
+	"github.com/stint-limiter/stint/transport/internal/httpresponse"
 	"github.com/stint-limiter/stint/transport/internal/socket"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
 // A nodeConn is one HTTP connection to a node. It never retries: only the stream knows which checks
-// are safe to resend. That rules out fasthttp's client, which also has a pool under a lock.
-// fasthttp is used only to parse responses.
+// are safe to resend. That rules out the clients of net/http and fasthttp.
 type nodeConn struct {
 	node    *node
 	conn    net.Conn
 	br      *bufio.Reader
-	resp    fasthttp.Response // the last response
-	used    bool              // it has carried a request
-	usedAt  int64             // when the last exchange ended
-	maxIdle int64             // the client does not reuse it after this much idle time
+	resp    httpresponse.Response // the last response
+	used    bool                  // it has carried a request
+	usedAt  int64                 // when the last exchange ended
+	maxIdle int64                 // the client does not reuse it after this much idle time
 
 	name       *string // of the node that responds; nil if it is unknown or varies
 	isBalanced bool    // several nodes have responded
@@ -125,24 +123,43 @@ func (ln *nodeConn) write(request []byte, until time.Time, now int64) error {
 // read is the second half of exchange.
 func (ln *nodeConn) read(maxBody int) (r reply, err error) {
 	r.sent = true
-	if err := ln.resp.ReadLimitBody(ln.br, maxBody); err != nil {
+	if err := ln.readResponse(maxBody); err != nil {
 		// Discard unsent data. A delayed refund could otherwise undo hits that were spent after it.
 		socket.Abort(ln.conn)
-		if errors.Is(err, io.EOF) {
-			err = errors.New("the connection was closed before the response")
-		}
 		return r, fmt.Errorf("read response: %w", err)
 	}
-	r.status = ln.resp.StatusCode()
-	r.keepAlive = !ln.resp.ConnectionClose()
-	r.msgpack = bytes.HasPrefix(ln.resp.Header.ContentType(), []byte(wire.TypeMsgpack))
-	r.body = ln.resp.Body()
+	r.status = ln.resp.Status
+	r.keepAlive = !ln.resp.IsLast
+	r.msgpack = bytes.HasPrefix(ln.resp.ContentType, []byte(wire.TypeMsgpack))
+	r.body = ln.resp.Body
 	if !ln.used {
-		if node := keepAlive(string(ln.resp.Header.Peek("Keep-Alive"))); node > 0 {
+		if node := keepAlive(string(ln.resp.KeepAlive)); node > 0 {
 			ln.maxIdle = min(ln.maxIdle, int64(node/4*3))
 		}
 	}
 	return r, nil
+}
+
+var errClosedEarly = errors.New("the connection was closed before the response")
+
+// A silenceError means that not one byte of a response has arrived in time.
+type silenceError struct{}
+
+func (silenceError) Error() string { return "timeout" }
+func (silenceError) Timeout() bool { return true }
+
+// readResponse reads the next response into ln.resp.
+func (ln *nodeConn) readResponse(maxBody int) error {
+	if _, err := ln.br.Peek(1); socket.IsTimeout(err) {
+		return silenceError{}
+	} else if err != nil {
+		return errClosedEarly // also by a reset
+	}
+	err := ln.resp.Read(ln.br, maxBody)
+	if err == io.EOF {
+		return errClosedEarly
+	}
+	return err
 }
 
 // keepAlive returns the timeout in a header such as `Keep-Alive: timeout=5, max=100`, or 0 if it
