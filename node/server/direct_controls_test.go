@@ -133,6 +133,17 @@ func TestResponsesHaveTheFiguresOfAnOverride(t *testing.T) {
 	x.direct(`"key":"b","limits":["50/1m"]`, `"by":"50/1m"`)
 }
 
+// The middleware over a client would take the denial of an override for a block.
+func TestAnOverrideLeavesABlockProbeAlone(t *testing.T) {
+	x := newBareSite(t)
+	const probe = `"key":"a","hits":0,"limits":["999999937/1s9ms"]`
+	x.order("PUT /v1/overrides", `{"key":"a","limits":["1/1h"]}`, "200 ")
+	x.direct(`"key":"a","limits":["999999937/1s"]`, `"limit":1,"remaining":0`)
+	x.direct(probe, allowedCheck)
+	x.order("PUT /v1/blocks", `{"key":"a"}`, "200 ")
+	x.direct(probe, deniedCheck)
+}
+
 func TestSuspendedDirectChecksKeepPausesAndJobs(t *testing.T) {
 	for line, body := range map[string]string{"PUT /v1/shadows": directShadow, "PUT /v1/overrides": `{"key":"k","limits":["unlimited"]}`} {
 		t.Run(line, func(t *testing.T) {

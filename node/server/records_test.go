@@ -119,6 +119,24 @@ func TestALostRequestIsInTheErrorOfItsRow(t *testing.T) {
 	}
 }
 
+func TestIncidentsReachTheNode(t *testing.T) {
+	s := start(t, Config{NoNetwork: true})
+	defer s.Close()
+	var outages []*lifetime.Outage
+	s.checker.OnOutage = func(o *lifetime.Outage) { outages = append(outages, o) }
+	var booking lifetime.Booking
+	booking.Open(lifetime.DeciderOf(s))
+	outage := &lifetime.Outage{ID: "a", Requests: 9}
+	booking.RecordIncident(outage)
+	booking.RecordIncident(lifetime.FullQueue{})
+	if len(outages) != 1 || outages[0] != outage {
+		t.Errorf("the node has the outages %v, want only %v", outages, outage)
+	}
+	if got := s.checker.Stats().Table.WaitersRefused; got != 1 {
+		t.Errorf("the node has counted %d refused waiters, want 1", got)
+	}
+}
+
 // A Checker that changes the keys sends checks of its own, and their usage is under those keys.
 func TestUsageBehindACheckerThatChangesKeys(t *testing.T) {
 	s := start(t, Config{NoNetwork: true})
