@@ -1,9 +1,8 @@
 package table
 
 import (
-	"time"
-
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // An auxiliary entry stores state other than a limit's count. A job, which is work that its caller
@@ -36,25 +35,22 @@ const (
 	jobTagShift = 1
 	jobTagMask  = (1<<jobTagBits - 1) << jobTagShift
 
-	// ticketVoid is the index in data of a flag: a reset has removed the hits of this ticket.
-	ticketVoid = 3
-	// auxEpoch is the index in data of the epoch under which an auxiliary entry was written, in the bits
-	// of auxEpochMask. Those are not exported. The bits above have its original instant (entry_original.go),
+	// ticketVoid is the word with a flag: a reset has removed the hits of this ticket.
+	ticketVoid = counter.Extra1
+	// auxEpoch is the word with the epoch under which an auxiliary entry was written, in the bits of
+	// auxEpochMask. Those are not exported. The bits above have its original instant (Entry.Original),
 	// or ticketWindowLeft in a ticket of an aligned window.
-	auxEpoch     = 4
-	auxEpochBits = 28
+	auxEpoch     = counter.Extra2
+	auxEpochBits = counter.EpochBits
 	auxEpochMask = 1<<auxEpochBits - 1
-	// maxTransferSkew bounds the time between the arrival of a job's hits and of its ticket, if
-	// they were sent in different messages.
-	maxTransferSkew = bucket.Instant(time.Second / time.Microsecond)
 )
 
 func jobRecordID(job bucket.JobID) ID {
-	return ID{uint64(job), jobRecordEntry}
+	return ID{Key: uint64(job), Entry: jobRecordEntry}
 }
 
 func ticketID(job bucket.JobID, limit ID) ID {
-	return ID{uint64(job), uint64(ticketWindow)<<hashBits | limit.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
+	return ID{Key: uint64(job), Entry: uint64(ticketWindow)<<hashBits | limit.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
 }
 
 // permitKey returns the ID.Key that all permits of one limit share.
@@ -67,26 +63,23 @@ func permitKey(limit ID) uint64 {
 
 func permitID(job bucket.JobID, req *LimitRequest) ID {
 	span := uint64(req.Limit.Window) + uint64(job)>>hashBits&1023
-	return ID{permitKey(req.ID), span<<hashBits | uint64(job)&hashMask}
+	return ID{Key: permitKey(req.ID), Entry: span<<hashBits | uint64(job)&hashMask}
 }
-
-// auxActive reports whether an auxiliary entry is still in effect.
-func (e *entry) auxActive(now bucket.Instant) bool { return now < e.fixedEnd() }
 
 // auxWrittenAt returns when an auxiliary entry was written, in order to refund the hits that were
 // spent with it. After a transfer between nodes it returns the earliest instant that those hits may
 // have now, because refunding older hits is safe: newer ones count for longer.
 func (p *Partition) auxWrittenAt(e *entry, req *LimitRequest) (at bucket.Instant, transferred bool) {
-	if e.data[auxEpoch]&auxEpochMask == p.epochOfAux() {
-		return e.fixedStart(), false
+	if e.Extra(auxEpoch)&auxEpochMask == p.epochOfAux() {
+		return e.FixedStart(), false
 	}
-	at = max(e.fixedStart()-maxTransferSkew, 0)
-	original, isKnown := e.original()
+	at = max(e.FixedStart()-maxTransferSkew, 0)
+	original, isKnown := e.Original()
 	if !isKnown || req.Limit.Algorithm == bucket.FixedWindow {
 		return at, true
 	}
 	// If the entry has moved backward, the clocks differ, and its hits may have moved further.
-	movedBack := max(original-e.fixedStart(), 0)
+	movedBack := max(original-e.FixedStart(), 0)
 	return max(at, p.table.earliestHere(original, req)-2*movedBack), true
 }
 
@@ -95,30 +88,26 @@ func (p *Partition) epochOfAux() uint64 { return p.epoch&(auxEpochMask>>1) + 1 }
 
 // ticketWindowLeft returns how much of its aligned window was left when a ticket was written. That tells
 // the window from the next one on any node. It is 0 if unknown.
-func (e *entry) ticketWindowLeft() bucket.Instant {
-	return bucket.Instant(e.data[auxEpoch]>>auxEpochBits) * 1000
+func ticketWindowLeft(e *entry) bucket.Instant {
+	return bucket.Instant(e.Extra(auxEpoch)>>auxEpochBits) * 1000
 }
 
 // writeAux writes an auxiliary entry to the own generation, and drops it from the others. The
 // caller must have reserved capacity for it; added reports whether that was used.
 func (p *Partition) writeAux(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (e *entry, added bool) {
 	for _, gen := range p.others {
-		if e := gen.find(id, fixedFamily); e != nil && e.auxActive(now) {
+		if e := gen.find(id, counter.FixedFamily); e != nil && e.IsActive(now) {
 			p.dropEntry(now, gen, e)
 		}
 	}
-	e = p.own.find(id, fixedFamily)
+	e = p.own.find(id, counter.FixedFamily)
 	if e == nil {
-		e = p.insert(id, fixed)
+		e = p.insert(id, counter.Fixed)
 		added = true
 	}
-	ends := now + lasts.Micros()
-	e.clear(fixed)
-	e.data[fixedHits] = value
-	e.data[fixedBegan] = uint64(now)
-	e.data[fixedEnds] = uint64(ends)
-	e.data[auxEpoch] = p.epochOfAux()
-	e.setExpiry(ends)
+	e.Clear(counter.Fixed)
+	e.BeginFixed(now, now+lasts.Micros(), counter.InUTC, value)
+	e.SetExtra(auxEpoch, p.epochOfAux())
 	p.recordChange(e)
 	return e, added
 }
@@ -126,7 +115,7 @@ func (p *Partition) writeAux(now bucket.Instant, id ID, lasts bucket.Window, val
 // eachAux calls f with the active auxiliary entry of this ID in each generation. f may drop it.
 func (gs *generationSet) eachAux(now bucket.Instant, id ID, f func(gen *generation, e *entry)) {
 	for gen := range gs.generations {
-		if e := gen.find(id, fixedFamily); e != nil && e.auxActive(now) {
+		if e := gen.find(id, counter.FixedFamily); e != nil && e.IsActive(now) {
 			f(gen, e)
 		}
 	}
@@ -134,9 +123,9 @@ func (gs *generationSet) eachAux(now bucket.Instant, id ID, f func(gen *generati
 
 // latestEnd returns the latest end of an auxiliary entry across all generations.
 func (gs *generationSet) latestEnd(now bucket.Instant, e *entry) bucket.Instant {
-	end := e.fixedEnd()
+	end := e.FixedEnd()
 	if len(gs.others) > 0 {
-		gs.eachAux(now, e.id, func(_ *generation, o *entry) { end = max(end, o.fixedEnd()) })
+		gs.eachAux(now, e.ID, func(_ *generation, o *entry) { end = max(end, o.FixedEnd()) })
 	}
 	return end
 }
@@ -158,7 +147,7 @@ func (p *Partition) dropAux(now bucket.Instant, id ID) (found bool) {
 
 // jobState combines a job's records in all generations. It returns 0 for an unknown job.
 func (gs *generationSet) jobState(now bucket.Instant, job bucket.JobID) (value uint64) {
-	gs.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { value |= e.data[fixedHits] })
+	gs.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { value |= e.FixedValue() })
 	return value
 }
 
@@ -203,8 +192,8 @@ func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucke
 	var left uint64 // see ticketWindowLeft
 	if req.Limit.Algorithm == bucket.FixedWindow {
 		var end bucket.Instant
-		if e := p.own.find(req.ID, fixedFamily); e != nil {
-			end = e.fixedEnd()
+		if e := p.own.find(req.ID, counter.FixedFamily); e != nil {
+			end = e.FixedEnd()
 		}
 		if end <= now { // the reservation has spent nothing
 			_, end = req.Bounds(now)
@@ -212,7 +201,7 @@ func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucke
 		left = uint64(end-now)/1000 + 1
 	}
 	ticket, added := p.writeAux(now, ticketID(job, req.ID), ticketWindow, amount)
-	ticket.data[auxEpoch] |= left << auxEpochBits
+	ticket.SetExtra(auxEpoch, ticket.Extra(auxEpoch)|left<<auxEpochBits)
 	if added {
 		p.limitJobEntries(now)
 	}
@@ -295,18 +284,18 @@ func (p *Partition) evictJobAux(now bucket.Instant) {
 			p.evictCursor = 0
 		}
 		switch e := in.at(p.evictCursor); {
-		case e.empty():
+		case e.IsEmpty():
 		case p.expired(e, now):
 			if !p.hasUnsentChange(e, now) {
 				in.remove(p.evictCursor)
 				p.release(1)
 				return
 			}
-		case !e.isJobAux():
+		case !isJobAux(e):
 			others++
 		default:
 			ofJobs++
-			if oldest == nil || e.fixedStart() < oldest.fixedStart() {
+			if oldest == nil || e.FixedStart() < oldest.FixedStart() {
 				oldest = e
 			}
 		}
@@ -314,11 +303,11 @@ func (p *Partition) evictJobAux(now bucket.Instant) {
 	if ofJobs <= others {
 		return
 	}
-	if oldest.auxActive(now) {
+	if oldest.IsActive(now) {
 		p.table.jobsEvicted.Add(1)
 	}
-	if oldest.auxKind() == auxEnd && oldest.auxActive(now) {
-		p.dropAux(now, oldest.id) // in all generations, because an incomplete account would apply twice
+	if auxKindOf(oldest) == auxEnd && oldest.IsActive(now) {
+		p.dropAux(now, oldest.ID) // in all generations, because an incomplete account would apply twice
 		return
 	}
 	p.dropEntry(now, in, oldest)

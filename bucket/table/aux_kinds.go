@@ -1,6 +1,9 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+)
 
 // An auxKind says what an auxiliary entry (aux_entries.go) records.
 //
@@ -50,17 +53,17 @@ const (
 	pauseEntry     = uint64(pauseWindow)<<hashBits | 0x4b9e35d
 )
 
-// auxKind returns what the entry records. It is short enough to be inlined into scans of all entries.
-func (e *entry) auxKind() auxKind {
-	if e.kind() != fixed {
+// auxKindOf returns what the entry records. It is short enough to be inlined into scans of all entries.
+func auxKindOf(e *entry) auxKind {
+	if e.Kind() != counter.Fixed {
 		return auxUnmarked
 	}
-	return e.markedKind()
+	return markedKindOf(e)
 }
 
-// markedKind is auxKind for an entry that is laid out as a fixed window.
-func (e *entry) markedKind() auxKind {
-	switch e.id.Entry {
+// markedKindOf is auxKindOf for an entry that is laid out as a fixed window.
+func markedKindOf(e *entry) auxKind {
+	switch e.ID.Entry {
 	case jobRecordEntry:
 		return auxJob
 	case markEntry:
@@ -68,9 +71,9 @@ func (e *entry) markedKind() auxKind {
 	case pauseEntry:
 		return auxPause
 	}
-	switch e.id.Window() {
+	switch e.ID.Window() {
 	case ticketWindow:
-		if e.param() == 0 { // a permit or a value may have this window too, but has the param firstHit
+		if e.Alignment() == counter.InUTC { // a permit or a value may have this window too, but is aligned to its FirstHit
 			return auxTicket
 		}
 	case lockoutWindow:
@@ -90,8 +93,8 @@ func (e *entry) markedKind() auxKind {
 }
 
 // isSpare reports whether the entry only makes an end more exact, and is therefore evicted before counters.
-func (e *entry) isSpare() bool {
-	switch e.auxKind() {
+func isSpare(e *entry) bool {
+	switch auxKindOf(e) {
 	case auxEnd, auxSighting, auxStep, auxReset:
 		return true
 	}
@@ -99,13 +102,13 @@ func (e *entry) isSpare() bool {
 }
 
 // isJobAux reports whether the entry is one of those that maxJobEntries bounds.
-func (e *entry) isJobAux() bool {
-	switch e.auxKind() {
+func isJobAux(e *entry) bool {
+	switch auxKindOf(e) {
 	case auxEnd:
 		return true
 	case auxJob, auxTicket:
 		// In the snapshot of an early release, only the denying bit tells a permit from a ticket.
-		return e.param() == 0 && !e.denying()
+		return e.Alignment() == counter.InUTC && !e.IsDenying()
 	}
 	return false
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // A lockout that resets runs from the attempt that has used up the limit, so waiting ends it. Under
@@ -52,7 +53,7 @@ func (p *Partition) writeAttempt(now bucket.Instant, id ID, a lastAttempt, until
 }
 
 func attemptIn(e *entry) lastAttempt {
-	return lastAttempt{e.fixedStart(), uint32(e.data[fixedHits]), uint32(e.data[fixedHits] >> 32)}
+	return lastAttempt{e.FixedStart(), uint32(e.FixedValue()), uint32(e.FixedValue() >> 32)}
 }
 
 func (req *LimitRequest) lastAttemptID() ID {
@@ -83,7 +84,7 @@ func (gs *generationSet) lastAttemptOf(now bucket.Instant, req *LimitRequest) (l
 	}
 	gs.eachAux(now, req.lastAttemptID(), func(_ *generation, e *entry) {
 		// A merge may have brought it back.
-		if at := e.fixedStart(); at > last.at && at >= gs.resetAt(now, req.ID) {
+		if at := e.FixedStart(); at > last.at && at >= gs.resetAt(now, req.ID) {
 			last = attemptIn(e)
 		}
 	})
@@ -173,7 +174,7 @@ func (ev *evaluation) timeUntilEmpty(req *LimitRequest, now bucket.Instant) time
 func (p *Partition) countPendingViolation(now bucket.Instant, req *LimitRequest, reqs []LimitRequest) {
 	var pending lastAttempt
 	p.eachAux(now, req.pendingViolationID(), func(_ *generation, e *entry) {
-		if e.fixedStart() > pending.at {
+		if e.FixedStart() > pending.at {
 			pending = attemptIn(e)
 		}
 	})
@@ -190,7 +191,7 @@ func (p *Partition) countPendingViolation(now bucket.Instant, req *LimitRequest,
 
 // mayBeRefunded reports whether settlements can still make room in a limit that was used up.
 func (p *Partition) mayBeRefunded(now bucket.Instant, req *LimitRequest, ev *evaluation) bool {
-	return p.reservedAtLeast(now, req, ev, bucket.Reserve, subSat(ev.used, uint64(req.Limit.Most()))+1)
+	return p.reservedAtLeast(now, req, ev, bucket.Reserve, saturating.Sub(ev.used, uint64(req.Limit.Most()))+1)
 }
 
 // usedUpState shortens the waits of a limit to when its attempts return. It reports whether the caller is

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // Exceeding a limit with a Lockout is a violation, and the caller is denied until the lockout ends.
@@ -29,20 +30,20 @@ import (
 // It cannot be evicted during the lockout, but it can afterward. An entry imported from another
 // node lacks the end of the lockout, so it stays until it expires.
 
-// lockoutEnds is the index in data of the end of the lockout. It is not exported.
-const lockoutEnds = 3
+// lockoutEnds is the word with the end of the lockout. It is not exported.
+const lockoutEnds = counter.Extra1
 
-// lockoutEnd returns when the entry's lockout ends. It returns 0 if that is unknown, or if the
+// lockoutEndOf returns when the entry's lockout ends. It returns 0 if that is unknown, or if the
 // entry does not record violations.
-func (e *entry) lockoutEnd() bucket.Instant {
-	if e.auxKind() != auxLockout {
+func lockoutEndOf(e *entry) bucket.Instant {
+	if auxKindOf(e) != auxLockout {
 		return 0
 	}
-	return bucket.Instant(e.data[lockoutEnds])
+	return bucket.Instant(e.Extra(lockoutEnds))
 }
 
 func lockoutID(limit ID) ID {
-	return ID{limit.Key, uint64(lockoutWindow)<<hashBits | limit.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
+	return ID{Key: limit.Key, Entry: uint64(lockoutWindow)<<hashBits | limit.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
 }
 
 // shadowSalt separates the violations of a shadow limit, so that enforcing the limit does not start
@@ -63,7 +64,7 @@ func (req *LimitRequest) lockoutID() ID {
 // violations.
 func (gs *generationSet) violations(now bucket.Instant, req *LimitRequest) (n uint64, latest bucket.Instant) {
 	gs.eachAux(now, req.lockoutID(), func(_ *generation, e *entry) {
-		n, latest = max(n, e.data[fixedHits]), max(latest, e.fixedStart())
+		n, latest = max(n, e.FixedValue()), max(latest, e.FixedStart())
 	})
 	return n, latest
 }
@@ -125,9 +126,9 @@ func (p *Partition) writeViolation(now bucket.Instant, cause lastAttempt, req *L
 	if !added {
 		p.table.release(1)
 	}
-	e.setDenying()
-	e.setParam(firstHit) // prevents an import from extending the entry to the end of an aligned window
-	e.data[lockoutEnds] = uint64(cause.lockoutEnd(req))
+	e.SetDenying()
+	e.SetAlignment(counter.FirstHit) // prevents an import from extending the entry to the end of an aligned window
+	e.SetExtra(lockoutEnds, uint64(cause.lockoutEnd(req)))
 	p.recordExceeded(cause.at, req, lasts)
 	return true
 }
@@ -139,9 +140,9 @@ func (p *Partition) justLowered(now bucket.Instant, req *LimitRequest, ev *evalu
 		return false
 	}
 	if req.Limit.Unit == bucket.Values {
-		return slices.ContainsFunc(p.own.ofKey(permitKey(req.ID)), func(e entry) bool { return e.auxActive(now) && !e.denying() })
+		return slices.ContainsFunc(p.own.ofKey(permitKey(req.ID)), func(e entry) bool { return e.IsActive(now) && !e.IsDenying() })
 	}
-	return ev.generations == 0 && ev.own != nil && !ev.own.denying()
+	return ev.generations == 0 && ev.own != nil && !ev.own.IsDenying()
 }
 
 // lockedState adjusts the state of a limit for a locked-out caller that requested n hits. The
@@ -150,7 +151,7 @@ func (ev *evaluation) lockedState(now bucket.Instant, n uint64, s *bucket.State)
 	if ev.lockoutEnd == 0 {
 		return
 	}
-	lockout, capacity := clampWait(ev.lockoutEnd-now, bucket.MaxLockout.Micros()), uint64(s.Limit)
+	lockout, capacity := counter.ClampWait(ev.lockoutEnd-now, bucket.MaxLockout.Micros()), uint64(s.Limit)
 	if ev.used < capacity {
 		s.Reset = 0
 	}
@@ -165,17 +166,18 @@ func (ev *evaluation) lockedState(now bucket.Instant, n uint64, s *bucket.State)
 }
 
 // compactViolations combines two entries that may record the same violations.
-func (e *entry) compactViolations(o *entry) {
-	e.data[fixedHits] = max(e.data[fixedHits], o.data[fixedHits])
-	e.data[fixedBegan] = max(e.data[fixedBegan], o.data[fixedBegan])
-	e.data[fixedEnds] = max(e.data[fixedEnds], o.data[fixedEnds])
-	e.data[lockoutEnds] = 0
-	e.setExpiry(max(e.expiry(), o.expiry()))
+func compactViolations(e *entry, o *entry) {
+	expiry := max(e.Expiry(), o.Expiry())
+	e.SetFixedValue(max(e.FixedValue(), o.FixedValue()))
+	e.SetFixedStart(max(e.FixedStart(), o.FixedStart()))
+	e.EndFixedAt(max(e.FixedEnd(), o.FixedEnd()))
+	e.SetExtra(lockoutEnds, 0)
+	e.SetExpiry(expiry)
 }
 
 // endLockouts resets the violations of all limits.
 func (p *Partition) endLockouts(now bucket.Instant, reqs []LimitRequest) {
-	p.returnAttempts(now, maxExpiry, reqs)
+	p.returnAttempts(now, counter.MaxExpiry, reqs)
 	for i := range reqs {
 		p.resetViolations(now, &reqs[i])
 	}
@@ -217,12 +219,12 @@ func (p *Partition) recordExceeded(now bucket.Instant, req *LimitRequest, lasts 
 	if !added {
 		p.table.release(1)
 	}
-	e.setParam(firstHit)
+	e.SetAlignment(counter.FirstHit)
 }
 
 // wasRaised reports whether the limit is higher than when its lockout began.
 func (gs *generationSet) wasRaised(now bucket.Instant, req *LimitRequest) bool {
 	exceeded := uint64(0)
-	gs.eachAux(now, req.exceededID(), func(_ *generation, e *entry) { exceeded = max(exceeded, e.data[fixedHits]) })
+	gs.eachAux(now, req.exceededID(), func(_ *generation, e *entry) { exceeded = max(exceeded, e.FixedValue()) })
 	return exceeded != 0 && uint64(req.Limit.Most()) > exceeded
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // A pause denies the checks of a key until a deadline, whatever their limits. It spends nothing.
@@ -25,11 +26,11 @@ const (
 	maxPause = bucket.Window(bucket.MaxPause / time.Millisecond)
 )
 
-func pauseID(limit ID) ID { return ID{limit.Key, pauseEntry} }
+func pauseID(limit ID) ID { return ID{Key: limit.Key, Entry: pauseEntry} }
 
 // pausedUntil returns when the pause of a limit's key ends, or 0 if there is none.
 func (p *Partition) pausedUntil(now bucket.Instant, limit ID) (until bucket.Instant) {
-	p.eachAux(now, pauseID(limit), func(_ *generation, e *entry) { until = max(until, e.fixedEnd()) })
+	p.eachAux(now, pauseID(limit), func(_ *generation, e *entry) { until = max(until, e.FixedEnd()) })
 	return until
 }
 
@@ -40,7 +41,7 @@ func (p *Partition) pause(now bucket.Instant, reqs []LimitRequest, hits int64, o
 	case hits == EndPause:
 		p.endAux(now, id, endVoid, maxPause)
 	case now+lasts.Micros() <= p.pausedUntil(now, id):
-	case p.own.find(id, fixedFamily) != nil: // it needs no capacity
+	case p.own.find(id, counter.FixedFamily) != nil: // it needs no capacity
 		p.writePause(now, id, lasts)
 	case !p.reserveEvicting(now, reqs, 1):
 		p.reportFull(out)
@@ -54,8 +55,8 @@ func (p *Partition) pause(now bucket.Instant, reqs []LimitRequest, hits int64, o
 // writePause reports whether it added an entry.
 func (p *Partition) writePause(now bucket.Instant, id ID, lasts bucket.Window) (added bool) {
 	e, added := p.writeAux(now, id, lasts, 1)
-	e.setDenying()
-	e.setParam(firstHit) // prevents an import from extending the entry to the end of an aligned window
+	e.SetDenying()
+	e.SetAlignment(counter.FirstHit) // prevents an import from extending the entry to the end of an aligned window
 	p.mayHavePauses = true
 	return added
 }
@@ -64,7 +65,7 @@ func (p *Partition) writePause(now bucket.Instant, id ID, lasts bucket.Window) (
 func (pr *Prepared) hasPause() bool {
 	for _, gen := range pr.generations {
 		for i := range gen.entries {
-			if gen.entries[i].auxKind() == auxPause {
+			if auxKindOf(&gen.entries[i]) == auxPause {
 				return true
 			}
 		}
@@ -90,7 +91,7 @@ func (p *Partition) holdUntilPauseEnds(now bucket.Instant, req *LimitRequest, ev
 }
 
 func (ev *evaluation) pauseLeft(now bucket.Instant) time.Duration {
-	return clampWait(ev.pauseEnd-now, maxPause.Micros())
+	return counter.ClampWait(ev.pauseEnd-now, maxPause.Micros())
 }
 
 // pausedState adjusts the state of a limit for a paused check that requested n hits.

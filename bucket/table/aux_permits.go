@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // A concurrency limit, such as "20 concurrent max=5m", has one permit for each running job
@@ -33,8 +34,8 @@ func firstConcurrencyLimit(reqs []LimitRequest) int {
 func (gs *generationSet) countPermits(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
 	ev.own = nil
 	ev.generations = 0
-	ev.slots.valid = false
-	ev.used, ev.ends = 0, maxExpiry
+	ev.slots.Valid = false
+	ev.used, ev.ends = 0, counter.MaxExpiry
 	key, own := permitKey(req.ID), ID{}
 	if job != 0 {
 		own = permitID(job, req)
@@ -42,7 +43,7 @@ func (gs *generationSet) countPermits(now bucket.Instant, req *LimitRequest, job
 	for gen := range gs.generations {
 		permits := gen.ofKey(key)
 		for i := range permits {
-			if e := &permits[i]; e.auxActive(now) && e.id != own && !gs.countedBefore(now, gen, e.id) {
+			if e := &permits[i]; e.IsActive(now) && e.ID != own && !gs.countedBefore(now, gen, e.ID) {
 				ev.used++
 				ev.ends = min(ev.ends, gs.latestEnd(now, e))
 			}
@@ -59,8 +60,8 @@ func (gs *generationSet) countPermits(now bucket.Instant, req *LimitRequest, job
 // maxKeyEntries.
 func (p *Partition) dropExpiredPermits(now bucket.Instant, req *LimitRequest) {
 	key, dropped := permitKey(req.ID), 0
-	for i := p.own.search(ID{Key: key}); !p.own.at(i).empty() && p.own.at(i).id.Key == key; {
-		if e := p.own.at(i); e.auxActive(now) || p.hasUnsentChange(e, now) {
+	for i := p.own.search(ID{Key: key}); !p.own.at(i).IsEmpty() && p.own.at(i).ID.Key == key; {
+		if e := p.own.at(i); e.IsActive(now) || p.hasUnsentChange(e, now) {
 			i++
 			continue
 		}
@@ -75,8 +76,8 @@ func (p *Partition) releasePermits(now bucket.Instant, req *LimitRequest, n int)
 	var ids []ID
 	for gen := range p.generations {
 		for _, e := range gen.ofKey(permitKey(req.ID)) {
-			if e.auxActive(now) && !p.countedBefore(now, gen, e.id) {
-				ids = append(ids, e.id)
+			if e.IsActive(now) && !p.countedBefore(now, gen, e.ID) {
+				ids = append(ids, e.ID)
 			}
 		}
 	}
@@ -97,7 +98,7 @@ func (gs *generationSet) countedBefore(now bucket.Instant, gen *generation, id I
 		if o == gen {
 			return false
 		}
-		if e := o.find(id, fixedFamily); e != nil && e.auxActive(now) {
+		if e := o.find(id, counter.FixedFamily); e != nil && e.IsActive(now) {
 			return true
 		}
 	}
@@ -128,9 +129,9 @@ func countNewPermits(now bucket.Instant, reqs []LimitRequest, evs []evaluation, 
 // writePermit grants the job a permit, or restarts its timeout. It reports whether it added an entry.
 func (p *Partition) writePermit(now bucket.Instant, req *LimitRequest, job bucket.JobID) (added bool) {
 	e, added := p.writeAux(now, permitID(job, req), req.term(), 1)
-	e.setParam(firstHit) // see markedKind
-	e.data[permitTenant] = uint64(req.Tenant.ID)
-	e.setDenying()
+	e.SetAlignment(counter.FirstHit) // see markedKindOf
+	e.SetExtra(permitTenant, uint64(req.Tenant.ID))
+	e.SetDenying()
 	p.dropExpiredPermits(now, req)
 	return added
 }
@@ -149,7 +150,7 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 		switch {
 		case p.hasAux(now, id) || p.mayRestorePermit(now, req, job):
 			renewed |= 1 << i
-			if p.own.find(id, fixedFamily) == nil {
+			if p.own.find(id, counter.FixedFamily) == nil {
 				reserved++
 			}
 		case !req.Shadow:
@@ -187,10 +188,10 @@ func (p *Partition) mayRestorePermit(now bucket.Instant, req *LimitRequest, job 
 func (ev *evaluation) permitState(req *LimitRequest, now bucket.Instant, s *bucket.State) {
 	*s = bucket.State{Limit: req.Limit.Count, Remaining: ev.remaining(req), Current: ev.used}
 	if ev.used > 0 {
-		s.Reset = clampWait(ev.ends-now, req.Limit.Window.Micros())
+		s.Reset = counter.ClampWait(ev.ends-now, req.Limit.Window.Micros())
 	}
 	if !ev.fits {
-		s.Retry = clampWait(ev.ends-now, maxWait)
+		s.Retry = counter.ClampWait(ev.ends-now, maxWait)
 		if req.Limit.Unit == bucket.Places {
 			s.Retry = min(s.Retry, jobRetry)
 		}

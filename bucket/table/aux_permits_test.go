@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // Exactly 20 jobs run at once while there is demand, with random settlements, renewals and crashed
@@ -90,14 +91,12 @@ func TestALateReservationGetsNoPermit(t *testing.T) {
 			t.Errorf("reserved before %v: Reserve of another job = %+v, want it allowed", reserved, out)
 		}
 	}
-	a, b := entry{id: jobRecordID(1)}, entry{id: jobRecordID(1)}
-	for _, l := range []*entry{&a, &b} {
-		l.clear(fixed)
-		l.data[fixedHits], l.data[fixedEnds] = jobSettled, uint64(noon+minute)
-	}
-	a.compactFixed(&b)
-	if a.data[fixedHits] < jobSettled {
-		t.Errorf("state of two compacted settled records = %x, want at least jobSettled", a.data[fixedHits])
+	a := counter.New(jobRecordID(1), counter.Fixed)
+	a.BeginFixed(noon, noon+minute, counter.InUTC, jobSettled)
+	b := a
+	a.Compact(&b, nil)
+	if a.FixedValue() < jobSettled {
+		t.Errorf("state of two compacted settled records = %x, want at least jobSettled", a.FixedValue())
 	}
 }
 

@@ -1,13 +1,16 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+)
 
 // A counter cannot tell the hits before a reset from later ones in the same slot or window. So an auxiliary entry
 // (aux_entries.go) records when it was reset, until the earlier hits would have expired. Their refund then takes
 // no later ones, and the total of another region does not bring them back (region_ends.go).
 
-func resetID(counter ID) ID {
-	return ID{counter.Key, uint64(resetWindow)<<hashBits | counter.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
+func resetID(counterID ID) ID {
+	return ID{Key: counterID.Key, Entry: uint64(resetWindow)<<hashBits | counterID.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
 }
 
 // The values of such an entry.
@@ -34,10 +37,10 @@ func (p *Partition) writeSpare(now bucket.Instant, id ID, at, until bucket.Insta
 	if until <= now || p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
 		return
 	}
-	p.eachAux(now, id, func(_ *generation, e *entry) { until = max(until, e.fixedEnd()) })
+	p.eachAux(now, id, func(_ *generation, e *entry) { until = max(until, e.FixedEnd()) })
 	e, added := p.writeAux(now, id, min(bucket.Window((until-now+999)/1000), 2*resetWindow), value)
-	e.data[fixedBegan] = uint64(max(at, 1))
-	e.setParam(firstHit) // otherwise an import keeps it until the aligned end of its window
+	e.SetFixedStart(max(at, 1))
+	e.SetAlignment(counter.FirstHit) // otherwise an import keeps it until the aligned end of its window
 	if !added {
 		p.table.release(1)
 	}
@@ -53,7 +56,7 @@ func (p *Partition) lastExpiry(now bucket.Instant, req *LimitRequest) (until buc
 	}
 	var buf [maxGenerations]part
 	for _, x := range p.partsOf(now, req, nil, buf[:0]) {
-		until = max(until, x.e.expiry())
+		until = max(until, x.e.Expiry())
 	}
 	return until
 }
@@ -69,10 +72,10 @@ func (gs *generationSet) hasValues(req *LimitRequest) bool {
 
 // resetAt returns when a counter was last reset, or 0 if the hits of that reset have expired. After a transfer
 // it is the earlier of the instants by both holders' clocks.
-func (gs *generationSet) resetAt(now bucket.Instant, counter ID) (at bucket.Instant) {
-	gs.eachAux(now, resetID(counter), func(_ *generation, e *entry) {
-		original, _ := e.original()
-		at = max(at, min(original, e.fixedStart()))
+func (gs *generationSet) resetAt(now bucket.Instant, counterID ID) (at bucket.Instant) {
+	gs.eachAux(now, resetID(counterID), func(_ *generation, e *entry) {
+		original, _ := e.Original()
+		at = max(at, min(original, e.FixedStart()))
 	})
 	return at
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // A limit on distinct values, such as "5/1h distinct", has an auxiliary entry for each value seen
@@ -33,9 +34,9 @@ func (p *Partition) writeValue(now bucket.Instant, req *LimitRequest, ev *evalua
 	var lastCheck bucket.Instant
 	p.eachAux(now, s.value, func(_ *generation, e *entry) {
 		entries++
-		sources += e.data[fixedHits]
-		s.endBefore = max(s.endBefore, e.fixedEnd())
-		lastCheck, _ = e.original()
+		sources += e.FixedValue()
+		s.endBefore = max(s.endBefore, e.FixedEnd())
+		lastCheck, _ = e.Original()
 	})
 	// After a merge or a reset, the entry is not as the previous sighting left it.
 	if i := recent.latest(s.value); i >= 0 && (entries != 1 || lastCheck != (*recent)[i].checkedAt) {
@@ -43,7 +44,7 @@ func (p *Partition) writeValue(now bucket.Instant, req *LimitRequest, ev *evalua
 	}
 	recent.add(s)
 	e, added := p.writeAux(now, s.value, req.Limit.Window, sources)
-	e.setParam(firstHit) // see markedKind
+	e.SetAlignment(counter.FirstHit) // see markedKindOf
 	p.dropExpiredPermits(now, req)
 	if ev.used >= uint64(req.Limit.Count) {
 		p.markValuesDenying(req)
@@ -81,29 +82,29 @@ func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job b
 	if i >= 0 {
 		s, wasLatest = recent.undo(i)
 	}
-	own := p.own.find(id, fixedFamily)
-	isInOwn := own != nil && own.auxActive(now)
+	own := p.own.find(id, counter.FixedFamily)
+	isInOwn := own != nil && own.IsActive(now)
 	p.eachAux(now, id, func(gen *generation, e *entry) {
-		lastCheck, _ := e.original()
-		isOnlyCheck := e.data[fixedHits] == noJob && lastCheck == at
+		lastCheck, _ := e.Original()
+		isOnlyCheck := e.FixedValue() == noJob && lastCheck == at
 		if job == 0 && i < 0 && !isOnlyCheck {
 			return // all checks without a job have the same source, so this one may not be in the sum
 		}
 		if i >= 0 && isInOwn && gen != &p.own {
 			return // a merge has added this entry, and the sighting is of the other
 		}
-		e.data[fixedHits] -= sourceOf(job)
+		e.SetFixedValue(e.FixedValue() - sourceOf(job))
 		restores := wasLatest && lastCheck == s.checkedAt // otherwise it was reset since
-		if e.data[fixedHits] == 0 || (restores && s.endBefore <= now) {
+		if e.FixedValue() == 0 || (restores && s.endBefore <= now) {
 			p.dropEntry(now, gen, e)
 			return
 		}
 		if restores {
-			e.data[fixedBegan], e.data[fixedEnds] = uint64(max(s.endBefore-req.Limit.Window.Micros(), 0)), uint64(s.endBefore)
-			e.setExpiry(s.endBefore)
-			e.setOriginal(e.fixedStart())
+			e.SetFixedStart(max(s.endBefore-req.Limit.Window.Micros(), 0))
+			e.EndFixedAt(s.endBefore)
+			e.SetOriginal(e.FixedStart())
 			if k := recent.latest(id); k >= 0 {
-				e.setOriginal((*recent)[k].checkedAt)
+				e.SetOriginal((*recent)[k].checkedAt)
 			}
 		}
 		p.recordChange(e)
@@ -111,11 +112,11 @@ func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job b
 }
 
 // hasOnlyCheck reports whether the check that an endValue names is the only source of a value.
-func (e *entry) hasOnlyCheck(check uint32) bool {
-	if e.data[fixedHits] != noJob {
-		return uint32(e.data[fixedHits]) == check
+func hasOnlyCheck(e *entry, check uint32) bool {
+	if e.FixedValue() != noJob {
+		return uint32(e.FixedValue()) == check
 	}
-	at, _ := e.original()
+	at, _ := e.Original()
 	return uint32(at) == check
 }
 
@@ -139,11 +140,11 @@ func (p *Partition) reservedValues(now bucket.Instant, req *LimitRequest) uint64
 	p.eachTicket(now, req, func(e *entry) {
 		at, transferred := p.auxWrittenAt(e, req)
 		switch window := req.Limit.Window.Micros(); {
-		case transferred && recent.hasJob(bucket.JobID(e.id.Key)):
+		case transferred && recent.hasJob(bucket.JobID(e.ID.Key)):
 		case transferred && now < at+2*maxTransferSkew+window:
 			moved++ // even if its value was not new: the check that added it may have been refunded
 		case !transferred && now < at+window:
-			own += e.data[fixedHits]
+			own += e.FixedValue()
 		}
 	})
 	if len(recent) >= maxSightings {
@@ -160,7 +161,7 @@ func (gs *generationSet) valueFitsAt(now bucket.Instant, req *LimitRequest) buck
 	for gen := range gs.generations {
 		auxEntries := gen.ofKey(own.Key)
 		for i := range auxEntries {
-			if e := &auxEntries[i]; e.auxActive(now) && e.id != own && !gs.countedBefore(now, gen, e.id) {
+			if e := &auxEntries[i]; e.IsActive(now) && e.ID != own && !gs.countedBefore(now, gen, e.ID) {
 				ends = append(ends, gs.latestEnd(now, e))
 			}
 		}

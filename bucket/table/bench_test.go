@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 func BenchmarkTakeWarm(b *testing.B) {
@@ -96,7 +97,7 @@ const uniformParts = 4093
 
 func uniformRequest(i int) LimitRequest {
 	l := sliding(1e9, time.Minute)
-	return LimitRequest{ID: ID{uint64(i) * 0x9e3779b97f4a7c15, uint64(l.Window)<<hashBits | 7}, Limit: l}
+	return LimitRequest{ID: ID{Key: uint64(i) * 0x9e3779b97f4a7c15, Entry: uint64(l.Window)<<hashBits | 7}, Limit: l}
 }
 
 // uniform keeps a table between benchmarks, because filling it takes longer than using it.
@@ -181,7 +182,7 @@ func BenchmarkCopy(b *testing.B) {
 			touch := func() {
 				for j := range n {
 					p.Take(noon, reqs[j*keys/n:][:1], 0, &out)
-					p.recordChange(p.own.find(reqs[j*keys/n].ID, familyOf(l.Algorithm)))
+					p.recordChange(p.own.find(reqs[j*keys/n].ID, counter.FamilyOf(l.Algorithm)))
 				}
 			}
 			b.Run(name+"/changes/"+strconv.Itoa(n), func(b *testing.B) {

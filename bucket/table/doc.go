@@ -29,8 +29,9 @@
 //	queue.go             the waiters of a counter; forecast.go predicts their turns
 //	region_*.go          other regions: their late hits, their totals, and races with them
 //	lease.go, refund*.go leases and refunds; pending*.go tracks what may be refunded
-//	entry*.go            the layout of an entry, the algorithms, and the hash table
-//	token_*.go           how much a refund returns to a token bucket
+//	internal/counter     the layout of an entry, and the arithmetic of the algorithms
+//	entrytable.go        the hash table
+//	token_history*.go    what the holder remembers for refunds to a token bucket
 //	aux_*.go             auxiliary entries; aux_kinds.go lists them
 //	generation*.go       adding up, compacting, merging and retiring generations
 //	end_*.go             keeping releases, settlements, refunds and resets final across merges
@@ -41,8 +42,7 @@
 // # How a check is decided
 //
 // [Partition.Take] finds the counter, counts the hits that are still in the window, and spends the
-// new hits if they fit. The algorithms are described at the top of entry_exact.go and entry_slots.go
-// (sliding_window), entry_fixed.go and entry_token.go.
+// new hits if they fit. Package counter has the algorithms.
 //
 // A counter stores what was spent, never what is left. COUNT is passed with each check, so a changed
 // limit applies to the live counter.
@@ -110,7 +110,7 @@
 //     if COUNT was lowered since. A decision must not depend on whether Expire has already removed
 //     the counter.
 //   - A receipt carries 12 bits of the epoch. Under another epoch its instant is by another clock, and its
-//     hits have moved by the time of a transfer (entry_original.go). The refund is as precise as those two.
+//     hits have moved by the time of a transfer (peer_clock.go). The refund is as precise as those two.
 //   - A counter that has expired or was fully refunded stays for up to 5 s, until that change is
 //     replicated (export_changes.go).
 //   - Windows shorter than 5 s are not replicated, but a handoff and the final snapshot transfer them.

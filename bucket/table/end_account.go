@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // A refund or a settlement changes a count by an amount, so it must apply exactly once. Its end records
@@ -52,10 +53,10 @@ const (
 	noteFlagBits = 8
 )
 
-// The indexes in data of a note, besides those of a fixed window.
+// The extra words of a note.
 const (
-	noteChange = 3 // changed, and the flags in the lowest bits
-	noteOrigin = 4 // how long before the note its origin is
+	noteChange = counter.Extra1 // changed, and the flags in the lowest bits
+	noteOrigin = counter.Extra2 // how long before the note its origin is
 )
 
 // noteMargin is how long a note outlasts the hits that it is about. The notes of a retried end are
@@ -64,21 +65,19 @@ const noteMargin = bucket.Instant(jobRecordWindow)*1000 + maxTransferSkew
 
 func noteOf(e *entry) note {
 	return note{
-		id: e.id, end: endOf(e.data[fixedHits]),
-		flags: noteFlags(e.data[noteChange]), changed: int64(e.data[noteChange]) >> noteFlagBits,
-		origin:  e.fixedStart() - bucket.Instant(e.data[noteOrigin]),
-		written: e.fixedStart(), ends: e.fixedEnd(),
+		id: e.ID, end: endOf(e.FixedValue()),
+		flags: noteFlags(e.Extra(noteChange)), changed: int64(e.Extra(noteChange)) >> noteFlagBits,
+		origin:  e.FixedStart() - bucket.Instant(e.Extra(noteOrigin)),
+		written: e.FixedStart(), ends: e.FixedEnd(),
 	}
 }
 
 func (n *note) store(e *entry) {
-	e.clear(fixed)
-	e.data = [5]uint64{
-		fixedHits: n.value(), fixedEnds: uint64(n.ends), fixedBegan: uint64(n.written),
-		noteChange: uint64(n.changed)<<noteFlagBits | uint64(n.flags), noteOrigin: uint64(n.written - n.origin),
-	}
-	e.setExpiry(n.ends)
-	e.setParam(firstHit) // prevents an import from extending the entry to the end of an aligned window
+	e.Clear(counter.Fixed)
+	// FirstHit prevents an import from extending the entry to the end of an aligned window.
+	e.BeginFixed(n.written, n.ends, counter.FirstHit, n.value())
+	e.SetExtra(noteChange, uint64(n.changed)<<noteFlagBits|uint64(n.flags))
+	e.SetExtra(noteOrigin, uint64(n.written-n.origin))
 }
 
 func (n *note) has(f noteFlags) bool { return n.flags&f != 0 }
@@ -96,7 +95,7 @@ func (n *note) setOrigin(req *LimitRequest, o origin) {
 	switch {
 	case o.isOldest():
 		n.origin, n.flags = n.written, n.flags|refundsOldest
-	case req != nil && familyOf(req.Limit.Algorithm) == fixedFamily:
+	case req != nil && counter.FamilyOf(req.Limit.Algorithm) == counter.FixedFamily:
 		n.origin = o.window
 	default:
 		n.origin = o.at
@@ -165,7 +164,7 @@ func (sh *shares) hasOtherThan(gen *generation) bool {
 func (p *Partition) post(now bucket.Instant, template note, req *LimitRequest, sh *shares) {
 	missing := 0
 	for _, s := range sh.all() {
-		if s.gen.find(template.id, fixedFamily) == nil {
+		if s.gen.find(template.id, counter.FixedFamily) == nil {
 			missing++
 		}
 	}
@@ -174,11 +173,11 @@ func (p *Partition) post(now bucket.Instant, template note, req *LimitRequest, s
 		return
 	}
 	for _, s := range sh.all() {
-		n, e := template, s.gen.find(template.id, fixedFamily)
+		n, e := template, s.gen.find(template.id, counter.FixedFamily)
 		switch {
 		case e == nil:
-			e = p.insertIn(s.gen, n.id, fixed)
-		case e.auxActive(now):
+			e = p.insertIn(s.gen, n.id, counter.Fixed)
+		case e.IsActive(now):
 			n = noteOf(e)
 		}
 		if n.kind == endCharge && template.kind == endSettle { // from now on it may have changed something
@@ -218,7 +217,7 @@ const maxJobReuses = 8
 // that decide the same refund share the account.
 func (p *Partition) refundKey(now bucket.Instant, req *LimitRequest, job bucket.JobID) uint64 {
 	for i := uint64(0); job != 0 && i < maxJobReuses; i++ {
-		if key := permitKey(ID{uint64(job), i}); !p.hasAux(now, endID(key, endRefund, req.ID)) {
+		if key := permitKey(ID{Key: uint64(job), Entry: i}); !p.hasAux(now, endID(key, endRefund, req.ID)) {
 			return key
 		}
 	}
@@ -229,11 +228,11 @@ func (p *Partition) refundKey(now bucket.Instant, req *LimitRequest, job bucket.
 // a job ID always leaves a note, because its holder cannot know that its response will be lost. If the
 // partition has had no other holder while retries could arrive, none was decided elsewhere.
 func (p *Partition) outlivedRetries(now bucket.Instant, in *generation, e *entry) bool {
-	if noteFlags(e.data[noteChange])&isProvisional == 0 || now < e.fixedStart()+noteMargin || !e.auxActive(now) {
+	if noteFlags(e.Extra(noteChange))&isProvisional == 0 || now < e.FixedStart()+noteMargin || !e.IsActive(now) {
 		return false
 	}
 	for gen := range p.generations {
-		if gen != in && gen.find(e.id, fixedFamily) != nil {
+		if gen != in && gen.find(e.ID, counter.FixedFamily) != nil {
 			return false
 		}
 	}
@@ -241,7 +240,7 @@ func (p *Partition) outlivedRetries(now bucket.Instant, in *generation, e *entry
 }
 
 // compactEnds combines the end records that two generations have of the same end.
-func (e *entry) compactEnds(o *entry) {
+func compactEnds(e *entry, o *entry) {
 	earlier, later := noteOf(e), noteOf(o)
 	if earlier.written > later.written {
 		earlier, later = later, earlier

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // This is the second step of a merge (end_merge.go): ends that change a count by an amount. The merge adds up
@@ -58,9 +59,9 @@ func (m *endMerge) ticketsOf(n note) (tickets []part) {
 		return nil
 	}
 	for _, gen := range m.unaware(n.id) {
-		e := gen.find(n.ticketID(), fixedFamily)
-		isOpen := e != nil && e.auxActive(m.now)
-		if isOpen && !n.isOfJobBefore(e.fixedStart()) {
+		e := gen.find(n.ticketID(), counter.FixedFamily)
+		isOpen := e != nil && e.IsActive(m.now)
+		if isOpen && !n.isOfJobBefore(e.FixedStart()) {
 			tickets = append(tickets, part{gen, e})
 		}
 	}
@@ -70,7 +71,7 @@ func (m *endMerge) ticketsOf(n note) (tickets []part) {
 // lastRun returns when the job of an end was last known to run, or 0.
 func (m *endMerge) lastRun(latest note, tickets []part) (ranAt bucket.Instant) {
 	for _, t := range tickets {
-		ranAt = max(ranAt, t.e.fixedStart())
+		ranAt = max(ranAt, t.e.FixedStart())
 	}
 	m.p.eachAux(m.now, latest.id, func(_ *generation, e *entry) {
 		if n := noteOf(e); n.has(replacesTicket) {
@@ -111,14 +112,14 @@ func (m *endMerge) accountOf(latest note, ranAt bucket.Instant) account {
 // replaceTicket drops a generation's ticket, and adds its reservation to the account. req is nil if
 // no generation has the counter.
 func (m *endMerge) replaceTicket(a *account, gen *generation, req *LimitRequest, resetAt bucket.Instant, changes *shares) {
-	ticket := gen.find(a.template.ticketID(), fixedFamily)
-	reserved := ticket.data[fixedHits]
-	o := origin{at: max(ticket.fixedStart()-maxTransferSkew, 0)}
+	ticket := gen.find(a.template.ticketID(), counter.FixedFamily)
+	reserved := ticket.FixedValue()
+	o := origin{at: max(ticket.FixedStart()-maxTransferSkew, 0)}
 	if req != nil {
 		o = m.p.originOfAux(ticket, req)
 		m.p.pending.removeReserved(o.at, req.ID, reserved)
 	}
-	if ticket.data[ticketVoid] != 0 || ticket.fixedStart() <= resetAt {
+	if ticket.Extra(ticketVoid) != 0 || ticket.FixedStart() <= resetAt {
 		reserved = min(reserved, uint64(a.template.hits)) // its hits are gone, so none can be refunded
 	}
 	m.p.dropEntry(m.now, gen, ticket)
@@ -153,7 +154,7 @@ func (m *endMerge) isTicketOverwritten(a *account) (isOverwritten bool) {
 		return false
 	}
 	m.p.eachAux(m.now, a.template.ticketID(), func(_ *generation, e *entry) {
-		isOverwritten = isOverwritten || a.template.isOfJobBefore(e.fixedStart())
+		isOverwritten = isOverwritten || a.template.isOfJobBefore(e.FixedStart())
 	})
 	return isOverwritten
 }

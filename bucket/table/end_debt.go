@@ -1,6 +1,10 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
+)
 
 // While merges are expected, a refund that finds too few hits leaves a debt, because another holder may have the
 // rest. But its caller may simply have refunded too much, and a counter cannot tell its later hits from earlier
@@ -24,7 +28,7 @@ func (m *endMerge) addDebts(side mergeSide) {
 	targets := map[ID]ID{}  // by refund
 	used := map[ID]uint64{} // by target
 	for e := range side.entries {
-		if e.auxKind() != auxEnd || !e.auxActive(m.now) {
+		if auxKindOf(e) != auxEnd || !e.IsActive(m.now) {
 			continue
 		}
 		if n := noteOf(e); n.kind == endRefund {
@@ -37,9 +41,9 @@ func (m *endMerge) addDebts(side mergeSide) {
 		return
 	}
 	for e := range side.entries {
-		target := refundTarget(e.id)
+		target := refundTarget(e.ID)
 		if sum, isRefunded := used[target]; isRefunded {
-			used[target] = addSat(sum, e.usedAlone(m.now))
+			used[target] = saturating.Add(sum, usedAlone(e, m.now))
 		}
 	}
 	for refund, hits := range found {
@@ -51,17 +55,17 @@ func (m *endMerge) addDebts(side mergeSide) {
 }
 
 // refundTarget returns note.target for the refunds of a counter.
-func refundTarget(counter ID) ID {
-	return ID{uint64(keyPrefixOf(counter)), endID(0, endRefund, counter).Entry}
+func refundTarget(counterID ID) ID {
+	return ID{Key: uint64(keyPrefixOf(counterID)), Entry: endID(0, endRefund, counterID).Entry}
 }
 
 // usedAlone returns what counts in a counter's entry, without regard to other generations.
-func (e *entry) usedAlone(now bucket.Instant) uint64 {
-	isCounter := !e.empty() && e.auxKind() != auxEnd && e.kind() != attempts
-	if !isCounter || now >= e.expiry() {
+func usedAlone(e *entry, now bucket.Instant) uint64 {
+	isCounter := !e.IsEmpty() && auxKindOf(e) != auxEnd && e.Kind() != counter.Attempts
+	if !isCounter || now >= e.Expiry() {
 		return 0
 	}
-	return e.used(now, e.limitRequest().Limit.Count)
+	return e.Used(now, limitRequestOf(e).Limit.Count)
 }
 
 // completeRefund takes the hits that the account of a refund lacks, as far as they are the refund's.
@@ -81,7 +85,7 @@ func (m *endMerge) completeRefund(refund *note, req *LimitRequest, lacking int64
 	if !m.hasRival(refund) {
 		// What it had found once is certain, even if the merge has dropped the copies that it took that from.
 		foundOnce := uint64(max(lacking-neverFound, 0))
-		gained := subSat(m.usedNow(req), d.used)
+		gained := saturating.Sub(m.usedNow(req), d.used)
 		due = min(due, max(foundOnce, gained))
 	}
 	m.p.takeBack(m.now, req, o, due, nil, changes)
@@ -90,7 +94,7 @@ func (m *endMerge) completeRefund(refund *note, req *LimitRequest, lacking int64
 // usedNow is debt.used for the merged counter.
 func (m *endMerge) usedNow(req *LimitRequest) (used uint64) {
 	for _, x := range m.p.partsOf(m.now, req, nil, nil) {
-		used = addSat(used, x.e.usedAlone(m.now))
+		used = saturating.Add(used, usedAlone(x.e, m.now))
 	}
 	return used
 }

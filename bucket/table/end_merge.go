@@ -54,14 +54,14 @@ func (s endSet) has(id ID, written bucket.Instant) bool {
 // addFrom adds the end records of a side.
 func (s endSet) addFrom(now bucket.Instant, side mergeSide) {
 	for e := range side.entries {
-		if e.auxKind() != auxEnd || !e.auxActive(now) {
+		if auxKindOf(e) != auxEnd || !e.IsActive(now) {
 			continue
 		}
 		var written bucket.Instant
-		if endOf(e.data[fixedHits]).kind.isSettlement() {
-			written = e.fixedStart()
+		if endOf(e.FixedValue()).kind.isSettlement() {
+			written = e.FixedStart()
 		}
-		s[e.id] = max(s[e.id], written)
+		s[e.ID] = max(s[e.ID], written)
 	}
 }
 
@@ -160,7 +160,7 @@ func (m *endMerge) latestRecords() (records []note) {
 	for id := range ids {
 		var latest note
 		m.p.eachAux(m.now, id, func(_ *generation, e *entry) {
-			if e.fixedStart() > latest.written {
+			if e.FixedStart() > latest.written {
 				latest = noteOf(e)
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // An end is a check that takes something back: a release, a settlement, a refund, a reset or the
@@ -81,7 +82,7 @@ func endOf(value uint64) end {
 	}
 }
 
-func (n GenerationName) hash() uint64 { return permitKey(ID{n.StartID, n.Epoch}) }
+func (n GenerationName) hash() uint64 { return permitKey(ID{Key: n.StartID, Entry: n.Epoch}) }
 
 // targetHash returns the hash by which an end of this kind names its target. For a counter it equals
 // the hash in the ID of its tickets.
@@ -96,13 +97,13 @@ func targetHash(k endKind, target ID) uint64 {
 func keyPrefixOf(target ID) uint32 { return uint32(target.Key >> (64 - keyPrefixBits)) }
 
 func endID(key uint64, k endKind, target ID) ID {
-	return ID{key, uint64(endWindow)<<hashBits | targetHash(k, target)}
+	return ID{Key: key, Entry: uint64(endWindow)<<hashBits | targetHash(k, target)}
 }
 
 // uniqueKey returns an ID.Key for the next end record. Each record increases seq, and only one node at
 // a time writes to a generation.
 func (p *Partition) uniqueKey() uint64 {
-	return permitKey(ID{bits.RotateLeft64(p.own.name.hash(), 32), p.own.seq})
+	return permitKey(ID{Key: bits.RotateLeft64(p.own.name.hash(), 32), Entry: p.own.seq})
 }
 
 // ExpectMerges tells the table whether other nodes may have entries of its partitions that they will
@@ -136,7 +137,7 @@ func (p *Partition) recordEnd(now, until bucket.Instant, x end, target ID) {
 	x.keyPrefix = keyPrefixOf(target)
 	lasts := min(bucket.Window((until+maxTransferSkew-now)/1000), 2*endWindow)
 	e, added := p.writeAux(now, endID(p.uniqueKey(), x.kind, target), lasts, x.value())
-	e.setParam(firstHit) // prevents an import from extending the entry to the end of an aligned window
+	e.SetAlignment(counter.FirstHit) // prevents an import from extending the entry to the end of an aligned window
 	switch {
 	case !added:
 		p.table.release(1)
@@ -151,7 +152,7 @@ func (p *Partition) endAux(now bucket.Instant, id ID, k endKind, lasts bucket.Wi
 	foreign, until := false, now+lasts.Micros()
 	p.eachAux(now, id, func(gen *generation, e *entry) {
 		found, foreign = true, foreign || gen != &p.own
-		until = max(until, e.fixedEnd())
+		until = max(until, e.FixedEnd())
 		p.dropEntry(now, gen, e)
 	})
 	if p.needsEndRecord(foreign) {
@@ -170,12 +171,12 @@ func (p *Partition) recordReset(now bucket.Instant, req *LimitRequest) {
 	for _, gen := range p.others {
 		if x.kind == endVoidKey {
 			foreign = foreign || len(gen.ofKey(target.Key)) > 0
-		} else if e := gen.find(target, familyOf(req.Limit.Algorithm)); e != nil {
-			foreign, until = true, max(until, e.expiry())
+		} else if e := gen.find(target, counter.FamilyOf(req.Limit.Algorithm)); e != nil {
+			foreign, until = true, max(until, e.Expiry())
 		}
 	}
 	if l := &req.Limit; l.Algorithm == bucket.TokenBucket {
-		until = max(until, now+refillTime(uint64(l.Burst), 0, l.Count, uint64(l.Window.Micros())))
+		until = max(until, now+counter.RefillTime(uint64(l.Burst), 0, l.Count, uint64(l.Window.Micros())))
 	}
 	// Even without a merge, a renewal would restore a permit (mayRestorePermit).
 	if req.Limit.Unit == bucket.Places || p.needsEndRecord(foreign) {
@@ -188,11 +189,11 @@ func (gs *generationSet) hasEndOf(now bucket.Instant, target ID) bool {
 	for gen := range gs.generations {
 		for i := range gen.size() {
 			e := gen.at(i)
-			if e.auxKind() != auxEnd || !e.auxActive(now) {
+			if auxKindOf(e) != auxEnd || !e.IsActive(now) {
 				continue
 			}
-			x := endOf(e.data[fixedHits])
-			if x.keyPrefix == keyPrefixOf(target) && e.id.Entry&hashMask == targetHash(x.kind, target) {
+			x := endOf(e.FixedValue())
+			if x.keyPrefix == keyPrefixOf(target) && e.ID.Entry&hashMask == targetHash(x.kind, target) {
 				return true
 			}
 		}

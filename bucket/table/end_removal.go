@@ -1,6 +1,9 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+)
 
 // This is the first step of a merge (end_merge.go): ends that remove their target, whatever it counts.
 //
@@ -26,8 +29,8 @@ func (m *endMerge) remove(n note) {
 // removeTargets removes what a generation had recorded before a reset or a release.
 func (m *endMerge) removeTargets(n note, gen *generation) {
 	for _, target := range gen.targetsOf(n) {
-		e := gen.find(target.id, target.family()) // each removal moves entries
-		later := gen.stepsAfter(m.now, target.id, n.written)
+		e := gen.find(target.ID, target.Family()) // each removal moves entries
+		later := gen.stepsAfter(m.now, target.ID, n.written)
 		if len(later) == 0 {
 			m.p.void(m.now, n.written+n.kind.grace(), gen, e)
 			continue
@@ -40,8 +43,8 @@ func (m *endMerge) removeTargets(n note, gen *generation) {
 // removeValue removes a distinct value whose only check was undone.
 func (m *endMerge) removeValue(n note, gen *generation) {
 	targets := gen.targetsOf(n)
-	if len(targets) == 1 && targets[0].hasOnlyCheck(n.hits) {
-		m.p.void(m.now, n.written+n.kind.grace(), gen, gen.find(targets[0].id, fixedFamily))
+	if len(targets) == 1 && hasOnlyCheck(&targets[0], n.hits) {
+		m.p.void(m.now, n.written+n.kind.grace(), gen, gen.find(targets[0].ID, counter.FixedFamily))
 	}
 }
 
@@ -64,8 +67,8 @@ func (m *endMerge) voidTickets(records []note, known endSet, side []*generation)
 	}
 	for _, gen := range side {
 		for i := range gen.size() {
-			if e := gen.at(i); e.auxKind() == auxTicket && e.fixedStart() <= removedUntil[e.id.Entry] {
-				e.data[ticketVoid] = 1
+			if e := gen.at(i); auxKindOf(e) == auxTicket && e.FixedStart() <= removedUntil[e.ID.Entry] {
+				e.SetExtra(ticketVoid, 1)
 			}
 		}
 	}
@@ -76,24 +79,9 @@ func (m *endMerge) voidTickets(records []note, known endSet, side []*generation)
 func (p *Partition) void(now, before bucket.Instant, gen *generation, e *entry) {
 	switch {
 	case p.expired(e, now):
-	case e.family() == slidingFamily:
-		p.refundEntry(now, -1, e.limitRequest(), e.hitsBefore(now, before), gen, e)
-	case e.kind() == fixed && e.fixedStart() <= before, e.kind() == token && e.notFullSince() <= before:
+	case e.Family() == counter.SlidingFamily:
+		p.refundEntry(now, counter.UnknownTime, limitRequestOf(e), e.HitsBefore(now, before), gen, e)
+	case e.Kind() == counter.Fixed && e.FixedStart() <= before, e.Kind() == counter.Token && e.NotFullSince() <= before:
 		p.dropEntry(now, gen, e)
 	}
-}
-
-// hitsBefore returns how many hits of a sliding window may have been spent before an instant.
-func (e *entry) hitsBefore(now, before bucket.Instant) (n uint64) {
-	if e.kind() != exact {
-		g := e.layout()
-		before = g.Start(g.Slot(before)+1) - 1
-	}
-	var buf [40]timedHits
-	for _, h := range e.hits(now, &buf) {
-		if h.at <= before {
-			n = addSat(n, h.count)
-		}
-	}
-	return n
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // A reset on one side of a network partition removes the hits that the other side had admitted until
@@ -27,43 +29,45 @@ const (
 
 // A counterTimeline says when a counter has spent its hits in the own generation.
 type counterTimeline struct {
-	family family
-	shift  uint8          // log2 of the µs within which hits share a step
-	since  bucket.Instant // it lacks earlier hits
-	steps  []timedHits    // oldest first; each has the hits since the one before
+	family counter.Family
+	shift  uint8               // log2 of the µs within which hits share a step
+	since  bucket.Instant      // it lacks earlier hits
+	steps  []counter.TimedHits // oldest first; each has the hits since the one before
 }
 
 // indexFrom returns the index of the first step that may have hits of this instant.
 func (l *counterTimeline) indexFrom(at bucket.Instant) int {
-	i, _ := slices.BinarySearchFunc(l.steps, at, func(s timedHits, at bucket.Instant) int { return cmp.Compare(s.at, at) })
+	i, _ := slices.BinarySearchFunc(l.steps, at, func(s counter.TimedHits, at bucket.Instant) int { return cmp.Compare(s.At, at) })
 	return i
 }
 
 func (l *counterTimeline) add(at bucket.Instant, hits uint64) {
 	l.since = min(l.since, at)
 	i := len(l.steps)
-	for i > 0 && l.steps[i-1].at>>l.shift > at>>l.shift { // a lease is spent as of its end
+	for i > 0 && l.steps[i-1].At>>l.shift > at>>l.shift { // a lease is spent as of its end
 		i--
 	}
-	if i > 0 && l.steps[i-1].at>>l.shift == at>>l.shift {
-		l.steps[i-1].join(timedHits{at, hits})
+	if i > 0 && l.steps[i-1].At>>l.shift == at>>l.shift {
+		joinStep(&l.steps[i-1], counter.TimedHits{At: at, Count: hits})
 		return
 	}
-	l.steps = slices.Insert(l.steps, i, timedHits{at, hits})
+	l.steps = slices.Insert(l.steps, i, counter.TimedHits{At: at, Count: hits})
 	for len(l.steps) >= maxSteps {
 		l.coarsen()
 	}
 }
 
-func (h *timedHits) join(o timedHits) { *h = timedHits{max(h.at, o.at), addSat(h.count, o.count)} }
+func joinStep(h *counter.TimedHits, o counter.TimedHits) {
+	*h = counter.TimedHits{At: max(h.At, o.At), Count: saturating.Add(h.Count, o.Count)}
+}
 
 // coarsen doubles the time that a step covers.
 func (l *counterTimeline) coarsen() {
 	l.shift++
 	joined := l.steps[:1]
 	for _, s := range l.steps[1:] {
-		if last := &joined[len(joined)-1]; last.at>>l.shift == s.at>>l.shift {
-			last.join(s)
+		if last := &joined[len(joined)-1]; last.At>>l.shift == s.At>>l.shift {
+			joinStep(last, s)
 		} else {
 			joined = append(joined, s)
 		}
@@ -76,13 +80,13 @@ func (l *counterTimeline) coarsen() {
 func (l *counterTimeline) refund(o origin, hits uint64) {
 	if o.isOldest() {
 		for i := len(l.steps) - 1; i >= 0 && hits > 0; i-- {
-			n := min(hits, l.steps[i].count)
-			l.steps[i].count, hits = l.steps[i].count-n, hits-n
+			n := min(hits, l.steps[i].Count)
+			l.steps[i].Count, hits = l.steps[i].Count-n, hits-n
 		}
 		return
 	}
 	if i := l.indexFrom(o.at); o.at >= l.since && i < len(l.steps) {
-		l.steps[i].count = subSat(l.steps[i].count, hits)
+		l.steps[i].Count = saturating.Sub(l.steps[i].Count, hits)
 	}
 }
 
@@ -90,14 +94,14 @@ func (l *counterTimeline) refund(o origin, hits uint64) {
 func (p *Partition) addToTimeline(at bucket.Instant, req *LimitRequest, hits uint64) {
 	l := p.timelineOf(req.ID)
 	if l == nil {
-		if req.ID.short() || p.table.timelines.Load() >= maxTimelines {
+		if isShort(req.ID) || p.table.timelines.Load() >= maxTimelines {
 			return
 		}
 		pending := p.ensurePending()
 		if pending.timelines == nil {
 			pending.timelines = map[ID]*counterTimeline{}
 		}
-		l = &counterTimeline{family: familyOf(req.Limit.Algorithm), shift: firstShift, since: at}
+		l = &counterTimeline{family: counter.FamilyOf(req.Limit.Algorithm), shift: firstShift, since: at}
 		pending.timelines[req.ID] = l
 		p.table.timelines.Add(1)
 	}
@@ -105,11 +109,11 @@ func (p *Partition) addToTimeline(at bucket.Instant, req *LimitRequest, hits uin
 }
 
 // timelineOf returns nil if the counter has none.
-func (p *Partition) timelineOf(counter ID) *counterTimeline {
+func (p *Partition) timelineOf(counterID ID) *counterTimeline {
 	if p.pending == nil {
 		return nil
 	}
-	return p.pending.timelines[counter]
+	return p.pending.timelines[counterID]
 }
 
 // dropTimelines drops all timelines, or only those of counters that are gone.
@@ -129,7 +133,7 @@ func (p *Partition) dropTimelines(all bool) {
 }
 
 // stepsKey returns the ID.Key that all saved steps of a counter share.
-func stepsKey(counter ID) uint64 { return permitKey(ID{permitKey(counter), 1}) }
+func stepsKey(counterID ID) uint64 { return permitKey(ID{Key: permitKey(counterID), Entry: 1}) }
 
 // saveTimelines turns the timelines into entries, as far as there is spare capacity.
 func (p *Partition) saveTimelines() {
@@ -137,80 +141,75 @@ func (p *Partition) saveTimelines() {
 		return
 	}
 	for id, l := range p.pending.timelines {
-		if counter := p.own.find(id, l.family); counter != nil {
-			p.saveSteps(id, l.steps, counter.expiry())
+		if counterEntry := p.own.find(id, l.family); counterEntry != nil {
+			p.saveSteps(id, l.steps, counterEntry.Expiry())
 		}
 	}
 	p.dropTimelines(true)
 }
 
-func (p *Partition) saveSteps(counter ID, steps []timedHits, until bucket.Instant) {
+func (p *Partition) saveSteps(counterID ID, steps []counter.TimedHits, until bucket.Instant) {
 	for _, s := range steps {
-		if s.count == 0 || s.at >= until {
+		if s.Count == 0 || s.At >= until {
 			continue
 		}
-		id := ID{stepsKey(counter), uint64(stepWindow)<<hashBits | permitKey(ID{uint64(s.at), p.own.seq})&hashMask}
-		if p.own.find(id, fixedFamily) != nil {
+		id := ID{Key: stepsKey(counterID), Entry: uint64(stepWindow)<<hashBits | permitKey(ID{Key: uint64(s.At), Entry: p.own.seq})&hashMask}
+		if p.own.find(id, counter.FixedFamily) != nil {
 			continue
 		}
-		e := p.insertSpare(id, fixed)
+		e := p.insertSpare(id, counter.Fixed)
 		if e == nil {
 			return
 		}
-		e.fixedBegin(s.at, min(until, s.at+stepWindow.Micros()), firstHit, s.count)
+		e.BeginFixed(s.At, min(until, s.At+stepWindow.Micros()), counter.FirstHit, s.Count)
 		p.recordChange(e)
 	}
 }
 
 // stepsAfter returns the saved steps of a counter that are later than an instant, oldest first.
-func (gen *generation) stepsAfter(now bucket.Instant, counter ID, after bucket.Instant) (steps []timedHits) {
-	for _, e := range gen.ofKey(stepsKey(counter)) {
-		if e.auxKind() == auxStep && e.auxActive(now) && e.fixedStart() > after {
-			steps = append(steps, timedHits{e.fixedStart(), e.data[fixedHits]})
+func (gen *generation) stepsAfter(now bucket.Instant, counterID ID, after bucket.Instant) (steps []counter.TimedHits) {
+	for _, e := range gen.ofKey(stepsKey(counterID)) {
+		if auxKindOf(&e) == auxStep && e.IsActive(now) && e.FixedStart() > after {
+			steps = append(steps, counter.TimedHits{At: e.FixedStart(), Count: e.FixedValue()})
 		}
 	}
-	slices.SortFunc(steps, func(a, b timedHits) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(steps, func(a, b counter.TimedHits) int { return cmp.Compare(a.At, b.At) })
 	return steps
 }
 
 // voidExcept is void for a counter that has spent these steps after the reset.
-func (p *Partition) voidExcept(now bucket.Instant, reset note, later []timedHits, gen *generation, e *entry) {
-	req, before := e.limitRequest(), reset.written+reset.kind.grace()
+func (p *Partition) voidExcept(now bucket.Instant, reset note, later []counter.TimedHits, gen *generation, e *entry) {
+	req, before := limitRequestOf(e), reset.written+reset.kind.grace()
 	var spared uint64
 	for _, s := range later {
-		spared = addSat(spared, s.count)
+		spared = saturating.Add(spared, s.Count)
 	}
-	earlier := subSat(e.used(now, req.Limit.Count), spared)
+	earlier := saturating.Sub(e.Used(now, req.Limit.Count), spared)
 	switch {
 	case p.expired(e, now):
-	case e.family() == slidingFamily:
-		p.refundEntry(now, -1, req, min(earlier, e.hitsBefore(now, before)), gen, e)
-	case e.kind() == fixed && e.fixedStart() <= before:
-		p.refundEntry(now, -1, req, earlier, gen, e)
-	case e.kind() == token && e.notFullSince() <= before:
+	case e.Family() == counter.SlidingFamily:
+		p.refundEntry(now, counter.UnknownTime, req, min(earlier, e.HitsBefore(now, before)), gen, e)
+	case e.Kind() == counter.Fixed && e.FixedStart() <= before:
+		p.refundEntry(now, counter.UnknownTime, req, earlier, gen, e)
+	case e.Kind() == counter.Token && e.NotFullSince() <= before:
 		p.refillExcept(now, reset.written, req, later, gen, e)
 	}
 }
 
 // refillExcept leaves a token bucket as if it had been full at the reset, and had then spent the steps.
-func (p *Partition) refillExcept(now, resetAt bucket.Instant, req *LimitRequest, later []timedHits, gen *generation, e *entry) {
-	count, fresh := req.Limit.Count, entry{id: e.id, header: uint64(token)}
+func (p *Partition) refillExcept(now, resetAt bucket.Instant, req *LimitRequest, later []counter.TimedHits, gen *generation, e *entry) {
+	count, fresh := req.Limit.Count, counter.New(e.ID, counter.Token)
 	for _, s := range later {
-		fresh.spend(s.at, req, s.count)
+		fresh.Spend(s.At, &req.Limit, req.Calendar, s.Count)
 	}
-	now = max(now, e.writtenAt())
-	var due, missing tokenAmount
-	due.whole, due.frac = fresh.tokenSpent(now, count)
-	missing.whole, missing.frac = e.tokenSpent(now, count)
-	switch due = due.min(missing); due {
+	now = max(now, e.WrittenAt())
+	due, missing := fresh.MissingAt(now, count), e.MissingAt(now, count)
+	switch due = due.Min(missing); due {
 	case missing:
-	case tokenAmount{}:
+	case counter.Tokens{}:
 		p.dropEntry(now, gen, e)
 	default:
-		e.tokenWrite(now, due.whole, due.frac, count)
-		e.data[tokenNotFullSince] = uint64(resetAt)
-		e.setIdle(now - fresh.writtenAt())
-		e.resetMissing(fresh.writtenAt())
+		e.Restart(now, resetAt, fresh.WrittenAt(), due, count)
 		p.afterRefund(e)
 	}
 }

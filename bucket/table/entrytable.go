@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"sort"
 
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 	"github.com/stint-limiter/stint/bucket/table/internal/offheap"
 )
 
@@ -46,14 +47,14 @@ func (t *entryTable) home(key uint64) int {
 	return int(hi)
 }
 
-func (e *entry) before(id ID) bool {
-	return !e.empty() && (e.id.Key < id.Key || (e.id.Key == id.Key && e.id.Entry < id.Entry))
+func isBefore(e *entry, id ID) bool {
+	return !e.IsEmpty() && (e.ID.Key < id.Key || (e.ID.Key == id.Key && e.ID.Entry < id.Entry))
 }
 
 // search returns the index of the entry with this ID, or the index at which it would be inserted.
 func (t *entryTable) search(id ID) int {
 	i := t.home(id.Key)
-	for end := i + 8; t.at(i).before(id); {
+	for end := i + 8; isBefore(t.at(i), id); {
 		i++
 		if i == end {
 			return t.binarySearch(i, id)
@@ -66,21 +67,21 @@ func (t *entryTable) search(id ID) int {
 // the gaps: an entry after a gap cannot be before id, because its home would then be before the
 // gap.
 func (t *entryTable) binarySearch(i int, id ID) int {
-	return i + sort.Search(t.size()-1-i, func(k int) bool { return !t.at(i + k).before(id) })
+	return i + sort.Search(t.size()-1-i, func(k int) bool { return !isBefore(t.at(i+k), id) })
 }
 
 // find returns the entry with this ID and family, or nil. Any insertion or removal invalidates the
 // pointer.
-func (t *entryTable) find(id ID, f family) *entry {
+func (t *entryTable) find(id ID, f counter.Family) *entry {
 	if t.count == 0 {
 		return nil
 	}
 	for i := t.search(id); ; i++ {
 		e := t.at(i)
-		if e.empty() || e.id != id {
+		if e.IsEmpty() || e.ID != id {
 			return nil
 		}
-		if e.family() == f {
+		if e.Family() == f {
 			return e
 		}
 	}
@@ -88,11 +89,11 @@ func (t *entryTable) find(id ID, f family) *entry {
 
 // insert adds an entry with this ID and kind. It must not exist yet, and the caller must have
 // called grow(1).
-func (t *entryTable) insert(id ID, k kind) *entry {
+func (t *entryTable) insert(id ID, k counter.Kind) *entry {
 	for {
 		i := t.search(id)
 		end := i
-		for !t.at(end).empty() {
+		for !t.at(end).IsEmpty() {
 			end++
 		}
 		if end == t.size()-1 {
@@ -101,7 +102,7 @@ func (t *entryTable) insert(id ID, k kind) *entry {
 		}
 		copy(t.Items[i+1:end+1], t.Items[i:end])
 		e := t.at(i)
-		*e = entry{id: id, header: uint64(k)}
+		*e = counter.New(id, k)
 		t.count++
 		return e
 	}
@@ -110,7 +111,7 @@ func (t *entryTable) insert(id ID, k kind) *entry {
 // remove drops the entry at index i, and shifts back the following entries that are not at their home.
 func (t *entryTable) remove(i int) {
 	end := i + 1
-	for e := t.at(end); !e.empty() && t.home(e.id.Key) < end; e = t.at(end) {
+	for e := t.at(end); !e.IsEmpty() && t.home(e.ID.Key) < end; e = t.at(end) {
 		end++
 	}
 	copy(t.Items[i:end-1], t.Items[i+1:end])
@@ -120,7 +121,7 @@ func (t *entryTable) remove(i int) {
 
 // removeEntry drops e, which must point into this table.
 func (t *entryTable) removeEntry(e *entry) {
-	for i := t.search(e.id); ; i++ {
+	for i := t.search(e.ID); ; i++ {
 		if t.at(i) == e {
 			t.remove(i)
 			return
@@ -155,7 +156,7 @@ func (t *entryTable) rehash(size, slack uint64) {
 		}
 		to := t.size()
 		for i := to - 1; i >= 0; i-- {
-			if e := t.at(i); !e.empty() {
+			if e := t.at(i); !e.IsEmpty() {
 				to--
 				if to != i {
 					*t.at(to) = *e
@@ -178,7 +179,7 @@ func (t *entryTable) putInOrder(i, end int) bool {
 	next := 0
 	for ; i < t.size(); i++ {
 		e := t.at(i)
-		next = max(next, t.home(e.id.Key))
+		next = max(next, t.home(e.ID.Key))
 		if next >= end || next > i {
 			return false
 		}
@@ -211,7 +212,7 @@ func (t *entryTable) removeIf(drop func(*entry) bool) int {
 	n, next := 0, 0
 	for i := range t.size() {
 		e := t.at(i)
-		if e.empty() {
+		if e.IsEmpty() {
 			continue
 		}
 		if drop(e) {
@@ -220,7 +221,7 @@ func (t *entryTable) removeIf(drop func(*entry) bool) int {
 			continue
 		}
 		// Removal only moves entries toward their homes, so `to` is never after i.
-		if to := max(next, t.home(e.id.Key)); to < i {
+		if to := max(next, t.home(e.ID.Key)); to < i {
 			*t.at(to) = *e
 			*e = entry{}
 			next = to + 1
@@ -239,7 +240,7 @@ func (t *entryTable) ofKey(key uint64) []entry {
 	}
 	first := t.search(ID{Key: key})
 	end := first
-	for !t.at(end).empty() && t.at(end).id.Key == key {
+	for !t.at(end).IsEmpty() && t.at(end).ID.Key == key {
 		end++
 	}
 	return t.Items[first:end]

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 func TestEntryTableAgainstMap(t *testing.T) {
@@ -19,18 +21,18 @@ func TestEntryTableAgainstMap(t *testing.T) {
 		for range 400 * (1 + r.IntN(5)/4*9) {
 			id := ID{Key: r.Uint64N(spread) * (1<<63/spread | 1), Entry: r.Uint64N(several)}
 			switch {
-			case ls.find(id, slidingFamily) != nil != model[id]:
+			case ls.find(id, counter.SlidingFamily) != nil != model[id]:
 				t.Fatalf("seed %d: find(%v) found = %v, want the opposite", seed, id, !model[id])
 			case !model[id] && r.IntN(3) > 0:
 				ls.grow(1)
-				ls.insert(id, exact)
+				ls.insert(id, counter.Exact)
 				model[id] = true
 			case model[id] && r.IntN(2) == 0:
-				ls.removeEntry(ls.find(id, slidingFamily))
+				ls.removeEntry(ls.find(id, counter.SlidingFamily))
 				delete(model, id)
 			case r.IntN(50) == 0:
 				cut := r.Uint64N(8)
-				ls.removeIf(func(l *entry) bool { return l.id.Entry == cut })
+				ls.removeIf(func(l *entry) bool { return l.ID.Entry == cut })
 				for id := range model {
 					if id.Entry == cut {
 						delete(model, id)
@@ -56,18 +58,18 @@ func (t *entryTable) check(n int) error {
 	gap := -1
 	for i := range t.size() {
 		l := t.at(i)
-		if l.empty() {
+		if l.IsEmpty() {
 			gap = i
 			continue
 		}
 		n--
-		if home := t.home(l.id.Key); home > i || home <= gap {
-			return fmt.Errorf("entry %v lies at %d; its home is %d, the last gap %d", l.id, i, home, gap)
+		if home := t.home(l.ID.Key); home > i || home <= gap {
+			return fmt.Errorf("entry %v lies at %d; its home is %d, the last gap %d", l.ID, i, home, gap)
 		}
-		if l.id.Key < last.Key || (l.id.Key == last.Key && l.id.Entry < last.Entry) {
-			return fmt.Errorf("entry %v lies behind %v", l.id, last)
+		if l.ID.Key < last.Key || (l.ID.Key == last.Key && l.ID.Entry < last.Entry) {
+			return fmt.Errorf("entry %v lies behind %v", l.ID, last)
 		}
-		last = l.id
+		last = l.ID
 	}
 	if n != 0 || (t.size() > 0 && gap != t.size()-1) {
 		return fmt.Errorf("%d entries are missing; the last gap is at %d of %d", n, gap, t.size())
@@ -81,7 +83,7 @@ func TestMemoryPerEntry(t *testing.T) {
 	n := 0
 	for i := range 20000 {
 		p.own.grow(1)
-		p.own.insert(ID{Key: rand.Uint64(), Entry: 1}, exact)
+		p.own.insert(ID{Key: rand.Uint64(), Entry: 1}, counter.Exact)
 		if i >= 2000 {
 			sum += float64(p.own.bytes()) / float64(p.own.count)
 			n++

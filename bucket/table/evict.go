@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // A full table evicts an entry for each new one: an expired entry if there is one, else an entry of
@@ -150,8 +151,8 @@ func (p *Partition) evict(now bucket.Instant, reqs []LimitRequest) (dropped, see
 	switch {
 	case v.dropped > 0:
 		p.table.expired.Add(uint64(v.dropped))
-	case v.candidate != nil && v.candidate.auxKind() == auxEnd:
-		v.dropped = p.removeEverywhere(v.candidate.id) // an incomplete account would apply twice
+	case v.candidate != nil && auxKindOf(v.candidate) == auxEnd:
+		v.dropped = p.removeEverywhere(v.candidate.ID) // an incomplete account would apply twice
 		p.table.evicted.Add(uint64(v.dropped))
 	case v.candidate != nil:
 		v.candidateTable.removeEntry(v.candidate)
@@ -167,7 +168,7 @@ func (p *Partition) evict(now bucket.Instant, reqs []LimitRequest) (dropped, see
 // removeEverywhere removes an auxiliary entry from all generations, and returns from how many.
 func (gs *generationSet) removeEverywhere(id ID) (removed int) {
 	for gen := range gs.generations {
-		if e := gen.find(id, fixedFamily); e != nil {
+		if e := gen.find(id, counter.FixedFamily); e != nil {
 			gen.removeEntry(e)
 			removed++
 		}
@@ -204,7 +205,7 @@ func (v *eviction) scan(t *entryTable, cursor *int) {
 			*cursor = 0
 		}
 		i := *cursor
-		for e := t.at(i); !e.empty() && v.p.expired(e, v.now) && !v.isRequested(e); {
+		for e := t.at(i); !e.IsEmpty() && v.p.expired(e, v.now) && !v.isRequested(e); {
 			// remove moves the next entry here. It may move the candidate too, but once something
 			// was dropped the candidate is not used.
 			t.remove(i)
@@ -212,39 +213,39 @@ func (v *eviction) scan(t *entryTable, cursor *int) {
 			v.seen++
 		}
 		e := t.at(i)
-		if e.empty() {
+		if e.IsEmpty() {
 			continue
 		}
 		v.seen++
 		switch {
 		case v.isRequested(e):
 			v.skippedRequested = true
-		case e.denying() && (e.lockoutEnd() == 0 || v.now < e.lockoutEnd()):
-			v.nextExpiry = min(v.nextExpiry, cmp.Or(e.lockoutEnd(), e.expiry()))
-		case e.auxKind() == auxMark:
+		case e.IsDenying() && (lockoutEndOf(e) == 0 || v.now < lockoutEndOf(e)):
+			v.nextExpiry = min(v.nextExpiry, cmp.Or(lockoutEndOf(e), e.Expiry()))
+		case auxKindOf(e) == auxMark:
 			v.marks++
 			v.mark, v.markTable = e, t
-			v.nextExpiry = min(v.nextExpiry, e.expiry())
-		case v.candidate == nil || e.evictBefore(v.candidate):
+			v.nextExpiry = min(v.nextExpiry, e.Expiry())
+		case v.candidate == nil || evictsBefore(e, v.candidate):
 			v.candidate, v.candidateTable = e, t
 		}
 	}
 }
 
-// evictBefore reports whether e should be evicted before m.
-func (e *entry) evictBefore(m *entry) bool {
-	if a, b := e.kind() == attempts, m.kind() == attempts; a != b {
+// evictsBefore reports whether e should be evicted before m.
+func evictsBefore(e *entry, m *entry) bool {
+	if a, b := e.Kind() == counter.Attempts, m.Kind() == counter.Attempts; a != b {
 		return a
 	}
-	if a, b := e.isSpare(), m.isSpare(); a != b {
+	if a, b := isSpare(e), isSpare(m); a != b {
 		return a
 	}
-	return e.expiry() < m.expiry()
+	return e.Expiry() < m.Expiry()
 }
 
 func (v *eviction) isRequested(e *entry) bool {
 	for i := range v.reqs {
-		if v.reqs[i].ID == e.id {
+		if v.reqs[i].ID == e.ID {
 			return true
 		}
 	}

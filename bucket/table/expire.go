@@ -41,8 +41,8 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 // expireIn keeps expired entries whose last change has not been replicated yet.
 func (p *Partition) expireIn(gen *generation, now bucket.Instant) int {
 	dropped := gen.removeIf(func(e *entry) bool {
-		if e.isSpare() && p.isObsolete(now, gen, e) {
-			e.end(now)
+		if isSpare(e) && p.isObsolete(now, gen, e) {
+			e.Expire(now)
 			p.recordChange(e)
 		}
 		return p.expired(e, now) && !p.hasUnsentChange(e, now)
@@ -53,10 +53,10 @@ func (p *Partition) expireIn(gen *generation, now bucket.Instant) int {
 
 // isObsolete reports whether an auxiliary entry was kept for a merge that can no longer come.
 func (p *Partition) isObsolete(now bucket.Instant, gen *generation, e *entry) bool {
-	if e.auxKind() == auxStep {
-		return e.auxActive(now) && p.access == Open && !p.keepsTimelines
+	if auxKindOf(e) == auxStep {
+		return e.IsActive(now) && p.access == Open && !p.keepsTimelines
 	}
-	return e.auxKind() == auxEnd && p.outlivedRetries(now, gen, e)
+	return auxKindOf(e) == auxEnd && p.outlivedRetries(now, gen, e)
 }
 
 // SetMaxEntries changes how many entries the table may have. If it has more, they stay until Trim drops

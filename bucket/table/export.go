@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // MaxPartitionEntries bounds the entries of one partition, in all generations, so that it fits into
@@ -55,14 +56,14 @@ func (export *Export) DropExpired(after time.Duration) {
 	refills := map[ID]bucket.Instant{}
 	for _, c := range export.Generations {
 		for i := range c.Records {
-			if r := &c.Records[i]; r.kind() == token && len(export.Generations) > 1 {
-				refills[r.ID] += r.left()
+			if r := &c.Records[i]; r.Kind() == counter.Token && len(export.Generations) > 1 {
+				refills[r.ID] += r.Left()
 			}
 		}
 	}
 	for i := range export.Generations {
 		c := &export.Generations[i]
-		c.Records = slices.DeleteFunc(c.Records, func(r Record) bool { return max(r.left(), refills[r.ID]) <= bucket.Instant(0).Add(after) })
+		c.Records = slices.DeleteFunc(c.Records, func(r Record) bool { return max(r.Left(), refills[r.ID]) <= bucket.Instant(0).Add(after) })
 	}
 }
 
@@ -129,14 +130,14 @@ func (p *Partition) export(export *Export, now bucket.Instant, all, shortWindows
 			for i := range gen.size() {
 				e := gen.at(i)
 				wanted := all
-				if e.id.short() {
+				if isShort(e.ID) {
 					wanted = shortWindows
 				}
-				if (!all && e.changed()) || (wanted && !e.empty() && e.kind() != attempts && !p.expired(e, now)) {
+				if (!all && e.IsChanged()) || (wanted && !e.IsEmpty() && e.Kind() != counter.Attempts && !p.expired(e, now)) {
 					c.Records = append(c.Records, p.record(e, now))
 				}
 				if unmark {
-					e.header &^= changedMask
+					e.ClearChanged()
 				}
 			}
 		}
@@ -159,15 +160,15 @@ func (gen *generation) eachChanged(ranges *keyRanges, f func(*entry)) {
 	ranges.each(func(first, last uint64) {
 		for i := gen.search(ID{Key: first}); i < gen.size(); i++ {
 			e := gen.at(i)
-			if e.empty() {
+			if e.IsEmpty() {
 				continue
 			}
-			if e.id.Key > last {
+			if e.ID.Key > last {
 				break
 			}
-			if e.changed() {
+			if e.IsChanged() {
 				f(e)
-				e.header &^= changedMask
+				e.ClearChanged()
 			}
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // The holder sends changed entries to a partition's replicas every few milliseconds.
@@ -27,7 +28,7 @@ const _ = uint64(bucket.MinPlaceWindow - bucket.Window(MinReplicatedWindow/time.
 // minReplicatedID is the lowest ID.Entry with a window of at least MinReplicatedWindow.
 const minReplicatedID = uint64(MinReplicatedWindow/time.Millisecond) << hashBits
 
-func (id ID) short() bool { return id.Entry < minReplicatedID }
+func isShort(id ID) bool { return id.Entry < minReplicatedID }
 
 // HasShortWindows reports whether hits count in a window below MinReplicatedWindow. It scans the
 // whole partition.
@@ -36,7 +37,7 @@ func (p *Partition) HasShortWindows(now bucket.Instant) bool {
 	defer p.mu.Unlock()
 	for gen := range p.generations {
 		for i := range gen.size() {
-			if e := gen.at(i); !e.empty() && e.id.short() && e.kind() != attempts && !p.expired(e, clamp(now)) {
+			if e := gen.at(i); !e.IsEmpty() && isShort(e.ID) && e.Kind() != counter.Attempts && !p.expired(e, clamp(now)) {
 				return true
 			}
 		}
@@ -84,9 +85,9 @@ func (p *Partition) SetSeq(seq uint64) {
 
 // recordChange tracks a change for replication.
 func (p *Partition) recordChange(e *entry) {
-	if e.id.Entry >= minReplicatedID {
+	if e.ID.Entry >= minReplicatedID {
 		p.own.seq++
-		if e.header&changedMask == 0 || !p.isListed {
+		if !e.IsChanged() || !p.isListed {
 			p.markChanged(e)
 		}
 	}
@@ -94,36 +95,36 @@ func (p *Partition) recordChange(e *entry) {
 
 // markChanged marks an entry as changed since the last export.
 func (p *Partition) markChanged(e *entry) {
-	e.header |= changedMask
-	p.changedRanges.set(e.id.Key)
+	e.SetChanged()
+	p.changedRanges.set(e.ID.Key)
 	p.listAsChanged()
-	if e.kind() != token || len(p.others) == 0 {
+	if e.Kind() != counter.Token || len(p.others) == 0 {
 		return
 	}
 	// A token bucket refills its generations in sequence, so their records only add up if they are
 	// exported at the same instant.
 	var buf [maxGenerations]*entry
-	for _, m := range p.entriesOf(e.id, tokenFamily, buf[:0]) {
-		m.header |= changedMask
+	for _, m := range p.entriesOf(e.ID, counter.TokenFamily, buf[:0]) {
+		m.SetChanged()
 	}
 }
 
 // markDenying protects the entry from eviction, here and on the replicas.
 func (p *Partition) markDenying(e *entry) {
-	if !e.denying() {
-		e.setDenying()
+	if !e.IsDenying() {
+		e.SetDenying()
 		p.recordChange(e)
 	}
 }
 
 // exportsChangesOf reports whether the entry's changes are replicated.
 func (p *Partition) exportsChangesOf(e *entry) bool {
-	return p.hasReplica && !e.id.short() && e.kind() != attempts
+	return p.hasReplica && !isShort(e.ID) && e.Kind() != counter.Attempts
 }
 
 // hasUnsentChange reports whether an expired entry must stay until its last change is replicated.
 func (p *Partition) hasUnsentChange(e *entry, now bucket.Instant) bool {
-	return p.hasReplica && e.changed() && now < e.expiry()+keepChangedFor
+	return p.hasReplica && e.IsChanged() && now < e.Expiry()+keepChangedFor
 }
 
 // MarkChangedAgain marks the entries of an unacknowledged export as changed, so the next
@@ -155,18 +156,18 @@ func (p *Partition) MarkChangedAgain(export *Export) {
 }
 
 func (p *Partition) markRecordChanged(gen *generation, r *Record, at bucket.Instant) {
-	if r.ID.short() {
+	if isShort(r.ID) {
 		return
 	}
-	e := gen.find(r.ID, r.family())
+	e := gen.find(r.ID, r.Family())
 	if e == nil {
 		// The entry was removed meanwhile, so insert a tombstone until the removal is replicated.
 		// Without capacity for it, the replica counts the hits for longer than necessary.
 		if !p.hasReplica || p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
 			return
 		}
-		e = p.insertIn(gen, r.ID, r.kind())
-		e.end(at)
+		e = p.insertIn(gen, r.ID, r.Kind())
+		e.Expire(at)
 	}
 	p.markChanged(e)
 }

@@ -39,22 +39,22 @@ func AppendExport(dst []byte, export *Export) []byte {
 		c := &export.Generations[i]
 		dst = put(put(put(put(dst, c.Name.Epoch), c.Name.StartID), c.Seq), uint64(len(c.Records)))
 		for j := range c.Records {
-			dst = c.Records[j].append(dst)
+			dst = appendRecord(&c.Records[j], dst)
 		}
 	}
 	return dst
 }
 
-func (r *Record) append(dst []byte) []byte {
+func appendRecord(r *Record, dst []byte) []byte {
 	for _, word := range [...]uint64{r.ID.Key, r.ID.Entry, r.Header, r.Data[0], r.Data[1], r.Data[2], r.Data[3], r.Data[4]} {
 		dst = binary.LittleEndian.AppendUint64(dst, word)
 	}
 	return dst
 }
 
-func (r *Record) read(b []byte) {
+func readRecord(r *Record, b []byte) {
 	_ = b[recordSize-1]
-	r.ID = ID{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])}
+	r.ID = ID{Key: binary.LittleEndian.Uint64(b), Entry: binary.LittleEndian.Uint64(b[8:])}
 	r.Header = binary.LittleEndian.Uint64(b[16:])
 	for i := range r.Data {
 		r.Data[i] = binary.LittleEndian.Uint64(b[24+8*i:])
@@ -113,7 +113,7 @@ func (export *Export) read(b []byte) (rest []byte, err error) {
 		}
 		c.Records = c.Records[:n]
 		for i := range c.Records {
-			c.Records[i].read(b)
+			readRecord(&c.Records[i], b)
 			b = b[recordSize:]
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // Packed holds the encoded exports of many partitions in one buffer. Every 50 ms a node sends and
@@ -19,9 +20,9 @@ type Packed struct {
 	count int            // how many entries all partitions have
 	at    bucket.Instant // when they were exported, by the exporting node's clock
 
-	scratch  Export       // scratch memory for the general path
-	received []entry      // scratch memory for Apply
-	rotation slotRotation // cached for the entries in received
+	scratch  Export           // scratch memory for the general path
+	received []entry          // scratch memory for Apply
+	rotation counter.Rotation // cached for the entries in received
 }
 
 const (

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
 // Nearly all replication traffic is changes of partitions with one generation. This fast path
@@ -50,7 +49,7 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 	x.bytes = put(put(put(append(x.bytes, 0, 0, 0, 0), p.own.seq), p.own.name.Epoch), p.own.name.StartID)
 	p.own.eachChanged(&p.changedRanges, func(e *entry) {
 		x.bytes = p.appendChange(x.bytes, e, x.at, before)
-		before = e.id.Window()
+		before = e.ID.Window()
 		n++
 	})
 	p.changedRanges = keyRanges{}
@@ -63,8 +62,7 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 func (gs *generationSet) appendChange(dst []byte, e *entry, now bucket.Instant, before bucket.Window) []byte {
 	var r Record
 	head := byte(0)
-	if k := e.kind(); slots1 <= k && k <= slots4 && now < e.expiry() && e.expiry()-e.span() <= now {
-		r = Record{e.id, uint64(e.expiry()-now)<<expiryShift | e.param()<<recordParamShift | e.header&(denyingMask|kindMask), e.data}
+	if e.RawRecord(&r, now) {
 		head = rawSlots
 	} else {
 		r = gs.record(e, now)
@@ -96,7 +94,7 @@ func (gs *generationSet) appendChange(dst []byte, e *entry, now bucket.Instant, 
 
 // readChange decodes what appendChange wrote and returns its size, or 0 if it is malformed. r must
 // hold the previous record. stored reports the flag rawSlots.
-func (r *Record) readChange(b []byte) (size int, stored bool) {
+func readChange(r *Record, b []byte) (size int, stored bool) {
 	head := b[0]
 	size = minChangeSize + 8*bits.OnesCount8(head&(sameWindow-1))
 	if head&sameWindow == 0 {
@@ -127,20 +125,6 @@ func (r *Record) readChange(b []byte) (size int, stored bool) {
 	return size, head&rawSlots != 0
 }
 
-// rawEntry decodes a record with rawSlots into e, on the holder's clock. It returns false if the
-// record is invalid.
-func (r *Record) rawEntry(e *entry, at bucket.Instant) bool {
-	k := r.kind()
-	w := r.ID.Window()
-	left := r.left()
-	phase := r.Header >> recordParamShift & 0xff
-	e.id = r.ID
-	e.header = r.Header&(denyingMask|kindMask) | phase<<paramShift
-	e.data = r.Data
-	e.setExpiry(at + left)
-	return slots1 <= k && k <= slots4 && bucket.MinWindow <= w && w <= bucket.MaxWindow && 0 < left && left <= w.Micros() && phase <= paramMask
-}
-
 // readChanges is ReadInto for changes of one generation.
 func (x *Packed) readChanges(export *Export, b []byte) error {
 	export.Seq = 0
@@ -157,14 +141,14 @@ func (x *Packed) readChanges(export *Export, b []byte) error {
 	c := export.add(GenerationName{get(b[packedHeaderSize+8:]), get(b[packedHeaderSize+16:])}, export.Seq)
 	var r Record
 	for b = b[changesHeaderSize:]; len(b) > 0; {
-		size, stored := r.readChange(b)
+		size, stored := readChange(&r, b)
 		as := r
 		ok := size > 0
 		if stored {
 			var e entry
-			ok = r.rawEntry(&e, x.at)
+			ok = r.ImportRaw(&e, x.at)
 			if ok {
-				as = e.record(x.at)
+				as = e.Record(x.at)
 			}
 		}
 		if !ok || len(c.Records) == MaxPartitionEntries {
@@ -204,7 +188,7 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 		return false
 	}
 	for i := range x.received {
-		p.own.prefetchEntry(x.received[i].id.Key)
+		p.own.prefetchEntry(x.received[i].ID.Key)
 	}
 	if !p.table.reserve(reserved) {
 		reserved = (&preparedGeneration{entries: x.received}).missing(&p.own)
@@ -228,7 +212,7 @@ func (x *Packed) readReceived(b []byte, now bucket.Instant) bool {
 	var r Record
 	for len(b) > 0 {
 		before := r.ID
-		size, stored := r.readChange(b)
+		size, stored := readChange(&r, b)
 		if size == 0 || len(x.received) == maxKeyEntries || before.Key > r.ID.Key || (before.Key == r.ID.Key && before.Entry >= r.ID.Entry) {
 			return false
 		}
@@ -236,73 +220,13 @@ func (x *Packed) readReceived(b []byte, now bucket.Instant) bool {
 		x.received = append(x.received, entry{})
 		e, ok := &x.received[len(x.received)-1], false
 		if stored {
-			ok = r.rawEntry(e, x.at) && e.rotateSlots(&x.rotation, now-x.at)
+			ok = r.ImportRaw(e, x.at) && e.Rotate(&x.rotation, now-x.at)
 		} else {
-			*e, ok = r.entry(now)
+			ok = importRecord(e, &r, now)
 		}
 		if !ok {
 			return false
 		}
 	}
 	return true
-}
-
-// The position of a sliding window's slots in their ring depends on the node's clock
-// (entry_slots.go). So a replica must rotate slots that it receives as the holder stores them.
-
-// A slotRotation converts slots from the holder's clock to this node's. It is the same for most
-// entries of one message, so it is cached.
-type slotRotation struct {
-	// The cache key.
-	window bucket.Window
-	layout uint64         // kind and phase, as in entry.header
-	skew   bucket.Instant // this node's clock minus the holder's
-
-	span      bucket.Instant
-	from      slotring.Layout
-	firstSlot uint64 // the slot that the ring begins with here
-	phase     uint64 // on this node, rounded up
-	delay     uint64 // by how many µs each slot begins later because of that
-}
-
-// rotateSlots converts an entry from the holder's clock to this node's. It returns false in the
-// rare case that the last hit would move to the previous slot. Record.entry handles that case.
-func (e *entry) rotateSlots(t *slotRotation, ahead bucket.Instant) bool {
-	if layout := e.header & (paramMask<<paramShift | kindMask); t.window != e.id.Window() || t.layout != layout || t.skew != ahead {
-		*t = newSlotRotation(e, ahead)
-		t.layout = layout
-	}
-	last := e.expiry() - t.span
-	if (uint64(last+slotring.Bias)-t.from.Offset)%t.from.Width < t.delay {
-		return false
-	}
-	if t.firstSlot != 0 {
-		e.data = t.from.Rotated(&e.data, t.firstSlot)
-	}
-	e.header = e.header&(denyingMask|kindMask) | t.phase<<paramShift
-	e.setExpiry(last + ahead + t.span)
-	return true
-}
-
-func newSlotRotation(e *entry, ahead bucket.Instant) slotRotation {
-	g := e.layout()
-	width, slots := int64(g.Width), int64(g.SlotCount())
-	shift := int64(g.Offset) + int64(ahead)
-	begin := (shift%width + width) % width // where in a slot of this node's clock the holder's slots begin
-	moved := (shift - begin) / width       // by so many slots
-	phase := uint64(begin<<slotring.PhaseBits+width-1) / g.Width
-	late := phase*g.Width>>slotring.PhaseBits - uint64(begin)
-	if phase > paramMask { // the beginning of the next slot
-		phase = 0
-		moved++
-	}
-	return slotRotation{
-		window:    e.id.Window(),
-		skew:      ahead,
-		span:      e.span(),
-		from:      g,
-		firstSlot: uint64((-moved%slots + slots) % slots),
-		phase:     phase,
-		delay:     late,
-	}
 }

@@ -1,7 +1,6 @@
 package table
 
 import (
-	"encoding/binary"
 	"errors"
 	"math/rand/v2"
 	"testing"
@@ -67,35 +66,6 @@ func TestBadChangesAreRejectedAsAWhole(t *testing.T) {
 	}
 	if stored == 0 || refused == 0 {
 		t.Errorf("%d were stored and %d rejected, want some of each", stored, refused)
-	}
-}
-
-// A holder sends raw slots. A replica that takes the general path counts them as the holder does,
-// and expires them at most a fraction of a slot later.
-func TestStoredSlotsSurviveExport(t *testing.T) {
-	r := rand.New(rand.NewPCG(8, 1))
-	put := binary.LittleEndian.AppendUint64
-	for range randomRuns(20_000) {
-		l, sent, ahead := randomSlots(r)
-		b := binary.LittleEndian.AppendUint32(nil, 1|packedChanges)
-		b = put(put(put(b, 5), 1), 1) // the sequence number, and the name of the generation
-		b = put(put(append(b, rawSlots|0b11111), l.id.Key), l.id.Entry)
-		b = put(b, uint64(l.expiry()-sent)<<expiryShift|l.param()<<recordParamShift|uint64(l.kind()))
-		for _, m := range l.data {
-			b = put(b, m)
-		}
-		var x Packed
-		x.Reset(sent)
-		x.AddBytes(b)
-		var ls Export
-		if err := x.ReadInto(&ls, 0); err != nil || ls.Len() != 1 {
-			t.Fatalf("ReadInto() = %v with %d entries, want 1 entry", err, ls.Len())
-		}
-		here, ok := ls.Generations[0].Records[0].entry(sent + ahead)
-		if !ok {
-			t.Fatal("Record.entry() rejected the record, want it accepted")
-		}
-		checkTransferred(t, &l, &here, sent, ahead)
 	}
 }
 

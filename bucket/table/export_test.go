@@ -54,7 +54,7 @@ func (p *pair) fail(format string, args ...any) {
 // request returns a limit request of one of a few keys. The windows of all limits are copied.
 func (p *pair) request() LimitRequest {
 	w := lawRequests[p.r.IntN(len(lawRequests))]
-	if w.ID.short() {
+	if isShort(w.ID) {
 		w = lawRequests[0]
 	}
 	return request(w.Limit, strconv.Itoa(p.r.IntN(4)))
@@ -151,7 +151,7 @@ func (p *pair) compare() {
 	for _, k := range []string{"0", "1", "2", "3"} {
 		for _, l := range lawRequests {
 			w := request(l.Limit, k)
-			if w.ID.short() {
+			if isShort(w.ID) {
 				continue
 			}
 			late := strictness(w.Limit.Window, w.Limit.Count)*3/128 + 3
@@ -234,8 +234,8 @@ func ids(p *Partition) map[ID]bool {
 	m := map[ID]bool{}
 	for h := range p.generations {
 		for i := range h.size() {
-			if l := h.at(i); !l.empty() {
-				m[l.id] = true
+			if l := h.at(i); !l.IsEmpty() {
+				m[l.ID] = true
 			}
 		}
 	}
@@ -247,8 +247,8 @@ func dump(p *Partition) string {
 	for h := range p.generations {
 		s += fmt.Sprint(h.name, h.seq)
 		for i := range h.size() {
-			if l := *h.at(i); !l.empty() {
-				l.header &^= changedMask
+			if l := *h.at(i); !l.IsEmpty() {
+				l.ClearChanged()
 				s += fmt.Sprintf("\n%x", l)
 			}
 		}

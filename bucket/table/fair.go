@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // A fair limit is an ordinary counter whose checks name a tenant. Fairness only adds denials, so
@@ -50,9 +51,9 @@ func shareFairly(now bucket.Instant, tenants *tenantTable, q *queue, shared gaug
 	if req.Limit.Algorithm == bucket.TokenBucket { // its headroom is a part of the burst, not of the rate
 		t.share = tenants.share(now, req, self, weight, count)
 		scaled.req.Limit.Count = uint32(t.share)
-		scaled.spent.id = req.ID
-		scaled.spent.changeRate(now, &req.Limit, self.rate, uint32(t.share))
-		scaled.ev.used = scaled.spent.used(now, uint32(t.share))
+		scaled.spent.ID = req.ID
+		scaled.spent.ChangeRate(now, &req.Limit, self.rate, uint32(t.share), maxDemand)
+		scaled.ev.used = scaled.spent.Used(now, uint32(t.share))
 		// It can save what refills while it obeys Retry-After.
 		window := uint64(req.Limit.Window.Micros())
 		saved := min((t.share*uint64(minBacklog)+window-1)/window, divided)
@@ -69,8 +70,8 @@ func shareFairly(now bucket.Instant, tenants *tenantTable, q *queue, shared gaug
 		// are gone, except for this request. If it kept them, it would take the refill of the others until it had
 		// caught up.
 		t.hasNoSavings = req.Limit.Algorithm == bucket.TokenBucket && shared.ev.used+uint64(t.place.amount) > shared.size
-		if savings := subSat(own.size, scaled.ev.used+uint64(t.place.amount)); t.hasNoSavings && savings > 0 {
-			scaled.spent.spend(now, &scaled.req, savings)
+		if savings := saturating.Sub(own.size, scaled.ev.used+uint64(t.place.amount)); t.hasNoSavings && savings > 0 {
+			scaled.spent.Spend(now, &scaled.req.Limit, req.Calendar, savings)
 			scaled.ev.used += savings
 		}
 		c.decide(now, true)
@@ -89,7 +90,7 @@ func (c *contest) decide(now bucket.Instant, isBacklogged bool) {
 		usage, protected = c.backloggedProtection(now)
 	}
 	usage += ahead.total
-	protectedRoom, ownRoom := subSat(protected, usage), c.own.room(&ahead)
+	protectedRoom, ownRoom := saturating.Sub(protected, usage), c.own.room(&ahead)
 	var rest time.Duration
 	if isBacklogged && c.self.restsUntil > now {
 		rest, protectedRoom, ownRoom = c.self.restsUntil.Sub(now), 0, 0
@@ -124,7 +125,7 @@ func (c *contest) decide(now bucket.Instant, isBacklogged bool) {
 	}
 	t.isCutBack = t.wait > 0 && (ownWait > 0 || (plainWait == 0 && !w.isProtected))
 
-	t.room = max(min(protectedRoom, c.shared.room(&ahead)), min(ownRoom, subSat(c.shared.room(&ahead), c.headroom)))
+	t.room = max(min(protectedRoom, c.shared.room(&ahead)), min(ownRoom, saturating.Sub(c.shared.room(&ahead), c.headroom)))
 	if t.wait == 0 && t.room <= cost {
 		t.room = cost
 		t.nextRoom = max(nextOwnWait, divided.wait(now, &ahead, cost+1))

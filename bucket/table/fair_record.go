@@ -4,6 +4,8 @@ import (
 	"math"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // This file keeps the tenant tables in step with what checks spend and refund, and with their denials.
@@ -23,14 +25,14 @@ func (p *Partition) recordTenants(now bucket.Instant, reqs []LimitRequest, evs [
 			continue
 		}
 		if rate := uint32(ev.turn.share); req.Limit.Algorithm == bucket.TokenBucket && op != bucket.Charge {
-			t.spent.changeRate(now, &req.Limit, t.rate, rate)
+			t.spent.ChangeRate(now, &req.Limit, t.rate, rate, maxDemand)
 			t.rate, t.usedUntil = rate, 0
 			if ev.turn.hasNoSavings {
 				t.spent = ev.turn.scaled.spent
-				t.refilledAt = t.spent.expiry()
+				t.refilledAt = t.spent.Expiry()
 			}
 		}
-		t.rank = addSat(t.rank, req.amount(n))
+		t.rank = saturating.Add(t.rank, req.amount(n))
 		switch {
 		case !ev.fits:
 			t.earlierAtDenial = t.spentBeforeBacklog(now)
@@ -57,27 +59,6 @@ func (p *Partition) recordTenants(now bucket.Instant, reqs []LimitRequest, evs [
 	}
 }
 
-// changeRate scales a tenant's token bucket to another rate. It is full again at the same time, so a
-// tenant does not owe the others for what it spent while they wanted less.
-func (e *entry) changeRate(now bucket.Instant, limit *bucket.Limit, from, to uint32) {
-	if from == to || now >= e.expiry() {
-		return
-	}
-	now, expiry := max(now, e.writtenAt()), e.expiry()
-	missing := min(float64(expiry-now)*float64(to)/float64(e.span()), maxDemand)
-	if to > from {
-		// The size of the bucket is rounded up, so it may grow by a token less than what is missing. A
-		// larger share must not deny a tenant whose retry is due.
-		before := missing * float64(from) / float64(to)
-		// What it has spent beyond its bucket does not grow with it. A few tokens from the headroom are
-		// many windows of a tiny share.
-		growth := float64(limit.Most()) * float64(to-from) / float64(limit.Count)
-		missing = max(min(missing, before+growth)-1, before)
-	}
-	whole, part := math.Modf(max(missing, 0))
-	e.tokenWrite(now, uint64(whole), uint64(part*float64(e.span())), to)
-}
-
 // maxRest is the most windows for which a tenant rests after one request.
 const maxRest = 10
 
@@ -91,15 +72,15 @@ func (t *tenant) spend(now bucket.Instant, req *LimitRequest, ev *evaluation) {
 	}
 	t.recent = min(t.recent+ev.amount, maxDemand)
 	switch e := &t.spent; {
-	case ev.own.kind() != fixed:
-		own := LimitRequest{ID: req.ID, Limit: req.Limit}
-		own.Limit.Count = t.rate
-		e.spend(now, &own, ev.amount)
-	case e.fixedEnd() == ev.own.fixedEnd():
-		e.data[fixedHits] = addSat(e.data[fixedHits], ev.amount)
+	case ev.own.Kind() != counter.Fixed:
+		own := req.Limit
+		own.Count = t.rate
+		e.Spend(now, &own, 0, ev.amount)
+	case e.FixedEnd() == ev.own.FixedEnd():
+		e.AddFixed(ev.amount)
 	default:
-		e.clear(fixed)
-		e.fixedBegin(ev.own.fixedStart(), ev.own.fixedEnd(), 0, ev.amount)
+		e.Clear(counter.Fixed)
+		e.BeginFixed(ev.own.FixedStart(), ev.own.FixedEnd(), counter.InUTC, ev.amount)
 	}
 	t.usedUntil = 0
 }
@@ -128,23 +109,23 @@ func (p *Partition) refundTenant(now, at bucket.Instant, req *LimitRequest, hits
 	if t == nil {
 		return
 	}
-	if !t.spent.refund(now, at, t.rate, hits) {
-		t.spent = entry{id: req.ID}
+	if !t.spent.Refund(now, at, t.rate, hits) {
+		t.spent = entry{ID: req.ID}
 	}
 	t.usedUntil = 0
 	switch age := p.fair[req.ID].period - int64(at/periodLength(req)); {
 	case at < 0 || age <= 0:
-		t.recent = subSat(t.recent, hits)
+		t.recent = saturating.Sub(t.recent, hits)
 	case age == 1:
-		t.earlier = subSat(t.earlier, hits)
+		t.earlier = saturating.Sub(t.earlier, hits)
 	}
 }
 
 // addFinalTokens adds hits that no settlement will refund to refilledAt.
 func (t *tenant) addFinalTokens(now bucket.Instant, hits uint64) {
-	if t.spent.kind() == token {
-		refilledAt := max(t.refilledAt, now) + refillTime(hits, 0, t.rate, uint64(t.spent.span()))
-		t.refilledAt = min(refilledAt, t.spent.expiry())
+	if t.spent.Kind() == counter.Token {
+		refilledAt := max(t.refilledAt, now) + counter.RefillTime(hits, 0, t.rate, uint64(t.spent.Span()))
+		t.refilledAt = min(refilledAt, t.spent.Expiry())
 	}
 }
 
@@ -155,14 +136,14 @@ func (t *tenant) addFinalTokens(now bucket.Instant, hits uint64) {
 // final costs if those are spent at their settlements. So that loss does not add up.
 func (p *Partition) settleTenant(now bucket.Instant, req *LimitRequest, reserved, kept uint64) {
 	t := p.tenantOf(req, reserved)
-	if t == nil || t.spent.kind() != token {
+	if t == nil || t.spent.Kind() != counter.Token {
 		return
 	}
 	t.addFinalTokens(now, kept)
-	final := math.Ceil(float64(max(t.refilledAt-now, 0)) * float64(t.rate) / float64(t.spent.span()))
-	excess := subSat(t.spent.used(now, t.rate), t.reserved+uint64(final))
-	if excess > 0 && !t.spent.refund(now, -1, t.rate, excess) {
-		t.spent = entry{id: req.ID}
+	final := math.Ceil(float64(max(t.refilledAt-now, 0)) * float64(t.rate) / float64(t.spent.Span()))
+	excess := saturating.Sub(t.spent.Used(now, t.rate), t.reserved+uint64(final))
+	if excess > 0 && !t.spent.Refund(now, counter.UnknownTime, t.rate, excess) {
+		t.spent = entry{ID: req.ID}
 	}
 	t.usedUntil = 0
 }
@@ -170,7 +151,7 @@ func (p *Partition) settleTenant(now bucket.Instant, req *LimitRequest, reserved
 // endTenantReservation records that reserved hits can no longer be refunded.
 func (p *Partition) endTenantReservation(req *LimitRequest, hits uint64) {
 	if t := p.tenantOf(req, hits); t != nil {
-		t.reserved = subSat(t.reserved, hits)
+		t.reserved = saturating.Sub(t.reserved, hits)
 	}
 }
 

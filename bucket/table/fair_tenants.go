@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // A Tenant says on whose behalf a check spends under a fair limit.
@@ -160,7 +162,7 @@ func (p *Partition) refreshTenants(now bucket.Instant, req *LimitRequest, tt *te
 		if req.Limit.Unit != bucket.Places && now >= t.usedUntil {
 			t.recount(now)
 		}
-		used = subSat(used, t.used)
+		used = saturating.Sub(used, t.used)
 	}
 	tt.advance(now, req)
 	// Hits from before a failover have no tenant either, but they are nobody's demand.
@@ -169,15 +171,15 @@ func (p *Partition) refreshTenants(now bucket.Instant, req *LimitRequest, tt *te
 }
 
 func (t *tenant) recount(now bucket.Instant) {
-	t.used, t.usedUntil = min(t.spent.used(now, t.rate), maxDemand), maxExpiry
+	t.used, t.usedUntil = min(t.spent.Used(now, t.rate), maxDemand), counter.MaxExpiry
 	if t.used > 0 {
-		t.usedUntil = t.spent.waitUntil(now, t.rate, 1)
+		t.usedUntil = t.spent.WaitUntil(now, t.rate, 1)
 	}
 	t.reserved = min(t.reserved, t.used)
 }
 
-// permitTenant is the index in data of the tenant that holds a permit. It is not exported.
-const permitTenant = fixedEndedBefore
+// permitTenant is the word with the tenant that holds a permit. It is not exported.
+const permitTenant = counter.Extra1
 
 func (p *Partition) countTenantPermits(now bucket.Instant, req *LimitRequest, tt *tenantTable) {
 	for i := range tt.all {
@@ -185,8 +187,8 @@ func (p *Partition) countTenantPermits(now bucket.Instant, req *LimitRequest, tt
 	}
 	permits := p.own.ofKey(permitKey(req.ID))
 	for i := range permits {
-		if e := &permits[i]; e.auxActive(now) {
-			if t := tt.find(uint32(e.data[permitTenant])); t != nil {
+		if e := &permits[i]; e.IsActive(now) {
+			if t := tt.find(uint32(e.Extra(permitTenant))); t != nil {
 				t.used++
 			}
 		}
@@ -259,7 +261,7 @@ func (p *Partition) trackTenant(now bucket.Instant, req *LimitRequest) *tenant {
 }
 
 func (p *Partition) addTenant(tt *tenantTable, req *LimitRequest) *tenant {
-	added := tenant{id: req.Tenant.ID, spent: entry{id: req.ID}, rate: req.Limit.Count}
+	added := tenant{id: req.Tenant.ID, spent: entry{ID: req.ID}, rate: req.Limit.Count}
 	switch slots := tt.slots(); {
 	case len(tt.all) <= slots:
 	case slots < MaxTenants && p.table.reserveTenants(slots):
@@ -289,7 +291,7 @@ func (tt *tenantTable) evictLightest() (rank uint64) {
 		t.recent = 1 // it has only been denied
 	}
 	overflow.recent = min(overflow.recent+t.recent, maxDemand)
-	overflow.earlier = min(overflow.earlier+max(t.earlier, subSat(t.used, t.recent)), maxDemand)
+	overflow.earlier = min(overflow.earlier+max(t.earlier, saturating.Sub(t.used, t.recent)), maxDemand)
 	overflow.weight = min(overflow.weight+t.weight, maxOverflowWeight)
 	// The overflow is always absent, and is as recent as the latest arrival in it.
 	if tt.arrivals.age(t.arrival) < tt.arrivals.age(overflow.arrival) {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // A gauge predicts when a check fits into a counter, behind the waiters that are ahead of it. It
@@ -25,7 +26,7 @@ type lead struct {
 }
 
 // room returns how much fits now.
-func (g *gauge) room(ahead *lead) uint64 { return subSat(g.size, g.ev.used+ahead.total) }
+func (g *gauge) room(ahead *lead) uint64 { return saturating.Sub(g.size, g.ev.used+ahead.total) }
 
 // wait returns the time until cost fits, or 0 if it does now. A cost above the size fits once nothing
 // is used.
@@ -51,11 +52,11 @@ func (g *gauge) wait(now bucket.Instant, ahead *lead, cost uint64) time.Duration
 	switch g.req.Limit.Algorithm {
 	case bucket.TokenBucket:
 		need := g.ev.used + total - g.size
-		later := float64(subSat(need, g.ev.used)) / float64(g.req.Limit.Count)
+		later := float64(saturating.Sub(need, g.ev.used)) / float64(g.req.Limit.Count)
 		return g.timeToFree(now, min(need, g.ev.used), hint) + g.windows(later)
 	case bucket.SlidingWindow:
 		first, windows := g.inSlidingWindow(ahead.final, cost, total)
-		return g.timeToFree(now, subSat(g.ev.used+first, g.size), hint) + g.windows(float64(windows))
+		return g.timeToFree(now, saturating.Sub(g.ev.used+first, g.size), hint) + g.windows(float64(windows))
 	}
 	return g.inFixedWindow(now, ahead.final, cost, total, hint)
 }
@@ -80,20 +81,20 @@ func (g *gauge) inFixedWindow(now bucket.Instant, ahead []uint64, cost, total ui
 	if total <= g.size {
 		return g.timeToFree(now, g.ev.used+total-g.size, hint)
 	}
-	room, windows := subSat(g.size, g.ev.used), 0
+	room, windows := saturating.Sub(g.size, g.ev.used), 0
 	spend := func(amount uint64) {
 		if amount > room {
 			room = g.size
 			windows++
 		}
-		room = subSat(room, amount)
+		room = saturating.Sub(room, amount)
 	}
 	for _, amount := range ahead {
 		spend(amount)
 	}
 	spend(cost)
-	unused := entry{id: g.req.ID}
-	ends := unused.fixedNextEnd(now, g.req).Sub(now)
+	unused := entry{ID: g.req.ID}
+	ends := unused.NextFixedEnd(now, &g.req.Limit, g.req.Calendar).Sub(now)
 	if g.ev.used > 0 {
 		ends = g.ev.timeUntil(g.req, now, 1)
 	}

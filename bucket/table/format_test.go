@@ -65,7 +65,7 @@ func TestEncodedBytesAreStable(t *testing.T) {
 // Queries between nodes carry IDs as JSON.
 func TestIDFieldNamesAreStable(t *testing.T) {
 	const want = `{"Key":1,"Line":2}`
-	if got, err := json.Marshal(ID{1, 2}); err != nil || string(got) != want {
+	if got, err := json.Marshal(ID{Key: 1, Entry: 2}); err != nil || string(got) != want {
 		t.Errorf("Marshal(ID{1, 2}) = %s, %v; want %s", got, err, want)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // A GenerationName identifies a generation by the epoch and start ID of the node that claimed the
@@ -123,7 +124,7 @@ func (gs *generationSet) generations(yield func(*generation) bool) {
 }
 
 // entriesOf appends the entries that all generations have for an ID.
-func (gs *generationSet) entriesOf(id ID, f family, to []*entry) []*entry {
+func (gs *generationSet) entriesOf(id ID, f counter.Family, to counter.Sum) counter.Sum {
 	for gen := range gs.generations {
 		if e := gen.find(id, f); e != nil {
 			to = append(to, e)
@@ -133,21 +134,21 @@ func (gs *generationSet) entriesOf(id ID, f family, to []*entry) []*entry {
 }
 
 // expired reports whether nothing in the entry counts. The entries of a token bucket in several
-// generations refill in sequence (generation_sum.go), so they expire together.
+// generations refill in sequence (counter.Sum), so they expire together.
 func (gs *generationSet) expired(e *entry, now bucket.Instant) bool {
-	if now < e.expiry() {
+	if now < e.Expiry() {
 		return false
 	}
-	if e.kind() != token || len(gs.others) == 0 {
+	if e.Kind() != counter.Token || len(gs.others) == 0 {
 		return true
 	}
 	var buf [maxGenerations]*entry
-	entries := gs.entriesOf(e.id, tokenFamily, buf[:0])
+	entries := gs.entriesOf(e.ID, counter.TokenFamily, buf[:0])
 	if !slices.Contains(entries, e) {
 		// entryTable.removeIf moves entries while it calls this, so find may miss e.
 		entries = append(entries, e)
 	}
-	return now >= fullAgainAt(entries)
+	return now >= entries.FullAgainAt()
 }
 
 func (gs *generationSet) entryCount() int {

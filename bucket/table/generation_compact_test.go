@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // compactedAndNot returns a partition with random generations, and a copy of it in which the two oldest
@@ -74,10 +75,9 @@ func TestCompactedGenerationsCountTheSame(t *testing.T) {
 // coarsest returns the length of the widest slot or unit that the limit request's entries have.
 func coarsest(p *Partition, w LimitRequest) bucket.Instant {
 	wide := bucket.Instant(1)
-	for _, l := range p.entriesOf(w.ID, familyOf(w.Limit.Algorithm), nil) {
-		switch l.kind() {
-		case slots1, slots2, slots4:
-			wide = max(wide, bucket.Instant(l.layout().Width))
+	for _, l := range p.entriesOf(w.ID, counter.FamilyOf(w.Limit.Algorithm), nil) {
+		if l.HasSlots() {
+			wide = max(wide, l.Resolution())
 		}
 	}
 	return wide
@@ -230,26 +230,6 @@ func TestMergingManyGenerationsCompacts(t *testing.T) {
 	}
 	if ls := q.ExportChanges(noon, false); ls.Full || ls.Len() != 0 {
 		t.Errorf("second ExportChanges() has %d entries, want an empty partial export", ls.Len())
-	}
-}
-
-// The older entry has moved by less than half a slot, so its phase extends the hits of the other least.
-func TestCompactionKeepsTheLaterPhase(t *testing.T) {
-	w := request(sliding(200, time.Minute), "k")
-	p := openPartition(10)
-	for n, at := range []bucket.Instant{noon + 20*second, noon} {
-		s := openPartition(10)
-		s.SetGeneration(GenerationName{Epoch: uint64(n) + 1})
-		allowed(t, s, at, 30, w)
-		merge(t, p, noon+30*second+7*bucket.Instant(n)*100000, exportGeneration(t, s, noon+30*second, GenerationName{Epoch: uint64(n) + 1}))
-	}
-	later := p.others[1].find(w.ID, slidingFamily).param()
-	if later == p.others[0].find(w.ID, slidingFamily).param() {
-		t.Fatal("the fixture needs two different phases")
-	}
-	p.compactOldest()
-	if aux := p.others[0].find(w.ID, slidingFamily).param(); aux != later {
-		t.Errorf("phase = %d, want %d", aux, later)
 	}
 }
 

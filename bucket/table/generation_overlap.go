@@ -1,6 +1,10 @@
 package table
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
+)
 
 // The sides of a merge compact independently, so generations with different names can have the same
 // hits. One side may still have a and b, which the other has compacted into c.
@@ -54,7 +58,7 @@ func (p *Partition) classifyImport(pr *Prepared) (contained, past []GenerationNa
 			contained = append(contained, gen.name)
 		case isPast && gen.seq > p.retired.seq(gen.name):
 			past = append(past, gen.name)
-			pastSeq = addSat(pastSeq, gen.seq)
+			pastSeq = saturating.Add(pastSeq, gen.seq)
 		}
 	}
 	return contained, past, pastSeq
@@ -71,7 +75,7 @@ func (p *Partition) containedIn(pr *Prepared) (overlapping []*generation, seq ui
 		isCommonPast := hasCommonPast && p.isPast(gen)
 		if isCommonPast || pr.retired.mayHaveCompacted(gen.name) {
 			overlapping = append(overlapping, gen)
-			seq = addSat(seq, gen.seq)
+			seq = saturating.Add(seq, gen.seq)
 		}
 	}
 	return overlapping, seq

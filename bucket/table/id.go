@@ -6,32 +6,16 @@ import (
 	"github.com/dchest/siphash"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
-// An ID identifies the entry of one key under one limit. All limits on a key share ID.Key, so they
-// are in the same partition. COUNT and burst are not part of the ID, so a changed limit applies to
-// the live entry. Only hashes leave the node that receives a check, never the key itself.
-type ID struct {
-	// Key is the first half of the key's hash.
-	Key uint64 `json:"Key" msgpack:"Key"`
-	// Entry has the window in its upper 36 bits. The other 28 bits hash the rest of the key's hash and
-	// the limit's scope. The tags are the names that nodes use in queries.
-	Entry uint64 `json:"Line" msgpack:"Line"`
-}
-
-// Partition returns which of n partitions has the entry.
-func (id ID) Partition(n int) int { return int(id.Key % uint64(n)) }
-
-// Window returns the window of the entry's limit.
-func (id ID) Window() bucket.Window { return bucket.Window(id.Entry >> hashBits) }
-
-// Attempts returns the ID of the companion entry that counts denied attempts (`count_denied`).
-func (id ID) Attempts() ID { return ID{id.Key, id.Entry ^ attemptsSalt} }
+// An ID identifies the entry of one key under one limit. Only hashes leave the node that receives a
+// check, never the key itself.
+type ID = counter.ID
 
 const (
-	hashBits     = 28
-	hashMask     = 1<<hashBits - 1
-	attemptsSalt = 0x5a5a5a5
+	hashBits = counter.HashBits
+	hashMask = 1<<hashBits - 1
 )
 
 // A KeyHash represents a key inside the cluster: 128 bits of SipHash-2-4 under the cluster's hash key.
@@ -63,7 +47,7 @@ func (k KeyHash) ID(w bucket.Window, scope uint64) ID {
 	// limits whose scopes agree in those bits would collide for every key, instead of for one key
 	// in 268 million.
 	x := (k.rest ^ scope) * 0x9e3779b97f4a7c15
-	return ID{k.Key, uint64(w)<<hashBits | x>>(64-hashBits)}
+	return ID{Key: k.Key, Entry: uint64(w)<<hashBits | x>>(64-hashBits)}
 }
 
 // Job returns the ID under which a job of this key is recorded. The jobs of a partition share one

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // Replace, Apply and Merge are the second step of an import. PrepareInto has validated the entries
@@ -78,11 +79,11 @@ func (p *Partition) Apply(pr *Prepared) {
 // it added. If newer is false, the changes have the partition's Seq. It then only adds missing
 // entries: those of short windows, which the previous export omitted.
 func (p *Partition) applyEntry(gen *generation, e *entry, now bucket.Instant, newer bool) int {
-	p.mayHavePauses = p.mayHavePauses || e.auxKind() == auxPause
-	existing, expired := gen.find(e.id, e.family()), now >= e.expiry()
+	p.mayHavePauses = p.mayHavePauses || auxKindOf(e) == auxPause
+	existing, expired := gen.find(e.ID, e.Family()), now >= e.Expiry()
 	switch {
 	case existing == nil && !expired:
-		*p.insertIn(gen, e.id, e.kind()) = *e
+		*p.insertIn(gen, e.ID, e.Kind()) = *e
 		return 1
 	case existing == nil || !newer:
 	case expired:
@@ -129,8 +130,8 @@ func (p *Partition) Merge(pr *Prepared) {
 			p.others = append(p.others, gen)
 		}
 		for i := range gen.size() {
-			if e := gen.at(i); e.kind() == token {
-				p.applyRefill(pr.asOf, e.id)
+			if e := gen.at(i); e.Kind() == counter.Token {
+				p.applyRefill(pr.asOf, e.ID)
 			}
 		}
 		p.release(gen.count)

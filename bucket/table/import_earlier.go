@@ -2,19 +2,19 @@ package table
 
 // Releases up to 0.5.0 stored the last two words of a Record as 0. Their snapshots are converted here.
 
-// completeEarlierFormat fills in an entry with the param firstHit, if it lacks those words.
-func (e *entry) completeEarlierFormat() {
+// completeEarlierFormat fills in an entry with the alignment FirstHit, if it lacks those words.
+func completeEarlierFormat(e *entry) {
 	switch {
-	case e.auxKind() == auxEnd:
-		e.completeEarlierEnd()
-	case e.data[auxEpoch] == 0: // it does not say how far it has moved
-		e.setOriginal(e.localWindowStart() - toleranceOf(e.id))
+	case auxKindOf(e) == auxEnd:
+		completeEarlierEnd(e)
+	case e.Extra(auxEpoch) == 0: // it does not say how far it has moved
+		e.SetOriginal(e.LocalWindowStart() - toleranceOf(e.ID))
 	}
 }
 
 // completeEarlierEnd converts the record of a refund or a settlement that does not say what it has changed.
 // No merge applies such a refund again. Such a settlement still applies to a ticket that a merge brings.
-func (e *entry) completeEarlierEnd() {
+func completeEarlierEnd(e *entry) {
 	n := noteOf(e)
 	if !n.kind.hasAccount() || n.has(isAccounted) {
 		return

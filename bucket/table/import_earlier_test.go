@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // restartFromRelease050 replaces a partition by its snapshot, without the words that release 0.5.0 did not store.
@@ -11,7 +12,7 @@ func restartFromRelease050(t *testing.T, p *Partition, now bucket.Instant) {
 	export := returnOf(p, now)
 	for _, gen := range export.Generations {
 		for i := range gen.Records {
-			if r := &gen.Records[i]; r.kind() == fixed || r.kind() == token {
+			if r := &gen.Records[i]; r.Kind() == counter.Fixed || r.Kind() == counter.Token {
 				r.Data[3], r.Data[4] = 0, 0
 			}
 		}

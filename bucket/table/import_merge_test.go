@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // A source spends random hits, and exports its generation.
@@ -231,6 +232,13 @@ func TestMergeThatDoesNotFit(t *testing.T) {
 	}
 }
 
+// The fields of Record.Header.
+const (
+	kindMask         = 7
+	recordParamShift = 4
+	expiryShift      = 12
+)
+
 func TestBadRecordsAreRejected(t *testing.T) {
 	s := newSource(1, GenerationName{Epoch: 1})
 	s.spend(60)
@@ -241,11 +249,13 @@ func TestBadRecordsAreRejected(t *testing.T) {
 		func(r *Record) { r.Header |= kindMask }, // attempts
 		func(r *Record) { r.ID = ID{} },
 		func(r *Record) {
-			r.Header = r.Header&^kindMask&^(0xff<<recordParamShift) | uint64(exact) | 11<<recordParamShift
+			r.Header = r.Header&^kindMask&^(0xff<<recordParamShift) | uint64(counter.Exact) | 11<<recordParamShift
 		},
-		func(r *Record) { r.Header = r.Header&^kindMask | uint64(slots1) | uint64(maxExpiry)<<expiryShift },
 		func(r *Record) {
-			r.Header = r.Header&^kindMask | uint64(token)
+			r.Header = r.Header&^kindMask | uint64(counter.Slots1) | uint64(counter.MaxExpiry)<<expiryShift
+		},
+		func(r *Record) {
+			r.Header = r.Header&^kindMask | uint64(counter.Token)
 			r.Data = [5]uint64{1, uint64(hour) * 25, 0, 0, 0}
 		},
 		func(r *Record) { *r = good.Records[1] }, // twice
@@ -268,8 +278,8 @@ func FuzzMerge(f *testing.F) {
 	for _, r := range c.Records {
 		f.Add(r.ID.Entry>>hashBits, r.Header, r.Data[0], r.Data[1], r.Data[2], r.Data[3], int64(noon))
 	}
-	f.Add(uint64(100), uint64(exact)|10<<recordParamShift, uint64(1)<<63, uint64(0), uint64(0), uint64(0), int64(0))
-	f.Add(uint64(bucket.Month), uint64(fixed)|1<<60, uint64(1)<<63, uint64(1)<<63, uint64(1)<<63, uint64(0), int64(-5))
+	f.Add(uint64(100), uint64(counter.Exact)|10<<recordParamShift, uint64(1)<<63, uint64(0), uint64(0), uint64(0), int64(0))
+	f.Add(uint64(bucket.Month), uint64(counter.Fixed)|1<<60, uint64(1)<<63, uint64(1)<<63, uint64(1)<<63, uint64(0), int64(-5))
 	f.Fuzz(func(t *testing.T, window, clock, a, b, c, d uint64, now int64) {
 		id := ID{Key: 5, Entry: window<<hashBits | 77}
 		cp := &GenerationExport{Name: GenerationName{Epoch: 9}, Seq: 1, Records: []Record{{ID: id, Header: clock, Data: [5]uint64{a, b, c, d}}}}
@@ -283,11 +293,11 @@ func FuzzMerge(f *testing.F) {
 		}
 		p.Merge(pr)
 		p.SetGeneration(cp.Name)
-		w := LimitRequest{ID: id, Limit: bucket.Limit{Count: 20, Window: id.Window(), Algorithm: bucket.Algorithm(families[clock&kindMask] - slidingFamily)}}
+		w := LimitRequest{ID: id, Limit: bucket.Limit{Count: 20, Window: id.Window(), Algorithm: bucket.Algorithm(cp.Records[0].Family() - counter.SlidingFamily)}}
 		if w.Limit.Algorithm == bucket.TokenBucket {
 			w.Limit.Burst = 25
 		}
-		for _, at := range []bucket.Instant{bucket.Instant(now), bucket.Instant(now) + 1, bucket.Instant(now) + 50000, bucket.Instant(now) - 50000, maxExpiry} {
+		for _, at := range []bucket.Instant{bucket.Instant(now), bucket.Instant(now) + 1, bucket.Instant(now) + 50000, bucket.Instant(now) - 50000, counter.MaxExpiry} {
 			out := take(t, p, at, 1, w)
 			if d := w.ID.Window().Longest(); (w.Limit.Algorithm != bucket.TokenBucket && (out.Retry > d || out.Reset > d)) || out.Retry < 0 || out.Reset < 0 {
 				t.Fatalf("outcome = %+v, want waits from 0 to the window", out)

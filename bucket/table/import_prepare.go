@@ -114,7 +114,8 @@ func (c *GenerationExport) appendEntries(list []entry, layers *[]entry, now buck
 	run := 0 // entries of the current key
 	for i := range c.Records {
 		r := &c.Records[i]
-		e, ok := r.entry(now)
+		var e entry
+		ok := importRecord(&e, r, now)
 		if i > 0 {
 			if before := &c.Records[i-1]; before.ID.Key == r.ID.Key {
 				run++
@@ -125,15 +126,15 @@ func (c *GenerationExport) appendEntries(list []entry, layers *[]entry, now buck
 			}
 		}
 		for j := i - 1; ok && j >= 0 && c.Records[j].ID == r.ID; j-- {
-			ok = c.Records[j].family() != r.family()
+			ok = c.Records[j].Family() != r.Family()
 		}
 		if !ok {
 			return nil, fmt.Errorf("record %d of generation %v: %w", i, c.Name, ErrBadRecord)
 		}
 		switch {
-		case e.auxKind() == auxLayer:
+		case auxKindOf(&e) == auxLayer:
 			*layers = append(*layers, e)
-		case !whole || now < e.expiry():
+		case !whole || now < e.Expiry():
 			list = append(list, e)
 		}
 	}
@@ -177,7 +178,7 @@ func (p *Partition) capacityFor(pr *Prepared) (more, total int) {
 func (x *preparedGeneration) missing(gen *generation) int {
 	k := 0
 	for i := range x.entries {
-		if e := &x.entries[i]; gen == nil || gen.find(e.id, e.family()) == nil {
+		if e := &x.entries[i]; gen == nil || gen.find(e.ID, e.Family()) == nil {
 			k++
 		}
 	}
@@ -298,7 +299,7 @@ func (gs *generationSet) skipEntries(pr *Prepared, k int) (n int) {
 		c := &pr.generations[i]
 		gen := gs.generationNamed(c.name)
 		c.entries = slices.DeleteFunc(c.entries, func(e entry) bool {
-			if n >= k || e.denying() || (gen != nil && gen.find(e.id, e.family()) != nil) {
+			if n >= k || e.IsDenying() || (gen != nil && gen.find(e.ID, e.Family()) != nil) {
 				return false
 			}
 			n++

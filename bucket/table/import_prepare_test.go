@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // partOf returns a closed partition of a table with several.
@@ -89,7 +90,7 @@ func TestDiscardReleasesTheCapacity(t *testing.T) {
 func TestBadExportsAreRejected(t *testing.T) {
 	p := openPartition(10)
 	rec := func(key, entry uint64) Record {
-		return Record{ID: ID{key, uint64(60000)<<hashBits | entry}, Header: uint64(exact)}
+		return Record{ID: ID{Key: key, Entry: uint64(60000)<<hashBits | entry}, Header: uint64(counter.Exact)}
 	}
 	long := GenerationExport{}
 	for i := range uint64(maxKeyEntries + 1) {
@@ -117,7 +118,7 @@ func TestBadExportsAreRejected(t *testing.T) {
 	}
 	long.Records = long.Records[:maxKeyEntries]
 	other := rec(7, 0)
-	other.Header = uint64(fixed)
+	other.Header = uint64(counter.Fixed)
 	if _, err := openPartition(1e4).Prepare(noon, &Export{Generations: []GenerationExport{long, {Name: GenerationName{1, 1}, Records: []Record{rec(7, 0), other}}}}); err != nil {
 		t.Errorf("Prepare() of maxKeyEntries entries and two with one ID = %v, want no error", err)
 	}

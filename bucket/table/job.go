@@ -104,11 +104,11 @@ func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id
 func (p *Partition) matchCheckID(now bucket.Instant, job bucket.JobID, id CheckID, out *bucket.Outcome) {
 	tag := max(uint64(id)>>(64-jobTagBits), 1) << jobTagShift
 	p.eachAux(now, jobRecordID(job), func(gen *generation, e *entry) {
-		switch stored := e.data[fixedHits] & jobTagMask; {
+		switch stored := e.FixedValue() & jobTagMask; {
 		case stored == tag:
 			out.Repeat = false
-		case stored == 0 && !out.Repeat && gen == &p.own && e.fixedStart() == now:
-			e.data[fixedHits] |= tag
+		case stored == 0 && !out.Repeat && gen == &p.own && e.FixedStart() == now:
+			e.SetFixedValue(e.FixedValue() | tag)
 		}
 	})
 }
@@ -193,7 +193,7 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 func (p *Partition) undoLimit(now bucket.Instant, req *LimitRequest, job bucket.JobID, hits uint64, records []entry) {
 	if req.Limit.Unit == bucket.Values {
 		for i := range records {
-			p.refundValue(now, records[i].fixedStart(), req, job)
+			p.refundValue(now, records[i].FixedStart(), req, job)
 		}
 	}
 	hasTicket := p.hasAux(now, ticketID(job, req.ID))

@@ -1,6 +1,9 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+)
 
 // Other regions send a job for every hit that they admit. A record for each would soon outnumber the
 // counters. So their sender numbers the jobs that it sends to one partition, and the partition keeps
@@ -33,7 +36,7 @@ func JobInSeries(series uint64, number uint16) bucket.JobID {
 
 func markID(job bucket.JobID) ID {
 	// The multiplication spreads consecutive series over the partition's range of keys.
-	return ID{uint64(job>>numberBits) * 0x9e3779b97f4a7c15, markEntry}
+	return ID{Key: uint64(job>>numberBits) * 0x9e3779b97f4a7c15, Entry: markEntry}
 }
 
 // A mark has the highest number in its low bits. Bit numberBits+i says that the number i below it was
@@ -66,13 +69,13 @@ func (m mark) union(other mark) mark {
 func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) {
 	id := markID(job.ID)
 	var known mark
-	p.eachAux(now, id, func(_ *generation, e *entry) { known = known.union(mark(e.data[fixedHits])) })
+	p.eachAux(now, id, func(_ *generation, e *entry) { known = known.union(mark(e.FixedValue())) })
 	if known.has(job.ID) {
 		p.reportWithoutSpending(now, reqs, -1, out)
 		out.Repeat = true
 		return
 	}
-	if p.own.find(id, fixedFamily) == nil && !p.reserveEvicting(now, reqs, 1) {
+	if p.own.find(id, counter.FixedFamily) == nil && !p.reserveEvicting(now, reqs, 1) {
 		p.reportFull(out)
 		return
 	}
@@ -99,12 +102,12 @@ func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job J
 }
 
 // compactMarks adds the jobs of another generation's mark to e.
-func (e *entry) compactMarks(o *entry) {
-	both := mark(e.data[fixedHits]).union(mark(o.data[fixedHits]))
-	if o.fixedEnd() > e.fixedEnd() {
+func compactMarks(e *entry, o *entry) {
+	both := mark(e.FixedValue()).union(mark(o.FixedValue()))
+	if o.FixedEnd() > e.FixedEnd() {
 		*e = *o
 	}
-	e.data[fixedHits] = uint64(both)
+	e.SetFixedValue(uint64(both))
 }
 
 // shouldEvictMark reports whether a search should take a mark instead of its candidate. Without its

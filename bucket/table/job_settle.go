@@ -1,6 +1,10 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
+)
 
 // A job that reserves hits does not know its cost yet. It writes a ticket for each limit, with the
 // number of hits and the time. Settlement compares the ticket with the actual cost:
@@ -69,7 +73,7 @@ func (gs *generationSet) reservedBy(now bucket.Instant, reqs []LimitRequest, job
 			continue
 		}
 		gs.eachAux(now, ticketID(job, reqs[i].ID), func(_ *generation, e *entry) {
-			hits, found = addSat(hits, e.data[fixedHits]), true
+			hits, found = saturating.Add(hits, e.FixedValue()), true
 		})
 	}
 	return hits, found
@@ -78,7 +82,7 @@ func (gs *generationSet) reservedBy(now bucket.Instant, reqs []LimitRequest, job
 // countedAt returns when a job was counted, or -1 if its record is gone.
 func (gs *generationSet) countedAt(now bucket.Instant, job bucket.JobID) bucket.Instant {
 	at := bucket.Instant(-1)
-	gs.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { at = e.fixedStart() })
+	gs.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { at = e.FixedStart() })
 	return at
 }
 
@@ -89,8 +93,8 @@ func (gs *generationSet) countedAt(now bucket.Instant, job bucket.JobID) bucket.
 // hits. They belong to the same job, so the first one pays its cost and the others are refunded.
 func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job bucket.JobID, cost int64) (more uint64, found bool) {
 	if len(p.others) == 0 && !p.table.ExpectsMerges() {
-		e := p.own.find(ticketID(job, req.ID), fixedFamily)
-		if e == nil || !e.auxActive(now) {
+		e := p.own.find(ticketID(job, req.ID), counter.FixedFamily)
+		if e == nil || !e.IsActive(now) {
 			return 0, false
 		}
 		if at, transferred := p.auxWrittenAt(e, req); !transferred {
@@ -99,7 +103,7 @@ func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job buck
 	}
 	var sh shares
 	p.eachAux(now, ticketID(job, req.ID), func(gen *generation, e *entry) {
-		reserved, isVoid, o := e.data[fixedHits], e.data[ticketVoid] != 0, p.originOfAux(e, req)
+		reserved, isVoid, o := e.FixedValue(), e.Extra(ticketVoid) != 0, p.originOfAux(e, req)
 		p.dropTicket(now, o.at, req, gen, e)
 		defer p.afterSettlement(o.at, req, reserved)
 		unused := reserved
@@ -133,9 +137,9 @@ func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job buck
 // settleOwnTicket is settleTicket for the usual case, which needs no account: the only ticket was
 // written under this hold, at the given instant.
 func (p *Partition) settleOwnTicket(now, at bucket.Instant, req *LimitRequest, ticket *entry, cost int64) (more uint64) {
-	reserved := ticket.data[fixedHits]
+	reserved := ticket.FixedValue()
 	unused, more := differenceTo(reserved, cost)
-	isVoid := ticket.data[ticketVoid] != 0
+	isVoid := ticket.Extra(ticketVoid) != 0
 	p.dropTicket(now, at, req, &p.own, ticket)
 	if !isVoid && unused > 0 {
 		p.refundTenant(now, at, req, unused)
@@ -151,12 +155,12 @@ func differenceTo(reserved uint64, cost int64) (unused, more uint64) {
 	if cost == bucket.AsReserved {
 		return 0, 0
 	}
-	return subSat(reserved, uint64(cost)), subSat(uint64(cost), reserved)
+	return saturating.Sub(reserved, uint64(cost)), saturating.Sub(uint64(cost), reserved)
 }
 
 // dropTicket ends the reservation that was made at the given instant. It refunds nothing.
 func (p *Partition) dropTicket(now, at bucket.Instant, req *LimitRequest, gen *generation, ticket *entry) {
-	reserved := ticket.data[fixedHits]
+	reserved := ticket.FixedValue()
 	p.dropEntry(now, gen, ticket)
 	p.pending.removeReserved(at, req.ID, reserved)
 	p.endTenantReservation(req, reserved)
@@ -191,9 +195,9 @@ func (p *Partition) voidTickets(now bucket.Instant, req *LimitRequest) {
 		return
 	}
 	p.eachTicket(now, req, func(e *entry) {
-		e.data[ticketVoid] = 1
+		e.SetExtra(ticketVoid, 1)
 		p.recordChange(e)
-		p.pending.removeReserved(e.fixedStart(), req.ID, e.data[fixedHits])
+		p.pending.removeReserved(e.FixedStart(), req.ID, e.FixedValue())
 	})
 }
 
@@ -203,7 +207,7 @@ func (p *Partition) Reserved(now bucket.Instant, req *LimitRequest) (hits uint64
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now = clamp(now)
-	p.eachTicket(now, req, func(e *entry) { hits = addSat(hits, e.data[fixedHits]) })
+	p.eachTicket(now, req, func(e *entry) { hits = saturating.Add(hits, e.FixedValue()) })
 	return hits
 }
 
@@ -212,7 +216,7 @@ func (gs *generationSet) eachTicket(now bucket.Instant, req *LimitRequest, f fun
 	ticket := ticketID(0, req.ID).Entry
 	for gen := range gs.generations {
 		for i := range gen.size() {
-			if e := gen.at(i); e.id.Entry == ticket && e.kind() == fixed && e.auxActive(now) && e.data[ticketVoid] == 0 {
+			if e := gen.at(i); e.ID.Entry == ticket && e.Kind() == counter.Fixed && e.IsActive(now) && e.Extra(ticketVoid) == 0 {
 				f(e)
 			}
 		}
@@ -227,14 +231,14 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, req *LimitRequest, ev *e
 	if req.Limit.Unit == bucket.Values {
 		return p.reservedValues(now, req) >= amount
 	}
-	counter := ev.own
-	if counter == nil && ev.generations > 0 {
-		counter = ev.all[0]
+	counterEntry := ev.own
+	if counterEntry == nil && ev.generations > 0 {
+		counterEntry = ev.all[0]
 	}
 	var reserved uint64
 	count := func(e pendingHits) {
-		if e.stillCounts(now, counter) {
-			reserved = addSat(reserved, e.hits)
+		if e.stillCounts(now, counterEntry) {
+			reserved = saturating.Add(reserved, e.hits)
 		}
 	}
 	if p.pending != nil {
@@ -255,7 +259,7 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, req *LimitRequest, ev *e
 		if transferred {
 			at += 2 * maxTransferSkew
 		}
-		count(pendingHits{hits: e.data[fixedHits], ends: at})
+		count(pendingHits{hits: e.FixedValue(), ends: at})
 	})
 	return reserved >= amount
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // This file runs random checks of jobs through handoffs, network partitions and merges, and
@@ -255,8 +256,8 @@ func (w *jobSimulation) refundReserved(s *jobSide, l *jobLimit, tickets []*jobFa
 				h = &l.hits[i]
 				h.sides = s.bit
 			}
-			back := subSat(h.hits, left)
-			left = subSat(left, h.hits)
+			back := saturating.Sub(h.hits, left)
+			left = saturating.Sub(left, h.hits)
 			h.hits -= back
 		}
 	}

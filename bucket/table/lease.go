@@ -4,7 +4,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // A holder can lease hits to another member: it spends them in advance, and the member allows
@@ -29,9 +30,6 @@ const LeaseMinCount = 1000
 const (
 	// minLeaseTerm excludes leases that would end before they are useful.
 	minLeaseTerm = bucket.Instant(5 * time.Millisecond / time.Microsecond)
-	// maxLeaseTerm fits into a token bucket's param. Hits should not be out of the holder's sight
-	// for longer anyway.
-	maxLeaseTerm = bucket.Instant(500 * time.Millisecond / time.Microsecond)
 	// tokenLeaseDivisor limits a token bucket's lease to a twentieth of its window, because the
 	// refill during the lease may count as spent.
 	tokenLeaseDivisor = 20
@@ -69,7 +67,7 @@ func (p *Partition) Lease(
 		p.evaluate(now, &reqs[i], 0, &evs[i])
 	}
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: true}
-	n, d := p.leasable(now, reqs, evs, uint64(hits), min(bucket.Instant(maxTerm/time.Microsecond), maxLeaseTerm))
+	n, d := p.leasable(now, reqs, evs, uint64(hits), min(bucket.Instant(maxTerm/time.Microsecond), counter.MaxLeaseTerm))
 	for i := range evs {
 		evs[i].amount = n
 	}
@@ -102,7 +100,7 @@ func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, evs []eval
 	}
 	for i := range reqs {
 		if reqs[i].Limit.Algorithm == bucket.TokenBucket {
-			term = (now+term)>>leaseStep<<leaseStep - now // the entry stores the end in whole steps
+			term = counter.TokenLeaseEnd(now+term) - now
 			break
 		}
 	}
@@ -113,59 +111,37 @@ func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, evs []eval
 		req, ev := &reqs[i], &evs[i]
 		used := ev.used
 		if req.Limit.Algorithm == bucket.TokenBucket {
-			whole, frac := refillIn(term, req.Limit.Count, req.ID.Window().Micros())
-			if frac > 0 {
-				whole++
-			}
-			used = max(used, whole)
+			used = max(used, counter.RefillDuring(term, &req.Limit))
 		}
-		n = min(n, subSat(uint64(req.Limit.Most()), used))
+		n = min(n, saturating.Sub(uint64(req.Limit.Most()), used))
 	}
 	return n, term
 }
 
-// longestTerm returns the longest lease under this limit: until the last microsecond of the current
-// slot or window.
+// longestTerm returns the longest lease under this limit.
 func (ev *evaluation) longestTerm(now bucket.Instant, req *LimitRequest) bucket.Instant {
-	e := ev.own
-	switch req.Limit.Algorithm {
-	case bucket.TokenBucket:
+	switch {
+	case req.Limit.Algorithm == bucket.TokenBucket:
 		return req.ID.Window().Micros() / tokenLeaseDivisor
-	case bucket.FixedWindow, bucket.FirstHitWindow:
-		if e == nil {
-			e = &entry{id: req.ID}
-		}
-		if end := e.fixedEnd(); now < end {
-			if now < e.fixedStart() && now < e.fixedEarliest(req) {
-				return 0
-			}
-			return end - 1 - now
-		}
-		return e.fixedNextEnd(now, req) - 1 - now
+	case ev.own == nil:
+		unused := entry{ID: req.ID}
+		return unused.LongestLease(now, &req.Limit, req.Calendar)
 	}
-	// The layout that a new entry will have.
-	if e == nil || now >= e.expiry() {
-		g := slotring.New(kindFor(&req.Limit).slotSize(), uint64(req.ID.Window().Micros()), 0)
-		return g.Start(g.Slot(now)+1) - 1 - now
-	}
-	if !ev.slots.valid || now < ev.slots.layout.Start(ev.slots.current) {
-		return 0
-	}
-	return ev.slots.layout.Start(ev.slots.current+1) - 1 - now
+	return ev.own.LongestLease(now, &req.Limit, req.Calendar)
 }
 
 // spendLeased spends the evaluation's amount for a lease that lasts until end.
 func (ev *evaluation) spendLeased(now, end bucket.Instant, req *LimitRequest) {
 	switch {
 	case req.Limit.Algorithm == bucket.TokenBucket:
-		ev.own.tokenLease(now, end, &req.Limit, ev.amount)
+		ev.own.LeaseTokens(now, end, &req.Limit, ev.amount)
 		// what refills during the lease may count as used too
-		ev.used = ev.own.used(now, req.Limit.Count) - ev.amount
+		ev.used = ev.own.Used(now, req.Limit.Count) - ev.amount
 	case req.Limit.Algorithm != bucket.SlidingWindow:
-		ev.own.spend(now, req, ev.amount)
-	case ev.slots.valid: // not entry.spend: at `end` the entry may have expired, but it counts until then
-		ev.own.slotsAdd(&ev.slots, end, ev.amount)
+		ev.own.Spend(now, &req.Limit, req.Calendar, ev.amount)
+	case ev.slots.Valid: // not Entry.Spend: at `end` the entry may have expired, but it counts until then
+		ev.own.SpendInView(&ev.slots, end, ev.amount)
 	default:
-		ev.own.spend(end, req, ev.amount)
+		ev.own.Spend(end, &req.Limit, req.Calendar, ev.amount)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
@@ -412,7 +413,7 @@ func TestWhenNothingIsLeased(t *testing.T) {
 func TestLeaseFromAFullBucket(t *testing.T) {
 	l := withAlgorithm(sliding(1000, time.Second), bucket.TokenBucket, 1000)
 	p, w := openPartition(10), request(l, "k")
-	now := noon >> leaseStep << leaseStep
+	now := counter.TokenLeaseEnd(noon)
 	got, end, out := lease(t, p, now, 1000, time.Second, w)
 	if end-now > 50_000 || end-now < 40_000 || got != 1000-uint32((end-now+999)/1000) || out.Remaining != 0 {
 		t.Fatalf("Lease() = %d hits for %d µs, %+v; want the burst less the refill, for 40 to 50 ms", got, end-now, out)

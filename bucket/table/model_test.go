@@ -2,10 +2,13 @@ package table
 
 import (
 	"math/big"
+	"math/bits"
 	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // The reference models of the algorithms.
@@ -164,7 +167,7 @@ func (d *modelFixed) spend(now bucket.Instant, _ bucket.Limit, n uint64) bucket.
 
 func (d *modelFixed) refund(now, when, at bucket.Instant, _ bucket.Limit, n uint64) {
 	if now < d.end && (at < 0 || when >= d.from) {
-		d.hits = subSat(d.hits, n)
+		d.hits = saturating.Sub(d.hits, n)
 		if d.firstHit && d.hits == 0 {
 			*d = modelFixed{w: d.w, firstHit: true, in: d.in} // the window has not begun
 		}
@@ -351,24 +354,24 @@ func (d *modelToken) refund(now, when, at bucket.Instant, l bucket.Limit, n uint
 // strictness returns how much longer than its window a hit may count on an entry that saw these COUNTs.
 func strictness(w bucket.Window, counts ...uint32) bucket.Instant {
 	span := bucket.Instant(w) * 1000
-	lo, hi := slots4, empty
+	lo, hi := counter.Slots4, counter.Empty
 	for _, c := range counts {
-		k := slidingKind(uint64(c))
+		k := counter.KindFor(&bucket.Limit{Count: c, Window: w})
 		lo, hi = min(lo, k), max(hi, k)
 	}
 	if len(counts) > 1 {
-		hi = max(hi, slots1)
+		hi = max(hi, counter.Slots1)
 	}
 	s := bucket.Instant(0)
 	for k := lo; k <= hi; k++ {
 		switch k {
-		case exact:
-			s += 1<<exactShift(span) - 1
-		case slots1:
+		case counter.Exact:
+			s += 1<<max(bits.Len64(uint64(span))-31, 0) - 1 // a timestamp has 31 bits for the window
+		case counter.Slots1:
 			s += (span + 38) / 39
-		case slots2:
+		case counter.Slots2:
 			s += (span + 18) / 19
-		case slots4:
+		case counter.Slots4:
 			s += (span + 8) / 9
 		}
 	}

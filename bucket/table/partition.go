@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 var (
@@ -94,10 +95,10 @@ func (p *Partition) SetState(g AccessState, epoch uint64) {
 	}
 	if epoch != p.epoch {
 		// Unused hits of these leases are returned under the old epoch, or not at all.
-		p.expireWaiters(maxExpiry)
-		p.expireRaces(maxExpiry)
+		p.expireWaiters(counter.MaxExpiry)
+		p.expireRaces(counter.MaxExpiry)
 		p.pending = p.pending.forNextEpoch()
-		p.expireTenants(maxExpiry)
+		p.expireTenants(counter.MaxExpiry)
 	}
 	p.access, p.epoch = g, epoch
 }
@@ -141,13 +142,13 @@ func (p *Partition) clearLocked() int {
 	p.exportAllNext = false
 	p.hasReplica = false
 	p.mayHavePauses = false
-	p.expireWaiters(maxExpiry)
-	p.expireRaces(maxExpiry)
+	p.expireWaiters(counter.MaxExpiry)
+	p.expireRaces(counter.MaxExpiry)
 	p.dropTimelines(true)
 	p.forgetHistories()
 	p.pending = nil
 	p.clearEvictHint()
-	p.expireTenants(maxExpiry)
+	p.expireTenants(counter.MaxExpiry)
 	return n
 }
 

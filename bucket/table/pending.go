@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // Leased hits count as spent (lease.go), but the unused ones are returned when the lease ends.
@@ -81,12 +82,12 @@ func (item *pendingHits) stillCounts(now bucket.Instant, on *entry) bool {
 	switch {
 	case on == nil:
 		return false
-	case on.kind() == fixed:
-		return item.ends >= on.fixedStart()
-	case on.kind() == token:
-		return item.ends >= on.notFullSince()
+	case on.Kind() == counter.Fixed:
+		return item.ends >= on.FixedStart()
+	case on.Kind() == counter.Token:
+		return item.ends >= on.NotFullSince()
 	}
-	return now < item.ends+on.span()
+	return now < item.ends+on.Span()
 }
 
 // addLease remembers that n hits of every limit request are leased until end.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // Sightings (pending_values.go) are in memory, so they cost no replication. To move with the partition,
@@ -19,8 +20,8 @@ import (
 //	original instant     checkedAt
 
 const (
-	savedSighting = 3
-	// The fields of data[savedSighting]. A snapshot of release 0.5.0 has it as 0, without isSaved.
+	savedSighting = counter.Extra1
+	// The fields of the word savedSighting. A snapshot of release 0.5.0 has it as 0, without isSaved.
 	isSaved          = 1
 	isOpenSighting   = 2
 	sightingFlagBits = 2
@@ -36,14 +37,14 @@ func (p *Partition) saveSightings() {
 		return
 	}
 	for i, s := range p.pending.sightings {
-		id := ID{s.value.Key + 1 + uint64(i), uint64(sightingWindow)<<hashBits | s.value.Entry&hashMask}
+		id := ID{Key: s.value.Key + 1 + uint64(i), Entry: uint64(sightingWindow)<<hashBits | s.value.Entry&hashMask}
 		var buf [maxGenerations]*entry
-		if len(p.entriesOf(s.value, fixedFamily, buf[:0])) == 0 {
+		if len(p.entriesOf(s.value, counter.FixedFamily, buf[:0])) == 0 {
 			continue
 		}
-		e := p.own.find(id, fixedFamily)
+		e := p.own.find(id, counter.FixedFamily)
 		if e == nil {
-			e = p.insertSpare(id, fixed)
+			e = p.insertSpare(id, counter.Fixed)
 		}
 		if e != nil {
 			s.store(e, i)
@@ -54,24 +55,24 @@ func (p *Partition) saveSightings() {
 }
 
 func (s *sighting) store(e *entry, position int) {
-	e.clear(fixed)
-	e.fixedBegin(s.at, s.at+s.value.Window().Micros(), firstHit, uint64(s.job))
-	e.setOriginal(s.checkedAt)
-	e.data[savedSighting] = (uint64(max(s.endBefore-s.at, 0))<<positionBits|uint64(position))<<sightingFlagBits | isSaved
+	e.Clear(counter.Fixed)
+	e.BeginFixed(s.at, s.at+s.value.Window().Micros(), counter.FirstHit, uint64(s.job))
+	e.SetOriginal(s.checkedAt)
+	e.SetExtra(savedSighting, (uint64(max(s.endBefore-s.at, 0))<<positionBits|uint64(position))<<sightingFlagBits|isSaved)
 	if s.isOpen {
-		e.data[savedSighting] |= isOpenSighting
+		e.SetExtra(savedSighting, e.Extra(savedSighting)|isOpenSighting)
 	}
 }
 
 func sightingOf(e *entry) (s sighting, position uint64) {
-	word := e.data[savedSighting]
+	word := e.Extra(savedSighting)
 	position = word >> sightingFlagBits & (1<<positionBits - 1)
-	window := uint64(e.fixedEnd()-e.fixedStart()) / 1000
+	window := uint64(e.FixedEnd()-e.FixedStart()) / 1000
 	s = sighting{
-		value: ID{e.id.Key - 1 - position, window<<hashBits | e.id.Entry&hashMask},
-		job:   bucket.JobID(e.data[fixedHits]), at: e.fixedStart(), isOpen: word&isOpenSighting != 0,
+		value: ID{Key: e.ID.Key - 1 - position, Entry: window<<hashBits | e.ID.Entry&hashMask},
+		job:   bucket.JobID(e.FixedValue()), at: e.FixedStart(), isOpen: word&isOpenSighting != 0,
 	}
-	s.checkedAt, _ = e.original()
+	s.checkedAt, _ = e.Original()
 	if left := word >> (sightingFlagBits + positionBits); left > 0 {
 		s.endBefore = s.at + bucket.Instant(left)
 	}
@@ -94,9 +95,9 @@ func (p *Partition) loadSightings(now bucket.Instant) {
 	p.clearEvictHint()
 	for gen := range p.generations {
 		for i := range gen.size() {
-			if e := gen.at(i); e.auxKind() == auxSighting && e.auxActive(now) {
+			if e := gen.at(i); auxKindOf(e) == auxSighting && e.IsActive(now) {
 				saved = append(saved, *e)
-				e.end(now) // removing it would move entries that the check has found
+				e.Expire(now) // removing it would move entries that the check has found
 				p.recordChange(e)
 			}
 		}
@@ -107,7 +108,7 @@ func (p *Partition) loadSightings(now bucket.Instant) {
 		return cmp.Compare(first, second)
 	})
 	for i := range saved {
-		if s, _ := sightingOf(&saved[i]); saved[i].data[savedSighting]&isSaved != 0 {
+		if s, _ := sightingOf(&saved[i]); saved[i].Extra(savedSighting)&isSaved != 0 {
 			p.pending.sightings.add(s)
 		}
 	}

@@ -198,7 +198,7 @@ func (p *Partition) spentAt(now bucket.Instant, req *LimitRequest, ev *evaluatio
 	if req.Waiter.Left == 0 || req.Limit.Algorithm != bucket.TokenBucket || ev.generations > 0 || p.queueOf(req.ID).index(req.Waiter.ID) < 0 {
 		return now
 	}
-	fullAt := ev.own.expiry()
+	fullAt := ev.own.Expiry()
 	if fullAt == 0 { // the entry is new
 		return now
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // A forecast cannot know when a job ends, a hit is refunded or a waiter leaves. So the partition wakes the
@@ -89,7 +90,7 @@ func (p *Partition) peekFor(now bucket.Instant, q *queue, w *place, event *Limit
 	req, ev := &p.pending.peek.req, &p.pending.peek.ev
 	*req = LimitRequest{ID: event.ID, Limit: q.limit, Calendar: event.Calendar, Tenant: w.tenant, Waiter: Waiter{ID: w.id, Left: 1}}
 	p.evaluate(now, req, 0, ev)
-	room = subSat(uint64(req.Limit.Most()), ev.used)
+	room = saturating.Sub(uint64(req.Limit.Most()), ev.used)
 	ev.fits = uint64(w.amount) <= room
 	if ev.fits {
 		p.takeTurn(now, req, ev, bucket.Ask, 0)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // judge checks that the model allows the decision.
@@ -50,7 +52,7 @@ func (h *timeline) judge(ws []LimitRequest, n uint32, out bucket.Outcome) {
 func (h *timeline) compare(ws []LimitRequest, each []bucket.State) {
 	for i, w := range ws {
 		minUsed, maxUsed := h.used(i, w.Limit)
-		if s := each[i]; s.Current < minUsed || s.Current > maxUsed || uint64(s.Remaining) != subSat(uint64(w.Limit.Most()), s.Current) {
+		if s := each[i]; s.Current < minUsed || s.Current > maxUsed || uint64(s.Remaining) != saturating.Sub(uint64(w.Limit.Most()), s.Current) {
 			h.fail("want %d: %+v; the model has %d to %d used", i, s, minUsed, maxUsed)
 		}
 	}
@@ -69,7 +71,7 @@ func (h *timeline) retry(before *Partition, ws []LimitRequest, n uint32, out buc
 		h.fail("a wait of %v, a reset of %v", out.Retry, out.Reset)
 	}
 	at := h.clock() + bucket.Instant(out.Retry/time.Microsecond)
-	if at > maxInstant {
+	if at > counter.MaxInstant {
 		return
 	}
 	for i, w := range ws {
@@ -110,7 +112,7 @@ func (h *timeline) peek(ws []LimitRequest) {
 			continue
 		}
 		at := h.clock() + bucket.Instant(s.Reset/time.Microsecond)
-		if at > maxInstant {
+		if at > counter.MaxInstant {
 			continue
 		}
 		var o bucket.Outcome

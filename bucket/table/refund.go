@@ -4,6 +4,8 @@ import (
 	"math"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // Refund returns hits, but never more than were spent, and no expired ones. With a receipt it
@@ -59,7 +61,7 @@ func (p *Partition) refundAndReport(
 	p.reportAllowed(now, reqs, out)
 	var refunded uint64
 	for i := range reqs {
-		refunded = max(refunded, subSat(before[i], p.evaluationBuf[i].used))
+		refunded = max(refunded, saturating.Sub(before[i], p.evaluationBuf[i].used))
 	}
 	if isReset := hits == bucket.MaxHits && r == 0; isReset || refunded == 0 {
 		return
@@ -67,14 +69,14 @@ func (p *Partition) refundAndReport(
 	setReplaced(out, min(refunded, hits))
 	for i := range reqs {
 		if req := &reqs[i]; req.Refundable == RefundsEverywhere && !isDuplicate(reqs, i) {
-			p.addRefunded(now, req, subSat(before[i], p.evaluationBuf[i].used))
+			p.addRefunded(now, req, saturating.Sub(before[i], p.evaluationBuf[i].used))
 		}
 	}
 }
 
 // refundAll refunds hits under every limit.
 func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, job bucket.JobID) {
-	at := bucket.Instant(-1)
+	at := counter.UnknownTime
 	if r != 0 {
 		at = SpentAt(r)
 	}
@@ -110,14 +112,14 @@ func (p *Partition) resetHits(now bucket.Instant, req *LimitRequest, reach uint6
 		p.releasePermits(now, req, MaxPartitionEntries)
 	case req.Limit.Algorithm == bucket.TokenBucket:
 		for gen := range p.generations {
-			if e := gen.find(req.ID, tokenFamily); e != nil {
+			if e := gen.find(req.ID, counter.TokenFamily); e != nil {
 				p.dropEntry(now, gen, e)
 			}
 		}
 	default:
 		for gen := range p.generations {
-			if e := gen.find(req.ID, familyOf(req.Limit.Algorithm)); e != nil {
-				p.refundEntry(now, -1, req, math.MaxUint64, gen, e)
+			if e := gen.find(req.ID, counter.FamilyOf(req.Limit.Algorithm)); e != nil {
+				p.refundEntry(now, counter.UnknownTime, req, math.MaxUint64, gen, e)
 			}
 		}
 	}
@@ -132,7 +134,7 @@ func (p *Partition) refundHits(now bucket.Instant, req *LimitRequest, o origin, 
 	if !o.isOldest() && o.likely < p.resetAt(now, req.ID) {
 		return
 	}
-	mayRepeat := job != 0 && !req.ID.short() // no other holder has the hits of a short window
+	mayRepeat := job != 0 && !isShort(req.ID) // no other holder has the hits of a short window
 	if !mayRepeat && p.isPlain(req, o) {
 		p.refundOwn(now, req, o.at, hits)
 		return
@@ -144,7 +146,7 @@ func (p *Partition) refundHits(now bucket.Instant, req *LimitRequest, o origin, 
 	if !expectsMerges {
 		hits = taken // no other holder has the rest
 	}
-	mayBeRival := expectsMerges && (o.isOldest() || !o.isExact()) && !req.ID.short() // see end_debt.go
+	mayBeRival := expectsMerges && (o.isOldest() || !o.isExact()) && !isShort(req.ID) // see end_debt.go
 	isNeeded := sh.hasOtherThan(&p.own) || taken < hits || mayBeRival
 	if hits == 0 || until <= now || (!isNeeded && !mayRepeat) {
 		return
@@ -171,13 +173,13 @@ func (p *Partition) countsUntil(now bucket.Instant, req *LimitRequest, o origin)
 	until := at + l.Window.Micros()
 	switch l.Algorithm {
 	case bucket.TokenBucket: // a merge computes what is refilled by then
-		return now + refillTime(uint64(l.Burst), 0, l.Count, uint64(l.Window.Micros()))
+		return now + counter.RefillTime(uint64(l.Burst), 0, l.Count, uint64(l.Window.Micros()))
 	case bucket.FixedWindow:
 		_, until = req.Bounds(at)
 	}
 	for _, x := range parts {
-		if o.isOldest() && x.e.used(now, l.Count) > 0 {
-			until = min(until, x.e.waitUntil(now, l.Count, 1))
+		if o.isOldest() && x.e.Used(now, l.Count) > 0 {
+			until = min(until, x.e.WaitUntil(now, l.Count, 1))
 		}
 	}
 	return until
@@ -187,7 +189,7 @@ func (p *Partition) refundEntry(now, at bucket.Instant, req *LimitRequest, hits 
 	if hits == 0 {
 		return
 	}
-	if e.refund(now, at, req.Limit.Count, hits) {
+	if e.Refund(now, at, req.Limit.Count, hits) {
 		p.afterRefund(e)
 	} else {
 		p.dropEntry(now, gen, e)
@@ -199,7 +201,7 @@ func (p *Partition) dropEntry(now bucket.Instant, gen *generation, e *entry) {
 	p.afterRefund(e)
 	if p.exportsChangesOf(e) {
 		// The empty entry stays until the next export has sent the removal to the replica.
-		e.end(now)
+		e.Expire(now)
 		return
 	}
 	gen.removeEntry(e)
@@ -207,7 +209,7 @@ func (p *Partition) dropEntry(now bucket.Instant, gen *generation, e *entry) {
 }
 
 func (p *Partition) afterRefund(e *entry) {
-	e.clearDenying()
+	e.ClearDenying()
 	p.clearEvictHint()
 	p.recordChange(e)
 }

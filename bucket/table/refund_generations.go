@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // The entries of a counter in all generations are one counter, so a refund takes its hits from
@@ -20,7 +21,7 @@ type part struct {
 // may be nil, comes first.
 func (gs *generationSet) partsOf(now bucket.Instant, req *LimitRequest, first *generation, parts []part) []part {
 	for gen := range gs.generations {
-		e := gen.find(req.ID, familyOf(req.Limit.Algorithm))
+		e := gen.find(req.ID, counter.FamilyOf(req.Limit.Algorithm))
 		switch {
 		case e == nil || !gs.mayCount(e, now):
 		case gen == first:
@@ -32,55 +33,50 @@ func (gs *generationSet) partsOf(now bucket.Instant, req *LimitRequest, first *g
 	return parts
 }
 
+// sumOf appends the entries of the parts.
+func sumOf(parts []part, to counter.Sum) counter.Sum {
+	for _, x := range parts {
+		to = append(to, x.e)
+	}
+	return to
+}
+
+// liveSum appends the entries of a counter in which something may still count.
+func (gs *generationSet) liveSum(now bucket.Instant, req *LimitRequest, to counter.Sum) counter.Sum {
+	var buf [maxGenerations]part
+	return sumOf(gs.partsOf(now, req, nil, buf[:0]), to)
+}
+
 // mayCount reports whether a counter's entry is in use. Unlike gs.expired, it ignores what is only kept
 // for the next window or for replication.
 func (gs *generationSet) mayCount(e *entry, now bucket.Instant) bool {
 	switch {
 	case gs.expired(e, now):
 		return false
-	case e.kind() == fixed:
-		return now < e.fixedEnd()
+	case e.Kind() == counter.Fixed:
+		return now < e.FixedEnd()
 	}
-	return e.kind() != token || e.lacksTokens()
+	return e.Kind() != counter.Token || e.LacksTokens()
 }
 
 // isPlain reports whether an end with this origin needs only the own entry, and no account.
 func (p *Partition) isPlain(req *LimitRequest, o origin) bool {
-	hasCounter := func(gen *generation) bool { return gen.find(req.ID, familyOf(req.Limit.Algorithm)) != nil }
+	hasCounter := func(gen *generation) bool { return gen.find(req.ID, counter.FamilyOf(req.Limit.Algorithm)) != nil }
 	return o.isExact() && !p.table.ExpectsMerges() && !slices.ContainsFunc(p.others, hasCounter)
 }
 
-// refundOwn refunds hits from the own entry of a plain counter.
+// refundOwn refunds hits from the own entry of a plain counter. Leased hits count as spent at the end of the
+// lease, which is the instant in their receipt.
 func (p *Partition) refundOwn(now bucket.Instant, req *LimitRequest, at bucket.Instant, hits uint64) {
-	switch e := p.own.find(req.ID, familyOf(req.Limit.Algorithm)); {
+	switch e := p.own.find(req.ID, counter.FamilyOf(req.Limit.Algorithm)); {
 	case e == nil:
-	case e.kind() == token:
-		p.refundOwnTokens(now, at, req, hits, e)
-	default:
+	case e.Kind() != counter.Token:
 		p.refundEntry(now, at, req, hits, &p.own, e)
+	case e.RefundTokens(now, at, req.Limit.Count, hits, p.layersOf(req)):
+		p.afterRefund(e)
+	default:
+		p.dropEntry(now, &p.own, e)
 	}
-}
-
-// refundOwnTokens refunds the tokens that are still missing because of these hits. Leased hits count as
-// spent at the end of the lease, which is the instant in their receipt.
-func (p *Partition) refundOwnTokens(now, at bucket.Instant, req *LimitRequest, hits uint64, e *entry) {
-	if hasBeenFull := now >= e.expiry() || (0 <= at && at < e.notFullSince()); !hasBeenFull {
-		back := p.takeFromLayers(now, at, req, hits, []part{{&p.own, e}})
-		if !e.tokenReturn(now, req.Limit.Count, back) {
-			p.dropEntry(now, &p.own, e)
-			return
-		}
-	}
-	p.afterRefund(e)
-}
-
-// notFullSince returns when the bucket with these parts was last full.
-func notFullSince(parts []part) bucket.Instant {
-	since := maxExpiry
-	for _, x := range parts {
-		since = min(since, x.e.notFullSince())
-	}
-	return since
 }
 
 // takeBack refunds hits from all generations, preferably from `first`, and subtracts them from the
@@ -114,14 +110,14 @@ func (p *Partition) takeBackParts(now bucket.Instant, req *LimitRequest, o origi
 		return p.takeBackTokens(now, req, o, hits, parts, sh)
 	}
 	isTheirWindow := func(x part) bool {
-		return (o.isOldest() || x.e.windowStart() <= o.window) && (o.before == 0 || x.e.fixedStart() <= o.before)
+		return (o.isOldest() || x.e.WindowStart() <= o.window) && (o.before == 0 || x.e.FixedStart() <= o.before)
 	}
 	if !slices.ContainsFunc(parts, isTheirWindow) {
 		return hits
 	}
 	for _, x := range parts {
-		n := min(hits, x.e.fixedUsed(now))
-		p.refundEntry(now, -1, req, n, x.gen, x.e)
+		n := min(hits, x.e.FixedUsed(now))
+		p.refundEntry(now, counter.UnknownTime, req, n, x.gen, x.e)
 		sh.add(x.gen, -int64(n))
 		hits -= n
 	}
@@ -136,27 +132,22 @@ func (p *Partition) takeBackSliding(now bucket.Instant, req *LimitRequest, o ori
 		return hits
 	}
 	type candidate struct {
-		timedHits
+		counter.TimedHits
 		gen    *generation
 		isNear bool
 	}
 	var all [40]candidate
 	candidates := all[:0]
 	for _, x := range parts {
-		var width bucket.Instant // of the time in which hits with one instant were spent
-		if x.e.kind() == exact {
-			width = 1 << exactShift(x.e.span())
-		} else {
-			width = bucket.Instant(x.e.layout().Width)
-		}
-		var buf [40]timedHits
-		for _, h := range x.e.hits(now, &buf) {
-			if o.before == 0 || h.at-width < o.before {
-				candidates = append(candidates, candidate{h, x.gen, o.at <= h.at && h.at-width < o.at+o.slack})
+		width := x.e.Resolution()
+		var buf [40]counter.TimedHits
+		for _, h := range x.e.Hits(now, &buf) {
+			if o.before == 0 || h.At-width < o.before {
+				candidates = append(candidates, candidate{h, x.gen, o.at <= h.At && h.At-width < o.at+o.slack})
 			}
 		}
 	}
-	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.At, b.At) })
 	for _, isNear := range [...]bool{true, false} {
 		if !isNear && !o.isOldest() && o.at+span <= now {
 			return hits // they may have expired instead
@@ -165,8 +156,8 @@ func (p *Partition) takeBackSliding(now bucket.Instant, req *LimitRequest, o ori
 			if c.isNear != isNear || hits == 0 {
 				continue
 			}
-			n := min(hits, c.count)
-			p.refundTimed(now, req, c.gen, timedHits{c.at, n})
+			n := min(hits, c.Count)
+			p.refundTimed(now, req, c.gen, counter.TimedHits{At: c.At, Count: n})
 			sh.add(c.gen, -int64(n))
 			hits -= n
 		}
@@ -174,59 +165,58 @@ func (p *Partition) takeBackSliding(now bucket.Instant, req *LimitRequest, o ori
 	return 0
 }
 
-// refundTimed refunds some of what entry.hits has listed for a generation's sliding window.
-func (p *Partition) refundTimed(now bucket.Instant, req *LimitRequest, gen *generation, h timedHits) {
-	if e := gen.find(req.ID, slidingFamily); e != nil {
-		p.refundEntry(now, min(h.at, e.expiry()-e.span()), req, h.count, gen, e)
+// refundTimed refunds some of what Entry.Hits has listed for a generation's sliding window.
+func (p *Partition) refundTimed(now bucket.Instant, req *LimitRequest, gen *generation, h counter.TimedHits) {
+	if e := gen.find(req.ID, counter.SlidingFamily); e != nil {
+		p.refundEntry(now, min(h.At, e.Expiry()-e.Span()), req, h.Count, gen, e)
 	}
 }
 
 // takeBackTokens refunds the tokens that are still missing because of the hits.
 func (p *Partition) takeBackTokens(now bucket.Instant, req *LimitRequest, o origin, hits uint64, parts []part, sh *shares) (expired uint64) {
 	count, span := req.Limit.Count, uint64(req.ID.Window().Micros())
-	began := notFullSince(parts)
+	var buf [maxGenerations]*entry
+	sum := sumOf(parts, buf[:0])
+	began := sum.NotFullSince()
 	if !o.isOldest() && o.at+o.slack < began || o.before != 0 && o.before < began {
 		return hits // the bucket has been full since
 	}
-	back := p.takeFromLayers(now, o.at, req, hits, parts)
-	expired = hits - back.rounded(span)
+	back := sum.TakeFromLayers(now, o.at, count, hits, p.layersOf(req))
+	expired = hits - back.Rounded(span)
 	latest := orderForRefund(parts, back, count)
-	total := tokenAmount{}
+	total := counter.Tokens{}
 	for _, x := range parts {
-		total = total.plus(x.e.missingAtWrite(), span)
+		total = total.Plus(x.e.MissingAtWrite(), span)
 	}
-	empties := back.min(total) == total
+	empties := back.Min(total) == total
 	for _, x := range parts {
-		if back == (tokenAmount{}) {
+		if back == (counter.Tokens{}) {
 			break
 		}
-		missing := x.e.missingAtWrite()
-		taken, before := back.min(missing), back.rounded(span)
+		missing := x.e.MissingAtWrite()
+		taken, before := back.Min(missing), back.Rounded(span)
 		if x.gen == latest && taken == missing && !empties {
-			taken = taken.minus(tokenAmount{frac: 1}, span) // it has the latest summary, so it must stay
+			taken = taken.Minus(counter.Tokens{Frac: 1}, span) // it has the latest summary, so it must stay
 		}
-		back = back.minus(taken, span)
-		sh.add(x.gen, -int64(before-back.rounded(span)))
+		back = back.Minus(taken, span)
+		sh.add(x.gen, -int64(before-back.Rounded(span)))
 		if taken == missing {
 			p.dropEntry(now, x.gen, x.e)
 			continue
 		}
-		// Keep the time of the write, from which the refill is computed.
-		missing = missing.minus(taken, span)
-		x.e.tokenWrite(x.e.refillStart(count), missing.whole, missing.frac, count)
+		x.e.ReturnTokens(taken, count)
 		p.afterRefund(x.e)
 	}
 	return expired
 }
 
 // orderForRefund sorts the parts of a token bucket, the last one written first, and returns its
-// generation. They refill in sequence (generation_sum.go), so only its tokens are sure to be missing.
+// generation. They refill in sequence (counter.Sum), so only its tokens are sure to be missing.
 // The preferred part stays first if it still lacked all the tokens at that last write.
-func orderForRefund(parts []part, back tokenAmount, count uint32) (latest *generation) {
-	newestFirst := func(a, b part) int { return cmp.Compare(b.e.writtenAt(), a.e.writtenAt()) }
+func orderForRefund(parts []part, back counter.Tokens, count uint32) (latest *generation) {
+	newestFirst := func(a, b part) int { return cmp.Compare(b.e.WrittenAt(), a.e.WrittenAt()) }
 	last := slices.MinFunc(parts, newestFirst)
-	whole, frac := parts[0].e.tokenSpent(last.e.writtenAt(), count)
-	if back.min(tokenAmount{whole, frac}) != back {
+	if parts[0].e.MissingAt(last.e.WrittenAt(), count).Less(back) {
 		slices.SortStableFunc(parts, newestFirst)
 	}
 	return last.gen
@@ -243,22 +233,22 @@ func (p *Partition) putBack(now, at bucket.Instant, req *LimitRequest, hits uint
 		return
 	}
 	// Hits cannot be spent before an entry's last, so they are extended least in the oldest one.
-	x := slices.MinFunc(parts, func(a, b part) int { return cmp.Compare(a.e.expiry(), b.e.expiry()) })
+	x := slices.MinFunc(parts, func(a, b part) int { return cmp.Compare(a.e.Expiry(), b.e.Expiry()) })
 	hadBegun := func(x part) bool {
-		return x.e.kind() == fixed && x.e.windowStart() <= at+maxTransferSkew || x.e.kind() == token && x.e.notFullSince() <= at+maxTransferSkew
+		return x.e.Kind() == counter.Fixed && x.e.WindowStart() <= at+maxTransferSkew || x.e.Kind() == counter.Token && x.e.NotFullSince() <= at+maxTransferSkew
 	}
 	switch {
-	case x.e.family() == slidingFamily && now < at+x.e.span():
-		x.e.spend(at, req, hits)
+	case x.e.Family() == counter.SlidingFamily && now < at+x.e.Span():
+		x.e.Spend(at, &req.Limit, req.Calendar, hits)
 	case !slices.ContainsFunc(parts, hadBegun):
 		return
-	case x.e.kind() == fixed:
+	case x.e.Kind() == counter.Fixed:
 		// A reset that is yet to be merged removes nothing from an entry that began after it.
-		x = slices.MinFunc(parts, func(a, b part) int { return cmp.Compare(a.e.fixedStart(), b.e.fixedStart()) })
-		x.e.data[fixedHits] = addSat(x.e.data[fixedHits], hits)
+		x = slices.MinFunc(parts, func(a, b part) int { return cmp.Compare(a.e.FixedStart(), b.e.FixedStart()) })
+		x.e.AddFixed(hits)
 	default:
-		x = slices.MaxFunc(parts, func(a, b part) int { return cmp.Compare(a.e.writtenAt(), b.e.writtenAt()) })
-		x.e.tokenWrite(x.e.writtenAt(), min(x.e.data[tokenWhole]+hits, maxMissing), x.e.data[tokenPart], req.Limit.Count)
+		x = slices.MaxFunc(parts, func(a, b part) int { return cmp.Compare(a.e.WrittenAt(), b.e.WrittenAt()) })
+		x.e.AddMissing(hits, req.Limit.Count)
 	}
 	p.recordChange(x.e)
 	sh.add(x.gen, int64(hits))
@@ -266,19 +256,21 @@ func (p *Partition) putBack(now, at bucket.Instant, req *LimitRequest, hits uint
 
 // putBackFirst is putBack for a counter in which nothing counts.
 func (p *Partition) putBackFirst(now, at bucket.Instant, req *LimitRequest, hits uint64, sh *shares) {
-	fresh := entry{id: req.ID, header: uint64(kindFor(&req.Limit))}
-	fresh.spend(at, req, hits)
-	if now >= fresh.expiry() {
+	fresh := counter.New(req.ID, counter.KindFor(&req.Limit))
+	fresh.Spend(at, &req.Limit, req.Calendar, hits)
+	if now >= fresh.Expiry() {
 		return
 	}
-	e := p.own.find(req.ID, fresh.family())
+	e := p.own.find(req.ID, fresh.Family())
 	if e == nil {
-		e = p.insertSpare(req.ID, fresh.kind())
+		e = p.insertSpare(req.ID, fresh.Kind())
 	}
-	if e == nil || e.kind() == fixed && at < e.fixedEnd() && now < e.expiry() {
+	if e == nil || e.Kind() == counter.Fixed && at < e.FixedEnd() && now < e.Expiry() {
 		return // the window of the hits has ended
 	}
-	fresh.header |= e.header & changedMask
+	if e.IsChanged() {
+		fresh.SetChanged()
+	}
 	*e = fresh
 	p.recordChange(e)
 	sh.add(&p.own, int64(hits))

@@ -1,23 +1,26 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+)
 
 // An origin says when the hits of a refund were spent. It is exact for a receipt or a ticket of this
 // epoch. Otherwise the hits have since been transferred, which delays their instants slightly, or the
 // receipt is by another node's clock.
 type origin struct {
-	// at is the earliest instant, or -1 for the oldest hits.
+	// at is the earliest instant, or counter.UnknownTime for the oldest hits.
 	at    bucket.Instant
 	slack bucket.Instant // how much later than `at` they may appear; 0: it is exact
 	// likely is their instant if the clocks agree. It decides whether they have left a sliding window.
 	likely bucket.Instant
-	// window is for fixed windows: the hits are in none that began later (entry.windowStart).
+	// window is for fixed windows: the hits are in none that began later (Entry.WindowStart).
 	window bucket.Instant
 	// before is 0, or the instant after which the counter's hits are not to be refunded.
 	before bucket.Instant
 }
 
-var oldestHits = origin{at: -1}
+var oldestHits = origin{at: counter.UnknownTime}
 
 func (o origin) isOldest() bool { return o.at < 0 }
 func (o origin) isExact() bool  { return o.slack == 0 }
@@ -39,7 +42,7 @@ func alignedWindowEnding(end bucket.Instant, req *LimitRequest) bucket.Instant {
 }
 
 // originOfReceipt returns the origin of a receipt's hits. A receipt thereby names its aligned window
-// on every node. So it does a first-hit window, by the original instant of that (entry_original.go).
+// on every node. So it does a first-hit window, by the original instant of that (Entry.Original).
 func (p *Partition) originOfReceipt(r bucket.Receipt, req *LimitRequest) origin {
 	if r == 0 {
 		return oldestHits
@@ -55,8 +58,8 @@ func (p *Partition) originOfReceipt(r bucket.Receipt, req *LimitRequest) origin 
 }
 
 // toleranceOf returns by how much two holders may disagree on the instant of a counter's hit.
-func toleranceOf(counter ID) bucket.Instant {
-	return min(maxTransferSkew, counter.Window().Micros()/16)
+func toleranceOf(counterID ID) bucket.Instant {
+	return min(maxTransferSkew, counterID.Window().Micros()/16)
 }
 
 // originOfAux returns the origin of the hits that were spent with a ticket or a job record.
@@ -64,13 +67,13 @@ func (p *Partition) originOfAux(e *entry, req *LimitRequest) origin {
 	at, transferred := p.auxWrittenAt(e, req)
 	o := originAt(at, req)
 	if transferred {
-		o.slack, o.likely = 2*maxTransferSkew, e.fixedStart()
+		o.slack, o.likely = 2*maxTransferSkew, e.FixedStart()
 	}
-	original, isKnown := e.original()
+	original, isKnown := e.Original()
 	switch algorithm := req.Limit.Algorithm; {
-	case algorithm == bucket.FixedWindow && e.auxKind() == auxTicket && e.ticketWindowLeft() > 0:
-		o.window = alignedWindowEnding(e.fixedStart()+e.ticketWindowLeft(), req)
-	case algorithm == bucket.FixedWindow && isKnown && max(original-e.fixedStart(), e.fixedStart()-original) <= maxTransferSkew:
+	case algorithm == bucket.FixedWindow && auxKindOf(e) == auxTicket && ticketWindowLeft(e) > 0:
+		o.window = alignedWindowEnding(e.FixedStart()+ticketWindowLeft(e), req)
+	case algorithm == bucket.FixedWindow && isKnown && max(original-e.FixedStart(), e.FixedStart()-original) <= maxTransferSkew:
 		o.window = originAt(original, req).window
 	case algorithm == bucket.FixedWindow && transferred:
 		// The entry's window may have been aligned by another clock, so only its length is known.
@@ -78,9 +81,9 @@ func (p *Partition) originOfAux(e *entry, req *LimitRequest) origin {
 		o.window = at + end - start - req.ID.Window().Micros()
 	case algorithm != bucket.FirstHitWindow || !transferred:
 	case isKnown:
-		o.window = min(max(original, e.fixedStart()-maxTransferSkew), e.fixedStart()+toleranceOf(req.ID))
+		o.window = min(max(original, e.FixedStart()-maxTransferSkew), e.FixedStart()+toleranceOf(req.ID))
 	default:
-		o.window = e.fixedStart() + toleranceOf(req.ID)
+		o.window = e.FixedStart() + toleranceOf(req.ID)
 	}
 	return o
 }

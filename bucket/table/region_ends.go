@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // A region can miss a refund or a reset, as it can miss hits. Its total is then the higher one, but must not raise
@@ -25,8 +27,8 @@ const resetTolerance = 10 * time.Second
 // refundedSalt distinguishes the sum of a counter's refunds from the time of its reset.
 const refundedSalt = 0x2d2d2d2
 
-func refundedID(counter ID) ID {
-	id := resetID(counter)
+func refundedID(counterID ID) ID {
+	id := resetID(counterID)
 	id.Entry ^= refundedSalt
 	return id
 }
@@ -44,11 +46,11 @@ func (p *Partition) isCompared(req *LimitRequest) bool {
 	return p.table.regions.Load() != nil && req.Limit.Unit < bucket.Places && IsCompared(req.Limit.Window, req.Limit.Algorithm)
 }
 
-func (gs *generationSet) endsOf(now bucket.Instant, counter ID) (x Ends) {
-	if at := gs.resetAt(now, counter); at != 0 {
+func (gs *generationSet) endsOf(now bucket.Instant, counterID ID) (x Ends) {
+	if at := gs.resetAt(now, counterID); at != 0 {
 		x.ResetAgo = max(now.Sub(at), time.Millisecond)
 	}
-	gs.eachAux(now, refundedID(counter), func(_ *generation, e *entry) { x.Refunded = max(x.Refunded, e.data[fixedHits]) })
+	gs.eachAux(now, refundedID(counterID), func(_ *generation, e *entry) { x.Refunded = max(x.Refunded, e.FixedValue()) })
 	return x
 }
 
@@ -72,21 +74,21 @@ func LateReset(age time.Duration) bucket.Op {
 // backdateReset moves the time of a counter's reset to what the operation from LateReset states.
 func (p *Partition) backdateReset(now bucket.Instant, req *LimitRequest, op bucket.Op) {
 	age := time.Duration(math.Pow(resetAgeStep, float64(op-InSeries)) * float64(time.Second))
-	if e := p.own.find(resetID(req.ID), fixedFamily); op > InSeries && e != nil && e.fixedStart() == now {
-		e.data[fixedBegan] = uint64(max(now.Add(-age), 1))
+	if e := p.own.find(resetID(req.ID), counter.FixedFamily); op > InSeries && e != nil && e.FixedStart() == now {
+		e.SetFixedStart(max(now.Add(-age), 1))
 	}
 }
 
 // wasResetEverywhere reports whether the other regions were to follow a counter's latest reset.
-func (gs *generationSet) wasResetEverywhere(now bucket.Instant, counter ID) (was bool) {
-	gs.eachAux(now, resetID(counter), func(_ *generation, e *entry) { was = was || e.data[fixedHits] == resetEverywhere })
+func (gs *generationSet) wasResetEverywhere(now bucket.Instant, counterID ID) (was bool) {
+	gs.eachAux(now, resetID(counterID), func(_ *generation, e *entry) { was = was || e.FixedValue() == resetEverywhere })
 	return was
 }
 
 // addRefunded adds to the sum of a counter's refunds.
 func (p *Partition) addRefunded(now bucket.Instant, req *LimitRequest, hits uint64) {
 	if hits > 0 && p.isCompared(req) {
-		p.writeSpare(now, refundedID(req.ID), now, p.endOfHits(now, req), addSat(p.endsOf(now, req.ID).Refunded, hits))
+		p.writeSpare(now, refundedID(req.ID), now, p.endOfHits(now, req), saturating.Add(p.endsOf(now, req.ID).Refunded, hits))
 	}
 }
 
@@ -120,7 +122,7 @@ func (p *Partition) correctRefunded(now bucket.Instant, req *LimitRequest, op bu
 		p.addRefunded(now, req, amount)
 		return
 	}
-	rest := subSat(p.endsOf(now, req.ID).Refunded, amount)
+	rest := saturating.Sub(p.endsOf(now, req.ID).Refunded, amount)
 	p.dropAux(now, refundedID(req.ID))
 	p.addRefunded(now, req, rest)
 }
@@ -145,7 +147,7 @@ func (p *Partition) adoptEnds(now bucket.Instant, req *LimitRequest, other Ends)
 		p.dropAux(now, refundedID(req.ID))
 		p.writeSpare(now, resetID(req.ID), now.Add(-other.ResetAgo), p.endOfHits(now, req), resetHere)
 	}
-	p.addRefunded(now, req, subSat(other.Refunded, p.endsOf(now, req.ID).Refunded))
+	p.addRefunded(now, req, saturating.Sub(other.Refunded, p.endsOf(now, req.ID).Refunded))
 }
 
 // TakeBack applies the ends that another region has reported for a total of this table, unless they have arrived
@@ -159,7 +161,7 @@ func (t *Table) TakeBack(now bucket.Instant, total *Total, other Ends) bool {
 		return false
 	}
 	own := p.endsOf(now, req.ID)
-	hits := min(subSat(other.Refunded, own.Refunded), total.Hits)
+	hits := min(saturating.Sub(other.Refunded, own.Refunded), total.Hits)
 	switch {
 	case own.hasMissedReset(other):
 		hits = total.Hits

@@ -1,11 +1,10 @@
 package table
 
 import (
-	"cmp"
-	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // The charge of another region may arrive long after its hits, as when a link was cut. They count from
@@ -49,13 +48,12 @@ func (j Job) IsInSeries() bool { return j.Op >= InSeries }
 // has just begun in another region. Its hits would otherwise expire here at once, and the two windows
 // would never be in step.
 func (p *Partition) followFirstHit(now bucket.Instant, req *LimitRequest) {
-	e := p.own.find(req.ID, fixedFamily)
+	e := p.own.find(req.ID, counter.FixedFamily)
 	if req.Limit.Algorithm != bucket.FirstHitWindow || req.Limit.Window < minRaceWindow || e == nil {
 		return
 	}
-	if e.fixedUsed(now) >= uint64(req.Limit.Count) && e.fixedEnd() <= now+raceTurn {
-		e.data[fixedEnds] = uint64(now)
-		e.setExpiry(now)
+	if e.FixedUsed(now) >= uint64(req.Limit.Count) && e.FixedEnd() <= now+raceTurn {
+		e.EndFixedAt(now)
 	}
 }
 
@@ -81,51 +79,19 @@ func (p *Partition) spendEarlier(now, at bucket.Instant, req *LimitRequest, ev *
 	}
 	p.addLayer(now, req)
 	switch e := ev.own; {
-	case req.Limit.Algorithm == bucket.SlidingWindow:
-		e.slidingSpendEarlier(now, at, req, ev.amount)
-	case ev.generations > 0:
-		ev.spendWithOthers(req, at)
-	case req.Limit.Algorithm == bucket.TokenBucket:
-		// Before the bucket was last full, it has lost refill that these hits would have used.
-		spare := uint64(max(e.notFullSince()-at, 0))
-		if left, _ := spentAfter(ev.amount, 0, spare, req.Limit.Count, uint64(e.span())); left > 0 {
-			e.spend(at, req, left)
-		}
-	case e.param() == firstHit && at+e.span() <= now+raceTurn && e.fixedEnd() > now+e.span()/2:
-		// They belong to a window that has ended here, and is about to end in their own region.
+	case ev.generations > 0 && req.Limit.Algorithm != bucket.SlidingWindow:
+		ev.sum().Spend(e, at, &req.Limit, req.Calendar, ev.amount)
+	case isOfEndedWindow(e, now, at):
 	default:
-		e.spend(at, req, ev.amount)
-		if end := at + e.span(); e.param() == firstHit && end < e.fixedEnd() { // a single counter would have begun with them
-			e.data[fixedEnds] = uint64(end)
-			e.setExpiry(end)
-		}
+		e.SpendEarlier(now, at, &req.Limit, req.Calendar, ev.amount)
 	}
 	p.clearEvictHint()
 	p.recordChange(ev.own)
 }
 
-// slidingSpendEarlier adds hits that may be older than the entry's last one.
-func (e *entry) slidingSpendEarlier(now, at bucket.Instant, req *LimitRequest, hits uint64) {
-	last := e.expiry() - e.span()
-	if at >= last {
-		e.spend(at, req, hits)
-		return
-	}
-	if now >= e.expiry() {
-		return // they are older than hits that have expired
-	}
-	var buf [40]timedHits
-	all := append(e.hits(now, &buf), timedHits{at, hits})
-	switch total := addSat(e.used(now, 0), hits); {
-	case e.kind() != exact:
-		e.setHits(e.kind(), e.param(), last, all)
-	case total > maxExact:
-		e.setHits(max(slidingKind(uint64(req.Limit.Count)), slidingKind(total)), 0, last, all)
-	default:
-		slices.SortFunc(all, func(a, b timedHits) int { return cmp.Compare(a.at, b.at) })
-		e.clear(exact)
-		for _, h := range all {
-			e.exactSpend(h.at, &req.Limit, h.count)
-		}
-	}
+// isOfEndedWindow reports whether hits belong to a first-hit window that has ended here, and is about to end in
+// their own region.
+func isOfEndedWindow(e *entry, now, at bucket.Instant) bool {
+	isFirstHit := e.Kind() == counter.Fixed && e.Alignment() == counter.FirstHit
+	return isFirstHit && at+e.Span() <= now+raceTurn && e.FixedEnd() > now+e.Span()/2
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // Callers that wait for a limit all return at the instant at which it has room again. Each region would
@@ -118,7 +119,7 @@ func (p *Partition) startRace(now bucket.Instant, req *LimitRequest, regions *Re
 }
 
 func (r *race) noteIfUsedUp(now bucket.Instant, req *LimitRequest, ev *evaluation, cost uint64) {
-	if excess := subSat(ev.used+cost, uint64(req.Limit.Count)); excess > 0 && ev.used > 0 {
+	if excess := saturating.Sub(ev.used+cost, uint64(req.Limit.Count)); excess > 0 && ev.used > 0 {
 		r.reopensAt = now.Add(ev.timeUntil(req, now, min(excess, ev.used)))
 	}
 }
@@ -175,7 +176,7 @@ func (p *Partition) raceWait(now bucket.Instant, req *LimitRequest, ev *evaluati
 	// Every region keeps a small part, so that one whose callers have just come can catch up.
 	least := float64(count) / float64(4*regions.Count)
 	own := max(r.own-float64(recent), 0) // the others' hits of that time are still missing too
-	part := (own + least) / (own + r.foreign + least*float64(regions.Count)) * float64(count-subSat(ev.used, recent))
+	part := (own + least) / (own + r.foreign + least*float64(regions.Count)) * float64(count-saturating.Sub(ev.used, recent))
 	switch wanted := float64(recent + ahead + cost); {
 	case wanted <= part:
 		return 0
@@ -198,7 +199,7 @@ func (p *Partition) raceWait(now bucket.Instant, req *LimitRequest, ev *evaluati
 func (r *Regions) untilTurn(now bucket.Instant, key uint64) bucket.Instant {
 	n := uint64(r.Count)
 	for round := uint64(now/raceTurn) / n; ; round++ {
-		turn := round*n + (permitKey(ID{key, round})+uint64(r.Rank))%n
+		turn := round*n + (permitKey(ID{Key: key, Entry: round})+uint64(r.Rank))%n
 		if begins := bucket.Instant(turn) * raceTurn; now < begins+raceStep {
 			return max(begins-now, 0)
 		}

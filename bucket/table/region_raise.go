@@ -5,6 +5,8 @@ import (
 	"math"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // This file compares a counter with the total of another region (region_totals.go), and raises it.
@@ -81,7 +83,7 @@ func (t *Table) CompareTotal(now bucket.Instant, total *Total, raises bool) Stan
 		return Standing{Comparison: Lacking, Had: ev.used}
 	case ev.used+total.refilledMeanwhile() < total.Had:
 		return Standing{Comparison: Unsettled}
-	case ev.own == nil && p.insertSpare(req.ID, kindFor(&req.Limit)) == nil:
+	case ev.own == nil && p.insertSpare(req.ID, counter.KindFor(&req.Limit)) == nil:
 		return Standing{} // full tables would otherwise replace the counters in use by those that they have evicted
 	}
 	p.findEntries(&req, &ev)
@@ -95,7 +97,7 @@ func (t *Table) CompareTotal(now bucket.Instant, total *Total, raises bool) Stan
 // would hand any other back and forth.
 func (t *Total) hasMoreRefunds(own Ends) bool {
 	isSameReset := !t.hasMissedReset(own) && !own.hasMissedReset(t.Ends)
-	return familyOf(t.Algorithm) == fixedFamily && isSameReset && t.Refunded > own.Refunded
+	return counter.FamilyOf(t.Algorithm) == counter.FixedFamily && isSameReset && t.Refunded > own.Refunded
 }
 
 // refilledMeanwhile bounds what a token bucket refills between a comparison and its raise.
@@ -112,7 +114,7 @@ func (t *Total) endHere(now bucket.Instant, ev *evaluation) (end bucket.Instant,
 	end = now + min(bucket.Instant(t.Left.Microseconds()), 2*t.ID.Window().Micros())
 	own := ev.fixedEnd(now)
 	switch {
-	case familyOf(t.Algorithm) != fixedFamily:
+	case counter.FamilyOf(t.Algorithm) != counter.FixedFamily:
 		return 0, true
 	case t.Algorithm == bucket.FirstHitWindow: // a single counter would have begun with the earlier hit
 		return min(cmp.Or(own, end), end), end > now
@@ -127,8 +129,8 @@ func (t *Total) endHere(now bucket.Instant, ev *evaluation) (end bucket.Instant,
 // fixedEnd returns when the counter's current fixed window ends, or 0 if it has none.
 func (ev *evaluation) fixedEnd(now bucket.Instant) (end bucket.Instant) {
 	for _, e := range append(ev.all[:ev.generations:ev.generations], ev.own) {
-		if e != nil && e.kind() == fixed && now < e.fixedEnd() {
-			end = max(end, e.fixedEnd())
+		if e != nil && e.Kind() == counter.Fixed && now < e.FixedEnd() {
+			end = max(end, e.FixedEnd())
 		}
 	}
 	return end
@@ -144,7 +146,7 @@ func (p *Partition) raise(now, end bucket.Instant, t *Total, req *LimitRequest, 
 			newer += part.Hits
 			at := max(now.Add(-part.Age), 0)
 			// The hits may count from a little earlier here, by a slot and by the rounding of a charge.
-			ev.amount = min(subSat(newer, ev.hitsSince(now, at-e.span()/7)), lacking)
+			ev.amount = min(saturating.Sub(newer, ev.hitsSince(now, at-e.Span()/7)), lacking)
 			if ev.amount > 0 {
 				p.spendEarlier(now, at, req, ev)
 				lacking -= ev.amount
@@ -153,32 +155,31 @@ func (p *Partition) raise(now, end bucket.Instant, t *Total, req *LimitRequest, 
 	case bucket.TokenBucket:
 		ev.amount = lacking
 		p.spendEarlier(now, now, req, ev)
-		e.data[tokenNotFullSince] = uint64(min(e.notFullSince(), max(now.Add(-t.Age), 0)))
+		e.BackdateNotFull(max(now.Add(-t.Age), 0))
 	default:
-		if now >= e.fixedEnd() {
-			e.fixedBegin(max(now.Add(-t.Age), end-e.span(), 0), end, t.fixedParam(), 0)
+		if now >= e.FixedEnd() {
+			e.BeginFixed(max(now.Add(-t.Age), end-e.Span(), 0), end, t.alignment(), 0)
 		}
-		if t.Algorithm == bucket.FirstHitWindow && end < e.fixedEnd()-totalMargin {
-			e.data[fixedEnds] = uint64(end)
-			e.setExpiry(end)
+		if t.Algorithm == bucket.FirstHitWindow && end < e.FixedEnd()-totalMargin {
+			e.EndFixedAt(end)
 		}
 		if p.keepsTimelines {
 			p.addToTimeline(now, req, lacking)
 		}
-		e.data[fixedHits] = addSat(e.data[fixedHits], lacking)
+		e.AddFixed(lacking)
 		p.clearEvictHint()
 		p.recordChange(e)
 	}
 }
 
-func (t *Total) fixedParam() uint64 {
+func (t *Total) alignment() counter.Alignment {
 	switch {
 	case t.Algorithm == bucket.FirstHitWindow:
-		return firstHit
+		return counter.FirstHit
 	case t.IsInZone:
-		return inZone
+		return counter.InZone
 	}
-	return 0
+	return counter.InUTC
 }
 
 // hitsSince returns how many hits of a sliding window count at now, and may have been spent after an instant.
@@ -187,14 +188,14 @@ func (ev *evaluation) hitsSince(now, since bucket.Instant) (hits uint64) {
 	if len(entries) == 0 {
 		entries = []*entry{ev.own}
 	}
-	var buf [40]timedHits
+	var buf [40]counter.TimedHits
 	for _, e := range entries {
-		if now >= e.expiry() {
+		if now >= e.Expiry() {
 			continue
 		}
-		for _, h := range e.hits(now, &buf) {
-			if h.at >= since {
-				hits += h.count
+		for _, h := range e.Hits(now, &buf) {
+			if h.At >= since {
+				hits += h.Count
 			}
 		}
 	}

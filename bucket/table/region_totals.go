@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // Joined regions compare the counters of long windows, and the one that lacks hits raises its counter to
@@ -73,18 +75,18 @@ func (t *Table) AppendTotals(to []Total, now bucket.Instant, partition int) (_ [
 		for i := range gen.size() {
 			e := gen.at(i)
 			// A permit or a distinct value can have any window, but its key belongs to no particular partition.
-			if e.empty() || e.kind() == attempts || e.id.Window() < MinComparedWindow || e.id.Partition(len(t.partitions)) != partition {
+			if e.IsEmpty() || e.Kind() == counter.Attempts || e.ID.Window() < MinComparedWindow || e.ID.Partition(len(t.partitions)) != partition {
 				continue
 			}
-			algorithm := e.limitRequest().Limit.Algorithm
+			algorithm := limitRequestOf(e).Limit.Algorithm
 			var buf [maxGenerations]*entry
-			entries := p.entriesOf(e.id, e.family(), buf[:0])
-			if !IsCompared(e.id.Window(), algorithm) || entries[0] != e || p.fair[e.id] != nil {
+			entries := p.entriesOf(e.ID, e.Family(), buf[:0])
+			if !IsCompared(e.ID.Window(), algorithm) || entries[0] != e || p.fair[e.ID] != nil {
 				continue
 			}
-			total := Total{ID: e.id, Algorithm: algorithm, Ends: p.endsOf(now, e.id)}
+			total := Total{ID: e.ID, Algorithm: algorithm, Ends: p.endsOf(now, e.ID)}
 			total.fill(now, entries)
-			total.Reduce(subSat(total.Hits, reserved[ticketID(0, e.id).Entry]+p.pending.leasedHits(now, e.id)))
+			total.Reduce(saturating.Sub(total.Hits, reserved[ticketID(0, e.ID).Entry]+p.pending.leasedHits(now, e.ID)))
 			if total.Hits > 0 {
 				to = append(to, total)
 			}
@@ -98,8 +100,8 @@ func (gs *generationSet) reservedByTicket(now bucket.Instant) map[uint64]uint64 
 	reserved := map[uint64]uint64{}
 	for gen := range gs.generations {
 		for i := range gen.size() {
-			if e := gen.at(i); e.auxKind() == auxTicket && e.auxActive(now) {
-				reserved[e.id.Entry] += e.data[fixedHits]
+			if e := gen.at(i); auxKindOf(e) == auxTicket && e.IsActive(now) {
+				reserved[e.ID.Entry] += e.FixedValue()
 			}
 		}
 	}
@@ -122,7 +124,7 @@ func (r *pendingRefunds) leasedHits(now bucket.Instant, id ID) (hits uint64) {
 // fill sets what a counter's entries will still count after totalMargin.
 func (t *Total) fill(now bucket.Instant, entries []*entry) {
 	for _, e := range entries {
-		t.Count = max(t.Count, e.limitRequest().Limit.Count)
+		t.Count = max(t.Count, limitRequestOf(e).Limit.Count)
 	}
 	switch t.Algorithm {
 	case bucket.SlidingWindow:
@@ -136,15 +138,14 @@ func (t *Total) fill(now bucket.Instant, entries []*entry) {
 		}
 	case bucket.TokenBucket:
 		for _, e := range entries {
-			t.Age = max(t.Age, now.Sub(e.notFullSince()))
+			t.Age = max(t.Age, now.Sub(e.NotFullSince()))
 		}
-		whole, frac := unrefilled(entries, now+totalMargin, t.Count)
-		t.Hits = tokenAmount{whole, frac}.rounded(uint64(entries[0].span()))
+		t.Hits = counter.Sum(entries).MissingAt(now+totalMargin, t.Count).Rounded(uint64(entries[0].Span()))
 	default:
 		for _, e := range entries {
-			if hits := e.fixedUsed(now + totalMargin); hits > 0 {
-				t.Hits, t.Left, t.IsInZone = addSat(t.Hits, hits), max(t.Left, e.fixedEnd().Sub(now)), e.param() == inZone
-				t.Age = max(t.Age, now.Sub(e.fixedStart()))
+			if hits := e.FixedUsed(now + totalMargin); hits > 0 {
+				t.Hits, t.Left, t.IsInZone = saturating.Add(t.Hits, hits), max(t.Left, e.FixedEnd().Sub(now)), e.Alignment() == counter.InZone
+				t.Age = max(t.Age, now.Sub(e.FixedStart()))
 			}
 		}
 	}
@@ -152,19 +153,18 @@ func (t *Total) fill(now bucket.Instant, entries []*entry) {
 
 // addSliding adds the hits of a sliding entry that every region still counts.
 func (t *Total) addSliding(now bucket.Instant, e *entry) {
-	if now >= e.expiry() {
+	if now >= e.Expiry() {
 		return
 	}
-	var buf [40]timedHits
-	for _, h := range e.hits(now, &buf) {
-		earliest, at := h.at, h.at
-		if e.kind() != exact {
-			g := e.layout()
-			start, end := g.Start(g.Slot(h.at)), g.Start(g.Slot(h.at)+1)
+	var buf [40]counter.TimedHits
+	for _, h := range e.Hits(now, &buf) {
+		earliest, at := h.At, h.At
+		if e.HasSlots() {
+			start, end := e.SlotAround(h.At)
 			earliest, at = start, min(at, end-(end-start)/8) // so that its travel does not move it to the next slot
 		}
-		if earliest-e.span()/LateChargeSteps+e.span() > now+totalMargin {
-			t.Hits, t.Parts = addSat(t.Hits, h.count), append(t.Parts, AgedHits{max(now.Sub(at), 0), h.count})
+		if earliest-e.Span()/LateChargeSteps+e.Span() > now+totalMargin {
+			t.Hits, t.Parts = saturating.Add(t.Hits, h.Count), append(t.Parts, AgedHits{max(now.Sub(at), 0), h.Count})
 			t.Age = max(t.Age, now.Sub(earliest))
 		}
 	}
@@ -172,7 +172,7 @@ func (t *Total) addSliding(now bucket.Instant, e *entry) {
 
 // Reduce drops the newest hits, until at most so many remain.
 func (t *Total) Reduce(most uint64) {
-	excess := subSat(t.Hits, most)
+	excess := saturating.Sub(t.Hits, most)
 	t.Hits -= excess
 	for i := range t.Parts {
 		dropped := min(excess, t.Parts[i].Hits)

@@ -1,6 +1,9 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+)
 
 // A LimitRequest is one limit of a check, together with the counter that the check's hits are
 // counted on.
@@ -49,8 +52,5 @@ func (req *LimitRequest) term() bucket.Window { return req.Renewer.Term(&req.Lim
 
 // Bounds returns the start and the exclusive end of the aligned window that contains t.
 func (req *LimitRequest) Bounds(t bucket.Instant) (start, end bucket.Instant) {
-	if req.Calendar != 0 {
-		return req.Calendar.Bounds(t)
-	}
-	return req.ID.Window().Bounds(t)
+	return counter.Bounds(req.ID.Window(), req.Calendar, t)
 }

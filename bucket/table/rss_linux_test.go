@@ -112,7 +112,7 @@ func TestRSS(t *testing.T) {
 	var out bucket.Outcome
 	now := noon
 	take := func(key uint64, h *longest) {
-		w := [1]LimitRequest{{ID: ID{key, uint64(l.Window)<<hashBits | 7}, Limit: l}}
+		w := [1]LimitRequest{{ID: ID{Key: key, Entry: uint64(l.Window)<<hashBits | 7}, Limit: l}}
 		p := tab.Partition(w[0].ID.Partition(*rssParts))
 		at := cpu()
 		if err := p.Take(now, w[:], 1, &out); err != nil || !out.Allowed {

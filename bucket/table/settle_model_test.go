@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // Overlapping reservations, settlements and refunds are compared with a counter that keeps every hit and
@@ -237,7 +238,7 @@ func (s *settleRun) stall() {
 	apart := s.upTo(s.duration)
 	s.schedule(s.now+apart, func() {
 		// Both holders refill the old generation. If refunds have emptied it here, this one has refilled other tokens.
-		if e := s.oldTokens(); e == nil || s.now >= e.expiry() {
+		if e := s.oldTokens(); e == nil || s.now >= e.Expiry() {
 			s.mayGain = s.ideal.refill(apart)
 		}
 		s.p.Merge(prepare(s.t, s.p, s.now, returnOf(old, s.now)))
@@ -250,7 +251,7 @@ func (s *settleRun) oldTokens() *entry {
 	if len(s.p.others) == 0 {
 		return nil
 	}
-	return s.p.others[0].find(s.req.ID, tokenFamily)
+	return s.p.others[0].find(s.req.ID, counter.TokenFamily)
 }
 
 var settleLimits = []string{

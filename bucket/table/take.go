@@ -1,6 +1,9 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+)
 
 // Take decides one check. It spends the hits on every limit if all allow it, and on none otherwise.
 // With 0 hits it is a peek: it reports the state of the limits and whether one hit would be
@@ -17,7 +20,7 @@ func (p *Partition) Take(now bucket.Instant, reqs []LimitRequest, hits uint32, o
 	return nil
 }
 
-func clamp(now bucket.Instant) bucket.Instant { return min(max(now, 0), maxInstant) }
+func clamp(now bucket.Instant) bucket.Instant { return min(max(now, 0), counter.MaxInstant) }
 
 func (p *Partition) takeLocked(now bucket.Instant, reqs []LimitRequest, hits uint32, out *bucket.Outcome) {
 	if len(reqs) == 1 && p.takeFast(now, &reqs[0], uint64(hits), out) {
@@ -143,14 +146,14 @@ func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, evs [
 	}
 	for i := range reqs {
 		req, ev := &reqs[i], &evs[i]
-		if ev.amount == 0 || p.own.find(req.ID, familyOf(req.Limit.Algorithm)) != nil {
+		if ev.amount == 0 || p.own.find(req.ID, counter.FamilyOf(req.Limit.Algorithm)) != nil {
 			continue
 		}
 		if reserved < missing && req.Shadow {
 			ev.amount = 0
 			continue
 		}
-		p.insert(req.ID, kindFor(&req.Limit))
+		p.insert(req.ID, counter.KindFor(&req.Limit))
 		reserved--
 		missing--
 	}
@@ -173,7 +176,7 @@ func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, 
 			if ev.used >= uint64(req.Limit.Most()) {
 				p.markDenying(ev.own)
 			}
-			ev.slots.valid = false
+			ev.slots.Valid = false
 			continue
 		}
 		if p.keepsTimelines {
@@ -193,12 +196,12 @@ func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, 
 func (p *Partition) spendEvaluated(now bucket.Instant, req *LimitRequest, ev *evaluation) {
 	p.addLayer(now, req)
 	switch {
-	case ev.slots.valid:
-		ev.own.slotsAdd(&ev.slots, now, ev.amount)
+	case ev.slots.Valid:
+		ev.own.SpendInView(&ev.slots, now, ev.amount)
 	case ev.generations == 0:
-		ev.own.spend(now, req, ev.amount)
+		ev.own.Spend(now, &req.Limit, req.Calendar, ev.amount)
 	default:
-		ev.spendWithOthers(req, now)
+		ev.sum().Spend(ev.own, now, &req.Limit, req.Calendar, ev.amount)
 	}
 	p.afterSpend(req, ev)
 }
@@ -207,9 +210,9 @@ func (p *Partition) spendEvaluated(now bucket.Instant, req *LimitRequest, ev *ev
 func (p *Partition) afterSpend(req *LimitRequest, ev *evaluation) {
 	ev.used += ev.amount
 	if ev.used >= uint64(req.Limit.Most()) {
-		ev.own.setDenying()
+		ev.own.SetDenying()
 	} else {
-		ev.own.clearDenying()
+		ev.own.ClearDenying()
 		p.clearEvictHint()
 	}
 	p.recordChange(ev.own)
@@ -219,7 +222,7 @@ func (p *Partition) afterSpend(req *LimitRequest, ev *evaluation) {
 // after COUNT was raised, so a denial under a lower COUNT is then no violation.
 func (p *Partition) afterEmptyReservation(reqs []LimitRequest, evs []evaluation) {
 	for i := range reqs {
-		if req, ev := &reqs[i], &evs[i]; req.Limit.Unit == bucket.Hits && ev.fits && ev.own != nil && ev.own.denying() {
+		if req, ev := &reqs[i], &evs[i]; req.Limit.Unit == bucket.Hits && ev.fits && ev.own != nil && ev.own.IsDenying() {
 			p.afterSpend(req, ev)
 		}
 	}
@@ -275,28 +278,25 @@ func (p *Partition) markAllDenying(req *LimitRequest, ev *evaluation) {
 // countAttempt counts denied hits on the limit's entry of attempts. It evicts nothing, because an
 // uncounted attempt is harmless.
 func (p *Partition) countAttempt(now bucket.Instant, req *LimitRequest, n uint64) {
-	e := p.own.find(req.ID.Attempts(), attemptsFamily)
+	e := p.own.find(req.ID.Attempts(), counter.AttemptsFamily)
 	if e == nil {
 		if p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
 			return
 		}
-		e = p.insert(req.ID.Attempts(), attempts)
+		e = p.insert(req.ID.Attempts(), counter.Attempts)
 	}
-	if now >= e.expiry() {
-		e.clear(attempts)
-	}
-	e.slotsSpend(now, n)
+	e.CountAttempts(now, n)
 }
 
 // insert adds an entry to the own generation. The caller has reserved its capacity.
-func (p *Partition) insert(id ID, k kind) *entry {
+func (p *Partition) insert(id ID, k counter.Kind) *entry {
 	e := p.insertIn(&p.own, id, k)
 	p.clearEvictHint()
 	return e
 }
 
 // insertIn is insert for any generation. Its callers must call clearEvictHint.
-func (p *Partition) insertIn(gen *generation, id ID, k kind) *entry {
+func (p *Partition) insertIn(gen *generation, id ID, k counter.Kind) *entry {
 	before := gen.bytes()
 	gen.grow(1)
 	e := gen.insert(id, k)

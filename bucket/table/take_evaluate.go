@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // An evaluation is the working state of a check for one of its limits: what is used, and what to
@@ -24,7 +26,7 @@ type evaluation struct {
 	// turn is valid only if the limit is contended (take_turn.go). Its memory is reused.
 	turn *turn
 	// slots is valid only if own has slots and is the only entry.
-	slots slotView
+	slots counter.View
 }
 
 // evaluations returns scratch memory for n evaluations. They hold stale data until evaluate is called.
@@ -69,7 +71,7 @@ func (req *LimitRequest) amount(hits uint64) uint64 {
 
 // findEntries finds the limit request's entries in all generations.
 func (gs *generationSet) findEntries(req *LimitRequest, ev *evaluation) {
-	f := familyOf(req.Limit.Algorithm)
+	f := counter.FamilyOf(req.Limit.Algorithm)
 	ev.own, ev.generations = gs.own.find(req.ID, f), 0
 	if len(gs.others) == 0 {
 		return
@@ -80,17 +82,17 @@ func (gs *generationSet) findEntries(req *LimitRequest, ev *evaluation) {
 }
 
 func (ev *evaluation) countUsed(req *LimitRequest, now bucket.Instant) {
-	ev.slots.valid = false
+	ev.slots.Valid = false
 	switch e := ev.own; {
 	case ev.generations > 0:
-		ev.used = ev.usedInAll(req, now)
-	case e == nil || now >= e.expiry():
+		ev.used = ev.sum().Used(now, &req.Limit)
+	case e == nil || now >= e.Expiry():
 		ev.used = 0
-	case e.family() == slidingFamily && e.kind() != exact:
-		e.view(&ev.slots, now)
-		ev.used = ev.slots.layout.Sum(&ev.slots.data)
+	case e.HasSlots():
+		e.View(&ev.slots, now)
+		ev.used = ev.slots.Used()
 	default:
-		ev.used = e.used(now, req.Limit.Count)
+		ev.used = e.Used(now, req.Limit.Count)
 	}
 }
 
@@ -98,31 +100,31 @@ func (ev *evaluation) remaining(req *LimitRequest) uint32 {
 	if ev.lockoutEnd != 0 || ev.pauseEnd != 0 {
 		return 0
 	}
-	return uint32(subSat(uint64(req.Limit.Most()), ev.used+ev.withheld))
+	return uint32(saturating.Sub(uint64(req.Limit.Most()), ev.used+ev.withheld))
 }
 
 // timeUntil returns the time until `need` of the used hits have expired. need is from 1 to ev.used.
 func (ev *evaluation) timeUntil(req *LimitRequest, now bucket.Instant, need uint64) time.Duration {
 	var at bucket.Instant
 	switch {
-	case ev.slots.valid:
-		at = ev.slots.wait(need, ev.own.expiry())
+	case ev.slots.Valid:
+		at = ev.slots.Wait(need, ev.own.Expiry())
 	case ev.generations == 0:
-		at = ev.own.waitUntil(now, req.Limit.Count, need)
+		at = ev.own.WaitUntil(now, req.Limit.Count, need)
 	default:
-		at = ev.waitInAll(req, now, need)
+		at = ev.sum().WaitUntil(now, &req.Limit, ev.used, need)
 	}
 	switch {
 	case req.Limit.Algorithm == bucket.TokenBucket:
-		return clampWait(at-now, maxWait)
+		return counter.ClampWait(at-now, maxWait)
 	case req.Calendar != 0: // a day may have 25 hours
 		this, next := req.Calendar.Lengths()
 		if req.ID.Window() == bucket.Month { // the entry's month may have begun under another renewal day
 			this = max(this, bucket.Month.Micros())
 		}
-		return clampWait(at-now, max(this, next))
+		return counter.ClampWait(at-now, max(this, next))
 	}
-	return clampWait(at-now, req.ID.Window().Micros())
+	return counter.ClampWait(at-now, req.ID.Window().Micros())
 }
 
 // maxWait is a hundred years. It fits into a time.Duration.

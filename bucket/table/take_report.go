@@ -1,9 +1,9 @@
 package table
 
 import (
-	"time"
-
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // report fills in the state of the limits, and which one decided (Outcome.By). n is the cost of the
@@ -89,16 +89,10 @@ func (p *Partition) state(now bucket.Instant, req *LimitRequest, ev *evaluation,
 	}
 	ev.lockedState(now, n, s)
 	if req.CountDenied {
-		if e := p.own.find(req.ID.Attempts(), attemptsFamily); e != nil {
-			s.Current = addSat(s.Current, e.used(now, req.Limit.Count))
+		if e := p.own.find(req.ID.Attempts(), counter.AttemptsFamily); e != nil {
+			s.Current = saturating.Add(s.Current, e.Used(now, req.Limit.Count))
 		}
 	}
-}
-
-// clampWait limits a reported wait to between 1 µs and the window. It can be longer only if the
-// clock jumped backward, during a lease, or if a fixed window was extended (entry_fixed.go).
-func clampWait(d, window bucket.Instant) time.Duration {
-	return time.Duration(min(max(d, 1), window)) * time.Microsecond
 }
 
 // epochBits is how many bits of the epoch a receipt carries. They show that a receipt is from

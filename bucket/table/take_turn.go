@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // What remains of a limit may be due to others: to waiters (queue.go), to other tenants (fair.go), or to
@@ -68,7 +70,7 @@ func (p *Partition) leaveRoomForOthers(now bucket.Instant, req *LimitRequest, ev
 	case req.Limit.Unit == bucket.Values:
 		// A value that already counts takes nothing from a waiter, so nothing is kept for one.
 		if !ev.fits {
-			t.wait = clampWait(ev.ends-now, maxWait)
+			t.wait = counter.ClampWait(ev.ends-now, maxWait)
 		}
 		return
 	case req.Tenant.ID != 0 && (req.Tenant.Headroom != 0 || tenants.hasOthers(now, req.Tenant.ID)):
@@ -87,7 +89,7 @@ func (p *Partition) leaveRoomForOthers(now bucket.Instant, req *LimitRequest, ev
 	}
 	t.wait = max(t.wait, time.Duration(req.Waiter.Hold)*time.Microsecond)
 	ev.hasRoom, ev.fits = ev.fits, ev.fits && t.wait == 0
-	ev.withheld = subSat(uint64(ev.remaining(req)), t.room)
+	ev.withheld = saturating.Sub(uint64(ev.remaining(req)), t.room)
 	ev.isHeldBack = t.wait > 0 && (ev.hasRoom || q != nil || t.isCutBack || !t.place.isProtected || req.Waiter.Left > 0)
 }
 

@@ -4,10 +4,11 @@ import (
 	"sync"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
-// The entry of a token bucket has room for two layers (entry_token_summary.go). That is too few for refunds
-// that overlap. So the holder keeps all layers (token_layers.go) in memory, as the bucket's history:
+// The entry of a token bucket has room for two layers (Sum.Summary). That is too few for refunds
+// that overlap. So the holder keeps all layers (counter.Layers) in memory, as the bucket's history:
 //
 //   - while the bucket has open reservations
 //   - for an hour after a refund with a receipt, if two layers were too few for one. The holder cannot know
@@ -19,7 +20,7 @@ import (
 // A tokenHistory has the layers of one token bucket, across all generations.
 type tokenHistory struct {
 	// layers has a capacity that is counted in Table.historyLayers.
-	layers tokenLayers
+	layers counter.Layers
 	// open is the number of open reservations that were made at openSince or later.
 	open      int
 	openSince bucket.Instant
@@ -28,7 +29,7 @@ type tokenHistory struct {
 	// until is when it expires: an hour after the last reservation or refund, like a ticket.
 	until bucket.Instant
 
-	first [firstLayers]layer // the memory of layers, until it grows
+	first [firstLayers]counter.Layer // the memory of layers, until it grows
 }
 
 const (
@@ -66,7 +67,7 @@ func (p *Partition) historyOf(req *LimitRequest) *tokenHistory {
 }
 
 // addHistory gives a bucket a history with a copy of these layers. It returns nil if there is no memory for it.
-func (p *Partition) addHistory(counter ID, layers tokenLayers) *tokenHistory {
+func (p *Partition) addHistory(counterID ID, layers counter.Layers) *tokenHistory {
 	size := max(len(layers), firstLayers)
 	if !p.table.reserveLayers(size) {
 		return nil
@@ -74,19 +75,19 @@ func (p *Partition) addHistory(counter ID, layers tokenLayers) *tokenHistory {
 	h := historyPool.Get().(*tokenHistory)
 	h.layers = h.first[:0]
 	if size > firstLayers {
-		h.layers = make(tokenLayers, 0, size)
+		h.layers = make(counter.Layers, 0, size)
 	}
 	h.layers = append(h.layers, layers...)
 	pending := p.ensurePending()
 	if pending.histories == nil {
 		pending.histories = map[ID]*tokenHistory{}
 	}
-	pending.histories[counter] = h
+	pending.histories[counterID] = h
 	return h
 }
 
-func (p *Partition) dropHistory(counter ID, h *tokenHistory) {
-	delete(p.pending.histories, counter)
+func (p *Partition) dropHistory(counterID ID, h *tokenHistory) {
+	delete(p.pending.histories, counterID)
 	p.table.historyLayers.Add(-int64(cap(h.layers)))
 	*h = tokenHistory{}
 	historyPool.Put(h)
@@ -97,9 +98,9 @@ func (p *Partition) expireHistories(now bucket.Instant) {
 	if p.pending == nil {
 		return
 	}
-	for counter, h := range p.pending.histories {
+	for counterID, h := range p.pending.histories {
 		if h.until <= now {
-			p.dropHistory(counter, h)
+			p.dropHistory(counterID, h)
 		}
 	}
 	if len(p.pending.histories) == 0 {
@@ -112,9 +113,9 @@ func (p *Partition) expireHistories(now bucket.Instant) {
 func (p *Partition) ensureHistory(now bucket.Instant, req *LimitRequest) *tokenHistory {
 	h := p.historyOf(req)
 	if h == nil {
-		var parts [maxGenerations]part
-		var layers [2]layer
-		h = p.addHistory(req.ID, summaryOf(p.partsOf(now, req, nil, parts[:0]), req.Limit.Count, &layers))
+		var entries [maxGenerations]*entry
+		var layers [2]counter.Layer
+		h = p.addHistory(req.ID, p.liveSum(now, req, entries[:0]).Summary(req.Limit.Count, &layers))
 		if h == nil {
 			return nil
 		}
@@ -153,8 +154,8 @@ func (p *Partition) expectRefunds(now bucket.Instant, req *LimitRequest, o origi
 		return
 	}
 	if p.historyOf(req) == nil {
-		var buf [maxGenerations]part
-		isWhole := refundableBySummary(o.at, req, hits, p.partsOf(now, req, nil, buf[:0])).whole == hits
+		var buf [maxGenerations]*entry
+		isWhole := p.liveSum(now, req, buf[:0]).RefundableBySummary(o.at, req.Limit.Count, hits).Whole == hits
 		isMemoryScarce := 2*p.table.historyLayers.Load() > p.table.maxHistoryLayers() // the rest is for reservations
 		if isWhole || isMemoryScarce {
 			return
@@ -188,48 +189,31 @@ func (p *Partition) addLayerToHistory(at bucket.Instant, req *LimitRequest) {
 		return
 	}
 	if n := len(h.layers); n == cap(h.layers) {
-		if more := min(n, maxLayers-n); more > 0 && p.table.reserveLayers(more) {
-			h.layers = append(make(tokenLayers, 0, n+more), h.layers...)
+		if more := min(n, counter.MaxLayers-n); more > 0 && p.table.reserveLayers(more) {
+			h.layers = append(make(counter.Layers, 0, n+more), h.layers...)
 		} else {
-			h.layers = h.layers.coarsen(req.refillRate().span)
+			h.layers = h.layers.Coarsen(uint64(req.ID.Window().Micros()))
 		}
 	}
-	h.layers = h.layers.spend(at, p.missingTokens(at, req))
+	h.layers = h.layers.Spend(at, p.missingTokens(at, req))
 }
 
 // missingTokens returns what a token bucket lacks at an instant, in all generations.
-func (gs *generationSet) missingTokens(at bucket.Instant, req *LimitRequest) (missing tokenAmount) {
-	if len(gs.others) == 0 {
-		if e := gs.own.find(req.ID, tokenFamily); e != nil && at < e.expiry() {
-			missing.whole, missing.frac = e.tokenSpent(at, req.Limit.Count)
-		}
-		return missing
+func (gs *generationSet) missingTokens(at bucket.Instant, req *LimitRequest) counter.Tokens {
+	if len(gs.others) > 0 {
+		var buf [maxGenerations]*entry
+		return gs.entriesOf(req.ID, counter.TokenFamily, buf[:0]).MissingAt(at, req.Limit.Count)
 	}
-	var buf [maxGenerations]*entry
-	missing.whole, missing.frac = unrefilled(gs.entriesOf(req.ID, tokenFamily, buf[:0]), at, req.Limit.Count)
-	return missing
+	if e := gs.own.find(req.ID, counter.TokenFamily); e != nil && at < e.Expiry() {
+		return e.MissingAt(at, req.Limit.Count)
+	}
+	return counter.Tokens{}
 }
 
-// takeFromLayers returns how many tokens a refund gets, and removes them from the bucket's layers. The caller
-// subtracts them from the parts, which may lack fewer by now. If at < 0, the hits count as the latest ones.
-func (p *Partition) takeFromLayers(now, at bucket.Instant, req *LimitRequest, hits uint64, parts []part) tokenAmount {
-	if at < 0 {
-		at = now
-		for _, x := range parts {
-			at = max(at, x.e.refillStart(req.Limit.Count))
-		}
-	}
-	back := tokenAmount{whole: hits}
+// layersOf returns the layers in the history of a token bucket, or nil if it has none.
+func (p *Partition) layersOf(req *LimitRequest) *counter.Layers {
 	if h := p.historyOf(req); h != nil {
-		rate := req.refillRate()
-		reach := h.layers.reach(at, back, rate)
-		back = back.min(reach)
-		h.layers = h.layers.remove(back, reach, rate.span)
-	} else {
-		back = refundableBySummary(at, req, hits, parts)
+		return &h.layers
 	}
-	for _, x := range parts {
-		x.e.lowerSummary(back, req.Limit.Count)
-	}
-	return back
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // The histories of token buckets (token_history.go) are part of a snapshot, and of the last export of a handoff.
@@ -18,12 +19,12 @@ import (
 //	hash in ID.Entry    the position, from the lowest layer
 //	start and end       layer.at and tokenHistory.until
 //	value               the whole tokens of layer.height
-//	data[layerPart]     their fraction, and the flags in the lowest bits
-//	data[layerCounter]  the ID.Entry of the bucket
+//	layerPart           their fraction, and the flags in the lowest bits
+//	layerCounter        the ID.Entry of the bucket
 
 const (
-	layerPart    = 3
-	layerCounter = 4
+	layerPart    = counter.Extra1
+	layerCounter = counter.Extra2
 
 	isLayer          = 1
 	layerForReceipts = 2 // tokenHistory.servesReceipts
@@ -41,10 +42,10 @@ func (p *Partition) exportHistories(export *Export, now bucket.Instant, shortWin
 	}
 	own := &export.Generations[0]
 	room := MaxPartitionEntries - p.entryCount()
-	for counter, h := range p.pending.histories {
-		isWanted := now < h.until && (shortWindows || !counter.short())
+	for counterID, h := range p.pending.histories {
+		isWanted := now < h.until && (shortWindows || !isShort(counterID))
 		if isWanted && len(h.layers) <= room {
-			own.Records = h.appendRecords(own.Records, now, counter)
+			own.Records = h.appendRecords(own.Records, now, counterID)
 			room -= len(h.layers)
 		}
 	}
@@ -53,18 +54,18 @@ func (p *Partition) exportHistories(export *Export, now bucket.Instant, shortWin
 	})
 }
 
-func (h *tokenHistory) appendRecords(records []Record, now bucket.Instant, counter ID) []Record {
+func (h *tokenHistory) appendRecords(records []Record, now bucket.Instant, counterID ID) []Record {
 	flags := uint64(isLayer)
 	if h.servesReceipts {
 		flags |= layerForReceipts
 	}
 	for position, l := range h.layers {
-		id := ID{layersKey(counter.Key, counter.Entry), uint64(layerWindow)<<hashBits | uint64(position)}
-		e := entry{id: id, header: uint64(fixed)}
-		e.fixedBegin(l.at, h.until, firstHit, l.height.whole)
-		r := e.record(now)
-		r.Data[layerPart] = l.height.frac<<layerFlagBits | flags
-		r.Data[layerCounter] = counter.Entry
+		id := ID{Key: layersKey(counterID.Key, counterID.Entry), Entry: uint64(layerWindow)<<hashBits | uint64(position)}
+		e := counter.New(id, counter.Fixed)
+		e.BeginFixed(l.At, h.until, counter.FirstHit, l.Height.Whole)
+		r := e.Record(now)
+		r.Data[layerPart] = l.Height.Frac<<layerFlagBits | flags
+		r.Data[layerCounter] = counterID.Entry
 		records = append(records, r)
 	}
 	return records
@@ -73,33 +74,24 @@ func (h *tokenHistory) appendRecords(records []Record, now bucket.Instant, count
 // importHistories replaces the partition's histories by those of an import. It ignores incomplete ones.
 func (p *Partition) importHistories(saved []entry) {
 	p.forgetHistories()
-	var layers tokenLayers
+	var layers counter.Layers
 	for i := range saved {
 		e := &saved[i]
-		if i > 0 && e.id.Key != saved[i-1].id.Key {
+		if i > 0 && e.ID.Key != saved[i-1].ID.Key {
 			layers = layers[:0]
 		}
-		counter := ID{layersKey(e.id.Key, e.data[layerCounter]), e.data[layerCounter]}
-		next := layer{e.fixedStart(), tokenAmount{e.data[fixedHits], e.data[layerPart] >> layerFlagBits}}
-		if e.data[layerPart]&isLayer == 0 || !layers.canAppend(next, counter) {
+		counterID := ID{Key: layersKey(e.ID.Key, e.Extra(layerCounter)), Entry: e.Extra(layerCounter)}
+		next := counter.Layer{At: e.FixedStart(), Height: counter.Tokens{Whole: e.FixedValue(), Frac: e.Extra(layerPart) >> layerFlagBits}}
+		if e.Extra(layerPart)&isLayer == 0 || !layers.CanAppend(next, counterID.Window()) {
 			continue
 		}
 		layers = append(layers, next)
-		if next.height != allMissing || p.ensurePending().histories[counter] != nil {
+		if next.Height != counter.AllMissing || p.ensurePending().histories[counterID] != nil {
 			continue
 		}
-		if h := p.addHistory(counter, layers); h != nil {
-			h.servesReceipts = e.data[layerPart]&layerForReceipts != 0
-			h.until = e.fixedEnd()
+		if h := p.addHistory(counterID, layers); h != nil {
+			h.servesReceipts = e.Extra(layerPart)&layerForReceipts != 0
+			h.until = e.FixedEnd()
 		}
 	}
-}
-
-// canAppend reports whether an imported layer is valid on top of these.
-func (l tokenLayers) canAppend(next layer, counter ID) bool {
-	if len(l) == maxLayers || next.height.frac >= uint64(counter.Window().Micros()) {
-		return false
-	}
-	isLater := len(l) == 0 || l.lastSpend() < next.at
-	return isLater && l.height().less(next.height)
 }

@@ -2,10 +2,11 @@ package table
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/counter"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // After a failover, a merge or an upgrade from release 0.6.0, a token bucket has open reservations but no history
@@ -15,7 +16,7 @@ import (
 
 // forgetHistories drops all histories, because the entries that they describe have been replaced.
 func (p *Partition) forgetHistories() {
-	p.expireHistories(maxExpiry)
+	p.expireHistories(counter.MaxExpiry)
 	p.mustRecoverHistories = true
 }
 
@@ -26,16 +27,16 @@ func (p *Partition) recoverHistories(now bucket.Instant) {
 	tickets := p.openTickets(now)
 	for gen := range p.generations {
 		for i := 0; i < gen.size() && len(tickets) > 0; i++ {
-			if e := gen.at(i); e.kind() == token && p.mayCount(e, now) {
-				p.recoverHistory(now, e, tickets[ticketID(0, e.id).Entry])
+			if e := gen.at(i); e.Kind() == counter.Token && p.mayCount(e, now) {
+				p.recoverHistory(now, e, tickets[ticketID(0, e.ID).Entry])
 			}
 		}
 	}
 	if p.pending == nil {
 		return
 	}
-	for counter, h := range p.pending.histories {
-		h.open = len(tickets[ticketID(0, counter).Entry])
+	for counterID, h := range p.pending.histories {
+		h.open = len(tickets[ticketID(0, counterID).Entry])
 		h.openSince = 0
 	}
 }
@@ -46,8 +47,8 @@ func (gs *generationSet) openTickets(now bucket.Instant) map[uint64][]part {
 	for gen := range gs.generations {
 		for i := range gen.size() {
 			e := gen.at(i)
-			if isOpen := e.auxKind() == auxTicket && e.auxActive(now); isOpen && e.data[fixedHits] > 0 {
-				tickets[e.id.Entry] = append(tickets[e.id.Entry], part{gen, e})
+			if isOpen := auxKindOf(e) == auxTicket && e.IsActive(now); isOpen && e.FixedValue() > 0 {
+				tickets[e.ID.Entry] = append(tickets[e.ID.Entry], part{gen, e})
 			}
 		}
 	}
@@ -55,59 +56,38 @@ func (gs *generationSet) openTickets(now bucket.Instant) map[uint64][]part {
 }
 
 // recoverHistory gives a bucket with open reservations a history, unless it has one.
-func (p *Partition) recoverHistory(now bucket.Instant, counter *entry, tickets []part) {
-	if len(tickets) == 0 || p.ensurePending().histories[counter.id] != nil {
+func (p *Partition) recoverHistory(now bucket.Instant, e *entry, tickets []part) {
+	if len(tickets) == 0 || p.ensurePending().histories[e.ID] != nil {
 		return
 	}
-	if h := p.addHistory(counter.id, p.layersOfTickets(now, counter.limitRequest(), tickets)); h != nil {
+	if h := p.addHistory(e.ID, p.layersOfTickets(now, limitRequestOf(e), tickets)); h != nil {
 		h.until = now + ticketWindow.Micros()
 	}
 }
 
 // layersOfTickets returns the layers that a bucket has at least: those of a bucket that saw only these reservations.
-func (p *Partition) layersOfTickets(now bucket.Instant, req *LimitRequest, tickets []part) tokenLayers {
-	parts := p.partsOf(now, req, nil, nil)
-	rate := req.refillRate()
-	for _, x := range parts { // a part that lacks almost nothing understates it
-		rate.count = max(rate.count, x.e.limitRequest().Limit.Count)
-	}
-	summary := summaryOf(parts, rate.count, new([2]layer))
-	spends, holders := p.spendsOfTickets(now, req, tickets, notFullSince(parts))
-	rate.count = uint32(min(uint64(rate.count)*holders, math.MaxUint32))
-
-	layers := tokenLayers{{height: allMissing}}
-	var missing tokenAmount
-	for _, s := range append(spends, timedHits{at: summary.lastSpend()}) {
-		if len(layers) >= maxLayers-1 {
-			layers = layers.coarsen(rate.span)
-		}
-		missing = rate.left(missing, s.at-layers.lastSpend())
-		layers = layers.spend(s.at, missing)
-		missing.whole += s.count
-	}
-	if len(summary) > 1 {
-		layers = layers.with(summary[0])
-	}
-	return layers
+func (p *Partition) layersOfTickets(now bucket.Instant, req *LimitRequest, tickets []part) counter.Layers {
+	sum := p.liveSum(now, req, nil)
+	return sum.RecoverLayers(p.spendsOfTickets(now, req, tickets, sum.NotFullSince()))
 }
 
 // spendsOfTickets returns the reservations whose tokens may still be missing, oldest first. It also returns how
 // many holders may have refilled them at the same time.
-func (p *Partition) spendsOfTickets(now bucket.Instant, req *LimitRequest, tickets []part, since bucket.Instant) (spends []timedHits, holders uint64) {
+func (p *Partition) spendsOfTickets(now bucket.Instant, req *LimitRequest, tickets []part, since bucket.Instant) (spends []counter.TimedHits, holders uint64) {
 	writers := map[*generation]bool{}
 	for _, ticket := range tickets {
 		o := p.originOfAux(ticket.e, req)
-		if ticket.e.data[ticketVoid] != 0 || o.likely+toleranceOf(req.ID) < since {
+		if ticket.e.Extra(ticketVoid) != 0 || o.likely+toleranceOf(req.ID) < since {
 			continue
 		}
-		hits := ticket.e.data[fixedHits]
+		hits := ticket.e.FixedValue()
 		// A merge may have brought the ticket of a job whose settlement took its tokens from another generation.
-		p.eachAux(now, endID(ticket.e.id.Key, endSettle, req.ID), func(_ *generation, e *entry) {
-			hits = subSat(hits, uint64(max(-noteOf(e).changed, 0)))
+		p.eachAux(now, endID(ticket.e.ID.Key, endSettle, req.ID), func(_ *generation, e *entry) {
+			hits = saturating.Sub(hits, uint64(max(-noteOf(e).changed, 0)))
 		})
-		spends = append(spends, timedHits{o.at, min(hits, maxMissing)})
+		spends = append(spends, counter.TimedHits{At: o.at, Count: min(hits, counter.MaxMissing)})
 		writers[ticket.gen] = true
 	}
-	slices.SortFunc(spends, func(a, b timedHits) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(spends, func(a, b counter.TimedHits) int { return cmp.Compare(a.At, b.At) })
 	return spends, uint64(len(writers))
 }

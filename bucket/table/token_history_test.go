@@ -65,7 +65,7 @@ func TestTicketsReplaceALostHistory(t *testing.T) {
 		"none":                  func(*Record) {},
 		"through release 0.6.0": func(r *Record) { r.Data[layerPart] = 0 },
 		"an invalid fraction":   func(r *Record) { r.Data[layerPart] |= 1 << 60 },
-		"equal heights":         func(r *Record) { r.Data[fixedHits] = 50000 },
+		"equal heights":         func(r *Record) { r.Data[0] = 50000 },
 		"equal instants":        func(r *Record) { r.Data[2] = 0 },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,14 +1,15 @@
-package table
+package counter
 
 import (
 	"math/bits"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
 // The entry of a token bucket has a summary of its layers (token_layers.go): one lower layer, and the time of
-// the top one. It costs no memory and is replicated. It serves the refunds of a bucket without a history
-// (token_history.go), such as rollbacks and the returns of leases.
+// the top one. It costs no memory and is replicated. It serves the refunds of a bucket without a history,
+// such as rollbacks and the returns of leases.
 
 // data[tokenMissing] packs a number of tokens into its low 22 bits, and a time in steps of 1,024 µs
 // into the rest. See recordMissing.
@@ -24,7 +25,7 @@ const (
 // before that time were never refilled, and form the lower layer.
 //
 // Tracking restarts when the bucket is nearly full.
-func (e *entry) recordMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
+func (e *Entry) recordMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
 	e.data[tokenNotFullSince] &= instantMask // it is not idle
 	switch {
 	case at < e.trackedSince():
@@ -38,45 +39,34 @@ func (e *entry) recordMissing(at bucket.Instant, whole uint64, limit *bucket.Lim
 }
 
 // resetMissing restarts tracking at `at`, because the bucket was nearly full or the minimum is unknown.
-func (e *entry) resetMissing(at bucket.Instant) {
+func (e *Entry) resetMissing(at bucket.Instant) {
 	e.data[tokenMissing] = (uint64(at)>>missingStep+1)<<missingBits | missingMask
 }
 
 // lastSpend returns the instant of the top layer.
-func (e *entry) lastSpend(count uint32) bucket.Instant {
+func (e *Entry) lastSpend(count uint32) bucket.Instant {
 	return max(e.refillStart(count), e.leasedUntil()) - e.idle()
 }
 
-// summaryOf returns the layers that all these parts of a bucket agree on, in the memory of buf.
-func summaryOf(parts []part, count uint32, buf *[2]layer) tokenLayers {
-	lower := layer{height: tokenAmount{whole: missingMask}}
-	top := layer{height: allMissing}
-	for _, x := range parts {
-		lower.at = max(lower.at, x.e.trackedSince())
-		lower.height.whole = min(lower.height.whole, x.e.data[tokenMissing]&missingMask)
-		top.at = max(top.at, x.e.lastSpend(count))
+// Summary returns the layers that all entries of a bucket agree on, in the memory of buf.
+func (s Sum) Summary(count uint32, buf *[2]Layer) Layers {
+	lower := Layer{Height: Tokens{Whole: missingMask}}
+	top := Layer{Height: AllMissing}
+	for _, e := range s {
+		lower.At = max(lower.At, e.trackedSince())
+		lower.Height.Whole = min(lower.Height.Whole, e.data[tokenMissing]&missingMask)
+		top.At = max(top.At, e.lastSpend(count))
 	}
-	if lower.at >= top.at || lower.height.whole == 0 {
+	if lower.At >= top.At || lower.Height.Whole == 0 {
 		return append(buf[:0], top)
 	}
 	return append(buf[:0], lower, top)
 }
 
-// refundableBySummary returns how many tokens a refund gets from a bucket without a history.
-func refundableBySummary(at bucket.Instant, req *LimitRequest, hits uint64, parts []part) tokenAmount {
-	all := tokenAmount{whole: hits}
-	back := all
-	for i := range parts {
-		var buf [2]layer
-		back = back.min(summaryOf(parts[i:i+1], req.Limit.Count, &buf).reach(at, all, req.refillRate()))
-	}
-	return back
-}
-
 // lowerSummary takes refunded tokens from the lower layer. Tracking restarts when nothing is left of it.
-func (e *entry) lowerSummary(back tokenAmount, count uint32) {
-	less := back.whole
-	if back.frac > 0 {
+func (e *Entry) lowerSummary(back Tokens, count uint32) {
+	less := back.Whole
+	if back.Frac > 0 {
 		less++
 	}
 	if less >= e.data[tokenMissing]&missingMask {
@@ -87,7 +77,7 @@ func (e *entry) lowerSummary(back tokenAmount, count uint32) {
 }
 
 // trackedSince returns the instant from which recordMissing has seen all spends.
-func (e *entry) trackedSince() bucket.Instant {
+func (e *Entry) trackedSince() bucket.Instant {
 	return bucket.Instant(e.data[tokenMissing] >> missingBits << missingStep)
 }
 
@@ -99,13 +89,13 @@ const (
 	idleMantissa = 7
 )
 
-func (e *entry) idle() bucket.Instant {
+func (e *Entry) idle() bucket.Instant {
 	x := e.data[tokenNotFullSince] >> instantBits
 	return bucket.Instant(x & (1<<idleMantissa - 1) << (x>>idleMantissa + missingStep))
 }
 
 // setIdle rounds down, so the last spend never appears earlier than it was.
-func (e *entry) setIdle(d bucket.Instant) {
+func (e *Entry) setIdle(d bucket.Instant) {
 	steps := min(uint64(max(d, 0))>>missingStep, 1<<37)
 	exponent := uint64(max(bits.Len64(steps)-idleMantissa, 0))
 	e.data[tokenNotFullSince] = e.data[tokenNotFullSince]&instantMask | (exponent<<idleMantissa|steps>>exponent)<<instantBits
@@ -116,43 +106,30 @@ const minExportedIdle = 100_000
 
 // exportSummary returns the last two words of a Record: data[tokenMissing] with an age in place of its
 // time, and the µs since the last spend. Either is 0 if it says nothing of use.
-func (e *entry) exportSummary(now bucket.Instant) (missing, idle uint64) {
+func (e *Entry) exportSummary(now bucket.Instant) (missing, idle uint64) {
 	if since := e.trackedSince(); since <= now {
 		missing = uint64(now-since)>>missingStep<<missingBits | e.data[tokenMissing]&missingMask
 	}
-	if d := now - max(e.writtenAt(), e.leasedUntil()) + e.idle(); d >= minExportedIdle {
+	if d := now - max(e.WrittenAt(), e.leasedUntil()) + e.idle(); d >= minExportedIdle {
 		idle = uint64(d)
 	}
 	return missing, idle
 }
 
 // importSummary is the reverse of exportSummary.
-func (e *entry) importSummary(now bucket.Instant, missing, idle uint64) {
+func (e *Entry) importSummary(now bucket.Instant, missing, idle uint64) {
 	e.resetMissing(now)
 	if missing&missingMask != 0 {
-		e.data[tokenMissing] = subSat(e.data[tokenMissing]>>missingBits, missing>>missingBits)<<missingBits | missing&missingMask
+		e.data[tokenMissing] = saturating.Sub(e.data[tokenMissing]>>missingBits, missing>>missingBits)<<missingBits | missing&missingMask
 	}
 	e.setIdle(bucket.Instant(idle))
 }
 
 // addSummary makes the entry's summary cover the spends of another entry of the same bucket.
-func (e *entry) addSummary(o *entry) {
+func (e *Entry) addSummary(o *Entry) {
 	since := max(e.data[tokenMissing]>>missingBits, o.data[tokenMissing]>>missingBits)
 	e.data[tokenMissing] = since<<missingBits | min(e.data[tokenMissing]&missingMask, o.data[tokenMissing]&missingMask)
-	lastSpend := max(e.writtenAt()-e.idle(), o.writtenAt()-o.idle())
-	e.data[tokenNotFullSince] = uint64(min(e.notFullSince(), o.notFullSince()))
-	e.setIdle(e.writtenAt() - lastSpend)
-}
-
-// tokenRefund is a refund to a bucket that is only this entry, such as a tenant's (fair_record.go).
-func (e *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bool {
-	if at < 0 {
-		at = max(now, e.refillStart(count))
-	}
-	if at < e.notFullSince() {
-		return true // the bucket has been full since, so they were refilled
-	}
-	back := refundableBySummary(at, &LimitRequest{ID: e.id, Limit: bucket.Limit{Count: count}}, hits, []part{{e: e}})
-	e.lowerSummary(back, count)
-	return e.tokenReturn(now, count, back)
+	lastSpend := max(e.WrittenAt()-e.idle(), o.WrittenAt()-o.idle())
+	e.data[tokenNotFullSince] = uint64(min(e.NotFullSince(), o.NotFullSince()))
+	e.setIdle(e.WrittenAt() - lastSpend)
 }

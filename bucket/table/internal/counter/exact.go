@@ -1,4 +1,4 @@
-package table
+package counter
 
 import (
 	"math/bits"
@@ -28,24 +28,24 @@ func exactUnits(t bucket.Instant, shift uint) uint64 {
 	return (uint64(t+slotring.Bias) + 1<<shift - 1) >> shift
 }
 
-func (e *entry) exactStamp(i uint64) uint32 { return uint32(e.data[i/2] >> (i % 2 * 32)) }
+func (e *Entry) exactStamp(i uint64) uint32 { return uint32(e.data[i/2] >> (i % 2 * 32)) }
 
-func (e *entry) setExactStamp(i uint64, m uint32) {
+func (e *Entry) setExactStamp(i uint64, m uint32) {
 	s := i % 2 * 32
 	e.data[i/2] = e.data[i/2]&^(0xffffffff<<s) | uint64(m)<<s
 }
 
 // exactTime decodes timestamp i. The result is never before the hit, and never after the last hit.
-func (e *entry) exactTime(i uint64, last bucket.Instant, shift uint) bucket.Instant {
+func (e *Entry) exactTime(i uint64, last bucket.Instant, shift uint) bucket.Instant {
 	units := exactUnits(last, shift)
 	back := uint32(units) - e.exactStamp(i)
 	return min(last, bucket.Instant((units-uint64(back))<<shift)-slotring.Bias)
 }
 
 // exactExpired returns how many of the oldest timestamps have expired at now.
-func (e *entry) exactExpired(now bucket.Instant) uint64 {
-	span := e.span()
-	last, shift := e.expiry()-span, exactShift(span)
+func (e *Entry) exactExpired(now bucket.Instant) uint64 {
+	span := e.Span()
+	last, shift := e.Expiry()-span, exactShift(span)
 	now = max(now, last)
 	i := uint64(0)
 	for n := e.param(); i < n && e.exactTime(i, last, shift)+span <= now; i++ {
@@ -53,20 +53,20 @@ func (e *entry) exactExpired(now bucket.Instant) uint64 {
 	return i
 }
 
-func (e *entry) exactUsed(now bucket.Instant) uint64 { return e.param() - e.exactExpired(now) }
+func (e *Entry) exactUsed(now bucket.Instant) uint64 { return e.param() - e.exactExpired(now) }
 
-func (e *entry) exactWait(now bucket.Instant, need uint64) bucket.Instant {
-	span := e.span()
-	last := e.expiry() - span
+func (e *Entry) exactWait(now bucket.Instant, need uint64) bucket.Instant {
+	span := e.Span()
+	last := e.Expiry() - span
 	i := e.exactExpired(now) + need - 1
 	return e.exactTime(min(i, e.param()-1), last, exactShift(span)) + span
 }
 
-func (e *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
-	span := e.span()
+func (e *Entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
+	span := e.Span()
 	n := e.param()
 	if n > 0 {
-		now = max(now, e.expiry()-span)
+		now = max(now, e.Expiry()-span)
 		if left := e.exactExpired(now); left > 0 {
 			e.exactRemove(0, left)
 			n -= left
@@ -84,11 +84,11 @@ func (e *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64)
 		n++
 	}
 	e.setParam(n)
-	e.setExpiry(now + span)
+	e.SetExpiry(now + span)
 }
 
 // exactRemove removes k timestamps, starting at index i.
-func (e *entry) exactRemove(i, k uint64) {
+func (e *Entry) exactRemove(i, k uint64) {
 	n := e.param() - k
 	for ; i < n; i++ {
 		e.setExactStamp(i, e.exactStamp(i+k))
@@ -97,11 +97,11 @@ func (e *entry) exactRemove(i, k uint64) {
 }
 
 // exactRefund keeps expired timestamps: if the clock jumps backward, they count again.
-func (e *entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
-	span := e.span()
-	last, shift := e.expiry()-span, exactShift(span)
+func (e *Entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
+	span := e.Span()
+	last, shift := e.Expiry()-span, exactShift(span)
 	left := e.exactExpired(now)
-	if at >= 0 {
+	if isKnown(at) {
 		if at+span <= max(now, last) || at > last {
 			return true // the hits have expired, or the entry has been reset since
 		}
@@ -123,6 +123,6 @@ func (e *entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
 		return false
 	}
 	// The newest hit may be gone, so the entry expires sooner.
-	e.setExpiry(e.exactTime(n-1, last, shift) + span)
+	e.SetExpiry(e.exactTime(n-1, last, shift) + span)
 	return true
 }
