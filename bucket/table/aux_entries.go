@@ -50,7 +50,7 @@ func jobRecordID(job bucket.JobID) ID {
 }
 
 func ticketID(job bucket.JobID, limit ID) ID {
-	return ID{Key: uint64(job), Entry: uint64(ticketWindow)<<hashBits | limit.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
+	return ID{Key: uint64(job), Entry: uint64(ticketWindow)<<hashBits | hashOfLimit(limit)}
 }
 
 // permitKey returns the ID.Key that all permits of one limit share.

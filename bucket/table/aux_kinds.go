@@ -15,17 +15,17 @@ import (
 type auxKind uint8
 
 const (
-	auxUnmarked auxKind = iota // a counter, a permit, a distinct value, or no entry
-	auxJob                     // a job was counted or settled (job.go)
-	auxTicket                  // what a job has reserved under one limit (job_settle.go)
-	auxMark                    // which jobs of a series were counted (job_series.go)
-	auxPause                   // the pause of a key (aux_pauses.go)
-	auxLockout                 // a limit's violations, its exceeded size, or its last attempt (aux_lockouts.go)
-	auxEnd                     // an end that a merge must not undo (end_record.go)
-	auxSighting                // a recent check of a distinct value, during a move (pending_values_move.go)
-	auxStep                    // when a counter has spent hits, until a merge (end_timeline.go)
-	auxReset                   // when a counter was reset (aux_resets.go), or its refunds since (region_ends.go)
-	auxLayer                   // missing tokens of a bucket, only in an export (token_history_move.go)
+	auxUnmarked     auxKind = iota // a counter, a permit, a distinct value, or no entry
+	auxJob                         // a job was counted or settled (job.go)
+	auxTicket                      // what a job has reserved under one limit (job_settle.go)
+	auxMark                        // which jobs of a series were counted (job_series.go)
+	auxPause                       // the pause of a key (aux_pauses.go)
+	auxLockoutGroup                // any companion of lockoutGroup (aux_companions.go)
+	auxEnd                         // an end that a merge must not undo (end_record.go)
+	auxSighting                    // a recent check of a distinct value, during a move (pending_values_move.go)
+	auxStep                        // when a counter has spent hits, until a merge (end_timeline.go)
+	auxResetGroup                  // any companion of resetGroup (aux_companions.go)
+	auxLayer                       // missing tokens of a bucket, only in an export (token_history_move.go)
 )
 
 // The windows that mark the kinds, in milliseconds. They are stored, so they never change. A new kind needs
@@ -77,7 +77,7 @@ func markedKindOf(e *entry) auxKind {
 			return auxTicket
 		}
 	case lockoutWindow:
-		return auxLockout
+		return auxLockoutGroup
 	case endWindow:
 		return auxEnd
 	case sightingWindow:
@@ -87,7 +87,7 @@ func markedKindOf(e *entry) auxKind {
 	case layerWindow:
 		return auxLayer
 	case resetWindow:
-		return auxReset
+		return auxResetGroup
 	}
 	return auxUnmarked
 }
@@ -95,7 +95,7 @@ func markedKindOf(e *entry) auxKind {
 // isSpare reports whether the entry only makes an end more exact, and is therefore evicted before counters.
 func isSpare(e *entry) bool {
 	switch auxKindOf(e) {
-	case auxEnd, auxSighting, auxStep, auxReset:
+	case auxEnd, auxSighting, auxStep, auxResetGroup:
 		return true
 	}
 	return false

@@ -12,12 +12,12 @@ import (
 // 5/1d lockout=15m+reset, five attempts at 12:00 are back at 12:15, whether or not a sixth was denied.
 //
 // That attempt is no violation yet. It may be refunded, or the limit may have room again before the lockout
-// would end, and a caller within its limit must not be denied. So an auxiliary entry only records it. It becomes a
+// would end, and a caller within its limit must not be denied. So companionLastAttempt only records it. It becomes a
 // violation (aux_lockouts.go), dated back, when a check is denied. Without the entry, the lockout runs from the
 // first denial.
 //
-// If the lockout passes while the limit is used up, the attempts return, and a second entry keeps a *pending
-// violation* until the old hits would have expired. It counts if the caller spends in that time. So five attempts
+// If the lockout passes while the limit is used up, the attempts return, and companionPendingViolation
+// keeps the attempt until the old hits would have expired. It counts if the caller spends in that time. So five attempts
 // every 15 minutes escalate, and five a day do not.
 //
 // A limit on distinct values has no last attempt, because the values that count stay allowed.
@@ -33,17 +33,6 @@ func (a lastAttempt) lockoutEnd(req *LimitRequest) bucket.Instant {
 	return a.at + req.Limit.Lockout.After(uint64(a.violation)).Micros()
 }
 
-const (
-	lastAttemptSalt      = 0x1e1e1e1
-	pendingViolationSalt = 0x2d2d2d2
-)
-
-func (req *LimitRequest) pendingViolationID() ID {
-	id := lockoutID(req.ID)
-	id.Entry ^= pendingViolationSalt
-	return id
-}
-
 // writeAttempt stores an attempt in an auxiliary entry, if there is capacity for it. attemptIn reads it.
 func (p *Partition) writeAttempt(now bucket.Instant, id ID, a lastAttempt, until bucket.Instant) {
 	p.dropAux(now, id)
@@ -54,12 +43,6 @@ func (p *Partition) writeAttempt(now bucket.Instant, id ID, a lastAttempt, until
 
 func attemptIn(e *entry) lastAttempt {
 	return lastAttempt{e.FixedStart(), uint32(e.FixedValue()), uint32(e.FixedValue() >> 32)}
-}
-
-func (req *LimitRequest) lastAttemptID() ID {
-	id := lockoutID(req.ID)
-	id.Entry ^= lastAttemptSalt
-	return id
 }
 
 // hasLockout spares most checks the functions of this file. It is short enough to be inlined.
@@ -82,7 +65,7 @@ func (gs *generationSet) lastAttemptOf(now bucket.Instant, req *LimitRequest) (l
 	if !req.tracksLastAttempt() {
 		return lastAttempt{}
 	}
-	gs.eachAux(now, req.lastAttemptID(), func(_ *generation, e *entry) {
+	gs.eachAux(now, companionLastAttempt.of(req.ID), func(_ *generation, e *entry) {
 		// A merge may have brought it back.
 		if at := e.FixedStart(); at > last.at && at >= gs.resetAt(now, req.ID) {
 			last = attemptIn(e)
@@ -115,7 +98,7 @@ func (p *Partition) recordLastAttempt(now bucket.Instant, req *LimitRequest, ev 
 	size := req.Limit.Most()
 	isUsedUp := ev.used >= uint64(size) && !req.Lowered
 	if !isUsedUp || p.lockedUntil(now, req) != 0 {
-		p.dropAux(now, req.lastAttemptID())
+		p.dropAux(now, companionLastAttempt.of(req.ID))
 		return
 	}
 	before, _ := p.violations(now, req)
@@ -124,7 +107,7 @@ func (p *Partition) recordLastAttempt(now bucket.Instant, req *LimitRequest, ev 
 	if last.lockoutEnd(req) < until {
 		until = now.Add(ev.timeUntilEmpty(req, now))
 	}
-	p.writeAttempt(now, req.lastAttemptID(), last, until)
+	p.writeAttempt(now, companionLastAttempt.of(req.ID), last, until)
 }
 
 // forgetRefundedAttempts drops the last attempt under each limit in which a refund has made room.
@@ -137,7 +120,7 @@ func (p *Partition) forgetRefundedAttempts(now bucket.Instant, reqs []LimitReque
 		var ev evaluation
 		p.evaluate(now, req, 0, &ev)
 		if ev.used < uint64(p.lastAttemptOf(now, req).size) {
-			p.dropAux(now, req.lastAttemptID())
+			p.dropAux(now, companionLastAttempt.of(req.ID))
 		}
 	}
 }
@@ -158,7 +141,7 @@ func (p *Partition) returnAttempts(now, by bucket.Instant, reqs []LimitRequest) 
 		if !p.mayBeRefunded(now, req, &ev) {
 			wouldBeEmptyAt := now.Add(ev.timeUntilEmpty(req, now))
 			p.resetHits(now, req, resetHere)
-			p.writeAttempt(now, req.pendingViolationID(), last, wouldBeEmptyAt)
+			p.writeAttempt(now, companionPendingViolation.of(req.ID), last, wouldBeEmptyAt)
 		}
 	}
 }
@@ -173,7 +156,7 @@ func (ev *evaluation) timeUntilEmpty(req *LimitRequest, now bucket.Instant) time
 // countPendingViolation is called after a spend under one of the limits of a check.
 func (p *Partition) countPendingViolation(now bucket.Instant, req *LimitRequest, reqs []LimitRequest) {
 	var pending lastAttempt
-	p.eachAux(now, req.pendingViolationID(), func(_ *generation, e *entry) {
+	p.eachAux(now, companionPendingViolation.of(req.ID), func(_ *generation, e *entry) {
 		if e.FixedStart() > pending.at {
 			pending = attemptIn(e)
 		}
@@ -181,7 +164,7 @@ func (p *Partition) countPendingViolation(now bucket.Instant, req *LimitRequest,
 	if pending.violation == 0 {
 		return
 	}
-	p.dropAux(now, req.pendingViolationID())
+	p.dropAux(now, companionPendingViolation.of(req.ID))
 	_, latest := p.violations(now, req) // a merge may have brought back one that has counted
 	isRemembered := now < pending.lockoutEnd(req)+req.Limit.Lockout.Memory().Micros()
 	if isRemembered && latest < pending.at {

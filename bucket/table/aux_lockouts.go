@@ -15,9 +15,8 @@ import (
 //   - the first denial after COUNT was lowered below what is spent
 //   - a denial that only open reservations cause
 //
-// The violations of a limit are an auxiliary entry (aux_entries.go) with the limit's ID.Key, the
-// window lockoutWindow and a hash of the limit's ID. Its value is the number of violations. It
-// starts at the latest one, and ends when they expire.
+// The violations of a limit are its companionViolations (aux_companions.go). The value of that entry is
+// their number. It starts at the latest one, and ends when they expire.
 //
 // The entry records what the caller did, not when the lockout ends, so a changed Lockout also
 // applies to callers that are already locked out.
@@ -34,36 +33,33 @@ import (
 const lockoutEnds = counter.Extra1
 
 // lockoutEndOf returns when the entry's lockout ends. It returns 0 if that is unknown, or if the
-// entry does not record violations.
+// entry does not record violations: the other companions of its group leave that word 0.
 func lockoutEndOf(e *entry) bucket.Instant {
-	if auxKindOf(e) != auxLockout {
+	if auxKindOf(e) != auxLockoutGroup {
 		return 0
 	}
 	return bucket.Instant(e.Extra(lockoutEnds))
 }
 
-func lockoutID(limit ID) ID {
-	return ID{Key: limit.Key, Entry: uint64(lockoutWindow)<<hashBits | limit.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
+func (req *LimitRequest) violationsID() ID {
+	if req.Shadow {
+		return companionShadowViolations.of(req.ID)
+	}
+	return companionViolations.of(req.ID)
 }
 
-// shadowSalt separates the violations of a shadow limit, so that enforcing the limit does not start
-// with callers locked out.
-const shadowSalt = 0x3c3c3c3
-
-// lockoutID returns the ID of the entry that records the violations of this limit.
-func (req *LimitRequest) lockoutID() ID {
-	id := lockoutID(req.ID)
+func (req *LimitRequest) exceededID() ID {
 	if req.Shadow {
-		id.Entry ^= shadowSalt
+		return companionShadowExceeded.of(req.ID)
 	}
-	return id
+	return companionExceeded.of(req.ID)
 }
 
 // violations returns the number of remembered violations and the time of the latest. It takes the
 // maximum of all generations, because after a network partition they may record the same
 // violations.
 func (gs *generationSet) violations(now bucket.Instant, req *LimitRequest) (n uint64, latest bucket.Instant) {
-	gs.eachAux(now, req.lockoutID(), func(_ *generation, e *entry) {
+	gs.eachAux(now, req.violationsID(), func(_ *generation, e *entry) {
 		n, latest = max(n, e.FixedValue()), max(latest, e.FixedStart())
 	})
 	return n, latest
@@ -122,7 +118,7 @@ func (p *Partition) writeViolation(now bucket.Instant, cause lastAttempt, req *L
 		return false
 	}
 	lasts := req.Limit.Lockout.After(uint64(cause.violation))
-	e, added := p.writeAux(cause.at, req.lockoutID(), lasts+req.Limit.Lockout.Memory(), uint64(cause.violation))
+	e, added := p.writeAux(cause.at, req.violationsID(), lasts+req.Limit.Lockout.Memory(), uint64(cause.violation))
 	if !added {
 		p.table.release(1)
 	}
@@ -165,8 +161,9 @@ func (ev *evaluation) lockedState(now bucket.Instant, n uint64, s *bucket.State)
 	s.Retry = max(s.Retry, lockout)
 }
 
-// compactViolations combines two entries that may record the same violations.
-func compactViolations(e *entry, o *entry) {
+// compactLockoutCompanions combines two entries that may record the same violation. It cannot tell which
+// companion they are, and keeps the higher value and the later instants for each.
+func compactLockoutCompanions(e *entry, o *entry) {
 	expiry := max(e.Expiry(), o.Expiry())
 	e.SetFixedValue(max(e.FixedValue(), o.FixedValue()))
 	e.SetFixedStart(max(e.FixedStart(), o.FixedStart()))
@@ -188,26 +185,18 @@ func (p *Partition) resetViolations(now bucket.Instant, req *LimitRequest) {
 	if !req.Limit.LocksOut() {
 		return
 	}
-	p.dropAux(now, req.pendingViolationID())
+	p.dropAux(now, companionPendingViolation.of(req.ID))
 	either := *req
 	for _, either.Shadow = range [...]bool{false, true} {
-		p.endAux(now, either.lockoutID(), endVoid, req.Limit.Lockout.After(math.MaxUint64)+req.Limit.Lockout.Memory())
+		p.endAux(now, either.violationsID(), endVoid, req.Limit.Lockout.After(math.MaxUint64)+req.Limit.Lockout.Memory())
 		p.dropAux(now, either.exceededID())
 	}
 }
 
 // A lockout does not apply to a limit that is higher than the exceeded one, as when a customer buys
-// a larger quota. The exceeded limit is a second auxiliary entry, because the whole
-// value of the first is the number of violations. Without capacity for it, the lockout
+// a larger quota. The exceeded limit is in companionExceeded, because the whole
+// value of companionViolations is the number of violations. Without capacity for it, the lockout
 // applies to any limit.
-
-const exceededSalt = 0x5a5a5a5
-
-func (req *LimitRequest) exceededID() ID {
-	id := req.lockoutID()
-	id.Entry ^= exceededSalt
-	return id
-}
 
 // recordExceeded records the limit of a lockout that begins now.
 func (p *Partition) recordExceeded(now bucket.Instant, req *LimitRequest, lasts bucket.Window) {

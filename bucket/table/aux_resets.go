@@ -5,30 +5,28 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
-// A counter cannot tell the hits before a reset from later ones in the same slot or window. So an auxiliary entry
-// (aux_entries.go) records when it was reset, until the earlier hits would have expired. Their refund then takes
+// A counter cannot tell the hits before a reset from later ones in the same slot or window. So its companionReset
+// (aux_companions.go) records when it was reset, until the earlier hits would have expired. Their refund then takes
 // no later ones, and the total of another region does not bring them back (region_ends.go).
 
-func resetID(counterID ID) ID {
-	return ID{Key: counterID.Key, Entry: uint64(resetWindow)<<hashBits | counterID.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
-}
+// A resetReach says which regions a reset is for. It is the value of companionReset.
+type resetReach uint64
 
-// The values of such an entry.
 const (
 	// resetEverywhere is a reset that joined regions send to each other.
-	resetEverywhere = 1
+	resetEverywhere resetReach = 1
 	// resetHere is that of a lockout, or one that this region knows only from a total.
-	resetHere = 2
+	resetHere resetReach = 2
 )
 
 // rememberReset records that a limit is about to be reset.
-func (p *Partition) rememberReset(now bucket.Instant, req *LimitRequest, reach uint64) {
+func (p *Partition) rememberReset(now bucket.Instant, req *LimitRequest, reach resetReach) {
 	until := p.lastExpiry(now, req)
 	if p.isCompared(req) { // other regions may have hits that this one lacks
 		until = max(until, now+Lifetime(&req.Limit))
-		p.dropAux(now, refundedID(req.ID))
+		p.dropAux(now, companionRefunded.of(req.ID))
 	}
-	p.writeSpare(now, resetID(req.ID), now, until, reach)
+	p.writeSpare(now, companionReset.of(req.ID), now, until, uint64(reach))
 }
 
 // writeSpare writes an auxiliary entry that began at an instant, and lasts at least as long as the one that it
@@ -73,7 +71,7 @@ func (gs *generationSet) hasValues(req *LimitRequest) bool {
 // resetAt returns when a counter was last reset, or 0 if the hits of that reset have expired. After a transfer
 // it is the earlier of the instants by both holders' clocks.
 func (gs *generationSet) resetAt(now bucket.Instant, counterID ID) (at bucket.Instant) {
-	gs.eachAux(now, resetID(counterID), func(_ *generation, e *entry) {
+	gs.eachAux(now, companionReset.of(counterID), func(_ *generation, e *entry) {
 		original, _ := e.Original()
 		at = max(at, min(original, e.FixedStart()))
 	})

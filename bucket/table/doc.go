@@ -32,7 +32,7 @@
 //	internal/counter     the layout of an entry, and the arithmetic of the algorithms
 //	entrytable.go        the hash table
 //	token_history*.go    what the holder remembers for refunds to a token bucket
-//	aux_*.go             auxiliary entries; aux_kinds.go lists them
+//	aux_*.go             auxiliary entries; aux_kinds.go and aux_companions.go list them
 //	generation*.go       adding up, compacting, merging and retiring generations
 //	end_*.go             keeping releases, settlements, refunds and resets final across merges
 //	export*.go           change tracking and encoding

@@ -77,8 +77,8 @@ func compactedName(a, b GenerationName) GenerationName {
 func (gs *generationSet) compactEntry(m, e *entry) {
 	isDenying := m.IsDenying() || e.IsDenying()
 	switch auxKindOf(m) {
-	case auxLockout:
-		compactViolations(m, e)
+	case auxLockoutGroup:
+		compactLockoutCompanions(m, e)
 	case auxMark:
 		compactMarks(m, e)
 	case auxEnd:

@@ -103,8 +103,8 @@ func (p *Partition) reset(now bucket.Instant, req *LimitRequest) {
 	p.resetViolations(now, req)
 }
 
-// resetHits removes a limit's hits from all generations. reach is resetEverywhere or resetHere.
-func (p *Partition) resetHits(now bucket.Instant, req *LimitRequest, reach uint64) {
+// resetHits removes a limit's hits from all generations.
+func (p *Partition) resetHits(now bucket.Instant, req *LimitRequest, reach resetReach) {
 	p.recordReset(now, req)
 	p.rememberReset(now, req, reach)
 	switch {
@@ -124,7 +124,7 @@ func (p *Partition) resetHits(now bucket.Instant, req *LimitRequest, reach uint6
 		}
 	}
 	p.voidTickets(now, req)
-	p.dropAux(now, req.lastAttemptID())
+	p.dropAux(now, companionLastAttempt.of(req.ID))
 	p.dropTenants(req.ID)
 }
 

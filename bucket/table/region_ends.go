@@ -10,7 +10,7 @@ import (
 )
 
 // A region can miss a refund or a reset, as it can miss hits. Its total is then the higher one, but must not raise
-// the others. So each region keeps the time of a counter's reset (aux_resets.go), and an auxiliary entry with the
+// the others. So each region keeps the time of a counter's reset (aux_resets.go), and its companionRefunded has the
 // sum of the refunds since. A region that lacks either takes the hits back itself.
 //
 // So two regions that lack nothing must have the same sum. Take a caller at 10 who spends 40 in one region and gets
@@ -23,15 +23,6 @@ const RefundsEverywhere = bucket.RefundableNothing
 
 // resetTolerance is by how much the times of one reset may differ in two regions.
 const resetTolerance = 10 * time.Second
-
-// refundedSalt distinguishes the sum of a counter's refunds from the time of its reset.
-const refundedSalt = 0x2d2d2d2
-
-func refundedID(counterID ID) ID {
-	id := resetID(counterID)
-	id.Entry ^= refundedSalt
-	return id
-}
 
 // Ends is what a region has taken back from a counter.
 type Ends struct {
@@ -50,7 +41,7 @@ func (gs *generationSet) endsOf(now bucket.Instant, counterID ID) (x Ends) {
 	if at := gs.resetAt(now, counterID); at != 0 {
 		x.ResetAgo = max(now.Sub(at), time.Millisecond)
 	}
-	gs.eachAux(now, refundedID(counterID), func(_ *generation, e *entry) { x.Refunded = max(x.Refunded, e.FixedValue()) })
+	gs.eachAux(now, companionRefunded.of(counterID), func(_ *generation, e *entry) { x.Refunded = max(x.Refunded, e.FixedValue()) })
 	return x
 }
 
@@ -74,21 +65,21 @@ func LateReset(age time.Duration) bucket.Op {
 // backdateReset moves the time of a counter's reset to what the operation from LateReset states.
 func (p *Partition) backdateReset(now bucket.Instant, req *LimitRequest, op bucket.Op) {
 	age := time.Duration(math.Pow(resetAgeStep, float64(op-InSeries)) * float64(time.Second))
-	if e := p.own.find(resetID(req.ID), counter.FixedFamily); op > InSeries && e != nil && e.FixedStart() == now {
+	if e := p.own.find(companionReset.of(req.ID), counter.FixedFamily); op > InSeries && e != nil && e.FixedStart() == now {
 		e.SetFixedStart(max(now.Add(-age), 1))
 	}
 }
 
 // wasResetEverywhere reports whether the other regions were to follow a counter's latest reset.
 func (gs *generationSet) wasResetEverywhere(now bucket.Instant, counterID ID) (was bool) {
-	gs.eachAux(now, resetID(counterID), func(_ *generation, e *entry) { was = was || e.FixedValue() == resetEverywhere })
+	gs.eachAux(now, companionReset.of(counterID), func(_ *generation, e *entry) { was = was || resetReach(e.FixedValue()) == resetEverywhere })
 	return was
 }
 
 // addRefunded adds to the sum of a counter's refunds.
 func (p *Partition) addRefunded(now bucket.Instant, req *LimitRequest, hits uint64) {
 	if hits > 0 && p.isCompared(req) {
-		p.writeSpare(now, refundedID(req.ID), now, p.endOfHits(now, req), saturating.Add(p.endsOf(now, req.ID).Refunded, hits))
+		p.writeSpare(now, companionRefunded.of(req.ID), now, p.endOfHits(now, req), saturating.Add(p.endsOf(now, req.ID).Refunded, hits))
 	}
 }
 
@@ -123,7 +114,7 @@ func (p *Partition) correctRefunded(now bucket.Instant, req *LimitRequest, op bu
 		return
 	}
 	rest := saturating.Sub(p.endsOf(now, req.ID).Refunded, amount)
-	p.dropAux(now, refundedID(req.ID))
+	p.dropAux(now, companionRefunded.of(req.ID))
 	p.addRefunded(now, req, rest)
 }
 
@@ -144,8 +135,8 @@ func (p *Partition) endOfHits(now bucket.Instant, req *LimitRequest) bucket.Inst
 // adoptEnds records the ends of another region, because the counter now reflects them.
 func (p *Partition) adoptEnds(now bucket.Instant, req *LimitRequest, other Ends) {
 	if p.endsOf(now, req.ID).hasMissedReset(other) {
-		p.dropAux(now, refundedID(req.ID))
-		p.writeSpare(now, resetID(req.ID), now.Add(-other.ResetAgo), p.endOfHits(now, req), resetHere)
+		p.dropAux(now, companionRefunded.of(req.ID))
+		p.writeSpare(now, companionReset.of(req.ID), now.Add(-other.ResetAgo), p.endOfHits(now, req), uint64(resetHere))
 	}
 	p.addRefunded(now, req, saturating.Sub(other.Refunded, p.endsOf(now, req.ID).Refunded))
 }
