@@ -1,6 +1,8 @@
 package table
 
 import (
+	"time"
+
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
@@ -65,6 +67,40 @@ func (m mark) union(other mark) mark {
 	return m | mark(other.counted()<<(m.highest()-other.highest())<<numberBits)
 }
 
+// A seriesAction is what a job of a series does.
+type seriesAction uint8
+
+const (
+	seriesCharge        seriesAction = iota // spend the amount, even beyond the limit
+	seriesRefund                            // refund the amount; bucket.MaxHits resets the limit
+	seriesRaiseRefunded                     // add the amount to the sum of the counter's refunds (region_ends.go)
+	seriesLowerRefunded                     // subtract it from that sum
+)
+
+// A seriesJob is a job of a series, decoded. A check has no field for most of it, so LateInSeries, LateReset
+// and RefundCorrection encode it in the operation, the sign of the hits, and the limit's COUNT.
+type seriesJob struct {
+	action seriesAction
+	amount uint64
+	// lateness is how long ago the hits of a charge were spent, in latenessSteps of the limit's Lifetime.
+	lateness int
+	// resetAge is how long ago a reset was made, or 0 if it is recent.
+	resetAge time.Duration
+}
+
+func decodeSeriesJob(op bucket.Op, hits int64, l *bucket.Limit) seriesJob {
+	steps := int(op - InSeries)
+	switch {
+	case hits < 0:
+		return seriesJob{action: seriesRefund, amount: uint64(-hits), resetAge: resetAgeOf(steps)}
+	case hits == 0 && op == raiseRefunded:
+		return seriesJob{action: seriesRaiseRefunded, amount: uint64(l.Count)}
+	case hits == 0 && op == lowerRefunded:
+		return seriesJob{action: seriesLowerRefunded, amount: uint64(l.Count)}
+	}
+	return seriesJob{action: seriesCharge, amount: uint64(hits), lateness: steps}
+}
+
 // spendInSeries is spendOnce for a job of a series.
 func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) {
 	id := markID(job.ID)
@@ -80,24 +116,33 @@ func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job J
 		return
 	}
 	p.writeAux(now, id, markWindow, uint64(known.union(markOf(job.ID))))
-	if hits > 0 && job.Op < InSeries+latenessSteps/4 {
+	switch x := decodeSeriesJob(job.Op, hits, &reqs[0].Limit); x.action {
+	case seriesCharge:
+		p.chargeInSeries(now, reqs, x, out)
+	case seriesRefund:
+		p.refundAndReport(now, reqs, x.amount, 0, job.ID, out)
+		p.backdateReset(now, &reqs[0], x.resetAge)
+	case seriesRaiseRefunded:
+		p.addRefunded(now, &reqs[0], x.amount)
+		p.reportAllowed(now, reqs, out)
+	case seriesLowerRefunded:
+		p.subtractRefunded(now, &reqs[0], x.amount)
+		p.reportAllowed(now, reqs, out)
+	}
+}
+
+// chargeInSeries spends the hits of another region. Without hits it only peeks.
+func (p *Partition) chargeInSeries(now bucket.Instant, reqs []LimitRequest, x seriesJob, out *bucket.Outcome) {
+	if x.amount > 0 && x.lateness < latenessSteps/4 {
 		p.followFirstHit(now, &reqs[0])
 	}
-	switch {
-	case hits < 0:
-		p.refundAndReport(now, reqs, uint64(-hits), 0, job.ID, out)
-		p.backdateReset(now, &reqs[0], job.Op)
-		return
-	case hits == 0 && (job.Op == raiseRefunded || job.Op == lowerRefunded):
-		p.correctRefunded(now, &reqs[0], job.Op)
-		p.reportAllowed(now, reqs, out)
-	case job.Op > InSeries && hits > 0 && len(reqs) == 1 && reqs[0].Limit.Unit == bucket.Hits:
-		p.chargeLate(now, reqs, job, uint64(hits), out)
-	default:
-		p.decide(now, reqs, Job{Op: bucket.Charge}, uint64(hits), out, p.evaluations(len(reqs)))
+	if x.lateness > 0 && x.amount > 0 && len(reqs) == 1 && reqs[0].Limit.Unit == bucket.Hits {
+		p.chargeLate(now, reqs, x.lateness, x.amount, out)
+	} else {
+		p.decide(now, reqs, Job{Op: bucket.Charge}, x.amount, out, p.evaluations(len(reqs)))
 	}
-	if out.Allowed && hits > 0 {
-		p.noteForeignHits(now, &reqs[0], &p.evaluationBuf[0], uint64(hits))
+	if out.Allowed && x.amount > 0 {
+		p.noteForeignHits(now, &reqs[0], &p.evaluationBuf[0], x.amount)
 	}
 }
 

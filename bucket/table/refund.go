@@ -51,6 +51,13 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 func (p *Partition) refundAndReport(
 	now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, job bucket.JobID, out *bucket.Outcome,
 ) {
+	if isReset := hits == bucket.MaxHits && r == 0; isReset {
+		for i := range reqs {
+			p.reset(now, &reqs[i])
+		}
+		p.reportAllowed(now, reqs, out)
+		return
+	}
 	var before [bucket.MaxWants]uint64
 	evs := p.evaluations(len(reqs))
 	for i := range reqs {
@@ -63,7 +70,7 @@ func (p *Partition) refundAndReport(
 	for i := range reqs {
 		refunded = max(refunded, saturating.Sub(before[i], p.evaluationBuf[i].used))
 	}
-	if isReset := hits == bucket.MaxHits && r == 0; isReset || refunded == 0 {
+	if refunded == 0 {
 		return
 	}
 	setReplaced(out, min(refunded, hits))
@@ -82,8 +89,6 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 	}
 	for i := range reqs {
 		switch req := &reqs[i]; {
-		case hits == bucket.MaxHits && r == 0:
-			p.reset(now, req)
 		case hits == 0 || isDuplicate(reqs, i):
 		case req.Limit.Unit == bucket.Places:
 			p.releasePermits(now, req, int(hits))

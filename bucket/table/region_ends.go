@@ -62,10 +62,17 @@ func LateReset(age time.Duration) bucket.Op {
 	return InSeries + bucket.Op(min(math.Ceil(math.Log(age.Seconds())/math.Log(resetAgeStep)), latenessSteps-1))
 }
 
-// backdateReset moves the time of a counter's reset to what the operation from LateReset states.
-func (p *Partition) backdateReset(now bucket.Instant, req *LimitRequest, op bucket.Op) {
-	age := time.Duration(math.Pow(resetAgeStep, float64(op-InSeries)) * float64(time.Second))
-	if e := p.own.find(companionReset.of(req.ID), counter.FixedFamily); op > InSeries && e != nil && e.FixedStart() == now {
+// resetAgeOf is the reverse of LateReset, for the steps above InSeries.
+func resetAgeOf(steps int) time.Duration {
+	if steps == 0 {
+		return 0
+	}
+	return time.Duration(math.Pow(resetAgeStep, float64(steps)) * float64(time.Second))
+}
+
+// backdateReset records that the reset which a counter has just had was made some time ago.
+func (p *Partition) backdateReset(now bucket.Instant, req *LimitRequest, age time.Duration) {
+	if e := p.own.find(companionReset.of(req.ID), counter.FixedFamily); age > 0 && e != nil && e.FixedStart() == now {
 		e.SetFixedStart(max(now.Add(-age), 1))
 	}
 }
@@ -84,7 +91,7 @@ func (p *Partition) addRefunded(now bucket.Instant, req *LimitRequest, hits uint
 }
 
 // These jobs of a series correct the sum of a counter's refunds. They have no hits, and the COUNT of their limit
-// is the amount, so a holder that does not know them only peeks.
+// is the amount (decodeSeriesJob).
 const (
 	raiseRefunded = InSeries + 1
 	lowerRefunded = InSeries + 2
@@ -106,13 +113,8 @@ func RefundCorrection(l bucket.Limit, change int64) (bucket.Op, bucket.Limit) {
 	return op, l
 }
 
-// correctRefunded applies a job from RefundCorrection.
-func (p *Partition) correctRefunded(now bucket.Instant, req *LimitRequest, op bucket.Op) {
-	amount := uint64(req.Limit.Count)
-	if op == raiseRefunded {
-		p.addRefunded(now, req, amount)
-		return
-	}
+// subtractRefunded subtracts from the sum of a counter's refunds.
+func (p *Partition) subtractRefunded(now bucket.Instant, req *LimitRequest, amount uint64) {
 	rest := saturating.Sub(p.endsOf(now, req.ID).Refunded, amount)
 	p.dropAux(now, companionRefunded.of(req.ID))
 	p.addRefunded(now, req, rest)

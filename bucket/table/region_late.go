@@ -57,10 +57,10 @@ func (p *Partition) followFirstHit(now bucket.Instant, req *LimitRequest) {
 	}
 }
 
-// chargeLate spends hits under one limit, as of the time that the job states.
-func (p *Partition) chargeLate(now bucket.Instant, reqs []LimitRequest, job Job, hits uint64, out *bucket.Outcome) {
+// chargeLate spends hits under one limit, as of so many latenessSteps ago.
+func (p *Partition) chargeLate(now bucket.Instant, reqs []LimitRequest, lateness int, hits uint64, out *bucket.Outcome) {
 	req, evs := &reqs[0], p.evaluations(1)
-	at := max(now-Lifetime(&req.Limit)*bucket.Instant(job.Op-InSeries)/latenessSteps, 0)
+	at := max(now-Lifetime(&req.Limit)*bucket.Instant(lateness)/latenessSteps, 0)
 	p.evaluate(now, req, 0, &evs[0])
 	evs[0].amount = hits
 	if !p.insertMissing(now, reqs, evs, 0) {
