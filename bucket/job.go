@@ -58,8 +58,8 @@ const (
 	// RefundableNothing is for a known cost. The job reserves only concurrency slots.
 	RefundableNothing
 	// RefundableAll is for a job that may not count at all. With Settle, it makes a cost of 0 refund
-	// limits on requests too. A refund with Once that carries RefundableAll is skipped, because
-	// earlier releases send one beside such a settlement.
+	// limits on requests too. A refund with Once that carries RefundableAll is skipped. One is
+	// sent beside such a settlement, for the clients that cannot pass RefundableAll on.
 	RefundableAll
 )
 

@@ -5,11 +5,10 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/bucket/table/internal/counter"
 )
 
 // Windows that began with their first hits overlap, and are compacted into one that is longer than two
-// of them. Earlier releases have stored its beginning as it is.
+// of them. Its record has its beginning as it is.
 func TestStoredWindowThatBeganLongAgo(t *testing.T) {
 	p, w := openPartition(10), request(withAlgorithm(sliding(5, time.Hour), bucket.FirstHitWindow, 0), "k")
 	allowed(t, p, noon, 5, w)
@@ -23,16 +22,13 @@ func TestStoredWindowThatBeganLongAgo(t *testing.T) {
 
 // An export reads the clock before it locks. A settlement may come between, and drop a ticket at a
 // later instant.
-func TestRecordOfADroppedTicketFitsTheReleaseBefore(t *testing.T) {
-	p, w := openPartition(10), scoped(sliding(5, time.Hour), "k")
+func TestATicketThatIsDroppedDuringAnExportIsRemovedFromTheReplica(t *testing.T) {
+	p, replica, w := openPartition(10), openPartition(10), scoped(sliding(5, time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, jobNumber(1)}, 1, w)
-	p.ExportAll(noon, false)
+	replica.Replace(prepare(t, replica, noon, p.ExportAll(noon, false)))
 	do(t, p, noon+second+1, Job{bucket.Settle, jobNumber(1)}, 1, w)
-	for _, r := range p.ExportChanges(noon+second, false).Generations[0].Records {
-		for _, d := range r.Data[1:3] {
-			if maxOffset := 2 * r.ID.Window().Micros(); r.Kind() == counter.Fixed && (bucket.Instant(d) < -maxOffset || bucket.Instant(d) > maxOffset) {
-				t.Errorf("record %+v has a duration above two windows, which the previous release rejects", r)
-			}
-		}
+	replica.Apply(prepare(t, replica, noon+second, p.ExportChanges(noon+second, false)))
+	if got := replica.Reserved(noon+second, &w); got != 0 {
+		t.Errorf("Reserved() on the replica = %d, want 0", got)
 	}
 }

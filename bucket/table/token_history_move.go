@@ -13,7 +13,7 @@ import (
 //
 // A history is true only together with the entries that it was exported with. So its layers are records of the
 // export, but never entries of a table: an import takes them into memory, and the next import replaces them.
-// Release 0.6.0 stores them as entries until they expire. It exports them without isLayer, so they are ignored.
+// A snapshot of release 0.6.0 may have stale layers from a newer peer. They lack isLayer, so they are ignored.
 //
 //	ID.Key              layersKey
 //	hash in ID.Entry    the position, from the lowest layer

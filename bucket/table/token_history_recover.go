@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/saturating"
 )
 
-// After a failover, a merge or an upgrade from release 0.6.0, a token bucket has open reservations but no history
+// After a failover or a merge, a token bucket has open reservations but no history
 // (token_history.go). Their tickets tell when they were made, which gives their layers. The bucket's other
 // missing tokens count as its latest. So all settlements together return too little by at most what the bucket
 // refills during the longest of those jobs.

@@ -62,11 +62,11 @@ func TestSettlementsLeaveEveryKindOfLaterSpend(t *testing.T) {
 
 func TestTicketsReplaceALostHistory(t *testing.T) {
 	for name, damage := range map[string]func(r *Record){
-		"none":                  func(*Record) {},
-		"through release 0.6.0": func(r *Record) { r.Data[layerPart] = 0 },
-		"an invalid fraction":   func(r *Record) { r.Data[layerPart] |= 1 << 60 },
-		"equal heights":         func(r *Record) { r.Data[0] = 50000 },
-		"equal instants":        func(r *Record) { r.Data[2] = 0 },
+		"none":                    func(*Record) {},
+		"stored by release 0.6.0": func(r *Record) { r.Data[layerPart] = 0 },
+		"an invalid fraction":     func(r *Record) { r.Data[layerPart] |= 1 << 60 },
+		"equal heights":           func(r *Record) { r.Data[0] = 50000 },
+		"equal instants":          func(r *Record) { r.Data[2] = 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := openTokenJobs(t)

@@ -74,17 +74,10 @@ func (e *Entry) Record(now bucket.Instant) Record {
 		param = uint64(last-g.Start(newest)) << 8 / g.Width
 	case Fixed:
 		param = e.param()
-		r.Data = [5]uint64{e.data[fixedHits], uint64(e.clampToTwoWindows(e.FixedEnd() - now)), uint64(e.clampToTwoWindows(now - e.FixedStart()))}
+		r.Data = [5]uint64{e.data[fixedHits], uint64(e.FixedEnd() - now), uint64(now - e.FixedStart())}
 	}
 	r.Header = uint64(max(e.Expiry()-now, 0))<<expiryShift | param<<recordParamShift | e.header&(denyingMask|kindMask)
 	return r
-}
-
-// clampToTwoWindows limits a duration in the record of a fixed window to two windows in either
-// direction. The previous release rejects a larger one, and the whole partition with it. An entry
-// can exceed the bound after compaction, after Expire, or if the clock jumped backward.
-func (e *Entry) clampToTwoWindows(d bucket.Instant) bucket.Instant {
-	return min(max(d, -2*e.Span()), 2*e.Span())
 }
 
 // TokenRecord exports e, which is one of the entries of a token bucket, as of now.
@@ -213,7 +206,6 @@ func (e *Entry) slotsFromRecord(last bucket.Instant, into uint64) {
 // fixedFromRecord preserves an end that is unaligned on this node's clock. If it is in the second
 // half of a local window, the entry is kept until the local boundary (fixed.go).
 func (e *Entry) fixedFromRecord(now bucket.Instant, param uint64) {
-	// Earlier releases stored these without clamping.
 	until, since := e.clampToTwoWindows(bucket.Instant(e.data[1])), e.clampToTwoWindows(bucket.Instant(e.data[2]))
 	end := now + until
 	e.data[fixedEnds], e.data[fixedBegan] = uint64(end), uint64(now-since)
@@ -228,4 +220,10 @@ func (e *Entry) fixedFromRecord(now bucket.Instant, param uint64) {
 		expiry = next
 	}
 	e.SetExpiry(expiry)
+}
+
+// clampToTwoWindows limits a duration in the record of a fixed window to two windows in either direction. An
+// entry can exceed that after compaction, after Expire, or if the clock jumped backward.
+func (e *Entry) clampToTwoWindows(d bucket.Instant) bucket.Instant {
+	return min(max(d, -2*e.Span()), 2*e.Span())
 }
