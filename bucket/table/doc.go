@@ -74,6 +74,23 @@
 //     slot, or by one unit of an exact timestamp.
 //   - PrepareInto reserves capacity, so the table never exceeds its bound.
 //
+// # Refunds to a token bucket
+//
+// A refund must leave a bucket as if its hits had never been spent, which depends on what was spent since.
+// One calculation answers that for every refund: it takes the tokens from the bucket's layers (counter.Layers).
+// The layers have three sources, because each is missing where the next is needed:
+//
+//   - The history has all layers, and is exact (token_history.go). It needs memory and changes with every
+//     spend. So only a bucket that expects overlapping refunds has one, and it is not replicated.
+//   - The summary has two layers, in spare bits of the entry (counter.Sum.Summary). It serves the refunds that
+//     nothing has announced, such as a rollback or the return of a lease, and buckets without memory for a
+//     history. A new history begins with it.
+//   - Tickets rebuild a history after a failover or a merge (token_history_recover.go). With only the summary,
+//     each job that was running then would get back too little, and those losses would add up.
+//
+// The bucket of a tenant uses the summary alone, because layers assume one rate and a tenant's changes with
+// every share. settleTenant bounds what its settlements lose by that.
+//
 // # Guarantees
 //
 //   - No over-admission: at most COUNT hits in any window (sliding_window), at most COUNT in each
