@@ -20,7 +20,7 @@ type lockoutSimulation struct {
 	boxed, bare LimitRequest
 	sides       []*lockoutSide
 	moves       int
-	log         []string
+	log         lazyLog
 }
 
 // A lockoutSide is the holder on one side of a network partition, with the violations that it knows.
@@ -72,7 +72,7 @@ func mustParse(t testing.TB, text string) bucket.Limit {
 
 func (w *lockoutSimulation) fail(format string, args ...any) {
 	w.t.Helper()
-	w.t.Fatalf("%v\n%v\n%s", w.boxed.Limit, w.log[max(0, len(w.log)-15):], fmt.Sprintf(format, args...))
+	w.t.Fatalf("%v\n%s%s", w.boxed.Limit, w.log.tail(15), fmt.Sprintf(format, args...))
 }
 
 func (w *lockoutSimulation) step() {
@@ -118,7 +118,7 @@ func (w *lockoutSimulation) take(s *lockoutSide, hits uint32) {
 		w.fail("%v", err)
 	}
 	if locked {
-		w.log = append(w.log, fmt.Sprintf("%d: %d: locked out until %d: %+v\n", w.now, hits, until, out))
+		w.log.addf("%d: %d: locked out until %d: %+v", w.now, hits, until, out)
 		never := hits > w.boxed.Limit.Most()
 		if err := s.p.Take(now, []LimitRequest{w.bare}, 0, &plain); err != nil {
 			w.fail("%v", err)
@@ -133,7 +133,7 @@ func (w *lockoutSimulation) take(s *lockoutSide, hits uint32) {
 	if err := s.p.Take(now, []LimitRequest{w.bare}, hits, &plain); err != nil {
 		w.fail("%v", err)
 	}
-	w.log = append(w.log, fmt.Sprintf("%d: %d: %+v, without a lockout %+v\n", w.now, hits, out, plain))
+	w.log.addf("%d: %d: %+v, without a lockout %+v", w.now, hits, out, plain)
 	if out.Allowed != plain.Allowed || out.Current != plain.Current || out.Never != plain.Never {
 		w.fail("the limit without a lockout decides otherwise")
 	}
@@ -178,7 +178,7 @@ func (w *lockoutSimulation) move(s *lockoutSide) {
 		first.offences = slices.DeleteFunc(first.offences, func(o modelViolations) bool { return o.latest <= s.resetAt+second })
 		first.offences = append(first.offences, news...)
 		w.sides = w.sides[:1]
-		w.log = append(w.log, fmt.Sprintln(w.now, "merge"))
+		w.log.addf("%d: merge", w.now)
 	case w.r.IntN(2) == 0:
 		q := openPartition(100)
 		q.SetState(Open, uint64(w.moves+1))
@@ -192,7 +192,7 @@ func (w *lockoutSimulation) move(s *lockoutSide) {
 			other.offences[i].copied = true
 		}
 		w.sides = append(w.sides, other)
-		w.log = append(w.log, fmt.Sprintln(w.now, "split"))
+		w.log.addf("%d: split", w.now)
 	default:
 		q := openPartition(100)
 		q.SetState(Open, uint64(w.moves+1))
@@ -202,14 +202,14 @@ func (w *lockoutSimulation) move(s *lockoutSide) {
 		}
 		q.Replace(replicateTo(q, shift))
 		s.p, s.shift = q, shift
-		w.log = append(w.log, fmt.Sprintln(w.now, "hand over"))
+		w.log.addf("%d: hand over", w.now)
 	}
 }
 
 func TestLockoutsAgainstModel(t *testing.T) {
 	for seed := range seeds(12000) {
 		w := newLockoutSimulation(t, rand.New(rand.NewPCG(uint64(seed), 3)))
-		w.log = append(w.log, fmt.Sprintln("seed", seed))
+		w.log.addf("seed %d", seed)
 		for range 40 {
 			w.step()
 		}

@@ -17,7 +17,7 @@ func TestPermits(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	ends := map[bucket.JobID]bucket.Instant{}
 	full := 0
-	for i := range 100_000 {
+	for i := range max(randomRuns(100_000), 30_000) { // a permit lasts 12,000 steps
 		now := noon + bucket.Instant(i)*second/400
 		for job, end := range ends {
 			switch {

@@ -21,7 +21,7 @@ type valueSimulation struct {
 	sides []*valueSide
 	moves int
 	jobs  uint64
-	log   []string
+	log   lazyLog
 }
 
 type valueSide struct {
@@ -72,7 +72,7 @@ func (s *valueSide) counts(now bucket.Instant, value uint32) bool {
 
 func (w *valueSimulation) fail(format string, args ...any) {
 	w.t.Helper()
-	w.t.Fatalf("%v\n%v\n%s", w.limit.Limit, w.log[max(0, len(w.log)-15):], fmt.Sprintf(format, args...))
+	w.t.Fatalf("%v\n%s%s", w.limit.Limit, w.log.tail(15), fmt.Sprintf(format, args...))
 }
 
 func (w *valueSimulation) step() {
@@ -90,7 +90,7 @@ func (w *valueSimulation) step() {
 	case 0:
 		w.move(s)
 	case 1:
-		w.log = append(w.log, fmt.Sprintln(w.now, "reset"))
+		w.log.addf("%d: reset", w.now)
 		w.must(s.p.Refund(w.now+s.shift, []LimitRequest{x}, bucket.MaxHits, 0, new(bucket.Outcome)))
 		s.known, s.resetAt = nil, w.now
 	case 2, 3, 4:
@@ -120,7 +120,7 @@ func (w *valueSimulation) take(s *valueSide, x LimitRequest, job Job, hits int64
 	} else {
 		w.must(s.p.Do(w.now+s.shift, []LimitRequest{x}, job, hits, &out))
 	}
-	w.log = append(w.log, fmt.Sprintf("%d: %d of %x for %v: %+v\n", w.now, hits, x.Value, job, out))
+	w.log.addf("%d: %d of %x for %v: %+v", w.now, hits, x.Value, job, out)
 	fits := n < int(x.Limit.Count)
 	if out.Allowed != fits {
 		w.fail("%d other values count", n)
@@ -183,7 +183,7 @@ func (w *valueSimulation) refund(s *valueSide) {
 			return
 		}
 	}
-	w.log = append(w.log, fmt.Sprintf("%d: take back %x of %v: %+v\n", w.now, b.value, b.by, out))
+	w.log.addf("%d: take back %x of %v: %+v", w.now, b.value, b.by, out)
 	s.known = slices.DeleteFunc(s.known, func(v modelValue) bool { return v.value == b.value && v.by == b.by })
 	s.undone = append(s.undone, b.by)
 }
@@ -224,7 +224,7 @@ func (w *valueSimulation) move(s *valueSide) {
 		}
 		a.known = append(a.known, slices.DeleteFunc(b.known, func(v modelValue) bool { return v.copied })...)
 		w.sides = w.sides[:1]
-		w.log = append(w.log, fmt.Sprintln(w.now, "merge"))
+		w.log.addf("%d: merge", w.now)
 		return
 	}
 	q := openPartition(2000)
@@ -240,13 +240,13 @@ func (w *valueSimulation) move(s *valueSide) {
 			other.known[i].copied = true
 		}
 		w.sides = append(w.sides, other)
-		w.log = append(w.log, fmt.Sprintln(w.now, "split"))
+		w.log.addf("%d: split", w.now)
 		return
 	}
 	shift := bucket.Instant(w.r.Int64N(int64(10 * minute)))
 	q.Replace(replicateTo(q, s, shift))
 	s.p, s.shift = q, shift
-	w.log = append(w.log, fmt.Sprintln(w.now, "hand over"))
+	w.log.addf("%d: hand over", w.now)
 }
 
 func TestValuesAgainstModel(t *testing.T) {
@@ -254,7 +254,7 @@ func TestValuesAgainstModel(t *testing.T) {
 		r := rand.New(rand.NewPCG(uint64(seed), 4))
 		l := bucket.Limit{Count: 1 + uint32(r.IntN(6)), Window: bucket.Window(1000 * (5 + r.IntN(100))), Unit: bucket.Values}
 		w := &valueSimulation{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), limit: request(l, "k"), sides: []*valueSide{{p: openPartition(2000)}}}
-		w.log = append(w.log, fmt.Sprintln("seed", seed))
+		w.log.addf("seed %d", seed)
 		for range 40 {
 			w.step()
 		}

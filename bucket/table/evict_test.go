@@ -21,7 +21,6 @@ func openTable(parts, maxEntries int) *Table {
 
 // takeOn spends on the partition that the limit request belongs to.
 func takeOn(t testing.TB, tab *Table, now bucket.Instant, hits uint32, w LimitRequest) bucket.Outcome {
-	t.Helper()
 	return take(t, tab.Partition(w.ID.Partition(len(tab.partitions))), now, hits, w)
 }
 

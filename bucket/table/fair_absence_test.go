@@ -55,7 +55,7 @@ func TestTheSharesOfACrowdThatHasLeftAreLent(t *testing.T) {
 }
 
 func TestTheShareOfATenantThatHasLeftIsLent(t *testing.T) {
-	for i, algorithm := range algorithmNames {
+	for i, algorithm := range alternate(1, algorithmNames) {
 		for _, rate := range variants(i, 0.4, 3) {
 			stays := &sender{rate: 5, until: 8}
 			simulate(t, "1000/1m "+algorithm, "", stays, &sender{rate: rate, until: 5.9})
@@ -68,7 +68,7 @@ func TestTheShareOfATenantThatHasLeftIsLent(t *testing.T) {
 
 // Each visitor is gone at once, but together they are a steady demand. It must count once.
 func TestAStreamOfVisitorsKeepsWhatItUses(t *testing.T) {
-	for i, algorithm := range algorithmNames {
+	for i, algorithm := range alternate(0, algorithmNames) {
 		for _, c := range variants(i, []struct{ perWindow, requests int }{{5, 1}, {60, 1}, {20, 3}}...) {
 			stream := visitors(c.perWindow*simulatedWindows, c.requests, 0, simulatedWindows)
 			random := rand.New(rand.NewPCG(3, 4))

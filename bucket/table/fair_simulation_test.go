@@ -89,12 +89,12 @@ func TestFairShareUnderOtherTraffic(t *testing.T) {
 
 func TestANewcomerThatObeysGetsAsMuchAsOneThatHammers(t *testing.T) {
 	const joins = 5
-	for _, limit := range fairLimits {
+	for _, limit := range alternate(0, fairLimits) {
 		for _, rate := range variants(0, 1.0, 20) {
 			t.Run(fmt.Sprintf("%s, sending %v times the limit", limit, rate), func(t *testing.T) {
 				run := func(newcomer sender) *sender {
 					newcomer.rate, newcomer.from, newcomer.until = rate, joins, joins+8
-					simulate(t, limit, "", &sender{rate: 3, until: joins + 8}, &sender{rate: 0.01}, &newcomer)
+					simulate(t, limit, "", &sender{rate: 3, until: joins + 8}, &sender{rate: 0.01, until: joins + 8}, &newcomer)
 					return &newcomer
 				}
 				hammers, obeys := run(sender{}), run(sender{obeys: true, wholeSeconds: true})
@@ -112,7 +112,7 @@ func TestANewcomerThatObeysGetsAsMuchAsOneThatHammers(t *testing.T) {
 }
 
 func TestWeightsHoldAmongTenantsThatObey(t *testing.T) {
-	for _, limit := range fairLimits {
+	for _, limit := range alternate(1, fairLimits) {
 		heavy, light := &sender{rate: 10, weight: 4, obeys: true, wholeSeconds: true}, &sender{rate: 10, obeys: true, wholeSeconds: true}
 		simulate(t, limit, "", light, heavy)
 		t.Logf("%s: ratio %.2f, used %.3f", limit, used(heavy)/used(light), used(heavy, light))
@@ -198,7 +198,7 @@ func TestWeightsHoldUnderASmallBurst(t *testing.T) {
 // Each quiet tenant uses twice the headroom. A newcomer empties that, so some of their requests are denied.
 func TestALargeQuietTenantRecoversFromADenial(t *testing.T) {
 	const joins = 10
-	for _, obeys := range []bool{false, true} {
+	for _, obeys := range variants(0, false, true) {
 		quiet := repeatSender(2, sender{rate: 0.1, until: joins + 1})
 		loud := []*sender{
 			{rate: 1.6, weight: 1, until: joins + 1},

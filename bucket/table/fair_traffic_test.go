@@ -36,7 +36,8 @@ type sender struct {
 	sent, allowed [simulatedWindows]float64
 }
 
-const simulatedWindows, warmUpWindows = 43, 3
+// warmUpWindows are the first of the simulatedWindows, which do not count.
+const warmUpWindows = 3
 
 func (s *sender) got(from, to int) float64 { return sum(s.allowed[from:to]) / float64(to-from) }
 
@@ -115,6 +116,7 @@ func simulate(t *testing.T, text, headroomText string, senders ...*sender) {
 	}
 	random, window := rand.New(rand.NewPCG(1, 2)), limit.Window.Longest()
 	p, plain := openPartition(1<<20), openPartition(1<<20)
+	shared, plainReq := tenantRequest(limit, 1, 1), request(limit, "shared")
 	var due events
 	for i, s := range senders {
 		s.cost = max(s.cost, 1)
@@ -124,8 +126,8 @@ func simulate(t *testing.T, text, headroomText string, senders ...*sender) {
 	for jobs := 1; len(due) > 0 && due[0].at < simulatedWindows; jobs++ {
 		e := heap.Pop(&due).(event)
 		s, now := senders[e.sender], noon.Add(time.Duration(e.at*float64(window)))
-		req, plainReq := tenantRequest(limit, uint32(e.sender+1), s.weight), request(limit, "shared")
-		req.Tenant.Headroom = headroom
+		req := shared
+		req.Tenant.ID, req.Tenant.Weight, req.Tenant.Headroom = uint32(e.sender+1), max(s.weight, 1), headroom
 		if e.settle != 0 {
 			do(t, p, now, Job{bucket.Settle, e.settle}, int64(s.cost), req)
 			do(t, plain, now, Job{bucket.Settle, e.settle}, int64(s.cost), plainReq)

@@ -60,9 +60,9 @@ func exportGeneration(t testing.TB, p *Partition, now bucket.Instant, name Gener
 }
 
 func prepare(t testing.TB, p *Partition, now bucket.Instant, ls *Export) *Prepared {
-	t.Helper()
 	pr, err := p.Prepare(now, ls)
 	if err != nil {
+		t.Helper()
 		t.Fatal(err)
 	}
 	return pr

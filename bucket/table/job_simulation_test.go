@@ -1,6 +1,7 @@
 package table
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -39,7 +40,7 @@ type jobSimulation struct {
 	moves                            int
 	movedAt                          bucket.Instant
 	next                             bucket.JobID
-	log                              []logged
+	log                              lazyLog
 	ends                             []jobEnd // the settlements during the current network partition
 }
 
@@ -71,20 +72,11 @@ func newJobSimulation(t testing.TB, r *rand.Rand) *jobSimulation {
 	return w
 }
 
-// A logged is one log message, which is formatted only if the test fails.
-type logged struct {
-	format string
-	args   []any
-}
-
-func (w *jobSimulation) logf(format string, args ...any) { w.log = append(w.log, logged{format, args}) }
+func (w *jobSimulation) logf(format string, args ...any) { w.log.addf(format, args...) }
 
 func (w *jobSimulation) fail(format string, args ...any) {
 	w.t.Helper()
-	for _, l := range append(w.log[:1:1], w.log[max(1, len(w.log)-15):]...) {
-		w.t.Logf(l.format, l.args...)
-	}
-	w.t.Fatalf(format, args...)
+	w.t.Fatalf("%s%s", w.log.tail(15), fmt.Sprintf(format, args...))
 }
 
 func (w *jobSimulation) reqs() (ws []LimitRequest) {

@@ -21,9 +21,9 @@ func scoped(l bucket.Limit, key string) LimitRequest {
 func jobNumber(i int) bucket.JobID { return bucket.JobID(i)*0x9e3779b97f4a7c15 + 1 }
 
 func do(t testing.TB, p *Partition, now bucket.Instant, job Job, hits int64, reqs ...LimitRequest) bucket.Outcome {
-	t.Helper()
 	var out bucket.Outcome
 	if err := p.Do(now, reqs, job, hits, &out); err != nil {
+		t.Helper()
 		t.Fatalf("%v of %x at %v: %v", job.Op, job.ID, now, err)
 	}
 	return out
@@ -141,14 +141,15 @@ func TestIDsLeaveCapacity(t *testing.T) {
 		other := request(sliding(1000, 20*time.Minute), "other")
 		allowed(t, p, noon, 1, other)
 		now := noon
-		for i := range 80_000 {
+		jobs := max(randomRuns(80_000), maxJobEntries+5000)
+		for i := range jobs {
 			now += step
 			do(t, p, now, Job{op, jobNumber(i)}, 1, w)
 		}
 		if n := p.Len(); n > maxJobEntries+100 || p.table.Stats().JobsEvicted == 0 || p.table.Stats().Evicted > 0 {
 			t.Errorf("%v: Len() = %d, Stats() = %+v; want about maxJobEntries, and only jobs evicted", op, n, p.table.Stats())
 		}
-		if out := do(t, p, now, Job{op, jobNumber(79_000)}, 1, w); !out.Repeat {
+		if out := do(t, p, now, Job{op, jobNumber(jobs - 1000)}, 1, w); !out.Repeat {
 			t.Errorf("%v: a recent job ID was evicted, want Repeat", op)
 		}
 		if out := take(t, p, now, 0, other); out.Current != 1 {

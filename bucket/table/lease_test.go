@@ -3,7 +3,6 @@ package table
 import (
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,13 +12,14 @@ import (
 )
 
 func lease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, maxTerm time.Duration, reqs ...LimitRequest) (uint32, bucket.Instant, bucket.Outcome) {
-	t.Helper()
 	var out bucket.Outcome
 	n, term, err := p.Lease(now, reqs, hits, maxTerm, &out)
 	if err != nil {
+		t.Helper()
 		t.Fatal(err)
 	}
 	if (n == 0) != (term == 0) || (n == 0) != (out.Receipt == 0) || n > hits || term > maxTerm || !out.Allowed {
+		t.Helper()
 		t.Fatalf("Lease() = %d hits for %v, %+v; want hits, term and receipt all set or all zero, and within the request", n, term, out)
 	}
 	return n, now.Add(term), out
@@ -39,7 +39,8 @@ type leaseSimulation struct {
 	maxCapacity []uint64   // the largest COUNT or burst so far
 	grants      []grant
 	taken       []takenHits
-	log         []string
+	log         lazyLog
+	handedOut   int // how often leased hits were used
 }
 
 type grant struct {
@@ -116,11 +117,11 @@ func (h *leaseSimulation) passTime() {
 
 func (h *leaseSimulation) fail(format string, args ...any) {
 	h.t.Helper()
-	h.t.Fatalf("%s\n%s", strings.Join(h.log[max(0, len(h.log)-15):], "\n"), fmt.Sprintf(format, args...))
+	h.t.Fatalf("%s%s", h.log.tail(15), fmt.Sprintf(format, args...))
 }
 
 func (h *leaseSimulation) logf(format string, args ...any) {
-	h.log = append(h.log, fmt.Sprintf("%d %d: ", h.real, h.now-noon)+fmt.Sprintf(format, args...))
+	h.log.addf("%d %d: "+format, append([]any{h.real, h.now - noon}, args...)...)
 }
 
 // admitted records hits that some caller was allowed, and checks that they are not too many.
@@ -191,14 +192,14 @@ func (h *leaseSimulation) step() {
 		if err := h.p.Take(h.now, ws, n, &out); err != nil {
 			h.fail("%v", err)
 		}
-		h.logf("take %d of %s: %+v", n, show(ws), out)
+		h.logf("take %d of %s: %+v", n, shown(ws), out)
 		if out.Allowed {
 			h.admitted(n)
 			h.taken = append(h.taken, takenHits{r: out.Receipt, hits: n, when: h.real})
 		}
 	case 2, 3:
 		got, end, out := lease(h.t, h.p, h.now, n, time.Duration(h.r.Int64N(int64(600*time.Millisecond))), ws...)
-		h.logf("lease %d of %d of %s until %d: %+v", got, n, show(ws), end-noon, out)
+		h.logf("lease %d of %d of %s until %d: %+v", got, n, shown(ws), end-noon, out)
 		if got > 0 {
 			h.grants = append(h.grants, grant{got, h.real + end - h.now, out.Receipt})
 			for i := range h.truth {
@@ -213,6 +214,7 @@ func (h *leaseSimulation) step() {
 		l := &h.grants[i]
 		if k := min(l.hits, 1+h.r.Uint32N(l.hits+1)); h.real <= l.end && k > 0 && h.r.IntN(4) > 0 {
 			l.hits -= k
+			h.handedOut++
 			h.logf("hand out %d of a lease until %d", k, l.end)
 			h.admitted(k)
 			return
@@ -258,11 +260,11 @@ func TestLeasedHitsNeverOverAdmit(t *testing.T) {
 	leased := 0
 	for seed := range randomRuns(6000) {
 		h := newLeaseSimulation(t, rand.New(rand.NewPCG(uint64(seed), 9)))
-		h.log = append(h.log, fmt.Sprintf("seed %d", seed))
+		h.log.addf("seed %d", seed)
 		for range 150 {
 			h.step()
 		}
-		leased += strings.Count(strings.Join(h.log, ""), "hand out")
+		leased += h.handedOut
 	}
 	if leased < 1000 {
 		t.Fatalf("leased hits were used %d times, want at least 1000", leased)

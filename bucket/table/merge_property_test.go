@@ -1,10 +1,8 @@
 package table
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -49,7 +47,7 @@ type history struct {
 	late       []*Partition // copies that return at any time, like the snapshot of a node that has left
 	epoch      uint64
 	jobs       int
-	log        []string
+	log        lazyLog
 
 	// claimsApart counts the generations begun while there were several holders. A partition has room
 	// for only so many whose writer may still return.
@@ -62,7 +60,7 @@ type history struct {
 }
 
 func (h *history) logf(format string, args ...any) {
-	h.log = append(h.log, fmt.Sprintf("%5ds ", (h.now-noon)/second)+fmt.Sprintf(format, args...))
+	h.log.addf("%5ds "+format, append([]any{(h.now - noon) / second}, args...)...)
 }
 
 func (h *history) newJob() bucket.JobID { h.jobs++; return jobNumber(h.jobs) }
@@ -330,7 +328,7 @@ func (h *history) verify() {
 	used, slots := take(h.t, p, h.now, 0, h.hits).Current, take(h.t, p, h.now, 0, h.slot).Current
 	if !countsAbout(h.hits, used, uint64(h.used)) || slots != uint64(len(h.reservations)) {
 		h.t.Fatalf("%s\nmerged into %d: %d hits and %d slots count, want %d and %d",
-			strings.Join(h.log, "\n"), order[0], used, slots, h.used, len(h.reservations))
+			h.log.tail(len(h.log)), order[0], used, slots, h.used, len(h.reservations))
 	}
 	if n := p.table.Stats().Entries; n != int64(p.Len()) {
 		h.t.Fatalf("%d entries are counted, %d exist", n, p.Len())

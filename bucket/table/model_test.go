@@ -178,7 +178,7 @@ func (d *modelFixed) refund(now, when, at bucket.Instant, _ bucket.Limit, n uint
 func modelBoundary(w bucket.Window, now bucket.Instant, in *time.Location) bucket.Instant {
 	t := time.UnixMicro(int64(now)).UTC()
 	if in != time.UTC { // try each quarter of an hour until the clock on the wall shows another day, week or month
-		first := func(t time.Time) string {
+		first := func(t time.Time) int64 {
 			y, m, d := t.In(in).Date()
 			switch w {
 			case bucket.Month:
@@ -186,7 +186,7 @@ func modelBoundary(w bucket.Window, now bucket.Instant, in *time.Location) bucke
 			case week:
 				d -= (int(t.In(in).Weekday()) + 6) % 7
 			}
-			return time.Date(y, m, d, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
+			return time.Date(y, m, d, 0, 0, 0, 0, time.UTC).Unix()
 		}
 		is := first(t)
 		for first(t.Add(25*time.Hour)) == is {

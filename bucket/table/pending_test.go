@@ -12,9 +12,9 @@ import (
 const term = 150 * time.Millisecond
 
 func returnLease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r bucket.Receipt, reqs ...LimitRequest) {
-	t.Helper()
 	var out bucket.Outcome
 	if err := p.ReturnLease(now, reqs, hits, r, &out); err != nil {
+		t.Helper()
 		t.Fatal(err)
 	}
 }
@@ -242,7 +242,7 @@ func TestWaitsAreTrueBesideLeases(t *testing.T) {
 			short = time.Duration(len(leased)) * term
 		}
 		if got := take(t, p, back, n, ws...); !got.Allowed && got.Retry > short {
-			t.Fatalf("seed %d: %d hits of %s at %d had Retry %v, but the retry was denied: %+v\nleases %+v", seed, n, show(ws), now, told.Retry, got, leased)
+			t.Fatalf("seed %d: %d hits of %s at %d had Retry %v, but the retry was denied: %+v\nleases %+v", seed, n, shown(ws), now, told.Retry, got, leased)
 		}
 	}
 	if waited < 100 {

@@ -1,7 +1,7 @@
 package table
 
 import (
-	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -94,7 +94,7 @@ func (h *timeline) peek(ws []LimitRequest) {
 	before := clone(h.p)
 	out := bucket.Outcome{Each: make([]bucket.State, len(ws))}
 	h.p.Take(h.clock(), ws, 0, &out)
-	h.log = append(h.log, fmt.Sprintf("%d peek %s: %+v", h.now, show(ws), out))
+	h.log.addf("%d peek %s: %+v", h.now, shown(ws), out)
 	if !slices.Equal(before.own.Items, h.p.own.Items) {
 		h.fail("a peek changed an entry")
 	}
@@ -130,7 +130,7 @@ func (h *timeline) peek(ws []LimitRequest) {
 func sameOutcome(a, b bucket.Outcome) bool {
 	each := slices.Equal(a.Each, b.Each)
 	a.Each, b.Each = nil, nil
-	return each && fmt.Sprint(a) == fmt.Sprint(b)
+	return each && reflect.DeepEqual(a, b)
 }
 
 // checkWithoutEach repeats the check without Outcome.Each, which selects the fast path, and

@@ -27,7 +27,7 @@ type timeline struct {
 	specs   []spec
 	entries []model
 	taken   []takenHits
-	log     []string
+	log     lazyLog
 }
 
 // A spec is a limit, and the COUNTs and bursts that it has in turn.
@@ -109,7 +109,7 @@ func newTimeline(t testing.TB, r *rand.Rand) *timeline {
 
 func (h *timeline) fail(format string, args ...any) {
 	h.t.Helper()
-	h.t.Fatalf("%s\n%s", strings.Join(append(h.log[:1:1], h.log[max(1, len(h.log)-12):]...), "\n"), fmt.Sprintf(format, args...))
+	h.t.Fatalf("%s%s", h.log.tail(12), fmt.Sprintf(format, args...))
 }
 
 // reqs picks a limit of each spec.
@@ -184,7 +184,7 @@ func (h *timeline) take(ws []LimitRequest, n uint32) {
 	if err := h.p.Take(h.clock(), ws, n, &out); err != nil {
 		h.fail("%v", err)
 	}
-	h.log = append(h.log, fmt.Sprintf("%d take %d of %s: %+v", h.now, n, show(ws), out))
+	h.log.addf("%d take %d of %s: %+v", h.now, n, shown(ws), out)
 	h.checkWithoutEach(before, ws, n, out)
 	h.judge(ws, n, out)
 	if !out.Allowed {
@@ -208,7 +208,10 @@ func (h *timeline) take(ws []LimitRequest, n uint32) {
 	h.compare(ws, out.Each)
 }
 
-func show(ws []LimitRequest) string {
+// shown prints the limits of a check.
+type shown []LimitRequest
+
+func (ws shown) String() string {
 	var s []string
 	for _, w := range ws {
 		s = append(s, w.Limit.String())
@@ -252,12 +255,12 @@ func (h *timeline) refund(ws []LimitRequest) {
 			h.entries[i].refund(h.now, k.when, at, ws[i].Limit, uint64(k.hits))
 		}
 		h.p.Refund(h.clock(), ws, 0, 0, &out)
-		h.log = append(h.log, fmt.Sprintf("%d give %d of %d back to %s: %+v", h.now, k.hits, k.when, show(ws), out))
+		h.log.addf("%d give %d of %d back to %s: %+v", h.now, k.hits, k.when, shown(ws), out)
 	} else if len(h.p.others) == 0 || !slices.ContainsFunc(ws, func(w LimitRequest) bool { return w.Limit.Algorithm == bucket.TokenBucket }) {
 		// A refund to a token bucket reaches only the own generation, and the model has only one.
 		n := h.hits(ws)
 		h.p.Refund(h.clock(), ws, n, 0, &out)
-		h.log = append(h.log, fmt.Sprintf("%d give %d back to %s: %+v", h.now, n, show(ws), out))
+		h.log.addf("%d give %d back to %s: %+v", h.now, n, shown(ws), out)
 		for i, w := range ws {
 			h.entries[i].refund(h.now, -1, -1, w.Limit, uint64(n))
 		}
@@ -279,7 +282,7 @@ func (h *timeline) handOver() {
 	h.taken = nil
 	if h.claims && h.r.IntN(2) == 0 {
 		h.p.SetGeneration(GenerationName{Epoch: uint64(h.moves)})
-		h.log = append(h.log, fmt.Sprintf("%d claim", h.now))
+		h.log.addf("%d claim", h.now)
 		return
 	}
 	q := openPartition(100)
@@ -289,7 +292,7 @@ func (h *timeline) handOver() {
 		shift = bucket.Instant(h.r.Int64N(int64(10 * minute)))
 	}
 	q.Replace(prepare(h.t, q, h.now+shift, h.p.ExportAll(h.clock(), true)))
-	h.log = append(h.log, fmt.Sprintf("%d hand over %d of %d lines to a clock %d ahead: %+v", h.now, q.Len(), h.p.Len(), shift, h.p.Generations()))
+	h.log.addf("%d hand over %d of %d lines to a clock %d ahead: %+v", h.now, q.Len(), h.p.Len(), shift, h.p.Generations())
 	h.p, h.shift = q, shift
 	for i, s := range h.specs {
 		if d, ok := h.entries[i].(*modelSliding); ok {
@@ -302,7 +305,7 @@ func (h *timeline) handOver() {
 func TestAgainstModel(t *testing.T) {
 	for seed := range seeds(12000, 5439, 35887, 81031, 91020, 123094, 131305, 159170) {
 		h := newTimeline(t, rand.New(rand.NewPCG(uint64(seed), 1)))
-		h.log = append(h.log, fmt.Sprintf("seed %d", seed))
+		h.log.addf("seed %d", seed)
 		for i := 0; i < 60 && h.now < 4e15; i++ { // until 2096: instants end in 2112
 			h.step()
 		}

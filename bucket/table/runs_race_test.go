@@ -5,3 +5,6 @@ package table
 // randomRuns returns how many of its n random scenarios a test runs.
 // The race detector makes each twenty times as slow.
 func randomRuns(n int) int { return max(n/20, 1) }
+
+// simulatedWindows is for how long the tenants of a fair limit are simulated.
+const simulatedWindows = 23

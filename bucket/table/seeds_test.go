@@ -41,3 +41,15 @@ func variants[T any](i int, all ...T) []T {
 	}
 	return []T{all[i%len(all)]}
 }
+
+// alternate returns the cases of a slow simulation: all with the tag long, and otherwise every second one,
+// from the index first.
+func alternate[T any](first int, all []T) (some []T) {
+	if randomRuns(len(all)) == len(all) {
+		return all
+	}
+	for i := first; i < len(all); i += 2 {
+		some = append(some, all[i])
+	}
+	return some
+}

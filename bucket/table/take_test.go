@@ -51,10 +51,11 @@ func sliding(count uint32, w time.Duration) bucket.Limit {
 	return bucket.Limit{Count: count, Window: bucket.Window(w / time.Millisecond)}
 }
 
+// take and the helpers like it call t.Helper only when they fail, because it takes longer than a check.
 func take(t testing.TB, p *Partition, now bucket.Instant, hits uint32, reqs ...LimitRequest) bucket.Outcome {
-	t.Helper()
 	var out bucket.Outcome
 	if err := p.Take(now, reqs, hits, &out); err != nil {
+		t.Helper()
 		t.Fatalf("take at %v: %v", now, err)
 	}
 	return out
@@ -66,27 +67,27 @@ func withAlgorithm(l bucket.Limit, a bucket.Algorithm, burst uint32) bucket.Limi
 }
 
 func allowed(t testing.TB, p *Partition, now bucket.Instant, hits uint32, reqs ...LimitRequest) bucket.Outcome {
-	t.Helper()
 	out := take(t, p, now, hits, reqs...)
 	if !out.Allowed {
+		t.Helper()
 		t.Fatalf("Take(%d hits) at %v = %+v, want it allowed", hits, time.Duration(now-noon)*time.Microsecond, out)
 	}
 	return out
 }
 
 func denied(t testing.TB, p *Partition, now bucket.Instant, hits uint32, reqs ...LimitRequest) bucket.Outcome {
-	t.Helper()
 	out := take(t, p, now, hits, reqs...)
 	if out.Allowed {
+		t.Helper()
 		t.Fatalf("Take(%d hits) at %v = %+v, want a denial", hits, time.Duration(now-noon)*time.Microsecond, out)
 	}
 	return out
 }
 
 func refund(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r bucket.Receipt, reqs ...LimitRequest) bucket.Outcome {
-	t.Helper()
 	var out bucket.Outcome
 	if err := p.Refund(now, reqs, hits, r, &out); err != nil {
+		t.Helper()
 		t.Fatal(err)
 	}
 	return out
