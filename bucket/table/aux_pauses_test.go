@@ -161,3 +161,18 @@ func TestAPauseGivesNoRetryTimeToACheckThatCanNeverPass(t *testing.T) {
 		t.Errorf("got %+v, want Never, without Paused and Retry", out)
 	}
 }
+
+func TestACheckWaitsForBothItsLimitAndThePause(t *testing.T) {
+	for text, want := range map[string]time.Duration{"5/1s": 3 * time.Second, "5/1m": time.Minute, "5/1s lockout=2s": 3 * time.Second} {
+		p, req := openPartition(100), request(mustParse(t, text), "k")
+		allowed(t, p, noon, 5, req)
+		denied(t, p, noon, 1, req)
+		pauseKey(t, p, noon, 3000)
+		if out := denied(t, p, noon, 1, req); out.Retry != want {
+			t.Errorf("%s: Retry = %v, want %v", text, out.Retry, want)
+		}
+		if out := denied(t, p, noon, 6, req); !out.Never || out.Retry != 0 {
+			t.Errorf("%s: a check above the limit got %+v, want Never and no Retry", text, out)
+		}
+	}
+}

@@ -439,3 +439,15 @@ func TestRefundOfAValueByItsReceiptSurvivesMerges(t *testing.T) {
 		})
 	}
 }
+
+// After the reset, only the later hits were left to refund.
+func TestARefundWithoutAReceiptAfterAResetOfTheOtherSide(t *testing.T) {
+	s, hits := newSides(t), scoped(mustParse(t, "1000/1h fixed_window"), "k")
+	allowed(t, s.old, s.now, 50, hits)
+	s.cut()
+	refund(t, s.claimer, s.now, bucket.MaxHits, 0, hits)
+	s.now += 2 * second
+	allowed(t, s.old, s.now, 30, hits)
+	refund(t, s.old, s.now+second, 10, 0, hits)
+	s.wantUsed(hits, 20)
+}

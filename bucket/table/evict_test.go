@@ -330,3 +330,26 @@ func TestEndedWindowsFreeCapacity(t *testing.T) {
 	}
 	allowed(t, p, noon+hour+second, 1, w)
 }
+
+func TestACheckDoesNotEvictItsOwnCounter(t *testing.T) {
+	p := openPartition(2)
+	soonest, added := request(sliding(5, time.Minute), "k"), request(sliding(5, time.Hour), "k")
+	allowed(t, p, noon, 3, soonest)
+	allowed(t, p, noon, 1, request(sliding(5, time.Hour), "other"))
+	allowed(t, p, noon, 1, soonest, added)
+	if got := take(t, p, noon, 0, soonest).Current; got != 4 {
+		t.Errorf("the counter that expires soonest has %d hits, want 4", got)
+	}
+}
+
+func TestDeniedAttemptsAreEvictedBeforeCounters(t *testing.T) {
+	p, loud, quiet := openPartition(3), request(sliding(1, time.Hour), "loud"), request(sliding(5, time.Minute), "quiet")
+	loud.CountDenied = true
+	allowed(t, p, noon, 1, loud)
+	denied(t, p, noon, 1, loud)
+	allowed(t, p, noon, 1, quiet)
+	allowed(t, p, noon, 1, request(sliding(5, time.Hour), "new"))
+	if kept, attempts := take(t, p, noon, 0, quiet).Current, take(t, p, noon, 0, loud).Current-1; kept != 1 || attempts != 0 {
+		t.Errorf("%d hits of the quiet key and %d attempts are left, want 1 and 0", kept, attempts)
+	}
+}

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -282,5 +283,30 @@ func TestAJobThatAFullTableCannotRecordChangesNothing(t *testing.T) {
 		if used := take(t, p, noon, 0, req).Current; !out.Full || used != 2 || p.table.Stats().Entries != 1 {
 			t.Errorf("%+v got %+v and left %d hits in %d entries, want Full and 2 in 1", job, out, used, p.table.Stats().Entries)
 		}
+	}
+}
+
+func TestDoRejectsAnInvalidLimitAndAClosedPartition(t *testing.T) {
+	p, job := openPartition(10), Job{bucket.Once, 1}
+	invalid := scoped(concurrencyLimit(bucket.MaxPlaces+1, time.Minute), "k")
+	if err := p.Do(noon, []LimitRequest{invalid}, job, 0, new(bucket.Outcome)); !errors.Is(err, ErrBadLimits) {
+		t.Errorf("Do() under an invalid limit = %v, want ErrBadLimits", err)
+	}
+	p.SetState(Closed, 2)
+	if err := p.Do(noon, []LimitRequest{scoped(sliding(5, time.Minute), "k")}, job, 1, new(bucket.Outcome)); !errors.Is(err, ErrNotHeld) {
+		t.Errorf("Do() on a closed partition = %v, want ErrNotHeld", err)
+	}
+}
+
+func TestARequestThatDoesNotCountIsRefundedOnce(t *testing.T) {
+	p, req := openPartition(100), scoped(mustParse(t, "5/1m requests"), "k")
+	allowed(t, p, noon, 1, req)
+	req.Refundable = bucket.RefundableAll
+	do(t, p, noon, Job{bucket.Reserve, 1}, 10, req)
+	if out := do(t, p, noon, Job{bucket.Settle, 1}, 0, req); out.Current != 1 {
+		t.Errorf("Current after a settlement at 0 = %d, want 1", out.Current)
+	}
+	if out := do(t, p, noon, Job{bucket.Once, 2}, -1, req); !out.Allowed || out.Current != 1 {
+		t.Errorf("the refund beside the settlement got %+v, want it allowed and Current 1", out)
 	}
 }

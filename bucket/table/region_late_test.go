@@ -35,3 +35,23 @@ func TestALateChargeExpiresWithItsHitsOnHolderAndReplica(t *testing.T) {
 		}
 	}
 }
+
+func TestALateChargeOfAFirstHitWindowThatHasEndedHereIsDropped(t *testing.T) {
+	p, req := openPartition(100), scoped(mustParse(t, "200/12800ms first_hit_window"), "k")
+	allowed(t, p, noon, 2, req)
+	if out := do(t, p, noon, Job{LateInSeries(&req.Limit, 13*time.Second), JobInSeries(1, 1)}, 30, req); out.Current != 2 {
+		t.Errorf("Current = %d, want 2", out.Current)
+	}
+}
+
+func TestALateChargeAddsToOtherGenerations(t *testing.T) {
+	p, req := openPartition(100), scoped(mustParse(t, "200/128s first_hit_window"), "k")
+	allowed(t, p, noon, 2, req)
+	p.SetGeneration(GenerationName{Epoch: 2})
+	if out := do(t, p, noon+minute, Job{LateInSeries(&req.Limit, 10*time.Second), JobInSeries(1, 1)}, 30, req); out.Current != 32 {
+		t.Errorf("Current = %d, want 32", out.Current)
+	}
+	if got := take(t, p, noon+128*second, 0, req).Current; got != 0 {
+		t.Errorf("%d hits count after the window of the first generation, want 0", got)
+	}
+}

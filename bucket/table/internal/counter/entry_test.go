@@ -288,3 +288,31 @@ func TestExpireKeepsOnlyTheChangedFlag(t *testing.T) {
 		m.wantUsed(t, noon, 0)
 	}
 }
+
+func TestTheFlagsAreIndependentOfTheCount(t *testing.T) {
+	m := newMeter(t, "10/1m")
+	m.spend(noon, 7)
+	before := m.Entry
+	m.SetChanged()
+	m.SetDenying()
+	m.ClearDenying()
+	if !m.IsChanged() || m.IsDenying() {
+		t.Errorf("IsChanged() = %v and IsDenying() = %v, want true and false", m.IsChanged(), m.IsDenying())
+	}
+	if m.ClearChanged(); m.Entry != before {
+		t.Errorf("without its flags, the entry is %+v, want %+v", m.Entry, before)
+	}
+}
+
+func TestAClockThatJumpsBackwardFreesNoHits(t *testing.T) {
+	for _, text := range everyKind {
+		m := newMeter(t, text)
+		m.spend(noon+30*second, 4)
+		m.spend(noon-hour, 3)
+		m.wantUsed(t, noon-hour, 7)
+		if at := m.WaitUntil(noon-hour, m.limit.Count, 1); at <= noon+30*second {
+			t.Errorf("%s: WaitUntil() = noon + %v, want it after the last hit", text, at.Sub(noon))
+		}
+		m.wantUsed(t, noon+30*second, 7)
+	}
+}

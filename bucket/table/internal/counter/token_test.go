@@ -130,3 +130,23 @@ func TestChangeRateKeepsWhenTheBucketIsFull(t *testing.T) {
 	m.wantUsed(t, noon, 50)
 	m.wantUsed(t, noon+10*second, 0)
 }
+
+// The importer may refill the generations in another order, so each record has the summary of all.
+func TestTheRecordsOfASumShareItsLastSpend(t *testing.T) {
+	old, own := newMeter(t, tenASecond), newMeter(t, tenASecond)
+	old.spend(noon, 500)
+	sum, now := Sum{&old.Entry, &own.Entry}, noon+5*second
+	sum.Spend(&own.Entry, noon+2*second, &own.limit, 0, 100)
+	var imported Sum
+	for _, e := range []*Entry{&old.Entry, &own.Entry} {
+		record, here := sum.TokenRecord(e, now), new(Entry)
+		record.Import(here, now)
+		imported = append(imported, here)
+		if last := here.lastSpend(600); here.NotFullSince() != noon || last < noon+2*second || last > noon+2*second+second/10 {
+			t.Errorf("the import was full at noon + %v and has last spent at noon + %v, want 0s and 2s", here.NotFullSince().Sub(noon), last.Sub(noon))
+		}
+	}
+	if got := imported.Used(now, &own.limit); got != 550 {
+		t.Errorf("the imports lack %d tokens, want 550", got)
+	}
+}
