@@ -216,3 +216,13 @@ func lockouts(times ...Window) (l Lockout) {
 	}
 	return l
 }
+
+func TestALongFractionDoesNotOverflow(t *testing.T) {
+	zeros := strings.Repeat("0", 70)
+	if l, err := Parse("5/1.5" + zeros + "s"); err != nil || l.Window != 1500 {
+		t.Errorf("Parse() with trailing zeros = %v, %v; want a window of 1.5s", l, err)
+	}
+	if l, err := Parse("5/1.5" + zeros + "1s"); err == nil {
+		t.Errorf("Parse() of a fraction below a microsecond = %v, want an error", l)
+	}
+}
