@@ -10,7 +10,7 @@ import (
 // end that leaves no such entry in the own generation also writes a stub: an end record that only
 // describes the counter.
 //
-// A stub has the counter's ID.Key as its own, its ID.Entry in data[noteOrigin], and its COUNT and
+// A stub has the counter's ID.Key as its own, its ID.Entry in the word noteOrigin, and its COUNT and
 // algorithm in note.changed.
 
 const stubAlgorithmBits = 2

@@ -16,7 +16,7 @@ import (
 //	hash in ID.Entry     the value's
 //	value                the job
 //	length               the window of the value's ID
-//	data[savedSighting]  from the most significant bit: endBefore after `at`, the position, flags
+//	savedSighting        from the most significant bit: endBefore after `at`, the position, flags
 //	original instant     checkedAt
 
 const (

@@ -39,7 +39,7 @@ const (
 	Slots2               // 20 slots of two bytes
 	Slots4               // 10 slots of four bytes
 	Fixed                // a window whose hits expire together; param is its alignment (fixed.go)
-	Token                // a token bucket; param is the end of its latest lease (token.go)
+	Token                // a token bucket; param is the end of its latest lease (token.go, lease.go)
 	Attempts             // denied attempts, laid out as slots4
 )
 
@@ -96,7 +96,7 @@ func (e *Entry) Family() Family { return families[e.header&kindMask] }
 // IsEmpty reports whether the entry has no kind, like a gap in a table.
 func (e *Entry) IsEmpty() bool { return e.header&kindMask == 0 }
 
-// IsDenying reports a flag that the caller sets while the limit is used up. It is exported.
+// IsDenying reports a flag that the caller sets while the limit is used up. A Record carries it.
 func (e *Entry) IsDenying() bool { return e.header&denyingMask != 0 }
 func (e *Entry) SetDenying()     { e.header |= denyingMask }
 func (e *Entry) ClearDenying()   { e.header &^= denyingMask }

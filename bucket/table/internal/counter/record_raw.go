@@ -49,9 +49,8 @@ type Rotation struct {
 	delay     uint64 // by how many µs each slot begins later because of that
 }
 
-// Rotate converts an entry from the holder's clock to this node's, which is so far ahead. It returns false in the
-//
-// rare case that the last hit would move to the previous slot. Record.Import handles that case.
+// Rotate converts an entry from the holder's clock to this node's, which is so far ahead. It returns false
+// in the rare case that the last hit would move to the previous slot. Record.Import handles that case.
 func (e *Entry) Rotate(t *Rotation, ahead bucket.Instant) bool {
 	if layout := e.header & (paramMask<<paramShift | kindMask); t.window != e.ID.Window() || t.layout != layout || t.skew != ahead {
 		*t = newRotation(e, ahead)
