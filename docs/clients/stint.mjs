@@ -16,67 +16,6 @@ import https from "node:https"
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises"
 
 // -------------------------------------------------------------------------------------------------------------------------------
-// check.mjs: The fields of a check, and their conversion to the API's types.
-
-const MAX_PAUSE = 3_600_000
-
-/** @typedef {string | number | bigint | boolean | { toString(): string }} Value anything that is sent as text */
-/** @typedef {Record<string, Value | null | undefined>} Attributes */
-
-/**
- * @typedef {object} CheckFields the optional fields of a check by key
- * @property {number} [hits] the hits to spend: 0 is a peek, and a negative number is a refund
- * @property {Value} [id] an idempotency key: checks with the same id count once
- * @property {Value} [value] the value that a `distinct` limit counts
- * @property {Value} [tenant] shares the limits fairly among the tenants of the key
- * @property {number} [weight] the size of the tenant's share
- * @property {boolean | string} [receipt] true requests a receipt; with negative hits, the receipt to refund
- * @property {boolean} [charge] spends the hits even if they exceed the limits
- * @property {boolean} [reserve]
- * @property {boolean} [settle]
- * @property {boolean} [renew]
- * @property {number} [pause_ms] pauses the key instead of spending; see Client.pause
- */
-
-/**
- * A check in the API's format. It has either a key and limits, or attributes.
- * @typedef {CheckFields & { key?: Value, limits?: string[], attributes?: Attributes, policy?: string, render?: boolean }} Check
- */
-
-/**
- * @typedef {object} Waiting
- * @property {number} [wait] how many milliseconds the check may wait for its turn
- * @property {AbortSignal} [signal] makes the call reject, and frees its turn
- */
-
-/** @typedef {Record<string, any>} Fields */
-
-/** @param {Fields} fields */
-function hasReceipt({ hits, receipt }) {
-  return hits < 0 && typeof receipt === "string"
-}
-
-/** @param {unknown} value */
-function textOf(value) {
-  return value === null || value === undefined ? value : String(value)
-}
-
-/** @param {Attributes} values */
-function textsOf(values) {
-  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, textOf(value)]))
-}
-
-/**
- * Rounds a number up, as a policy rounds a cost. Anything else becomes text, which the node rejects.
- * @param {unknown} value
- */
-function wholeOf(value) {
-  if (value === null || value === undefined) return undefined
-  const number = value === "" ? NaN : Math.ceil(Number(value))
-  return Number.isFinite(number) ? number : String(value)
-}
-
-// -------------------------------------------------------------------------------------------------------------------------------
 // warn.mjs: The warnings of the client.
 
 /** @param {string} text */
@@ -201,13 +140,71 @@ const ROUTES = {
 }
 
 // -------------------------------------------------------------------------------------------------------------------------------
+// check.mjs: The fields of a check, and their conversion to the API's types.
+
+const MAX_PAUSE = 3_600_000
+
+/** @typedef {string | number | bigint | boolean | { toString(): string }} Value anything that is sent as text */
+/** @typedef {Record<string, Value | null | undefined>} Attributes */
+
+/**
+ * @typedef {object} CheckFields the optional fields of a check by key
+ * @property {number} [hits] the hits to spend: 0 is a peek, and a negative number is a refund
+ * @property {Value} [id] an idempotency key: checks with the same id count once
+ * @property {Value} [value] the value that a `distinct` limit counts
+ * @property {Value} [tenant] shares the limits fairly among the tenants of the key
+ * @property {number} [weight] the size of the tenant's share
+ * @property {boolean | string} [receipt] true requests a receipt; with negative hits, the receipt to refund
+ * @property {boolean} [charge] spends the hits even if they exceed the limits
+ * @property {boolean} [reserve]
+ * @property {boolean} [settle]
+ * @property {boolean} [renew]
+ * @property {number} [pause_ms] pauses the key instead of spending; see Client.pause
+ */
+
+/**
+ * A check in the API's format. It has either a key and limits, or attributes.
+ * @typedef {CheckFields & { key?: Value, limits?: string[], attributes?: Attributes, policy?: string, render?: boolean }} Check
+ */
+
+/**
+ * @typedef {object} Waiting
+ * @property {number} [wait] how many milliseconds the check may wait for its turn
+ * @property {AbortSignal} [signal] makes the call reject, and frees its turn
+ */
+
+/** @typedef {Record<string, any>} Fields */
+
+/** @param {Fields} fields */
+function hasReceipt({ hits, receipt }) {
+  return hits < 0 && typeof receipt === "string"
+}
+
+/** @param {unknown} value */
+function textOf(value) {
+  return value === null || value === undefined ? value : String(value)
+}
+
+/** @param {Attributes} values */
+function textsOf(values) {
+  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, textOf(value)]))
+}
+
+/**
+ * Rounds a number up, as a policy rounds a cost. Anything else becomes text, which the node rejects.
+ * @param {unknown} value
+ */
+function wholeOf(value) {
+  if (value === null || value === undefined) return undefined
+  const number = value === "" ? NaN : Math.ceil(Number(value))
+  return Number.isFinite(number) ? number : String(value)
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
 // item.mjs: Encodes the entries of a call.
 
 // An item's weight is the bytes of a body to read. Its wait adds a turn to each attempt.
-/**
- * @typedef {{ fields: Fields, json: string, attached?: Buffer, weight: number, wait?: unknown,
- *   hasGeneratedId?: boolean }} Item
- */
+/** @typedef {{ fields: Fields, json: string, attached?: Buffer, weight: number, wait?: unknown }} Item */
 
 /**
  * Converts the values of a check to the API's types.
@@ -220,9 +217,9 @@ function itemOfCheck(check) {
   for (const name of ["key", "id", "tenant", "value"]) if (name in fields) fields[name] = textOf(fields[name])
   for (const name of ["hits", "weight", "pause_ms"]) if (name in fields) fields[name] = wholeOf(fields[name])
   if (fields.attributes) fields.attributes = textsOf(fields.attributes)
-  const hasGeneratedId = hasReceipt(fields) && !fields.id
-  if (fields.charge || hasGeneratedId) fields.id ??= randomUUID() // so that a retry counts once
-  return { fields, json: JSON.stringify(fields), weight: 0, hasGeneratedId }
+  if (fields.charge) fields.id ??= randomUUID() // so that a retry counts once
+  if (hasReceipt(fields)) fields.id ||= randomUUID()
+  return { fields, json: JSON.stringify(fields), weight: 0 }
 }
 
 // -------------------------------------------------------------------------------------------------------------------------------
@@ -346,7 +343,6 @@ class Wait {
 
 const BYTES_PER_MS = 4096 // a call gets more time for the bodies that it carries
 const NO_ROUTE_FOR = 10_000 // how long a gateway in front of a node is taken to pass only checks
-const PAIR_REJECTION = "receipt and id are mutually exclusive" // from a node of 0.6.0
 
 /** @typedef {{ trace?: Record<string, string>, signal?: AbortSignal, first?: unknown }} SendOptions */
 
@@ -408,27 +404,10 @@ class Batch {
     try {
       this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time), headers, clock))
     } catch (error) {
-      if (error instanceof Invalid && error.message.includes(PAIR_REJECTION) && this.#splitPairs()) {
-        return clock.spent + await this.#attempt(node, Math.max(time - clock.spent, 1))
-      }
       if (!(error instanceof Failure)) throw error
       this.#recordFailure(node, error)
     }
     return clock.spent
-  }
-
-  /**
-   * Leaves each refund with either its receipt or its id, for a node of 0.6.0. The id stays if it may be all that
-   * prevents a second refund.
-   * @returns {boolean} whether a refund had both
-   */
-  #splitPairs() {
-    const pairs = this.pending.map((n) => this.#items[n]).filter(({ fields }) => hasReceipt(fields) && fields.id)
-    for (const item of pairs) {
-      delete item.fields[item.hasGeneratedId && !this.#retried ? "id" : "receipt"]
-      item.json = JSON.stringify(item.fields)
-    }
-    return pairs.length > 0
   }
 
   /** @param {number} time */
@@ -1039,7 +1018,7 @@ function denialBy(counter, check, now) {
 const OUTAGE_PAUSE = 500 // an outage is reported once nothing has passed undecided for so long
 const OUTAGE_FOR = 60_000 // or once it has lasted so long
 const OUTAGE_GAP = 60_000 // a pause of this length begins a new outage
-const OLD_NODE_FOR = 5000 // after which a node may have been upgraded
+const REPORT_AGAIN_AFTER = 5000 // if no node has taken a report
 const MAX_OUTAGES = 256 // in one report
 const MAX_OUTAGE_SCOPES = 16 // keys and rules whose outages are kept apart
 const MAX_KEY_BYTES = 512
@@ -1136,7 +1115,7 @@ class Outages {
       if (nodes.length === 0) continue
       this.#close(({ first, last }) => performance.now() >= Math.min(last + OUTAGE_PAUSE, first + OUTAGE_FOR))
       await this.#report(nodes, { timeout: this.#cluster.timeout, spent: 0, isBackground: true })
-      if (this.#closed.length > 0) await sleep(OLD_NODE_FOR, undefined, { ref: false }) // a node of 0.6.0 lacks the route
+      if (this.#closed.length > 0) await sleep(REPORT_AGAIN_AFTER, undefined, { ref: false }) // a gateway may not pass the route
     }
     Outages.#running.delete(this)
   }

@@ -271,7 +271,6 @@ class _Item(NamedTuple):
     attached: bytes = b""  # follows the call's JSON
     weight: int = 0  # the bytes of a body that the node has to read
     wait: _Wait | None = None  # adds a turn to each attempt
-    has_generated_id: bool = False
 
     @staticmethod
     def of(fields: dict[str, Any], attached: bytes | None = None, weight: int = 0) -> _Item:
@@ -292,54 +291,11 @@ class _Item(NamedTuple):
         if isinstance(check.get("attributes"), Mapping):
             check["attributes"] = _texts(check["attributes"])
         if (check.get("charge") or _has_receipt(check)) and not check.get("id"):  # so that a retry counts once
-            return _Item.of({**check, "id": uuid.uuid4().hex})._replace(has_generated_id=True)
+            check["id"] = uuid.uuid4().hex
         return _Item.of(check)
 
 
 _encode_json = json.JSONEncoder(separators=(",", ":"), default=str).encode
-
-
-# --------------------------------------------------------------------------------------------------------------------------------
-# node.py: What a client knows of one node.
-
-_OLD_NODE_SECONDS = 5  # after which a node may have been upgraded
-
-
-class _Node:
-    """One node's address and health.
-
-    A node that has failed is tried last. Once a probe has failed too, it is down, and no call waits for it.
-    """
-
-    def __init__(self, address: str) -> None:
-        url = urlsplit(address if "://" in address else "http://" + address)
-        if url.scheme not in ("http", "https") or not url.hostname or not url.port:
-            raise ValueError(f"invalid node address {address!r}: use HOST:PORT or https://HOST:PORT")
-        self.address = address
-        self.host: str = url.hostname
-        self.port: int = url.port
-        self.https = url.scheme == "https"
-        self.failures = 0  # since the last response
-        self.last_error = ""
-        self.down_until = 0.0  # it lapses if the probes stop, as they do after a fork
-        self.draining_until = 0.0
-        self.lacks_tickets_until = 0.0
-        self.lacks_aliases_until = 0.0  # it runs 0.6.0, which rejects path_alias
-        self.listened_until = 0.0
-
-    def needs_poll(self) -> bool:
-        return time.monotonic() < self.listened_until
-
-    def fail(self, error: Exception) -> None:
-        self.last_error = f"{self.address} failed: {str(error) or type(error).__name__}"
-        if self.failures == 0:
-            _log.warning(self.last_error)
-        self.failures += 1
-
-    def recover(self) -> None:
-        if self.down_until:
-            _log.warning("%s responds again", self.address)
-        self.failures, self.down_until = 0, 0.0
 
 
 # --------------------------------------------------------------------------------------------------------------------------------
@@ -411,7 +367,6 @@ class _Response(NamedTuple):
 # --------------------------------------------------------------------------------------------------------------------------------
 # batch.py: Decides where a call goes next, and what may be retried. It does no I/O.
 
-_PAIR_REJECTION = b"receipt and id are mutually exclusive"  # from a node of 0.6.0
 _NO_ROUTE_SECONDS = 10  # how long a gateway in front of a node is taken to pass only checks
 _DRAINING_SECONDS = 10  # how long other nodes are preferred to one that shuts down
 _BYTES_PER_SECOND = 4 << 20  # a call gets more time for the bodies that it carries
@@ -442,8 +397,6 @@ class _Batch:
         self._retried = False
         self._lacks_route = False
         self._has_timed_out = False  # in its latest failure
-        self._sends_aliases = True  # in the current attempt
-        self._repeats_attempt = False  # without what a node of 0.6.0 has rejected
 
     @property
     def decisions(self) -> list[Decision]:
@@ -471,45 +424,18 @@ class _Batch:
                 seconds *= 0.25 if node.failures else 0.75  # leave time for failover
             if not self.pending or seconds < 0.001:
                 return
-            self._sends_aliases = node.lacks_aliases_until <= time.monotonic()
             yield node, seconds
-            if self._repeats_attempt:
-                self._repeats_attempt = self._sends_aliases = False
-                yield node, seconds
 
     def encode(self, seconds: float) -> bytes:
         """Returns the body of an attempt."""
         items = [self.items[n] for n in self.pending]
-        if not self._sends_aliases:
-            items = [self._without_alias(item) for item in items]
         texts = (item.wait.encode() if item.wait else item.json for item in items)
         timeout_ms = min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
         text = b'{"%s":[%s],"timeout_ms":%d}\n' % (self.route.items.encode(), b",".join(texts), timeout_ms)
         return b"".join([text, *(item.attached for item in items)])
 
-    def _without_alias(self, item: _Item) -> _Item:
-        if "path_alias" not in item.fields:
-            return item
-        fields = json.loads(item.json)
-        alias = fields.pop("path_alias")
-        needed = "omit" if len(alias) > len(fields["path"]) else "include"
-        self.cluster.warn_once(
-            f"a node is older than 0.7.0, so its patterns match only if they {needed} the root path: upgrade all nodes"
-        )
-        return item._replace(json=_encode_json(fields).encode())
-
     def record_response(self, node: _Node, response: _Response) -> None:
-        if response.status == 400 and _PAIR_REJECTION in response.body and self._split_pairs():
-            self._repeats_attempt = True
-            return
-        try:
-            answers = response.answers(self.route, len(self.pending))
-        except ValueError as error:
-            if self.route is not _BEGIN or 'unknown field "path_alias"' not in str(error):
-                raise
-            node.lacks_aliases_until = time.monotonic() + _OLD_NODE_SECONDS
-            self._repeats_attempt = True
-            return
+        answers = response.answers(self.route, len(self.pending))
         node.recover()
         if response.closes:
             node.draining_until = time.monotonic() + _DRAINING_SECONDS
@@ -543,17 +469,6 @@ class _Batch:
                 self._answers[n]["error"] = self._error
         if not isinstance(error, _NothingSpent):
             self._drop_unsafe_retries()
-
-    def _split_pairs(self) -> bool:
-        """Leaves each refund with either its receipt or its id, for a node of 0.6.0. Reports whether one had both.
-
-        The id stays if it may be all that prevents a second refund.
-        """
-        pairs = [n for n in self.pending if _has_receipt(self.items[n].fields) and self.items[n].fields.get("id")]
-        for n in pairs:
-            omitted = "id" if self.items[n].has_generated_id and not self._retried else "receipt"
-            self.items[n] = _Item.of({name: value for name, value in self.items[n].fields.items() if name != omitted})
-        return bool(pairs)
 
     def _drop_unsafe_retries(self) -> None:
         self.pending = [n for n in self.pending if self._may_retry(self.items[n].fields)]
@@ -966,6 +881,46 @@ def _denial_by(counter: _Window | _TokenBucket, check: Mapping[str, Any], now: f
 
 
 # --------------------------------------------------------------------------------------------------------------------------------
+# node.py: What a client knows of one node.
+
+
+class _Node:
+    """One node's address and health.
+
+    A node that has failed is tried last. Once a probe has failed too, it is down, and no call waits for it.
+    """
+
+    def __init__(self, address: str) -> None:
+        url = urlsplit(address if "://" in address else "http://" + address)
+        if url.scheme not in ("http", "https") or not url.hostname or not url.port:
+            raise ValueError(f"invalid node address {address!r}: use HOST:PORT or https://HOST:PORT")
+        self.address = address
+        self.host: str = url.hostname
+        self.port: int = url.port
+        self.https = url.scheme == "https"
+        self.failures = 0  # since the last response
+        self.last_error = ""
+        self.down_until = 0.0  # it lapses if the probes stop, as they do after a fork
+        self.draining_until = 0.0
+        self.lacks_tickets_until = 0.0
+        self.listened_until = 0.0
+
+    def needs_poll(self) -> bool:
+        return time.monotonic() < self.listened_until
+
+    def fail(self, error: Exception) -> None:
+        self.last_error = f"{self.address} failed: {str(error) or type(error).__name__}"
+        if self.failures == 0:
+            _log.warning(self.last_error)
+        self.failures += 1
+
+    def recover(self) -> None:
+        if self.down_until:
+            _log.warning("%s responds again", self.address)
+        self.failures, self.down_until = 0, 0.0
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
 # pool.py: Sends calls over blocking connections.
 
 _IDLE_SECONDS = 60  # an idle connection is not reused after this time
@@ -1039,6 +994,7 @@ def _is_open(sock: socket.socket) -> bool:
 _OUTAGE_PAUSE = 0.5  # an outage is reported once nothing has passed undecided for so many seconds
 _OUTAGE_SECONDS = 60  # or once it has lasted so long
 _OUTAGE_GAP = 60  # a pause of so many seconds begins a new outage
+_REPORT_AGAIN_SECONDS = 5  # after no node has taken a report
 _MAX_OUTAGE_SCOPES = 16  # keys and rules whose outages are kept apart
 _MAX_OUTAGE_AGE = 365 * 86400
 _MAX_KEY_BYTES = 512
@@ -1129,7 +1085,7 @@ class _Outages:
             time.sleep(_OUTAGE_PAUSE)
             nodes = [node for node in self._cluster.nodes if not node.failures]  # the probes find the others
             if nodes and not self._report(nodes, self._cluster.timeout, is_due):
-                time.sleep(_OLD_NODE_SECONDS)
+                time.sleep(_REPORT_AGAIN_SECONDS)
             with self._lock:
                 if not self.are_pending():
                     atexit.unregister(self.flush)
@@ -1137,7 +1093,7 @@ class _Outages:
                     return
 
     def _report(self, nodes: list[_Node], seconds: float, is_due: Callable[[_Outage], bool]) -> bool:
-        """Returns False if no node takes what is due. A node of 0.6.0 lacks the route."""
+        """Returns False if no node takes what is due. A gateway may not pass the route."""
         with self._lock:
             self._close(is_due)
             outages = list(self._closed)

@@ -7,7 +7,7 @@ import { ratesOf } from "./limits.mjs"
 /** @typedef {import("./ticket.mjs").Cluster} Cluster */
 /** @typedef {import("./ticket.mjs").Verdict} Verdict */
 
-const ASKS_FOR_CALLERS = "(callers)" // an entry of the headers, because a node of 0.6.0 refuses an unknown field
+const ASKS_FOR_CALLERS = "(callers)" // the entry of the headers that asks a node to describe its policy
 const REFRESH_AFTER = 1000 // the policy may have changed
 
 export class Fallback {

@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/internal/prereq"
-	"github.com/stint-limiter/stint/bench/proc"
 )
 
 const rootPathPolicy = `name: api
@@ -39,46 +37,31 @@ app.mount("/v1", inner)
 // Patterns match with the root path and without it, and a request counts once.
 func TestRootPath(t *testing.T) {
 	t.Parallel()
-	const lastWithoutAliases = "3430809e"
-	released, err := proc.BuildSharedRelease(t.Context(), lastWithoutAliases)
-	if err != nil {
-		prereq.Missing(t, "%v", err)
-	}
 	venv := installPython(t, "pip install "+newRepository(t)+"/stint/docs/clients")
 	const uvicorn, hypercorn = "uvicorn example:app --port %s", "hypercorn example:app --workers 0 --bind 127.0.0.1:%s"
 	// Each entry has the paths that reach one route. Uvicorn adds its root path to every request.
 	short := []string{"/login", "/signup", "/reset", "/v1/token"}
 	either := []string{"/login /api/login", "/signup /api/signup", "/reset /api/reset", "/api/v1/token"}
 	for name, c := range map[string]struct {
-		server, ownRootPath, node string
-		routes                    []string
+		server, ownRootPath string
+		routes              []string
 	}{
-		"Uvicorn":                    {uvicorn + " --root-path /api", "", kit.Binary, short},
-		"Hypercorn":                  {hypercorn + " --root-path /api", "", kit.Binary, either},
-		"FastAPI":                    {uvicorn, "/api", kit.Binary, either},
-		"Uvicorn and FastAPI":        {uvicorn + " --root-path /api", "/api", kit.Binary, short},
-		"Uvicorn with an old node":   {uvicorn + " --root-path /api", "", released, []string{"/login"}},
-		"Hypercorn with an old node": {hypercorn + " --root-path /api", "", released, either[1:]},
-		"FastAPI with an old node":   {uvicorn, "/api", released, either[1:]},
+		"Uvicorn":             {uvicorn + " --root-path /api", "", short},
+		"Hypercorn":           {hypercorn + " --root-path /api", "", either},
+		"FastAPI":             {uvicorn, "/api", either},
+		"Uvicorn and FastAPI": {uvicorn + " --root-path /api", "/api", short},
 	} {
 		t.Run(name, func(t *testing.T) {
-			args := []string{"--patience", "5", "--policy", kit.TempFile(t, "api.yaml", rootPathPolicy)}
-			cluster, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{Binary: c.node, Nodes: 1, Args: args})
-			if err != nil {
-				t.Fatal(err)
-			}
+			cluster := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "api.yaml", rootPathPolicy))
 			p := &project{t: t, dir: t.TempDir(), node: cluster.Nodes[0]}
 			p.env = []string{"PATH=" + venv + "/bin:" + os.Getenv("PATH"), "NODE_ADDRESS=" + p.node.Checks(), "OWN_ROOT_PATH=" + c.ownRootPath}
 			p.write("example.py", rootPathApp)
 			addr := kit.Loopback(kit.FreePorts(t, 1)[0])
-			p.serve(addr, "python3 -m "+fmt.Sprintf(c.server, kit.PortOf(addr))+" 2> app.log")
+			p.serve(addr, "python3 -m "+fmt.Sprintf(c.server, kit.PortOf(addr)))
 			for _, route := range c.routes {
 				if got := postInTurn(t, addr, strings.Fields(route), 20); got[http.StatusOK] != 5 || got[http.StatusTooManyRequests] != 15 {
 					t.Errorf("20 requests for %s got the statuses %v, want 5 allowed and 15 denied", route, got)
 				}
-			}
-			if log := p.run("cat app.log"); strings.Contains(log, "older than 0.7.0") != (c.node == released) {
-				t.Errorf("the application logged\n%s\nwant a warning only about an old node", log)
 			}
 		})
 	}

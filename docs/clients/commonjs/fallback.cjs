@@ -7,7 +7,7 @@ const { randomUUID } = require("node:crypto")
 const { Callers } = require("./callers.cjs")
 const { ratesOf } = require("./limits.cjs")
 
-const ASKS_FOR_CALLERS = "(callers)" // an entry of the headers, because a node of 0.6.0 refuses an unknown field
+const ASKS_FOR_CALLERS = "(callers)" // the entry of the headers that asks a node to describe its policy
 const REFRESH_AFTER = 1000 // the policy may have changed
 
 class Fallback {

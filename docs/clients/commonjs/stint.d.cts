@@ -217,7 +217,6 @@ export type Item = {
     attached?: Buffer;
     weight: number;
     wait?: unknown;
-    hasGeneratedId?: boolean;
 };
 /**
  * a route that takes a list

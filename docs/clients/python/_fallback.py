@@ -13,7 +13,7 @@ from stint._callers import Callers
 from stint import _Cluster
 from stint._limits import rates_of
 
-_ASKS_FOR_CALLERS = "(callers)"  # an entry of the headers, because a node of 0.6.0 refuses an unknown field
+_ASKS_FOR_CALLERS = "(callers)"  # the entry of the headers that asks a node to describe its policy
 _REFRESH_SECONDS = 1  # after which the policy may have changed
 
 

@@ -1,8 +1,7 @@
 // Decides where a call goes next, and what may be retried.
 
-import { hasReceipt } from "./check.mjs"
 import { Decision } from "./decision.mjs"
-import { Failure, Invalid } from "./errors.mjs"
+import { Failure } from "./errors.mjs"
 import { ROUTES } from "./routes.mjs"
 import { Wait } from "./wait.mjs"
 
@@ -14,7 +13,6 @@ import { Wait } from "./wait.mjs"
 
 const BYTES_PER_MS = 4096 // a call gets more time for the bodies that it carries
 const NO_ROUTE_FOR = 10_000 // how long a gateway in front of a node is taken to pass only checks
-const PAIR_REJECTION = "receipt and id are mutually exclusive" // from a node of 0.6.0
 
 /** @typedef {{ trace?: Record<string, string>, signal?: AbortSignal, first?: unknown }} SendOptions */
 
@@ -76,27 +74,10 @@ export class Batch {
     try {
       this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time), headers, clock))
     } catch (error) {
-      if (error instanceof Invalid && error.message.includes(PAIR_REJECTION) && this.#splitPairs()) {
-        return clock.spent + await this.#attempt(node, Math.max(time - clock.spent, 1))
-      }
       if (!(error instanceof Failure)) throw error
       this.#recordFailure(node, error)
     }
     return clock.spent
-  }
-
-  /**
-   * Leaves each refund with either its receipt or its id, for a node of 0.6.0. The id stays if it may be all that
-   * prevents a second refund.
-   * @returns {boolean} whether a refund had both
-   */
-  #splitPairs() {
-    const pairs = this.pending.map((n) => this.#items[n]).filter(({ fields }) => hasReceipt(fields) && fields.id)
-    for (const item of pairs) {
-      delete item.fields[item.hasGeneratedId && !this.#retried ? "id" : "receipt"]
-      item.json = JSON.stringify(item.fields)
-    }
-    return pairs.length > 0
   }
 
   /** @param {number} time */

@@ -12,7 +12,7 @@ import { DAY } from "./duration.mjs"
 const OUTAGE_PAUSE = 500 // an outage is reported once nothing has passed undecided for so long
 const OUTAGE_FOR = 60_000 // or once it has lasted so long
 const OUTAGE_GAP = 60_000 // a pause of this length begins a new outage
-const OLD_NODE_FOR = 5000 // after which a node may have been upgraded
+const REPORT_AGAIN_AFTER = 5000 // if no node has taken a report
 const MAX_OUTAGES = 256 // in one report
 const MAX_OUTAGE_SCOPES = 16 // keys and rules whose outages are kept apart
 const MAX_KEY_BYTES = 512
@@ -109,7 +109,7 @@ export class Outages {
       if (nodes.length === 0) continue
       this.#close(({ first, last }) => performance.now() >= Math.min(last + OUTAGE_PAUSE, first + OUTAGE_FOR))
       await this.#report(nodes, { timeout: this.#cluster.timeout, spent: 0, isBackground: true })
-      if (this.#closed.length > 0) await sleep(OLD_NODE_FOR, undefined, { ref: false }) // a node of 0.6.0 lacks the route
+      if (this.#closed.length > 0) await sleep(REPORT_AGAIN_AFTER, undefined, { ref: false }) // a gateway may not pass the route
     }
     Outages.#running.delete(this)
   }

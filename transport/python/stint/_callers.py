@@ -9,7 +9,7 @@ from typing import Any
 
 from stint._keys import Address, address_key, parse_address
 
-# What is assumed until a node has described its policy. A node of 0.6.0 never does.
+# What is assumed until a node has described its policy.
 _ASSUMED = {
     "trusted_proxies": "10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 127.0.0.0/8 169.254.0.0/16 ::1/128 fe80::/10 fc00::/7".split(),
     "proxy_headers": ["x-forwarded-for"],

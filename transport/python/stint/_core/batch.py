@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import json
 import socket
 import time
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from stint._core.check import _has_receipt, _is_refund
+from stint._core.check import _is_refund
 from stint._core.decision import Decision
-from stint._core.item import _Item, _encode_json
-from stint._core.node import _OLD_NODE_SECONDS
+from stint._core.item import _Item
 from stint._core.response import _Busy, _NothingSpent, _Unsupported
 from stint._core.routes import _BEGIN, _CHECK
 
@@ -21,7 +19,6 @@ if TYPE_CHECKING:
     from stint._core.response import _Response
     from stint._core.routes import _Route
 
-_PAIR_REJECTION = b"receipt and id are mutually exclusive"  # from a node of 0.6.0
 _NO_ROUTE_SECONDS = 10  # how long a gateway in front of a node is taken to pass only checks
 _DRAINING_SECONDS = 10  # how long other nodes are preferred to one that shuts down
 _BYTES_PER_SECOND = 4 << 20  # a call gets more time for the bodies that it carries
@@ -52,8 +49,6 @@ class _Batch:
         self._retried = False
         self._lacks_route = False
         self._has_timed_out = False  # in its latest failure
-        self._sends_aliases = True  # in the current attempt
-        self._repeats_attempt = False  # without what a node of 0.6.0 has rejected
 
     @property
     def decisions(self) -> list[Decision]:
@@ -81,45 +76,18 @@ class _Batch:
                 seconds *= 0.25 if node.failures else 0.75  # leave time for failover
             if not self.pending or seconds < 0.001:
                 return
-            self._sends_aliases = node.lacks_aliases_until <= time.monotonic()
             yield node, seconds
-            if self._repeats_attempt:
-                self._repeats_attempt = self._sends_aliases = False
-                yield node, seconds
 
     def encode(self, seconds: float) -> bytes:
         """Returns the body of an attempt."""
         items = [self.items[n] for n in self.pending]
-        if not self._sends_aliases:
-            items = [self._without_alias(item) for item in items]
         texts = (item.wait.encode() if item.wait else item.json for item in items)
         timeout_ms = min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
         text = b'{"%s":[%s],"timeout_ms":%d}\n' % (self.route.items.encode(), b",".join(texts), timeout_ms)
         return b"".join([text, *(item.attached for item in items)])
 
-    def _without_alias(self, item: _Item) -> _Item:
-        if "path_alias" not in item.fields:
-            return item
-        fields = json.loads(item.json)
-        alias = fields.pop("path_alias")
-        needed = "omit" if len(alias) > len(fields["path"]) else "include"
-        self.cluster.warn_once(
-            f"a node is older than 0.7.0, so its patterns match only if they {needed} the root path: upgrade all nodes"
-        )
-        return item._replace(json=_encode_json(fields).encode())
-
     def record_response(self, node: _Node, response: _Response) -> None:
-        if response.status == 400 and _PAIR_REJECTION in response.body and self._split_pairs():
-            self._repeats_attempt = True
-            return
-        try:
-            answers = response.answers(self.route, len(self.pending))
-        except ValueError as error:
-            if self.route is not _BEGIN or 'unknown field "path_alias"' not in str(error):
-                raise
-            node.lacks_aliases_until = time.monotonic() + _OLD_NODE_SECONDS
-            self._repeats_attempt = True
-            return
+        answers = response.answers(self.route, len(self.pending))
         node.recover()
         if response.closes:
             node.draining_until = time.monotonic() + _DRAINING_SECONDS
@@ -153,17 +121,6 @@ class _Batch:
                 self._answers[n]["error"] = self._error
         if not isinstance(error, _NothingSpent):
             self._drop_unsafe_retries()
-
-    def _split_pairs(self) -> bool:
-        """Leaves each refund with either its receipt or its id, for a node of 0.6.0. Reports whether one had both.
-
-        The id stays if it may be all that prevents a second refund.
-        """
-        pairs = [n for n in self.pending if _has_receipt(self.items[n].fields) and self.items[n].fields.get("id")]
-        for n in pairs:
-            omitted = "id" if self.items[n].has_generated_id and not self._retried else "receipt"
-            self.items[n] = _Item.of({name: value for name, value in self.items[n].fields.items() if name != omitted})
-        return bool(pairs)
 
     def _drop_unsafe_retries(self) -> None:
         self.pending = [n for n in self.pending if self._may_retry(self.items[n].fields)]

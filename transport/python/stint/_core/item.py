@@ -21,7 +21,6 @@ class _Item(NamedTuple):
     attached: bytes = b""  # follows the call's JSON
     weight: int = 0  # the bytes of a body that the node has to read
     wait: _Wait | None = None  # adds a turn to each attempt
-    has_generated_id: bool = False
 
     @staticmethod
     def of(fields: dict[str, Any], attached: bytes | None = None, weight: int = 0) -> _Item:
@@ -42,7 +41,7 @@ class _Item(NamedTuple):
         if isinstance(check.get("attributes"), Mapping):
             check["attributes"] = _texts(check["attributes"])
         if (check.get("charge") or _has_receipt(check)) and not check.get("id"):  # so that a retry counts once
-            return _Item.of({**check, "id": uuid.uuid4().hex})._replace(has_generated_id=True)
+            check["id"] = uuid.uuid4().hex
         return _Item.of(check)
 
 

@@ -7,8 +7,6 @@ from urllib.parse import urlsplit
 
 from stint._core.log import _log
 
-_OLD_NODE_SECONDS = 5  # after which a node may have been upgraded
-
 
 class _Node:
     """One node's address and health.
@@ -29,7 +27,6 @@ class _Node:
         self.down_until = 0.0  # it lapses if the probes stop, as they do after a fork
         self.draining_until = 0.0
         self.lacks_tickets_until = 0.0
-        self.lacks_aliases_until = 0.0  # it runs 0.6.0, which rejects path_alias
         self.listened_until = 0.0
 
     def needs_poll(self) -> bool:

@@ -16,7 +16,6 @@ from stint._core.batch import _Batch
 from stint._core.check import _text
 from stint._core.item import _Item
 from stint._core.log import _log
-from stint._core.node import _OLD_NODE_SECONDS
 from stint._core.pool import _Pool
 from stint._core.routes import _MAX_OUTAGES, _UNDECIDED
 
@@ -29,6 +28,7 @@ if TYPE_CHECKING:
 _OUTAGE_PAUSE = 0.5  # an outage is reported once nothing has passed undecided for so many seconds
 _OUTAGE_SECONDS = 60  # or once it has lasted so long
 _OUTAGE_GAP = 60  # a pause of so many seconds begins a new outage
+_REPORT_AGAIN_SECONDS = 5  # after no node has taken a report
 _MAX_OUTAGE_SCOPES = 16  # keys and rules whose outages are kept apart
 _MAX_OUTAGE_AGE = 365 * 86400
 _MAX_KEY_BYTES = 512
@@ -119,7 +119,7 @@ class _Outages:
             time.sleep(_OUTAGE_PAUSE)
             nodes = [node for node in self._cluster.nodes if not node.failures]  # the probes find the others
             if nodes and not self._report(nodes, self._cluster.timeout, is_due):
-                time.sleep(_OLD_NODE_SECONDS)
+                time.sleep(_REPORT_AGAIN_SECONDS)
             with self._lock:
                 if not self.are_pending():
                     atexit.unregister(self.flush)
@@ -127,7 +127,7 @@ class _Outages:
                     return
 
     def _report(self, nodes: list[_Node], seconds: float, is_due: Callable[[_Outage], bool]) -> bool:
-        """Returns False if no node takes what is due. A node of 0.6.0 lacks the route."""
+        """Returns False if no node takes what is due. A gateway may not pass the route."""
         with self._lock:
             self._close(is_due)
             outages = list(self._closed)

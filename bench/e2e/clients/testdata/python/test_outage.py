@@ -119,7 +119,7 @@ class ReportTest(unittest.TestCase):
         app = stint.wsgi.RateLimitMiddleware(wsgi_app, limiter, policy="shop", fallback="3/1h")
         for _ in range(5):
             call_wsgi(app)
-        with mock.patch("stint._OLD_NODE_SECONDS", 0):
+        with mock.patch("stint._REPORT_AGAIN_SECONDS", 0):
             node.respond = lambda _: response(ALLOWED)
             first, repeat = node.outages.get(timeout=PATIENCE), node.outages.get(timeout=PATIENCE)
         self.assertEqual((repeat["id"], repeat["policy"], repeat["requests"], repeat["timeouts"]), (first["id"], "shop", 3, 0))
