@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/codelimit"
 	"github.com/stint-limiter/stint/transport/private/caller"
 )
 
@@ -59,6 +60,9 @@ func (c *Client) checkAtNodes(r *transport.Request) (unbooked error) {
 	r.Decisions = slices.Grow(r.Decisions[:0], len(r.Checks))[:len(r.Checks)]
 	deadline := int64(r.Deadline.Sub(c.startedAt))
 	k, now := c.getCall(), c.now()
+	if len(r.Checks) == 1 && codelimit.IsCheck(&r.Checks[0]) { // middleware.Limit has no option for a timeout
+		deadline = now + int64(c.cfg.Timeout)
+	}
 	booking := c.bookingToAccept(r)
 	isUnrecorded := r.Unrecorded || booking != nil
 	hasSent := false

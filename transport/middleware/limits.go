@@ -1,12 +1,12 @@
 package middleware
 
 import (
+	"bytes"
 	"fmt"
-	"log/slog"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
@@ -22,7 +22,8 @@ import (
 //
 // It sends the headers and the denial that a policy has by default. Handlers whose limits have the same name
 // count together, in all programs. Operators see the name as a rule of the policy "code". While no node can
-// decide, a client enforces its share of the limits, unless its OnError is transport.Deny.
+// decide, a client enforces its share of the limits, unless its OnError is transport.Deny. A client waits
+// for a decision for up to its Config.Timeout. Outages and likely mistakes go to the default logger of log/slog.
 //
 // Limit panics if a limit is not a rate, or if the name is not 1 to 64 ASCII characters without quotes and
 // backslashes.
@@ -40,7 +41,9 @@ func LimitBy(checker transport.Checker, name string, key func(*http.Request) str
 	if err != nil {
 		panic(fmt.Sprintf("middleware: limit %q: %v", name, err))
 	}
+	warnings.declared(name, rule)
 	l := &codeLimiter{
+		name:     name,
 		checker:  checker,
 		rule:     rule,
 		key:      key,
@@ -58,6 +61,7 @@ func LimitBy(checker transport.Checker, name string, key func(*http.Request) str
 
 // A codeLimiter holds what all requests of one call of LimitBy share.
 type codeLimiter struct {
+	name     string
 	checker  transport.Checker
 	rule     *codelimit.Rule
 	key      func(*http.Request) string // may be nil
@@ -68,11 +72,18 @@ type codeLimiter struct {
 // admit sets the response headers of an allowed request. Otherwise it writes the whole response.
 func (l *codeLimiter) admit(w http.ResponseWriter, r *http.Request) bool {
 	described := requestOf(r)
+	callerKey := l.callerOf(r, &described)
 	request := transport.Request{
-		Checks:   []transport.Check{l.rule.Check(l.callerOf(r, &described))},
+		Checks:   []transport.Check{l.rule.Check(callerKey)},
 		Deadline: time.Now().Add(transport.DefaultTimeout),
 	}
 	l.checker.Check(&request)
+	decision := &request.Decisions[0]
+	if decision.Via == transport.ViaUnavailable || decision.Via == transport.ViaLocal {
+		warnings.undecided(l.name, decision.Via)
+	} else if !decision.Allowed && mayBeSilentProxy(&described, callerKey) {
+		warnings.deniedPrivateAddress()
+	}
 
 	var answer response.Answer
 	l.renderer.Render(&response.Decided{
@@ -118,22 +129,26 @@ func (l *codeLimiter) callerOf(r *http.Request, described *policy.Request) []byt
 		return codelimit.AddressKey(supplied)
 	}
 	if hasProxyAsPeer(described) {
-		proxyWarning.Do(func() {
-			slog.Warn("stint: a proxy hides the clients' addresses, so they all share one limit",
-				"hint", "return the address that the proxy sets from the key function of LimitBy, or correct RemoteAddr in earlier middleware")
-		})
+		warnings.hiddenAddress()
 	}
 	return codelimit.AddressKey(described.Peer)
 }
 
-// proxyWarning is logged once for all routes.
-var proxyWarning sync.Once
+var proxyHeaders = [...]string{"X-Forwarded-For", "X-Real-Ip", "Forwarded"}
+
+// mayBeSilentProxy reports whether a request counts by an address that a proxy could have. By default nginx adds
+// no header that reveals it.
+func mayBeSilentProxy(r *policy.Request, callerKey []byte) bool {
+	peer := caller.PlainAddr(r.Peer)
+	hasHeader := slices.ContainsFunc(proxyHeaders[:], func(name string) bool { return len(r.Header(name)) > 0 })
+	return (peer.IsLoopback() || peer.IsPrivate()) && !hasHeader && bytes.Equal(callerKey, codelimit.AddressKey(peer))
+}
 
 // hasProxyAsPeer reports whether a request has a proxy's headers, and its address is not from those.
 func hasProxyAsPeer(r *policy.Request) bool {
 	isSeparator := func(c rune) bool { return strings.ContainsRune(`,;=" `, c) }
 	isForwarded := false
-	for _, name := range [...]string{"X-Forwarded-For", "X-Real-Ip", "Forwarded"} {
+	for _, name := range proxyHeaders {
 		for _, line := range r.Header(name) {
 			for entry := range strings.FieldsFuncSeq(line, isSeparator) {
 				if caller.ParseAddr(entry) == caller.PlainAddr(r.Peer) {

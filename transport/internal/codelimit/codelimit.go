@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -63,6 +64,15 @@ func NewRule(name string, texts []string) (*Rule, error) {
 func (r *Rule) Check(callerKey []byte) transport.Check {
 	key := caller.AppendOfRule(nil, policyName, r.name, callerKey)
 	return transport.Check{Key: key, Caller: uint16(len(key) - len(callerKey)), Limits: r.limits, Hits: 1}
+}
+
+// Conflicts reports whether two rules have different limits on one counter, such as 5/1h and 20/1h.
+func (r *Rule) Conflicts(other *Rule) bool {
+	return slices.ContainsFunc(r.limits, func(a transport.Limit) bool {
+		return slices.ContainsFunc(other.limits, func(b transport.Limit) bool {
+			return transport.SameLine(&a, &b) && a.Limit != b.Limit
+		})
+	})
 }
 
 // IsCheck reports whether a check is from [Rule.Check].

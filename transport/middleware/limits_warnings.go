@@ -1,0 +1,84 @@
+package middleware
+
+import (
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/codelimit"
+)
+
+const (
+	// outageWarningInterval is the least time between two warnings about an outage.
+	outageWarningInterval = time.Minute
+	// maxRememberedNames bounds the memory of a program that makes up names as it runs.
+	maxRememberedNames = 10_000
+
+	addressHint = "return the address that the proxy sets from the key function of LimitBy, or correct RemoteAddr in earlier middleware"
+)
+
+// limitWarnings logs what is wrong with the limits in a program's code, once for all its routes.
+// Limit has no configuration, so it uses the default logger.
+type limitWarnings struct {
+	proxy, silentProxy sync.Once
+
+	mu         sync.Mutex
+	names      map[string]*declaredName
+	lastOutage time.Time // when one was last logged
+}
+
+type declaredName struct {
+	first     *codelimit.Rule
+	hasWarned bool
+}
+
+var warnings = new(limitWarnings)
+
+// declared warns if an earlier limit has the same name and window, but another count.
+func (w *limitWarnings) declared(name string, rule *codelimit.Rule) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.names == nil {
+		w.names = map[string]*declaredName{}
+	}
+	earlier := w.names[name]
+	switch {
+	case earlier == nil && len(w.names) < maxRememberedNames:
+		w.names[name] = &declaredName{first: rule}
+	case earlier != nil && !earlier.hasWarned && earlier.first.Conflicts(rule):
+		earlier.hasWarned = true
+		slog.Warn("stint: different limits have the same name and window, so they share a counter",
+			"name", name, "hint", "give them different names, unless you mean that")
+	}
+}
+
+func (w *limitWarnings) undecided(name string, via transport.Via) {
+	w.mu.Lock()
+	isDue := w.lastOutage.IsZero() || time.Since(w.lastOutage) >= outageWarningInterval
+	if isDue {
+		w.lastOutage = time.Now()
+	}
+	w.mu.Unlock()
+	if !isDue {
+		return
+	}
+	effect := "the failure mode decides requests"
+	if via == transport.ViaLocal {
+		effect = "this process enforces its share of the limits"
+	}
+	slog.Warn("stint: no node can decide, so "+effect, "name", name, "hint", "set the client's Config.Log to see why")
+}
+
+func (w *limitWarnings) hiddenAddress() {
+	w.proxy.Do(func() {
+		slog.Warn("stint: a proxy hides the clients' addresses, so they all share one limit", "hint", addressHint)
+	})
+}
+
+func (w *limitWarnings) deniedPrivateAddress() {
+	w.silentProxy.Do(func() {
+		slog.Warn("stint: a limit has denied a local or private address; if that is a proxy, all clients share the limit",
+			"hint", addressHint)
+	})
+}
