@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import importlib
 import math
 import random
 import threading
 import time
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, cast
 
 from stint import Client, Decision, Denied, aio
 from stint._core.check import _pause_check
@@ -40,6 +41,27 @@ class _Paused(Exception):
         self.seconds = seconds
 
 
+@functools.lru_cache(maxsize=None)
+def _denied_class(library: str) -> type[Denied]:
+    """Returns a Denied that is also an error of httpx or httpx2. OpenAI's SDK handles only those, and passes others on."""
+    def reduce(self: Denied) -> tuple[Any, ...]:
+        return Denied, self.args  # pickle cannot find this class by its name
+
+    bases = (Denied, importlib.import_module(library).TransportError)
+    return type("Denied", bases, {"__module__": "stint", "__reduce__": reduce})
+
+
+def _denied(request: Any, decision: Decision) -> Denied:
+    error: Any = _denied_class(_library_of(request))(decision)
+    error.request = request
+    return cast(Denied, error)
+
+
+def _library_of(request: Any) -> str:
+    """An application may have its own subclass of the library's Request."""
+    return type(request).__mro__[-2].__module__.partition(".")[0]
+
+
 class _Pacing:
     """What the two transports share. It does no I/O."""
 
@@ -56,7 +78,7 @@ class _Pacing:
     def transport_for(self, request: Any) -> Any:
         with self._lock:
             if self.transport is None:
-                library = importlib.import_module(type(request).__module__.partition(".")[0])
+                library = importlib.import_module(_library_of(request))
                 self.transport = getattr(library, self._default)(limits=library.Limits(**_POOL))
         return self.transport
 
@@ -112,7 +134,7 @@ class _Turn:
         if answer is not None and answer["paused"]:
             seconds = max(seconds, answer["retry_ms"] / 1000)
         if seconds and time.monotonic() + seconds > self._deadline:
-            raise Denied(Decision(allowed=False, paused=True, by="pause", retry_ms=math.ceil(seconds * 1000)))
+            raise _denied(self._request, Decision(allowed=False, paused=True, by="pause", retry_ms=math.ceil(seconds * 1000)))
         if seconds:
             raise _Paused(seconds)
         if answer is not None:
@@ -143,7 +165,7 @@ class Transport(_AnyTransport):  # type: ignore[misc]
     def handle_request(self, request: Any) -> Any:
         transport, attempt = self._pacing.transport_for(request), 1
         while True:
-            self._take_turn()
+            self._take_turn(request)
             response = self._send(transport, request)
             delay = _throttle_delay(response, attempt)
             if not delay:
@@ -173,11 +195,11 @@ class Transport(_AnyTransport):  # type: ignore[misc]
                 except _Paused as paused:
                     time.sleep(paused.seconds)
 
-    def _take_turn(self) -> None:
+    def _take_turn(self, request: Any) -> None:
         self._await_own_pause()
         decision = self._client.allow(self._key, *self._limits, wait=self._pacing.wait, **self._more)
         if not decision:
-            raise Denied(decision)
+            raise _denied(request, decision)
         self._await_own_pause()  # one may have begun meanwhile
 
     def _await_own_pause(self) -> None:
@@ -210,7 +232,7 @@ class AsyncTransport(_AnyTransport):  # type: ignore[misc]
     async def handle_async_request(self, request: Any) -> Any:
         transport, attempt = self._pacing.transport_for(request), 1
         while True:
-            await self._take_turn()
+            await self._take_turn(request)
             response = await self._send(transport, request)
             delay = _throttle_delay(response, attempt)
             if not delay:
@@ -245,11 +267,11 @@ class AsyncTransport(_AnyTransport):  # type: ignore[misc]
                 except _Paused as paused:
                     await asyncio.sleep(paused.seconds)
 
-    async def _take_turn(self) -> None:
+    async def _take_turn(self, request: Any) -> None:
         await self._await_own_pause()
         decision = await self._client.allow(self._key, *self._limits, wait=self._pacing.wait, **self._more)
         if not decision:
-            raise Denied(decision)
+            raise _denied(request, decision)
         await self._await_own_pause()  # one may have begun meanwhile
 
     async def _await_own_pause(self) -> None:

@@ -6,6 +6,7 @@ import asyncio
 import io
 import json
 import pathlib
+import pickle
 import time
 import unittest
 from typing import Any
@@ -72,7 +73,8 @@ class TransportTest(unittest.TestCase):
         self.assertEqual(api.get("http://api.test/").status_code, 429)
         with self.assertRaises(stint.Denied) as denied:
             api.get("http://api.test/")
-        decision = denied.exception.decision
+        self.assertIsInstance(denied.exception, httpx.TransportError)  # which an SDK reports as a connection error
+        decision = pickle.loads(pickle.dumps(denied.exception)).decision
         self.assertTrue(decision["paused"] and 1500 < decision.retry_after <= 3000, decision)
         self.assertRegex(repr(denied.exception), r"^Denied\('denied because the key is paused: retry in \d+ s'\)$")
         self.assertEqual(len(self.calls), 1)
