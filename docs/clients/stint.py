@@ -911,12 +911,12 @@ class _Node:
     def fail(self, error: Exception) -> None:
         self.last_error = f"{self.address} failed: {str(error) or type(error).__name__}"
         if self.failures == 0:
-            _log.warning(self.last_error)
+            _log.warning("Stint node %s", self.last_error)
         self.failures += 1
 
     def recover(self) -> None:
         if self.down_until:
-            _log.warning("%s responds again", self.address)
+            _log.warning("Stint node %s responds again", self.address)
         self.failures, self.down_until = 0, 0.0
 
 
@@ -1194,7 +1194,7 @@ class _Cluster:
     def warn_once(self, text: str) -> None:
         if text not in self._warned and len(self._warned) < 100:
             self._warned.add(text)
-            _log.warning("%s", text)
+            _log.warning("stint: %s", text)  # without a configuration, logging prints only the message
 
     def has_paused(self, decision: Decision) -> bool:
         if decision["error"] and not decision["paused"]:

@@ -2,9 +2,9 @@
 
 import { Admission } from "./admission.mjs"
 import { followResponse } from "./exchange.mjs"
+import { fastifyPlace, markHook } from "./fastify-routes.mjs"
 import { followHandshake, incomingHandshake } from "./handshake.mjs"
 import { latin1Headers, replaceRequestHeaders } from "./headers.mjs"
-import { routeName } from "./limits.mjs"
 import { incomingRequest } from "./request.mjs"
 
 /** @typedef {import("./stint.mjs").Attributes} Attributes */
@@ -22,7 +22,7 @@ const MISPLACED = 'rateLimit returns a hook: use addHook with "onRequest", "preV
  * @returns {(request: AnyRequest, reply: AnyReply, done: (error?: Error) => void) => void}
  */
 export function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, { routeOf, proxyHint: "name the proxy in Fastify({ trustProxy })" })
+  const admission = new Admission(client, options, { name: "fastify", proxyHint: "name the proxy in Fastify({ trustProxy })" })
 
   /**
    * @param {R} request
@@ -37,7 +37,7 @@ export function rateLimit(client, options = {}) {
     const incoming = socket ? incomingHandshake(req, socket, known) : incomingRequest(req, res, known)
     // @fastify/websocket closes the socket after a response only if its own hook has run before this one.
     if (socket) res.once("finish", () => socket.destroy())
-    const { verdict, ticket } = (await admission.decide(request, incoming)) ?? {}
+    const { verdict, ticket } = (await admission.decide(request, incoming, () => fastifyPlace(request))) ?? {}
     if (!verdict) return false
     Object.assign(request, { stint: verdict })
     if (!verdict.allowed) {
@@ -52,18 +52,12 @@ export function rateLimit(client, options = {}) {
   }
 
   // After an async hook, Fastify would run the handler of a denied request whose client leaves before the denial is sent.
-  return (request, reply, done) => {
+  /** @type {(request: AnyRequest, reply: AnyReply, done: (error?: Error) => void) => void} */
+  const hook = (request, reply, done) => {
     if (typeof done !== "function") throw new TypeError(MISPLACED) // it is a hook that gets a payload
     if (!request.raw) return done(new TypeError(MISPLACED)) // it is registered as a plugin
     const fail = (/** @type {Error} */ error) => done(error || new Error("attributes has failed")) // done() would admit it
     admit(/** @type {R} */ (request), reply).then((admitted) => admitted && done(), fail)
   }
-}
-
-/**
- * A hook always runs for a route, however it was added.
- * @param {AnyRequest} request
- */
-function routeOf({ routeOptions: { method, url } }) {
-  return url === undefined ? "not found" : routeName([method].flat(), url)
+  return markHook(hook, admission.declaration)
 }

@@ -8,6 +8,7 @@ import { isIPv4, isIPv6 } from "node:net"
 
 const MAX_VALUE_BYTES = 128
 const IPV4_PREFIXES = [0xffffn, 0x64ff9bn << 64n] // the first 96 bits of IPv4-mapped and NAT64 addresses
+const PRIVATE = /^ip=(127\.|10\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1\/|f[cd][\da-f]{2}:)/
 const BARE = /^[\w.@~:+/-]+$/ // more than in a policy, so that key=user:42 needs no quotes in a shell
 const INVISIBLE = /[\p{Cc}\p{Cs}\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/gu
 
@@ -47,6 +48,14 @@ export function addressKey(text, ipv6Prefix = 64) {
   if (address.bits === 32) return `ip=${[24n, 16n, 8n, 0n].map((shift) => (address.value >> shift) & 255n).join(".")}`
   const digits = prefixOf(address, ipv6Prefix).toString(16).padStart(32, "0")
   return `ip=${shortestIPv6(digits.replace(/.{4}(?!$)/g, "$&:"))}/${ipv6Prefix}`
+}
+
+/**
+ * Says whether an address is a loopback address, or in a private network.
+ * @param {string} text
+ */
+export function isPrivate(text) {
+  return PRIVATE.test(addressKey(text, 128))
 }
 
 /**

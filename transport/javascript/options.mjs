@@ -10,6 +10,7 @@
  * @property {(request: R) => MaybeValue | Promise<MaybeValue>} [key] returns who is counted under `limits`; by default, and
  *   for undefined, the client's address
  * @property {string} [name] limits with the same name count together; by default, each route counts alone
+ * @property {(request: R) => unknown} [skip] exempts a request from `limits` if it returns true, or a promise of that
  * @property {string} [policy] the name of the policy to apply; by default, all of them
  * @property {(request: R) => MaybeAttributes | Promise<MaybeAttributes>} [attributes] supplies the policy with what only the
  *   application knows, such as the user
@@ -17,10 +18,10 @@
  * @property {string} [fallbackBy] the attribute by which they count; by default, the policy's key or the client's address
  */
 
-const OF_LIMITS = ["limits", "key", "name"]
+const OF_LIMITS = ["limits", "key", "name", "skip"]
 const OF_POLICY = ["policy", "attributes", "fallback", "fallbackBy"]
-const OF_OTHER_LIMITERS = /^(limit|max|rates?|points|window|windowMs|timeWindow|duration|keyGenerator)$/
 const EXAMPLE = 'as in rateLimit(client, { limits: "5/1m" })'
+const APPLIES_POLICIES = "It applies only the nodes' policies."
 
 /**
  * Says whether the middleware applies `limits` instead of the nodes' policies.
@@ -35,26 +36,21 @@ export function usesLimits(options) {
 }
 
 /**
- * Throws a TypeError for options under which a limit would silently not apply. An option that is merely unused gets a
- * warning, because a program may pass its whole configuration.
+ * Throws a TypeError for an unknown option beside `limits`. Without `limits`, the middleware applies the nodes' policies,
+ * and it only warns, because a program may pass its whole configuration.
  * @param {object} options
  */
 export function validateOptions(options) {
   if (typeof options !== "object" || Array.isArray(options)) {
-    const text = `the options of rateLimit must be an object, ${EXAMPLE}`
-    if (/^\d/.test(String(options))) throw new TypeError(text)
-    process.emitWarning(text, "Stint")
+    process.emitWarning(`the options of rateLimit must be an object, ${EXAMPLE}. ${APPLIES_POLICIES}`, "Stint")
     return
   }
   const given = Object.keys(options).filter((name) => Reflect.get(options, name) !== undefined)
   const hasLimits = usesLimits(options)
   const unused = given.filter((name) => !(hasLimits ? OF_LIMITS : OF_POLICY).includes(name))
   if (unused.length === 0) return
-  const text = `rateLimit does not use ${unused.join(", ")}: it takes limits with key and name, ${EXAMPLE}, ` +
+  const text = `rateLimit does not use ${unused.join(", ")}: it takes limits with key, name and skip, ${EXAMPLE}, ` +
     `or else ${OF_POLICY.join(", ")}`
-  const meansPolicy = OF_POLICY.some((name) => name in options)
-  const foreign = unused.filter((name) => !OF_LIMITS.includes(name))
-  const meansLimit = foreign.length > 0 && foreign.every((name) => OF_OTHER_LIMITERS.test(name))
-  if (hasLimits || (meansLimit && !meansPolicy)) throw new TypeError(text)
-  process.emitWarning(text, "Stint")
+  if (hasLimits) throw new TypeError(text)
+  process.emitWarning(`${text}. ${APPLIES_POLICIES}`, "Stint")
 }

@@ -6,6 +6,9 @@ import { replaceRequestHeaders } from "./headers.mjs"
 
 /** @typedef {import("./stint.mjs").Attributes} Attributes */
 
+/** @type {import("./names.mjs").Place} */
+const PLACE = { route: "websocket", shown: [] }
+
 /**
  * Returns a function that applies `limits` or the nodes' policies to a handshake. Call it in the server's "upgrade" listener.
  * If the handshake may proceed, it returns the decision, and concurrency slots are held until the socket closes.
@@ -17,7 +20,7 @@ import { replaceRequestHeaders } from "./headers.mjs"
  */
 export function rateLimit(client, options = {}) {
   const admission = new Admission(client, options, {
-    routeOf: () => "websocket",
+    name: "websocket",
     proxyHint: "return the address that it sets from `key`",
   })
 
@@ -25,7 +28,7 @@ export function rateLimit(client, options = {}) {
     if (typeof socket?.read !== "function") throw new TypeError('pass the request and the socket of an "upgrade" event')
     const path = String(Reflect.get(req, "originalUrl") ?? req.url)
     const incoming = incomingHandshake(req, socket, { path, peer: req.socket.remoteAddress })
-    const admitted = await admission.decide(req, incoming).catch((error) => {
+    const admitted = await admission.decide(req, incoming, () => PLACE).catch((error) => {
       // The listener has no error handler, so a rejection would end the process.
       process.emitWarning(`a WebSocket handshake got status 500: ${error?.stack ?? error}`, "Stint")
       refuseHandshake(socket, { status: 500, headers: { "Content-Type": "text/plain" }, body: "internal server error\n" })

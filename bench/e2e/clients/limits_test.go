@@ -32,7 +32,7 @@ type limitedApp struct{ name, rule, code, command string }
 
 func limitedApps(t *testing.T) []limitedApp {
 	const (
-		rule     = "POST /login"
+		rule     = "login"
 		gunicorn = "venv/bin/python3 -m gunicorn FILE:app --bind 127.0.0.1:PORT"
 		node     = "node FILE.mjs"
 		limiter  = "import { Client } from 'stint-limiter'\nconst limiter = new Client(['10.0.0.1:7070'], { timeout: 30_000 })\n"
@@ -43,12 +43,12 @@ func limitedApps(t *testing.T) []limitedApp {
 		javaScriptExample(t, "### A Hono route") + "serve({ fetch: app.fetch, port: 8080, hostname: '127.0.0.1' })"
 	return []limitedApp{
 		{"flask", rule, pythonExample(t, "### A Flask route"), gunicorn},
-		{"django", "/login", pythonExample(t, "### A Django view") + djangoAroundAView, gunicorn},
+		{"django", rule, pythonExample(t, "### A Django view") + djangoAroundAView, gunicorn},
 		{"fastapi", rule, pythonExample(t, "### A FastAPI route"), "venv/bin/python3 -m uvicorn FILE:app --host 127.0.0.1 --port PORT"},
 		{"express", rule, javaScriptExample(t, "## Limit a route"), node},
 		{"fastify", rule, fastify, node},
 		{"hono", rule, hono, node},
-		{name: "go", rule: "login"},
+		{name: "go", rule: rule},
 	}
 }
 
@@ -177,7 +177,7 @@ def hello(environ, start_response):
 app = stint.wsgi.RateLimitMiddleware(hello, stint.Client(["10.0.0.1:7070"], timeout=30),
     attributes=lambda environ: {"user": environ.get("HTTP_AUTHORIZATION")}, fallback="1/1h")
 `
-	express := strings.Replace(javaScriptExample(t, "## Limit a route"), `limits: "5/1m"`,
+	express := strings.Replace(javaScriptExample(t, "## Limit a route"), `limits: "5/1m", name: "login"`,
 		`attributes: (req) => ({ user: req.get("Authorization") }), fallback: "1/1h"`, 1)
 	_, dir := installApps(t)
 	for _, app := range []limitedApp{

@@ -98,7 +98,8 @@ func (e optionExample) Has(text string) bool { return strings.Contains(e.Code, t
 // outage, it sends 30 requests under 20/1m, as two users with one address.
 func TestExamplesOfOptions(t *testing.T) { // not parallel, because it compiles
 	allowedInOutage := map[string]string{
-		"on_error": "0", "instances": "5", "limits": "10", "key": "20", "name": "10", "fallback": "10", "fallback_by": "20",
+		"on_error": "0", "instances": "5", "limits": "10", "key": "20", "name": "10", "skip": "10",
+		"fallback": "10", "fallback_by": "20",
 	}
 
 	p := newProjectWith(t, examples(t, javaScriptGuide, "yaml", "## Express middleware"))

@@ -29,16 +29,17 @@ class Admission {
     this.#client = client
     this.#cluster = Reflect.get(client, Symbol.for("stint.cluster")) // a test's stand-in for the client has none
     this.#limits = usesLimits(options) ? new Limits(this.#cluster, options, framework) : undefined
+    this.declaration = this.#limits?.declaration
     this.#policy = policy
     this.#attributes = attributes
     this.#fallback = this.#cluster && new Fallback(this.#cluster, fallback, fallbackBy, Boolean(attributes))
   }
 
-  async decide(request, incoming) {
+  async decide(request, incoming, locate) {
     // A closed socket has no address. Without this test, a client could avoid its limit by disconnecting.
     if (incoming.peer === undefined && incoming.hasClientLeft()) return undefined
     if (this.#limits) {
-      const own = await this.#limits.decide(request, incoming)
+      const own = await this.#limits.decide(request, incoming, locate)
       return incoming.isAnswered() ? undefined : { verdict: own }
     }
     const returned = await this.#attributes?.(request)

@@ -5,19 +5,16 @@
 
 const { Admission } = require("./admission.cjs")
 const { followResponse } = require("./exchange.cjs")
-const { expressRoute } = require("./express-routes.cjs")
+const { expressPlace, markMiddleware } = require("./express-routes.cjs")
 const { replaceRequestHeaders, setHeaders } = require("./headers.cjs")
 const { incomingRequest } = require("./request.cjs")
 
 function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, {
-    routeOf: (req) => expressRoute(req, middleware),
-    proxyHint: 'name the proxy in app.set("trust proxy", …)',
-  })
+  const admission = new Admission(client, options, { name: "express", proxyHint: 'name the proxy in app.set("trust proxy", …)' })
 
-  async function admit(req, res) {
+  async function admit(req, res, next) {
     const incoming = incomingRequest(req, res, { path: req.originalUrl, peer: req.ip, parsed: () => Reflect.get(req, "body") })
-    const { verdict, ticket } = (await admission.decide(req, incoming)) ?? {}
+    const { verdict, ticket } = (await admission.decide(req, incoming, (limit) => expressPlace(req, limit, next))) ?? {}
     if (!verdict) return false
     res.locals.stint = verdict
     if (!verdict.allowed) {
@@ -35,9 +32,9 @@ function rateLimit(client, options = {}) {
   const middleware = (req, res, next) => {
     // Express 4 does not catch a rejected promise.
     const fail = (/** @type {unknown} */ error) => next(error || new Error("attributes has failed")) // next() would admit it
-    admit(req, res).then((admitted) => admitted && next(), fail)
+    admit(req, res, next).then((admitted) => admitted && next(), fail)
   }
-  return middleware
+  return markMiddleware(middleware, admission.declaration)
 }
 
 module.exports = { rateLimit }

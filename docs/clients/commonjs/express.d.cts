@@ -2,7 +2,8 @@
 /// <reference types="node" />
 /**
  * @typedef {import("node:http").IncomingMessage &
- *   { ip?: string | undefined, originalUrl: string, get(name: string): string | undefined }} Request
+ *   { ip?: string | undefined, originalUrl: string, get(name: string): string | undefined } &
+ *   { [field in "body" | "params" | "query" | "path" | "hostname" | "cookies" | "session" | "user"]?: any }} Request
  */
 /** @typedef {import("node:http").ServerResponse & { locals: Record<string, unknown> }} Response */
 /** @typedef {import("./stint.cjs").Attributes} Attributes */
@@ -19,7 +20,7 @@ export type Request = import("node:http").IncomingMessage & {
     ip?: string | undefined;
     originalUrl: string;
     get(name: string): string | undefined;
-};
+} & { [field in "body" | "params" | "query" | "path" | "hostname" | "cookies" | "session" | "user"]?: any; };
 export type Response = import("node:http").ServerResponse & {
     locals: Record<string, unknown>;
 };

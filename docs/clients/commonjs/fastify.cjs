@@ -5,15 +5,15 @@
 
 const { Admission } = require("./admission.cjs")
 const { followResponse } = require("./exchange.cjs")
+const { fastifyPlace, markHook } = require("./fastify-routes.cjs")
 const { followHandshake, incomingHandshake } = require("./handshake.cjs")
 const { latin1Headers, replaceRequestHeaders } = require("./headers.cjs")
-const { routeName } = require("./limits.cjs")
 const { incomingRequest } = require("./request.cjs")
 
 const MISPLACED = 'rateLimit returns a hook: use addHook with "onRequest", "preValidation" or "preHandler"'
 
 function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, { routeOf, proxyHint: "name the proxy in Fastify({ trustProxy })" })
+  const admission = new Admission(client, options, { name: "fastify", proxyHint: "name the proxy in Fastify({ trustProxy })" })
 
   async function admit(request, reply) {
     const [req, res] = [request.raw, reply.raw]
@@ -23,7 +23,7 @@ function rateLimit(client, options = {}) {
     const incoming = socket ? incomingHandshake(req, socket, known) : incomingRequest(req, res, known)
     // @fastify/websocket closes the socket after a response only if its own hook has run before this one.
     if (socket) res.once("finish", () => socket.destroy())
-    const { verdict, ticket } = (await admission.decide(request, incoming)) ?? {}
+    const { verdict, ticket } = (await admission.decide(request, incoming, () => fastifyPlace(request))) ?? {}
     if (!verdict) return false
     Object.assign(request, { stint: verdict })
     if (!verdict.allowed) {
@@ -38,16 +38,13 @@ function rateLimit(client, options = {}) {
   }
 
   // After an async hook, Fastify would run the handler of a denied request whose client leaves before the denial is sent.
-  return (request, reply, done) => {
+  const hook = (request, reply, done) => {
     if (typeof done !== "function") throw new TypeError(MISPLACED) // it is a hook that gets a payload
     if (!request.raw) return done(new TypeError(MISPLACED)) // it is registered as a plugin
     const fail = (/** @type {Error} */ error) => done(error || new Error("attributes has failed")) // done() would admit it
     admit(/** @type {R} */ (request), reply).then((admitted) => admitted && done(), fail)
   }
-}
-
-function routeOf({ routeOptions: { method, url } }) {
-  return url === undefined ? "not found" : routeName([method].flat(), url)
+  return markHook(hook, admission.declaration)
 }
 
 module.exports = { rateLimit }

@@ -9,16 +9,16 @@ const { followResponse } = require("./exchange.cjs")
 const { followFetchResponse, readFetchBody } = require("./fetch.cjs")
 const { followHandshake, incomingHandshake } = require("./handshake.cjs")
 const { latin1Headers, replaceRequestHeaders } = require("./headers.cjs")
-const { routeName } = require("./limits.cjs")
+const { declarationsOf, mark, routeName } = require("./names.cjs")
 const { encodeParsed, incomingRequest } = require("./request.cjs")
 
 function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, { routeOf, proxyHint: "return the address that it sets from `key`" })
+  const admission = new Admission(client, options, { name: "hono", proxyHint: "return the address that it sets from `key`" })
 
-  return async (/** @type {import("hono").Context} */ c, next) => {
+  const middleware = async (/** @type {import("hono").Context} */ c, next) => {
     const { req, res } = nodeObjects(c)
     if (!req) admission.warnOnce("a request has not come through @hono/node-server, so its address is taken to be 127.0.0.1")
-    const { verdict, ticket } = (await admission.decide(c, incomingOf(c))) ?? {}
+    const { verdict, ticket } = (await admission.decide(c, incomingOf(c), () => placeOf(c))) ?? {}
     if (!verdict) return new Response(null, { status: 499 }) // nobody reads it
     c.set("stint", verdict)
     if (!verdict.allowed) {
@@ -46,11 +46,17 @@ function rateLimit(client, options = {}) {
     c.res = undefined // otherwise Hono copies the old headers over the new ones
     return (c.res = response)
   }
+  return mark(middleware, admission.declaration)
 }
 
-function routeOf({ req }) {
-  const { method, path } = req.matchedRoutes[req.routeIndex] // that with which the middleware was added
-  return method === "ALL" && path === "/*" ? "" : routeName([method], path)
+function placeOf({ req: { matchedRoutes, routeIndex } }) {
+  const names = matchedRoutes.map(({ method, path }) => (method === "ALL" && path === "/*" ? "" : routeName([method], path)))
+  const shownAt = (/** @type {string} */ name) =>
+    declarationsOf(matchedRoutes.filter((_, at) => names[at] === name).map(({ handler }) => handler))
+  const route = names[routeIndex] // that with which the middleware was added
+  // A context has only the routes that its request matches. Every request matches those of the whole application.
+  for (const declaration of shownAt("")) declaration.noteTaken()
+  return { route, shown: shownAt(route) }
 }
 
 function nodeObjects(c) {

@@ -9,6 +9,7 @@ const { isIPv4, isIPv6 } = require("node:net")
 
 const MAX_VALUE_BYTES = 128
 const IPV4_PREFIXES = [0xffffn, 0x64ff9bn << 64n] // the first 96 bits of IPv4-mapped and NAT64 addresses
+const PRIVATE = /^ip=(127\.|10\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1\/|f[cd][\da-f]{2}:)/
 const BARE = /^[\w.@~:+/-]+$/ // more than in a policy, so that key=user:42 needs no quotes in a shell
 const INVISIBLE = /[\p{Cc}\p{Cs}\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/gu
 
@@ -36,6 +37,10 @@ function addressKey(text, ipv6Prefix = 64) {
   return `ip=${shortestIPv6(digits.replace(/.{4}(?!$)/g, "$&:"))}/${ipv6Prefix}`
 }
 
+function isPrivate(text) {
+  return PRIVATE.test(addressKey(text, 128))
+}
+
 function valueKey(text) {
   const isAddress = isIPv4(text) || (isIPv6(text) && !text.includes("%"))
   return isAddress ? addressKey(text) : `key=${written(text)}`
@@ -55,4 +60,4 @@ function shortestIPv6(address) {
   return new URL(`http://[${address}]`).hostname.slice(1, -1)
 }
 
-module.exports = { parseAddress, prefixOf, addressKey, valueKey, sha256 }
+module.exports = { parseAddress, prefixOf, addressKey, isPrivate, valueKey, sha256 }

@@ -6,15 +6,14 @@
 
 const { nameOfObject } = require("./attributes.cjs")
 const { forwardedAddresses } = require("./callers.cjs")
-const { addressKey, parseAddress, sha256, valueKey } = require("./keys.cjs")
+const { addressKey, isPrivate, parseAddress, valueKey } = require("./keys.cjs")
+const { Declaration, MAX_NAME, NOT_IN_NAME } = require("./names.cjs")
+const { Decision } = require("./stint.cjs")
 
 const POLICY = "code"
-const WHOLE_APPLICATION = "all"
 const MAX_LIMITS = 16 // of a check
-const MAX_NAME = 64
-const NOT_IN_NAME = /[^ -~]|["\\]/gu
 const PROXY_HEADERS = ["x-forwarded-for", "x-real-ip", "forwarded"]
-const ROUTES = Symbol.for("stint.routes") // the property of a request that has the routes of its limits so far
+const COUNTED = Symbol.for("stint.counted") // the property of a request that has the verdicts of its limits without a name
 const TIGHTEST = Symbol.for("stint.tightest") // the property that has its verdict with the fewest hits left
 const QUOTA_EXCEEDED = {
   type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
@@ -26,45 +25,52 @@ class Limits {
   #cluster
   #limits
   #key
-  #name
+  #skip
   #framework
 
-  constructor(cluster, { limits, key, name }, framework) {
+  constructor(cluster, { limits, key, name, skip }, framework) {
     if (!cluster) throw new TypeError("limits needs a Client: use rateLimit(new Client([…]), { limits })")
     this.#cluster = cluster
     this.#limits = ratesOf(cluster, "limits", limits)
     this.#key = key
-    this.#name = name
+    this.#skip = skip
     this.#framework = framework
     if (this.#limits.length === 0 || this.#limits.length > MAX_LIMITS) {
       throw new TypeError(`limits must have 1 to ${MAX_LIMITS} rates, such as "5/1m"`)
     }
     if (key !== undefined && typeof key !== "function") throw new TypeError("key must be a function of the request")
+    if (skip !== undefined && typeof skip !== "function") throw new TypeError("skip must be a function of the request")
     if (name !== undefined && !isName(name)) {
       throw new TypeError(`name must have 1 to ${MAX_NAME} ASCII characters, without quotes or backslashes; got ${name}`)
     }
+    this.declaration = new Declaration(cluster, framework.name, { limits: this.#limits, hasKey: Boolean(key), name })
   }
 
-  async decide(request, incoming) {
-    const cluster = this.#cluster
-    const rule = this.#name ?? this.#ruleOf(request)
+  async decide(request, incoming, locate) {
+    const rule = this.declaration.ruleAt(() => locate(this.declaration))
+    if (this.#skip && (await this.#skip(request))) return new Decision({ allowed: true })
     const caller = this.#callerOf(incoming, await this.#key?.(request))
     const check = { key: `\x01${POLICY}\x1f${rule}\x1f${caller}`, limits: this.#limits }
+    // One middleware may be on a route twice. Without a name, it has one counter there, and must spend only once.
+    const counted = Reflect.get(Object(request), COUNTED) ?? new Map()
+    const identity = `${check.key} ${check.limits}`
+    const verdict = counted.get(identity) ?? (await this.#check(request, rule, check))
+    if (this.declaration.name === undefined && verdict.allowed) Reflect.set(request, COUNTED, counted.set(identity, verdict))
+    if (!verdict.allowed && verdict.by && mayBeSilentProxy(incoming, caller)) {
+      this.#cluster.warnOnce("a limit has denied a local or private address. If that is a proxy, all clients share the limit: " +
+        `let it set X-Forwarded-For, and ${this.#framework.proxyHint}`)
+    }
+    return verdict
+  }
+
+  async #check(request, rule, check) {
+    const cluster = this.#cluster
     let verdict = await cluster.call("check", check, { trace: cluster.trace() })
     if (cluster.failsOpen) verdict = cluster.local.complete(check, verdict)
     verdict.rule = rule
     if (verdict.by) this.#render(verdict) // there is none in shadow mode, for example
     if (verdict.by && verdict.allowed) keepTightestHeaders(request, verdict)
     return cluster.count({ policy: POLICY, rule }, verdict)
-  }
-
-  #ruleOf(request) {
-    const route = this.#framework.routeOf(request) || WHOLE_APPLICATION
-    const routes = [...(Reflect.get(Object(request), ROUTES) ?? []), route]
-    Reflect.set(request, ROUTES, routes)
-    const ordinal = routes.filter((other) => other === route).length
-    const name = route.replace(NOT_IN_NAME, encodeURIComponent) + (ordinal > 1 ? ` #${ordinal}` : "")
-    return name.length > MAX_NAME ? `${name.slice(0, MAX_NAME - 9)}~${sha256(name).slice(0, 8)}` : name
   }
 
   #callerOf({ peer = "", headers }, value) {
@@ -111,12 +117,6 @@ function ratesOf(cluster, option, limits) {
   return texts
 }
 
-function routeName(methods, pattern) {
-  const [method, ...others] = new Set(methods.map((name) => name.toUpperCase().replace("HEAD", "GET")))
-  const path = pattern.replace(/(?<=.)\/$/, "")
-  return method && method !== "ALL" && others.length === 0 ? `${method} ${path}` : path
-}
-
 function isName(name) {
   if (typeof name !== "string") return false
   return name.length >= 1 && name.length <= MAX_NAME && name.search(NOT_IN_NAME) < 0
@@ -130,4 +130,8 @@ function isProxy(peer, headers) {
   return !entries.some((entry) => parseAddress(entry)?.value === own)
 }
 
-module.exports = { Limits, ratesOf, routeName }
+function mayBeSilentProxy({ peer = "", headers }, caller) {
+  return caller === addressKey(peer) && isPrivate(peer) && PROXY_HEADERS.every((name) => !headers[name])
+}
+
+module.exports = { Limits, ratesOf }

@@ -6,8 +6,8 @@
  */
 export function usesLimits(options: Record<string, any>): boolean;
 /**
- * Throws a TypeError for options under which a limit would silently not apply. An option that is merely unused gets a
- * warning, because a program may pass its whole configuration.
+ * Throws a TypeError for an unknown option beside `limits`. Without `limits`, the middleware applies the nodes' policies,
+ * and it only warns, because a program may pass its whole configuration.
  * @param {object} options
  */
 export function validateOptions(options: object): void;
@@ -27,6 +27,10 @@ export type Options<R> = {
      * limits with the same name count together; by default, each route counts alone
      */
     name?: string | undefined;
+    /**
+     * exempts a request from `limits` if it returns true, or a promise of that
+     */
+    skip?: ((request: R) => unknown) | undefined;
     /**
      * the name of the policy to apply; by default, all of them
      */

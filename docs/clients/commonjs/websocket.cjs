@@ -7,9 +7,11 @@ const { Admission } = require("./admission.cjs")
 const { followHandshake, incomingHandshake, refuseHandshake } = require("./handshake.cjs")
 const { replaceRequestHeaders } = require("./headers.cjs")
 
+const PLACE = { route: "websocket", shown: [] }
+
 function rateLimit(client, options = {}) {
   const admission = new Admission(client, options, {
-    routeOf: () => "websocket",
+    name: "websocket",
     proxyHint: "return the address that it sets from `key`",
   })
 
@@ -17,7 +19,7 @@ function rateLimit(client, options = {}) {
     if (typeof socket?.read !== "function") throw new TypeError('pass the request and the socket of an "upgrade" event')
     const path = String(Reflect.get(req, "originalUrl") ?? req.url)
     const incoming = incomingHandshake(req, socket, { path, peer: req.socket.remoteAddress })
-    const admitted = await admission.decide(req, incoming).catch((error) => {
+    const admitted = await admission.decide(req, incoming, () => PLACE).catch((error) => {
       // The listener has no error handler, so a rejection would end the process.
       process.emitWarning(`a WebSocket handshake got status 500: ${error?.stack ?? error}`, "Stint")
       refuseHandshake(socket, { status: 500, headers: { "Content-Type": "text/plain" }, body: "internal server error\n" })

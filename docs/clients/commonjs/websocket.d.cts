@@ -1,6 +1,5 @@
 // Generated from transport/javascript/websocket.mjs by `.ci/clients/javascript/generate`. Do not edit.
 /// <reference types="node" />
-/** @typedef {import("./stint.cjs").Attributes} Attributes */
 /**
  * Returns a function that applies `limits` or the nodes' policies to a handshake. Call it in the server's "upgrade" listener.
  * If the handshake may proceed, it returns the decision, and concurrency slots are held until the socket closes.

@@ -33,9 +33,8 @@ import { Ticket } from "./ticket.mjs"
  */
 
 /**
- * @template R the framework's request
  * @typedef {object} Framework what `limits` needs to know of it
- * @property {(request: R) => string} routeOf names the route, with nothing that a client can vary; "" is the whole application
+ * @property {string} name
  * @property {string} proxyHint how it learns the client's address behind a proxy
  */
 
@@ -56,7 +55,7 @@ export class Admission {
   /**
    * @param {Pick<import("../stint.mjs").Client, "check">} client
    * @param {import("./options.mjs").Options<R>} options
-   * @param {Framework<R>} framework
+   * @param {Framework} framework
    */
   constructor(client, options, framework) {
     if (typeof client?.check !== "function") throw new TypeError("rateLimit needs a client: use rateLimit(new Client([…]))")
@@ -65,6 +64,8 @@ export class Admission {
     this.#client = client
     this.#cluster = Reflect.get(client, Symbol.for("stint.cluster")) // a test's stand-in for the client has none
     this.#limits = usesLimits(options) ? new Limits(this.#cluster, options, framework) : undefined
+    /** Is absent if the middleware applies policies. */
+    this.declaration = this.#limits?.declaration
     this.#policy = policy
     this.#attributes = attributes
     this.#fallback = this.#cluster && new Fallback(this.#cluster, fallback, fallbackBy, Boolean(attributes))
@@ -74,13 +75,14 @@ export class Admission {
    * Decides a request. The caller must end the ticket, if there is one.
    * @param {R} request
    * @param {Incoming} incoming
+   * @param {(declaration: import("./names.mjs").Declaration) => import("./names.mjs").Place} locate finds where a limit runs
    * @returns {Promise<{ verdict: Verdict, ticket?: Ticket } | undefined>} nothing if the request needs no response any more
    */
-  async decide(request, incoming) {
+  async decide(request, incoming, locate) {
     // A closed socket has no address. Without this test, a client could avoid its limit by disconnecting.
     if (incoming.peer === undefined && incoming.hasClientLeft()) return undefined
     if (this.#limits) {
-      const own = await this.#limits.decide(request, incoming)
+      const own = await this.#limits.decide(request, incoming, locate)
       return incoming.isAnswered() ? undefined : { verdict: own }
     }
     const returned = await this.#attributes?.(request)

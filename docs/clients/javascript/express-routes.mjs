@@ -1,98 +1,198 @@
 // Generated from transport/javascript/express-routes.mjs by `.ci/clients/javascript/generate`. Do not edit.
-// Names the place of a middleware in an Express application, such as "POST /orgs/:org/login".
+// Finds the place of a middleware in an Express application, such as "POST /orgs/:org/login".
 //
 // req.route has only the last part of the pattern. req.baseUrl has the rest as the client has spelled it, so a client could
 // get a new counter with each request. The patterns of mounts are only in the layers of Express's routers.
 
-import { unescape as decode } from "node:querystring"
-import { routeName } from "./limits.mjs"
+import { UNKNOWN_PATTERN, matchOf, patternOf } from "./express-mounts.mjs"
+import { declarationsOf, mark, routeName, unwrapped } from "./names.mjs"
 
-/** @typedef {Record<string, any>} Layer */
-
-// Has the first name that was derived from a request, so that later requests cannot add others.
-/** @type {WeakMap<object, string>} */
-const derived = new WeakMap()
+/** @typedef {import("./express-mounts.mjs").Layer} Layer */
+/** @typedef {import("./names.mjs").Declaration} Declaration */
+/** @typedef {Record<string, any>} Request */
+/** @typedef {Record<string, any>} Application */
 
 /**
- * Returns "" for middleware of the whole application.
- * @param {Record<string, any>} req
- * @param {object} middleware
+ * @typedef {object} Stop a layer that a request can reach
+ * @property {Layer} layer
+ * @property {string} base req.baseUrl at the layer
+ * @property {string} mounts the pattern of `base`
+ * @property {string[]} parameters the names of those in the layer's own pattern
  */
-export function expressRoute(req, middleware) {
-  const isOwn = (/** @type {Layer} */ layer) => layer.handle === middleware
-  /** @type {Layer[]} */
-  const handlers = req.route?.stack ?? []
-  const own = handlers.filter(isOwn)
-  if (own.length === 0) { // it was added with use(), or another function wraps it
-    const mounts = mountsOf(req, isOwn)
-    if (mounts !== undefined) return mounts
-    if (!req.route) return firstName(middleware, (req.baseUrl ?? "").toLowerCase())
+
+/** @type {WeakMap<object, { handlers: number, isLimited: boolean }>} */
+const limitedRoutes = new WeakMap() // each request looks at all routes
+
+/**
+ * Makes a middleware recognizable in the layers of routers. Express reads its name when it makes a layer, which tells that
+ * no function wraps it. A search would not tell, because an application hides those that are mounted in it.
+ * @template {Function} F
+ * @param {F} middleware
+ * @param {Declaration | undefined} declaration
+ */
+export function markMiddleware(middleware, declaration) {
+  const { name } = middleware
+  const get = () => {
+    declaration?.noteTaken()
+    return name
   }
-  const methods = (own.length > 0 ? own : handlers).map((layer) => layer.method ?? "all")
-  const mounts = mountsOf(req, (layer) => layer.route === req.route) ?? firstName(req.route, (req.baseUrl ?? "").toLowerCase())
-  return routeName(methods, mounts + req.route.path)
+  return declaration ? mark(Object.defineProperty(middleware, "name", { get }), declaration) : middleware
 }
 
 /**
- * Returns the pattern of req.baseUrl at a layer.
- * @param {Record<string, any>} req
- * @param {(layer: Layer) => boolean} isWanted
+ * @param {Request} req
+ * @param {Declaration} declaration
+ * @param {unknown} next what the middleware has got
+ * @returns {import("./names.mjs").Place}
  */
-function mountsOf({ app, baseUrl = "" }, isWanted) {
-  const stack = (app?._router ?? app?.router)?.stack // Express 4 has the former
-  if (!stack) return undefined
-  const ofApplication = String(app.path()).replace(/\/+/g, "/").replace(/\/$/, "") // if it is mounted in another
-  const rest = baseUrl.split("/").slice(ofApplication.split("/").length)
-  const ofRouters = search(stack, ["", ...rest].join("/"), isWanted)
-  return ofRouters === undefined ? undefined : ofApplication + ofRouters
+export function expressPlace(req, declaration, next) {
+  const apps = withParents(req.app)
+  const isInRoute = Boolean(req.route) && next !== req.next // req.route stays set after its handlers have passed a request on
+  for (const stops of waysToRequest(req, apps)) {
+    const here = stops.filter(({ base }) => base === (req.baseUrl ?? ""))
+    const found = routeAmong(here, req, declaration, isInRoute)
+    if (!found) continue
+    const shown = stops.flatMap(limitsAt).filter(({ route }) => route === found.route).map((limit) => limit.declaration)
+    if (found.isInHiddenRouter) shown.push(...declarationsOf(req.route.stack.map(handleOf)))
+    const isVague = found.isAmbiguous || found.route.includes(UNKNOWN_PATTERN)
+    return { route: found.route, shown, isVague }
+  }
+  const mounts = req.baseUrl ? UNKNOWN_PATTERN : ""
+  const route = isInRoute ? nameOfRoute(req.route, mounts, declaration) : mounts
+  return { route, shown: [], isVague: Boolean(mounts) }
+}
+
+/**
+ * Names the place of a limit, given the layers that have the request's baseUrl.
+ * @param {Stop[]} here
+ * @param {Request} req
+ * @param {Declaration} declaration
+ * @param {boolean} isInRoute
+ * @returns {{ route: string, isAmbiguous?: boolean, isInHiddenRouter?: boolean } | undefined}
+ */
+function routeAmong(here, req, declaration, isInRoute) {
+  const isOwn = (/** @type {Layer} */ layer) => declarationsOf([layer.handle]).includes(declaration)
+  const isOnRoute = isInRoute && req.route.stack.some(isOwn)
+  const used = here.find(({ layer }) => isOwn(layer))
+  if (used && !isOnRoute) return { route: used.mounts }
+  const routed = isInRoute && here.find(({ layer }) => layer.route === req.route)
+  if (routed) return { route: nameOfRoute(req.route, routed.mounts, declaration) }
+
+  // Another function wraps the limit, or its router. Only the parameters tell "/orgs/:org" from "/orgs/acme" then.
+  const functions = here.filter(({ layer }) => !layer.route && declarationsOf([layer.handle]).length === 0)
+  const fitting = functions.filter(({ parameters }) => parameters.join() === Object.keys(req.params ?? {}).join())
+  const [mounts, ...others] = new Set((fitting.length > 0 && !isInRoute ? fitting : functions).map((stop) => stop.mounts))
+  if (mounts === undefined) return undefined
+  const inLowerCase = mounts.replace(/[:*]\w+|\\.|[A-Z]/g, (part) => (part.length > 1 ? part : part.toLowerCase()))
+  const isAmbiguous = others.length > 0
+  if (!isInRoute) return { route: inLowerCase, isAmbiguous }
+  return { route: nameOfRoute(req.route, inLowerCase, declaration), isAmbiguous, isInHiddenRouter: true }
+}
+
+/**
+ * @param {Record<string, any>} route
+ * @param {string} mounts
+ * @param {Declaration} declaration
+ */
+function nameOfRoute({ stack, path }, mounts, declaration) {
+  const own = stack.filter((/** @type {Layer} */ layer) => declarationsOf([layer.handle]).includes(declaration))
+  const methods = (own.length > 0 ? own : stack).map((/** @type {Layer} */ layer) => layer.method ?? "all")
+  return routeName(methods, mounts + path)
+}
+
+/** @param {Stop} stop */
+function limitsAt({ layer, mounts }) {
+  if (!layer.route) return declarationsOf([layer.handle]).map((declaration) => ({ declaration, route: mounts }))
+  const declarations = [...new Set(declarationsOf(layer.route.stack.map(handleOf)))] // app.all() repeats them for each method
+  return declarations.map((declaration) => ({ declaration, route: nameOfRoute(layer.route, mounts, declaration) }))
+}
+
+/**
+ * Yields the layers that a request can reach, for each way in which its application may be mounted, the likeliest first.
+ * @param {Request} req
+ * @param {Application[]} apps
+ * @returns {Iterable<Stop[]>}
+ */
+function* waysToRequest(req, apps) {
+  if (apps.length === 0) return
+  const segments = `${req.baseUrl ?? ""}${req.path}`.split("/")
+  const stopsOf = (/** @type {Application} */ app, skipped = mountsOf(app).split("/").length) => {
+    const rest = ["", ...segments.slice(skipped)].join("/")
+    return [...stopsIn(stackOf(app), rest, segments.slice(0, skipped).join("/"), mountsOf(app), req.route)]
+  }
+  const ofParents = apps.slice(0, -1).flatMap((app) => stopsOf(app))
+  // A parent's layer for the application itself is no wrapper of the limit.
+  const limitsOfParents = ofParents.filter((stop) => limitsAt(stop).length > 0)
+  yield [...limitsOfParents, ...stopsOf(req.app)]
+  if (req.app.parent) { // a list, a wildcard or a regular expression does not say how many segments it matches
+    for (let skipped = (req.baseUrl ?? "").split("/").length; skipped > 0; skipped--) {
+      yield [...limitsOfParents, ...stopsOf(req.app, skipped)]
+    }
+  }
+  // An application that is mounted in a router does not know its parent.
+  for (const outermost of req.socket?.server?.listeners("request") ?? []) yield stopsOf(outermost)
 }
 
 /**
  * @param {Layer[]} stack
- * @param {string} base what the mounts have yet to match
- * @param {(layer: Layer) => boolean} isWanted
- * @returns {string | undefined}
+ * @param {string} path what the layers have yet to match
+ * @param {string} base
+ * @param {string} mounts
+ * @param {unknown} current the request's route
+ * @returns {Iterable<Stop>}
  */
-function search(stack, base, isWanted) {
+function* stopsIn(stack, path, base, mounts, current) {
   for (const layer of stack) {
     if (layer.route) {
-      if (isWanted(layer) && /^\/*$/.test(base)) return ""
+      const mayHaveLimit = layer.route === current || (hasLimit(layer.route) && matchOf(layer, path))
+      if (mayHaveLimit) yield { layer, base, mounts, parameters: [] }
       continue
     }
-    const matched = (isWanted(layer) || layer.handle.stack) && layer.match(base || "/")
-    if (!matched) continue
-    const { path, params, pattern } = matched === true ? layer : matched // older routers keep the match in the layer
-    const own = String(pattern ?? firstName(layer, patternOf(path, params))).replace(/\/$/, "")
-    const rest = base.slice(path.length)
-    if (isWanted(layer) && /^\/*$/.test(rest)) return own
-    const inner = search(layer.handle.stack ?? [], rest, isWanted)
-    if (inner !== undefined) return own + inner
+    const match = matchOf(layer, path)
+    if (!match) continue
+    const [innerBase, innerMounts] = [base + match.path.replace(/\/$/, ""), mounts + patternOf(layer, match)]
+    const inner = stackOf(layer.handle)
+    if (inner.length > 0) yield* stopsIn(inner, path.slice(match.path.replace(/\/$/, "").length), innerBase, innerMounts, current)
+    else yield { layer, base: innerBase, mounts: innerMounts, parameters: Object.keys(match.params) }
   }
-  return undefined
+}
+
+/** @param {Record<string, any>} route */
+function hasLimit(route) {
+  const known = limitedRoutes.get(route)
+  if (known && known.handlers === route.stack.length) return known.isLimited
+  const isLimited = declarationsOf(route.stack.map(handleOf)).length > 0
+  limitedRoutes.set(route, { handlers: route.stack.length, isLimited })
+  return isLimited
 }
 
 /**
- * Turns /Orgs/7 and { org: "7" } into /orgs/:org. If a parameter is not a whole segment, only the parameters remain.
- * @param {string} path
- * @param {Record<string, unknown>} params
+ * Returns the layers of a router or an application, and none for another function.
+ * @param {any} handler
+ * @returns {Layer[]}
  */
-function patternOf(path, params) {
-  const segments = path.toLowerCase().split("/")
-  const values = path.split("/").map((segment) => decode(segment))
-  for (const [name, value] of Object.entries(params).reverse()) {
-    const at = values.lastIndexOf(String(value))
-    if (at < 0) return Object.keys(params).map((each) => `/:${each}`).join("")
-    segments[at] = `:${name}`
-    values.length = at
-  }
-  return segments.join("/")
+function stackOf(handler) {
+  const own = unwrapped(handler)
+  const isApplication = typeof own.handle === "function" && typeof own.set === "function"
+  const router = isApplication ? (own.lazyrouter ? own._router : own.router) : own // Express 4 has the former
+  return Array.isArray(router?.stack) ? router.stack : []
 }
 
 /**
- * @param {object} owner
- * @param {string} name
+ * Returns the outermost application first.
+ * @param {Application | undefined} app
+ * @returns {Application[]}
  */
-function firstName(owner, name) {
-  if (!derived.has(owner)) derived.set(owner, name)
-  return derived.get(owner) ?? name
+function withParents(app) {
+  return app ? [...withParents(app.parent), app] : []
+}
+
+/** @param {Application} app */
+function mountsOf(app) {
+  return String(app.path?.() ?? "").replace(/\/+/g, "/").replace(/\/$/, "")
+}
+
+/** @param {Layer} layer */
+function handleOf(layer) {
+  return layer.handle
 }

@@ -3,13 +3,14 @@
 
 import { Admission } from "./admission.mjs"
 import { followResponse } from "./exchange.mjs"
-import { expressRoute } from "./express-routes.mjs"
+import { expressPlace, markMiddleware } from "./express-routes.mjs"
 import { replaceRequestHeaders, setHeaders } from "./headers.mjs"
 import { incomingRequest } from "./request.mjs"
 
 /**
  * @typedef {import("node:http").IncomingMessage &
- *   { ip?: string | undefined, originalUrl: string, get(name: string): string | undefined }} Request
+ *   { ip?: string | undefined, originalUrl: string, get(name: string): string | undefined } &
+ *   { [field in "body" | "params" | "query" | "path" | "hostname" | "cookies" | "session" | "user"]?: any }} Request
  */
 /** @typedef {import("node:http").ServerResponse & { locals: Record<string, unknown> }} Response */
 /** @typedef {import("../stint.mjs").Attributes} Attributes */
@@ -23,19 +24,17 @@ import { incomingRequest } from "./request.mjs"
  * @returns {(req: R, res: Response, next: (error?: unknown) => void) => void}
  */
 export function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, {
-    routeOf: (req) => expressRoute(req, middleware),
-    proxyHint: 'name the proxy in app.set("trust proxy", …)',
-  })
+  const admission = new Admission(client, options, { name: "express", proxyHint: 'name the proxy in app.set("trust proxy", …)' })
 
   /**
    * @param {R} req
    * @param {Response} res
+   * @param {unknown} next
    * @returns {Promise<boolean>} whether the request may proceed
    */
-  async function admit(req, res) {
+  async function admit(req, res, next) {
     const incoming = incomingRequest(req, res, { path: req.originalUrl, peer: req.ip, parsed: () => Reflect.get(req, "body") })
-    const { verdict, ticket } = (await admission.decide(req, incoming)) ?? {}
+    const { verdict, ticket } = (await admission.decide(req, incoming, (limit) => expressPlace(req, limit, next))) ?? {}
     if (!verdict) return false
     res.locals.stint = verdict
     if (!verdict.allowed) {
@@ -54,7 +53,7 @@ export function rateLimit(client, options = {}) {
   const middleware = (req, res, next) => {
     // Express 4 does not catch a rejected promise.
     const fail = (/** @type {unknown} */ error) => next(error || new Error("attributes has failed")) // next() would admit it
-    admit(req, res).then((admitted) => admitted && next(), fail)
+    admit(req, res, next).then((admitted) => admitted && next(), fail)
   }
-  return middleware
+  return markMiddleware(middleware, admission.declaration)
 }

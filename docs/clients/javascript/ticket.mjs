@@ -24,7 +24,7 @@ import { headerObject } from "./headers.mjs"
 
 /**
  * @typedef {object} Local what the middleware uses of a client's local limits
- * @property {(limit: string) => { kind: string }} shareOf
+ * @property {(limit: string) => { kind: string, counter: string }} shareOf
  * @property {(check: object, verdict: object) => void} learn
  * @property {(check: object) => Verdict | undefined} knownDenial
  * @property {(check: object, verdict: Verdict) => Verdict} replace

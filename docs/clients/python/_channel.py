@@ -17,8 +17,9 @@ from stint._incoming import Incoming, Message, Receive
 from stint._middleware import (
     MAX_DRAIN_SECONDS, Admission, Headers, Ticket, cancellation, denial, must_repeat, policy_headers, with_policy_headers,
 )
+from stint._names import Declaration, Place
 from stint._options import Options
-from stint._scope import Scope, decode_headers, describe_scope, route_of
+from stint._scope import Scope, decode_headers, describe_scope
 from stint.aio import Client, _start
 
 Send = Callable[[Message], Awaitable[None]]
@@ -63,13 +64,15 @@ class Channel:
         if not self._is_refused:
             await self._send(message)
 
-    async def admit(self, client: Client, scope: Scope, options: Options, result: object) -> Decision | None:
+    async def admit(
+        self, client: Client, scope: Scope, options: Options, result: object, locate: Callable[[Declaration], Place]
+    ) -> Decision | None:
         """Returns the verdict, and responds if it is a denial. Returns None if the client leaves first.
 
         `result` is that of the application's function.
         """
         request = describe_scope(scope, self._own_root_path)
-        verdict = await self._decide(client, options.begin(request, result, scope, lambda: route_of(scope)), scope, request)
+        verdict = await self._decide(client, options.begin(request, result, scope, locate), scope, request)
         self._incoming.stop_recording()
         if verdict is None:
             self._is_refused = True

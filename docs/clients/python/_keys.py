@@ -15,6 +15,7 @@ Address = Union[ipaddress.IPv4Address, ipaddress.IPv6Address]
 
 _MAX_VALUE_BYTES = 128
 _NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
+_PRIVATE = re.compile(r"ip=(127\.|10\.|192\.168\.|172\.(1[6-9]|2[0-9]|3[01])\.|::1/|f[cd][0-9a-f]{2}:)")
 _BARE = re.compile(r"[A-Za-z0-9._@~:+/-]+")  # more than in a policy, so that key=user:42 needs no quotes in a shell
 _INVISIBLE = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ud800-\udfff]")
 _WITH_PORT = re.compile(r"\[(.*)\](?::[0-9]{1,5})?|([^:]*):[0-9]{1,5}")
@@ -41,6 +42,11 @@ def address_key(text: str, ipv6_prefix: int = 64) -> str:
     if address.version == 6:
         return f"ip={ipaddress.IPv6Network((address, ipv6_prefix), strict=False)}"
     return f"ip={address}"
+
+
+def is_private(text: str) -> bool:
+    """Reports whether an address is a loopback address, or in a private network."""
+    return bool(_PRIVATE.match(address_key(text, 128)))
 
 
 def value_key(text: str) -> str:

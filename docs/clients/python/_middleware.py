@@ -70,8 +70,8 @@ class Admission(abc.ABC):
     If `wanted_bytes` is then set, read that much of the body, or all of it, and pass it to `attach`.
     """
 
-    def __init__(self, call: Call) -> None:
-        self.call: Call | None = call
+    def __init__(self, call: Call | None) -> None:
+        self.call = call
         self.wanted_bytes = 0
         self.verdict = Decision(allowed=False)
 
@@ -83,23 +83,43 @@ class Admission(abc.ABC):
         """Only a policy reads the body."""
 
 
+class Exemption(Admission):
+    """Lets a request pass that the application's `skip` has chosen."""
+
+    def __init__(self) -> None:
+        super().__init__(None)
+        self.verdict = Decision(allowed=True)
+
+    def record(self, call: Call, answer: Decision) -> None:
+        """There is no call."""
+
+
 class LimitsAdmission(Admission):
     """Applies the middleware's own limits. `value` is the result of its key function."""
 
     def __init__(
-        self, limits: Limits, route: str, state: MutableMapping[str, Any], request: dict[str, Any], value: object,
+        self, limits: Limits, rule: str, state: MutableMapping[str, Any], request: dict[str, Any], value: object,
         trace: dict[str, str],
     ) -> None:
-        rule = limits.rule(route, state)
-        super().__init__(Call(_CHECK, _Item.of(limits.check(rule, request, value)), trace=trace))
+        check = limits.check(rule, request, value)
+        super().__init__(Call(_CHECK, _Item.of(check), trace=trace))
         self._limits = limits
         self._rule = rule
         self._state = state
+        self._request = request
+        # One decorator may be on a route twice. Without a name, it has one counter there, and must spend only once.
+        self._identity = (check["key"], *check["limits"])
+        if earlier := state.get("stint.counted", {}).get(self._identity):
+            self.call, self.verdict = None, earlier
 
     def record(self, call: Call, answer: Decision) -> None:
         self.call = None
         self.verdict = self._limits.complete(self._rule, call.item.fields, answer)
         share_headers(self.verdict, self._state)
+        if self.verdict and self._limits.declaration.name is None:
+            self._state["stint.counted"] = {**self._state.get("stint.counted", {}), self._identity: self.verdict}
+        if not self.verdict and self.verdict["by"]:
+            self._limits.note_denial(self._request, call.item.fields)
 
 
 class PolicyAdmission(Admission):

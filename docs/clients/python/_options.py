@@ -3,13 +3,18 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, MutableMapping, Sequence
 from typing import Any
 
 from stint import _Cluster
 from stint._fallback import Fallback
-from stint._limits import WHOLE_APPLICATION, Limits
-from stint._middleware import Admission, LimitsAdmission, PolicyAdmission, Supplied
+from stint._limits import Limits
+from stint._middleware import Admission, Exemption, LimitsAdmission, PolicyAdmission, Supplied
+from stint._names import Declaration, Place
+from stint._stack import MIDDLEWARE, place_in_stack
+
+SKIPPED = object()  # replaces the result of the key function for a request that `skip` exempts
 
 
 class Options:
@@ -20,34 +25,50 @@ class Options:
         cluster: _Cluster,
         proxy_hint: str,
         *,
+        framework: str = MIDDLEWARE,
         limits: str | Sequence[str] | None = None,
         key: Callable[..., Any] | None = None,
         name: str | None = None,
+        skip: Callable[..., Any] | None = None,
         policy: str | None = None,
         attributes: Callable[..., Any] | None = None,
         fallback: str | Sequence[str] | None = None,
         fallback_by: str | None = None,
     ) -> None:
-        if limits is None and (key or name):
-            raise ValueError('key and name need limits, such as limits="5/1m"')
+        if limits is None and (key or name or skip):
+            raise ValueError('key, name and skip need limits, such as limits="5/1m"')
         if limits is not None and any((policy, attributes, fallback, fallback_by)):
             raise ValueError("limits replaces policy, attributes, fallback and fallback_by: for both, add a second middleware")
         self.function = key or attributes  # the application's, which the middleware calls in its framework's way
+        self.skip = skip
         self._cluster = cluster
-        self._limits = None if limits is None else Limits(cluster, limits, name, proxy_hint)
+        self._limits = None if limits is None else Limits(cluster, framework, limits, key is not None, name, proxy_hint)
+        self.declaration = self._limits.declaration if self._limits else None
         self._policy = policy
         self._fallback = Fallback(cluster, fallback, fallback_by, attributes is not None)
         self._supplied = Supplied()
+
+    def result_for(self, request: Any, adapt: Callable[[Any], Any] = lambda function: function) -> Any:
+        """Calls the application's functions without an event loop. `adapt` may make an async one blocking."""
+        is_skipped = self.skip and adapt(self.skip)(request)
+        if inspect.isawaitable(is_skipped):  # it would be true for every request
+            raise TypeError("skip must not be async here: return True or False")
+        if is_skipped:
+            return SKIPPED
+        return adapt(self.function)(request) if self.function else None
 
     def begin(
         self,
         request: dict[str, Any],
         result: Any,
         state: MutableMapping[str, Any],
-        route: Callable[[], str] = lambda: WHOLE_APPLICATION,
+        locate: Callable[[Declaration], Place] = place_in_stack,
     ) -> Admission:
         """Takes a request for /v1/begin, the result of `function`, and the request's environ or scope."""
+        if result is SKIPPED:
+            return Exemption()
         if self._limits:
-            return LimitsAdmission(self._limits, route(), state, request, result, self._cluster.trace())
+            rule = self._limits.declaration.rule_at(locate)
+            return LimitsAdmission(self._limits, rule, state, request, result, self._cluster.trace())
         attributes = self._supplied.complete(result) if self.function else None
         return PolicyAdmission(self._cluster, request, attributes, self._policy, self._fallback)

@@ -8,8 +8,8 @@ from collections.abc import Iterable, MutableMapping
 from typing import Any
 from urllib.parse import quote, unquote
 
-from stint._limits import WHOLE_APPLICATION, route_name
 from stint._middleware import Headers, describe, target_of
+from stint._names import WHOLE_APPLICATION, route_name
 
 Scope = MutableMapping[str, Any]
 
@@ -38,10 +38,8 @@ def route_of(scope: Scope) -> str:
         mount: str = getattr(route, "path", "") if parameters else root[len(top):]
         return mount or WHOLE_APPLICATION
     methods = getattr(route, "methods", None) or ()
-    # Newer versions of FastAPI keep the prefixes of routers in this object, and not in the route.
-    included = scope.get("fastapi", {}).get("effective_route_context")
-    if getattr(included, "original_route", None) is route and getattr(included, "param_convertors", None):
-        route = included
+    if getattr(included_route(scope), "param_convertors", None):
+        route = included_route(scope)
     # A route's pattern may lack prefixes, such as those of mounts. They are the rest of the path, unless they vary.
     if parameters.keys() - route.param_convertors.keys():
         return route_name(methods, f"{_function_name(route.endpoint)}:{route.path}")
@@ -50,6 +48,12 @@ def route_of(scope: Scope) -> str:
         path = path[len(top):]
     own_segments = route.path.count("/") + sum(str(value).count("/") for value in parameters.values())
     return route_name(methods, path.rsplit("/", own_segments)[0].rstrip("\n") + route.path)
+
+
+def included_route(scope: Scope) -> Any:
+    """Newer versions of FastAPI keep the prefixes and dependencies of routers in this object, and not in the route."""
+    included = scope.get("fastapi", {}).get("effective_route_context")
+    return included if getattr(included, "original_route", None) is scope.get("route") else None
 
 
 def _function_name(function: object) -> str:

@@ -9,8 +9,10 @@ from typing import Optional, Union
 from stint._channel import Application, Channel, Send
 from stint._incoming import Receive
 from stint._limits import require_one_parameter
-from stint._options import Options
-from stint._scope import PROXY_HINT, Scope, root_path_of
+from stint._names import Declaration, Place
+from stint._options import SKIPPED, Options
+from stint._scope import PROXY_HINT, Scope, root_path_of, route_of
+from stint._stack import link, place_in_stack
 from stint.aio import Client
 
 __all__ = ["RateLimitMiddleware"]
@@ -25,6 +27,7 @@ class RateLimitMiddleware:
     limits:      one or more rates, such as "100/1m"
     key:         a function of the scope, which returns who is counted; by default, and for None, the client's address
     name:        limits with the same name count together
+    skip:        a function of the scope, which returns True to exempt a request
 
     policy:      the name of the policy to apply; by default, all of them
     attributes:  a function of the scope, which returns the attributes that the application supplies. It may be async.
@@ -42,6 +45,7 @@ class RateLimitMiddleware:
         limits: str | Sequence[str] | None = None,
         key: Callable[[Scope], object] | None = None,
         name: str | None = None,
+        skip: Callable[[Scope], object] | None = None,
         policy: str | None = None,
         attributes: _Attributes | None = None,
         fallback: str | Sequence[str] | None = None,
@@ -49,22 +53,31 @@ class RateLimitMiddleware:
     ) -> None:
         if not isinstance(client, Client):
             raise TypeError("ASGI middleware needs the asyncio client: pass a stint.aio.Client")
-        require_one_parameter(key, "scope")
+        require_one_parameter("scope", key=key, skip=skip)
         self.app = app
         self._client = client
         self._options = Options(
-            client._cluster, PROXY_HINT, limits=limits, key=key, name=name,
+            client._cluster, PROXY_HINT, limits=limits, key=key, name=name, skip=skip,
             policy=policy, attributes=attributes, fallback=fallback, fallback_by=fallback_by,
         )
+        link(self, self._options.declaration, app)
         self._own_root_path = root_path_of(app)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
             await self.app(scope, receive, send)
             return
-        result = self._options.function(scope) if self._options.function else None
-        if isinstance(result, Awaitable):
-            result = await result
+        options = self._options
+        result = SKIPPED if await _result_of(options.skip, scope) else await _result_of(options.function, scope)
+
+        def locate(declaration: Declaration) -> Place:
+            return place_in_stack(declaration, route_of(scope), scope.get("app"))
+
         async with Channel(receive, send, self._own_root_path) as channel:
-            if await channel.admit(self._client, scope, self._options, result):
+            if await channel.admit(self._client, scope, options, result, locate):
                 await self.app(scope, channel.receive, channel.send)
+
+
+async def _result_of(function: Callable[[Scope], object] | None, scope: Scope) -> object:
+    result = function(scope) if function else None
+    return await result if isinstance(result, Awaitable) else result

@@ -12,6 +12,8 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
+import sys
+import traceback
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar, cast
 
@@ -22,62 +24,106 @@ from django.core.handlers.wsgi import LimitedStream
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 from django.utils.module_loading import import_string
-from django.utils.translation import get_language
 
 from stint import Client, Decision, _environ, _scope
 from stint._blocking import Reporter, cancel, decide
+from stint._django_routes import place_of
 from stint._django_streams import observe_stream
-from stint._limits import WHOLE_APPLICATION, methods_of_view, require_one_parameter, route_name
+from stint._limits import require_one_parameter
 from stint._middleware import MAX_DRAIN_SECONDS, Ticket, content_length, denial, describe, policy_headers
+from stint._names import Declaration, Place, mark
 from stint._options import Options
+from stint._stack import link, place_in_stack
 
 __all__ = ["RateLimitMiddleware", "rate_limit"]
 
-_SETTINGS = ("CLIENT", "LIMITS", "KEY", "NAME", "POLICY", "ATTRIBUTES", "FALLBACK", "FALLBACK_BY")
+_SETTINGS = ("CLIENT", "LIMITS", "KEY", "NAME", "SKIP", "POLICY", "ATTRIBUTES", "FALLBACK", "FALLBACK_BY")
 _PROXY_HINT = "return the address that your proxy sets from `key`, or correct REMOTE_ADDR in earlier middleware"
 
 _View = TypeVar("_View", bound=Callable[..., Any])
 
 
 def rate_limit(
-    client: Client, limits: str | Sequence[str], *, key: Callable[[Any], object] | None = None, name: str | None = None
+    client: Client,
+    limits: str | Sequence[str],
+    *,
+    key: Callable[[Any], object] | None = None,
+    name: str | None = None,
+    skip: Callable[[Any], object] | None = None,
 ) -> Callable[[_View], _View]:
     """Returns a decorator that limits a view, which may be async. The view finds the decision in request.stint.
 
     limits: one or more rates, such as "5/1m"
     key:    a function of the request, which returns who is counted; by default, and for None, the client's address
     name:   routes with the same name count together; by default, each route counts alone
+    skip:   a function of the request, which returns True to exempt it
     """
     if not isinstance(client, Client):
         raise TypeError("rate_limit needs the blocking client: pass a stint.Client")
-    require_one_parameter(key, "request")
-    options = Options(client._cluster, _PROXY_HINT, limits=limits or (), key=_blocking(key), name=name)
+    require_one_parameter("request", key=key, skip=skip)
+    options = Options(
+        client._cluster, _PROXY_HINT, framework="django", limits=limits or (), name=name, key=_blocking(key), skip=_blocking(skip)
+    )
     reporter = Reporter(client)
 
     # A view's exception must pass: ATOMIC_REQUESTS rolls back on it, and middleware may handle it.
     def decorate(view: _View) -> _View:
         def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
             exchange = _Exchange(client, reporter, request)
-            refusal = exchange.admit(options, _route_of(request, view))
+            refusal = exchange.admit(options, functools.partial(place_of, request, view))
             return refusal or exchange.respond(view(request, *args, **kwargs))
 
         async def limited_async(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
             exchange = _Exchange(client, reporter, request)
-            refusal = await sync_to_async(exchange.admit)(options, _route_of(request, view))
+            refusal = await sync_to_async(exchange.admit)(options, functools.partial(place_of, request, view))
             return refusal or exchange.respond(await view(request, *args, **kwargs))
 
         wrapper: Callable[..., Any] = limited_async if iscoroutinefunction(view) else limited
-        return cast(_View, functools.wraps(view)(wrapper))
+        if options.declaration and _is_above_operation(view):
+            options.declaration.warn(f"does not apply to {view.__name__}: put rate_limit below the decorator of the operation")
+        return cast(_View, _for_ninja(mark(functools.wraps(view)(wrapper), options.declaration)))
 
     return decorate
 
 
-def _route_of(request: HttpRequest, view: Callable[..., Any]) -> str:
-    if request.resolver_match is None:  # a test has called the view
-        return view.__name__
-    # With i18n_patterns, a client could otherwise get the limit once for each language.
-    pattern = request.resolver_match.route.removeprefix(f"{get_language()}/")
-    return route_name(methods_of_view(view), "/" + pattern)
+def _is_above_operation(view: object) -> bool:
+    """Reports whether Django Ninja has already taken the function, and is not applying the decorators of a router to it."""
+    if not hasattr(view, "_ninja_operation"):
+        return False
+    return not any(frame.f_globals.get("__name__") == "ninja.router" for frame, _ in traceback.walk_stack(sys._getframe()))
+
+
+def _for_ninja(limited: Any) -> Any:
+    """An operation of Django Ninja returns data, so the headers must wait until Ninja has made a response of it."""
+    if "ninja" not in sys.modules or hasattr(limited, "_ninja_operation"):  # it is no operation, or Ninja has it already
+        return limited
+    try:
+        decorate_view = import_string("ninja.decorators.decorate_view")
+    except ImportError:  # the build tool has the same name
+        return limited
+    limited._ninja_contribute_to_operation = list(getattr(limited, "_ninja_contribute_to_operation", ()))  # wraps has shared it
+    return decorate_view(_adding_headers)(limited)
+
+
+def _adding_headers(run: Callable[..., Any]) -> Callable[..., Any]:
+    def with_headers(request: Any, response: HttpResponseBase) -> HttpResponseBase:
+        if verdict := getattr(request, "_stint_innermost", None):
+            _add_headers(response, verdict)
+        return response
+
+    def blocking(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
+        return with_headers(request, run(request, *args, **kwargs))
+
+    async def awaitable(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
+        return with_headers(request, await run(request, *args, **kwargs))
+
+    wrapper: Callable[..., Any] = awaitable if iscoroutinefunction(run) else blocking
+    return functools.wraps(run)(wrapper)
+
+
+def _add_headers(response: HttpResponseBase, verdict: Decision) -> None:
+    for name, value in policy_headers(verdict["headers"]):
+        response.setdefault(name, value)
 
 
 class RateLimitMiddleware:
@@ -88,13 +134,14 @@ class RateLimitMiddleware:
     LIMITS:      one or more rates, such as "100/1m"
     KEY:         a function of the request, which returns who is counted; by default, and for None, the client's address
     NAME:        limits with the same name count together
+    SKIP:        a function of the request, which returns True to exempt it
 
     POLICY:      the name of the policy to apply; by default, all of them
     ATTRIBUTES:  a function of the request, which returns the attributes that the application supplies
     FALLBACK:    the limits that apply while no node can decide; each of the client's instances enforces its share
     FALLBACK_BY: the attribute by which they count; by default, the policy's key or the client's address
 
-    CLIENT, KEY and ATTRIBUTES may also be import paths. Views find the decision in request.stint.
+    CLIENT, KEY, SKIP and ATTRIBUTES may also be import paths. Views find the decision in request.stint.
     """
 
     sync_capable = True
@@ -109,7 +156,7 @@ class RateLimitMiddleware:
         if not isinstance(self.client, Client):
             raise ImproperlyConfigured('the middleware needs the blocking client: set STINT = {"CLIENT": stint.Client([...])}')
         given = {key.lower(): value for key, value in options.items() if key != "CLIENT"}
-        for key in ("KEY", "ATTRIBUTES"):
+        for key in ("KEY", "SKIP", "ATTRIBUTES"):
             function = _imported(options.get(key))
             if function is not None and not callable(function):
                 raise ImproperlyConfigured(f'STINT["{key}"] must be a function of the request, or the import path of one')
@@ -118,6 +165,7 @@ class RateLimitMiddleware:
             self._options = Options(self.client._cluster, _PROXY_HINT, **given)
         except ValueError as error:
             raise ImproperlyConfigured(f"STINT: {error}") from error
+        link(self, self._options.declaration, get_response)
         self._reporter = Reporter(self.client)
         self._is_async = iscoroutinefunction(get_response)
         if self._is_async:
@@ -193,18 +241,19 @@ class _Exchange:
         self._size = 0  # of the request's body, or -1 if it is not declared
         self._has_client_left = False
 
-    def admit(self, options: Options, route: str = WHOLE_APPLICATION) -> HttpResponse | None:
+    def admit(self, options: Options, locate: Callable[[Declaration], Place] = place_in_stack) -> HttpResponse | None:
         """Returns the response for a request that the view does not get."""
         request = self._request
-        result = options.function(request) if options.function else None
+        result = options.result_for(request)
         described = _describe(request)
         self._size = described["size"]
-        admission = options.begin(described, result, request.META, lambda: route)
+        admission = options.begin(described, result, request.META, locate)
         verdict = self._verdict = request.stint = decide(self._client, admission, self._read_ahead, self._look_for_client)
         if not verdict:
             status, headers, body = denial(verdict, request.method)
             return HttpResponse(body, status=status, headers=dict(headers))
-        request._stint_innermost = verdict
+        if verdict["headers"] or not hasattr(request, "_stint_innermost"):  # a limit that is skipped has none
+            request._stint_innermost = verdict
         _environ.change_headers(request.META, verdict)
         vars(request).pop("headers", None)  # it is a cached copy of META
         if "ticket" in verdict:
@@ -227,9 +276,9 @@ class _Exchange:
                 ticket.write(response.content)
                 self._reporter.report(ticket, "answered")
         # If a decorated view has raised an exception, its decorator has not seen this response.
-        for verdict in (self._request._stint_innermost, self._verdict):
-            for name, value in policy_headers(verdict["headers"]):
-                response.setdefault(name, value)
+        if isinstance(response, HttpResponseBase):  # an operation of Django Ninja returns data
+            _add_headers(response, self._request._stint_innermost)
+            _add_headers(response, self._verdict)
         result: HttpResponseBase = response
         return result
 

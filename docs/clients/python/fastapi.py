@@ -3,14 +3,15 @@
 
     app.add_middleware(ResponseMiddleware)
 
-    @app.post("/login", dependencies=[Depends(rate_limit(limiter, limits="5/1m"))])
+    @app.post("/login", dependencies=[Depends(rate_limit(limiter, limits="5/1m", name="login"))])
     async def login(): ...
 """
 
 from __future__ import annotations
 
+import functools
 import inspect
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 from fastapi import Depends, HTTPException
@@ -19,8 +20,9 @@ from fastapi.requests import HTTPConnection
 from stint import Decision
 from stint._channel import Application, Channel, Send
 from stint._incoming import Receive
-from stint._options import Options
-from stint._scope import PROXY_HINT, Scope, root_path_of
+from stint._names import Declaration, Place, limits_on, mark
+from stint._options import SKIPPED, Options
+from stint._scope import PROXY_HINT, Scope, included_route, root_path_of, route_of
 from stint.aio import Client
 
 __all__ = ["ResponseMiddleware", "rate_limit"]
@@ -54,6 +56,7 @@ def rate_limit(
     *,
     key: Callable[..., Any] | None = None,
     name: str | None = None,
+    skip: Callable[..., Any] | None = None,
     policy: str | None = None,
     attributes: Callable[..., Any] | None = None,
     fallback: str | Sequence[str] | None = None,
@@ -64,6 +67,7 @@ def rate_limit(
     limits:      one or more rates, such as "100/1m"
     key:         a dependency that returns who is counted; by default, and for None, the client's address
     name:        limits with the same name count together; by default, each route counts alone
+    skip:        a dependency that returns True to exempt a request
 
     policy:      the name of the policy to apply; by default, all of them
     attributes:  a dependency that returns the attributes that the application supplies
@@ -73,24 +77,82 @@ def rate_limit(
     if not isinstance(client, Client):
         raise TypeError("the FastAPI dependency needs the asyncio client: pass a stint.aio.Client")
     options = Options(
-        client._cluster, PROXY_HINT, limits=limits, key=_as_dependency(key) if key else None, name=name,
+        client._cluster, PROXY_HINT, framework="fastapi", limits=limits, name=name,
+        key=_as_dependency(key) if key else None, skip=_as_dependency(skip) if skip else None,
         policy=policy, attributes=attributes, fallback=fallback, fallback_by=fallback_by,
     )
 
-    async def dependency(connection: HTTPConnection, result: Any = Depends(options.function or _no_function)) -> Decision:
+    async def dependency(connection: HTTPConnection, result: Any = Depends(_functions_of(options))) -> Decision:
         scope = connection.scope
         channel: Channel | None = scope.get(_CHANNEL)
         if channel is None:
             raise RuntimeError("rate_limit cannot see the response: call app.add_middleware(stint.fastapi.ResponseMiddleware)")
         headers = scope["headers"]
-        verdict = await channel.admit(client, scope, options, result)
+        verdict = await channel.admit(client, scope, options, result, lambda _: _place_of(scope))
         if not verdict:  # the channel has responded, and discards the response to this exception
             raise HTTPException(_CLIENT_LEFT if verdict is None else verdict.answer()[0])
         if isinstance(headers, list):  # connection.headers may already be a view of this list
             headers[:] = scope["headers"]
         return verdict
 
-    return dependency
+    def warn_of_misuse() -> None:
+        client._cluster.warn_once(
+            f"{options.declaration or 'rate_limit'} limits nothing as a decorator: "
+            "give the route or the router dependencies=[Depends(rate_limit(...))]"
+        )
+
+    # FastAPI can resolve the names of types only for a plain function.
+    dependency.__annotations__ = {"connection": HTTPConnection, "result": Any, "return": Decision}
+    return mark(_Dependency(dependency, warn_of_misuse), options.declaration)
+
+
+class _Dependency(functools.partial):  # type: ignore[type-arg]
+    """An async function that notices if it is used as a decorator. A plain one would run no code at all."""
+
+    _warn_of_misuse: Callable[[], None]
+
+    def __new__(cls, function: Callable[..., Any], warn_of_misuse: Callable[[], None]) -> _Dependency:
+        self = super().__new__(cls, function)
+        vars(self).update(_warn_of_misuse=warn_of_misuse, __name__=function.__name__)
+        vars(self)["__call__"] = function  # by which an older FastAPI knows that it is async
+        return self
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        if args and callable(args[0]):
+            self._warn_of_misuse()
+        return self.func(*args, **kwargs)
+
+
+def _functions_of(options: Options) -> Callable[..., Any]:
+    """Returns a dependency with the result of `key` or `attributes`, unless `skip` exempts the request."""
+    function = options.function or _no_function
+    if not options.skip:
+        return function
+
+    async def unless_skipped(is_skipped: Any = Depends(options.skip), result: Any = Depends(function)) -> Any:
+        return SKIPPED if is_skipped else result
+
+    return unless_skipped
+
+
+def _place_of(scope: Scope) -> Place:
+    dependant = getattr(included_route(scope), "dependant", None) or getattr(scope.get("route"), "dependant", None)
+    routes = getattr(scope.get("app"), "routes", ())
+    return Place(route_of(scope), list(dict.fromkeys(_limits_below(dependant))), lambda: _all_limits(routes))
+
+
+def _limits_below(dependant: Any) -> Iterator[Declaration]:
+    """Yields the limits among dependencies, in the order in which FastAPI calls them."""
+    for inner in getattr(dependant, "dependencies", ()):
+        yield from _limits_below(inner)
+        yield from limits_on(inner.call)
+
+
+def _all_limits(routes: Iterable[Any]) -> Iterator[Declaration]:
+    for route in routes:
+        yield from _limits_below(getattr(route, "dependant", None))
+        is_included_router = hasattr(route, "effective_route_contexts")
+        yield from _all_limits(route.effective_route_contexts() if is_included_router else getattr(route, "routes", ()))
 
 
 def _as_dependency(key: Callable[..., Any]) -> Callable[..., Any]:

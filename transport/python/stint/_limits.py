@@ -5,14 +5,11 @@ The nodes take them as the rules of a policy named "code", so the operator's com
 
 from __future__ import annotations
 
-import hashlib
 import inspect
 import math
-import re
 import time
 from collections.abc import Iterable, Mapping, MutableMapping, Sequence
 from typing import Any
-from urllib.parse import quote
 
 from stint import Decision
 from stint._callers import forwarded_addresses
@@ -20,14 +17,11 @@ from stint._core.check import _text
 from stint._core.cluster import _Cluster
 from stint._core.item import _encode_json
 from stint._core.share import _parse_limit
-from stint._keys import address_key, parse_address, value_key
-
-WHOLE_APPLICATION = "all"
+from stint._keys import address_key, is_private, parse_address, value_key
+from stint._names import MAX_NAME, NOT_IN_NAME, Declaration
 
 _POLICY = "code"
 _MAX_LIMITS = 16  # of a check
-_MAX_NAME = 64
-_NOT_IN_NAME = re.compile(r'[^ -~]|["\\]')
 _PROXY_HEADERS = ("x-forwarded-for", "x-real-ip", "forwarded")
 _PROBLEM_TYPE = "application/problem+json"
 _QUOTA_EXCEEDED = {
@@ -43,28 +37,17 @@ class Limits:
     proxy_hint says how the framework learns the client's address behind a proxy.
     """
 
-    def __init__(self, cluster: _Cluster, limits: str | Sequence[str], name: str | None, proxy_hint: str) -> None:
+    def __init__(
+        self, cluster: _Cluster, framework: str, limits: str | Sequence[str], has_key: bool, name: str | None, proxy_hint: str
+    ) -> None:
         self._cluster = cluster
         self._limits = rates_of("limits", limits)
-        self._name = name
         self._proxy_hint = proxy_hint
         if not 1 <= len(self._limits) <= _MAX_LIMITS:
             raise ValueError(f'limits must have 1 to {_MAX_LIMITS} rates, such as "5/1m"')
-        if name is not None and (not 1 <= len(name) <= _MAX_NAME or _NOT_IN_NAME.search(name)):
-            raise ValueError(f"name must have 1 to {_MAX_NAME} ASCII characters, without quotes or backslashes; got {name!r}")
-
-    def rule(self, route: str, state: MutableMapping[str, Any]) -> str:
-        """Names the rule of a request. `state` is its environ or scope: a second limit on a route is another rule."""
-        if self._name:
-            return self._name
-        earlier = state.get("stint.routes", ())
-        state["stint.routes"] = (*earlier, route)
-        name = _NOT_IN_NAME.sub(lambda match: quote(match[0]), route)
-        if route in earlier:
-            name += f" #{earlier.count(route) + 1}"
-        if len(name) > _MAX_NAME:
-            return f"{name[:_MAX_NAME - 9]}~{hashlib.sha256(name.encode()).hexdigest()[:8]}"
-        return name
+        if name is not None and (not 1 <= len(name) <= MAX_NAME or NOT_IN_NAME.search(name)):
+            raise ValueError(f"name must have 1 to {MAX_NAME} ASCII characters, without quotes or backslashes; got {name!r}")
+        self.declaration = Declaration(cluster, framework, self._limits, has_key, name)
 
     def check(self, rule: str, request: Mapping[str, Any], value: object) -> dict[str, Any]:
         """Returns the check of a request. `value` is the result of the key function."""
@@ -79,6 +62,16 @@ class Limits:
         if decision["by"]:  # there is none in shadow mode, for example
             self._render(decision)
         return decision
+
+    def note_denial(self, request: Mapping[str, Any], check: Mapping[str, Any]) -> None:
+        """Warns if the denied address could be a proxy's. By default nginx adds no header that reveals it."""
+        peer = request["peer"] or ""
+        has_proxy_header = any(name in request["headers"] for name in _PROXY_HEADERS)
+        if check["key"].endswith(f"\x1f{address_key(peer)}") and is_private(peer) and not has_proxy_header:
+            self._cluster.warn_once(
+                "a limit has denied a local or private address. If that is a proxy, all clients share the limit: "
+                f"let it set X-Forwarded-For, and {self._proxy_hint}"
+            )
 
     def _caller(self, request: Mapping[str, Any], value: object) -> str:
         if value is not None and type(value).__str__ is object.__str__ and not isinstance(value, (int, float, tuple)):
@@ -128,29 +121,16 @@ def rates_of(option: str, limits: str | Sequence[str]) -> list[str]:
     return texts
 
 
-def require_one_parameter(key: Any, parameter: str) -> None:
-    """Raises TypeError unless a key function, if there is one, can be called with the request."""
-    if key is None:
-        return
-    try:
-        inspect.signature(key).bind(None)
-    except TypeError:
-        raise TypeError(f"key must be a function with one parameter, as in key=lambda {parameter}: ...") from None
-    except ValueError:
-        pass  # a built-in function may have no signature
-
-
-def route_name(methods: Iterable[str], pattern: str) -> str:
-    """Returns a name such as "POST /login". The methods are the route's: a client could vary the request's."""
-    own = set(methods) - {"HEAD", "OPTIONS"}
-    return f"{own.pop()} {pattern}" if len(own) == 1 else pattern
-
-
-def methods_of_view(view: object) -> list[str]:
-    """Returns the HTTP method of a class-based view's handler, such as LoginView.post, and otherwise none."""
-    owner, _, name = getattr(view, "__qualname__", "").rpartition(".")
-    is_handler = owner and not owner.endswith("<locals>") and name in ("get", "post", "put", "patch", "delete")
-    return [name.upper()] if is_handler else []
+def require_one_parameter(parameter: str, **functions: Any) -> None:
+    """Raises TypeError unless each function that is given, such as `key`, can be called with the request."""
+    for option, function in functions.items():
+        try:
+            if function is not None:
+                inspect.signature(function).bind(None)
+        except TypeError:
+            raise TypeError(f"{option} must be a function with one parameter, as in {option}=lambda {parameter}: ...") from None
+        except ValueError:
+            pass  # a built-in function may have no signature
 
 
 def _is_proxy(peer: str, headers: Mapping[str, Any]) -> bool:

@@ -14,6 +14,7 @@ from stint._environ import PROXY_HINT, change_headers, counted, describe_environ
 from stint._limits import require_one_parameter
 from stint._middleware import MAX_DRAIN_SECONDS, Headers, Ticket, denial, with_policy_headers
 from stint._options import Options
+from stint._stack import link
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -27,6 +28,7 @@ class RateLimitMiddleware:
     limits:      one or more rates, such as "100/1m"
     key:         a function of the environ, which returns who is counted; by default, and for None, the client's address
     name:        limits with the same name count together
+    skip:        a function of the environ, which returns True to exempt a request
 
     policy:      the name of the policy to apply; by default, all of them
     attributes:  a function of the environ, which returns the attributes that the application supplies
@@ -44,6 +46,7 @@ class RateLimitMiddleware:
         limits: str | Sequence[str] | None = None,
         key: Callable[[dict[str, Any]], object] | None = None,
         name: str | None = None,
+        skip: Callable[[dict[str, Any]], object] | None = None,
         policy: str | None = None,
         attributes: _Attributes | None = None,
         fallback: str | Sequence[str] | None = None,
@@ -51,18 +54,19 @@ class RateLimitMiddleware:
     ) -> None:
         if not isinstance(client, Client):
             raise TypeError("WSGI middleware needs the blocking client: pass a stint.Client")
-        require_one_parameter(key, "environ")
+        require_one_parameter("environ", key=key, skip=skip)
         self.app = app
         self._client = client
         self._options = Options(
-            client._cluster, PROXY_HINT, limits=limits, key=key, name=name,
+            client._cluster, PROXY_HINT, limits=limits, key=key, name=name, skip=skip,
             policy=policy, attributes=attributes, fallback=fallback, fallback_by=fallback_by,
         )
+        link(self, self._options.declaration, app)
         self._reporter = Reporter(client)
 
     def __call__(self, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
         request = describe_environ(environ)
-        result = self._options.function(environ) if self._options.function else None
+        result = self._options.result_for(environ)
         verdict = environ["stint.decision"] = decide(
             self._client,
             self._options.begin(request, result, environ),

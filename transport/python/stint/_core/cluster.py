@@ -97,7 +97,7 @@ class _Cluster:
     def warn_once(self, text: str) -> None:
         if text not in self._warned and len(self._warned) < 100:
             self._warned.add(text)
-            _log.warning("%s", text)
+            _log.warning("stint: %s", text)  # without a configuration, logging prints only the message
 
     def has_paused(self, decision: Decision) -> bool:
         if decision["error"] and not decision["paused"]:

@@ -35,10 +35,10 @@ class _Node:
     def fail(self, error: Exception) -> None:
         self.last_error = f"{self.address} failed: {str(error) or type(error).__name__}"
         if self.failures == 0:
-            _log.warning(self.last_error)
+            _log.warning("Stint node %s", self.last_error)
         self.failures += 1
 
     def recover(self) -> None:
         if self.down_until:
-            _log.warning("%s responds again", self.address)
+            _log.warning("Stint node %s responds again", self.address)
         self.failures, self.down_until = 0, 0.0

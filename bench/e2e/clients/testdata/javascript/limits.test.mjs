@@ -51,7 +51,7 @@ test("Express names a route by nothing that a client can vary", async () => {
   const wrapped = rateLimit(limiter, { limits })
   const app = express()
     .get("/a/:id", limit, ok)
-    .all("/any", limit, limit, ok)
+    .all("/any", limit, rateLimit(limiter, { limits }), ok)
     .get("/named", rateLimit(limiter, { limits, name: "shared" }), ok)
     .get("/wrapped", (req, res, next) => wrapped(req, res, next), ok)
     .get(`/${"x".repeat(70)}`, limit, ok)
@@ -108,7 +108,7 @@ test("keys are written as in Go", async () => {
 test("a hidden address gets one warning", async (t) => {
   const { mock } = t.mock.method(process, "emitWarning", () => {})
   for (const [trusts, caller, warnings] of [[true, "ip=192.0.2.1", 0], [false, "ip=127.0.0.1", 1], [false, "ip=127.0.0.1", 1]]) {
-    const send = await serve(express().set("trust proxy", trusts).use(rateLimit(limiter, { limits }), ok))
+    const send = await serve(express().set("trust proxy", trusts).use(rateLimit(limiter, { limits, name: "proxied" }), ok))
     await send("GET", "/", { "X-Forwarded-For": "192.0.2.1" })
     assert.deepEqual([counted.pop()?.caller, mock.callCount()], [caller, warnings])
   }
@@ -118,14 +118,14 @@ test("a limit that would not apply is an error, and a spare option a warning", (
   const { mock } = t.mock.method(process, "emitWarning", () => {})
   /** @type {any[]} */
   const mistakes = [
-    { limit: 5 }, { windowMs: 60_000, max: 5 }, limits, { limits: 5 }, { limits: undefined }, { limits: "2 concurrent max=1m" },
-    { limits, keyGenerator: ok }, { limits, key: "ip" }, { limits, name: "" },
+    { limits: 5 }, { limits: undefined }, { limits: "2 concurrent max=1m" },
+    { limits, keyGenerator: ok }, { limits, key: "ip" }, { limits, name: "" }, { limits, skip: true },
   ]
   for (const options of mistakes) assert.throws(() => rateLimit(limiter, options), TypeError, JSON.stringify(options))
   /** @type {any[]} */
   const spare = [
     { timeout: 500, token: "t" }, { name: "shop" }, { policy: "api", max: 5 }, { policy: "api", limits },
-    { limits, attributes: ok }, { port: 3000, max: 5 },
+    { limits, attributes: ok }, { port: 3000, max: 5 }, { max: 5 }, { windowMs: 60_000, limit: 5 }, limits,
   ]
   for (const options of spare) rateLimit(limiter, options)
   assert.equal(mock.callCount(), spare.length)

@@ -18,6 +18,9 @@ express().use(rateLimit(limiter, { attributes: (req) => ({ api_key: req.get("X-A
 express().use(rateLimit(limiter, { attributes: async (req: Request) => ({ team: req.params.team }) }))
 express().use(rateLimit(limiter))
 express().use(rateLimit(limiter, { attributes: (req) => (req.get("X-Api-Key") ? { plan: "pro" } : undefined) }))
+express().post("/", rateLimit(limiter, { limits: "5/1m", key: (req) => req.body.email, skip: (req) => req.path === "/" }))
+const byEmail = rateLimit(limiter, { limits: "5/1m", key: (req) => req.body.email ?? req.params.org ?? req.user?.id })
+express().post("/:org", byEmail, (req, res) => void res.end(req.params.org))
 
 type Team = { Params: { team: string } }
 Fastify().addHook("onRequest", fastifyLimit(limiter))

@@ -44,13 +44,13 @@ class LimitsTest(unittest.TestCase):
 
     def test_flask(self) -> None:
         app, shop = flask.Flask(__name__), flask.Blueprint("shop", __name__)
-        limit = stint.flask.rate_limit(self.limiter, "5/1m")
+        limit, second = (stint.flask.rate_limit(self.limiter, rate) for rate in ("5/1m", "9/1m"))
 
         async def view(**_: object) -> str:
             return ""
 
         app.add_url_rule("/a", "a", limit(view))
-        app.add_url_rule("/both", "both", limit(limit(view)), methods=["GET", "POST"])
+        app.add_url_rule("/both", "both", limit(second(view)), methods=["GET", "POST"])
         app.add_url_rule("/named", "named", stint.flask.rate_limit(self.limiter, "5/1m", name="shared")(view))
         app.add_url_rule("/" + "x" * 70, "long", limit(view))
         shop.add_url_rule("/a", "a", limit(view))
@@ -174,7 +174,7 @@ class LimitsTest(unittest.TestCase):
         mistakes: list[dict[str, Any]] = [
             {"limits": "5 per minute"}, {"limits": 5}, {"limits": []}, {"limits": "2 concurrent max=1m"}, {"name": "a"},
             {"limits": "5/1m", "policy": "api"}, {"limits": "5/1m", "name": 'a"'}, {"limits": "5/1m", "key": lambda: 1},
-            {"limits": "5/1m", "key": "ip"},
+            {"limits": "5/1m", "key": "ip"}, {"limits": "5/1m", "skip": True}, {"skip": lambda environ: True},
         ]
         for options in mistakes:
             self.assertRaises((TypeError, ValueError), stint.wsgi.RateLimitMiddleware, wsgi_app, self.limiter, **options)

@@ -1,0 +1,214 @@
+"""How many requests pass under limits without a name, and what is logged. A real node counts them."""
+
+import functools
+import logging
+import unittest
+import warnings
+from unittest import mock
+
+import generated_apps
+import fastapi.testclient
+import flask
+import ninja
+import stint
+import stint.aio
+import stint.asgi
+import stint.django
+import stint.fastapi
+import stint.flask
+import stint.wsgi
+from django import http, test, urls
+from django.conf.urls.i18n import i18n_patterns
+from django.utils.decorators import method_decorator
+from rest_framework import generics, response, routers, viewsets
+from support import NODE, PATIENCE, unique
+
+
+def passed(send, lines, rounds=8):
+    statuses = [send(*line.split()).status_code for _ in range(rounds) for line in lines]
+    assert set(statuses) <= {200, 429}, statuses
+    return statuses.count(200)
+
+
+def sender(app):
+    return lambda method, path, **more: app.test_client().open(path, method=method, **more)
+
+
+class CountsTest(unittest.TestCase):
+    def setUp(self):
+        self.limiter, self.async_limiter = stint.Client([NODE], timeout=PATIENCE), stint.aio.Client([NODE], timeout=PATIENCE)
+        caller = unique()
+        self.key = lambda request: caller
+        self.in_django = functools.partial(stint.django.rate_limit, self.limiter, key=self.key)
+        self.in_flask = functools.partial(stint.flask.rate_limit, self.limiter, key=self.key)
+        patch = mock.patch.object(logging.getLogger("stint"), "warning")
+        self.warn = patch.start()
+        self.addCleanup(patch.stop)
+
+    def expect_warnings(self, *patterns):
+        logged = [call.args[0] % call.args[1:] for call in self.warn.call_args_list]
+        self.assertEqual(len(logged), len(patterns), logged)
+        for line, pattern in zip(logged, patterns):
+            self.assertRegex(line, pattern)
+
+    def test_reads_do_not_use_up_writes(self):
+        class Actions:
+            @method_decorator(self.in_django("100/1h"))
+            def list(self, request, **_):
+                return response.Response()
+
+            @method_decorator(self.in_django("5/1h"))
+            def create(self, request, **_):
+                return response.Response()
+
+        router, api = routers.DefaultRouter(), ninja.NinjaAPI()
+        router.register("set", type("Codes", (Actions, viewsets.ViewSet), {}), basename="codes")
+        generic = type("Codes", (Actions, generics.ListCreateAPIView), {}).as_view()
+        api.get("/")(self.in_django("100/1h")(lambda request: []))
+        api.post("/")(self.in_django("5/1h")(lambda request: []))
+        with generated_apps.serving_django([*router.urls, urls.path("generic", generic), urls.path("ninja/", api.urls)]) as send:
+            for path in ("/set/", "/generic", "/ninja/"):
+                self.assertEqual((passed(send, [f"GET {path}"], 6), passed(send, [f"POST {path}"])), (6, 5), path)
+        names = [r"GET /\^set/\$", r"POST /\^set/\$", "GET /ninja/", "POST /ninja/"]  # a declaration warns only once
+        self.expect_warnings(*(f'add name="{name}"' for name in names))
+
+    def test_formats_and_languages_count_together(self):
+        class Codes(viewsets.ViewSet):
+            @method_decorator(self.in_django("3/1h"))
+            def list(self, request, **_):
+                return response.Response()
+
+        router = routers.DefaultRouter()
+        router.register("codes", Codes, basename="codes")
+        login = urls.path(generated_apps.translated("login"), self.in_django("3/1h")(lambda request: http.HttpResponse()))
+        with generated_apps.serving_django([*router.urls, *i18n_patterns(login)]) as send:
+            self.assertEqual(passed(send, ["GET /codes/", "GET /codes.json"], 4), 3)
+            self.assertEqual(passed(send, [f"GET /{code}/login-{code}/" for code in ("de", "en", "fr", "es")], 4), 3)
+        self.expect_warnings()
+
+    def test_a_skipped_limit_keeps_its_counter(self):
+        app = flask.Flask(__name__)
+        writes = generated_apps.only_for_posts(self.in_flask("5/1h"), lambda _: flask.request.method)
+        app.route("/", methods=["GET", "POST"])(writes(self.in_flask("20/1h")(lambda: "")))
+        self.assertEqual((passed(sender(app), ["GET /"], 6), passed(sender(app), ["POST /"])), (6, 5))
+        self.expect_warnings(r'^stint: the limit 5/1h by key at \S*test_counts.py:\d+ needs.*add name="/ \(5/1h by key\)"$')
+
+    def test_a_blueprint_is_limited_on_each_route(self):
+        app, blueprint = flask.Flask(__name__), flask.Blueprint("shop", __name__)
+        self.assertIs(self.in_flask("5/1h")(blueprint), blueprint)
+        blueprint.add_url_rule("/a", "a", lambda: "")
+        blueprint.add_url_rule("/b", "b", self.in_flask("9/1h")(lambda: ""))
+        app.register_blueprint(blueprint)
+        app.add_url_rule("/c", "c", lambda: "")
+        self.assertEqual([passed(sender(app), [line]) for line in ("OPTIONS /a", "GET /a", "GET /b", "GET /c")], [8, 5, 5, 8])
+        self.expect_warnings()
+
+    def test_a_decorator_above_the_route_gets_a_warning(self):
+        app = flask.Flask(__name__)
+        self.in_flask("5/1h")(app.get("/above", endpoint="above")(lambda: ""))
+
+        def view():
+            return ""
+
+        app.add_url_rule("/free", "free", view)
+        app.add_url_rule("/limited", "limited", self.in_flask("6/1h")(view))
+        passed(sender(app), ["GET /above", "GET /free", "GET /limited"], 2)
+        self.in_django("7/1h")(ninja.NinjaAPI().get("/")(lambda request: {}))
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")  # that nobody awaits the result
+            stint.fastapi.rate_limit(self.async_limiter, "8/1h")(fastapi.FastAPI().get("/")(view))
+        self.expect_warnings("5/1h.* does not apply to /above", "7/1h.* does not apply", "8/1h.* limits nothing as a decorator")
+
+    def test_ninja_gets_the_headers_and_keeps_its_body(self):
+        async def later(request):
+            return {"a": 1}
+
+        api = ninja.NinjaAPI()
+        bodies = {"dict": {"a": 1}, "list": [1], "async": {"a": 1}}
+        for path, operation in zip(bodies, [lambda request: {"a": 1}, lambda request: [1], later]):
+            api.get(path)(self.in_django("5/1h")(operation))
+        with generated_apps.serving_django([urls.path("", api.urls)]) as send:
+            for path, body in bodies.items():
+                got = send("GET", "/" + path)
+                self.assertEqual((got.json(), got.get("X-RateLimit-Remaining")), (body, "4"), path)
+
+    def test_a_router_of_ninja_is_limited_on_each_route(self):
+        api = ninja.NinjaAPI()
+        for mode in ("operation", "view"):
+            router = ninja.Router()
+            router.add_decorator(self.in_django("5/1h"), mode=mode)
+            for path in ("/a", "/b"):
+                router.get(path)(lambda request: [])
+            api.add_router(mode, router)
+        with generated_apps.serving_django([urls.path("", api.urls)]) as send:
+            for path in ("/operation/a", "/operation/b", "/view/a", "/view/b"):
+                self.assertEqual(passed(send, [f"GET {path}"]), 5, path)
+        self.expect_warnings()
+
+    def test_skip(self):
+        def options(is_read):
+            return {"limits": "2/1h", "key": self.key, "name": unique(), "skip": is_read}
+
+        async def is_read(scope):
+            return scope["method"] == "GET"
+
+        both, senders = ["GET", "POST"], {}
+        by_method = options(lambda request: request.method == "GET")
+        decorated, wsgi = flask.Flask("a"), flask.Flask("b")
+        decorated.route("/", methods=both)(stint.flask.rate_limit(self.limiter, **by_method)(lambda: ""))
+        wsgi.route("/", methods=both)(lambda: "")
+        by_environ = options(lambda environ: environ["REQUEST_METHOD"] == "GET")
+        wsgi.wsgi_app = stint.wsgi.RateLimitMiddleware(wsgi.wsgi_app, self.limiter, **by_environ)
+        senders.update(flask=sender(decorated), wsgi=sender(wsgi))
+        dependency = stint.fastapi.rate_limit(self.async_limiter, **options(by_method["skip"]))
+        dependent, asgi = fastapi.FastAPI(dependencies=[fastapi.Depends(dependency)]), fastapi.FastAPI()
+        dependent.add_middleware(stint.fastapi.ResponseMiddleware)
+        asgi.add_middleware(stint.asgi.RateLimitMiddleware, client=self.async_limiter, **options(is_read))
+
+        def expect(name, send):
+            self.assertEqual([passed(send, [line], 3) for line in ("GET /", "POST /", "GET /")], [3, 2, 3], name)
+            self.assertNotIn("X-RateLimit-Limit", send("GET", "/").headers, name)
+
+        for name, send in senders.items():
+            expect(name, send)
+        for name, app in {"fastapi": dependent, "asgi": asgi}.items():
+            app.api_route("/", methods=both)(lambda: "")
+            with fastapi.testclient.TestClient(app) as client:
+                expect(name, client.request)
+        limit = stint.django.rate_limit(self.limiter, **options(by_method["skip"]))
+        with generated_apps.serving_django([urls.path("", limit(lambda request: http.HttpResponse()))]) as send:
+            expect("django", send)
+        setting = {"CLIENT": self.limiter, **{name.upper(): value for name, value in options(by_method["skip"]).items()}}
+        with test.override_settings(MIDDLEWARE=["stint.django.RateLimitMiddleware"], STINT=setting):
+            with generated_apps.serving_django([urls.path("", lambda request: http.HttpResponse())]) as send:
+                expect("Django's middleware", send)
+
+    def test_an_async_skip_does_not_exempt_everybody_under_wsgi(self):
+        async def never(environ):
+            return False
+
+        app = stint.wsgi.RateLimitMiddleware(None, self.limiter, limits="5/1h", skip=never)
+        with warnings.catch_warnings(), self.assertRaisesRegex(TypeError, "skip must not be async"):
+            warnings.simplefilter("ignore")
+            app({"REQUEST_METHOD": "GET"}, None)
+
+    def test_a_shared_counter_is_never_silent(self):
+        app, name = flask.Flask(__name__), unique()
+        for path, rate in {"/a": "5/1h", "/same": "5/1h", "/other-window": "9/1m", "/b": "9/60m"}.items():
+            app.add_url_rule(path, path, self.in_flask(rate, name=name)(lambda: ""))
+        read, write = (self.in_flask("5/1h")(lambda: "") for _ in range(2))
+        app.add_url_rule("/twins", "twins", lambda: (write if flask.request.args else read)())
+        passed(sender(app), ["GET /a", "GET /same", "GET /other-window", "GET /b", "GET /twins", "GET /twins?write"], 2)
+        self.expect_warnings("5/1h .* 9/60m .* share a counter", 'both count as "GET /twins"')
+
+    def test_a_limit_spends_once_for_a_request(self):
+        app, limit = flask.Flask(__name__), self.in_flask("4/1h")
+        app.get("/")(limit(limit(lambda: "")))
+        self.assertEqual(passed(sender(app), ["GET /"]), 4)
+
+    def test_a_proxy_without_headers_gets_a_warning_at_the_first_denial(self):
+        app = flask.Flask(__name__)
+        app.get("/")(stint.flask.rate_limit(self.limiter, "1/1h", name=unique())(lambda: ""))
+        for peer, logged in [("203.0.113.1", 0), ("203.0.113.1", 0), ("127.0.0.1", 0), ("127.0.0.1", 1), ("127.0.0.1", 1)]:
+            sender(app)("GET", "/", environ_base={"REMOTE_ADDR": peer})
+            self.expect_warnings(*["If that is a proxy.*ProxyFix"] * logged)

@@ -1,0 +1,59 @@
+// Finds the place of a hook in a Fastify application. A hook always runs for a route, however it was added.
+//
+// Fastify keeps the hooks of a route in a private context. Without that, no limit has a position, which is safe.
+
+import { declarationsOf, mark, routeName } from "./names.mjs"
+
+/** @typedef {import("./names.mjs").Declaration} Declaration */
+/** @typedef {import("fastify").FastifyRequest<any, any, any>} AnyRequest */
+
+const STAGES = ["onRequest", "preValidation", "preHandler"]
+
+/** @type {WeakMap<object, string[]>} */
+const methodsOfHeadRoute = new WeakMap()
+
+/**
+ * Makes a hook recognizable among those of a route, which are bound copies.
+ * @template {Function} F
+ * @param {F} hook
+ * @param {Declaration | undefined} declaration
+ */
+export function markHook(hook, declaration) {
+  if (!declaration) return hook
+  const bind = (/** @type {unknown} */ instance, /** @type {unknown[]} */ ...args) => {
+    declaration.noteTaken()
+    return mark(Function.prototype.bind.call(hook, instance, ...args), declaration)
+  }
+  return Object.defineProperty(hook, "bind", { value: bind })
+}
+
+/**
+ * @param {AnyRequest} request
+ * @returns {import("./names.mjs").Place}
+ */
+export function fastifyPlace(request) {
+  const { method, url, config } = request.routeOptions
+  const symbol = Object.getOwnPropertySymbols(request).find(({ description }) => description === "fastify.context")
+  const context = symbol ? Reflect.get(request, symbol) : {}
+  const shown = declarationsOf(STAGES.flatMap((stage) => context[stage] ?? []))
+  if (url === undefined) return { route: "not found", shown }
+  if (method === "HEAD" && !methodsOfHeadRoute.has(config)) methodsOfHeadRoute.set(config, methodsOfGet(request.server, url))
+  return { route: routeName(methodsOfHeadRoute.get(config) ?? [method].flat(), url), shown }
+}
+
+/**
+ * Returns all methods of the GET route at a URL. Fastify adds a route of its own for HEAD, which must count with it.
+ * Only the printer of routes gets to see how they were declared.
+ * @param {import("fastify").FastifyInstance} server
+ * @param {string} url
+ */
+function methodsOfGet(server, url) {
+  let methods = ["GET"]
+  const visit = (/** @type {any} */ { store }) => {
+    if (store?.config?.url === url) methods = [store.config.method].flat()
+    return {}
+  }
+  const options = Object.defineProperty({ method: "GET", includeMeta: true }, "buildPrettyMeta", { get: () => visit, set() {} })
+  server.printRoutes(options)
+  return methods
+}
