@@ -143,9 +143,12 @@ func (c *LimitCache) keepRule(name string, limits []Limit) bool {
 	if rules[name] == nil && len(rules) >= maxRules {
 		return false
 	}
-	// A settlement or a renewal has only some of the rule's limits.
+	// A settlement or a renewal has only some of the rule's limits. A library's store reads a count
+	// beyond the rule's limit with the highest possible count, which says nothing about the rule.
 	isNew := func(l Limit) bool {
-		return !slices.ContainsFunc(rules[name], func(known Limit) bool { return known.Text == l.Text })
+		return !slices.ContainsFunc(rules[name], func(known Limit) bool {
+			return known.Text == l.Text || (l.Count == bucket.MaxHits && known.Scope == l.Scope)
+		})
 	}
 	if slices.ContainsFunc(limits, isNew) {
 		rules[name] = limits

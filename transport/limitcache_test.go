@@ -208,3 +208,25 @@ func TestRulesOutlastASettlement(t *testing.T) {
 		t.Errorf("Rules() = %v, want one rule with both limits", rules)
 	}
 }
+
+// The store of a library reads a count under the highest limit. Operators must still see the rule's own.
+func TestRulesOutlastAReadUnderTheHighestCount(t *testing.T) {
+	for _, test := range []struct{ first, then, want string }{
+		{"3/1h first_hit_window", "4294967295/1h first_hit_window", "3/1h first_hit_window"},
+		{"4294967295/1h first_hit_window", "3/1h first_hit_window", "3/1h first_hit_window"},
+		{"3/1h first_hit_window", "4294967295/2h first_hit_window", "4294967295/2h first_hit_window"},
+		{"3/1h first_hit_window", "4/1h first_hit_window", "4/1h first_hit_window"},
+	} {
+		c := NewLimitCache()
+		for _, text := range []string{test.first, test.then} {
+			limits, err := c.LimitsOf([]string{text})
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.OfRule([]byte("code"), []byte("api"), limits)
+		}
+		if rules := c.Rules(); len(rules) != 1 || rules[0][0].Text != test.want {
+			t.Errorf("after %s and %s, Rules() = %v, want %s", test.first, test.then, rules, test.want)
+		}
+	}
+}
