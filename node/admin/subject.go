@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -326,7 +327,7 @@ func (a *api) peeks(s *subject) (list []transport.Check) {
 	if !s.Group {
 		list = slices.Concat(s.Own, s.Derived)
 		for _, p := range s.programs {
-			for _, key := range s.Keys {
+			for _, key := range s.keysInProgram(p) {
 				list = append(list, a.peeksOfProgram(p, key)...)
 			}
 		}
@@ -352,6 +353,25 @@ func (a *api) peeks(s *subject) (list []transport.Check) {
 		}
 	}
 	return list
+}
+
+// keysInProgram returns the keys under which a program's rule may count a single caller. An IPv6 caller
+// has a whole /64, but the store of a library counts each address in it by itself.
+func (s *subject) keysInProgram(p Program) []string {
+	keys := slices.Clone(s.Keys)
+	addIfIPv6 := func(key string) {
+		address, err := netip.ParseAddr(strings.TrimPrefix(key, "ip="))
+		if key = "ip=" + address.String(); err == nil && address.Is6() && !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
+	}
+	addIfIPv6(s.text)
+	for _, e := range s.reached {
+		if e.Policy == p.Policy && e.Rule.Rule == p.Rule {
+			addIfIPv6(e.Key)
+		}
+	}
+	return keys
 }
 
 // keepBusiest reduces a group to its busiest callers.
