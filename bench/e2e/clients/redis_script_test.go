@@ -13,7 +13,6 @@ import (
 // The guide's script in a real Redis, and the call that replaces it, allow the same requests.
 func TestClientReplacesARedisScript(t *testing.T) {
 	t.Parallel()
-	const guide = "docs/guides/redis-script.md"
 	server := prereq.Program(t, "redis-server")
 	cli := prereq.Program(t, "redis-cli")
 	prereq.Program(t, "python3")
@@ -21,11 +20,11 @@ func TestClientReplacesARedisScript(t *testing.T) {
 
 	addr := kit.Loopback(kit.FreePorts(t, 1)[0])
 	p.serve(addr, server+" --bind 127.0.0.1 --save '' --port "+kit.PortOf(addr))
-	p.write("count.lua", strings.Split(examples(t, guide, "python", "### Before"), `"""`)[1])
+	p.write("count.lua", strings.Split(examples(t, migrationGuide, "python", "### Before"), `"""`)[1])
 	before := p.run(cli + " -p " + kit.PortOf(addr) + ` -r 105 EVAL "$(cat count.lua)" 1 rate:ann | awk '{ print ($1 <= 100) }'`)
 
 	p.copyFiles("docs/clients/stint.py")
-	p.write("after.py", withTestTimeout(examples(t, guide, "python", "### After"), "timeout=30")+
+	p.write("after.py", withTestTimeout(examples(t, migrationGuide, "python", "### After"), "timeout=30")+
 		"for _ in range(105):\n    print(1 if is_allowed('ann') else 0)\n")
 	after := p.run("python3 after.py")
 

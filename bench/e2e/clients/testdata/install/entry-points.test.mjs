@@ -9,6 +9,7 @@ import express from "express"
 const EXPORTS = {
   "stint-limiter": ["Client", "Decision", "Denied", "Job"],
   "stint-limiter/express": ["rateLimit"],
+  "stint-limiter/express-rate-limit": ["StintStore"],
   "stint-limiter/fastify": ["rateLimit"],
   "stint-limiter/hono": ["rateLimit"],
   "stint-limiter/websocket": ["rateLimit"],
