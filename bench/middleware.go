@@ -31,6 +31,7 @@ func middlewareCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	stint := stintFlag(f)
 	turn := f.Duration("turn", 500*time.Millisecond, "how long to measure each kind of request in a round")
 	rounds := f.Int("rounds", 7, "how many `turns` each kind of request has")
+	onlyStores := f.Bool("stores", false, "measure only the frameworks' own limiters, over Redis and over Stint")
 	parse(f, args, 0)
 	usageErrorIf(*turn < 100*time.Millisecond, "--turn is at least 100ms")
 	usageErrorIf(*rounds < 1, "--rounds is at least 1")
@@ -45,7 +46,11 @@ func middlewareCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	try.To(os.WriteFile(file, []byte(middlewarePolicy), 0o644))
 	cluster := try.Get(g.StartCluster(ctx, proc.ClusterConfig{Binary: binary, Nodes: 3, Args: []string{"--policy", file}}))
 
-	fmt.Printf("%-9s %-11s %9s %22s %22s\n", "framework", "middleware", "without", "added: final cost", "added: settled cost")
+	measureStores(ctx, g, dir, cluster, *turn, *rounds)
+	if *onlyStores {
+		return
+	}
+	fmt.Printf("\n%-9s %-11s %9s %22s %22s\n", "framework", "middleware", "without", "added: final cost", "added: settled cost")
 	for _, app := range apps.All {
 		bare, bareProcess, err := app.Start(ctx, g, dir, apps.Options{})
 		try.To(err)
@@ -91,13 +96,16 @@ func measureOutage(ctx context.Context, g *proc.Group, dir string, cluster *proc
 		period, requests, time.Since(began).Seconds(), 100*float64(added)/float64(time.Since(began)), slowest.Seconds()*1000)
 }
 
-// medianLatency sends requests one after another, each as another of a thousand users.
 func medianLatency(ctx context.Context, url string, isLimited bool, turn time.Duration) time.Duration {
-	var all []time.Duration
+	return medianOf(latencies(ctx, url, isLimited, turn))
+}
+
+// latencies sends requests one after another, each as another of a thousand users.
+func latencies(ctx context.Context, url string, isLimited bool, turn time.Duration) (all []time.Duration) {
 	for end := time.Now().Add(turn); time.Now().Before(end); {
 		all = append(all, latencyOf(ctx, url, isLimited, len(all)%1000))
 	}
-	return medianOf(all)
+	return all
 }
 
 // latencyOf sends one request. isLimited says whether a node must have decided it.
