@@ -26,6 +26,25 @@ _FIRST_HIT = "first_hit_window"
 # turns at these counters, which differ by a millisecond in their length. With four, each has expired before its next turn.
 _TURNS = 4
 
+_REUSE_SECONDS = 0.01
+
+
+class LatestWindow:
+    """The end of the fixed window that `get` has last read. For headers, the library asks for that next, which saves a call.
+
+    Threads and tasks can share it: one that finds another's key asks a node.
+    """
+
+    def __init__(self) -> None:
+        self._latest = ("", 0.0, 0.0)
+
+    def keep(self, counter: Counter, end: float) -> None:
+        self._latest = (counter.key, end, time.monotonic() + _REUSE_SECONDS)
+
+    def end_of(self, counter: Counter) -> float | None:
+        key, end, until = self._latest
+        return end if key == counter.key and time.monotonic() < until else None
+
 
 def incr(counter: Counter, amount: int) -> Steps[int]:
     """Counts in a fixed window, even beyond the limit, and returns the count."""
@@ -43,13 +62,18 @@ def incr(counter: Counter, amount: int) -> Steps[int]:
     return _used(counter, decision, _MAX_HITS)
 
 
-def get(counter: Counter) -> Steps[int]:
+def get(counter: Counter, latest: LatestWindow) -> Steps[int]:
     # The own limit goes first, because `stint explain` shows the limit that a node has got.
     [decision] = yield [_check(counter, 0, _fixed(counter, _count(counter)))]
-    return _used(counter, decision, _count(counter)) if decision else (yield from incr(counter, 0))
+    end = time.time() + _seconds_to_reset(decision)
+    used = _used(counter, decision, _count(counter)) if decision else (yield from incr(counter, 0))
+    latest.keep(counter, end)
+    return used
 
 
-def get_expiry(counter: Counter) -> Steps[float]:
+def get_expiry(counter: Counter, latest: LatestWindow) -> Steps[float]:
+    if (end := latest.end_of(counter)) is not None:
+        return end
     [decision] = yield [_check(counter, 0, _fixed(counter, _count(counter)))]
     return time.time() + _seconds_to_reset(decision)
 

@@ -21,7 +21,7 @@ import stint
 import stint.aio
 from stint import Decision, _store_steps
 from stint._store_keys import Counter, Keys
-from stint._store_steps import Steps
+from stint._store_steps import LatestWindow, Steps
 
 if TYPE_CHECKING or hasattr(limits.storage, "SlidingWindowCounterSupport"):  # since limits 4.1
     from limits.aio.storage.base import SlidingWindowCounterSupport as AsyncSlidingWindowCounterSupport
@@ -55,6 +55,7 @@ class _Common(TimestampedSlidingWindow):
     """What the blocking and the async storage share. The base class says that the clock aligns the sliding windows."""
 
     _keys: Keys
+    _latest_window: LatestWindow
 
     @property
     def base_exceptions(self) -> type[Exception]:
@@ -72,6 +73,7 @@ class _Common(TimestampedSlidingWindow):
         except ValueError as error:
             raise ConfigurationError(f"cannot use the Stint storage: {error}") from None
         self._keys = Keys(str(options.pop("key_prefix", "")), client._cluster.warn_once)
+        self._latest_window = LatestWindow()
         if options:  # such as those of the previous storage
             client._cluster.warn_once(f"the storage does not use the option {', '.join(options)}")
         return client
@@ -109,10 +111,10 @@ class StintStorage(_Common, limits.storage.Storage, limits.storage.MovingWindowS
         return self._run(_store_steps.incr(self._fixed_counter(key, expiry, elastic_expiry), amount))
 
     def get(self, key: str) -> int:
-        return self._run(_store_steps.get(self._counter(key)))
+        return self._run(_store_steps.get(self._counter(key), self._latest_window))
 
     def get_expiry(self, key: str) -> float:
-        return self._run(_store_steps.get_expiry(self._counter(key)))
+        return self._run(_store_steps.get_expiry(self._counter(key), self._latest_window))
 
     def acquire_entry(self, key: str, limit: int, expiry: int, amount: int = 1) -> bool:
         return self._run(_store_steps.acquire_entry(self._counter(key, expiry, limit), amount))
@@ -173,10 +175,10 @@ class AsyncStintStorage(
         return await self._run(_store_steps.incr(self._fixed_counter(key, expiry, elastic_expiry), amount))
 
     async def get(self, key: str) -> int:
-        return await self._run(_store_steps.get(self._counter(key)))
+        return await self._run(_store_steps.get(self._counter(key), self._latest_window))
 
     async def get_expiry(self, key: str) -> float:
-        return await self._run(_store_steps.get_expiry(self._counter(key)))
+        return await self._run(_store_steps.get_expiry(self._counter(key), self._latest_window))
 
     async def acquire_entry(self, key: str, limit: int, expiry: int, amount: int = 1) -> bool:
         return await self._run(_store_steps.acquire_entry(self._counter(key, expiry, limit), amount))

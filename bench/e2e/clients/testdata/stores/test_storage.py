@@ -178,6 +178,15 @@ class StorageTest(unittest.TestCase):
                 time.sleep(0.05)
             self.assertGreaterEqual(time.monotonic() - before, 0.99, name)
 
+    def test_each_key_has_its_own_expiry(self):
+        storage = storage_from_string(URI)
+        spent, unused = (THREE.key_for(uuid.uuid4().hex) for _ in range(2))
+        storage.incr(spent, 3600)
+        storage.get(spent)
+        self.assertLessEqual(storage.get_expiry(unused), time.time())
+        storage.get(unused)
+        self.assertGreater(storage.get_expiry(spent), time.time() + 1800)
+
     def test_mistakes_get_an_error_that_names_them(self):
         storage = storage_from_string(URI)
         for error, text, call in [
