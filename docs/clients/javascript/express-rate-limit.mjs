@@ -1,0 +1,219 @@
+// Generated from transport/javascript/express-rate-limit.mjs by `.ci/clients/javascript/generate`. Do not edit.
+/**
+ * A store for express-rate-limit and express-slow-down. It imports neither.
+ *
+ *     import { StintStore } from "stint-limiter/express-rate-limit"
+ *
+ *     app.use(rateLimit({ windowMs: 60_000, limit: 100, store: new StintStore(client, { prefix: "api" }) }))
+ *
+ * The library asks for a count, and compares that with its limit. An operator's block or override therefore reaches
+ * it as a count on the right side of that limit.
+ */
+
+import { randomUUID } from "node:crypto"
+import { storeKey } from "./store-keys.mjs"
+
+/** @import { CheckFields, Client, Decision } from "../stint.mjs" */
+
+/** @typedef {{ totalHits: number, resetTime: Date }} Count */
+
+/**
+ * @typedef {object} LibraryOptions the options of the library that concern its store
+ * @property {number} windowMs
+ * @property {unknown} [limit]
+ * @property {boolean} [skipFailedRequests]
+ * @property {boolean} [skipSuccessfulRequests]
+ * @property {boolean} [passOnStoreError]
+ */
+
+// A limit with this count never denies, so its decision has the whole count. A refund of this many hits is a reset.
+const MAX_HITS = 4_294_967_295
+const ALGORITHM = "first_hit_window"
+const MAX_UNRECORDED_KEYS = 4096
+
+/** Keeps the counts of one limiter in a Stint cluster. If no node can decide, it throws, whatever the client's onError. */
+export class StintStore {
+  localKeys = false
+  #client
+  /** @type {LibraryOptions | undefined} */
+  #libraryOptions
+  // The count of the limit that the nodes get. It is the library's limit, so that operators see that and its denials.
+  // It stays MAX_HITS if the library has no fixed limit.
+  #ownCount = MAX_HITS
+  /** @type {Map<string, { hits: number, until: number }>} denied hits that may be decremented; they are in no usage report */
+  #unrecorded = new Map()
+
+  /**
+   * @param {Client} client
+   * @param {{ prefix: string }} options Stores with the same prefix and window share their counts.
+   */
+  constructor(client, options) {
+    if (typeof client?.allow !== "function") throw new TypeError("the first argument of StintStore must be a Client")
+    const { prefix, ...unused } = options ?? {}
+    if (typeof prefix !== "string" || !/^[ -~]{1,64}$/.test(prefix) || /["\\]/.test(prefix)) {
+      const rule = "1 to 64 ASCII characters, without quotes or backslashes"
+      throw new TypeError(`prefix must name the limiter, as in { prefix: "api" }, with ${rule}; got ${JSON.stringify(prefix)}`)
+    }
+    if (Object.keys(unused).length > 0) throw new TypeError(`StintStore has no option ${Object.keys(unused).join(", ")}`)
+    this.#client = client
+    this.prefix = prefix
+  }
+
+  /**
+   * The library calls this with its options.
+   * @param {LibraryOptions} options
+   */
+  init(options) {
+    this.#libraryOptions = options
+    const limit = Math.floor(Number(options.limit)) // NaN for a function, and 0 in express-slow-down
+    this.#ownCount = limit >= 1 && limit < MAX_HITS ? limit : MAX_HITS
+  }
+
+  /**
+   * Counts a request, even beyond the limit.
+   * @param {string} key
+   * @returns {Promise<Count>}
+   */
+  async increment(key) {
+    const decision = await this.#send(key, this.#ownCount, { hits: 1 })
+    if (decision.allowed) return this.#countOf(decision, this.#ownCount)
+    this.#throwUnlessCountDenies(decision)
+
+    // A denial spends nothing, but the library counts it. Under an override with another algorithm, that could deny a busy
+    // caller forever. There it counts only if the library may decrement it, which would otherwise free another hit.
+    const { skipFailedRequests, skipSuccessfulRequests } = this.#options
+    const mayDecrement = skipFailedRequests || skipSuccessfulRequests
+    const isOwnDenial = decision.by.includes(ALGORITHM) && !isBlock(decision)
+    if (isOwnDenial || mayDecrement) {
+      const charge = await this.#send(key, MAX_HITS, { hits: 1, charge: true, record: false })
+      if (mayDecrement) this.#addUnrecorded(key, charge.reset_ms)
+      if (isOwnDenial && charge.limit === MAX_HITS) return this.#countOf(charge, MAX_HITS)
+    }
+    return this.#exceeded(decision)
+  }
+
+  /** @param {string} key */
+  async decrement(key) {
+    await this.#send(key, this.#ownCount, { hits: -1, record: !this.#takeUnrecorded(key) })
+  }
+
+  /** @param {string} key */
+  async resetKey(key) {
+    this.#unrecorded.delete(key)
+    await this.#send(key, this.#ownCount, { hits: -MAX_HITS })
+  }
+
+  /**
+   * Returns the count of a key, or undefined if it has none.
+   * @param {string} key
+   * @returns {Promise<Count | undefined>}
+   */
+  async get(key) {
+    // The own limit goes first, because `stint explain` shows the limit that a node has got.
+    for (const count of new Set([this.#ownCount, MAX_HITS])) {
+      const decision = await this.#send(key, count, { hits: 0 })
+      if (decision.allowed) return decision.reset_ms > 0 ? this.#countOf(decision, count) : undefined
+      if (count === MAX_HITS) return this.#exceeded(decision)
+    }
+  }
+
+  /**
+   * Always throws, because the check API cannot list keys.
+   * @returns {Promise<void>}
+   */
+  async resetAll() {
+    throw new Error("Stint cannot reset all keys from a client: call resetKey, or run `stint reset` with a wildcard")
+  }
+
+  get #options() {
+    if (!this.#libraryOptions) throw new Error("the store does not know its window: pass it to rateLimit() before you use it")
+    return this.#libraryOptions
+  }
+
+  /**
+   * @param {string} key
+   * @param {number} count of the limit
+   * @param {CheckFields & { record?: boolean }} fields
+   */
+  async #send(key, count, fields) {
+    const limit = `${count}/${Math.ceil(this.#options.windowMs)}ms ${ALGORITHM}`
+    // With an id, a retry counts once. The check also goes to the holder, past leases and cached denials.
+    const id = fields.hits === 0 ? undefined : randomUUID()
+    const decision = await this.#client.allow(storeKey(this.prefix, String(key)), limit, { ...fields, id })
+    if (decision.status === 400) throw new TypeError(`Stint cannot count under ${limit}: ${decision.error}`)
+    if (decision.via === "unavailable" || decision.via === "local") {
+      throw new Error(`Stint is unavailable: ${decision.error || "no node could decide in time"}`)
+    }
+    return decision
+  }
+
+  /**
+   * @param {Decision} decision allows the check
+   * @param {number} sentCount
+   * @returns {Count}
+   */
+  #countOf(decision, sentCount) {
+    const resetTime = new Date(Date.now() + (decision.reset_ms || this.#options.windowMs))
+    if (decision.limit === sentCount) return { totalHits: sentCount - decision.remaining, resetTime }
+    // An override has decided. Without a deciding limit, it is unlimited, or the rule is in shadow mode.
+    if (this.#ownCount === MAX_HITS) return { totalHits: 0, resetTime } // it passes whatever the library's limit is
+    return { totalHits: decision.by ? Math.max(this.#ownCount - decision.remaining, 1) : 1, resetTime }
+  }
+
+  /**
+   * @param {Decision} decision
+   * @returns {Count}
+   */
+  #exceeded(decision) {
+    const totalHits = this.#ownCount === MAX_HITS ? Number.MAX_SAFE_INTEGER : this.#ownCount + 1
+    return { totalHits, resetTime: new Date(Date.now() + (decision.retry_ms || this.#options.windowMs)) }
+  }
+
+  /**
+   * No count exceeds a limit of Infinity. Nor does one make express-slow-down deny, which has the limit 0: a high one
+   * would delay for weeks. Express responds with the status of an error.
+   * @param {Decision} decision
+   */
+  #throwUnlessCountDenies(decision) {
+    const { limit, passOnStoreError } = this.#options
+    if ((limit === 0 || limit === Infinity) && !passOnStoreError) {
+      const headers = { "Retry-After": String(decision.retryAfter) }
+      throw Object.assign(new Error("Too many requests, please try again later."), { status: 429, expose: true, headers })
+    }
+  }
+
+  /**
+   * @param {string} key
+   * @param {number} ms until the window ends
+   */
+  #addUnrecorded(key, ms) {
+    const hits = this.#unrecordedHits(key) + 1
+    if (hits === 1 && this.#unrecorded.size >= MAX_UNRECORDED_KEYS) this.#unrecorded.clear()
+    this.#unrecorded.set(key, { hits, until: performance.now() + ms })
+  }
+
+  /**
+   * Reports whether a decrement undoes a denied request. If recorded, it would lower the usage and other regions' counts.
+   * @param {string} key
+   */
+  #takeUnrecorded(key) {
+    const entry = this.#unrecorded.get(key)
+    const isUnrecorded = this.#unrecordedHits(key) > 0
+    if (entry && (!isUnrecorded || --entry.hits === 0)) this.#unrecorded.delete(key)
+    return isUnrecorded
+  }
+
+  /** @param {string} key */
+  #unrecordedHits(key) {
+    const entry = this.#unrecorded.get(key)
+    return entry && performance.now() < entry.until ? entry.hits : 0
+  }
+}
+
+/**
+ * A node caches no denial for a peek or a check with an id, so such a denial comes from a block.
+ * @param {Decision} decision
+ */
+function isBlock(decision) {
+  return decision.via === "denied-cache"
+}

@@ -1,0 +1,96 @@
+# Generated from transport/python/stint/_store_keys.py by `.ci/clients/python/generate`. Do not edit.
+"""Reads a key of the `limits` library as the rule and the caller of a limit in code, so that operators' commands apply.
+
+The library writes NAMESPACE/IDENTIFIER/…/AMOUNT/MULTIPLES/UNIT. Flask-Limiter and slowapi pass their key_prefix if they
+have one, then the caller, then the route. So LIMITER/203.0.113.9/login/5/1/minute is the caller ip=203.0.113.9 under
+the rule login/5/1/minute.
+"""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import ipaddress
+import re
+from collections.abc import Callable
+from typing import NamedTuple
+from urllib.parse import quote
+
+from limits.limits import GRANULARITIES
+
+from stint._keys import address_key, value_key
+
+_KEY = re.compile(r"([^/]*)(/.*)?/(-?[0-9]+)/([0-9]+)/([^/]+)", re.DOTALL)
+_DEFAULT_NAMESPACE = "LIMITER"
+_MAX_NAME = 64
+_ESCAPED = re.compile(r'[^!-~]|["\\%]')  # a space separates the parts of a name
+_CACHED_KEYS = 1024  # a request with rate limit headers takes three operations
+_MANY_RULES = 500  # a node names 1,000
+
+
+class Counter(NamedTuple):
+    """What a key of the library counts."""
+
+    key: str  # of a check
+    amount: int  # the library's limit
+    seconds: int
+
+
+class Keys:
+    """The keys of one storage. Threads can share it."""
+
+    def __init__(self, prefix: str, warn_once: Callable[[str], None]) -> None:
+        self._prefix = prefix
+        self._warn_once = warn_once
+        self._rules: set[str] = set()
+        self.counter = functools.lru_cache(_CACHED_KEYS)(self._read)
+
+    def _read(self, key: str) -> Counter:
+        match = _KEY.fullmatch(key)
+        if not match or match[5] not in GRANULARITIES:
+            raise ValueError(f"the key {key!r} does not end with its limit, as in 5/1/minute: use RateLimitItem.key_for")
+        namespace, identifiers, amount, multiples, unit = match.groups("")
+        start = ""
+        if self._prefix and identifiers.startswith(f"/{self._prefix}/"):
+            identifiers, start = identifiers[len(self._prefix) + 1:], _escaped(self._prefix) + "/"
+        elif self._prefix:
+            start = _escaped(self._prefix) + " "
+        caller, *route = identifiers[1:].split("/")
+        if route and _is_address(route[0]) and not _is_address(caller):
+            self._warn_once("operators cannot name callers that follow a key_prefix: add ?key_prefix=NAME to the storage's URI")
+        name = start + _escaped("/".join([*route, amount, multiples, unit]))
+        if namespace != _DEFAULT_NAMESPACE:
+            name += " " + _escaped(namespace)
+        check_key = f"\x01code\x1f{self._rule(name)}\x1f{_caller(caller) if identifiers else 'everyone'}"
+        return Counter(check_key, int(amount), int(multiples) * GRANULARITIES[unit].GRANULARITY.seconds)
+
+    def _rule(self, name: str) -> str:
+        if len(name) > _MAX_NAME:
+            name = f"{name[:_MAX_NAME - 17]}~{hashlib.sha256(name.encode()).hexdigest()[:16]}"
+        if len(self._rules) < _MANY_RULES:
+            self._rules.add(name)
+        else:
+            self._warn_once(
+                f"the limits have {_MANY_RULES} rule names, and operators can override and reset only a node's first 1000: "
+                'give slowapi key_style="endpoint", and return no slash from a key function'
+            )
+        return name
+
+
+def _caller(text: str) -> str:
+    """The library counts each IPv6 address by itself, and not by its network."""
+    return address_key(text, 128).removesuffix("/128") if _is_address(text) else value_key(text)
+
+
+def _is_address(text: str) -> bool:
+    if "%" in text or not ("." in text or ":" in text):
+        return False
+    try:
+        ipaddress.ip_address(text)
+    except ValueError:
+        return False
+    return True
+
+
+def _escaped(text: str) -> str:
+    return _ESCAPED.sub(lambda match: quote(match[0], errors="surrogatepass"), text)
