@@ -39,7 +39,7 @@
 // To put those protocols on a port:
 //
 //	httpserver, grpcserver     the servers
-//	door                       the configuration that all protocols share; door/doortest has a fake Checker
+//	door                       the configuration that all protocols share; door/doortest tests your own
 //	jwks, tracing              the keys of JSON Web Tokens, and OpenTelemetry spans
 //	budget, lifetime, refusal  types that appear in the fields and methods of the packages above
 //
@@ -57,5 +57,5 @@
 //	private/protocol  protocols that only a node serves: peer between nodes, ticket for middleware
 //	                  in other languages, and extproc for Envoy's ext_proc
 //	private/policy    what a node reads from a policy or fetches for it
-//	private/testing   helpers for tests
+//	private/testing   helpers for Stint's tests, such as their fake Checker
 package transport

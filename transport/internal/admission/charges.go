@@ -9,7 +9,8 @@ import (
 
 // A call of Envoy's rate limit service has two kinds of checks. Some ask whether a request may pass.
 // The others are charges: they report a cost that was already incurred, such as the tokens of a response.
-// If the call is denied, the first kind is rolled back as usual, but every charge must count.
+// If the call is denied, the first kind is rolled back as usual, but every charge must count, unless no
+// counter has denied it (mayOverdraw).
 //
 // For example, a call has three checks, and the last one denies it:
 //
@@ -21,9 +22,9 @@ import (
 // DecideWithCharges is [Driver.Decide] for Envoy's rate limit service. All checks are one group, but
 // those for which isCharge holds are spent even if the call is denied.
 //
-// It waits only until the deadline, because Envoy fails open on a late response. If isBusy, a
-// rollback still uses the round and its plans, so they must not be reused.
-func (d *Driver) DecideWithCharges(r *Round, isCharge func(check int) bool) (allowed, isBusy bool) {
+// It waits only until the deadline, because Envoy fails open on a late response. If isRollingBack,
+// that work still uses the round and its plans, so they must not be reused.
+func (d *Driver) DecideWithCharges(r *Round, isCharge func(check int) bool) (allowed, isRollingBack bool) {
 	r.growDecisions()
 	r.recorded = recordedPlans{plans: r.added, isOneRequest: true}
 	var sent []transport.Check
@@ -34,7 +35,8 @@ func (d *Driver) DecideWithCharges(r *Round, isCharge func(check int) bool) (all
 	ending := endingOf(r.Decisions[:n])
 	r.recordAs(d, lifetime.OneRequest, ending, 0, n)
 	if ending == lifetime.Admitted {
-		r.recordUnlimited(d, lifetime.Admitted, false)
+		const isFree = false
+		r.recordUnlimited(d, lifetime.Admitted, isFree)
 		return true, false
 	}
 	isDone := r.keepOnlyCharges(d, sent, isCharge)
@@ -45,8 +47,9 @@ func (d *Driver) DecideWithCharges(r *Round, isCharge func(check int) bool) (all
 func (r *Round) sendAsOneGroup(d *Driver) (sent []transport.Check) {
 	start := time.Since(epoch)
 	r.isDeadlineStrict = true
-	r.AllOrNothing(0)
-	sent = r.send(d, r.batchOf(0, len(r.Checks)), 0, r.groups)
+	const first = 0 // of the checks
+	r.AllOrNothing(first)
+	sent = r.send(d, r.batchOf(first, len(r.Checks)), first, r.groups)
 	r.completePeeks(d)
 	r.latency += time.Since(epoch) - start
 	return sent
@@ -75,7 +78,7 @@ func (r *Round) keepOnlyCharges(d *Driver, sent []transport.Check, isCharge func
 		r.rollback.send(d, r)
 	})
 	if isDone {
-		denied.extendDenials()
+		denied.extendDenials() // the overdrafts have postponed the time to retry
 	}
 	return isDone
 }

@@ -30,14 +30,15 @@ type Quota struct {
 // quotaElse returns the limit of a request that has no COUNT, under a rule with a Quota.
 func (r *Rule) quotaElse() *transport.Limit { return &r.Limits[0] }
 
-// applyQuota gives a contribution the limit that comes with the request. If there is none, the
-// contribution keeps `else`.
+// applyQuota gives a contribution, which is one rule's part of a check, the limit that comes with the request.
+// If there is none, the contribution keeps `else`.
 func (plan *Plan) applyQuota(c *contribution, m *pattern.Pattern) {
 	count, ok := plan.quotaCount(c.rule, m)
 	if !ok {
 		return
 	}
-	// An integration that does not see responses has no concurrency limits. It can still enforce a quota of 0.
+	// c.limits is empty for a concurrency limit at an integration that does not see responses. Such an integration
+	// can still enforce a quota of 0.
 	if isEnforceable := len(c.limits) > 0 || count == 0; !isEnforceable {
 		return
 	}
@@ -45,6 +46,7 @@ func (plan *Plan) applyQuota(c *contribution, m *pattern.Pattern) {
 		return // the override replaces `else`, so the request keeps its cost and its unit
 	}
 	c.source = limitSource{kind: fromQuota, count: count}
+	// The limits live in a combination, which is cached so that a request does not allocate them.
 	plan.scratch = c.appendCacheKey(append(plan.scratch[:0], byte(plan.seesResponse)))
 	c.combination = plan.policy.combinations.get(plan.scratch, func() *combination {
 		return c.rule.newCombination(c.rule.quotaLimits(count))
@@ -81,7 +83,8 @@ func (plan *Plan) overridesZeroQuota(c *contribution) bool {
 }
 
 // quotaLimits returns the rule's limit with a COUNT from a request. A COUNT of 0 denies everything.
-// The limit has the options of `at_most`, and the lockout of `else` if `at_most` has none.
+// The limit has the options of `at_most`, and the lockout of `else` if `at_most` has none. inheritOptions has
+// already given `at_most` the time zone and the renewal day of `else`.
 func (r *Rule) quotaLimits(count uint32) []transport.Limit {
 	l, atMost := *r.quotaElse(), r.Quota.AtMost.Limit
 	l.Count = max(count, 1)

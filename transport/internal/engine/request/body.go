@@ -10,7 +10,8 @@ import (
 
 // A request body is read the way an application would: it is decompressed, a byte order mark is
 // skipped, and it is parsed as JSON, a urlencoded form or multipart/form-data. The body is streamed,
-// and only the fields that the policy names are kept.
+// and only the fields that the policy names are kept. Each such field is a Source. Reading may stop once
+// a source is found, and what is left unread is the remainder.
 //
 //	body.go            opens a body, and feeds it to the parsers
 //	body_format.go     detects its format and encoding
@@ -58,8 +59,9 @@ type body struct {
 	fields []fieldValue // what json has found, by index in BodyFields.json
 	values []byte       // their values
 	plain  plainReader  // checks that an untyped body is text
-	forms
-	outer forms // what an application that does not decompress finds in a compressed body
+	forms               // has isMultipart, and the parsers pairs and parts
+	// outer is what an application that does not decompress finds in a compressed body. inflate.go feeds it.
+	outer forms
 }
 
 var bodies = sync.Pool{New: func() any { return &body{in: bufio.NewReaderSize(nil, 16<<10)} }}
@@ -154,11 +156,12 @@ func (b *body) readPiece() bodyState {
 
 // finish tells the parsers that the text has ended, and returns the last state.
 func (b *body) finish() bodyState {
-	b.pairs.end('&')
+	b.pairs.end('&') // no separator follows the last pair
 	b.outer.pairs.end('&')
 	if b.untyped && !b.plain.isComplete() {
 		return bodyUnreadable // it is binary or multipart, and the application may know which
 	}
+	// Such a body is one form to an application that decompresses, and another to one that does not.
 	hasPartsWhileCompressed := b.outer.parts.parts > 0
 	if b.isMultipart && (!b.parts.isComplete() || hasPartsWhileCompressed) {
 		return bodyUnreadable
@@ -167,7 +170,7 @@ func (b *body) finish() bodyState {
 }
 
 // release returns the body to the pool, unless the door takes it over to verify the remainder. reopened
-// says that something else has read the body.
+// says that measuring its size has read it too.
 func (b *body) release(reopened bool) {
 	if b.hasUnverifiedRemainder() {
 		b.watchRemainder(reopened)

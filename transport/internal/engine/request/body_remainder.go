@@ -44,7 +44,7 @@ func (b *body) hasUnverifiedRemainder() bool {
 	return b.state == bodyPartlyRead && slices.ContainsFunc(b.fields, func(f fieldValue) bool { return f.relied })
 }
 
-// watchRemainder hands the body over to the door. reopened says that something else has read the body.
+// watchRemainder hands the body over to the door. reopened says that measuring its size has read it too.
 func (b *body) watchRemainder(reopened bool) {
 	b.in = nil
 	if reopened { // the remainder begins where the latest reader has stopped
