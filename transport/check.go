@@ -63,11 +63,11 @@ type Limit struct {
 	// [Limit.Share].
 	Shared bool
 
-	roleField
+	roleField //nolint:unused // package limitrole uses it through a promoted method
 }
 
 // roleField is read and written with package limitrole. The alias keeps the embedded field unexported.
-type roleField = limitrole.Field
+type roleField = limitrole.Field //nolint:unused // see Limit
 
 // Blocked is the Text of a limit that denies every request. Such a limit counts nothing, because
 // every request costs more than it allows.

@@ -16,7 +16,7 @@ func TestRefillTimeAgreesWithExactArithmetic(t *testing.T) {
 		exact := new(big.Int).Mul(new(big.Int).SetUint64(whole), new(big.Int).SetUint64(span))
 		exact.Add(exact, new(big.Int).SetUint64(frac+uint64(count)-1))
 		exact.Div(exact, big.NewInt(int64(count)))
-		want := bucket.Instant(MaxExpiry)
+		want := MaxExpiry
 		if exact.Cmp(big.NewInt(int64(MaxExpiry))) < 0 {
 			want = bucket.Instant(exact.Int64())
 		}
