@@ -202,6 +202,7 @@ func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
 	response.addNote(dropped)
 	response.addNote(a.narrowerNote(s, o))
 	response.addNote(s.widerNote(&records[0]))
+	response.addNote(s.unknownRulesNote(o))
 	hasDirect := s.isSeenDirectly() || len(s.direct) > 0
 	if hasDirect && o.isForAllRules() && !a.overridesDirect(o, s) {
 		response.addNote("direct checks with this key keep their own limits: add --direct for those")

@@ -184,6 +184,7 @@ func (a *api) describeReset(o *ChangeRequest, g *group, t *resetTally) Reset {
 		r.addNote(a.narrowerNote(s, o))
 	}
 	r.addNote(g.doubt)
+	r.addNote(s.unknownRulesNote(o))
 	if len(t.direct) > 0 && len(o.Limits) == 0 && r.Region != "" {
 		r.addNote("a limit that only the checks of another region send is not reset: repeat this there")
 	}

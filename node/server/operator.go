@@ -209,10 +209,11 @@ func (s *Server) policyAndReloadFaults() []admin.Fault {
 	return append(s.policyFaults(), status.ReloadFaults(s.c.Name, s.failedReloads())...)
 }
 
-// policyFaults returns what keeps the policy files from applying as written.
+// policyFaults returns what keeps the policy files or an operator's changes from applying as written.
 func (s *Server) policyFaults() []admin.Fault {
 	faults := admin.ShadowFaults(s.manager, s.policies.All())
 	faults = append(faults, admin.ApplicationFaults(s.policies.All(), time.Now())...)
+	faults = append(faults, admin.ProgramFaults(s.programs())...)
 	if text := s.policies.IgnoredEdit(); text != "" {
 		faults = append(faults, admin.Fault{Cause: "pushed", Now: true, Count: 1, Text: text})
 	}

@@ -80,7 +80,7 @@ function clusterWarnings(cluster, top) {
 // faultWarnings shows each ongoing fault with tokens, budgets, policies or refused checks once, because it usually affects all nodes.
 function faultWarnings(conditions) {
   const faults = Object.entries(conditions).flatMap(([name, condition]) => (condition?.faults ?? []).map(fault => ({ ...fault, name })));
-  const urgent = faults.filter(fault => fault.now && ["jwt-keys", "jwt-rejected", "policy-table", "budget", "refused", "shadow", "pushed"].includes(fault.cause));
+  const urgent = faults.filter(fault => fault.now && ["jwt-keys", "jwt-rejected", "policy-table", "budget", "refused", "shadow", "pushed", "rule-names"].includes(fault.cause));
   return [...Map.groupBy(urgent, fault => `${fault.cause} ${fault.kind}`).values()].map(same => (
     `On ${formatNames([...new Set(same.map(fault => fault.name))])}: ${same[0].text}`));
 }
