@@ -10,6 +10,7 @@
  */
 
 import { randomUUID } from "node:crypto"
+import { ExpectedDecrements } from "./store-decrements.mjs"
 import { storeKey } from "./store-keys.mjs"
 
 /** @import { CheckFields, Client, Decision } from "./stint.mjs" */
@@ -28,7 +29,6 @@ import { storeKey } from "./store-keys.mjs"
 // A limit with this count never denies, so its decision has the whole count. A refund of this many hits is a reset.
 const MAX_HITS = 4_294_967_295
 const ALGORITHM = "first_hit_window"
-const MAX_UNRECORDED_KEYS = 4096
 
 /** Keeps the counts of one limiter in a Stint cluster. If no node can decide, it throws, whatever the client's onError. */
 export class StintStore {
@@ -39,8 +39,8 @@ export class StintStore {
   // The count of the limit that the nodes get. It is the library's limit, so that operators see that and its denials.
   // It stays MAX_HITS if the library has no fixed limit.
   #ownCount = MAX_HITS
-  /** @type {Map<string, { hits: number, until: number }>} denied hits that may be decremented; they are in no usage report */
-  #unrecorded = new Map()
+  #unrecorded = new ExpectedDecrements() // of denied hits that count, but are in no usage report
+  #uncounted = new ExpectedDecrements() // of denied hits that do not count
 
   /**
    * @param {Client} client
@@ -75,30 +75,37 @@ export class StintStore {
    */
   async increment(key) {
     const decision = await this.#send(key, this.#ownCount, { hits: 1 })
-    if (decision.allowed) return this.#countOf(decision, this.#ownCount)
+    if (decision.allowed) {
+      this.#uncounted.clear(key) // the library decrements a denied request at once, or never
+      return this.#countOf(decision, this.#ownCount)
+    }
     this.#throwUnlessCountDenies(decision)
 
-    // A denial spends nothing, but the library counts it. Under an override with another algorithm, that could deny a busy
-    // caller forever. There it counts only if the library may decrement it, which would otherwise free another hit.
     const { skipFailedRequests, skipSuccessfulRequests } = this.#options
     const mayDecrement = skipFailedRequests || skipSuccessfulRequests
-    const isOwnDenial = decision.by.includes(ALGORITHM) && !isBlock(decision)
-    if (isOwnDenial || mayDecrement) {
-      const charge = await this.#send(key, MAX_HITS, { hits: 1, charge: true, record: false })
-      if (mayDecrement) this.#addUnrecorded(key, charge.reset_ms)
-      if (isOwnDenial && charge.limit === MAX_HITS) return this.#countOf(charge, MAX_HITS)
+    // What an operator denies spends nothing. Under an override with another algorithm, a busy caller could otherwise be
+    // denied forever.
+    if (isBlock(decision) || !decision.by.includes(ALGORITHM)) {
+      if (mayDecrement) this.#uncounted.add(key, this.#options.windowMs)
+      return this.#exceeded(decision)
     }
-    return this.#exceeded(decision)
+    // The library counts its own denials, which the node has not.
+    const charge = await this.#send(key, MAX_HITS, { hits: 1, charge: true, record: false })
+    if (mayDecrement) this.#unrecorded.add(key, charge.reset_ms)
+    return charge.limit === MAX_HITS ? this.#countOf(charge, MAX_HITS) : this.#exceeded(decision)
   }
 
   /** @param {string} key */
   async decrement(key) {
-    await this.#send(key, this.#ownCount, { hits: -1, record: !this.#takeUnrecorded(key) })
+    if (this.#uncounted.take(key)) return // it would free the hit of another request
+    // If the decrement of a denied request were recorded, it would lower the usage and other regions' counts.
+    await this.#send(key, this.#ownCount, { hits: -1, record: !this.#unrecorded.take(key) })
   }
 
   /** @param {string} key */
   async resetKey(key) {
-    this.#unrecorded.delete(key)
+    this.#unrecorded.clear(key)
+    this.#uncounted.clear(key)
     await this.#send(key, this.#ownCount, { hits: -MAX_HITS })
   }
 
@@ -179,33 +186,6 @@ export class StintStore {
       const headers = { "Retry-After": String(decision.retryAfter) }
       throw Object.assign(new Error("Too many requests, please try again later."), { status: 429, expose: true, headers })
     }
-  }
-
-  /**
-   * @param {string} key
-   * @param {number} ms until the window ends
-   */
-  #addUnrecorded(key, ms) {
-    const hits = this.#unrecordedHits(key) + 1
-    if (hits === 1 && this.#unrecorded.size >= MAX_UNRECORDED_KEYS) this.#unrecorded.clear()
-    this.#unrecorded.set(key, { hits, until: performance.now() + ms })
-  }
-
-  /**
-   * Reports whether a decrement undoes a denied request. If recorded, it would lower the usage and other regions' counts.
-   * @param {string} key
-   */
-  #takeUnrecorded(key) {
-    const entry = this.#unrecorded.get(key)
-    const isUnrecorded = this.#unrecordedHits(key) > 0
-    if (entry && (!isUnrecorded || --entry.hits === 0)) this.#unrecorded.delete(key)
-    return isUnrecorded
-  }
-
-  /** @param {string} key */
-  #unrecordedHits(key) {
-    const entry = this.#unrecorded.get(key)
-    return entry && performance.now() < entry.until ? entry.hits : 0
   }
 }
 

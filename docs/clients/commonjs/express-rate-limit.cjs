@@ -2,12 +2,12 @@
 "use strict"
 
 const { randomUUID } = require("node:crypto")
+const { ExpectedDecrements } = require("./store-decrements.cjs")
 const { storeKey } = require("./store-keys.cjs")
 
 // A limit with this count never denies, so its decision has the whole count. A refund of this many hits is a reset.
 const MAX_HITS = 4_294_967_295
 const ALGORITHM = "first_hit_window"
-const MAX_UNRECORDED_KEYS = 4096
 
 class StintStore {
   localKeys = false
@@ -16,7 +16,8 @@ class StintStore {
   // The count of the limit that the nodes get. It is the library's limit, so that operators see that and its denials.
   // It stays MAX_HITS if the library has no fixed limit.
   #ownCount = MAX_HITS
-  #unrecorded = new Map()
+  #unrecorded = new ExpectedDecrements() // of denied hits that count, but are in no usage report
+  #uncounted = new ExpectedDecrements() // of denied hits that do not count
 
   constructor(client, options) {
     if (typeof client?.allow !== "function") throw new TypeError("the first argument of StintStore must be a Client")
@@ -38,28 +39,35 @@ class StintStore {
 
   async increment(key) {
     const decision = await this.#send(key, this.#ownCount, { hits: 1 })
-    if (decision.allowed) return this.#countOf(decision, this.#ownCount)
+    if (decision.allowed) {
+      this.#uncounted.clear(key) // the library decrements a denied request at once, or never
+      return this.#countOf(decision, this.#ownCount)
+    }
     this.#throwUnlessCountDenies(decision)
 
-    // A denial spends nothing, but the library counts it. Under an override with another algorithm, that could deny a busy
-    // caller forever. There it counts only if the library may decrement it, which would otherwise free another hit.
     const { skipFailedRequests, skipSuccessfulRequests } = this.#options
     const mayDecrement = skipFailedRequests || skipSuccessfulRequests
-    const isOwnDenial = decision.by.includes(ALGORITHM) && !isBlock(decision)
-    if (isOwnDenial || mayDecrement) {
-      const charge = await this.#send(key, MAX_HITS, { hits: 1, charge: true, record: false })
-      if (mayDecrement) this.#addUnrecorded(key, charge.reset_ms)
-      if (isOwnDenial && charge.limit === MAX_HITS) return this.#countOf(charge, MAX_HITS)
+    // What an operator denies spends nothing. Under an override with another algorithm, a busy caller could otherwise be
+    // denied forever.
+    if (isBlock(decision) || !decision.by.includes(ALGORITHM)) {
+      if (mayDecrement) this.#uncounted.add(key, this.#options.windowMs)
+      return this.#exceeded(decision)
     }
-    return this.#exceeded(decision)
+    // The library counts its own denials, which the node has not.
+    const charge = await this.#send(key, MAX_HITS, { hits: 1, charge: true, record: false })
+    if (mayDecrement) this.#unrecorded.add(key, charge.reset_ms)
+    return charge.limit === MAX_HITS ? this.#countOf(charge, MAX_HITS) : this.#exceeded(decision)
   }
 
   async decrement(key) {
-    await this.#send(key, this.#ownCount, { hits: -1, record: !this.#takeUnrecorded(key) })
+    if (this.#uncounted.take(key)) return // it would free the hit of another request
+    // If the decrement of a denied request were recorded, it would lower the usage and other regions' counts.
+    await this.#send(key, this.#ownCount, { hits: -1, record: !this.#unrecorded.take(key) })
   }
 
   async resetKey(key) {
-    this.#unrecorded.delete(key)
+    this.#unrecorded.clear(key)
+    this.#uncounted.clear(key)
     await this.#send(key, this.#ownCount, { hits: -MAX_HITS })
   }
 
@@ -112,24 +120,6 @@ class StintStore {
       const headers = { "Retry-After": String(decision.retryAfter) }
       throw Object.assign(new Error("Too many requests, please try again later."), { status: 429, expose: true, headers })
     }
-  }
-
-  #addUnrecorded(key, ms) {
-    const hits = this.#unrecordedHits(key) + 1
-    if (hits === 1 && this.#unrecorded.size >= MAX_UNRECORDED_KEYS) this.#unrecorded.clear()
-    this.#unrecorded.set(key, { hits, until: performance.now() + ms })
-  }
-
-  #takeUnrecorded(key) {
-    const entry = this.#unrecorded.get(key)
-    const isUnrecorded = this.#unrecordedHits(key) > 0
-    if (entry && (!isUnrecorded || --entry.hits === 0)) this.#unrecorded.delete(key)
-    return isUnrecorded
-  }
-
-  #unrecordedHits(key) {
-    const entry = this.#unrecorded.get(key)
-    return entry && performance.now() < entry.until ? entry.hits : 0
   }
 }
 

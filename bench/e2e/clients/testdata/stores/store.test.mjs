@@ -69,6 +69,16 @@ test("the operator's commands apply", async (t) => {
     assert.equal(await send("successes", ip, 3), "200 200 429") // the decrements of blocked requests have freed nothing
   })
 
+  await t.test("a blocked request spends nothing where only failures count", async () => {
+    const ip = newAddress()
+    assert.equal(await send("failures", ip, 1, 401), "401")
+    await stint("block", ip)
+    assert.equal(await send("failures", ip, 5), times(5, 403))
+    await stint("unblock", ip)
+    assert.equal(await send("failures", ip, 4), times(4, 200)) // each success is decremented
+    assert.equal(await send("failures", ip, 3, 401), "401 401 403")
+  })
+
   for (const [limit, count] of [["7/1h", 7], ["1/1d", 1], ["6/1h first_hit_window", 6]]) {
     await t.test(`an override of ${limit} decides`, async () => {
       await stint("override", "set", ip, limit)
