@@ -1,5 +1,5 @@
 // Generates applications with limits that have no name. A generator takes `pick`, which chooses from a list, and `declare`,
-// which returns new middleware in a list, or an empty list for a limit that the test has removed.
+// which returns new middleware inside one of some wrappers, in a list that is empty if the test has removed the limit.
 // It returns `send`, and the spellings of a request for each route.
 
 import http from "node:http"
@@ -47,7 +47,7 @@ function expressApp(express, Router = express.Router) {
       (limit) => (req, res, next) => limit(req, res, next),
       (limit) => (req, res, next) => (isPost(req) ? limit(req, res, next) : next()),
     ]
-    const limits = () => times(pick([0, 1, 1, 2]), () => declare(expressLimit).map(pick(wrappers)))
+    const limits = () => times(pick([0, 1, 1, 2]), () => declare(expressLimit, wrappers))
     const use = (router, path) => limits().forEach((limit) => router.use(path, limit))
     const ok = (req, res) => res.end()
     const routes = []
@@ -60,7 +60,7 @@ function expressApp(express, Router = express.Router) {
         [`/orgs${n}/:org`, `/orgs${n}/7`, `/orgs${n}/acme`, `/ORGS${n}/orgs${n}`],
         [`/p${n}/:id/x`, `/p${n}/7/x`, `/p${n}/x/x`],
         [new RegExp(`^/re${n}/[a-z]+`), `/re${n}/a`, `/re${n}/b`],
-        [[`/login${n}`, `/signup${n}`], `/login${n}`, `/Login${n}`],
+        [[`/login${n}`, `/signup${n}`], `/login${n}`, `/Login${n}`, ...(Router === oldRouter ? [] : [`/signup${n}`])],
         [express === express4 ? `/any${n}/*/end` : `/any${n}/*rest/end`, `/any${n}/a/end`, `/any${n}/a/b/end`],
       ])
       const isApplication = pick([false, false, true])
@@ -85,7 +85,7 @@ function fastifyApp(pick, declare) {
     (limit) => limit,
     (limit) => (request, reply, done) => (request.query.unlimited ? done() : limit(request, reply, done)),
   ]
-  const limits = () => times(pick([0, 1, 1, 2]), () => declare(fastifyLimit).map(pick(wrappers)))
+  const limits = () => times(pick([0, 1, 1, 2]), () => declare(fastifyLimit, wrappers))
   const stage = () => pick(["onRequest", "preHandler"])
   const app = Fastify()
   const routes = []
@@ -108,7 +108,7 @@ function fastifyApp(pick, declare) {
 
 function honoApp(pick, declare) {
   const wrappers = [(limit) => limit, (limit) => limit, (limit) => (c, next) => (isPost(c.req) ? limit(c, next) : next())]
-  const limits = () => times(pick([0, 1, 1, 2]), () => declare(honoLimit).map(pick(wrappers)))
+  const limits = () => times(pick([0, 1, 1, 2]), () => declare(honoLimit, wrappers))
   const app = new Hono()
   const routes = []
   limits().forEach((limit) => app.use(limit))

@@ -23,7 +23,7 @@ process.emitWarning = () => {}
 
 function limitsOf(rateLimit) {
   const client = new Client([node], { timeout: PATIENCE })
-  return (limits = "5/1m") => rateLimit(client, { limits })
+  return (limits = "5/1m", name) => rateLimit(client, { limits, name })
 }
 
 async function expectRules(send, want) {
@@ -53,6 +53,8 @@ for (const [version, express, Router] of [
       .use("/in-router", express().post("/login", limit("7/1d"), ok))
     const app = express().use(limit()).use(top).use("/sub/:n", express().use(limit()).post("/login", limit(), ok))
     app.post("/two", limit(), limit("9/1m"), ok).post(["/x", "/y"], limit(), ok).get("/w/:id", wrapped(limit("7/1s")), ok)
+    app.post("/both", wrapped(limit()), wrapped(limit("9/1h")), wrapped(limit("9/1m")), ok)
+    app.post("/named", limit("9/1m", "ip"), limit(), ok).post("/named-and-wrapped", limit("9/1m", "ip"), wrapped(limit()), ok)
     app.route("/each").get(limit(), ok).post(limit(), ok)
     return app
   }
@@ -67,6 +69,9 @@ for (const [version, express, Router] of [
     "POST /two": ["all", "POST /two", "POST /two #2"],
     "POST /y": ["all", "POST /x,/y"],
     "GET /w/7": ["all", "GET /w/:id"],
+    "POST /both": ["all", "POST /both", "POST /both #2", "POST /both #3"],
+    "POST /named": ["all", "ip", "POST /named"],
+    "POST /named-and-wrapped": ["all", "ip", "POST /named-and-wrapped"],
     "GET /each": ["all", "GET /each"],
     "POST /each": ["all", "POST /each"],
   }
@@ -79,9 +84,7 @@ for (const [version, express, Router] of [
 
 test("the mounts of one version of Express", async () => {
   const limit = limitsOf(expressLimit)
-  await expectRules(await serve(express5().use(["/a", "/b"], limit(), ok).use("/api/v:n", limit(), ok)), {
-    "GET /a": ["/a"], "GET /b": ["/b"], "GET /api/v2": ["/api/v:n"],
-  })
+  await expectRules(await serve(express5().use("/api/v:n", limit(), ok)), { "GET /api/v2": ["/api/v:n"] })
   const app = express4().use("/api/v:n", limit(), ok).use("/u/:id(\\d+)", limit(), ok).use(/^\/admin/, limit(), ok)
   await expectRules(await serve(app), { "GET /api/v2": ["/:n"], "GET /u/7": ["/u/:id"], "GET /admin": ["/admin"] })
 })

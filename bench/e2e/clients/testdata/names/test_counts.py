@@ -2,13 +2,14 @@
 
 import functools
 import logging
+import re
 import unittest
 import warnings
 from unittest import mock
 
 import generated_apps
 import fastapi.testclient
-import flask
+import flask.views
 import ninja
 import stint
 import stint.aio
@@ -17,11 +18,12 @@ import stint.django
 import stint.fastapi
 import stint.flask
 import stint.wsgi
-from django import http, test, urls
+from django import http, test, urls, views
 from django.conf.urls.i18n import i18n_patterns
 from django.utils.decorators import method_decorator
 from rest_framework import generics, response, routers, viewsets
 from support import NODE, PATIENCE, unique
+from werkzeug.middleware.dispatcher import DispatcherMiddleware
 
 
 def passed(send, lines, rounds=8):
@@ -32,6 +34,14 @@ def passed(send, lines, rounds=8):
 
 def sender(app):
     return lambda method, path, **more: app.test_client().open(path, method=method, **more)
+
+
+def wrapped(limit):
+    return generated_apps.only_for_posts(limit, lambda _: "POST")
+
+
+def tell_rule():
+    return flask.request.environ["stint.decision"]["rule"]
 
 
 class CountsTest(unittest.TestCase):
@@ -70,7 +80,7 @@ class CountsTest(unittest.TestCase):
             for path in ("/set/", "/generic", "/ninja/"):
                 self.assertEqual((passed(send, [f"GET {path}"], 6), passed(send, [f"POST {path}"])), (6, 5), path)
         names = [r"GET /\^set/\$", r"POST /\^set/\$", "GET /ninja/", "POST /ninja/"]  # a declaration warns only once
-        self.expect_warnings(*(f'add name="{name}"' for name in names))
+        self.expect_warnings(*(f'with name="{name}"' for name in names))
 
     def test_formats_and_languages_count_together(self):
         class Codes(viewsets.ViewSet):
@@ -91,7 +101,95 @@ class CountsTest(unittest.TestCase):
         writes = generated_apps.only_for_posts(self.in_flask("5/1h"), lambda _: flask.request.method)
         app.route("/", methods=["GET", "POST"])(writes(self.in_flask("20/1h")(lambda: "")))
         self.assertEqual((passed(sender(app), ["GET /"], 6), passed(sender(app), ["POST /"])), (6, 5))
-        self.expect_warnings(r'^stint: the limit 5/1h by key at \S*test_counts.py:\d+ needs.*add name="/ \(5/1h by key\)"$')
+        self.expect_warnings(r'^stint: the limit 5/1h by key at \S*test_counts.py:\d+ needs.*with name="/ \(5/1h by key\)"')
+
+    def test_wrapped_limits_on_different_routes_keep_the_names_of_their_routes(self):
+        app = flask.Flask(__name__)
+        for path, rate in {"/login": "3/1h", "/signup": "7/1h"}.items():
+            app.add_url_rule(path, path, wrapped(self.in_flask(rate))(tell_rule))
+        for path in ("/login", "/signup", "/login"):
+            self.assertEqual(sender(app)("GET", path).text, f"GET {path}")
+            self.in_flask("9/1h")  # is declared late, and has no route
+        self.expect_warnings()
+
+    def test_two_wrapped_limits_do_not_spend_one_request_twice(self):
+        app = flask.Flask(__name__)
+        app.get("/")(wrapped(self.in_flask("6/1h"))(wrapped(self.in_flask("4/1h"))(lambda: "")))
+        self.assertEqual(passed(sender(app), ["GET /"]), 4)
+        self.expect_warnings('4/1h.* its route also has the limit 6/1h.* there first, .*name="GET /".* count together')
+
+    def test_naming_the_first_of_two_limits_is_safe_or_warns(self):
+        def shown(limit):
+            return limit
+
+        for first, second, former in [(shown, shown, "#2"), (wrapped, wrapped, "#2"), (shown, wrapped, "(2/1h)")]:
+            for name, rule, advice in [(None, former, ""), ("GET /", former, ""), ("ip", "", "only now got its name")]:
+                with self.subTest(first=first.__name__, second=second.__name__, name=name):
+                    self.warn.reset_mock()
+                    limit = functools.partial(stint.flask.rate_limit, stint.Client([NODE], timeout=PATIENCE))
+                    app = flask.Flask(__name__)
+                    app.get("/")(first(limit("9/1h", name=name))(second(limit("2/1h"))(tell_rule)))
+                    got = sender(app)("GET", "/", environ_base={"REMOTE_ADDR": unique()})
+                    self.assertEqual(got.text, f"GET / {rule}".strip())
+                    self.expect_warnings(f'{advice}.*name="GET / {re.escape(former)}"')
+
+    def test_naming_one_action_is_safe_or_warns(self):
+        for rate, name, rule, warning in [
+            ("9/1h", None, "POST /", 'there first, .*name="/"'),
+            ("9/1h", "GET /", "POST /", 'name="POST /"'),
+            ("9/1h", "/", "POST /", 'name="POST /"'),
+            ("9/1h", "reads", "/", 'only now got its name, .*name="POST /"'),
+            ("9/1m", None, "/", None),
+        ]:
+            with self.subTest(rate=rate, name=name):
+                self.warn.reset_mock()
+                limit = functools.partial(stint.django.rate_limit, stint.Client([NODE], timeout=PATIENCE), key=lambda _: unique())
+
+                class Codes(viewsets.ViewSet):
+                    @method_decorator(limit(rate, name=name))
+                    def list(self, request):
+                        return response.Response()
+
+                    @method_decorator(limit("2/1h"))
+                    def create(self, request):
+                        return response.Response(request.stint["rule"])
+
+                with generated_apps.serving_django([urls.path("", Codes.as_view({"get": "list", "post": "create"}))]) as send:
+                    self.assertEqual(send("POST", "/").json(), rule)
+                self.expect_warnings(*filter(None, [warning]))
+
+    def test_mounted_applications_that_share_a_counter_get_one_warning(self):
+        def build(path):
+            inner = flask.Flask(__name__)
+            inner.get(path)(self.in_flask("9/1h")(lambda: ""))
+            return inner
+
+        app, twice = flask.Flask(__name__), build("/y")
+        app.wsgi_app = DispatcherMiddleware(app.wsgi_app, {"/a": build("/x"), "/b": build("/x"), "/c": twice, "/d": twice})
+        passed(sender(app), ["GET /a/x", "GET /c/y"], 2)
+        self.expect_warnings()
+        passed(sender(app), ["GET /b/x", "GET /d/y"], 2)
+        self.expect_warnings('more than once, and each counts as "GET /x"', 'counts as "GET /y" under every prefix')
+
+    def test_what_cannot_be_limited_gets_a_warning(self):
+        app, blueprint = flask.Flask(__name__), flask.Blueprint("shop", __name__)
+        self.in_flask("5/1h")(flask.views.MethodView.as_view("view"))
+        self.in_django("5/1h")(views.View.as_view())
+        self.expect_warnings()
+        app.register_blueprint(blueprint)
+        self.assertIs(self.in_flask("5/1h")(blueprint), blueprint)
+        self.in_flask("5/1h")(flask.views.MethodView)
+        self.in_django("5/1h")(views.View)
+        self.in_django("5/1h")(ninja.Router())
+        self.expect_warnings("shop: .*before you register", "class MethodView", "class View", "a Router: call its add_decorator")
+
+    def test_a_warning_does_not_point_into_the_framework(self):
+        app = fastapi.FastAPI()
+        for rate in ("2/1h", "9/1h"):
+            app.add_middleware(stint.asgi.RateLimitMiddleware, client=self.async_limiter, limits=rate, key=self.key)
+        with fastapi.testclient.TestClient(app) as client:
+            client.get("/")
+        self.expect_warnings("2/1h by key in add_middleware needs a name.* 9/1h by key in add_middleware")
 
     def test_a_blueprint_is_limited_on_each_route(self):
         app, blueprint = flask.Flask(__name__), flask.Blueprint("shop", __name__)
@@ -199,7 +297,7 @@ class CountsTest(unittest.TestCase):
         read, write = (self.in_flask("5/1h")(lambda: "") for _ in range(2))
         app.add_url_rule("/twins", "twins", lambda: (write if flask.request.args else read)())
         passed(sender(app), ["GET /a", "GET /same", "GET /other-window", "GET /b", "GET /twins", "GET /twins?write"], 2)
-        self.expect_warnings("5/1h .* 9/60m .* share a counter", 'both count as "GET /twins"')
+        self.expect_warnings("5/1h .* 9/60m .* share a counter", 'more than once, and each counts as "GET /twins"')
 
     def test_a_limit_spends_once_for_a_request(self):
         app, limit = flask.Flask(__name__), self.in_flask("4/1h")

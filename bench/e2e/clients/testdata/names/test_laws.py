@@ -54,7 +54,7 @@ class LawsTest(unittest.TestCase):
             first = self.run_app(generate, seed, lambda routes: sum(routes, []))
             if first.checks:
                 limited.add(generate)
-            for law in (self.same_in_every_process, self.no_shared_counter, self.one_counter_on_a_route, self.no_silent_move):
+            for law in (self.same_in_every_process, self.no_silent_sharing, self.one_counter_on_a_route, self.no_silent_move):
                 with self.subTest(law=law.__name__, app=generate.__name__, seed=seed):
                     law(first, lambda *args: self.run_app(generate, seed, *args))
         self.assertEqual(limited, set(GENERATORS))
@@ -62,9 +62,10 @@ class LawsTest(unittest.TestCase):
     def same_in_every_process(self, first, run):
         self.assertEqual(run(lambda routes: sum(routes, [])[::-1]).checks_of, first.checks_of)
 
-    def no_shared_counter(self, first, _):
+    def no_silent_sharing(self, first, _):
         for (limit, rule), (other, other_rule) in itertools.combinations(first.checks, 2):
-            self.assertNotEqual(rule, other_rule, f"the limits {limit} and {other} count together")
+            if rule == other_rule:  # only a name can tell two wrapped limits on one route apart
+                self.assertIn(f'both count as "{rule}"', first.warnings, f"the limits {limit} and {other} count together")
 
     def one_counter_on_a_route(self, first, _):
         for line, *others in first.routes:
@@ -75,5 +76,5 @@ class LawsTest(unittest.TestCase):
         owners = {rule: limit for limit, rule in first.checks}
         for without in sorted(set(owners.values()))[::2]:
             for limit, rule in run(lambda routes: [lines[0] for lines in routes], without).checks:
-                if owners.get(rule, limit) != limit:
+                if owners.get(rule, limit) != limit and f'both count as "{rule}"' not in first.warnings:
                     self.assertIn(f"the limit {FIRST_COUNT + limit}/1h", first.warnings, f"{rule} moves to the limit {limit}")

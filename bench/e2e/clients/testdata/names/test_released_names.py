@@ -59,12 +59,16 @@ class ReleasedNamesTest(unittest.TestCase):
         app = flask.Flask(__name__)
         app.add_url_rule("/two", "two", limit()(limit("9/1m")(lambda: "")), methods=["POST"])
         app.add_url_rule("/wrapped/<int:n>", "wrapped", wrapped(limit("7/1m"))(lambda n: ""))
+        app.add_url_rule("/both", "both", wrapped(limit())(wrapped(limit("9/1m"))(lambda: "")))
+        app.add_url_rule("/named", "named", stint.flask.rate_limit(self.limiter, "9/1m", name="ip")(limit()(lambda: "")))
         app.add_url_rule("/form", view_func=Form.as_view("form"))
         for rate in ("100/1m", "200/1m"):
             app.wsgi_app = stint.wsgi.RateLimitMiddleware(app.wsgi_app, self.limiter, limits=rate)
         self.expect(lambda method, path: app.test_client().open(path, method=method), {
             "POST /two": ["all", "all #2", "POST /two", "POST /two #2"],
             "GET /wrapped/1": ["all", "all #2", "GET /wrapped/<int:n>"],
+            "GET /both": ["all", "all #2", "GET /both", "GET /both #2"],
+            "GET /named": ["all", "all #2", "ip", "GET /named"],
             "GET /form": ["all", "all #2", "/form"],
             "POST /form": ["all", "all #2", "/form", "POST /form"],
         })
@@ -84,6 +88,7 @@ class ReleasedNamesTest(unittest.TestCase):
                 return http.HttpResponse()
 
         class Codes(viewsets.ViewSet):
+            @method_decorator(limit("100/1h"))
             def list(self, request, **_):
                 return rest.Response()
 
@@ -117,6 +122,7 @@ class ReleasedNamesTest(unittest.TestCase):
                     "POST /form": ["all", "/form", "/form #2", "POST /form", "POST /form #2"],
                     "GET /wrapped": ["all", "/wrapped"],
                     "POST /plain": ["all", "/plain", "/plain #2"],
+                    "GET /rest/codes/": ["all", "/rest/codes/$"],
                     "POST /rest/codes/": ["all", "/rest/codes/$"],
                     "POST /rest/codes/7/send/": ["all", "/rest/codes/(?P<pk>[^/.]+)/send/$"],
                     "POST /ninja/a": ["all", "/ninja/a"],
