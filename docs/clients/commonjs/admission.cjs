@@ -35,11 +35,11 @@ class Admission {
     this.#fallback = this.#cluster && new Fallback(this.#cluster, fallback, fallbackBy, Boolean(attributes))
   }
 
-  async decide(request, incoming, locate) {
+  async decide(request, incoming, locate, response) {
     // A closed socket has no address. Without this test, a client could avoid its limit by disconnecting.
     if (incoming.peer === undefined && incoming.hasClientLeft()) return undefined
     if (this.#limits) {
-      const own = await this.#limits.decide(request, incoming, locate)
+      const own = await this.#limits.decide(request, incoming, locate, response)
       return incoming.isAnswered() ? undefined : { verdict: own }
     }
     const returned = await this.#attributes?.(request)

@@ -25,12 +25,16 @@ function matchOf(layer, path) {
 }
 
 function patternOf(layer, { path, pattern }) {
-  if (pattern !== undefined) return String(pattern).replace(/\/$/, "")
+  if (pattern !== undefined) return [layer.rawPath ?? pattern].flat().map((each) => String(each).replace(/\/$/, "")).join()
   if (layer.slash || layer.regexp?.fast_slash) return ""
   if (!layer.regexp) return probe(layer.matchers ?? [], path.replace(/\/$/, ""))
   const known = decompiled.get(layer) ?? decompile(layer.regexp, layer.keys)
   decompiled.set(layer, known)
   return known
+}
+
+function hidesList({ matchers, rawPath }) {
+  return rawPath === undefined && matchers?.length > 1
 }
 
 function decompile(regexp, keys) {
@@ -85,4 +89,4 @@ function onlyParameters(names) {
   return names.map((name) => `/:${name}`).join("")
 }
 
-module.exports = { UNKNOWN_PATTERN, matchOf, patternOf }
+module.exports = { UNKNOWN_PATTERN, matchOf, patternOf, hidesList }

@@ -6,19 +6,10 @@
 // req.route has only the last part of the pattern. req.baseUrl has the rest as the client has spelled it, so a client could
 // get a new counter with each request. The patterns of mounts are only in the layers of Express's routers.
 
-const { UNKNOWN_PATTERN, matchOf, patternOf } = require("./express-mounts.cjs")
-const { declarationsOf, mark, routeName, unwrapped } = require("./names.cjs")
+const { UNKNOWN_PATTERN, hidesList, matchOf, patternOf } = require("./express-mounts.cjs")
+const { declarationsOf, routeName, unwrapped } = require("./names.cjs")
 
 const limitedRoutes = new WeakMap() // each request looks at all routes
-
-function markMiddleware(middleware, declaration) {
-  const { name } = middleware
-  const get = () => {
-    declaration?.noteTaken()
-    return name
-  }
-  return declaration ? mark(Object.defineProperty(middleware, "name", { get }), declaration) : middleware
-}
 
 function expressPlace(req, declaration, next) {
   const apps = withParents(req.app)
@@ -30,7 +21,9 @@ function expressPlace(req, declaration, next) {
     const shown = stops.flatMap(limitsAt).filter(({ route }) => route === found.route).map((limit) => limit.declaration)
     if (found.isInHiddenRouter) shown.push(...declarationsOf(req.route.stack.map(handleOf)))
     const isVague = found.isAmbiguous || found.route.includes(UNKNOWN_PATTERN)
-    return { route: found.route, shown, isVague }
+    const isSplit = here.filter((stop) => stop.isSplit)
+      .some(({ layer, mounts }) => (isInRoute ? layer.route === req.route : mounts === found.route))
+    return { route: found.route, shown, isVague, isSplit }
   }
   const mounts = req.baseUrl ? UNKNOWN_PATTERN : ""
   const route = isInRoute ? nameOfRoute(req.route, mounts, declaration) : mounts
@@ -88,19 +81,21 @@ function* waysToRequest(req, apps) {
   for (const outermost of req.socket?.server?.listeners("request") ?? []) yield stopsOf(outermost)
 }
 
-function* stopsIn(stack, path, base, mounts, current) {
+function* stopsIn(stack, path, base, mounts, current, isSplit = false) {
   for (const layer of stack) {
     if (layer.route) {
       const mayHaveLimit = layer.route === current || (hasLimit(layer.route) && matchOf(layer, path))
-      if (mayHaveLimit) yield { layer, base, mounts, parameters: [] }
+      if (mayHaveLimit) yield { layer, base, mounts, parameters: [], isSplit }
       continue
     }
     const match = matchOf(layer, path)
     if (!match) continue
     const [innerBase, innerMounts] = [base + match.path.replace(/\/$/, ""), mounts + patternOf(layer, match)]
     const inner = stackOf(layer.handle)
-    if (inner.length > 0) yield* stopsIn(inner, path.slice(match.path.replace(/\/$/, "").length), innerBase, innerMounts, current)
-    else yield { layer, base: innerBase, mounts: innerMounts, parameters: Object.keys(match.params) }
+    const isInnerSplit = isSplit || hidesList(layer)
+    const rest = path.slice(match.path.replace(/\/$/, "").length)
+    if (inner.length > 0) yield* stopsIn(inner, rest, innerBase, innerMounts, current, isInnerSplit)
+    else yield { layer, base: innerBase, mounts: innerMounts, parameters: Object.keys(match.params), isSplit: isInnerSplit }
   }
 }
 
@@ -131,4 +126,4 @@ function handleOf(layer) {
   return layer.handle
 }
 
-module.exports = { markMiddleware, expressPlace }
+module.exports = { expressPlace }

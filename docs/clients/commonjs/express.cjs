@@ -5,16 +5,17 @@
 
 const { Admission } = require("./admission.cjs")
 const { followResponse } = require("./exchange.cjs")
-const { expressPlace, markMiddleware } = require("./express-routes.cjs")
+const { expressPlace } = require("./express-routes.cjs")
 const { replaceRequestHeaders, setHeaders } = require("./headers.cjs")
+const { mark } = require("./names.cjs")
 const { incomingRequest } = require("./request.cjs")
 
 function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, { name: "express", proxyHint: 'name the proxy in app.set("trust proxy", …)' })
+  const admission = new Admission(client, options, { proxyHint: 'name the proxy in app.set("trust proxy", …)' })
 
   async function admit(req, res, next) {
     const incoming = incomingRequest(req, res, { path: req.originalUrl, peer: req.ip, parsed: () => Reflect.get(req, "body") })
-    const { verdict, ticket } = (await admission.decide(req, incoming, (limit) => expressPlace(req, limit, next))) ?? {}
+    const { verdict, ticket } = (await admission.decide(req, incoming, (limit) => expressPlace(req, limit, next), res)) ?? {}
     if (!verdict) return false
     res.locals.stint = verdict
     if (!verdict.allowed) {
@@ -34,7 +35,7 @@ function rateLimit(client, options = {}) {
     const fail = (/** @type {unknown} */ error) => next(error || new Error("attributes has failed")) // next() would admit it
     admit(req, res, next).then((admitted) => admitted && next(), fail)
   }
-  return markMiddleware(middleware, admission.declaration)
+  return mark(middleware, admission.declaration)
 }
 
 module.exports = { rateLimit }

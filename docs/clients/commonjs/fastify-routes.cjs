@@ -5,19 +5,33 @@
 //
 // Fastify keeps the hooks of a route in a private context. Without that, no limit has a position, which is safe.
 
+const { channel } = require("node:diagnostics_channel")
 const { declarationsOf, mark, routeName } = require("./names.cjs")
 
 const STAGES = ["onRequest", "preValidation", "preHandler"]
 
 const methodsOfHeadRoute = new WeakMap()
 
+// A limit that never runs cannot warn, so Fastify must announce its applications.
+const applications = channel("fastify.initialization")
+applications.subscribe((/** @type {any} */ { fastify }) => fastify.addHook("onRoute", watchConfig))
+
 function markHook(hook, declaration) {
   if (!declaration) return hook
-  const bind = (/** @type {unknown} */ instance, /** @type {unknown[]} */ ...args) => {
-    declaration.noteTaken()
-    return mark(Function.prototype.bind.call(hook, instance, ...args), declaration)
+  const bind = (/** @type {unknown} */ instance, /** @type {unknown[]} */ ...args) =>
+    mark(Function.prototype.bind.call(hook, instance, ...args), declaration)
+  return mark(Object.defineProperty(hook, "bind", { value: bind }), declaration)
+}
+
+function watchConfig(route) {
+  const options = [Reflect.get(route, "rateLimit"), ...Object.values(route.config ?? {})]
+  const limits = declarationsOf(options.filter((value) => typeof value === "function"))
+  if (limits.length === 0) return
+  const warnUnlessRun = (request, reply, done) => {
+    for (const limit of limits) if (!limit.hasRun) limit.warn(`does not apply to ${route.url}: pass it as the route's onRequest`)
+    done()
   }
-  return Object.defineProperty(hook, "bind", { value: bind })
+  route.preHandler = [route.preHandler ?? [], warnUnlessRun].flat()
 }
 
 function fastifyPlace(request) {

@@ -13,7 +13,7 @@ const { incomingRequest } = require("./request.cjs")
 const MISPLACED = 'rateLimit returns a hook: use addHook with "onRequest", "preValidation" or "preHandler"'
 
 function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, { name: "fastify", proxyHint: "name the proxy in Fastify({ trustProxy })" })
+  const admission = new Admission(client, options, { proxyHint: "name the proxy in Fastify({ trustProxy })" })
 
   async function admit(request, reply) {
     const [req, res] = [request.raw, reply.raw]
@@ -23,7 +23,7 @@ function rateLimit(client, options = {}) {
     const incoming = socket ? incomingHandshake(req, socket, known) : incomingRequest(req, res, known)
     // @fastify/websocket closes the socket after a response only if its own hook has run before this one.
     if (socket) res.once("finish", () => socket.destroy())
-    const { verdict, ticket } = (await admission.decide(request, incoming, () => fastifyPlace(request))) ?? {}
+    const { verdict, ticket } = (await admission.decide(request, incoming, () => fastifyPlace(request), reply)) ?? {}
     if (!verdict) return false
     Object.assign(request, { stint: verdict })
     if (!verdict.allowed) {

@@ -13,7 +13,7 @@ const { declarationsOf, mark, routeName } = require("./names.cjs")
 const { encodeParsed, incomingRequest } = require("./request.cjs")
 
 function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, { name: "hono", proxyHint: "return the address that it sets from `key`" })
+  const admission = new Admission(client, options, { proxyHint: "return the address that it sets from `key`" })
 
   const middleware = async (/** @type {import("hono").Context} */ c, next) => {
     const { req, res } = nodeObjects(c)
@@ -49,14 +49,20 @@ function rateLimit(client, options = {}) {
   return mark(middleware, admission.declaration)
 }
 
-function placeOf({ req: { matchedRoutes, routeIndex } }) {
+function placeOf(c) {
+  const { matchedRoutes, routeIndex } = c.req
   const names = matchedRoutes.map(({ method, path }) => (method === "ALL" && path === "/*" ? "" : routeName([method], path)))
-  const shownAt = (/** @type {string} */ name) =>
-    declarationsOf(matchedRoutes.filter((_, at) => names[at] === name).map(({ handler }) => handler))
   const route = names[routeIndex] // that with which the middleware was added
-  // A context has only the routes that its request matches. Every request matches those of the whole application.
-  for (const declaration of shownAt("")) declaration.noteTaken()
-  return { route, shown: shownAt(route) }
+  const shown = declarationsOf(matchedRoutes.filter((_, at) => names[at] === route).map(({ handler }) => handler))
+  return { route, shown, prefix: prefixOf(c) }
+}
+
+function prefixOf(c) {
+  const segmentsOf = (/** @type {string} */ path) => path.split("?")[0].split("/").filter(Boolean)
+  const sent = nodeObjects(c).req?.url
+  if (!sent?.startsWith("/") || /\/(\.|%2e)/i.test(sent)) return undefined // Hono resolves dot segments
+  const segments = segmentsOf(sent)
+  return segments.slice(0, Math.max(segments.length - segmentsOf(c.req.path).length, 0)).join("/")
 }
 
 function nodeObjects(c) {

@@ -43,12 +43,12 @@ class Limits {
     if (name !== undefined && !isName(name)) {
       throw new TypeError(`name must have 1 to ${MAX_NAME} ASCII characters, without quotes or backslashes; got ${name}`)
     }
-    this.declaration = new Declaration(cluster, framework.name, { limits: this.#limits, hasKey: Boolean(key), name })
+    this.declaration = new Declaration(cluster, { limits: this.#limits, hasKey: Boolean(key), name })
   }
 
-  async decide(request, incoming, locate) {
-    const rule = this.declaration.ruleAt(() => locate(this.declaration))
-    if (this.#skip && (await this.#skip(request))) return new Decision({ allowed: true })
+  async decide(request, incoming, locate, response) {
+    const rule = this.declaration.ruleFor(request, () => locate(this.declaration))
+    if (this.#skip && (await this.#skip(request, response))) return new Decision({ allowed: true })
     const caller = this.#callerOf(incoming, await this.#key?.(request))
     const check = { key: `\x01${POLICY}\x1f${rule}\x1f${caller}`, limits: this.#limits }
     // One middleware may be on a route twice. Without a name, it has one counter there, and must spend only once.

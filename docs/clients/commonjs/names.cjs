@@ -3,15 +3,17 @@
 
 // Names the rule of a limit in code. The Python package follows the same steps.
 //
-// A name comes from declarations, and never from what a request has passed, so all processes agree on it:
+// A name comes from the limit's declaration and its own route, and never from a limit elsewhere:
 //
 //   1. A limit with the option `name` has that name.
-//   2. The first limit that the framework shows on a route has the route's name, such as "POST /login".
-//   3. Later ones have their position too: "POST /login #2". Removing an earlier one moves them, so they get a warning.
-//   4. A limit inside another function has no position. If it could share a counter with another, it has its rates
-//      instead, and gets a warning: "POST /login (5/1m)".
+//   2. The first limit without one that the framework shows on a route has the route's name, such as "POST /login".
+//   3. Later ones have their position too: "POST /login #2". A position stays taken if a limit there has it as its `name`.
+//   4. A limit inside another function has no position. Beside a limit that has one, it has its rates instead:
+//      "POST /login (5/1m)". Otherwise it has the route's name.
+//   5. If another limit has counted the request under that name, the later one takes the next position. Otherwise the
+//      request could be spent twice from one counter.
 //
-// If two different limits still arrive at one name, they get a warning too.
+// A limit gets a warning if a change to another could move its name, or if two end up with one name.
 
 const { sha256 } = require("./keys.cjs")
 
@@ -21,98 +23,135 @@ const NOT_IN_NAME = /[^ -~]|["\\]/gu
 const WHOLE_APPLICATION = "all"
 const MAX_REMEMBERED = 10_000 // a program may declare a limit for each request
 const DECLARATION = Symbol.for("stint.declaration") // the property of a middleware
+const PASSAGES = Symbol.for("stint.passages") // the property of a request
 const FRAMES_OF_PACKAGE = 5 // "Error", Declaration, Limits, Admission and rateLimit
+const ROUTES_COUNT_TOGETHER = "With a name, all routes of a limit count together."
 
-const registries = new WeakMap()
+const usages = new WeakMap()
 
 class Declaration {
+  hasRun = false
   #cluster
-  #registry
-  #framework
+  #usage
   #rates
   #counters
-  #kind
   #site
+  #isShown = false
   #hasWarned = false
-  #isTaken = false
-  #rival = { version: 0, exists: false } // as of that version of the registry
+  #prefixes = new Map() // the first of each rule
 
-  constructor(cluster, framework, { limits, hasKey, name }) {
+  constructor(cluster, { limits, hasKey, name }) {
     this.name = name
     this.description = limits.join(", ") + (hasKey ? " by key" : "")
     this.#cluster = cluster
-    this.#framework = framework
     this.#rates = [...limits].sort().join()
     this.#counters = limits.map((text) => cluster.local.shareOf(text).counter)
-    this.#kind = `${framework} ${this.description}`
     this.#site = new Error().stack?.split("\n")[FRAMES_OF_PACKAGE]?.replace(/^\s*at (?:.*\()?|\)$/g, "") ?? "an unknown line"
-    this.#registry = registries.get(cluster) ?? { version: 0, unnamed: new Map(), owners: new Map() }
-    registries.set(cluster, this.#registry)
-    const { unnamed } = this.#registry
-    if (name === undefined && unnamed.size < MAX_REMEMBERED) {
-      unnamed.set(this.#kind, { example: this, hidden: (unnamed.get(this.#kind)?.hidden ?? 0) + 1 })
-      this.#registry.version++
-    }
+    this.#usage = usages.get(cluster) ?? { owners: new Map(), reported: new Set() }
+    usages.set(cluster, this.#usage)
   }
 
-  noteTaken() {
-    const entry = this.#registry.unnamed.get(this.#kind)
-    if (this.#isTaken || this.name !== undefined || !entry) return
-    this.#isTaken = true
-    entry.hidden--
-    this.#registry.version++
+  ruleFor(request, locate) {
+    this.hasRun = true
+    const passages = Reflect.get(Object(request), PASSAGES) ?? []
+    const passage = this.name === undefined ? this.#passUnnamed(locate(), passages) : this.#passNamed(this.name, locate)
+    Reflect.set(Object(request), PASSAGES, [...passages, passage])
+    this.#claim(passage.rule)
+    return passage.rule
   }
 
-  ruleAt(locate) {
-    if (this.name !== undefined) return this.#claim(this.name, true)
-    const place = locate()
+  warn(text) {
+    this.#cluster.warnOnce(`${this} ${text}`)
+  }
+
+  #passNamed(rule, locate) {
+    if (this.#isShown) return { limit: this, rule }
+    const { route, shown } = locate()
+    this.#isShown = shown.includes(this)
+    return this.#isShown ? { limit: this, rule } : { limit: this, rule, route: route || WHOLE_APPLICATION }
+  }
+
+  #passUnnamed(place, passages) {
     const route = place.route || WHOLE_APPLICATION
-    const position = place.shown.indexOf(this) + 1
-    const isShown = position > 0
-    const described = `${route} (${this.description})`
-    if (place.isVague) return this.#claim(this.#unstable(described, "the framework does not keep its route's pattern"), false)
-    if (position > 1) return this.#claim(this.#unstable(`${route} #${position}`, "its route has another limit"), true)
-    if (isShown || (place.shown.length === 0 && !this.#hasRival())) return this.#claim(validName(route), isShown)
-    return this.#claim(this.#unstable(described, "a function wraps it, and its route may have another limit"), false)
+    const repeated = passages.find((passage) => passage.limit === this && passage.route === route)
+    if (repeated) return repeated
+    const rule = place.isVague ? this.#describedAt(route) : this.#ruleAmong(route, place.shown, passages)
+    if (place.isVague) this.#askForName("the framework does not keep its route's pattern", keeping(rule))
+    if (place.isSplit) this.#askForName("each path in its list has a counter of its own", keeping(rule))
+    if (place.prefix !== undefined) this.#notePrefix(rule, place.prefix)
+    return { limit: this, rule, route }
   }
 
-  #hasRival() {
-    const { version, unnamed } = this.#registry
-    if (this.#rival.version !== version) {
-      const others = [...unnamed].filter(([kind, { hidden }]) => hidden > 0 && kind !== this.#kind)
-      const exists = others.some(([, { example }]) => example.#framework === this.#framework && this.#sharesCounterWith(example))
-      this.#rival = { version, exists }
+  #ruleAmong(route, shown, passages) {
+    const positions = Array.from({ length: shown.length + passages.length + 2 }, (_, at) => numbered(route, at + 1))
+    const free = positions.filter((name) => !shown.some((other) => other.name === name))
+    const unnamed = shown.filter(({ name }) => name === undefined)
+    const hasPosition = (/** @type {Declaration} */ { name }) => name === undefined || positions.includes(name)
+    const isTaken = (/** @type {string} */ name) => passages.some((passage) => passage.rule === name)
+    const isShown = shown.includes(this)
+
+    let rule = free[Math.max(unnamed.indexOf(this), 0)]
+    if (!isShown && shown.some(hasPosition)) rule = this.#describedAt(route)
+    else if (isTaken(rule)) rule = free.slice(unnamed.length).find((name) => !isTaken(name)) ?? rule
+
+    const earlier = passages.filter((passage) => passage.route === route || positions.includes(passage.rule))
+    const others = [...new Set([...shown, ...earlier.map(({ limit }) => limit)])].filter((other) => other !== this)
+    const before = isShown ? shown.slice(0, shown.indexOf(this)) : others
+    // Nothing says since when an earlier limit has its name. Without it, this one had the next position, or its rates.
+    if (!before.every(hasPosition) && positions.includes(rule)) {
+      const former = !isShown && shown.length > 0 ? this.#describedAt(route) : positions[positions.indexOf(rule) + 1]
+      this.#askForName(`its route also has ${before.join(" and ")}`, keepingAfterNamed(former, rule))
+    } else if (rule !== positions[0]) {
+      const isSettled = others.some(({ name }) => name === positions[0])
+      const advice = isSettled ? keeping(rule) : keepingEither(positions[0], rule)
+      this.#askForName(`its route also has ${others.join(" and ")}`, advice)
     }
-    return this.#rival.exists
-  }
-
-  #sharesCounterWith(other) {
-    return this.#counters.some((counter) => other.#counters.includes(counter))
-  }
-
-  #unstable(text, reason) {
-    const rule = validName(text)
-    if (!this.#hasWarned) {
-      this.#cluster.warnOnce(`${this} needs a name, because ${reason}. ` +
-        `A deploy can otherwise move its counters and overrides. To keep them, add name: "${rule}"`)
-    }
-    this.#hasWarned = true
     return rule
   }
 
-  #claim(rule, isShown) {
-    const { owners } = this.#registry
+  #describedAt(route) {
+    return validName(`${route} (${this.description})`)
+  }
+
+  #notePrefix(rule, prefix) {
+    if (!this.#prefixes.has(rule)) this.#prefixes.set(rule, prefix)
+    if (this.#prefixes.get(rule) === prefix) return
+    this.#askForName(`it counts as "${rule}" under every prefix of its application`,
+      `If you mean that, add name: "${rule}". Otherwise declare a limit with its own name for each prefix.`)
+  }
+
+  #askForName(reason, advice) {
+    if (!this.#hasWarned) this.warn(`needs a name, because ${reason}. ${advice} ${ROUTES_COUNT_TOGETHER}`)
+    this.#hasWarned = true
+  }
+
+  #claim(rule) {
+    const { owners } = this.#usage
     const owner = owners.get(rule)
     if (!owner && owners.size < MAX_REMEMBERED) owners.set(rule, this)
-    if (!owner || owner === this) return rule
+    if (!owner || owner === this) return
+    const sharesCounter = this.#counters.some((counter) => owner.#counters.includes(counter))
     if (this.name !== undefined && owner.name !== undefined) {
-      if (this.#rates === owner.#rates || !this.#sharesCounterWith(owner)) return rule
-      this.#cluster.warnOnce(`${owner} and ${this} have the name "${rule}" and the same window, so they share a counter: ` +
+      if (this.#rates === owner.#rates || !sharesCounter) return
+      owner.warn(`and ${this} have the name "${rule}" and the same window, so they share a counter: ` +
         "give them different names, unless you mean that")
-    } else if (!isShown || this.#site !== owner.#site || this.#kind !== owner.#kind) {
-      this.#cluster.warnOnce(`${owner} and ${this} both count as "${rule}": give each its own, as in name: "login"`)
+    } else if (String(this) === String(owner)) {
+      // An application that is built twice looks the same, and would get a warning for each of its limits.
+      if (!this.#isFirstReport("repeated")) return
+      this.warn(`is declared more than once, and each counts as "${rule}". If they are one limit, as in an application that ` +
+        `is built twice, add name: "${rule}". Otherwise pass each its own name. Only the first such limit is reported.`)
+    } else if (this.#isFirstReport(`${rule} ${this.#site}`)) {
+      owner.warn(`and ${this} both count as "${rule}", so they share ${sharesCounter ? "a counter" : "their overrides"}. ` +
+        `Give each its own name. The one that was there first keeps its counters and overrides with name: "${rule}". ` +
+        ROUTES_COUNT_TOGETHER)
     }
-    return rule
+  }
+
+  #isFirstReport(clash) {
+    const { reported } = this.#usage
+    if (reported.has(clash) || reported.size >= MAX_REMEMBERED) return false
+    reported.add(clash)
+    return true
   }
 
   toString() {
@@ -120,12 +159,26 @@ class Declaration {
   }
 }
 
+function keeping(rule) {
+  return `It keeps its counters and overrides with name: "${rule}".`
+}
+
+function keepingEither(route, rule) {
+  return `Give each its own name. If one was there first, it keeps its counters and overrides with name: "${route}". ` +
+    `Otherwise this one keeps them with name: "${rule}".`
+}
+
+function keepingAfterNamed(former, rule) {
+  return `If such a limit has only now got its name, this one keeps its counters and overrides with name: "${former}". ` +
+    `Otherwise it keeps them with name: "${rule}".`
+}
+
 function mark(middleware, declaration) {
   return declaration ? Object.assign(middleware, { [DECLARATION]: declaration }) : middleware
 }
 
 function declarationsOf(functions) {
-  return functions.map((each) => unwrapped(each)?.[DECLARATION]).filter((found) => found && found.name === undefined)
+  return functions.map((each) => unwrapped(each)?.[DECLARATION]).filter(Boolean)
 }
 
 function unwrapped(handler) {
@@ -137,6 +190,10 @@ function routeName(methods, pattern) {
   const [method, ...others] = new Set(methods.map((name) => name.toUpperCase().replace("HEAD", "GET")))
   const path = pattern.replace(/(?<=.)\/$/, "")
   return method && method !== "ALL" && others.length === 0 ? `${method} ${path}` : path
+}
+
+function numbered(route, position) {
+  return validName(position > 1 ? `${route} #${position}` : route)
 }
 
 function validName(text) {

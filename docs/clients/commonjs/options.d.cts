@@ -28,9 +28,10 @@ export type Options<R> = {
      */
     name?: string | undefined;
     /**
-     * exempts a request from `limits` if it returns true, or a promise of that
+     * exempts a request from `limits` if it returns true, or a promise
+     * of that. It gets the response only in Express and Fastify.
      */
-    skip?: ((request: R) => unknown) | undefined;
+    skip?: ((request: R, response: any) => unknown) | undefined;
     /**
      * the name of the policy to apply; by default, all of them
      */

@@ -10,10 +10,7 @@ const { replaceRequestHeaders } = require("./headers.cjs")
 const PLACE = { route: "websocket", shown: [] }
 
 function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, {
-    name: "websocket",
-    proxyHint: "return the address that it sets from `key`",
-  })
+  const admission = new Admission(client, options, { proxyHint: "return the address that it sets from `key`" })
 
   return async (req, socket) => {
     if (typeof socket?.read !== "function") throw new TypeError('pass the request and the socket of an "upgrade" event')

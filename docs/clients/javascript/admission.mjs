@@ -34,7 +34,6 @@ import { Ticket } from "./ticket.mjs"
 
 /**
  * @typedef {object} Framework what `limits` needs to know of it
- * @property {string} name
  * @property {string} proxyHint how it learns the client's address behind a proxy
  */
 
@@ -76,13 +75,14 @@ export class Admission {
    * @param {R} request
    * @param {Incoming} incoming
    * @param {(declaration: import("./names.mjs").Declaration) => import("./names.mjs").Place} locate finds where a limit runs
+   * @param {unknown} [response] the framework's, for `skip`
    * @returns {Promise<{ verdict: Verdict, ticket?: Ticket } | undefined>} nothing if the request needs no response any more
    */
-  async decide(request, incoming, locate) {
+  async decide(request, incoming, locate, response) {
     // A closed socket has no address. Without this test, a client could avoid its limit by disconnecting.
     if (incoming.peer === undefined && incoming.hasClientLeft()) return undefined
     if (this.#limits) {
-      const own = await this.#limits.decide(request, incoming, locate)
+      const own = await this.#limits.decide(request, incoming, locate, response)
       return incoming.isAnswered() ? undefined : { verdict: own }
     }
     const returned = await this.#attributes?.(request)

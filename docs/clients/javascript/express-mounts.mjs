@@ -33,12 +33,12 @@ export function matchOf(layer, path) {
 }
 
 /**
- * Returns the pattern of a layer that has matched, without a final slash.
+ * Returns the pattern of a layer that has matched, without a final slash. A list of paths becomes "/login,/signup".
  * @param {Layer} layer
  * @param {Match} match
  */
 export function patternOf(layer, { path, pattern }) {
-  if (pattern !== undefined) return String(pattern).replace(/\/$/, "")
+  if (pattern !== undefined) return [layer.rawPath ?? pattern].flat().map((each) => String(each).replace(/\/$/, "")).join()
   if (layer.slash || layer.regexp?.fast_slash) return ""
   if (!layer.regexp) return probe(layer.matchers ?? [], path.replace(/\/$/, ""))
   const known = decompiled.get(layer) ?? decompile(layer.regexp, layer.keys)
@@ -47,7 +47,15 @@ export function patternOf(layer, { path, pattern }) {
 }
 
 /**
- * Turns /^\/orgs(?:\/([^/]+?))\/?(?=\/|$)/ and its key into "/orgs/:org". A list of paths becomes "/login,/signup".
+ * Says whether a layer has a list of paths, of which `patternOf` can return only the one that has matched.
+ * @param {Layer} layer
+ */
+export function hidesList({ matchers, rawPath }) {
+  return rawPath === undefined && matchers?.length > 1
+}
+
+/**
+ * Turns /^\/orgs(?:\/([^/]+?))\/?(?=\/|$)/ and its key into "/orgs/:org".
  * @param {RegExp} regexp
  * @param {{ name: string | number }[]} keys one for each capturing group
  */

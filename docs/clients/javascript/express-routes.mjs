@@ -4,8 +4,8 @@
 // req.route has only the last part of the pattern. req.baseUrl has the rest as the client has spelled it, so a client could
 // get a new counter with each request. The patterns of mounts are only in the layers of Express's routers.
 
-import { UNKNOWN_PATTERN, matchOf, patternOf } from "./express-mounts.mjs"
-import { declarationsOf, mark, routeName, unwrapped } from "./names.mjs"
+import { UNKNOWN_PATTERN, hidesList, matchOf, patternOf } from "./express-mounts.mjs"
+import { declarationsOf, routeName, unwrapped } from "./names.mjs"
 
 /** @typedef {import("./express-mounts.mjs").Layer} Layer */
 /** @typedef {import("./names.mjs").Declaration} Declaration */
@@ -18,26 +18,11 @@ import { declarationsOf, mark, routeName, unwrapped } from "./names.mjs"
  * @property {string} base req.baseUrl at the layer
  * @property {string} mounts the pattern of `base`
  * @property {string[]} parameters the names of those in the layer's own pattern
+ * @property {boolean} [isSplit] `mounts` has only one path of a list
  */
 
 /** @type {WeakMap<object, { handlers: number, isLimited: boolean }>} */
 const limitedRoutes = new WeakMap() // each request looks at all routes
-
-/**
- * Makes a middleware recognizable in the layers of routers. Express reads its name when it makes a layer, which tells that
- * no function wraps it. A search would not tell, because an application hides those that are mounted in it.
- * @template {Function} F
- * @param {F} middleware
- * @param {Declaration | undefined} declaration
- */
-export function markMiddleware(middleware, declaration) {
-  const { name } = middleware
-  const get = () => {
-    declaration?.noteTaken()
-    return name
-  }
-  return declaration ? mark(Object.defineProperty(middleware, "name", { get }), declaration) : middleware
-}
 
 /**
  * @param {Request} req
@@ -55,7 +40,9 @@ export function expressPlace(req, declaration, next) {
     const shown = stops.flatMap(limitsAt).filter(({ route }) => route === found.route).map((limit) => limit.declaration)
     if (found.isInHiddenRouter) shown.push(...declarationsOf(req.route.stack.map(handleOf)))
     const isVague = found.isAmbiguous || found.route.includes(UNKNOWN_PATTERN)
-    return { route: found.route, shown, isVague }
+    const isSplit = here.filter((stop) => stop.isSplit)
+      .some(({ layer, mounts }) => (isInRoute ? layer.route === req.route : mounts === found.route))
+    return { route: found.route, shown, isVague, isSplit }
   }
   const mounts = req.baseUrl ? UNKNOWN_PATTERN : ""
   const route = isInRoute ? nameOfRoute(req.route, mounts, declaration) : mounts
@@ -139,21 +126,24 @@ function* waysToRequest(req, apps) {
  * @param {string} base
  * @param {string} mounts
  * @param {unknown} current the request's route
+ * @param {boolean} isSplit
  * @returns {Iterable<Stop>}
  */
-function* stopsIn(stack, path, base, mounts, current) {
+function* stopsIn(stack, path, base, mounts, current, isSplit = false) {
   for (const layer of stack) {
     if (layer.route) {
       const mayHaveLimit = layer.route === current || (hasLimit(layer.route) && matchOf(layer, path))
-      if (mayHaveLimit) yield { layer, base, mounts, parameters: [] }
+      if (mayHaveLimit) yield { layer, base, mounts, parameters: [], isSplit }
       continue
     }
     const match = matchOf(layer, path)
     if (!match) continue
     const [innerBase, innerMounts] = [base + match.path.replace(/\/$/, ""), mounts + patternOf(layer, match)]
     const inner = stackOf(layer.handle)
-    if (inner.length > 0) yield* stopsIn(inner, path.slice(match.path.replace(/\/$/, "").length), innerBase, innerMounts, current)
-    else yield { layer, base: innerBase, mounts: innerMounts, parameters: Object.keys(match.params) }
+    const isInnerSplit = isSplit || hidesList(layer)
+    const rest = path.slice(match.path.replace(/\/$/, "").length)
+    if (inner.length > 0) yield* stopsIn(inner, rest, innerBase, innerMounts, current, isInnerSplit)
+    else yield { layer, base: innerBase, mounts: innerMounts, parameters: Object.keys(match.params), isSplit: isInnerSplit }
   }
 }
 

@@ -3,8 +3,9 @@
 
 import { Admission } from "./admission.mjs"
 import { followResponse } from "./exchange.mjs"
-import { expressPlace, markMiddleware } from "./express-routes.mjs"
+import { expressPlace } from "./express-routes.mjs"
 import { replaceRequestHeaders, setHeaders } from "./headers.mjs"
+import { mark } from "./names.mjs"
 import { incomingRequest } from "./request.mjs"
 
 /**
@@ -24,7 +25,7 @@ import { incomingRequest } from "./request.mjs"
  * @returns {(req: R, res: Response, next: (error?: unknown) => void) => void}
  */
 export function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, { name: "express", proxyHint: 'name the proxy in app.set("trust proxy", …)' })
+  const admission = new Admission(client, options, { proxyHint: 'name the proxy in app.set("trust proxy", …)' })
 
   /**
    * @param {R} req
@@ -34,7 +35,7 @@ export function rateLimit(client, options = {}) {
    */
   async function admit(req, res, next) {
     const incoming = incomingRequest(req, res, { path: req.originalUrl, peer: req.ip, parsed: () => Reflect.get(req, "body") })
-    const { verdict, ticket } = (await admission.decide(req, incoming, (limit) => expressPlace(req, limit, next))) ?? {}
+    const { verdict, ticket } = (await admission.decide(req, incoming, (limit) => expressPlace(req, limit, next), res)) ?? {}
     if (!verdict) return false
     res.locals.stint = verdict
     if (!verdict.allowed) {
@@ -55,5 +56,5 @@ export function rateLimit(client, options = {}) {
     const fail = (/** @type {unknown} */ error) => next(error || new Error("attributes has failed")) // next() would admit it
     admit(req, res, next).then((admitted) => admitted && next(), fail)
   }
-  return markMiddleware(middleware, admission.declaration)
+  return mark(middleware, admission.declaration)
 }

@@ -3,6 +3,7 @@
 //
 // Fastify keeps the hooks of a route in a private context. Without that, no limit has a position, which is safe.
 
+import { channel } from "node:diagnostics_channel"
 import { declarationsOf, mark, routeName } from "./names.mjs"
 
 /** @typedef {import("./names.mjs").Declaration} Declaration */
@@ -13,6 +14,10 @@ const STAGES = ["onRequest", "preValidation", "preHandler"]
 /** @type {WeakMap<object, string[]>} */
 const methodsOfHeadRoute = new WeakMap()
 
+// A limit that never runs cannot warn, so Fastify must announce its applications.
+const applications = channel("fastify.initialization")
+applications.subscribe((/** @type {any} */ { fastify }) => fastify.addHook("onRoute", watchConfig))
+
 /**
  * Makes a hook recognizable among those of a route, which are bound copies.
  * @template {Function} F
@@ -21,11 +26,25 @@ const methodsOfHeadRoute = new WeakMap()
  */
 export function markHook(hook, declaration) {
   if (!declaration) return hook
-  const bind = (/** @type {unknown} */ instance, /** @type {unknown[]} */ ...args) => {
-    declaration.noteTaken()
-    return mark(Function.prototype.bind.call(hook, instance, ...args), declaration)
+  const bind = (/** @type {unknown} */ instance, /** @type {unknown[]} */ ...args) =>
+    mark(Function.prototype.bind.call(hook, instance, ...args), declaration)
+  return mark(Object.defineProperty(hook, "bind", { value: bind }), declaration)
+}
+
+/**
+ * Fastify runs nothing in a route's `config`, where its usual limiter takes its options. A hook of the application may.
+ * @param {import("fastify").RouteOptions} route
+ */
+function watchConfig(route) {
+  const options = [Reflect.get(route, "rateLimit"), ...Object.values(route.config ?? {})]
+  const limits = declarationsOf(options.filter((value) => typeof value === "function"))
+  if (limits.length === 0) return
+  /** @type {import("fastify").preHandlerHookHandler} */
+  const warnUnlessRun = (request, reply, done) => {
+    for (const limit of limits) if (!limit.hasRun) limit.warn(`does not apply to ${route.url}: pass it as the route's onRequest`)
+    done()
   }
-  return Object.defineProperty(hook, "bind", { value: bind })
+  route.preHandler = [route.preHandler ?? [], warnUnlessRun].flat()
 }
 
 /**

@@ -11,7 +11,8 @@
  * @property {(request: R) => MaybeValue | Promise<MaybeValue>} [key] returns who is counted under `limits`; by default, and
  *   for undefined, the client's address
  * @property {string} [name] limits with the same name count together; by default, each route counts alone
- * @property {(request: R) => unknown} [skip] exempts a request from `limits` if it returns true, or a promise of that
+ * @property {(request: R, response: any) => unknown} [skip] exempts a request from `limits` if it returns true, or a promise
+ *   of that. It gets the response only in Express and Fastify.
  * @property {string} [policy] the name of the policy to apply; by default, all of them
  * @property {(request: R) => MaybeAttributes | Promise<MaybeAttributes>} [attributes] supplies the policy with what only the
  *   application knows, such as the user

@@ -20,10 +20,7 @@ const PLACE = { route: "websocket", shown: [] }
  * @returns {(req: R, socket: import("node:stream").Duplex) => Promise<import("../stint.mjs").Decision | undefined>}
  */
 export function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, {
-    name: "websocket",
-    proxyHint: "return the address that it sets from `key`",
-  })
+  const admission = new Admission(client, options, { proxyHint: "return the address that it sets from `key`" })
 
   return async (req, socket) => {
     if (typeof socket?.read !== "function") throw new TypeError('pass the request and the socket of an "upgrade" event')

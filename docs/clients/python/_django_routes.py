@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from django.conf import settings
@@ -22,11 +22,11 @@ _CACHED_ROUTES = 4096
 
 
 class _Limits(NamedTuple):
-    """The limits without a name on one URL pattern, each list in the order in which they run."""
+    """The limits on one URL pattern, each list in the order in which they run."""
 
     outer: list[Declaration]  # around the whole view
     by_method: dict[str, list[Declaration]]  # on handlers such as LoginView.post
-    by_action: dict[Declaration, str]  # on other handlers, each with the HTTP methods or the name of its handlers
+    by_action: dict[Declaration, set[str]]  # on other handlers, each with the HTTP methods or the name of its handlers
 
 
 def place_of(request: Any, view: Any, declaration: Declaration) -> Place:
@@ -39,15 +39,17 @@ def place_of(request: Any, view: Any, declaration: Declaration) -> Place:
         pattern, limits = _describe(root, tuple(match.tried[-1]))
     else:  # the application has made the match itself
         pattern, limits = f"/{match.route}", _limits_of(match.func)
-    shown_anywhere = functools.partial(_all_limits, root)
+    prefix = request.META.get("SCRIPT_NAME")
     if methods := methods_of_view(view):
-        return Place(route_name(methods, pattern), limits.by_method.get(methods[0], ()), shown_anywhere)
-    if len(set(limits.by_action.values())) <= 1:
-        return Place(pattern, [*limits.outer, *limits.by_action], shown_anywhere)
-    if action := limits.by_action.get(declaration):
-        shown = [other for other, other_action in limits.by_action.items() if other_action == action]
-        return Place(f"{action} {pattern}", shown, shown_anywhere, caveat="another action of its route has a limit")
-    return Place(pattern, limits.outer, shown_anywhere)
+        return Place(route_name(methods, pattern), limits.by_method.get(methods[0], ()), prefix=prefix)
+    own = limits.by_action.get(declaration)
+    if own is None:
+        return Place(pattern, [*limits.outer, *limits.by_action], prefix=prefix)
+    # A limit that covers more actions, such as that of a router, is around this one.
+    actions = sorted(limits.by_action.items(), key=lambda pair: -len(pair[1]))
+    shown = [other for other, labels in actions if labels >= own or labels <= own]
+    others = [(",".join(sorted(labels)), other) for other, labels in actions if other not in shown]
+    return Place(pattern, [*limits.outer, *shown], ",".join(sorted(own)), others, prefix)
 
 
 @functools.lru_cache(maxsize=_CACHED_ROUTES)
@@ -90,7 +92,7 @@ def _limits_of(callback: Any) -> _Limits:
     for operation in _ninja_operations(callback):
         for limit in [*limits_on(operation.run), *limits_on(operation.view_func)]:
             actions.setdefault(limit, set()).update(operation.methods)
-    by_action = {limit: ",".join(sorted(labels)) for limit, labels in actions.items() if limit not in outer}
+    by_action = {limit: labels for limit, labels in actions.items() if limit not in outer}
     return _Limits(list(dict.fromkeys(outer)), by_method, by_action)
 
 
@@ -106,13 +108,3 @@ def _ninja_operations(callback: Any) -> Sequence[Any]:
     view = wrappers_of(callback)[-1]
     path_view = getattr(view, "__self__", None) or closure_of(view).get("self")
     return getattr(path_view, "operations", ()) if type(path_view).__module__.startswith("ninja") else ()
-
-
-def _all_limits(resolver: Any) -> Iterator[Declaration]:
-    for pattern in resolver.url_patterns:
-        if hasattr(pattern, "url_patterns"):
-            yield from _all_limits(pattern)
-            continue
-        limits = _limits_of(pattern.callback)
-        for some in (limits.outer, limits.by_action, *limits.by_method.values()):
-            yield from some

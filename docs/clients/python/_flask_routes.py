@@ -7,7 +7,6 @@ import contextlib
 import functools
 import inspect
 import weakref
-from collections.abc import Iterator
 from typing import Any
 
 from flask import current_app, request, request_started
@@ -29,13 +28,14 @@ def place_of_view(view: Any, declaration: Declaration) -> Place:
     route = _name_of(rule, methods_of_view(view))
     limits = _limits_of(current_app.view_functions.get(rule.endpoint))
     shown = dict.fromkeys(limit for limit, methods in limits if _name_of(rule, methods) == route)
-    return Place(route, list(shown), _all_limits)
+    return Place(route, list(shown), prefix=request.script_root)
 
 
 def place_in_group(group: Any, label: str) -> Place:
     """Names the limit of a blueprint or an application after both it and the route, so that the route's own keep their names."""
     route = _name_of(request.url_rule, []) if request.url_rule else "not found"
-    return Place(f"{route} ({label})", [limit for hook in group.before_request_funcs[None] for limit in limits_on(hook)])
+    shown = [limit for hook in group.before_request_funcs[None] for limit in limits_on(hook)]
+    return Place(f"{route} ({label})", shown, prefix=request.script_root)
 
 
 def _name_of(rule: Any, methods_of_handler: list[str]) -> str:
@@ -51,10 +51,6 @@ def _limits_of(view: Any) -> list[tuple[Declaration, list[str]]]:
 def _limits_of_class(view_class: type | None) -> list[tuple[Declaration, list[str]]]:
     found = [(limit, methods_of_view(method)) for _, method, limits in limited_methods(view_class) for limit in limits]
     return sorted(found, key=lambda pair: bool(pair[1]))  # dispatch_request runs before a handler
-
-
-def _all_limits() -> Iterator[Declaration]:
-    return (limit for view in current_app.view_functions.values() for limit, _ in _limits_of(view))
 
 
 def watch_for_misplacement(view: Any, declaration: Declaration) -> None:

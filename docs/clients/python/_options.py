@@ -65,10 +65,10 @@ class Options:
         locate: Callable[[Declaration], Place] = place_in_stack,
     ) -> Admission:
         """Takes a request for /v1/begin, the result of `function`, and the request's environ or scope."""
-        if result is SKIPPED:
-            return Exemption()
         if self._limits:
-            rule = self._limits.declaration.rule_at(locate)
+            rule = self._limits.declaration.rule_for(state, locate)  # before `skip`, which must not move another limit's name
+            if result is SKIPPED:
+                return Exemption()
             return LimitsAdmission(self._limits, rule, state, request, result, self._cluster.trace())
         attributes = self._supplied.complete(result) if self.function else None
         return PolicyAdmission(self._cluster, request, attributes, self._policy, self._fallback)

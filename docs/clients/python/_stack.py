@@ -18,7 +18,7 @@ _AROUND = "_stint_around"  # the attribute of a Starlette application that has t
 
 def link(middleware: object, declaration: Declaration | None, app: object) -> None:
     """Tells the limits inside a new middleware that it is around them. A request may not pass it."""
-    if declaration is None or declaration.name is not None:
+    if declaration is None:
         return
     mark(middleware, declaration)
     parts = _parts_of(app)

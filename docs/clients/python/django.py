@@ -24,6 +24,7 @@ from django.core.handlers.wsgi import LimitedStream
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 from django.utils.module_loading import import_string
+from django.views import View
 
 from stint import Client, Decision, _environ, _scope
 from stint._blocking import Reporter, cancel, decide
@@ -79,11 +80,24 @@ def rate_limit(
             return refusal or exchange.respond(await view(request, *args, **kwargs))
 
         wrapper: Callable[..., Any] = limited_async if iscoroutinefunction(view) else limited
-        if options.declaration and _is_above_operation(view):
-            options.declaration.warn(f"does not apply to {view.__name__}: put rate_limit below the decorator of the operation")
+        if options.declaration and (misuse := _misuse_of(view)):
+            options.declaration.warn(f"does not apply to {misuse}")
         return cast(_View, _for_ninja(mark(functools.wraps(view)(wrapper), options.declaration)))
 
     return decorate
+
+
+def _misuse_of(view: Any) -> str | None:
+    """Describes what a decorator cannot limit, and what to do instead."""
+    if isinstance(view, type) and issubclass(view, View):
+        return f'the class {view.__name__}: decorate it with method_decorator(rate_limit(...), name="dispatch")'
+    if not callable(view):
+        is_of_ninja = hasattr(view, "add_decorator")
+        advice = 'call its add_decorator(rate_limit(...), mode="view")' if is_of_ninja else "decorate each view"
+        return f"a {type(view).__name__}: {advice}"
+    if _is_above_operation(view):
+        return f"{view.__name__}: put rate_limit below the decorator of the operation"
+    return None
 
 
 def _is_above_operation(view: object) -> bool:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any
 
 from fastapi import Depends, HTTPException
@@ -137,8 +137,7 @@ def _functions_of(options: Options) -> Callable[..., Any]:
 
 def _place_of(scope: Scope) -> Place:
     dependant = getattr(included_route(scope), "dependant", None) or getattr(scope.get("route"), "dependant", None)
-    routes = getattr(scope.get("app"), "routes", ())
-    return Place(route_of(scope), list(dict.fromkeys(_limits_below(dependant))), lambda: _all_limits(routes))
+    return Place(route_of(scope), list(dict.fromkeys(_limits_below(dependant))))
 
 
 def _limits_below(dependant: Any) -> Iterator[Declaration]:
@@ -146,13 +145,6 @@ def _limits_below(dependant: Any) -> Iterator[Declaration]:
     for inner in getattr(dependant, "dependencies", ()):
         yield from _limits_below(inner)
         yield from limits_on(inner.call)
-
-
-def _all_limits(routes: Iterable[Any]) -> Iterator[Declaration]:
-    for route in routes:
-        yield from _limits_below(getattr(route, "dependant", None))
-        is_included_router = hasattr(route, "effective_route_contexts")
-        yield from _all_limits(route.effective_route_contexts() if is_included_router else getattr(route, "routes", ()))
 
 
 def _as_dependency(key: Callable[..., Any]) -> Callable[..., Any]:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
 from flask import Blueprint, Flask, Request, Response, after_this_request, current_app, request
+from flask.views import View
 
 from stint import Client
 from stint._blocking import decide
@@ -63,6 +64,8 @@ def rate_limit(
 
         if options.declaration:
             watch_for_misplacement(view, options.declaration)
+            if isinstance(view, type) and issubclass(view, View):
+                options.declaration.warn(f"does not apply to the class {view.__name__}: list rate_limit in its `decorators`")
         return mark(limited, options.declaration)
 
     return decorate
@@ -70,6 +73,12 @@ def rate_limit(
 
 def _limit_group(client: Client, options: Options, group: Blueprint | Flask) -> Blueprint | Flask:
     label = group.name if isinstance(group, Blueprint) else "application"
+    is_too_late = getattr(group, "_got_registered_once", False) or getattr(group, "_got_first_request", False)
+    if is_too_late and options.declaration:  # Flask would raise
+        options.declaration.warn(
+            f"does not apply to {group.name}: limit a blueprint before you register it, and an application before it serves"
+        )
+        return group
 
     def before_request() -> Response | None:
         if request.method == "OPTIONS" and getattr(request.url_rule, "provide_automatic_options", False):
