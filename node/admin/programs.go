@@ -1,6 +1,9 @@
 package admin
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // maxPrograms is how many rules of programs a node can know (transport.LimitCache). The checks of further rules
 // count, and blocks apply to them. But no override, reset or shadow mode can find them.
@@ -17,9 +20,10 @@ func ProgramFaults(programs []Program) []Fault {
 	return []Fault{{Cause: "rule-names", Now: true, Count: 1, Text: text}}
 }
 
-// unknownRulesNote says that a change for all rules may miss some, or returns "".
+// unknownRulesNote says that a change may miss rules that the nodes do not know, or returns "".
 func (s *subject) unknownRulesNote(o *ChangeRequest) string {
-	if len(s.programs) < maxPrograms || o.Rule != "" {
+	namesKnownRule := slices.ContainsFunc(s.programs, func(p Program) bool { return p.Rule == o.Rule })
+	if len(s.programs) < maxPrograms || namesKnownRule {
 		return ""
 	}
 	return fmt.Sprintf("this may have missed some limits in code, because a node knows only %d of their rules: see stint health", maxPrograms)

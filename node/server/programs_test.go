@@ -31,5 +31,5 @@ func TestOperatorsAreToldWhenLimitsInCodeHaveTooManyRules(t *testing.T) {
 	x.order("PUT /v1/overrides", override, "200 ", note)
 	x.order("PUT /v1/reset", `{"key":"key=ann"}`, "200 ", note)
 	x.order("PUT /v1/overrides", `{"key":"key=ann","rule":"item-1","limits":["9/1h"]}`, "200 ", "not "+note)
-	x.order("PUT /v1/overrides", `{"key":"key=ann","rule":"item-1001","limits":["9/1h"]}`, "not 200 ")
+	x.order("PUT /v1/overrides", `{"key":"key=ann","rule":"item-1001","limits":["9/1h"]}`, note)
 }
