@@ -40,6 +40,10 @@ func TestLeaseOutlivesItsHolder(t *testing.T) {
 		for range 1000 {
 			sendCheck()
 		}
+		// A lease near its end would be over before the claim.
+		for leases := x.Stats().Leases.Leases; x.Stats().Leases.Leases == leases; {
+			sendCheck()
+		}
 		s.crash(old, false)
 		// more than the lease has, so the partition is claimed while the lease lasts
 		s.request(x, check("k", 100000, l))
