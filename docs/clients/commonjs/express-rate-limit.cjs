@@ -1,8 +1,8 @@
 // Generated from transport/javascript/express-rate-limit.mjs by `.ci/clients/javascript/generate`. Do not edit.
 "use strict"
 
+const { AsyncLocalStorage } = require("node:async_hooks")
 const { randomUUID } = require("node:crypto")
-const { ExpectedDecrements } = require("./store-decrements.cjs")
 const { storeKey } = require("./store-keys.cjs")
 
 // A limit with this count never denies, so its decision has the whole count. A refund of this many hits is a reset.
@@ -16,8 +16,7 @@ class StintStore {
   // The count of the limit that the nodes get. It is the library's limit, so that operators see that and its denials.
   // It stays MAX_HITS if the library has no fixed limit.
   #ownCount = MAX_HITS
-  #unrecorded = new ExpectedDecrements() // of denied hits that count, but are in no usage report
-  #uncounted = new ExpectedDecrements() // of denied hits that do not count
+  #hits = new AsyncLocalStorage()
 
   constructor(client, options) {
     if (typeof client?.allow !== "function") throw new TypeError("the first argument of StintStore must be a Client")
@@ -38,36 +37,35 @@ class StintStore {
   }
 
   async increment(key) {
-    const decision = await this.#send(key, this.#ownCount, { hits: 1 })
-    if (decision.allowed) {
-      this.#uncounted.clear(key) // the library decrements a denied request at once, or never
-      return this.#countOf(decision, this.#ownCount)
-    }
-    this.#throwUnlessCountDenies(decision)
-
+    const hit = { key, state: "counted" }
     const { skipFailedRequests, skipSuccessfulRequests } = this.#options
-    const mayDecrement = skipFailedRequests || skipSuccessfulRequests
+    // Before the first await, this sets the caller's context. Contexts slow down all promises, so other limiters have none.
+    if (skipFailedRequests || skipSuccessfulRequests) this.#hits.enterWith(hit)
+
+    const decision = await this.#send(key, this.#ownCount, { hits: 1 })
+    if (decision.allowed) return this.#countOf(decision, this.#ownCount)
+    hit.state = "uncounted"
+    this.#throwUnlessCountDenies(decision)
     // What an operator denies spends nothing. Under an override with another algorithm, a busy caller could otherwise be
     // denied forever.
-    if (isBlock(decision) || !decision.by.includes(ALGORITHM)) {
-      if (mayDecrement) this.#uncounted.add(key, this.#options.windowMs)
-      return this.#exceeded(decision)
-    }
+    if (isBlock(decision) || !decision.by.includes(ALGORITHM)) return this.#exceeded(decision)
+
     // The library counts its own denials, which the node has not.
     const charge = await this.#send(key, MAX_HITS, { hits: 1, charge: true, record: false })
-    if (mayDecrement) this.#unrecorded.add(key, charge.reset_ms)
+    hit.state = "unrecorded"
     return charge.limit === MAX_HITS ? this.#countOf(charge, MAX_HITS) : this.#exceeded(decision)
   }
 
   async decrement(key) {
-    if (this.#uncounted.take(key)) return // it would free the hit of another request
+    const hit = this.#hits.getStore()
+    const state = hit?.key === key ? hit.state : "counted"
+    if (hit?.key === key) hit.state = "counted" // a further decrement is the application's own
+    if (state === "uncounted") return // it would free the hit of another request
     // If the decrement of a denied request were recorded, it would lower the usage and other regions' counts.
-    await this.#send(key, this.#ownCount, { hits: -1, record: !this.#unrecorded.take(key) })
+    await this.#send(key, this.#ownCount, { hits: -1, record: state === "counted" })
   }
 
   async resetKey(key) {
-    this.#unrecorded.clear(key)
-    this.#uncounted.clear(key)
     await this.#send(key, this.#ownCount, { hits: -MAX_HITS })
   }
 

@@ -44,6 +44,17 @@ export type Count = {
     resetTime: Date;
 };
 /**
+ * what became of one request's increment
+ */
+export type Hit = {
+    key: string;
+    /**
+     * A hit beyond the library's limit counts, but is in no usage
+     * report. One that an operator denies does not count.
+     */
+    state: "counted" | "unrecorded" | "uncounted";
+};
+/**
  * the options of the library that concern its store
  */
 export type LibraryOptions = {

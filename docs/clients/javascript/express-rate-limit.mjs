@@ -10,13 +10,20 @@
  * it as a count on the right side of that limit.
  */
 
+import { AsyncLocalStorage } from "node:async_hooks"
 import { randomUUID } from "node:crypto"
-import { ExpectedDecrements } from "./store-decrements.mjs"
 import { storeKey } from "./store-keys.mjs"
 
 /** @import { CheckFields, Client, Decision } from "../stint.mjs" */
 
 /** @typedef {{ totalHits: number, resetTime: Date }} Count */
+
+/**
+ * @typedef {object} Hit what became of one request's increment
+ * @property {string} key
+ * @property {"counted" | "unrecorded" | "uncounted"} state A hit beyond the library's limit counts, but is in no usage
+ *   report. One that an operator denies does not count.
+ */
 
 /**
  * @typedef {object} LibraryOptions the options of the library that concern its store
@@ -40,8 +47,8 @@ export class StintStore {
   // The count of the limit that the nodes get. It is the library's limit, so that operators see that and its denials.
   // It stays MAX_HITS if the library has no fixed limit.
   #ownCount = MAX_HITS
-  #unrecorded = new ExpectedDecrements() // of denied hits that count, but are in no usage report
-  #uncounted = new ExpectedDecrements() // of denied hits that do not count
+  /** @type {AsyncLocalStorage<Hit>} A decrement names only its key, but runs in the context of its request's increment. */
+  #hits = new AsyncLocalStorage()
 
   /**
    * @param {Client} client
@@ -75,38 +82,38 @@ export class StintStore {
    * @returns {Promise<Count>}
    */
   async increment(key) {
-    const decision = await this.#send(key, this.#ownCount, { hits: 1 })
-    if (decision.allowed) {
-      this.#uncounted.clear(key) // the library decrements a denied request at once, or never
-      return this.#countOf(decision, this.#ownCount)
-    }
-    this.#throwUnlessCountDenies(decision)
-
+    /** @type {Hit} */
+    const hit = { key, state: "counted" }
     const { skipFailedRequests, skipSuccessfulRequests } = this.#options
-    const mayDecrement = skipFailedRequests || skipSuccessfulRequests
+    // Before the first await, this sets the caller's context. Contexts slow down all promises, so other limiters have none.
+    if (skipFailedRequests || skipSuccessfulRequests) this.#hits.enterWith(hit)
+
+    const decision = await this.#send(key, this.#ownCount, { hits: 1 })
+    if (decision.allowed) return this.#countOf(decision, this.#ownCount)
+    hit.state = "uncounted"
+    this.#throwUnlessCountDenies(decision)
     // What an operator denies spends nothing. Under an override with another algorithm, a busy caller could otherwise be
     // denied forever.
-    if (isBlock(decision) || !decision.by.includes(ALGORITHM)) {
-      if (mayDecrement) this.#uncounted.add(key, this.#options.windowMs)
-      return this.#exceeded(decision)
-    }
+    if (isBlock(decision) || !decision.by.includes(ALGORITHM)) return this.#exceeded(decision)
+
     // The library counts its own denials, which the node has not.
     const charge = await this.#send(key, MAX_HITS, { hits: 1, charge: true, record: false })
-    if (mayDecrement) this.#unrecorded.add(key, charge.reset_ms)
+    hit.state = "unrecorded"
     return charge.limit === MAX_HITS ? this.#countOf(charge, MAX_HITS) : this.#exceeded(decision)
   }
 
   /** @param {string} key */
   async decrement(key) {
-    if (this.#uncounted.take(key)) return // it would free the hit of another request
+    const hit = this.#hits.getStore()
+    const state = hit?.key === key ? hit.state : "counted"
+    if (hit?.key === key) hit.state = "counted" // a further decrement is the application's own
+    if (state === "uncounted") return // it would free the hit of another request
     // If the decrement of a denied request were recorded, it would lower the usage and other regions' counts.
-    await this.#send(key, this.#ownCount, { hits: -1, record: !this.#unrecorded.take(key) })
+    await this.#send(key, this.#ownCount, { hits: -1, record: state === "counted" })
   }
 
   /** @param {string} key */
   async resetKey(key) {
-    this.#unrecorded.clear(key)
-    this.#uncounted.clear(key)
     await this.#send(key, this.#ownCount, { hits: -MAX_HITS })
   }
 

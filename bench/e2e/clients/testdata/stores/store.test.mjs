@@ -79,6 +79,25 @@ test("the operator's commands apply", async (t) => {
     assert.equal(await send("failures", ip, 3, 401), "401 401 403")
   })
 
+  await t.test("a decrement belongs to its own request, whatever overlaps it", async () => {
+    const store = newStore({ limit: 4, windowMs: 3_600_000, skipFailedRequests: true })
+    const ip = newAddress()
+    // It counts a request, and returns a function that lets the request decrement.
+    const begin = () => new Promise((resolve) => setImmediate(async () => {
+      await store.increment(ip)
+      const hasDecremented = new Promise((end) => resolve(() => (end(), hasDecremented))).then(() => store.decrement(ip))
+    }))
+    await begin()
+    const running = await begin()
+    await stint("block", ip)
+    const blocked = await begin()
+    await running()
+    await stint("unblock", ip)
+    await begin()
+    await blocked()
+    assert.equal((await store.get(ip)).totalHits, 2)
+  })
+
   for (const [limit, count] of [["7/1h", 7], ["1/1d", 1], ["6/1h first_hit_window", 6]]) {
     await t.test(`an override of ${limit} decides`, async () => {
       await stint("override", "set", ip, limit)
