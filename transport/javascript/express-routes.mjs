@@ -3,7 +3,7 @@
 // req.route has only the last part of the pattern. req.baseUrl has the rest as the client has spelled it, so a client could
 // get a new counter with each request. The patterns of mounts are only in the layers of Express's routers.
 
-import { UNKNOWN_PATTERN, hidesList, matchOf, patternOf } from "./express-mounts.mjs"
+import { UNKNOWN_PATTERN, listOf, matchOf, patternOf } from "./express-mounts.mjs"
 import { declarationsOf, routeName, unwrapped } from "./names.mjs"
 
 /** @typedef {import("./express-mounts.mjs").Layer} Layer */
@@ -17,7 +17,7 @@ import { declarationsOf, routeName, unwrapped } from "./names.mjs"
  * @property {string} base req.baseUrl at the layer
  * @property {string} mounts the pattern of `base`
  * @property {string[]} parameters the names of those in the layer's own pattern
- * @property {boolean} [isSplit] `mounts` has only one path of a list
+ * @property {import("./names.mjs").List} [list] is absent unless `mounts` comes from a list of paths
  */
 
 /** @type {WeakMap<object, { handlers: number, isLimited: boolean }>} */
@@ -39,9 +39,9 @@ export function expressPlace(req, declaration, next) {
     const shown = stops.flatMap(limitsAt).filter(({ route }) => route === found.route).map((limit) => limit.declaration)
     if (found.isInHiddenRouter) shown.push(...declarationsOf(req.route.stack.map(handleOf)))
     const isVague = found.isAmbiguous || found.route.includes(UNKNOWN_PATTERN)
-    const isSplit = here.filter((stop) => stop.isSplit)
-      .some(({ layer, mounts }) => (isInRoute ? layer.route === req.route : mounts === found.route))
-    return { route: found.route, shown, isVague, isSplit }
+    const inList = here.filter((stop) => stop.list)
+      .find(({ layer, mounts }) => (isInRoute ? layer.route === req.route : mounts === found.route))
+    return { route: found.route, shown, isVague, list: inList?.list }
   }
   const mounts = req.baseUrl ? UNKNOWN_PATTERN : ""
   const route = isInRoute ? nameOfRoute(req.route, mounts, declaration) : mounts
@@ -125,24 +125,24 @@ function* waysToRequest(req, apps) {
  * @param {string} base
  * @param {string} mounts
  * @param {unknown} current the request's route
- * @param {boolean} isSplit
+ * @param {import("./names.mjs").List} [list]
  * @returns {Iterable<Stop>}
  */
-function* stopsIn(stack, path, base, mounts, current, isSplit = false) {
+function* stopsIn(stack, path, base, mounts, current, list) {
   for (const layer of stack) {
     if (layer.route) {
       const mayHaveLimit = layer.route === current || (hasLimit(layer.route) && matchOf(layer, path))
-      if (mayHaveLimit) yield { layer, base, mounts, parameters: [], isSplit }
+      if (mayHaveLimit) yield { layer, base, mounts, parameters: [], list }
       continue
     }
     const match = matchOf(layer, path)
     if (!match) continue
     const [innerBase, innerMounts] = [base + match.path.replace(/\/$/, ""), mounts + patternOf(layer, match)]
     const inner = stackOf(layer.handle)
-    const isInnerSplit = isSplit || hidesList(layer)
+    const innerList = listOf(layer) ?? list
     const rest = path.slice(match.path.replace(/\/$/, "").length)
-    if (inner.length > 0) yield* stopsIn(inner, rest, innerBase, innerMounts, current, isInnerSplit)
-    else yield { layer, base: innerBase, mounts: innerMounts, parameters: Object.keys(match.params), isSplit: isInnerSplit }
+    if (inner.length > 0) yield* stopsIn(inner, rest, innerBase, innerMounts, current, innerList)
+    else yield { layer, base: innerBase, mounts: innerMounts, parameters: Object.keys(match.params), list: innerList }
   }
 }
 

@@ -8,6 +8,7 @@
 
 const UNKNOWN_PATTERN = "/..."
 
+const BETWEEN_PATHS = /\|(?=\^)/ // of a list, in the regular expression of Express 4
 const END_OF_MOUNT = "\\/?(?=\\/|$)" // in the regular expressions of Express 4
 const LITERAL = /^\^(\\\/|[\w-])+$/ // the source of a regular expression that matches one path
 const PROBE = "stintprobe"
@@ -33,13 +34,14 @@ function patternOf(layer, { path, pattern }) {
   return known
 }
 
-function hidesList({ matchers, rawPath }) {
-  return rawPath === undefined && matchers?.length > 1
+function listOf({ matchers, rawPath, regexp }) {
+  if (matchers?.length > 1) return rawPath === undefined ? "split" : "whole"
+  return regexp && BETWEEN_PATHS.test(regexp.source) ? "whole" : undefined
 }
 
 function decompile(regexp, keys) {
   if (LITERAL.test(regexp.source)) return decompilePath(regexp.source.slice(1), [])
-  const paths = regexp.source.split(/\|(?=\^)/)
+  const paths = regexp.source.split(BETWEEN_PATHS)
   if (!paths.every((path) => path.endsWith(END_OF_MOUNT))) return String(regexp).replace(/\/$/, "")
   const names = keys.map(({ name }) => name)
   return paths.map((path) => decompilePath(path.slice(1, -END_OF_MOUNT.length), names)).join()
@@ -89,4 +91,4 @@ function onlyParameters(names) {
   return names.map((name) => `/:${name}`).join("")
 }
 
-module.exports = { UNKNOWN_PATTERN, matchOf, patternOf, hidesList }
+module.exports = { UNKNOWN_PATTERN, matchOf, patternOf, listOf }

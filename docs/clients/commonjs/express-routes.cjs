@@ -6,7 +6,7 @@
 // req.route has only the last part of the pattern. req.baseUrl has the rest as the client has spelled it, so a client could
 // get a new counter with each request. The patterns of mounts are only in the layers of Express's routers.
 
-const { UNKNOWN_PATTERN, hidesList, matchOf, patternOf } = require("./express-mounts.cjs")
+const { UNKNOWN_PATTERN, listOf, matchOf, patternOf } = require("./express-mounts.cjs")
 const { declarationsOf, routeName, unwrapped } = require("./names.cjs")
 
 const limitedRoutes = new WeakMap() // each request looks at all routes
@@ -21,9 +21,9 @@ function expressPlace(req, declaration, next) {
     const shown = stops.flatMap(limitsAt).filter(({ route }) => route === found.route).map((limit) => limit.declaration)
     if (found.isInHiddenRouter) shown.push(...declarationsOf(req.route.stack.map(handleOf)))
     const isVague = found.isAmbiguous || found.route.includes(UNKNOWN_PATTERN)
-    const isSplit = here.filter((stop) => stop.isSplit)
-      .some(({ layer, mounts }) => (isInRoute ? layer.route === req.route : mounts === found.route))
-    return { route: found.route, shown, isVague, isSplit }
+    const inList = here.filter((stop) => stop.list)
+      .find(({ layer, mounts }) => (isInRoute ? layer.route === req.route : mounts === found.route))
+    return { route: found.route, shown, isVague, list: inList?.list }
   }
   const mounts = req.baseUrl ? UNKNOWN_PATTERN : ""
   const route = isInRoute ? nameOfRoute(req.route, mounts, declaration) : mounts
@@ -81,21 +81,21 @@ function* waysToRequest(req, apps) {
   for (const outermost of req.socket?.server?.listeners("request") ?? []) yield stopsOf(outermost)
 }
 
-function* stopsIn(stack, path, base, mounts, current, isSplit = false) {
+function* stopsIn(stack, path, base, mounts, current, list) {
   for (const layer of stack) {
     if (layer.route) {
       const mayHaveLimit = layer.route === current || (hasLimit(layer.route) && matchOf(layer, path))
-      if (mayHaveLimit) yield { layer, base, mounts, parameters: [], isSplit }
+      if (mayHaveLimit) yield { layer, base, mounts, parameters: [], list }
       continue
     }
     const match = matchOf(layer, path)
     if (!match) continue
     const [innerBase, innerMounts] = [base + match.path.replace(/\/$/, ""), mounts + patternOf(layer, match)]
     const inner = stackOf(layer.handle)
-    const isInnerSplit = isSplit || hidesList(layer)
+    const innerList = listOf(layer) ?? list
     const rest = path.slice(match.path.replace(/\/$/, "").length)
-    if (inner.length > 0) yield* stopsIn(inner, rest, innerBase, innerMounts, current, isInnerSplit)
-    else yield { layer, base: innerBase, mounts: innerMounts, parameters: Object.keys(match.params), isSplit: isInnerSplit }
+    if (inner.length > 0) yield* stopsIn(inner, rest, innerBase, innerMounts, current, innerList)
+    else yield { layer, base: innerBase, mounts: innerMounts, parameters: Object.keys(match.params), list: innerList }
   }
 }
 

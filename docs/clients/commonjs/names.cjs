@@ -77,7 +77,8 @@ class Declaration {
     if (repeated) return repeated
     const rule = place.isVague ? this.#describedAt(route) : this.#ruleAmong(route, place.shown, passages)
     if (place.isVague) this.#askForName("the framework does not keep its route's pattern", keeping(rule))
-    if (place.isSplit) this.#askForName("each path in its list has a counter of its own", keeping(rule))
+    if (place.list === "whole") this.#askForName("a change to its list of prefixes renames it", keeping(rule))
+    if (place.list === "split") this.#askForName("each path in its list has a counter of its own", keeping(rule))
     if (place.prefix !== undefined) this.#notePrefix(rule, place.prefix)
     return { limit: this, rule, route }
   }

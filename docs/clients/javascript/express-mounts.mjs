@@ -9,6 +9,7 @@
 
 export const UNKNOWN_PATTERN = "/..."
 
+const BETWEEN_PATHS = /\|(?=\^)/ // of a list, in the regular expression of Express 4
 const END_OF_MOUNT = "\\/?(?=\\/|$)" // in the regular expressions of Express 4
 const LITERAL = /^\^(\\\/|[\w-])+$/ // the source of a regular expression that matches one path
 const PROBE = "stintprobe"
@@ -47,11 +48,13 @@ export function patternOf(layer, { path, pattern }) {
 }
 
 /**
- * Says whether a layer has a list of paths, of which `patternOf` can return only the one that has matched.
+ * Says whether a layer has a list of paths, and whether `patternOf` returns all of it or only the path that has matched.
  * @param {Layer} layer
+ * @returns {import("./names.mjs").List | undefined}
  */
-export function hidesList({ matchers, rawPath }) {
-  return rawPath === undefined && matchers?.length > 1
+export function listOf({ matchers, rawPath, regexp }) {
+  if (matchers?.length > 1) return rawPath === undefined ? "split" : "whole"
+  return regexp && BETWEEN_PATHS.test(regexp.source) ? "whole" : undefined
 }
 
 /**
@@ -61,7 +64,7 @@ export function hidesList({ matchers, rawPath }) {
  */
 function decompile(regexp, keys) {
   if (LITERAL.test(regexp.source)) return decompilePath(regexp.source.slice(1), [])
-  const paths = regexp.source.split(/\|(?=\^)/)
+  const paths = regexp.source.split(BETWEEN_PATHS)
   if (!paths.every((path) => path.endsWith(END_OF_MOUNT))) return String(regexp).replace(/\/$/, "")
   const names = keys.map(({ name }) => name)
   return paths.map((path) => decompilePath(path.slice(1, -END_OF_MOUNT.length), names)).join()

@@ -17,12 +17,14 @@ import { sha256 } from "./keys.mjs"
 
 /** @typedef {import("./ticket.mjs").Cluster} Cluster */
 
+/** @typedef {"whole" | "split"} List the route has all paths of the list, or only one because the framework keeps no list */
+
 /**
  * @typedef {object} Place where a limit runs, as the framework has it from declarations
  * @property {string} route has nothing that a client can vary; "" is the whole application
  * @property {Declaration[]} shown the limits that the framework shows there, in their order
  * @property {boolean} [isVague] the framework does not keep the route's whole pattern, so other routes may have this name
- * @property {boolean} [isSplit] the route is one path of a list, and the framework does not keep the others
+ * @property {List} [list] is absent unless the route is under a list of prefixes
  * @property {string} [prefix] what the request has before the route. A client may vary it, so it is only for warnings.
  */
 
@@ -125,7 +127,8 @@ export class Declaration {
     if (repeated) return repeated
     const rule = place.isVague ? this.#describedAt(route) : this.#ruleAmong(route, place.shown, passages)
     if (place.isVague) this.#askForName("the framework does not keep its route's pattern", keeping(rule))
-    if (place.isSplit) this.#askForName("each path in its list has a counter of its own", keeping(rule))
+    if (place.list === "whole") this.#askForName("a change to its list of prefixes renames it", keeping(rule))
+    if (place.list === "split") this.#askForName("each path in its list has a counter of its own", keeping(rule))
     if (place.prefix !== undefined) this.#notePrefix(rule, place.prefix)
     return { limit: this, rule, route }
   }

@@ -32,7 +32,7 @@ from stint._django_routes import place_of
 from stint._django_streams import observe_stream
 from stint._limits import require_one_parameter
 from stint._middleware import MAX_DRAIN_SECONDS, Ticket, content_length, denial, describe, policy_headers
-from stint._names import Declaration, Place, mark
+from stint._names import Declaration, Place, mark, wrappers_of
 from stint._options import Options
 from stint._stack import link, place_in_stack
 
@@ -79,12 +79,21 @@ def rate_limit(
             refusal = await sync_to_async(exchange.admit)(options, functools.partial(place_of, request, view))
             return refusal or exchange.respond(await view(request, *args, **kwargs))
 
-        wrapper: Callable[..., Any] = limited_async if iscoroutinefunction(view) else limited
+        wrapper: Callable[..., Any] = limited_async if _is_async(view) else limited
         if options.declaration and (misuse := _misuse_of(view)):
             options.declaration.warn(f"does not apply to {misuse}")
         return cast(_View, _for_ninja(mark(functools.wraps(view)(wrapper), options.declaration)))
 
     return decorate
+
+
+def _is_async(view: Any) -> bool:
+    """The dispatch method of an async view is a plain function that returns a coroutine. method_decorator binds it."""
+    for function in wrappers_of(view):
+        method = getattr(function, "func", None)
+        if getattr(method, "__name__", "") == "dispatch" and getattr(getattr(method, "__self__", None), "view_is_async", False):
+            return True
+    return iscoroutinefunction(view)
 
 
 def _misuse_of(view: Any) -> str | None:

@@ -96,7 +96,7 @@ def rate_limit(
 
     def warn_of_misuse() -> None:
         client._cluster.warn_once(
-            f"{options.declaration or 'rate_limit'} limits nothing as a decorator: "
+            f"{options.declaration or 'rate_limit'} limits nothing as a decorator or without Depends: "
             "give the route or the router dependencies=[Depends(rate_limit(...))]"
         )
 
@@ -120,6 +120,11 @@ class _Dependency(functools.partial):  # type: ignore[type-arg]
         if args and callable(args[0]):
             self._warn_of_misuse()
         return self.func(*args, **kwargs)
+
+    def __deepcopy__(self, memo: object) -> _Dependency:
+        """FastAPI copies a parameter's default for each request, so this means that Depends is missing."""
+        self._warn_of_misuse()
+        return self
 
 
 def _functions_of(options: Options) -> Callable[..., Any]:

@@ -117,11 +117,11 @@ test("a limit with a name after one without gets no warning", async (t) => {
 })
 
 for (const [version, build, want, ...warnings] of [
-  ["Express 5", (make) => make(express.Router), 3],
-  ["Express 5 with tracing", (make) => traced(express, () => make(express.Router)), 3],
+  ["Express 5", (make) => make(express.Router), 3, /its list of/, /its list of/],
+  ["Express 5 with tracing", (make) => traced(express, () => make(express.Router)), 3, /its list of/, /its list of/],
   ["a router that hides the list", (make) => make(oldRouter), 6, /each path in its list/, /each path in its list/],
 ]) {
-  test(`a list of prefixes has one counter or a warning in ${version}`, async (t) => {
+  test(`a list of prefixes asks for a name in ${version}`, async (t) => {
     const { limit, expectWarnings } = setUp(t)
     const send = await serve(build((Router) => express().use(Router().use(["/login", "/signup"], limit("3/1h"), ok)
       .use(["/v1", "/v2"], Router().get("/x", limit("3/1h"), ok)).use("/one", limit("3/1h"), ok))))

@@ -217,6 +217,33 @@ class CountsTest(unittest.TestCase):
             stint.fastapi.rate_limit(self.async_limiter, "8/1h")(fastapi.FastAPI().get("/")(view))
         self.expect_warnings("5/1h.* does not apply to /above", "7/1h.* does not apply", "8/1h.* limits nothing as a decorator")
 
+    def test_a_dependency_without_depends_serves_and_warns(self):
+        app = fastapi.FastAPI()
+
+        @app.get("/")
+        async def view(decision=stint.fastapi.rate_limit(self.async_limiter, "5/1h")):
+            return "ok"
+
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            self.assertEqual(fastapi.testclient.TestClient(app).get("/").status_code, 200)
+        self.expect_warnings("5/1h.* without Depends")
+
+    def test_dispatch_of_blocking_and_async_views(self):
+        @method_decorator(self.in_django("3/1h"), name="dispatch")
+        class Async(views.View):
+            async def get(self, request):
+                return http.HttpResponse()
+
+        @method_decorator(self.in_django("3/1h"), name="dispatch")
+        class Blocking(views.View):
+            def get(self, request):
+                return http.HttpResponse()
+
+        with generated_apps.serving_django([urls.path("async", Async.as_view()), urls.path("sync", Blocking.as_view())]) as send:
+            self.assertEqual((passed(send, ["GET /async"]), passed(send, ["GET /sync"])), (3, 3))
+        self.expect_warnings()
+
     def test_ninja_gets_the_headers_and_keeps_its_body(self):
         async def later(request):
             return {"a": 1}
