@@ -18,8 +18,11 @@ func TestLeaseOutlivesItsHolder(t *testing.T) {
 		l := limit(t, "100000/1h")
 		x, old := s.otherAndHolder("k")
 		p := s.hasher.Key([]byte("k")).Partition(ring.Partitions)
+		// Just after the start, the replica may still be on the member that joined first.
+		members, err := ring.New(s.names[:len(s.live())], nil)
+		s.must(err)
 		for _, other := range s.live() { // the next holder uses no lease
-			if other != old && other.name != old.Explain([]byte("k"), nil).Replica {
+			if other != old && other.name != members.Successors(p)[0] {
 				x = other
 			}
 		}
@@ -38,10 +41,6 @@ func TestLeaseOutlivesItsHolder(t *testing.T) {
 			time.Sleep(200 * time.Microsecond)
 		}
 		for range 1000 {
-			sendCheck()
-		}
-		// A lease near its end would be over before the claim.
-		for leases := x.Stats().Leases.Leases; x.Stats().Leases.Leases == leases; {
 			sendCheck()
 		}
 		s.crash(old, false)
