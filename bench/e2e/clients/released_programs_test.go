@@ -131,6 +131,7 @@ import (
 	"net/http"
 	"os"
 	"strconv"
+	"time"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/client"
@@ -242,7 +243,8 @@ func programsOf070(m releasedManual) []program {
 	} {
 		all = append(all, program{
 			name: app.name + " route", command: app.command, files: map[string]string{app.file: app.source},
-			requests: []request{{"POST /login", 2, http.StatusOK, nil}}, usage: map[string]used{app.rule: allowed(2)},
+			requests: []request{{"POST /login", 2, http.StatusOK, []string{"Content-Type", "application/json"}}},
+			usage:    map[string]used{app.rule: allowed(2)},
 		})
 	}
 	return all
