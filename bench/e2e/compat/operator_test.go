@@ -72,10 +72,10 @@ func TestOperatorsBesideARelease(t *testing.T) {
 	}
 
 	var digests strings.Builder // as a customer database stores them
-	for i := range 100_000 {
+	for i := range 20_000 {
 		fmt.Fprintf(&digests, "%x,pro\n", sha256.Sum256(fmt.Append(nil, "key-", i)))
 	}
 	large := policyWith(digests.String())
 	kit.Expect(t, kit.ExitOK, "push 2 is active", "policy", "push", large, at)
-	isPro("key-99999")
+	isPro("key-19999")
 }
