@@ -20,7 +20,7 @@ func TestOperatorsAreToldWhenLimitsInCodeHaveTooManyRules(t *testing.T) {
 	const override = `{"key":"key=ann","limits":["9/1h"]}`
 
 	spendUnder(1, 999)
-	x.health("not "+warning)
+	x.health("not " + warning)
 	x.order("PUT /v1/overrides", override, "200 ", "not "+note)
 
 	spendUnder(1000, 1001)
