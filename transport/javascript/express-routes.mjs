@@ -41,7 +41,8 @@ export function expressPlace(req, declaration, next) {
     const isVague = found.isAmbiguous || found.route.includes(UNKNOWN_PATTERN)
     const inList = here.filter((stop) => stop.list)
       .find(({ layer, mounts }) => (isInRoute ? layer.route === req.route : mounts === found.route))
-    return { route: found.route, shown, isVague, list: inList?.list }
+    const isAppInList = apps.some(({ mountpath }) => [mountpath].flat().length > 1)
+    return { route: found.route, shown, isVague, list: inList?.list ?? (isAppInList ? "whole" : undefined) }
   }
   const mounts = req.baseUrl ? UNKNOWN_PATTERN : ""
   const route = isInRoute ? nameOfRoute(req.route, mounts, declaration) : mounts

@@ -116,6 +116,15 @@ test("a limit with a name after one without gets no warning", async (t) => {
   expectWarnings()
 })
 
+test("an application under a list of prefixes asks for a name", async (t) => {
+  const { limit, expectWarnings } = setUp(t)
+  const inner = () => express().get("/x", limit("3/1h"), ok)
+  const send = await serve(express().use(["/a1", "/a2"], inner()).use(["/alone"], inner()))
+  assert.equal(await passed(send, ["GET /a1/x", "GET /a2/x"], 4), 3)
+  assert.equal(await passed(send, ["GET /alone/x"], 4), 3)
+  expectWarnings(/its list of prefixes/)
+})
+
 for (const [version, build, want, ...warnings] of [
   ["Express 5", (make) => make(express.Router), 3, /its list of/, /its list of/],
   ["Express 5 with tracing", (make) => traced(express, () => make(express.Router)), 3, /its list of/, /its list of/],
