@@ -191,6 +191,9 @@ func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
 	if kind == overrides.Block {
 		return a.put(records, o, s)
 	}
+	if err := a.refuseUnknownRule(o, s); err != nil {
+		return nil, err
+	}
 	dropped := a.droppedNote(&records[0])
 	s.direct = a.directLimitsOf(s)
 	lockouts := a.lockoutsToRaise(s, o, &records[0])

@@ -2,7 +2,10 @@ package admin
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
+
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // maxPrograms is how many rules of programs a node can know (transport.LimitCache). The checks of further rules
@@ -20,11 +23,26 @@ func ProgramFaults(programs []Program) []Fault {
 	return []Fault{{Cause: "rule-names", Now: true, Count: 1, Text: text}}
 }
 
-// unknownRulesNote says that a change may miss rules that the nodes do not know, or returns "".
+// unknownRulesNote says that a change for all rules may miss those that the nodes do not know, or returns "".
 func (s *subject) unknownRulesNote(o *ChangeRequest) string {
-	namesKnownRule := slices.ContainsFunc(s.programs, func(p Program) bool { return p.Rule == o.Rule })
-	if len(s.programs) < maxPrograms || namesKnownRule {
+	if len(s.programs) < maxPrograms || o.Rule != "" {
 		return ""
 	}
 	return fmt.Sprintf("this may have missed some limits in code, because a node knows only %d of their rules: see stint health", maxPrograms)
+}
+
+// refuseUnknownRule returns an error if a change names a rule that the nodes have no room to learn.
+func (a *api) refuseUnknownRule(o *ChangeRequest, s *subject) error {
+	if len(s.programs) < maxPrograms || o.Rule == "" {
+		return nil
+	}
+	isOfProgram := slices.ContainsFunc(s.programs, func(p Program) bool { return p.Rule == o.Rule })
+	isOfPolicy := slices.ContainsFunc(a.activePolicies(), func(p *policy.Policy) bool {
+		return slices.ContainsFunc(p.Rules(), func(r policy.Rule) bool { return r.Name == o.Rule })
+	})
+	if isOfProgram || isOfPolicy {
+		return nil
+	}
+	return problem(http.StatusConflict, fmt.Sprintf(
+		"no node knows the rule %q, and limits in code have used all %d rule names that a node can know: see stint health", o.Rule, maxPrograms))
 }

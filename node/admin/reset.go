@@ -145,6 +145,9 @@ func (a *api) resetOnlyPause(o *ChangeRequest, s *subject, reason error) (Reset,
 	case note != "":
 		a.Log.Info("operator: end pause", "key", a.keyToStore(s, o.Key), "author", o.Author, "reason", o.Reason)
 	case reason != nil:
+		if err := a.refuseUnknownRule(o, s); err != nil {
+			return Reset{}, err
+		}
 		advice := cmp.Or(a.narrowerNote(s, o), "if the checks carry their own limits, specify those limits too")
 		return Reset{}, fmt.Errorf("%w; %s", reason, advice)
 	}

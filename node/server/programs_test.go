@@ -31,5 +31,6 @@ func TestOperatorsAreToldWhenLimitsInCodeHaveTooManyRules(t *testing.T) {
 	x.order("PUT /v1/overrides", override, "200 ", note)
 	x.order("PUT /v1/reset", `{"key":"key=ann"}`, "200 ", note)
 	x.order("PUT /v1/overrides", `{"key":"key=ann","rule":"item-1","limits":["9/1h"]}`, "200 ", "not "+note)
-	x.order("PUT /v1/overrides", `{"key":"key=ann","rule":"item-1001","limits":["9/1h"]}`, note)
+	x.order("PUT /v1/overrides", `{"key":"key=ann","rule":"item-1001","limits":["9/1h"]}`, "409 ", "used all 1000 rule names")
+	x.order("PUT /v1/reset", `{"key":"key=ann","rule":"item-1001"}`, "409 ", "used all 1000 rule names")
 }
