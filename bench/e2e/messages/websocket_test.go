@@ -107,19 +107,17 @@ func runChromium(t *testing.T, file string, j job) []result {
 		fmt.Fprintf(w, `<!doctype html><script>%s; run(WebSocket, %s).then(body => fetch("/", { method: "POST", body }))</script>`, script, argument)
 	}))
 	defer page.Close()
-	g := kit.NewGroup(t)
-	browser, err := g.Start(proc.Spec{Name: "chromium", Path: prereq.Program(t, "chromium"), Args: []string{
-		"--headless=new", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--user-data-dir=" + filepath.Join(g.Dir, "profile"), page.URL,
-	}})
-	if err != nil {
+	browser := kit.Chromium(t.Context(), t, page.URL)
+	browser.Stderr = t.Output()
+	if err := browser.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer browser.Stop(10 * time.Second)
+	t.Cleanup(func() { _ = browser.Wait() })
 	select {
 	case body := <-posted:
 		return decode(t, body, j)
 	case <-time.After(clientTimeout):
-		t.Fatalf("the page has posted no results:\n%s", browser.Tail(20))
+		t.Fatal("the page has posted no results")
 		return nil
 	}
 }

@@ -7,13 +7,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/internal/prereq"
 )
 
 // browserTimeout is generous, because a busy machine is slow to start Chromium.
@@ -34,8 +32,7 @@ type params = map[string]any
 
 func openBrowser(t *testing.T, url string) *browser {
 	t.Helper()
-	cmd := exec.Command(prereq.Program(t, "chromium"), "--headless=new", "--no-sandbox", "--disable-gpu",
-		"--disable-background-networking", "--remote-debugging-pipe", "--user-data-dir="+t.TempDir())
+	cmd := kit.Chromium(t.Context(), t, "--remote-debugging-pipe")
 	theirCommands, commands := pipe(t)
 	replies, theirReplies := pipe(t)
 	cmd.ExtraFiles = []*os.File{theirCommands, theirReplies}

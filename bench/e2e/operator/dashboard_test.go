@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -253,8 +252,7 @@ func chromium(t *testing.T) (show func(url string) string) {
 	return func(url string) string {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // a busy machine is slow to start it
 		defer cancel()
-		page, err := exec.CommandContext(ctx, browser, "--headless=new", "--no-sandbox", "--disable-gpu", "--user-data-dir="+t.TempDir(),
-			"--disable-background-networking", "--virtual-time-budget=10000", "--dump-dom", url).Output()
+		page, err := kit.Chromium(ctx, t, "--virtual-time-budget=10000", "--dump-dom", url).Output()
 		if err != nil {
 			t.Fatalf("%s: %v", browser, err)
 		}
