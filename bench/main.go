@@ -70,7 +70,7 @@ func commands() []command {
 		{"messages", "[--burst N] [flags]", "measure the cost of limits on the messages of WebSockets and gRPC streams", messagesCommand},
 		{"proxy", "[--only NAME,…] [flags]", "compare stint proxy with Caddy and nginx across network namespaces", proxyCommand},
 		{"streams", "[--streams N] [flags]", "measure the memory for an open stream, beside Caddy and nginx", streamsCommand},
-		{"middleware", "[flags]", "measure the latency that the Python and JavaScript middleware add", middlewareCommand},
+		{"middleware", "[flags]", "compare the middleware with each framework's usual limiter over Redis", middlewareCommand},
 		{"embed", "[--keys N] [flags]", "compare embedded Stint with httprate, go-limiter and x/time/rate", embedCommand},
 		{"compare", "OLD.json NEW.json", "compare the results of two runs with benchstat", compareCommand},
 		{"show", "[--plots DIR] FILE.json", "print the tables of an earlier run, and draw its plots", showCommand},

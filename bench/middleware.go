@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/bench/apps"
@@ -26,13 +28,20 @@ rules:
   settled: { match: GET /settled, limits: 1000000/1h, cost: { default: 10, answer: { header: X-Cost } } }
 `
 
-// middlewareCommand measures the latency that the Python and JavaScript middleware add to a request.
+// appUsers is how many users send the requests.
+const appUsers = 1000
+
+var appClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: contestConnections}}
+
+// middlewareCommand measures what the middleware adds to a request.
 func middlewareCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	stint := stintFlag(f)
 	turn := f.Duration("turn", 500*time.Millisecond, "how long to measure each kind of request in a round")
 	rounds := f.Int("rounds", 7, "how many `turns` each kind of request has")
-	onlyStores := f.Bool("stores", false, "measure only the frameworks' own limiters, over Redis and over Stint")
+	only := f.String("only", "", "only compare the limiters of these `frameworks`, such as Express,Go")
+	goBaseline := f.String("go-baseline", "", "also run the Go middleware of this `commit` with the policy")
 	parse(f, args, 0)
+	chosen := chooseContests(*only)
 	usageErrorIf(*turn < 100*time.Millisecond, "--turn is at least 100ms")
 	usageErrorIf(*rounds < 1, "--rounds is at least 1")
 	try.To(apps.Missing())
@@ -41,13 +50,14 @@ func middlewareCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	g, binary := setUp(ctx, *stint)
 	defer try.Finally(g.Close)
 
-	dir, file := filepath.Join(g.Dir, "apps"), filepath.Join(g.Dir, "api.yaml")
+	dir := filepath.Join(g.Dir, "apps")
+	file := filepath.Join(dir, "api.yaml")
 	try.To(frameworks.Install(ctx, dir))
 	try.To(os.WriteFile(file, []byte(middlewarePolicy), 0o644))
 	cluster := try.Get(g.StartCluster(ctx, proc.ClusterConfig{Binary: binary, Nodes: 3, Args: []string{"--policy", file}}))
 
-	measureStores(ctx, g, dir, cluster, *turn, *rounds)
-	if *onlyStores {
+	(&contests{group: g, dir: dir, cluster: cluster, turn: *turn, rounds: *rounds, goBaseline: *goBaseline}).run(ctx, chosen)
+	if *only != "" {
 		return
 	}
 	fmt.Printf("\n%-9s %-11s %9s %22s %22s\n", "framework", "middleware", "without", "added: final cost", "added: settled cost")
@@ -71,6 +81,19 @@ func middlewareCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 		try.To(limitedProcess.Stop(10 * time.Second))
 	}
 	measureOutage(ctx, g, dir, cluster)
+}
+
+// chooseContests takes names with commas between them, or "" for all.
+func chooseContests(names string) (chosen []apps.Contest) {
+	if names == "" {
+		return apps.Contests
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		at := slices.IndexFunc(apps.Contests, func(c apps.Contest) bool { return strings.EqualFold(c.Name, name) })
+		usageErrorIf(at < 0, "--only takes Express, Fastify, FastAPI, Flask and Go")
+		chosen = append(chosen, apps.Contests[at])
+	}
+	return chosen
 }
 
 // measureOutage freezes all nodes, and measures what that costs a blocking worker once it has noticed.
@@ -100,10 +123,10 @@ func medianLatency(ctx context.Context, url string, isLimited bool, turn time.Du
 	return medianOf(latencies(ctx, url, isLimited, turn))
 }
 
-// latencies sends requests one after another, each as another of a thousand users.
+// latencies sends requests one after another, each as the next user.
 func latencies(ctx context.Context, url string, isLimited bool, turn time.Duration) (all []time.Duration) {
 	for end := time.Now().Add(turn); time.Now().Before(end); {
-		all = append(all, latencyOf(ctx, url, isLimited, len(all)%1000))
+		all = append(all, latencyOf(ctx, url, isLimited, len(all)%appUsers))
 	}
 	return all
 }
@@ -113,7 +136,7 @@ func latencyOf(ctx context.Context, url string, isLimited bool, user int) time.D
 	request := try.Get(http.NewRequestWithContext(ctx, http.MethodGet, url, nil))
 	request.Header.Set("X-User-Id", fmt.Sprint(user))
 	began := time.Now()
-	response := try.Get(http.DefaultClient.Do(request))
+	response := try.Get(appClient.Do(request))
 	try.Get(io.Copy(io.Discard, response.Body))
 	try.To(response.Body.Close())
 	took := time.Since(began)
@@ -123,6 +146,6 @@ func latencyOf(ctx context.Context, url string, isLimited bool, user int) time.D
 	return took
 }
 
-func medianOf(all []time.Duration) time.Duration {
+func medianOf[T cmp.Ordered](all []T) T {
 	return slices.Sorted(slices.Values(all))[len(all)/2]
 }

@@ -59,14 +59,6 @@ var (
 	All = []App{Flask, Django, ClassWSGI, ClassASGI, FastAPI, Dependency, Express, Fastify, Hono}
 )
 
-// Libraries are applications with a framework's own limiter, whose store is Stint or Redis. They respond
-// to every path in the same way, and ignore the query. /stats has their CPU time.
-var Libraries = []App{
-	{"express-rate-limit", "Express", "node express_rate_limit_app.mjs PORT"},
-	{"Flask-Limiter", "Flask", gunicorn + "flask_limiter_app:app"},
-	{"slowapi", "FastAPI", uvicorn + "slowapi_app:app"},
-}
-
 // Install writes the applications and the packages into a directory, and links the frameworks there.
 func (f Frameworks) Install(ctx context.Context, dir string) (err error) {
 	defer try.Return(&err)
@@ -79,12 +71,13 @@ func (f Frameworks) Install(ctx context.Context, dir string) (err error) {
 	return f.LinkNodeModules(dir)
 }
 
-// Options configure the middleware. Without Nodes or Redis there is none.
+// Options configure the middleware. Without Nodes there is none.
 type Options struct {
 	Nodes   []string
 	Timeout time.Duration
-	// Redis is the address of the store for one of the Libraries, in place of Nodes.
-	Redis string
+	// Only a Contest has a choice of limiters. Redis is the address for UsualOverRedis.
+	Limiter Limiter
+	Redis   string
 }
 
 // Start starts the application from a directory of Install, and returns its URL once it responds.
@@ -93,7 +86,8 @@ func (a App) Start(ctx context.Context, g *proc.Group, dir string, o Options) (u
 	addr := try.Get(proc.FreeAddr())
 	_, port, _ := net.SplitHostPort(addr)
 	command := strings.Fields(strings.ReplaceAll(a.command, "PORT", port))
-	env := []string{"NODES=" + strings.Join(o.Nodes, ","), fmt.Sprint("TIMEOUT=", o.Timeout.Seconds()), "REDIS=" + o.Redis}
+	env := []string{"NODES=" + strings.Join(o.Nodes, ","), fmt.Sprint("TIMEOUT=", o.Timeout.Seconds())}
+	env = append(env, "LIMITER="+string(o.Limiter), "REDIS="+o.Redis)
 	p = try.Get(g.Serve(ctx, proc.Spec{Name: a.Name + "-" + port, Path: command[0], Args: command[1:], Env: env, Dir: dir}, addr))
 	loading, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

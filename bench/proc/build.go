@@ -123,17 +123,27 @@ func BuildSharedRelease(ctx context.Context, commit string) (path string, err er
 // BuildRelease is like BuildReleased, for the release with any commit.
 func BuildRelease(ctx context.Context, commit, dir string) (out string, err error) {
 	defer try.Return(&err)
-	root, dir := try.Get(ModuleRoot(ctx)), try.Get(filepath.Abs(dir))
+	dir = try.Get(filepath.Abs(dir))
 	src, out := filepath.Join(dir, "released"), filepath.Join(dir, "stint-"+commit)
 	defer os.RemoveAll(src)
-	for _, args := range [][]string{
-		{"clone", "--quiet", "--shared", "--no-checkout", root, src},
-		{"-C", src, "checkout", "--quiet", "--detach", commit},
-	} {
-		if output, err := exec.CommandContext(ctx, "git", args...).CombinedOutput(); err != nil {
-			return "", fmt.Errorf("%w: git %s: %w: %s", ErrNoRelease, strings.Join(args, " "), err, output)
-		}
-	}
+	try.To(Clone(ctx, commit, src))
 	try.Get(Go(ctx, src, NoWorkspace, "build", "-o", out, Command))
 	return out, nil
+}
+
+// Clone checks out a commit of this clone's history into a new directory.
+func Clone(ctx context.Context, commit, dir string) error {
+	root, err := ModuleRoot(ctx)
+	if err != nil {
+		return err
+	}
+	for _, args := range [][]string{
+		{"clone", "--quiet", "--shared", "--no-checkout", root, dir},
+		{"-C", dir, "checkout", "--quiet", "--detach", commit},
+	} {
+		if output, err := exec.CommandContext(ctx, "git", args...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: git %s: %w: %s", ErrNoRelease, strings.Join(args, " "), err, output)
+		}
+	}
+	return nil
 }

@@ -1,0 +1,58 @@
+package apps
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+
+	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/bench/try"
+)
+
+// A Limiter is what limits the application of a Contest. Each allows every X-User-Id a million
+// requests an hour, and sets the X-RateLimit headers.
+type Limiter string
+
+const (
+	NoLimiter      Limiter = ""
+	UsualOverRedis Limiter = "redis"
+	UsualOverStint Limiter = "store"
+	LimitsInCode   Limiter = "code"
+	Policy         Limiter = "policy"
+)
+
+// A Contest is an application with a choice of limiters. /plain does nothing, and /stats has its
+// CPU time. Its Middleware names the framework's usual limiter.
+type Contest struct {
+	App
+	// HasStore reports whether Stint can be the store of the usual limiter.
+	HasStore bool
+}
+
+// Go needs BuildGo, and a policy in the file api.yaml.
+var Go = App{"Go", "httprate", "./golimiters PORT"}
+
+var Contests = []Contest{
+	{App: App{"Express", "express-rate-limit", "node express_limiters.mjs PORT"}, HasStore: true},
+	{App: App{"Fastify", "@fastify/rate-limit", "node fastify_limiters.mjs PORT"}},
+	{App: App{"FastAPI", "slowapi", uvicorn + "fastapi_limiters:app"}, HasStore: true},
+	{App: App{"Flask", "Flask-Limiter", gunicorn + "flask_limiters:app"}, HasStore: true},
+	{App: Go},
+}
+
+// BuildGo builds the Go application into a directory of Install.
+func BuildGo(ctx context.Context, dir string) error {
+	_, err := proc.Go(ctx, "", nil, "build", "-o", filepath.Join(dir, "golimiters"), proc.Module+"/bench/apps/golimiters")
+	return err
+}
+
+// BuildReleasedGo builds the Go application with the middleware of a commit. Its only Limiter is Policy.
+func BuildReleasedGo(ctx context.Context, commit, dir string) (app App, err error) {
+	defer try.Return(&err)
+	clone := filepath.Join(dir, "released")
+	defer os.RemoveAll(clone)
+	try.To(proc.Clone(ctx, commit, clone))
+	main := filepath.Join(try.Get(proc.ModuleRoot(ctx)), "bench", "apps", "golimiters", "main.go")
+	try.Get(proc.Go(ctx, clone, proc.NoWorkspace, "build", "-o", filepath.Join(dir, "golimiters-released"), main))
+	return App{Name: "Go", command: "./golimiters-released PORT"}, nil
+}
