@@ -88,7 +88,7 @@ export class Client {
         timeout?: number | undefined;
         onError?: "allow" | "deny" | "local" | undefined;
         instances?: number | undefined;
-        tls?: https.AgentOptions | undefined;
+        tls?: import("https").AgentOptions | undefined;
         traceContext?: ((headers: Record<string, string>) => unknown) | undefined;
     });
     /**
@@ -285,9 +285,71 @@ export type Lane = {
     workers: number;
     isStarting: boolean;
 };
+export type NodeResponse = {
+    status: number;
+    isJSON: boolean;
+    /**
+     * a node that is shutting down closes each connection
+     */
+    closes: boolean;
+    /**
+     * how many milliseconds the server keeps an idle connection, or Infinity if it does not say
+     */
+    idleFor: number;
+    text: string;
+};
 export type Clock = {
     timeout: number;
     spent: number;
-    isBackground?: boolean;
+    /**
+     * the request does not keep the process alive
+     */
+    isBackground?: boolean | undefined;
+    /**
+     * runs if a quarter of the timeout passes without a response
+     */
+    onLate?: (() => void) | undefined;
 };
-import https from "node:https";
+/**
+ * a request that awaits its response
+ */
+export type InFlight = {
+    parser: ResponseParser;
+    clock: Clock;
+    ticks: number;
+    resolve: (response: NodeResponse) => void;
+    reject: (failure: Failure) => void;
+};
+/**
+ * @typedef {object} NodeResponse
+ * @property {number} status
+ * @property {boolean} isJSON
+ * @property {boolean} closes a node that is shutting down closes each connection
+ * @property {number} idleFor how many milliseconds the server keeps an idle connection, or Infinity if it does not say
+ * @property {string} text
+ */
+/** Parses one response. Its methods throw a SyntaxError if that is malformed, incomplete or too large. */
+declare class ResponseParser {
+    /**
+     * Returns the response once it is complete.
+     * @param {string} bytes has one character for each byte
+     */
+    push(bytes: string): NodeResponse | undefined;
+    /** Returns the response after the server has closed the connection. */
+    end(): NodeResponse;
+    /** Says whether the connection can carry another request. Further bytes would pass for the response to that. */
+    isReusable(): boolean;
+    #private;
+}
+/** An attempt has failed. Unless its kind is "unknown", nothing was spent. */
+declare class Failure extends Error {
+    /**
+     * @param {string} message
+     * @param {"unknown" | "unsent" | "busy" | "unsupported"} kind the last two are no fault of the node
+     * @param {boolean} hasTimedOut whether the client has given up waiting
+     */
+    constructor(message: string, kind: "unknown" | "unsent" | "busy" | "unsupported", hasTimedOut?: boolean);
+    kind: "unknown" | "unsent" | "busy" | "unsupported";
+    hasTimedOut: boolean;
+}
+export {};

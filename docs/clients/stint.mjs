@@ -11,9 +11,10 @@
  */
 
 import { createHash, randomUUID } from "node:crypto"
-import http from "node:http"
-import https from "node:https"
+import { STATUS_CODES, validateHeaderName, validateHeaderValue } from "node:http"
+import net from "node:net"
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises"
+import nodeTLS from "node:tls"
 
 // -------------------------------------------------------------------------------------------------------------------------------
 // warn.mjs: The warnings of the client.
@@ -400,7 +401,8 @@ class Batch {
    */
   async #attempt(node, time) {
     const clock = { timeout: time, spent: 0 }
-    const headers = { ...this.#options.trace, ...this.#cluster.headers }
+    const { trace } = this.#options
+    const headers = trace ? { ...trace, ...this.#cluster.headers } : this.#cluster.headers
     try {
       this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time), headers, clock))
     } catch (error) {
@@ -1512,14 +1514,358 @@ function hitsOfCost(cost) {
 }
 
 // -------------------------------------------------------------------------------------------------------------------------------
+// response-parser.mjs: Parses the HTTP/1.1 response of a node, or of a proxy in front of it. It does no I/O.
+
+const MAX_HEAD_BYTES = 64 << 10 // also of a line in a chunked body
+const MAX_RESPONSE_BYTES = 64 << 20
+
+/**
+ * @typedef {object} NodeResponse
+ * @property {number} status
+ * @property {boolean} isJSON
+ * @property {boolean} closes a node that is shutting down closes each connection
+ * @property {number} idleFor how many milliseconds the server keeps an idle connection, or Infinity if it does not say
+ * @property {string} text
+ */
+
+/** Parses one response. Its methods throw a SyntaxError if that is malformed, incomplete or too large. */
+class ResponseParser {
+  /** @type {"head" | "body" | "until close" | "chunk size" | "chunk" | "chunk end" | "trailers" | "done"} */
+  #state = "head"
+  #unread = ""
+  #received = 0
+  #body = ""
+  #missing = 0 // bytes of the body, or of the current chunk
+  /** @type {NodeResponse} */
+  #response = { status: 0, isJSON: false, closes: false, idleFor: Infinity, text: "" }
+
+  /**
+   * Returns the response once it is complete.
+   * @param {string} bytes has one character for each byte
+   */
+  push(bytes) {
+    this.#received += bytes.length
+    if (this.#received > MAX_RESPONSE_BYTES) throw malformed("it is larger than 64 MiB")
+    this.#unread += bytes
+    while (this.#state !== "done") {
+      if (!this.#advance()) return undefined
+    }
+    return this.#finish()
+  }
+
+  /** Returns the response after the server has closed the connection. */
+  end() {
+    if (this.#state !== "until close") throw new SyntaxError("the connection closed before the response was complete")
+    return this.#finish()
+  }
+
+  /** Says whether the connection can carry another request. Further bytes would pass for the response to that. */
+  isReusable() {
+    return this.#state === "done" && !this.#response.closes && this.#unread === ""
+  }
+
+  #finish() {
+    this.#response.text = /[\x80-\xff]/.test(this.#body) ? Buffer.from(this.#body, "latin1").toString() : this.#body
+    return this.#response
+  }
+
+  /** Returns false if it needs more bytes. */
+  #advance() {
+    const state = this.#state
+    if (state === "body" || state === "chunk" || state === "until close") return this.#readContent()
+    const ending = state === "head" ? "\r\n\r\n" : "\r\n"
+    const at = this.#unread.indexOf(ending)
+    const length = at < 0 ? this.#unread.length : at + ending.length
+    if (length > MAX_HEAD_BYTES) throw malformed("its headers are larger than 64 KiB")
+    if (state === "head" && !"HTTP/1.".startsWith(this.#unread.slice(0, 7))) throw malformed("it is not HTTP/1")
+    if (at < 0) return false
+    const text = this.#unread.slice(0, at)
+    this.#unread = this.#unread.slice(length)
+    if (state === "head") this.#readHead(text.toLowerCase())
+    else this.#readChunkLine(text)
+    return true
+  }
+
+  #readContent() {
+    const part = this.#unread.slice(0, this.#missing)
+    this.#body += part
+    this.#unread = this.#unread.slice(part.length)
+    this.#missing -= part.length
+    if (this.#missing > 0) return false
+    this.#state = this.#state === "chunk" ? "chunk end" : "done"
+    return true
+  }
+
+  /** @param {string} head in lowercase */
+  #readHead(head) {
+    if (!/^http\/1\.[01] [1-9]\d\d(?!\S)/.test(head)) throw malformed("its status line is invalid")
+    const response = this.#response
+    response.status = Number(head.slice(9, 12))
+    if (response.status < 200) return // the final response follows
+    response.isJSON = headerIn(head, "\r\ncontent-type:").includes("json")
+    const connection = headerIn(head, "\r\nconnection:")
+    response.closes = head.startsWith("http/1.0") ? !connection.includes("keep-alive") : connection.includes("close")
+    const idleSeconds = /timeout=(\d+)/.exec(headerIn(head, "\r\nkeep-alive:"))
+    if (idleSeconds) response.idleFor = 1000 * Number(idleSeconds[1])
+
+    const length = headerIn(head, "\r\ncontent-length:")
+    if (response.status === 204 || response.status === 304) {
+      this.#state = "done"
+    } else if (headerIn(head, "\r\ntransfer-encoding:").endsWith("chunked")) {
+      this.#state = "chunk size"
+    } else if (length) {
+      if (!/^\d{1,16}$/.test(length)) throw malformed("its Content-Length is invalid")
+      this.#expect("body", Number(length))
+    } else {
+      response.closes = true
+      this.#expect("until close", MAX_RESPONSE_BYTES)
+    }
+  }
+
+  /** @param {string} line */
+  #readChunkLine(line) {
+    if (this.#state === "trailers") {
+      if (line === "") this.#state = "done"
+    } else if (this.#state === "chunk end") {
+      if (line !== "") throw malformed("a chunk is longer than its size")
+      this.#state = "chunk size"
+    } else {
+      if (!/^[\da-f]{1,16}[ \t]*(;|$)/i.test(line)) throw malformed("the size of a chunk is invalid")
+      const size = parseInt(line, 16)
+      if (size === 0) this.#state = "trailers"
+      else this.#expect("chunk", size)
+    }
+  }
+
+  /**
+   * @param {"body" | "until close" | "chunk"} state
+   * @param {number} size
+   */
+  #expect(state, size) {
+    if (size > MAX_RESPONSE_BYTES) throw malformed("it is larger than 64 MiB")
+    this.#state = state
+    this.#missing = size
+  }
+}
+
+/**
+ * Returns the value of a header, or "". Repeated ones are joined with commas.
+ * @param {string} head
+ * @param {string} start of its line, with the line break before it
+ */
+function headerIn(head, start) {
+  let joined = ""
+  for (let at = head.indexOf(start); at >= 0; at = head.indexOf(start, at + 1)) {
+    const end = head.indexOf("\r\n", at + start.length)
+    const value = head.slice(at + start.length, end < 0 ? head.length : end).trim()
+    joined = joined ? `${joined},${value}` : value
+  }
+  return joined
+}
+
+/** @param {string} reason */
+function malformed(reason) {
+  return new SyntaxError(`malformed response: ${reason}`)
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// pool.mjs: Sends requests to one node over kept connections. node:http would take longer for each than the node does.
+
+const IDLE_FOR = 60_000 // an idle connection is closed after this time
+const IDLE_MARGIN = 1000 // and this long before the time that its server has announced
+const TICKS = 20 // of a timeout; each is a turn of the event loop
+const LATE_TICKS = 5
+
+// All connections read into this buffer, and copy the bytes out at once.
+const readBuffer = Buffer.allocUnsafe(64 << 10)
+
+/**
+ * @typedef {object} Clock
+ * @property {number} timeout
+ * @property {number} spent
+ * @property {boolean} [isBackground] the request does not keep the process alive
+ * @property {() => void} [onLate] runs if a quarter of the timeout passes without a response
+ */
+
+/**
+ * @typedef {object} InFlight a request that awaits its response
+ * @property {ResponseParser} parser
+ * @property {Clock} clock
+ * @property {number} ticks
+ * @property {(response: NodeResponse) => void} resolve
+ * @property {(failure: Failure) => void} reject
+ */
+
+/** The connections to one node. The client bounds how many are in use. */
+class Pool {
+  /** @type {Connection[]} */
+  #idle = []
+  /** @type {{ headers?: Record<string, string>, lines: string }} Most requests have the same object of headers. */
+  #latest = { lines: "" }
+  #isTLS
+  #options
+  #ownLines
+
+  /**
+   * @param {URL} url
+   * @param {import("node:https").AgentOptions} [tls]
+   */
+  constructor(url, tls) {
+    const host = url.hostname.replace(/^\[|\]$/g, "")
+    this.#isTLS = url.protocol === "https:"
+    const port = Number(url.port || (this.#isTLS ? 443 : 80))
+    this.#options = { host, port, servername: net.isIP(host) ? undefined : host, ...tls }
+    this.#ownLines = `Host: ${url.host}\r\n`
+    if (url.username || url.password) { // for a proxy in front of the node
+      const credentials = Buffer.from(decodeURIComponent(`${url.username}:${url.password}`))
+      this.#ownLines += `Authorization: Basic ${credentials.toString("base64")}\r\n`
+    }
+  }
+
+  /**
+   * Rejects with a Failure. Throws a TypeError if a header is invalid.
+   * @param {string} path
+   * @param {string | Buffer} body
+   * @param {Record<string, string>} headers must not change afterward
+   * @param {Clock} clock
+   */
+  post(path, body, headers, clock) {
+    if (headers !== this.#latest.headers) this.#latest = { headers, lines: this.#ownLines + linesOf(headers) }
+    const head = `POST ${path} HTTP/1.1\r\n${this.#latest.lines}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n`
+    const connection = this.#idle.pop() ?? new Connection(this.#isTLS, this.#options, this.#idle)
+    return connection.exchange(typeof body === "string" ? head + body : Buffer.concat([Buffer.from(head), body]), clock)
+  }
+}
+
+/** @param {Record<string, string>} headers */
+function linesOf(headers) {
+  let lines = ""
+  for (const [name, value] of Object.entries(headers)) {
+    validateHeaderName(name)
+    validateHeaderValue(name, value)
+    lines += `${name}: ${value}\r\n`
+  }
+  return lines
+}
+
+/** Carries one request at a time. Between two, it is in its pool's list of idle connections. */
+class Connection {
+  /** @type {InFlight | undefined} */
+  #inFlight
+  #isConnected = false // until then, no node can have got the request
+  #idleUntil = 0
+  /** @type {NodeJS.Timeout | undefined} It outlasts a request, because restarting it is cheaper than making one. */
+  #timer
+  #timerDelay = 0
+  #idle
+  #socket
+
+  /**
+   * @param {boolean} isTLS
+   * @param {net.TcpNetConnectOpts} options
+   * @param {Connection[]} idle
+   */
+  constructor(isTLS, options, idle) {
+    const callback = (/** @type {number} */ size) => {
+      this.#receive(readBuffer.toString("latin1", 0, size))
+      return true
+    }
+    const reading = { ...options, onread: { buffer: readBuffer, callback } }
+    this.#idle = idle
+    /** @type {net.Socket} */
+    const socket = isTLS ? nodeTLS.connect(reading) : net.connect(reading)
+    socket.setNoDelay(true).setKeepAlive(true, 1000)
+    socket.once(isTLS ? "secureConnect" : "connect", () => (this.#isConnected = true))
+    socket.on("data", (part) => this.#receive(part.toString("latin1"))) // in a runtime that ignores onread
+    socket.on("end", () => this.#receive(undefined))
+    socket.on("error", (/** @type {NodeJS.ErrnoException} */ error) => this.#fail(error.message || String(error.code)))
+    socket.on("close", () => this.#fail("the connection closed"))
+    this.#socket = socket
+  }
+
+  /**
+   * @param {string | Buffer} request
+   * @param {Clock} clock
+   * @returns {Promise<NodeResponse>}
+   */
+  exchange(request, clock) {
+    return new Promise((resolve, reject) => {
+      this.#inFlight = { parser: new ResponseParser(), clock, ticks: 0, resolve, reject }
+      this.#socket.write(request)
+      if (clock.isBackground) this.#socket.unref()
+      else this.#socket.ref()
+      this.#tickIn(clock.timeout / TICKS)
+    })
+  }
+
+  /** @param {string | undefined} bytes is undefined if the server has closed the connection */
+  #receive(bytes) {
+    if (!this.#inFlight) return this.#close() // the next request must not take them for its response
+    const { parser, resolve } = this.#inFlight
+    let response
+    try {
+      response = bytes === undefined ? parser.end() : parser.push(bytes)
+    } catch (error) {
+      return this.#fail(/** @type {Error} */ (error).message)
+    }
+    if (!response) return
+    this.#inFlight = undefined
+    resolve(response)
+    const idleFor = Math.min(response.idleFor - IDLE_MARGIN, IDLE_FOR)
+    const isRequestSent = this.#socket.writableLength === 0 // a server may refuse a body before it has read that
+    if (!parser.isReusable() || !isRequestSent || idleFor <= 0) return this.#close()
+    this.#idleUntil = performance.now() + idleFor
+    this.#socket.unref()
+    this.#idle.push(this)
+  }
+
+  /** @param {number} delay */
+  #tickIn(delay) {
+    if (this.#timer && delay === this.#timerDelay) {
+      this.#timer.refresh()
+      return
+    }
+    clearTimeout(this.#timer)
+    this.#timer = setTimeout(() => this.#tick(), delay).unref()
+    this.#timerDelay = delay
+  }
+
+  /**
+   * A timeout counts only time in which the event loop runs. After a stall, a plain timer would fire before the loop has
+   * read the response that arrived long ago.
+   */
+  #tick() {
+    if (!this.#inFlight) {
+      const left = this.#idleUntil - performance.now()
+      return left > 0 ? this.#tickIn(left) : this.#close()
+    }
+    const { clock } = this.#inFlight
+    const ticks = ++this.#inFlight.ticks
+    clock.spent += clock.timeout / TICKS
+    if (ticks === TICKS) return this.#fail("request timed out", true)
+    if (ticks === LATE_TICKS) clock.onLate?.()
+    this.#tickIn(clock.timeout / TICKS)
+  }
+
+  /** @param {string} message */
+  #fail(message, hasTimedOut = false) {
+    this.#inFlight?.reject(new Failure(message, this.#isConnected ? "unknown" : "unsent", hasTimedOut))
+    this.#inFlight = undefined
+    this.#close()
+  }
+
+  #close() {
+    clearTimeout(this.#timer)
+    this.#socket.destroy()
+    const at = this.#idle.indexOf(this)
+    if (at >= 0) this.#idle.splice(at, 1)
+  }
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
 // node.mjs: Sends requests to one node, and keeps its health.
 
 const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
-const TICKS = 20 // of a timeout; each is a turn of the event loop
-
-class TimedOut extends Error {}
-
-/** @typedef {{ timeout: number, spent: number, isBackground?: boolean }} Clock */
 
 /** One node. After a failure it is tried last. Once a probe has failed too, it is down, and no call waits for it. */
 class Node {
@@ -1531,17 +1877,16 @@ class Node {
   lacksTicketsUntil = 0
   listenedUntil = 0
   isPolled = false
+  #pool
 
   /**
    * @param {string} address
-   * @param {https.AgentOptions} [tls]
+   * @param {import("node:https").AgentOptions} [tls]
    */
   constructor(address, tls) {
     if (!/:\d+\/?$/.test(address)) throw new TypeError(`invalid node address ${address}: use HOST:PORT or https://HOST:PORT`)
     this.address = address
-    this.url = new URL(address.includes("://") ? address : `http://${address}`)
-    this.http = this.url.protocol === "https:" ? https : http
-    this.agent = new this.http.Agent({ keepAlive: true, timeout: 60_000, ...tls })
+    this.#pool = new Pool(new URL(address.includes("://") ? address : `http://${address}`), tls)
   }
 
   /**
@@ -1554,18 +1899,17 @@ class Node {
    * @returns {Promise<Fields[]>}
    */
   async ask(route, count, body, headers, clock) {
-    const { response, text } = await this.#post(route.path, body, headers, clock)
-    const status = response.statusCode ?? 0
+    const { status, isJSON, closes, text } = await this.#pool.post(route.path, body, headers, clock)
     let fields = {}
     try {
-      if (response.headers["content-type"]?.includes("json")) fields = JSON.parse(text) // or a proxy's error page
+      if (isJSON) fields = JSON.parse(text) // or a proxy's error page
     } catch (error) {
       throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
     }
     const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
-    if (response.headers.connection === "close") this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
+    if (closes) this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
     if (Array.isArray(answers) && answers.length === count) return answers
-    const problem = String(detail ?? `unexpected status ${status} ${http.STATUS_CODES[status]}`)
+    const problem = String(detail ?? `unexpected status ${status} ${STATUS_CODES[status]}`)
     if (status === 400 || status === 413) throw new Invalid(problem)
     if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")
     if (status === 408 || (status === 503 && problem.includes("large requests"))) throw new Failure(problem, "busy")
@@ -1582,7 +1926,7 @@ class Node {
   async poll(listener, headers, timeout) {
     const clock = { timeout, spent: 0, isBackground: true }
     try {
-      const { text } = await this.#post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
+      const { text } = await this.#pool.post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
       return new Set(JSON.parse(text).woken)
     } catch {
       return new Set()
@@ -1597,47 +1941,12 @@ class Node {
    */
   async report(body, headers, clock) {
     try {
-      const { response, text } = await this.#post("/v1/undecided", body, headers, clock)
-      if (response.statusCode === 400) warn(`usage reports will not show an outage: ${text}`)
-      return response.statusCode === 204 || response.statusCode === 400
+      const { status, text } = await this.#pool.post("/v1/undecided", body, headers, clock)
+      if (status === 400) warn(`usage reports will not show an outage: ${text}`)
+      return status === 204 || status === 400
     } catch {
       return false
     }
-  }
-
-  /**
-   * The timeout counts only time in which the event loop runs. After a stall, a plain timer would fire before the loop
-   * has read the response that arrived long ago.
-   * @param {string} path
-   * @param {string | Buffer} body
-   * @param {Record<string, string>} headers
-   * @param {Clock} clock
-   * @returns {Promise<{ response: http.IncomingMessage, text: string }>}
-   */
-  #post(path, body, headers, clock) {
-    return new Promise((resolve, reject) => {
-      let connected = false
-      const fail = (/** @type {NodeJS.ErrnoException} */ error) => {
-        reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent", error instanceof TimedOut))
-      }
-      const options = { path, method: "POST", agent: this.agent, headers }
-      const request = this.http.request(this.url, options, (response) => {
-        let text = ""
-        response.setEncoding("utf8").on("data", (part) => (text += part)).on("error", fail)
-        response.on("end", () => resolve({ response, text }))
-      })
-      let ticks = 0
-      const timer = setInterval(() => {
-        clock.spent += clock.timeout / TICKS
-        if (++ticks === TICKS) request.destroy(new TimedOut("request timed out"))
-      }, clock.timeout / TICKS).unref()
-      request.on("error", fail).on("close", () => clearInterval(timer)).on("socket", (socket) => {
-        if (clock.isBackground) socket.unref()
-        connected = !socket.connecting
-        if (!connected) socket.once(this.http === https ? "secureConnect" : "connect", () => (connected = true))
-      })
-      request.end(body)
-    })
   }
 
   /** @param {string} why */

@@ -921,47 +921,226 @@ class _Node:
 
 
 # --------------------------------------------------------------------------------------------------------------------------------
+# parser.py: Parses the HTTP/1.1 response of a node, or of a proxy in front of it. It does no I/O.
+
+_MAX_HEAD_BYTES = 64 << 10  # also of a line in a chunked body
+_MAX_RESPONSE_BYTES = 64 << 20
+_STATUS_LINE = re.compile(r"http/1\.[01] [1-9][0-9][0-9](?!\S)")
+_HEADER_LINE = re.compile(r"\r\n(content-type|content-length|transfer-encoding|connection):([^\r]*)")
+_CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,16})[ \t]*(;|\Z)")
+
+_ParserState = Literal["head", "body", "until close", "chunk size", "chunk", "chunk end", "trailers", "done"]
+
+
+class _Head(NamedTuple):
+    status: int
+    content_type: str
+    closes: bool
+    next_state: _ParserState
+    size: int = 0  # the most bytes of the body to read in that state
+
+
+class _ResponseParser:
+    """Parses one response."""
+
+    _head: _Head  # is set when the state leaves "head"
+
+    def __init__(self) -> None:
+        self._state: _ParserState = "head"
+        self._unread = b""
+        self._received = 0
+        self._body = bytearray()
+        self._missing = 0  # bytes of the body, or of the current chunk
+
+    def push(self, part: bytes) -> _Response | None:
+        """Returns the response once it is complete. As from a socket, an empty part is the end of the connection.
+
+        Raises OSError if the response is malformed, incomplete or too large.
+        """
+        if not part:
+            if self._state != "until close":
+                raise OSError("the connection closed before the response was complete")
+            self._state = "done"
+        self._received = _bounded(self._received + len(part))
+        self._unread += part
+        while self._state != "done":
+            has_advanced = self._read_content() if self._state in ("body", "chunk", "until close") else self._read_text()
+            if not has_advanced:
+                return None
+        return _Response(self._head.status, self._head.content_type, bytes(self._body), self._head.closes)
+
+    def is_reusable(self) -> bool:
+        """Reports whether the connection can carry another request. Further bytes would pass for the response to that."""
+        return self._state == "done" and not self._head.closes and not self._unread
+
+    def _read_content(self) -> bool:
+        part, self._unread = self._unread[:self._missing], self._unread[self._missing:]
+        self._body += part
+        self._missing -= len(part)
+        if self._missing:
+            return False
+        self._state = "chunk end" if self._state == "chunk" else "done"
+        return True
+
+    def _read_text(self) -> bool:
+        is_head = self._state == "head"
+        text, ending, rest = self._unread.partition(b"\r\n\r\n" if is_head else b"\r\n")
+        if len(text) + len(ending) > _MAX_HEAD_BYTES:
+            raise _malformed("its headers are larger than 64 KiB")
+        if is_head and not b"HTTP/1.".startswith(text[:7]):
+            raise _malformed("it is not HTTP/1")
+        if not ending:
+            return False
+        self._unread = rest
+        if is_head:
+            self._head = _parse_head(text)
+            self._state, self._missing = self._head.next_state, self._head.size
+        else:
+            self._read_chunk_line(text)
+        return True
+
+    def _read_chunk_line(self, line: bytes) -> None:
+        if self._state == "trailers":
+            if not line:
+                self._state = "done"
+        elif self._state == "chunk end":
+            if line:
+                raise _malformed("a chunk is longer than its size")
+            self._state = "chunk size"
+        elif size := _CHUNK_SIZE.match(line):
+            self._missing = _bounded(int(size[1], 16))
+            self._state = "chunk" if self._missing else "trailers"
+        else:
+            raise _malformed("the size of a chunk is invalid")
+
+
+@functools.lru_cache(maxsize=16)  # a node's heads differ in little more than a few lengths
+def _parse_head(head: bytes) -> _Head:
+    text = head.lower().decode("latin-1")
+    if not _STATUS_LINE.match(text):
+        raise _malformed("its status line is invalid")
+    headers: dict[str, str] = {}
+    for name, value in _HEADER_LINE.findall(text):
+        headers[name] = f"{headers[name]},{value.strip()}" if name in headers else value.strip()
+    status = int(text[9:12])
+    content_type = headers.get("content-type", "")
+    connection = headers.get("connection", "")
+    closes = "keep-alive" not in connection if text.startswith("http/1.0") else "close" in connection
+
+    if status < 200:  # the final response follows
+        return _Head(status, content_type, closes, "head")
+    if status in (204, 304):
+        return _Head(status, content_type, closes, "done")
+    if headers.get("transfer-encoding", "").endswith("chunked"):
+        return _Head(status, content_type, closes, "chunk size")
+    length = headers.get("content-length")
+    if not length:
+        return _Head(status, content_type, True, "until close", _MAX_RESPONSE_BYTES)
+    if not re.fullmatch(r"[0-9]{1,16}", length):
+        raise _malformed("its Content-Length is invalid")
+    return _Head(status, content_type, closes, "body", _bounded(int(length)))
+
+
+def _bounded(size: int) -> int:
+    if size > _MAX_RESPONSE_BYTES:
+        raise _malformed("it is larger than 64 MiB")
+    return size
+
+
+def _malformed(reason: str) -> OSError:
+    return OSError(f"malformed response: {reason}")
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
+# request.py: Writes the HTTP/1.1 request of an attempt. It does no I/O.
+
+_LINE_BREAK = re.compile(r"[\r\n]")
+
+
+class _RequestWriter:
+    """Writes the requests to one node. Threads can share it."""
+
+    def __init__(self, node: _Node) -> None:
+        host = f"[{node.host.partition('%')[0]}]" if ":" in node.host else node.host
+        if not host.isascii():
+            host = host.encode("idna").decode()
+        has_default_port = node.port == (443 if node.https else 80)
+        self._host = host if has_default_port else f"{host}:{node.port}"
+        self._latest: tuple[Mapping[str, str], bytes] = ({}, b"")  # most requests have the same dict of headers
+
+    def encode(self, batch: _Batch, seconds: float) -> bytes:
+        """Raises ValueError if a header is invalid."""
+        headers, lines = self._latest
+        if headers is not batch.headers:
+            lines = _header_lines({"Host": self._host, **batch.headers})
+            self._latest = (batch.headers, lines)
+        body = batch.encode(seconds)
+        return b"POST %s HTTP/1.1\r\n%sContent-Length: %d\r\n\r\n%s" % (batch.route.path.encode(), lines, len(body), body)
+
+
+def _header_lines(headers: Mapping[str, str | bytes]) -> bytes:
+    lines = ""
+    for name, value in headers.items():
+        text = value.decode("latin-1") if isinstance(value, bytes) else value  # a token may come straight from a file
+        line = f"{name}: {text}"
+        if _LINE_BREAK.search(line):
+            raise ValueError(f"the header {name} contains a line break")
+        lines += line + "\r\n"
+    return lines.encode("latin-1")
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
 # pool.py: Sends calls over blocking connections.
 
 _IDLE_SECONDS = 60  # an idle connection is not reused after this time
+_READ_BYTES = 64 << 10
+_LATE_SHARE = 0.25  # of an attempt's time, after which its response is late
+_LEAST_READ_SECONDS = 0.05  # for a later part of a response, because this thread may have been the slow one
 
 
 class _Pool:
     """The blocking connections to one node."""
 
     def __init__(self, node: _Node, tls: ssl.SSLContext | None) -> None:
-        self.idle: list[tuple[http.client.HTTPConnection, float, int]] = []  # with the time of last use and the pid
+        self.idle: list[tuple[socket.socket, float, int]] = []  # with the time of last use and the pid
         self.node = node
         self.tls = tls
+        self._writer = _RequestWriter(node)
 
-    def post(self, batch: _Batch, seconds: float) -> _Response:
-        began = time.monotonic()
+    def post(self, batch: _Batch, seconds: float, on_late: Callable[[], None] | None = None) -> _Response:
+        """Sends the batch's pending items. Raises OSError if the node fails."""
+        deadline = time.monotonic() + seconds
         connection = self._reuse() or self._connect(seconds)
-        seconds = max(seconds - (time.monotonic() - began), seconds / 2)  # this thread may have been the slow one
+        seconds = max(deadline - time.monotonic(), seconds / 2)  # this thread may have been the slow one
         try:
-            body = batch.encode(seconds)
-            connection.sock.settimeout(seconds)
-            connection.request("POST", batch.route.path, body, batch.headers)
-            response = connection.getresponse()
-            body = response.read()
+            connection.settimeout(seconds)
+            connection.sendall(self._writer.encode(batch, seconds))
+            parser = _ResponseParser()
+            response = parser.push(_read_first_part(connection, seconds, on_late))
+            while response is None:
+                connection.settimeout(max(deadline - time.monotonic(), _LEAST_READ_SECONDS))
+                response = parser.push(connection.recv(_READ_BYTES))
         except BaseException:
             connection.close()
             raise
-        if not response.will_close:
+        if parser.is_reusable():
             self.idle.append((connection, time.monotonic(), os.getpid()))
-        return _Response(response.status, response.headers.get("Content-Type", ""), body, response.will_close)
+        else:
+            connection.close()
+        return response
 
-    def _reuse(self) -> http.client.HTTPConnection | None:
+    def _reuse(self) -> socket.socket | None:
         while True:
             try:
                 connection, since, pid = self.idle.pop()
             except IndexError:
                 return None
-            if pid == os.getpid() and time.monotonic() - since < _IDLE_SECONDS and _is_open(connection.sock):
+            if pid == os.getpid() and time.monotonic() - since < _IDLE_SECONDS and _is_open(connection):
                 return connection
             connection.close()
 
-    def _connect(self, seconds: float) -> http.client.HTTPConnection:
+    def _connect(self, seconds: float) -> socket.socket:
+        """http.client knows the defaults for TLS. It only connects, because it parses slower than a node decides."""
         connection: http.client.HTTPConnection
         if self.node.https:
             connection = http.client.HTTPSConnection(self.node.host, self.node.port, timeout=seconds, context=self.tls)
@@ -970,12 +1149,25 @@ class _Pool:
         try:
             connection.connect()
         except OSError as error:
+            connection.close()
             raise _NothingSpent(str(error)) from error
-        return connection
+        sock: socket.socket = connection.sock
+        return sock
 
     def __del__(self) -> None:
         for connection, _, _ in self.idle:
             connection.close()
+
+
+def _read_first_part(sock: socket.socket, seconds: float, on_late: Callable[[], None] | None) -> bytes:
+    if on_late:
+        sock.settimeout(seconds * _LATE_SHARE)
+        try:
+            return sock.recv(_READ_BYTES)
+        except socket.timeout:
+            on_late()
+        sock.settimeout(seconds * (1 - _LATE_SHARE))
+    return sock.recv(_READ_BYTES)
 
 
 def _is_open(sock: socket.socket) -> bool:

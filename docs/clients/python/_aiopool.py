@@ -5,15 +5,16 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import re
 import ssl
 import time
-from collections.abc import Awaitable
-from typing import TypeVar
+from collections.abc import Callable
+from typing import Any, TypeVar, cast
 
 from stint import _Batch
 from stint import _Node
-from stint import _IDLE_SECONDS
+from stint import _ResponseParser
+from stint import _IDLE_SECONDS, _LATE_SHARE, _READ_BYTES
+from stint import _RequestWriter
 from stint import _NothingSpent, _Response
 
 _T = TypeVar("_T")
@@ -23,27 +24,40 @@ class Stopwatch:
     """Limits the time of an attempt. It counts only the time in which the event loop runs.
 
     After a stall, a plain timer would fire before the loop has read the response that arrived long ago.
+    `on_late` runs once, if a quarter of a limit passes.
     """
 
     _TICKS = 20  # each is a turn of the loop, and an exchange with TLS takes about half as many
 
-    def __init__(self) -> None:
+    def __init__(self, on_late: Callable[[], None] | None = None) -> None:
         self.seconds = 0.0
+        self._on_late = on_late
 
-    async def limit(self, work: Awaitable[_T], seconds: float) -> _T:
-        """Raises TimeoutError if the work takes too long. Unlike asyncio.wait_for, it never swallows a cancellation."""
-        task, tick = asyncio.ensure_future(work), seconds / self._TICKS
+    async def limit(self, result: asyncio.Future[_T], seconds: float) -> _T:
+        """Fails a future with TimeoutError if it takes too long. Unlike asyncio.wait_for, it never swallows a cancellation."""
+        tick = seconds / self._TICKS
+        self._start_tick(result, tick, 1)
         try:
-            for _ in range(self._TICKS):
-                began = time.monotonic()
-                await asyncio.wait([task], timeout=tick)
-                self.seconds += min(time.monotonic() - began, tick)
-                if task.done():
-                    return task.result()
-            raise TimeoutError("timed out")
+            return await result
         finally:
-            if not task.cancel() and not task.cancelled():
-                task.exception()  # otherwise asyncio logs one that came together with a cancellation
+            self._timer.cancel()
+            self.seconds += min(time.monotonic() - self._tick_began, tick)
+
+    def _start_tick(self, result: asyncio.Future[Any], tick: float, number: int) -> None:
+        self._tick_began: float = time.monotonic()
+        self._timer: asyncio.TimerHandle = result.get_loop().call_later(tick, self._end_tick, result, tick, number)
+
+    def _end_tick(self, result: asyncio.Future[Any], tick: float, number: int) -> None:
+        if result.done():
+            return
+        if number == self._TICKS:
+            result.set_exception(TimeoutError("timed out"))
+            return
+        self.seconds += tick
+        self._start_tick(result, tick, number + 1)
+        if self._on_late and number >= self._TICKS * _LATE_SHARE:
+            self._on_late()
+            self._on_late = None
 
 
 class Pool:
@@ -52,15 +66,18 @@ class Pool:
     def __init__(self, node: _Node, tls: ssl.SSLContext | None) -> None:
         self._node = node
         self._tls = tls if node.https else None
+        self._writer = _RequestWriter(node)
         self._idle: list[_Connection] = []
 
     async def post(self, batch: _Batch, seconds: float, stopwatch: Stopwatch) -> _Response:
         """Sends the batch's pending items. Raises OSError if the node fails."""
-        connection = self._reuse() or await self._connect(seconds, stopwatch)
+        reused = self._reuse()
+        connection = reused or _Connection()
         try:
-            seconds = max(seconds - stopwatch.seconds, seconds / 2)
-            body = batch.encode(seconds)
-            response = await stopwatch.limit(connection.exchange(self._encode(batch, body)), seconds)
+            if not reused:
+                await self._connect(connection, seconds, stopwatch)
+                seconds = max(seconds - stopwatch.seconds, seconds / 2)
+            response = await stopwatch.limit(connection.exchange(self._writer.encode(batch, seconds)), seconds)
         except BaseException:  # including cancellation: the next caller must not read this response
             connection.close()
             raise
@@ -71,15 +88,11 @@ class Pool:
         while self._idle:
             self._idle.pop().close()
 
-    def _encode(self, batch: _Batch, body: bytes) -> bytes:
-        host = f"[{self._node.host}]" if ":" in self._node.host else self._node.host
-        headers = {"Host": f"{host}:{self._node.port}", "Content-Length": str(len(body)), **batch.headers}
-        head = f"POST {batch.route.path} HTTP/1.1\r\n"
-        for name, value in headers.items():
-            if re.search(r"[\r\n]", value):
-                raise ValueError(f"the header {name} contains a line break")
-            head += f"{name}: {value}\r\n"
-        return head.encode("latin-1") + b"\r\n" + body
+    def __del__(self) -> None:
+        """The event loop would keep the connections of a client that nobody has closed. Any thread may collect it."""
+        for connection in self._idle:
+            with contextlib.suppress(RuntimeError):  # its event loop is closed
+                connection.loop.call_soon_threadsafe(connection.close)
 
     def _reuse(self) -> _Connection | None:
         while self._idle:
@@ -89,66 +102,85 @@ class Pool:
             connection.close()
         return None
 
-    async def _connect(self, seconds: float, stopwatch: Stopwatch) -> _Connection:
-        connecting = asyncio.ensure_future(asyncio.open_connection(self._node.host, self._node.port, ssl=self._tls))
+    async def _connect(self, connection: _Connection, seconds: float, stopwatch: Stopwatch) -> None:
+        loop = asyncio.get_running_loop()
+        connecting = loop.create_task(loop.create_connection(lambda: connection, self._node.host, self._node.port, ssl=self._tls))
+        ended: asyncio.Future[None] = loop.create_future()  # a stopwatch cannot fail a task
+
+        def note_end(_: object) -> None:
+            if not connecting.cancelled():
+                connecting.exception()  # otherwise asyncio logs one that nobody awaits any more
+            if not ended.done():
+                ended.set_result(None)
+
+        connecting.add_done_callback(note_end)
         try:
-            return _Connection(*await stopwatch.limit(connecting, seconds))
+            await stopwatch.limit(ended, seconds)
+            connecting.result()
         except OSError as error:
             raise _NothingSpent(str(error)) from error
-        except asyncio.CancelledError:
-            if connecting.done() and not connecting.cancelled() and not connecting.exception():
-                _Connection(*connecting.result()).close()
-            raise
+        finally:
+            connecting.cancel()
 
 
-class _Connection:
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._reader = reader
-        self._writer = writer
+class _Connection(asyncio.BufferedProtocol):
+    """Carries one request at a time."""
+
+    def __init__(self) -> None:
+        self.loop = asyncio.get_running_loop()
+        self._transport: asyncio.Transport | None = None  # is None unless it is open
+        self._buffer = memoryview(bytearray(_READ_BYTES))
+        self._parser = _ResponseParser()
+        self._response: asyncio.Future[_Response] | None = None  # to the latest request
         self._last_used = time.monotonic()
 
     def is_reusable(self) -> bool:
-        closed = self._reader.at_eof() or self._writer.is_closing()
-        return not closed and time.monotonic() - self._last_used < _IDLE_SECONDS
+        is_open = self._transport is not None and not self._transport.is_closing()
+        return is_open and time.monotonic() - self._last_used < _IDLE_SECONDS
 
     def close(self) -> None:
-        with contextlib.suppress(RuntimeError):  # its event loop is closed
-            self._writer.transport.abort()
+        transport, self._transport = self._transport, None
+        if transport:
+            with contextlib.suppress(RuntimeError):  # its event loop is closed
+                transport.abort()
 
-    async def exchange(self, request: bytes) -> _Response:
-        self._writer.write(request)
-        try:
-            return await self._read_response()
-        except asyncio.IncompleteReadError as error:
-            raise OSError("the connection closed before the response was complete") from error
-        except (ValueError, IndexError, asyncio.LimitOverrunError) as error:
-            raise OSError(f"malformed response: {error}") from error
-
-    async def _read_response(self) -> _Response:
-        head = await self._reader.readuntil(b"\r\n\r\n")
-        status_line, *lines = head.decode("latin-1").lower().split("\r\n")
-        status = int(status_line.split()[1])
-        headers = {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
-        if "chunked" in headers.get("transfer-encoding", ""):  # a proxy in front of the node may send it
-            body = await self._read_chunks()
-        elif "content-length" in headers:
-            body = await self._reader.readexactly(int(headers["content-length"]))
-        else:
-            body = await self._reader.read()
-        closes = "close" in headers.get("connection", "") or status_line.startswith("http/1.0")
-        if closes:
-            self.close()
+    def exchange(self, request: bytes) -> asyncio.Future[_Response]:
+        if self._transport is None:
+            raise _NothingSpent("the connection closed before the request was sent")
+        self._transport.write(request)
+        self._parser = _ResponseParser()
+        self._response = self.loop.create_future()
         self._last_used = time.monotonic()
-        return _Response(status, headers.get("content-type", ""), body, closes)
+        return self._response
 
-    async def _read_chunks(self) -> bytes:
-        body = b""
-        while True:
-            size_line = await self._reader.readuntil(b"\r\n")
-            size = int(size_line.partition(b";")[0], 16)
-            if size == 0:
-                break
-            body += (await self._reader.readexactly(size + 2))[:size]
-        while await self._reader.readuntil(b"\r\n") != b"\r\n":  # trailers
-            pass
-        return body
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+
+    def get_buffer(self, sizehint: int) -> Any:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        if nbytes:
+            self._receive(bytes(self._buffer[:nbytes]))
+
+    def eof_received(self) -> None:
+        self._receive(b"")
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._transport = None
+        if self._response and not self._response.done():
+            self._response.set_exception(OSError(str(exc or "the connection closed")))
+
+    def _receive(self, part: bytes) -> None:
+        if self._response is None or self._response.done():
+            self.close()  # the next request must not take these bytes for its response
+            return
+        try:
+            response = self._parser.push(part)
+        except OSError as error:
+            self._response.set_exception(error)
+            return
+        if response:
+            self._response.set_result(response)
+            if not self._parser.is_reusable():
+                self.close()

@@ -70,7 +70,8 @@ export class Batch {
    */
   async #attempt(node, time) {
     const clock = { timeout: time, spent: 0 }
-    const headers = { ...this.#options.trace, ...this.#cluster.headers }
+    const { trace } = this.#options
+    const headers = trace ? { ...trace, ...this.#cluster.headers } : this.#cluster.headers
     try {
       this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time), headers, clock))
     } catch (error) {

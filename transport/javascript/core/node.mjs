@@ -1,20 +1,16 @@
 // Sends requests to one node, and keeps its health.
 
-import http from "node:http"
-import https from "node:https"
+import { STATUS_CODES } from "node:http"
 import { Failure, Invalid } from "./errors.mjs"
+import { Pool } from "./pool.mjs"
 import { ROUTES } from "./routes.mjs"
 import { warn } from "./warn.mjs"
 
 /** @import { Fields } from "./check.mjs" */
+/** @import { Clock } from "./pool.mjs" */
 /** @import { Route } from "./routes.mjs" */
 
 const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
-const TICKS = 20 // of a timeout; each is a turn of the event loop
-
-class TimedOut extends Error {}
-
-/** @typedef {{ timeout: number, spent: number, isBackground?: boolean }} Clock */
 
 /** One node. After a failure it is tried last. Once a probe has failed too, it is down, and no call waits for it. */
 export class Node {
@@ -26,17 +22,16 @@ export class Node {
   lacksTicketsUntil = 0
   listenedUntil = 0
   isPolled = false
+  #pool
 
   /**
    * @param {string} address
-   * @param {https.AgentOptions} [tls]
+   * @param {import("node:https").AgentOptions} [tls]
    */
   constructor(address, tls) {
     if (!/:\d+\/?$/.test(address)) throw new TypeError(`invalid node address ${address}: use HOST:PORT or https://HOST:PORT`)
     this.address = address
-    this.url = new URL(address.includes("://") ? address : `http://${address}`)
-    this.http = this.url.protocol === "https:" ? https : http
-    this.agent = new this.http.Agent({ keepAlive: true, timeout: 60_000, ...tls })
+    this.#pool = new Pool(new URL(address.includes("://") ? address : `http://${address}`), tls)
   }
 
   /**
@@ -49,18 +44,17 @@ export class Node {
    * @returns {Promise<Fields[]>}
    */
   async ask(route, count, body, headers, clock) {
-    const { response, text } = await this.#post(route.path, body, headers, clock)
-    const status = response.statusCode ?? 0
+    const { status, isJSON, closes, text } = await this.#pool.post(route.path, body, headers, clock)
     let fields = {}
     try {
-      if (response.headers["content-type"]?.includes("json")) fields = JSON.parse(text) // or a proxy's error page
+      if (isJSON) fields = JSON.parse(text) // or a proxy's error page
     } catch (error) {
       throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
     }
     const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
-    if (response.headers.connection === "close") this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
+    if (closes) this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
     if (Array.isArray(answers) && answers.length === count) return answers
-    const problem = String(detail ?? `unexpected status ${status} ${http.STATUS_CODES[status]}`)
+    const problem = String(detail ?? `unexpected status ${status} ${STATUS_CODES[status]}`)
     if (status === 400 || status === 413) throw new Invalid(problem)
     if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")
     if (status === 408 || (status === 503 && problem.includes("large requests"))) throw new Failure(problem, "busy")
@@ -77,7 +71,7 @@ export class Node {
   async poll(listener, headers, timeout) {
     const clock = { timeout, spent: 0, isBackground: true }
     try {
-      const { text } = await this.#post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
+      const { text } = await this.#pool.post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
       return new Set(JSON.parse(text).woken)
     } catch {
       return new Set()
@@ -92,47 +86,12 @@ export class Node {
    */
   async report(body, headers, clock) {
     try {
-      const { response, text } = await this.#post("/v1/undecided", body, headers, clock)
-      if (response.statusCode === 400) warn(`usage reports will not show an outage: ${text}`)
-      return response.statusCode === 204 || response.statusCode === 400
+      const { status, text } = await this.#pool.post("/v1/undecided", body, headers, clock)
+      if (status === 400) warn(`usage reports will not show an outage: ${text}`)
+      return status === 204 || status === 400
     } catch {
       return false
     }
-  }
-
-  /**
-   * The timeout counts only time in which the event loop runs. After a stall, a plain timer would fire before the loop
-   * has read the response that arrived long ago.
-   * @param {string} path
-   * @param {string | Buffer} body
-   * @param {Record<string, string>} headers
-   * @param {Clock} clock
-   * @returns {Promise<{ response: http.IncomingMessage, text: string }>}
-   */
-  #post(path, body, headers, clock) {
-    return new Promise((resolve, reject) => {
-      let connected = false
-      const fail = (/** @type {NodeJS.ErrnoException} */ error) => {
-        reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent", error instanceof TimedOut))
-      }
-      const options = { path, method: "POST", agent: this.agent, headers }
-      const request = this.http.request(this.url, options, (response) => {
-        let text = ""
-        response.setEncoding("utf8").on("data", (part) => (text += part)).on("error", fail)
-        response.on("end", () => resolve({ response, text }))
-      })
-      let ticks = 0
-      const timer = setInterval(() => {
-        clock.spent += clock.timeout / TICKS
-        if (++ticks === TICKS) request.destroy(new TimedOut("request timed out"))
-      }, clock.timeout / TICKS).unref()
-      request.on("error", fail).on("close", () => clearInterval(timer)).on("socket", (socket) => {
-        if (clock.isBackground) socket.unref()
-        connected = !socket.connecting
-        if (!connected) socket.once(this.http === https ? "secureConnect" : "connect", () => (connected = true))
-      })
-      request.end(body)
-    })
   }
 
   /** @param {string} why */

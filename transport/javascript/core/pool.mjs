@@ -1,0 +1,200 @@
+// Sends requests to one node over kept connections. node:http would take longer for each than the node does.
+
+import { validateHeaderName, validateHeaderValue } from "node:http"
+import net from "node:net"
+import nodeTLS from "node:tls"
+import { Failure } from "./errors.mjs"
+import { ResponseParser } from "./response-parser.mjs"
+
+/** @import { NodeResponse } from "./response-parser.mjs" */
+
+const IDLE_FOR = 60_000 // an idle connection is closed after this time
+const IDLE_MARGIN = 1000 // and this long before the time that its server has announced
+const TICKS = 20 // of a timeout; each is a turn of the event loop
+const LATE_TICKS = 5
+
+// All connections read into this buffer, and copy the bytes out at once.
+const readBuffer = Buffer.allocUnsafe(64 << 10)
+
+/**
+ * @typedef {object} Clock
+ * @property {number} timeout
+ * @property {number} spent
+ * @property {boolean} [isBackground] the request does not keep the process alive
+ * @property {() => void} [onLate] runs if a quarter of the timeout passes without a response
+ */
+
+/**
+ * @typedef {object} InFlight a request that awaits its response
+ * @property {ResponseParser} parser
+ * @property {Clock} clock
+ * @property {number} ticks
+ * @property {(response: NodeResponse) => void} resolve
+ * @property {(failure: Failure) => void} reject
+ */
+
+/** The connections to one node. The client bounds how many are in use. */
+export class Pool {
+  /** @type {Connection[]} */
+  #idle = []
+  /** @type {{ headers?: Record<string, string>, lines: string }} Most requests have the same object of headers. */
+  #latest = { lines: "" }
+  #isTLS
+  #options
+  #ownLines
+
+  /**
+   * @param {URL} url
+   * @param {import("node:https").AgentOptions} [tls]
+   */
+  constructor(url, tls) {
+    const host = url.hostname.replace(/^\[|\]$/g, "")
+    this.#isTLS = url.protocol === "https:"
+    const port = Number(url.port || (this.#isTLS ? 443 : 80))
+    this.#options = { host, port, servername: net.isIP(host) ? undefined : host, ...tls }
+    this.#ownLines = `Host: ${url.host}\r\n`
+    if (url.username || url.password) { // for a proxy in front of the node
+      const credentials = Buffer.from(decodeURIComponent(`${url.username}:${url.password}`))
+      this.#ownLines += `Authorization: Basic ${credentials.toString("base64")}\r\n`
+    }
+  }
+
+  /**
+   * Rejects with a Failure. Throws a TypeError if a header is invalid.
+   * @param {string} path
+   * @param {string | Buffer} body
+   * @param {Record<string, string>} headers must not change afterward
+   * @param {Clock} clock
+   */
+  post(path, body, headers, clock) {
+    if (headers !== this.#latest.headers) this.#latest = { headers, lines: this.#ownLines + linesOf(headers) }
+    const head = `POST ${path} HTTP/1.1\r\n${this.#latest.lines}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n`
+    const connection = this.#idle.pop() ?? new Connection(this.#isTLS, this.#options, this.#idle)
+    return connection.exchange(typeof body === "string" ? head + body : Buffer.concat([Buffer.from(head), body]), clock)
+  }
+}
+
+/** @param {Record<string, string>} headers */
+function linesOf(headers) {
+  let lines = ""
+  for (const [name, value] of Object.entries(headers)) {
+    validateHeaderName(name)
+    validateHeaderValue(name, value)
+    lines += `${name}: ${value}\r\n`
+  }
+  return lines
+}
+
+/** Carries one request at a time. Between two, it is in its pool's list of idle connections. */
+class Connection {
+  /** @type {InFlight | undefined} */
+  #inFlight
+  #isConnected = false // until then, no node can have got the request
+  #idleUntil = 0
+  /** @type {NodeJS.Timeout | undefined} It outlasts a request, because restarting it is cheaper than making one. */
+  #timer
+  #timerDelay = 0
+  #idle
+  #socket
+
+  /**
+   * @param {boolean} isTLS
+   * @param {net.TcpNetConnectOpts} options
+   * @param {Connection[]} idle
+   */
+  constructor(isTLS, options, idle) {
+    const callback = (/** @type {number} */ size) => {
+      this.#receive(readBuffer.toString("latin1", 0, size))
+      return true
+    }
+    const reading = { ...options, onread: { buffer: readBuffer, callback } }
+    this.#idle = idle
+    /** @type {net.Socket} */
+    const socket = isTLS ? nodeTLS.connect(reading) : net.connect(reading)
+    socket.setNoDelay(true).setKeepAlive(true, 1000)
+    socket.once(isTLS ? "secureConnect" : "connect", () => (this.#isConnected = true))
+    socket.on("data", (part) => this.#receive(part.toString("latin1"))) // in a runtime that ignores onread
+    socket.on("end", () => this.#receive(undefined))
+    socket.on("error", (/** @type {NodeJS.ErrnoException} */ error) => this.#fail(error.message || String(error.code)))
+    socket.on("close", () => this.#fail("the connection closed"))
+    this.#socket = socket
+  }
+
+  /**
+   * @param {string | Buffer} request
+   * @param {Clock} clock
+   * @returns {Promise<NodeResponse>}
+   */
+  exchange(request, clock) {
+    return new Promise((resolve, reject) => {
+      this.#inFlight = { parser: new ResponseParser(), clock, ticks: 0, resolve, reject }
+      this.#socket.write(request)
+      if (clock.isBackground) this.#socket.unref()
+      else this.#socket.ref()
+      this.#tickIn(clock.timeout / TICKS)
+    })
+  }
+
+  /** @param {string | undefined} bytes is undefined if the server has closed the connection */
+  #receive(bytes) {
+    if (!this.#inFlight) return this.#close() // the next request must not take them for its response
+    const { parser, resolve } = this.#inFlight
+    let response
+    try {
+      response = bytes === undefined ? parser.end() : parser.push(bytes)
+    } catch (error) {
+      return this.#fail(/** @type {Error} */ (error).message)
+    }
+    if (!response) return
+    this.#inFlight = undefined
+    resolve(response)
+    const idleFor = Math.min(response.idleFor - IDLE_MARGIN, IDLE_FOR)
+    const isRequestSent = this.#socket.writableLength === 0 // a server may refuse a body before it has read that
+    if (!parser.isReusable() || !isRequestSent || idleFor <= 0) return this.#close()
+    this.#idleUntil = performance.now() + idleFor
+    this.#socket.unref()
+    this.#idle.push(this)
+  }
+
+  /** @param {number} delay */
+  #tickIn(delay) {
+    if (this.#timer && delay === this.#timerDelay) {
+      this.#timer.refresh()
+      return
+    }
+    clearTimeout(this.#timer)
+    this.#timer = setTimeout(() => this.#tick(), delay).unref()
+    this.#timerDelay = delay
+  }
+
+  /**
+   * A timeout counts only time in which the event loop runs. After a stall, a plain timer would fire before the loop has
+   * read the response that arrived long ago.
+   */
+  #tick() {
+    if (!this.#inFlight) {
+      const left = this.#idleUntil - performance.now()
+      return left > 0 ? this.#tickIn(left) : this.#close()
+    }
+    const { clock } = this.#inFlight
+    const ticks = ++this.#inFlight.ticks
+    clock.spent += clock.timeout / TICKS
+    if (ticks === TICKS) return this.#fail("request timed out", true)
+    if (ticks === LATE_TICKS) clock.onLate?.()
+    this.#tickIn(clock.timeout / TICKS)
+  }
+
+  /** @param {string} message */
+  #fail(message, hasTimedOut = false) {
+    this.#inFlight?.reject(new Failure(message, this.#isConnected ? "unknown" : "unsent", hasTimedOut))
+    this.#inFlight = undefined
+    this.#close()
+  }
+
+  #close() {
+    clearTimeout(this.#timer)
+    this.#socket.destroy()
+    const at = this.#idle.indexOf(this)
+    if (at >= 0) this.#idle.splice(at, 1)
+  }
+}

@@ -1,0 +1,45 @@
+"""Writes the HTTP/1.1 request of an attempt. It does no I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from stint._core.batch import _Batch
+    from stint._core.node import _Node
+
+_LINE_BREAK = re.compile(r"[\r\n]")
+
+
+class _RequestWriter:
+    """Writes the requests to one node. Threads can share it."""
+
+    def __init__(self, node: _Node) -> None:
+        host = f"[{node.host.partition('%')[0]}]" if ":" in node.host else node.host
+        if not host.isascii():
+            host = host.encode("idna").decode()
+        has_default_port = node.port == (443 if node.https else 80)
+        self._host = host if has_default_port else f"{host}:{node.port}"
+        self._latest: tuple[Mapping[str, str], bytes] = ({}, b"")  # most requests have the same dict of headers
+
+    def encode(self, batch: _Batch, seconds: float) -> bytes:
+        """Raises ValueError if a header is invalid."""
+        headers, lines = self._latest
+        if headers is not batch.headers:
+            lines = _header_lines({"Host": self._host, **batch.headers})
+            self._latest = (batch.headers, lines)
+        body = batch.encode(seconds)
+        return b"POST %s HTTP/1.1\r\n%sContent-Length: %d\r\n\r\n%s" % (batch.route.path.encode(), lines, len(body), body)
+
+
+def _header_lines(headers: Mapping[str, str | bytes]) -> bytes:
+    lines = ""
+    for name, value in headers.items():
+        text = value.decode("latin-1") if isinstance(value, bytes) else value  # a token may come straight from a file
+        line = f"{name}: {text}"
+        if _LINE_BREAK.search(line):
+            raise ValueError(f"the header {name} contains a line break")
+        lines += line + "\r\n"
+    return lines.encode("latin-1")
