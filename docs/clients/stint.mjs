@@ -13,7 +13,8 @@
 import { createHash, randomUUID } from "node:crypto"
 import { STATUS_CODES, validateHeaderName, validateHeaderValue } from "node:http"
 import net from "node:net"
-import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises"
+import { setImmediate as inNextTurn } from "node:timers"
+import { setTimeout as sleep } from "node:timers/promises"
 import nodeTLS from "node:tls"
 
 // -------------------------------------------------------------------------------------------------------------------------------
@@ -374,7 +375,7 @@ class Batch {
     this.#options = options
     this.#error = cluster.nodes[0].why
     /** The indexes of the items that may be sent. */
-    this.pending = [...items.keys()]
+    this.pending = items.map((_, n) => n)
   }
 
   decisions() {
@@ -383,43 +384,60 @@ class Batch {
 
   /** Tries the nodes for as long as items are pending and time remains. */
   async send() {
-    const all = this.#cluster.order(this.#options.first)
+    const { first } = this.#options
+    const holder = this.#route === ROUTES.check && !first ? this.#cluster.holders.find(this.#items) : undefined
+    const all = this.#cluster.order(first ?? holder)
     const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now())
     this.#lacksRoute = nodes.length < all.length
     let left = this.#cluster.timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
     for (const node of nodes) {
       const share = node === nodes.at(-1) ? 1 : node.failures ? 0.25 : 0.75 // leave time for failover
       if (this.pending.length === 0 || left * share < 1) break
-      left -= Math.min(await this.#attempt(node, left * share), left * share)
+      const onLate = node === holder && nodes.length > 1 ? () => this.#promptFailover(nodes[1]) : undefined
+      const clock = { timeout: left * share, spent: 0, onLate }
+      await this.#attempt(node, clock)
+      left -= Math.min(clock.spent, clock.timeout)
     }
   }
 
   /**
-   * @param {Node} node
-   * @param {number} time
-   * @returns {Promise<number>} the time that it took
+   * Peeks at a key through another node. Only a forward shows the cluster that a holder hangs, and a failover that began
+   * with the retry would end too late. An earlier retry would count twice whenever the holder resumes.
+   * @param {Node} other
    */
-  async #attempt(node, time) {
-    const clock = { timeout: time, spent: 0 }
+  #promptFailover(other) {
+    const { key, limits } = this.#items[0].fields
+    this.#cluster.peek(other, { key, limits })
+  }
+
+  /**
+   * @param {Node} node
+   * @param {Clock} clock
+   */
+  async #attempt(node, clock) {
+    const items = this.pending.map((n) => this.#items[n])
     const { trace } = this.#options
     const headers = trace ? { ...trace, ...this.#cluster.headers } : this.#cluster.headers
     try {
-      this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time), headers, clock))
+      const { answers, holders } = await node.ask(this.#route, items.length, this.#encode(items, clock.timeout), headers, clock)
+      this.#cluster.holders.learn(items, holders)
+      this.#recordAnswers(node, answers)
     } catch (error) {
       if (!(error instanceof Failure)) throw error
       this.#recordFailure(node, error)
     }
-    return clock.spent
   }
 
-  /** @param {number} time */
-  #encode(time) {
-    const items = this.pending.map((n) => this.#items[n])
+  /**
+   * @param {Item[]} items
+   * @param {number} time
+   */
+  #encode(items, time) {
     const texts = items.map(({ wait, json }) => (wait instanceof Wait ? wait.encode() : json))
     const timeout = Math.min(Math.max(Math.floor(time * 0.9), 1), 10_000) // the node must time out before the client
     const text = `{"${this.#route.items}":[${texts.join(",")}],"timeout_ms":${timeout}}\n`
-    const attached = items.flatMap((item) => item.attached ?? [])
-    return attached.length > 0 ? Buffer.concat([Buffer.from(text), ...attached]) : text
+    if (!items.some((item) => item.attached)) return text
+    return Buffer.concat([Buffer.from(text), ...items.flatMap((item) => item.attached ?? [])])
   }
 
   /**
@@ -477,6 +495,91 @@ class Batch {
     }
     return Object.assign(this.#cluster.undecided(this.#error, this.#hasTimedOut), this.#lacksRoute && { unsupported: true })
   }
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// holders.mjs: Remembers which node holds a key, so that its next check needs no forward. It does no I/O.
+//
+// A response names the node that sent it, and the holder of each key that is not hot. A wrong entry costs one forward.
+
+const MAX_HOLDERS = 65_536 // of keys; a power of two
+const MAX_ROUTED_CHECKS = 8 // the keys of a larger call rarely have one holder, and they share the cost of a forward
+const ROUTED_FIELDS = new Set(["key", "limits", "hits", "id"])
+// A short-lived program should open no further connections. A holder may have no listed address, hence the pause.
+const IDENTIFY_AFTER_CHECKS = 100
+const IDENTIFY_PAUSE = 5000
+
+class Holders {
+  /** @type {Uint8Array | undefined} Has the holder's position among the nodes, from 1. Keys that share a slot take turns. */
+  #slots
+  #unknown = 0 // checks whose holder had no known address, since the nodes were last identified
+  #identifyAt = 0
+  #nodes
+
+  /** @param {Node[]} nodes */
+  constructor(nodes) {
+    this.#nodes = nodes
+  }
+
+  /**
+   * Returns the healthy node that holds the keys of all items, if there is one.
+   * @param {Item[]} items
+   */
+  find(items) {
+    if (!this.#slots || items.length > MAX_ROUTED_CHECKS) return undefined
+    let position = 0
+    for (const item of items) {
+      const own = isRoutable(item) ? this.#slots[slotOfKey(item.fields.key)] : 0
+      if (own === 0 || (position > 0 && own !== position)) return undefined
+      position = own
+    }
+    const node = this.#nodes[position - 1]
+    return node?.failures === 0 && node.drainingUntil <= performance.now() ? node : undefined
+  }
+
+  /**
+   * @param {Item[]} items
+   * @param {unknown} names the field `holders` of their response
+   */
+  learn(items, names) {
+    if (!Array.isArray(names) || items.length > MAX_ROUTED_CHECKS) return
+    this.#slots ??= new Uint8Array(MAX_HOLDERS)
+    for (const [at, item] of items.entries()) {
+      if (!isRoutable(item)) continue
+      const name = names[at]
+      const position = name ? this.#nodes.findIndex((node) => node.name === name) + 1 : 0
+      this.#slots[slotOfKey(item.fields.key)] = position
+      if (name && position === 0) this.#unknown++
+    }
+  }
+
+  /** Says whether to ask all nodes for their names now. That also finds one that another has replaced. */
+  takeIdentification() {
+    if (this.#unknown < IDENTIFY_AFTER_CHECKS || performance.now() < this.#identifyAt) return false
+    this.#unknown = 0
+    this.#identifyAt = performance.now() + IDENTIFY_PAUSE
+    return true
+  }
+}
+
+/**
+ * Other checks stay with the client's own node. A settlement must not overtake its reservation, a refund or a pause clears
+ * what that node has cached, and a waiter would need a poll for wakes at every node.
+ * @param {Item} item
+ */
+function isRoutable({ fields, wait }) {
+  for (const name in fields) if (fields[name] !== undefined && !ROUTED_FIELDS.has(name)) return false
+  return !wait && typeof fields.key === "string" && (fields.hits ?? 1) >= 0
+}
+
+/**
+ * Hashes with FNV-1a, so that the table keeps no keys.
+ * @param {string} key
+ */
+function slotOfKey(key) {
+  let hash = 0x811c9dc5
+  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
+  return (hash ^ (hash >>> 16)) & (MAX_HOLDERS - 1)
 }
 
 // -------------------------------------------------------------------------------------------------------------------------------
@@ -1148,6 +1251,7 @@ class Outages {
 
 const MAX_IN_FLIGHT = 4 // requests of one lane, each with a connection
 const MAX_BATCH_BYTES = 256 * 1024
+const PROBE = { key: "stint-client-probe-0", limits: ["1/1s"] }
 const PROBE_PAUSE = 250 // between two probes of a node that has failed
 const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
 const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last given a place
@@ -1182,7 +1286,10 @@ class Cluster {
    */
   constructor(nodes, token, timeout, onError, instances, traceContext) {
     this.nodes = nodes
+    this.holders = new Holders(nodes)
+    /** @type {Record<string, string>} */
     this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
+    if (nodes.length > 1) this.headers["Stint-Holders"] = "true"
     this.timeout = timeout
     this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
     this.isLocal = onError === "local"
@@ -1192,9 +1299,10 @@ class Cluster {
 
   /** Returns the headers of the caller's trace, if it has one. */
   trace() {
+    if (!this.#traceContext) return undefined
     /** @type {Record<string, string>} */
     const headers = {}
-    this.#traceContext?.(headers)
+    this.#traceContext(headers)
     const valid = Object.entries(headers).filter(([, value]) => /^[ -~]*$/.test(value))
     return valid.length > 0 ? Object.fromEntries(valid) : undefined
   }
@@ -1259,7 +1367,8 @@ class Cluster {
    */
   call(route, fields, { attached, weight = attached?.length ?? 0, first, trace } = {}) {
     const texts = fields.attributes && textsOf(fields.attributes)
-    const json = JSON.stringify(route === "wait" ? fields.ticket : { ...fields, attributes: texts, attached: attached?.length })
+    const sent = texts || attached ? { ...fields, attributes: texts, attached: attached?.length } : fields
+    const json = JSON.stringify(route === "wait" ? fields.ticket : sent)
     return this.submit(ROUTES[route], { fields, json, attached, weight }, { first, trace })
   }
 
@@ -1275,7 +1384,7 @@ class Cluster {
     const isUpload = route === ROUTES.begin && item.weight > 0 // it must not hold up other requests
     let lane = this.#lanes.find((lane) => lane.route === route && lane.first === first && lane.isUpload === isUpload)
     if (!lane) this.#lanes.push((lane = { route, first, isUpload, queue: [], workers: 0, isStarting: false }))
-    if (!lane.isStarting && lane.workers < MAX_IN_FLIGHT) this.#work(lane)
+    if (!lane.isStarting && lane.workers < MAX_IN_FLIGHT) this.#startWorker(lane)
     const { queue } = lane
     return new Promise((resolve, reject) => queue.push({ item, options, resolve, reject }))
   }
@@ -1297,10 +1406,14 @@ class Cluster {
   }
 
   /** @param {Lane} lane */
-  async #work(lane) {
+  #startWorker(lane) {
     lane.isStarting = true
     lane.workers++
-    await nextTurn()
+    inNextTurn(() => this.#work(lane))
+  }
+
+  /** @param {Lane} lane */
+  async #work(lane) {
     lane.isStarting = false
     while (lane.queue.length > 0) {
       let count = 0
@@ -1330,7 +1443,9 @@ class Cluster {
       if (calls.length === 1) return calls[0].resolve(this.#refusal(error))
       isRefused = true
     }
-    const again = new Set(calls.length > 1 && (isRefused || batch.isBusy) ? batch.pending : [])
+    const mustHalve = calls.length > 1 && (isRefused || batch.isBusy)
+    if (!mustHalve) return batch.decisions().forEach((decision, n) => calls[n].resolve(decision))
+    const again = new Set(batch.pending)
     batch.decisions().forEach((decision, n) => again.has(n) || calls[n].resolve(decision))
     const rest = calls.filter((_, n) => again.has(n))
     for (const half of [rest.splice(0, rest.length >> 1), rest]) if (half.length > 0) await this.#deliver(lane, half)
@@ -1354,6 +1469,22 @@ class Cluster {
   async #send(batch) {
     await batch.send()
     for (const node of this.nodes) if (node.failures > 0 && !node.isProbed) this.#probe(node)
+    if (this.holders.takeIdentification()) for (const node of this.nodes) this.peek(node, PROBE)
+  }
+
+  /**
+   * Sends a peek to one node, and returns whether that has responded. It does not keep the process alive.
+   * @param {Node} node
+   * @param {Fields} check
+   */
+  async peek(node, check) {
+    const body = JSON.stringify({ checks: [{ ...check, hits: 0 }] })
+    try {
+      await node.ask(ROUTES.check, 1, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
+      return true
+    } catch {
+      return false
+    }
   }
 
   /**
@@ -1362,13 +1493,11 @@ class Cluster {
    */
   async #probe(node) {
     node.isProbed = true
-    const body = JSON.stringify({ checks: [{ key: "stint-client-probe-0", limits: ["1/1s"], hits: 0 }] })
     const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR
     while (node.failures > 0 && isAwaited()) {
-      try {
-        await node.ask(ROUTES.check, 1, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
+      if (await this.peek(node, PROBE)) {
         node.recover()
-      } catch {
+      } else {
         if (node.failures > 0) node.downUntil = performance.now() + this.timeout + PROBE_PAUSE + 2000
         await sleep(PROBE_PAUSE, undefined, { ref: false })
       }
@@ -1869,6 +1998,7 @@ const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that sh
 
 /** One node. After a failure it is tried last. Once a probe has failed too, it is down, and no call waits for it. */
 class Node {
+  name = "" // in its cluster, as its latest response to a check has it
   failures = 0 // since the last response
   why = "" // describes the last failure
   isProbed = false
@@ -1890,13 +2020,13 @@ class Node {
   }
 
   /**
-   * Returns the answers to `count` items. Throws Invalid or Failure.
+   * Returns the answers to `count` items, and the names of their holders. Throws Invalid or Failure.
    * @param {Route} route
    * @param {number} count
    * @param {string | Buffer} body
    * @param {Record<string, string>} headers
    * @param {Clock} clock
-   * @returns {Promise<Fields[]>}
+   * @returns {Promise<{ answers: Fields[], holders: unknown }>}
    */
   async ask(route, count, body, headers, clock) {
     const { status, isJSON, closes, text } = await this.#pool.post(route.path, body, headers, clock)
@@ -1906,9 +2036,10 @@ class Node {
     } catch (error) {
       throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
     }
-    const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
+    const { [route.answers]: answers, detail, node, holders } = /** @type {Fields} */ (fields ?? {})
     if (closes) this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
-    if (Array.isArray(answers) && answers.length === count) return answers
+    if (typeof node === "string") this.name = node
+    if (Array.isArray(answers) && answers.length === count) return { answers, holders }
     const problem = String(detail ?? `unexpected status ${status} ${STATUS_CODES[status]}`)
     if (status === 400 || status === 413) throw new Invalid(problem)
     if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")

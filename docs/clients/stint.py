@@ -49,6 +49,13 @@ _log = logging.getLogger("stint")
 # --------------------------------------------------------------------------------------------------------------------------------
 # decision.py: The result of a check.
 
+# Each decision gets a list and a dict of its own in place of None.
+_ZERO_FIELDS: dict[str, Any] = dict(
+    via="", limit=0, remaining=0, reset_ms=0, retry_ms=0, by="", rule="", current=0,
+    never=False, repeat=False, settled=False, paused=False, shadow=None, receipt="", error="",
+    status=0, headers=None, body="", waited_ms=0,
+)
+
 
 class Decision(dict[str, Any]):
     """The result of one check: a dict with the API's response fields. It is truthy if the check is allowed.
@@ -60,9 +67,7 @@ class Decision(dict[str, Any]):
     _unanswered: Literal["", "failure", "timeout"] = ""  # why no node has the check in its usage
 
     def __init__(self, fields: Mapping[str, Any] | Iterable[tuple[str, Any]] = (), **more: Any) -> None:
-        super().__init__(via="", limit=0, remaining=0, reset_ms=0, retry_ms=0, by="", rule="", current=0)
-        self.update(never=False, repeat=False, settled=False, paused=False, shadow=[], receipt="", error="")
-        self.update(status=0, headers={}, body="", waited_ms=0)
+        super().__init__(_ZERO_FIELDS, shadow=[], headers={})
         self.update(fields, **more)
 
     def __bool__(self) -> bool:
@@ -260,6 +265,79 @@ def _parse_duration(text: str) -> float:
 
 
 # --------------------------------------------------------------------------------------------------------------------------------
+# holders.py: Remembers which node holds a key, so that its next check needs no forward. It does no I/O.
+
+_MAX_HOLDERS = 65_536  # of keys
+_MAX_ROUTED_CHECKS = 8  # the keys of a larger call rarely have one holder, and they share the cost of a forward
+_ROUTED_FIELDS = frozenset(("key", "limits", "hits", "id"))
+# A short-lived program should open no further connections. A holder may have no listed address, hence the pause.
+_IDENTIFY_AFTER_CHECKS = 100
+_IDENTIFY_PAUSE = 5
+
+
+class _Holders:
+    """A response names the node that sent it, and the holder of each key that is not hot.
+
+    A wrong entry costs one forward, so threads share it without a lock.
+    """
+
+    def __init__(self, nodes: list[_Node]) -> None:
+        self._nodes = nodes[:255]  # a position must fit into a byte
+        self._slots = bytearray(_MAX_HOLDERS)  # the holder's position among the nodes, from 1; keys that share one take turns
+        self._unknown = 0  # checks whose holder had no known address, since the nodes were last identified
+        self._identify_at = 0.0
+
+    def find(self, slots: list[int]) -> _Node | None:
+        """Returns the healthy node that holds the keys of all slots, if there is one."""
+        position = self._slots[slots[0]]
+        for slot in slots:
+            if not position or self._slots[slot] != position:
+                return None
+        node = self._nodes[position - 1]
+        return node if not node.failures and node.draining_until <= time.monotonic() else None
+
+    def learn(self, slots: list[int], names: object) -> None:
+        """Takes the field `holders` of a response."""
+        if not isinstance(names, list) or len(names) != len(slots):  # a retry has left some checks out
+            return
+        for slot, name in zip(slots, names):
+            self._slots[slot] = self._position_of(name) if name else 0
+
+    def take_identification(self) -> bool:
+        """Reports whether to ask all nodes for their names now. That also finds one that another has replaced."""
+        if self._unknown < _IDENTIFY_AFTER_CHECKS or time.monotonic() < self._identify_at:
+            return False
+        self._unknown = 0
+        self._identify_at = time.monotonic() + _IDENTIFY_PAUSE
+        return True
+
+    def _position_of(self, name: object) -> int:
+        for position, node in enumerate(self._nodes, 1):
+            if node.name == name:
+                return position
+        self._unknown += 1
+        return 0
+
+
+def _holder_slots(items: list[_Item]) -> list[int]:
+    """Returns the slot of each check's key, or none if the call must stay with the client's own node.
+
+    A settlement must not overtake its reservation, a refund or a pause clears what that node has cached, and a waiter
+    would need a poll for wakes at every node.
+    """
+    if len(items) > _MAX_ROUTED_CHECKS:
+        return []
+    slots = []
+    for item in items:
+        key, hits = item.fields.get("key"), item.fields.get("hits", 1)
+        is_plain = _ROUTED_FIELDS.issuperset(item.fields) and isinstance(hits, int) and hits >= 0
+        if not is_plain or item.wait:
+            return []
+        slots.append(hash(key) % _MAX_HOLDERS)
+    return slots
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
 # item.py: Encodes the entries of a call.
 
 
@@ -324,6 +402,8 @@ _UNDECIDED = _Route("/v1/undecided", "outages", "", _MAX_OUTAGES)
 # --------------------------------------------------------------------------------------------------------------------------------
 # response.py: Decodes a node's response into answers, or into the kind of its failure.
 
+_decode_json = json.JSONDecoder().decode
+
 
 class _NothingSpent(OSError):
     """A failure after which the node has certainly not counted the checks."""
@@ -337,21 +417,27 @@ class _Unsupported(_NothingSpent):
     """A gateway in front of the node does not pass this route."""
 
 
+class _Answers(NamedTuple):
+    decisions: list[Decision]
+    node: object  # the name of the node that has responded, if it gives that
+    holders: object  # likewise, a list with the name of each check's holder
+
+
 class _Response(NamedTuple):
     status: int
     content_type: str
     body: bytes
     closes: bool  # a node that is shutting down closes each connection
 
-    def answers(self, route: _Route, count: int) -> list[Decision]:
+    def answers(self, route: _Route, count: int) -> _Answers:
         """Raises ValueError if an item is invalid, and OSError if the node failed."""
         try:
-            fields = json.loads(self.body) if "json" in self.content_type else {}  # or a proxy's error page
+            fields = _decode_json(self.body.decode()) if "json" in self.content_type else {}  # or a proxy's error page
             answers = [Decision(a) for a in fields.get(route.answers, ())]
         except (ValueError, TypeError, AttributeError) as error:
             raise OSError(f"malformed response: {error}") from error
         if len(answers) == count:
-            return answers
+            return _Answers(answers, fields.get("node"), fields.get("holders"))
         problem = str(fields.get("detail") or f"unexpected status {self.status} {http.client.responses.get(self.status, '')}")
         if self.status in (400, 413):
             raise ValueError(problem)
@@ -389,11 +475,15 @@ class _Batch:
         self.headers = {**trace, **cluster.headers} if trace else cluster.headers
         self.pending = list(range(len(items)))  # the indexes of the items that may be sent
         # Only time that is spent on nodes counts, not that in a queue or a stalled event loop.
-        self.time_left = cluster.timeout + sum(item.weight for item in items) / _BYTES_PER_SECOND
+        self.time_left = cluster.timeout
+        for item in items:
+            self.time_left += item.weight / _BYTES_PER_SECOND
+        self._slots = _holder_slots(items) if route is _CHECK else []
+        self.holder = cluster.holders.find(self._slots) if self._slots else None  # of all its keys
         self.is_busy = False  # a node has had no room for the call
         self._answers: dict[int, Decision] = {}
         self._error = cluster.nodes[0].last_error
-        self._first = first
+        self._first = first or self.holder
         self._retried = False
         self._lacks_route = False
         self._has_timed_out = False  # in its latest failure
@@ -428,14 +518,20 @@ class _Batch:
 
     def encode(self, seconds: float) -> bytes:
         """Returns the body of an attempt."""
-        items = [self.items[n] for n in self.pending]
-        texts = (item.wait.encode() if item.wait else item.json for item in items)
+        texts, attached = [], []
+        for n in self.pending:
+            item = self.items[n]
+            texts.append(item.wait.encode() if item.wait else item.json)
+            attached.append(item.attached)
         timeout_ms = min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
         text = b'{"%s":[%s],"timeout_ms":%d}\n' % (self.route.items.encode(), b",".join(texts), timeout_ms)
-        return b"".join([text, *(item.attached for item in items)])
+        return b"".join([text, *attached])
 
     def record_response(self, node: _Node, response: _Response) -> None:
-        answers = response.answers(self.route, len(self.pending))
+        answers, name, holders = response.answers(self.route, len(self.pending))
+        if name:
+            node.name = name
+            self.cluster.holders.learn(self._slots, holders)
         node.recover()
         if response.closes:
             node.draining_until = time.monotonic() + _DRAINING_SECONDS
@@ -451,7 +547,7 @@ class _Batch:
                 answer._node = node
             if self.route is _CHECK and answer["via"] == "unavailable":
                 self.pending.append(n)
-        if self.route is _CHECK:
+        if self.route is _CHECK and self.pending:
             self._drop_unsafe_retries()
 
     def record_failure(self, node: _Node, error: Exception) -> None:
@@ -898,6 +994,7 @@ class _Node:
         self.host: str = url.hostname
         self.port: int = url.port
         self.https = url.scheme == "https"
+        self.name: object = None  # in its cluster, as its latest response to a check has it
         self.failures = 0  # since the last response
         self.last_error = ""
         self.down_until = 0.0  # it lapses if the probes stop, as they do after a fork
@@ -1336,6 +1433,9 @@ class _Cluster:
             raise ValueError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
         self.nodes = random.sample([_Node(a) for a in addresses], len(addresses))  # spreads the load
         self.headers = {"Content-Type": "application/json", **({"Stint-Token": token} if token else {})}
+        if len(self.nodes) > 1:
+            self.headers["Stint-Holders"] = "true"
+        self.holders = _Holders(self.nodes)
         self.timeout = timeout
         self.fail_open = on_error != "deny"  # "local" fails open where it knows no limit
         self.is_local = on_error == "local"
@@ -1366,8 +1466,9 @@ class _Cluster:
     def trace(self) -> dict[str, str]:
         """Returns the headers of the caller's trace."""
         headers: dict[str, str] = {}
-        if self._trace_context:
-            self._trace_context(headers)
+        if not self._trace_context:
+            return headers
+        self._trace_context(headers)
         return {name: value for name, value in headers.items() if re.fullmatch(r"[ -~]*", value)}
 
     def undecided(self, error: str, has_timed_out: bool = False) -> Decision:
@@ -1424,25 +1525,47 @@ class _Cluster:
 
 
 # --------------------------------------------------------------------------------------------------------------------------------
-# probe.py: The call that finds out when a failed node responds again. It does no I/O.
+# probe.py: The peeks that a client sends for its own sake. They do no I/O.
 
 _PROBE_PAUSE = 0.25  # seconds between two probes of a node that has failed
 
 
-class _Probe(_Batch):
-    """A peek that asks whether a node responds."""
+class _Peek(_Batch):
+    """A peek for one node that nobody waits for. The response has the node's name."""
 
-    def __init__(self, cluster: _Cluster) -> None:
-        super().__init__(cluster, _CHECK, [_Item.of({"key": "stint-client-probe-0", "limits": ["1/1s"], "hits": 0})])
+    def __init__(self, cluster: _Cluster, key: object = "stint-client-probe-0", limits: Any = ("1/1s",)) -> None:
+        super().__init__(cluster, _CHECK, [_Item.of({"key": key, "limits": limits, "hits": 0})])
 
     def record_response(self, node: _Node, response: _Response) -> None:
         with contextlib.suppress(ValueError):
-            response.answers(_CHECK, 1)
+            node.name = response.answers(_CHECK, 1).node
+
+    def record_failure(self, node: _Node, error: Exception) -> None:
+        _log.debug("%s failed a peek: %s", node.address, error)
+
+
+class _Probe(_Peek):
+    """Asks whether a node that has failed responds again."""
+
+    def record_response(self, node: _Node, response: _Response) -> None:
+        super().record_response(node, response)
         node.recover()
 
     def record_failure(self, node: _Node, error: Exception) -> None:
         if node.failures:  # otherwise it has answered a caller meanwhile
             node.down_until = time.monotonic() + self.cluster.timeout + _PROBE_PAUSE + 2
+
+
+def _prompt_failover(batch: _Batch, start_peek: Callable[[_Peek, _Node], None]) -> None:
+    """Peeks at a key through another node, because its holder is late.
+
+    Only a forward shows the cluster that a holder hangs, and a failover that began with the retry would end too late.
+    An earlier retry would count twice whenever the holder resumes.
+    """
+    others = [node for node in batch.cluster.order(None) if node is not batch.holder]
+    check = batch.items[0].fields
+    if others:
+        start_peek(_Peek(batch.cluster, check.get("key"), check.get("limits")), others[0])
 
 
 # --------------------------------------------------------------------------------------------------------------------------------
@@ -1686,17 +1809,25 @@ class Client:
 
     def _send(self, batch: _Batch) -> None:
         for node, seconds in batch.attempts():
-            self._attempt(batch, node, seconds)
+            on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
+            self._attempt(batch, node, seconds, on_late)
+        if self._cluster.holders.take_identification():
+            for node in self._cluster.nodes:
+                self._start_peek(_Peek(self._cluster), node)
         for node in self._cluster.nodes:
             if node.failures and not (node in self._probes and self._probes[node].is_alive()):
                 self._probes[node] = threading.Thread(target=self._probe, args=(node,), name="stint-probe", daemon=True)
                 with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
                     self._probes[node].start()
 
-    def _attempt(self, batch: _Batch, node: _Node, seconds: float) -> None:
+    def _start_peek(self, peek: _Peek, node: _Node) -> None:
+        with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+            threading.Thread(target=self._attempt, args=(peek, node, peek.time_left), name="stint-peek", daemon=True).start()
+
+    def _attempt(self, batch: _Batch, node: _Node, seconds: float, on_late: Callable[[], None] | None = None) -> None:
         began = time.monotonic()
         try:
-            batch.record_response(node, self._pools[node].post(batch, seconds))
+            batch.record_response(node, self._pools[node].post(batch, seconds, on_late))
         except (OSError, http.client.HTTPException) as error:
             batch.record_failure(node, error)
         batch.time_left -= min(time.monotonic() - began, seconds)

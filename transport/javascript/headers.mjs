@@ -23,7 +23,12 @@ function utf8(value) {
  * @param {Record<string, string>} headers
  */
 export function latin1Headers(headers) {
-  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, Buffer.from(value).toString("latin1")]))
+  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, latin1(value)]))
+}
+
+/** @param {string} text */
+function latin1(text) {
+  return /[\x80-\uffff]/.test(text) ? Buffer.from(text).toString("latin1") : text
 }
 
 /**
@@ -31,7 +36,7 @@ export function latin1Headers(headers) {
  * @param {Record<string, string>} headers a policy's
  */
 export function setHeaders(res, headers) {
-  for (const [name, value] of Object.entries(latin1Headers(headers))) res.setHeader(name, value)
+  for (const name of Object.keys(headers)) res.setHeader(name, latin1(headers[name]))
 }
 
 /**

@@ -16,11 +16,15 @@ function utf8(value) {
 }
 
 function latin1Headers(headers) {
-  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, Buffer.from(value).toString("latin1")]))
+  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, latin1(value)]))
+}
+
+function latin1(text) {
+  return /[\x80-\uffff]/.test(text) ? Buffer.from(text).toString("latin1") : text
 }
 
 function setHeaders(res, headers) {
-  for (const [name, value] of Object.entries(latin1Headers(headers))) res.setHeader(name, value)
+  for (const name of Object.keys(headers)) res.setHeader(name, latin1(headers[name]))
 }
 
 function replaceRequestHeaders(headers, verdict) {

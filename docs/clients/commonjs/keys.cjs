@@ -9,6 +9,7 @@ const { isIPv4, isIPv6 } = require("node:net")
 
 const MAX_VALUE_BYTES = 128
 const IPV4_PREFIXES = [0xffffn, 0x64ff9bn << 64n] // the first 96 bits of IPv4-mapped and NAT64 addresses
+const MAPPED = "::ffff:" // how a server that listens on IPv6 begins the address of an IPv4 client
 const PRIVATE = /^ip=(127\.|10\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1\/|f[cd][\da-f]{2}:)/
 const BARE = /^[\w.@~:+/-]+$/ // more than in a policy, so that key=user:42 needs no quotes in a shell
 const INVISIBLE = /[\p{Cc}\p{Cs}\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/gu
@@ -30,6 +31,8 @@ function prefixOf({ bits, value }, length) {
 }
 
 function addressKey(text, ipv6Prefix = 64) {
+  if (isIPv4(text)) return `ip=${text}`
+  if (text.startsWith(MAPPED) && isIPv4(text.slice(MAPPED.length))) return `ip=${text.slice(MAPPED.length)}`
   const address = parseAddress(text)
   if (!address) return `ip=${written(text || "unknown")}` // a Unix socket has none
   if (address.bits === 32) return `ip=${[24n, 16n, 8n, 0n].map((shift) => (address.value >> shift) & 255n).join(".")}`

@@ -24,6 +24,7 @@ const QUOTA_EXCEEDED = {
 class Limits {
   #cluster
   #limits
+  #allLimits
   #key
   #skip
   #framework
@@ -32,6 +33,7 @@ class Limits {
     if (!cluster) throw new TypeError("limits needs a Client: use rateLimit(new Client([…]), { limits })")
     this.#cluster = cluster
     this.#limits = ratesOf(cluster, "limits", limits)
+    this.#allLimits = this.#limits.join()
     this.#key = key
     this.#skip = skip
     this.#framework = framework
@@ -52,10 +54,12 @@ class Limits {
     const caller = this.#callerOf(incoming, await this.#key?.(request))
     const check = { key: `\x01${POLICY}\x1f${rule}\x1f${caller}`, limits: this.#limits }
     // One middleware may be on a route twice. Without a name, it has one counter there, and must spend only once.
-    const counted = Reflect.get(Object(request), COUNTED) ?? new Map()
-    const identity = `${check.key} ${check.limits}`
-    const verdict = counted.get(identity) ?? (await this.#check(request, rule, check))
-    if (this.declaration.name === undefined && verdict.allowed) Reflect.set(request, COUNTED, counted.set(identity, verdict))
+    const counted = Reflect.get(Object(request), COUNTED)
+    const identity = `${check.key} ${this.#allLimits}`
+    const verdict = counted?.get(identity) ?? (await this.#check(request, rule, check))
+    if (this.declaration.name === undefined && verdict.allowed) {
+      Reflect.set(request, COUNTED, (counted ?? new Map()).set(identity, verdict))
+    }
     if (!verdict.allowed && verdict.by && mayBeSilentProxy(incoming, caller)) {
       this.#cluster.warnOnce("a limit has denied a local or private address. If that is a proxy, all clients share the limit: " +
         `let it set X-Forwarded-For, and ${this.#framework.proxyHint}`)
@@ -74,7 +78,9 @@ class Limits {
   }
 
   #callerOf({ peer = "", headers }, value) {
-    if (nameOfObject({ value })) throw new TypeError("the key function returned an object: return a string or a number")
+    if (typeof value !== "string" && nameOfObject({ value })) {
+      throw new TypeError("the key function returned an object: return a string or a number")
+    }
     const text = value === false ? "" : String(value ?? "") // false comes from `isLoggedIn && user.id`
     if (text) return valueKey(text)
     if (isProxy(peer, headers)) {

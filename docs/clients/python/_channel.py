@@ -12,14 +12,14 @@ from stint import Decision
 from stint import _Item
 from stint import _SETTLE_SECONDS
 from stint import _Node
-from stint import _END
+from stint import _CHECK, _END
 from stint._incoming import Incoming, Message, Receive
 from stint._middleware import (
-    MAX_DRAIN_SECONDS, Admission, Headers, Ticket, cancellation, denial, must_repeat, policy_headers, with_policy_headers,
+    MAX_DRAIN_SECONDS, Admission, Headers, Ticket, cancellation, denial, must_repeat, policy_headers,
 )
 from stint._names import Declaration, Place
 from stint._options import Options
-from stint._scope import Scope, decode_headers, describe_scope
+from stint._scope import Scope, decode_headers, describe_caller, describe_scope
 from stint.aio import Client, _start
 
 Send = Callable[[Message], Awaitable[None]]
@@ -71,7 +71,7 @@ class Channel:
 
         `result` is that of the application's function.
         """
-        request = describe_scope(scope, self._own_root_path)
+        request = describe_caller(scope) if options.declaration else describe_scope(scope, self._own_root_path)
         verdict = await self._decide(client, options.begin(request, result, scope, locate), scope, request)
         self._incoming.stop_recording()
         if verdict is None:
@@ -94,7 +94,8 @@ class Channel:
         while call := admission.call:
             answer = client._sender.submit(call.route, call.item, call.first, call.trace)
             try:
-                admission.record(call, await asyncio.shield(answer))
+                may_get_ticket = call.route is not _CHECK
+                admission.record(call, await (asyncio.shield(answer) if may_get_ticket else answer))
             except asyncio.CancelledError:
                 answer.add_done_callback(lambda done: _give_back(client, done.result()) if _has_result(done) else None)
                 raise
@@ -280,7 +281,14 @@ def _has_result(future: asyncio.Future[Decision]) -> bool:
 
 
 def _with_headers(message: Message, verdict: Decision) -> Message:
-    return {**message, "headers": _encode(with_policy_headers(decode_headers(message.get("headers") or ()), verdict))}
+    """Adds the policy's headers to a response, except those that the application has set."""
+    headers = [(bytes(name).lower(), bytes(value)) for name, value in message.get("headers") or ()]
+    present = dict(headers)
+    for name, value in verdict["headers"].items():
+        encoded = name.lower().encode("latin-1")
+        if encoded not in present:
+            headers.append((encoded, value.encode()))
+    return {**message, "headers": headers}
 
 
 def _adding_headers(send: Send, verdict: Decision) -> Send:

@@ -18,6 +18,9 @@ _NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
 _PRIVATE = re.compile(r"ip=(127\.|10\.|192\.168\.|172\.(1[6-9]|2[0-9]|3[01])\.|::1/|f[cd][0-9a-f]{2}:)")
 _BARE = re.compile(r"[A-Za-z0-9._@~:+/-]+")  # more than in a policy, so that key=user:42 needs no quotes in a shell
 _INVISIBLE = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ud800-\udfff]")
+_OCTET = "(?:25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])"
+_IPV4 = re.compile(r"\.".join([_OCTET] * 4))  # many times as fast as the module ipaddress
+_MAYBE_IPV6 = re.compile(r"[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*")
 _WITH_PORT = re.compile(r"\[(.*)\](?::[0-9]{1,5})?|([^:]*):[0-9]{1,5}")
 
 
@@ -36,6 +39,8 @@ def parse_address(text: str) -> Address | None:
 
 def address_key(text: str, ipv6_prefix: int = 64) -> str:
     """Returns a key such as ip=203.0.113.9. An IPv6 client has a whole network."""
+    if _IPV4.fullmatch(text):
+        return f"ip={text}"
     address = parse_address(text)
     if address is None:  # a Unix socket has none, and a test client has a name
         return f"ip={_written(text or 'unknown')}"
@@ -51,7 +56,7 @@ def is_private(text: str) -> bool:
 
 def value_key(text: str) -> str:
     """Returns a key such as key=42 for the result of a key function. An address followed by anything else is no address."""
-    is_address = re.fullmatch(r"[0-9.]+|[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*", text) and parse_address(text)
+    is_address = _IPV4.fullmatch(text) or (_MAYBE_IPV6.fullmatch(text) and parse_address(text))
     return address_key(text) if is_address else f"key={_written(text)}"
 
 

@@ -17,7 +17,7 @@ from flask.views import View
 
 from stint import Client
 from stint._blocking import decide
-from stint._environ import PROXY_HINT, describe_environ
+from stint._environ import PROXY_HINT, describe_caller
 from stint._flask_routes import place_in_group, place_of_view, watch_for_misplacement
 from stint._limits import require_one_parameter
 from stint._middleware import denial
@@ -92,7 +92,7 @@ def _limit_group(client: Client, options: Options, group: Blueprint | Flask) -> 
 def _admit(client: Client, options: Options, locate: Callable[[Declaration], Place]) -> Response | None:
     """Returns the response for a request that the view does not get."""
     environ = request.environ
-    admission = options.begin(describe_environ(environ), options.result_for(request, current_app.ensure_sync), environ, locate)
+    admission = options.begin(describe_caller(environ), options.result_for(request, current_app.ensure_sync), environ, locate)
     verdict = environ["stint.decision"] = decide(client, admission, read_body=lambda _: None, has_client_left=lambda: False)
     if not verdict:
         status, headers, body = denial(verdict, request.method)
@@ -100,8 +100,10 @@ def _admit(client: Client, options: Options, locate: Callable[[Declaration], Pla
 
     @after_this_request  # which also covers abort()
     def add_headers(response: Response) -> Response:
+        present = {header.lower() for header, _ in response.headers}  # setdefault raises and catches an error for each
         for header, text in verdict["headers"].items():
-            response.headers.setdefault(header, text)
+            if header.lower() not in present:
+                response.headers.add(header, text)
         return response
 
     return None

@@ -9,6 +9,7 @@ import { Wait } from "./wait.mjs"
 /** @import { Cluster } from "./cluster.mjs" */
 /** @import { Item } from "./item.mjs" */
 /** @import { Node } from "./node.mjs" */
+/** @import { Clock } from "./pool.mjs" */
 /** @import { Route } from "./routes.mjs" */
 
 const BYTES_PER_MS = 4096 // a call gets more time for the bodies that it carries
@@ -43,7 +44,7 @@ export class Batch {
     this.#options = options
     this.#error = cluster.nodes[0].why
     /** The indexes of the items that may be sent. */
-    this.pending = [...items.keys()]
+    this.pending = items.map((_, n) => n)
   }
 
   decisions() {
@@ -52,43 +53,60 @@ export class Batch {
 
   /** Tries the nodes for as long as items are pending and time remains. */
   async send() {
-    const all = this.#cluster.order(this.#options.first)
+    const { first } = this.#options
+    const holder = this.#route === ROUTES.check && !first ? this.#cluster.holders.find(this.#items) : undefined
+    const all = this.#cluster.order(first ?? holder)
     const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now())
     this.#lacksRoute = nodes.length < all.length
     let left = this.#cluster.timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
     for (const node of nodes) {
       const share = node === nodes.at(-1) ? 1 : node.failures ? 0.25 : 0.75 // leave time for failover
       if (this.pending.length === 0 || left * share < 1) break
-      left -= Math.min(await this.#attempt(node, left * share), left * share)
+      const onLate = node === holder && nodes.length > 1 ? () => this.#promptFailover(nodes[1]) : undefined
+      const clock = { timeout: left * share, spent: 0, onLate }
+      await this.#attempt(node, clock)
+      left -= Math.min(clock.spent, clock.timeout)
     }
   }
 
   /**
-   * @param {Node} node
-   * @param {number} time
-   * @returns {Promise<number>} the time that it took
+   * Peeks at a key through another node. Only a forward shows the cluster that a holder hangs, and a failover that began
+   * with the retry would end too late. An earlier retry would count twice whenever the holder resumes.
+   * @param {Node} other
    */
-  async #attempt(node, time) {
-    const clock = { timeout: time, spent: 0 }
+  #promptFailover(other) {
+    const { key, limits } = this.#items[0].fields
+    this.#cluster.peek(other, { key, limits })
+  }
+
+  /**
+   * @param {Node} node
+   * @param {Clock} clock
+   */
+  async #attempt(node, clock) {
+    const items = this.pending.map((n) => this.#items[n])
     const { trace } = this.#options
     const headers = trace ? { ...trace, ...this.#cluster.headers } : this.#cluster.headers
     try {
-      this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time), headers, clock))
+      const { answers, holders } = await node.ask(this.#route, items.length, this.#encode(items, clock.timeout), headers, clock)
+      this.#cluster.holders.learn(items, holders)
+      this.#recordAnswers(node, answers)
     } catch (error) {
       if (!(error instanceof Failure)) throw error
       this.#recordFailure(node, error)
     }
-    return clock.spent
   }
 
-  /** @param {number} time */
-  #encode(time) {
-    const items = this.pending.map((n) => this.#items[n])
+  /**
+   * @param {Item[]} items
+   * @param {number} time
+   */
+  #encode(items, time) {
     const texts = items.map(({ wait, json }) => (wait instanceof Wait ? wait.encode() : json))
     const timeout = Math.min(Math.max(Math.floor(time * 0.9), 1), 10_000) // the node must time out before the client
     const text = `{"${this.#route.items}":[${texts.join(",")}],"timeout_ms":${timeout}}\n`
-    const attached = items.flatMap((item) => item.attached ?? [])
-    return attached.length > 0 ? Buffer.concat([Buffer.from(text), ...attached]) : text
+    if (!items.some((item) => item.attached)) return text
+    return Buffer.concat([Buffer.from(text), ...items.flatMap((item) => item.attached ?? [])])
   }
 
   /**

@@ -1,11 +1,13 @@
 // Queues the calls of a client and its middleware, and sends them in batches.
 
 import { randomUUID } from "node:crypto"
-import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises"
+import { setImmediate as inNextTurn } from "node:timers"
+import { setTimeout as sleep } from "node:timers/promises"
 import { Batch } from "./batch.mjs"
 import { textsOf } from "./check.mjs"
 import { Decision, invalid, unanswered } from "./decision.mjs"
 import { Invalid } from "./errors.mjs"
+import { Holders } from "./holders.mjs"
 import { Local } from "./local.mjs"
 import { Outages } from "./outages.mjs"
 import { ROUTES } from "./routes.mjs"
@@ -20,6 +22,7 @@ import { warn } from "./warn.mjs"
 
 const MAX_IN_FLIGHT = 4 // requests of one lane, each with a connection
 const MAX_BATCH_BYTES = 256 * 1024
+const PROBE = { key: "stint-client-probe-0", limits: ["1/1s"] }
 const PROBE_PAUSE = 250 // between two probes of a node that has failed
 const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
 const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last given a place
@@ -54,7 +57,10 @@ export class Cluster {
    */
   constructor(nodes, token, timeout, onError, instances, traceContext) {
     this.nodes = nodes
+    this.holders = new Holders(nodes)
+    /** @type {Record<string, string>} */
     this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
+    if (nodes.length > 1) this.headers["Stint-Holders"] = "true"
     this.timeout = timeout
     this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
     this.isLocal = onError === "local"
@@ -64,9 +70,10 @@ export class Cluster {
 
   /** Returns the headers of the caller's trace, if it has one. */
   trace() {
+    if (!this.#traceContext) return undefined
     /** @type {Record<string, string>} */
     const headers = {}
-    this.#traceContext?.(headers)
+    this.#traceContext(headers)
     const valid = Object.entries(headers).filter(([, value]) => /^[ -~]*$/.test(value))
     return valid.length > 0 ? Object.fromEntries(valid) : undefined
   }
@@ -131,7 +138,8 @@ export class Cluster {
    */
   call(route, fields, { attached, weight = attached?.length ?? 0, first, trace } = {}) {
     const texts = fields.attributes && textsOf(fields.attributes)
-    const json = JSON.stringify(route === "wait" ? fields.ticket : { ...fields, attributes: texts, attached: attached?.length })
+    const sent = texts || attached ? { ...fields, attributes: texts, attached: attached?.length } : fields
+    const json = JSON.stringify(route === "wait" ? fields.ticket : sent)
     return this.submit(ROUTES[route], { fields, json, attached, weight }, { first, trace })
   }
 
@@ -147,7 +155,7 @@ export class Cluster {
     const isUpload = route === ROUTES.begin && item.weight > 0 // it must not hold up other requests
     let lane = this.#lanes.find((lane) => lane.route === route && lane.first === first && lane.isUpload === isUpload)
     if (!lane) this.#lanes.push((lane = { route, first, isUpload, queue: [], workers: 0, isStarting: false }))
-    if (!lane.isStarting && lane.workers < MAX_IN_FLIGHT) this.#work(lane)
+    if (!lane.isStarting && lane.workers < MAX_IN_FLIGHT) this.#startWorker(lane)
     const { queue } = lane
     return new Promise((resolve, reject) => queue.push({ item, options, resolve, reject }))
   }
@@ -169,10 +177,14 @@ export class Cluster {
   }
 
   /** @param {Lane} lane */
-  async #work(lane) {
+  #startWorker(lane) {
     lane.isStarting = true
     lane.workers++
-    await nextTurn()
+    inNextTurn(() => this.#work(lane))
+  }
+
+  /** @param {Lane} lane */
+  async #work(lane) {
     lane.isStarting = false
     while (lane.queue.length > 0) {
       let count = 0
@@ -202,7 +214,9 @@ export class Cluster {
       if (calls.length === 1) return calls[0].resolve(this.#refusal(error))
       isRefused = true
     }
-    const again = new Set(calls.length > 1 && (isRefused || batch.isBusy) ? batch.pending : [])
+    const mustHalve = calls.length > 1 && (isRefused || batch.isBusy)
+    if (!mustHalve) return batch.decisions().forEach((decision, n) => calls[n].resolve(decision))
+    const again = new Set(batch.pending)
     batch.decisions().forEach((decision, n) => again.has(n) || calls[n].resolve(decision))
     const rest = calls.filter((_, n) => again.has(n))
     for (const half of [rest.splice(0, rest.length >> 1), rest]) if (half.length > 0) await this.#deliver(lane, half)
@@ -226,6 +240,22 @@ export class Cluster {
   async #send(batch) {
     await batch.send()
     for (const node of this.nodes) if (node.failures > 0 && !node.isProbed) this.#probe(node)
+    if (this.holders.takeIdentification()) for (const node of this.nodes) this.peek(node, PROBE)
+  }
+
+  /**
+   * Sends a peek to one node, and returns whether that has responded. It does not keep the process alive.
+   * @param {Node} node
+   * @param {Fields} check
+   */
+  async peek(node, check) {
+    const body = JSON.stringify({ checks: [{ ...check, hits: 0 }] })
+    try {
+      await node.ask(ROUTES.check, 1, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
+      return true
+    } catch {
+      return false
+    }
   }
 
   /**
@@ -234,13 +264,11 @@ export class Cluster {
    */
   async #probe(node) {
     node.isProbed = true
-    const body = JSON.stringify({ checks: [{ key: "stint-client-probe-0", limits: ["1/1s"], hits: 0 }] })
     const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR
     while (node.failures > 0 && isAwaited()) {
-      try {
-        await node.ask(ROUTES.check, 1, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
+      if (await this.peek(node, PROBE)) {
         node.recover()
-      } catch {
+      } else {
         if (node.failures > 0) node.downUntil = performance.now() + this.timeout + PROBE_PAUSE + 2000
         await sleep(PROBE_PAUSE, undefined, { ref: false })
       }

@@ -14,6 +14,7 @@ const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that sh
 
 /** One node. After a failure it is tried last. Once a probe has failed too, it is down, and no call waits for it. */
 export class Node {
+  name = "" // in its cluster, as its latest response to a check has it
   failures = 0 // since the last response
   why = "" // describes the last failure
   isProbed = false
@@ -35,13 +36,13 @@ export class Node {
   }
 
   /**
-   * Returns the answers to `count` items. Throws Invalid or Failure.
+   * Returns the answers to `count` items, and the names of their holders. Throws Invalid or Failure.
    * @param {Route} route
    * @param {number} count
    * @param {string | Buffer} body
    * @param {Record<string, string>} headers
    * @param {Clock} clock
-   * @returns {Promise<Fields[]>}
+   * @returns {Promise<{ answers: Fields[], holders: unknown }>}
    */
   async ask(route, count, body, headers, clock) {
     const { status, isJSON, closes, text } = await this.#pool.post(route.path, body, headers, clock)
@@ -51,9 +52,10 @@ export class Node {
     } catch (error) {
       throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
     }
-    const { [route.answers]: answers, detail } = /** @type {Fields} */ (fields ?? {})
+    const { [route.answers]: answers, detail, node, holders } = /** @type {Fields} */ (fields ?? {})
     if (closes) this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
-    if (Array.isArray(answers) && answers.length === count) return answers
+    if (typeof node === "string") this.name = node
+    if (Array.isArray(answers) && answers.length === count) return { answers, holders }
     const problem = String(detail ?? `unexpected status ${status} ${STATUS_CODES[status]}`)
     if (status === 400 || status === 413) throw new Invalid(problem)
     if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")

@@ -22,7 +22,7 @@ from stint._names import MAX_NAME, NOT_IN_NAME, Declaration
 
 _POLICY = "code"
 _MAX_LIMITS = 16  # of a check
-_PROXY_HEADERS = ("x-forwarded-for", "x-real-ip", "forwarded")
+PROXY_HEADERS = ("x-forwarded-for", "x-real-ip", "forwarded")
 _PROBLEM_TYPE = "application/problem+json"
 _QUOTA_EXCEEDED = {
     "type": "https://iana.org/assignments/http-problem-types#quota-exceeded",
@@ -66,7 +66,7 @@ class Limits:
     def note_denial(self, request: Mapping[str, Any], check: Mapping[str, Any]) -> None:
         """Warns if the denied address could be a proxy's. By default nginx adds no header that reveals it."""
         peer = request["peer"] or ""
-        has_proxy_header = any(name in request["headers"] for name in _PROXY_HEADERS)
+        has_proxy_header = any(name in request["headers"] for name in PROXY_HEADERS)
         if check["key"].endswith(f"\x1f{address_key(peer)}") and is_private(peer) and not has_proxy_header:
             self._cluster.warn_once(
                 "a limit has denied a local or private address. If that is a proxy, all clients share the limit: "
@@ -137,5 +137,5 @@ def _is_proxy(peer: str, headers: Mapping[str, Any]) -> bool:
     """A framework that knows of the proxy reports an address from its headers."""
     if not peer:
         return True
-    entries = [entry for name in _PROXY_HEADERS for entry in forwarded_addresses(headers, name)]
+    entries = [entry for name in PROXY_HEADERS for entry in forwarded_addresses(headers, name)]
     return bool(entries) and peer not in entries and parse_address(peer) not in map(parse_address, entries)

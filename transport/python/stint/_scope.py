@@ -7,7 +7,8 @@ from collections.abc import Iterable, MutableMapping
 from typing import Any
 from urllib.parse import quote, unquote
 
-from stint._middleware import Headers, describe, target_of
+from stint._limits import PROXY_HEADERS
+from stint._middleware import Headers, describe, header_object, target_of
 from stint._names import WHOLE_APPLICATION, route_name
 
 Scope = MutableMapping[str, Any]
@@ -15,14 +16,24 @@ Scope = MutableMapping[str, Any]
 PROXY_HINT = "list the proxy in Uvicorn's --forwarded-allow-ips, or return the address from `key`"
 
 _MAX_WRAPPERS = 32  # of middleware around an application
+_PROXY_HEADERS = tuple(name.encode() for name in PROXY_HEADERS)
 _UVICORN_PROTOCOLS = ("uvicorn.protocols.http.h11_impl", "uvicorn.protocols.http.httptools_impl")
 
 
 def describe_scope(scope: Scope, own_root_path: str) -> dict[str, Any]:
     method = scope.get("method", "GET")
-    peer = scope["client"][0] if scope.get("client") else None
     target, alias = targets_in(scope, own_root_path)
-    return describe(method, target, decode_headers(scope["headers"]), peer, may_stream(scope), alias)
+    return describe(method, target, decode_headers(scope["headers"]), _peer_of(scope), may_stream(scope), alias)
+
+
+def describe_caller(scope: Scope) -> dict[str, Any]:
+    """Returns only what limits in code read of a request."""
+    of_proxy = [header for header in scope["headers"] if header[0].lower() in _PROXY_HEADERS]
+    return {"peer": _peer_of(scope), "headers": header_object(decode_headers(of_proxy)) if of_proxy else {}}
+
+
+def _peer_of(scope: Scope) -> str | None:
+    return scope["client"][0] if scope.get("client") else None
 
 
 def route_of(scope: Scope) -> str:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import ssl
 from collections import deque
+from collections.abc import Callable
 from typing import NamedTuple
 
 from stint import Decision
@@ -13,7 +15,7 @@ from stint._core.batch import _Batch
 from stint._core.cluster import _Cluster
 from stint._core.item import _Item
 from stint._core.node import _Node
-from stint._core.probe import _PROBE_PAUSE, _Probe
+from stint._core.probe import _PROBE_PAUSE, _Peek, _Probe, _prompt_failover
 from stint._core.routes import _BEGIN, _Route
 from stint._core.wait import _Poll
 
@@ -61,6 +63,7 @@ class Sender:
         self._workers: set[asyncio.Task[None]] = set()
         self._probes: dict[_Node, asyncio.Task[None]] = {}
         self._polls: dict[_Node, asyncio.Task[None]] = {}
+        self._peeks: set[asyncio.Task[None]] = set()
         self._whole_batches = asyncio.Semaphore(MAX_IN_FLIGHT)
 
     def submit(
@@ -93,7 +96,7 @@ class Sender:
         """Finishes the calls that are queued."""
         while self._workers:
             await asyncio.wait(self._workers)
-        background = [*self._probes.values(), *self._polls.values()]
+        background = [*self._probes.values(), *self._polls.values(), *self._peeks]
         for task in background:
             task.cancel()
         await asyncio.gather(*background, return_exceptions=True)
@@ -129,22 +132,32 @@ class Sender:
             refusal = error
         again = batch.pending if len(calls) > 1 and (refusal or batch.is_busy) else []
         decisions = [self._cluster.refusal(refusal)] if refusal and len(calls) == 1 else batch.decisions
-        for n in sorted(set(range(len(calls))).difference(again)):
-            if not calls[n].answer.done():
-                calls[n].answer.set_result(decisions[n])
+        undecided = set(again)
+        for n, call in enumerate(calls):
+            if n not in undecided and not call.answer.done():
+                call.answer.set_result(decisions[n])
         for half in (again[:len(again) // 2], again[len(again) // 2:]):
             if half:
                 await self._deliver(lane, [calls[n] for n in half])
 
     async def _send(self, batch: _Batch) -> None:
         for node, seconds in batch.attempts():
-            await self._attempt(batch, node, seconds)
+            on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
+            await self._attempt(batch, node, seconds, on_late)
+        if self._cluster.holders.take_identification():
+            for node in self._cluster.nodes:
+                self._start_peek(_Peek(self._cluster), node)
         for node in self._cluster.nodes:
             if node.failures and (node not in self._probes or self._probes[node].done()):
                 self._probes[node] = self.loop.create_task(self._probe(node))
 
-    async def _attempt(self, batch: _Batch, node: _Node, seconds: float) -> None:
-        stopwatch = Stopwatch()
+    def _start_peek(self, peek: _Peek, node: _Node) -> None:
+        task = self.loop.create_task(self._attempt(peek, node, peek.time_left))
+        self._peeks.add(task)
+        task.add_done_callback(self._peeks.discard)
+
+    async def _attempt(self, batch: _Batch, node: _Node, seconds: float, on_late: Callable[[], None] | None = None) -> None:
+        stopwatch = Stopwatch(on_late)
         try:
             batch.record_response(node, await self._pools[node].post(batch, seconds, stopwatch))
         except OSError as error:

@@ -76,12 +76,11 @@ def rate_limit(
     if not isinstance(client, Client):
         raise TypeError("the FastAPI dependency needs the asyncio client: pass a stint.aio.Client")
     options = Options(
-        client._cluster, PROXY_HINT, framework="fastapi", limits=limits, name=name,
-        key=_as_dependency(key) if key else None, skip=_as_dependency(skip) if skip else None,
+        client._cluster, PROXY_HINT, framework="fastapi", limits=limits, name=name, key=key, skip=skip,
         policy=policy, attributes=attributes, fallback=fallback, fallback_by=fallback_by,
     )
 
-    async def dependency(connection: HTTPConnection, result: Any = Depends(_functions_of(options))) -> Decision:
+    async def admit(connection: HTTPConnection, result: Any) -> Decision:
         scope = connection.scope
         channel: Channel | None = scope.get(_CHANNEL)
         if channel is None:
@@ -100,9 +99,7 @@ def rate_limit(
             "give the route or the router dependencies=[Depends(rate_limit(...))]"
         )
 
-    # FastAPI can resolve the names of types only for a plain function.
-    dependency.__annotations__ = {"connection": HTTPConnection, "result": Any, "return": Decision}
-    return mark(_Dependency(dependency, warn_of_misuse), options.declaration)
+    return mark(_Dependency(_dependency_of(options, admit), warn_of_misuse), options.declaration)
 
 
 class _Dependency(functools.partial):  # type: ignore[type-arg]
@@ -127,13 +124,36 @@ class _Dependency(functools.partial):  # type: ignore[type-arg]
         return self
 
 
+def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awaitable[Decision]]) -> Callable[..., Any]:
+    """Returns a dependency that passes the result of the application's functions to `admit`.
+
+    FastAPI takes about as long for each further dependency as a node for a check. So plain functions are called directly.
+    """
+    async def calling_functions(connection: HTTPConnection) -> Decision:
+        if options.skip and await _call(options.skip, connection):
+            return await admit(connection, SKIPPED)
+        return await admit(connection, await _call(options.function, connection) if options.function else None)
+
+    async def with_dependencies(connection: HTTPConnection, result: Any = Depends(_functions_of(options))) -> Decision:
+        return await admit(connection, result)
+
+    functions = filter(None, (options.function, options.skip))
+    are_plain = all(options.declaration and _is_plain(function) for function in functions)
+    dependency: Callable[..., Any] = calling_functions if are_plain else with_dependencies
+    # FastAPI can resolve the names of types only for a plain function.
+    dependency.__annotations__ = {"connection": HTTPConnection, "result": Any, "return": Decision}
+    return dependency
+
+
 def _functions_of(options: Options) -> Callable[..., Any]:
     """Returns a dependency with the result of `key` or `attributes`, unless `skip` exempts the request."""
     function = options.function or _no_function
+    if options.declaration:
+        function = _as_dependency(function)
     if not options.skip:
         return function
 
-    async def unless_skipped(is_skipped: Any = Depends(options.skip), result: Any = Depends(function)) -> Any:
+    async def unless_skipped(is_skipped: Any = Depends(_as_dependency(options.skip)), result: Any = Depends(function)) -> Any:
         return SKIPPED if is_skipped else result
 
     return unless_skipped
@@ -151,18 +171,22 @@ def _limits_below(dependant: Any) -> Iterator[Declaration]:
         yield from limits_on(inner.call)
 
 
-def _as_dependency(key: Callable[..., Any]) -> Callable[..., Any]:
-    """Passes the request to a function such as `lambda request: ...`. FastAPI would read that parameter from the query."""
-    parameters = list(inspect.signature(key).parameters.values())
-    is_plain = [p.annotation is p.empty and p.default is p.empty for p in parameters] == [True]
-    if not is_plain:
-        return key
+def _is_plain(function: Callable[..., Any]) -> bool:
+    """Recognizes a function such as `lambda request: ...`. FastAPI would read that parameter from the query."""
+    parameters = inspect.signature(function).parameters.values()
+    return [p.annotation is p.empty and p.default is p.empty for p in parameters] == [True]
 
+
+def _as_dependency(function: Callable[..., Any]) -> Callable[..., Any]:
     async def with_request(connection: HTTPConnection) -> Any:
-        result = key(connection)
-        return await result if isinstance(result, Awaitable) else result
+        return await _call(function, connection)
 
-    return with_request
+    return with_request if _is_plain(function) else function
+
+
+async def _call(plain: Callable[..., Any], connection: HTTPConnection) -> Any:
+    result = plain(connection)
+    return await result if isinstance(result, Awaitable) else result
 
 
 async def _no_function() -> None:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from stint._core.check import _is_refund
 from stint._core.decision import Decision
+from stint._core.holders import _holder_slots
 from stint._core.item import _Item
 from stint._core.response import _Busy, _NothingSpent, _Unsupported
 from stint._core.routes import _BEGIN, _CHECK
@@ -41,11 +42,15 @@ class _Batch:
         self.headers = {**trace, **cluster.headers} if trace else cluster.headers
         self.pending = list(range(len(items)))  # the indexes of the items that may be sent
         # Only time that is spent on nodes counts, not that in a queue or a stalled event loop.
-        self.time_left = cluster.timeout + sum(item.weight for item in items) / _BYTES_PER_SECOND
+        self.time_left = cluster.timeout
+        for item in items:
+            self.time_left += item.weight / _BYTES_PER_SECOND
+        self._slots = _holder_slots(items) if route is _CHECK else []
+        self.holder = cluster.holders.find(self._slots) if self._slots else None  # of all its keys
         self.is_busy = False  # a node has had no room for the call
         self._answers: dict[int, Decision] = {}
         self._error = cluster.nodes[0].last_error
-        self._first = first
+        self._first = first or self.holder
         self._retried = False
         self._lacks_route = False
         self._has_timed_out = False  # in its latest failure
@@ -80,14 +85,20 @@ class _Batch:
 
     def encode(self, seconds: float) -> bytes:
         """Returns the body of an attempt."""
-        items = [self.items[n] for n in self.pending]
-        texts = (item.wait.encode() if item.wait else item.json for item in items)
+        texts, attached = [], []
+        for n in self.pending:
+            item = self.items[n]
+            texts.append(item.wait.encode() if item.wait else item.json)
+            attached.append(item.attached)
         timeout_ms = min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
         text = b'{"%s":[%s],"timeout_ms":%d}\n' % (self.route.items.encode(), b",".join(texts), timeout_ms)
-        return b"".join([text, *(item.attached for item in items)])
+        return b"".join([text, *attached])
 
     def record_response(self, node: _Node, response: _Response) -> None:
-        answers = response.answers(self.route, len(self.pending))
+        answers, name, holders = response.answers(self.route, len(self.pending))
+        if name:
+            node.name = name
+            self.cluster.holders.learn(self._slots, holders)
         node.recover()
         if response.closes:
             node.draining_until = time.monotonic() + _DRAINING_SECONDS
@@ -103,7 +114,7 @@ class _Batch:
                 answer._node = node
             if self.route is _CHECK and answer["via"] == "unavailable":
                 self.pending.append(n)
-        if self.route is _CHECK:
+        if self.route is _CHECK and self.pending:
             self._drop_unsafe_retries()
 
     def record_failure(self, node: _Node, error: Exception) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import http.client
 import threading
 import time
@@ -17,7 +18,7 @@ from stint._core.decision import Denied
 from stint._core.item import _Item
 from stint._core.job import _MAX_SETTLING, _SETTLE_SECONDS, Job
 from stint._core.pool import _Pool
-from stint._core.probe import _PROBE_PAUSE, _Probe
+from stint._core.probe import _PROBE_PAUSE, _Peek, _Probe, _prompt_failover
 from stint._core.routes import _CHECK
 from stint._core.wait import _Poll, _Wait
 
@@ -152,17 +153,25 @@ class Client:
 
     def _send(self, batch: _Batch) -> None:
         for node, seconds in batch.attempts():
-            self._attempt(batch, node, seconds)
+            on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
+            self._attempt(batch, node, seconds, on_late)
+        if self._cluster.holders.take_identification():
+            for node in self._cluster.nodes:
+                self._start_peek(_Peek(self._cluster), node)
         for node in self._cluster.nodes:
             if node.failures and not (node in self._probes and self._probes[node].is_alive()):
                 self._probes[node] = threading.Thread(target=self._probe, args=(node,), name="stint-probe", daemon=True)
                 with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
                     self._probes[node].start()
 
-    def _attempt(self, batch: _Batch, node: _Node, seconds: float) -> None:
+    def _start_peek(self, peek: _Peek, node: _Node) -> None:
+        with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+            threading.Thread(target=self._attempt, args=(peek, node, peek.time_left), name="stint-peek", daemon=True).start()
+
+    def _attempt(self, batch: _Batch, node: _Node, seconds: float, on_late: Callable[[], None] | None = None) -> None:
         began = time.monotonic()
         try:
-            batch.record_response(node, self._pools[node].post(batch, seconds))
+            batch.record_response(node, self._pools[node].post(batch, seconds, on_late))
         except (OSError, http.client.HTTPException) as error:
             batch.record_failure(node, error)
         batch.time_left -= min(time.monotonic() - began, seconds)

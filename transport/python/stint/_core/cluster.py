@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from stint._core.check import _hits_of
 from stint._core.decision import Decision, _invalid
+from stint._core.holders import _Holders
 from stint._core.local import _Local
 from stint._core.log import _log
 from stint._core.node import _Node
@@ -47,6 +48,9 @@ class _Cluster:
             raise ValueError("addresses is empty: list at least one node, such as 10.0.0.1:7070")
         self.nodes = random.sample([_Node(a) for a in addresses], len(addresses))  # spreads the load
         self.headers = {"Content-Type": "application/json", **({"Stint-Token": token} if token else {})}
+        if len(self.nodes) > 1:
+            self.headers["Stint-Holders"] = "true"
+        self.holders = _Holders(self.nodes)
         self.timeout = timeout
         self.fail_open = on_error != "deny"  # "local" fails open where it knows no limit
         self.is_local = on_error == "local"
@@ -77,8 +81,9 @@ class _Cluster:
     def trace(self) -> dict[str, str]:
         """Returns the headers of the caller's trace."""
         headers: dict[str, str] = {}
-        if self._trace_context:
-            self._trace_context(headers)
+        if not self._trace_context:
+            return headers
+        self._trace_context(headers)
         return {name: value for name, value in headers.items() if re.fullmatch(r"[ -~]*", value)}
 
     def undecided(self, error: str, has_timed_out: bool = False) -> Decision:

@@ -11,6 +11,13 @@ from stint._core.log import _log
 if TYPE_CHECKING:
     from stint._core.node import _Node
 
+# Each decision gets a list and a dict of its own in place of None.
+_ZERO_FIELDS: dict[str, Any] = dict(
+    via="", limit=0, remaining=0, reset_ms=0, retry_ms=0, by="", rule="", current=0,
+    never=False, repeat=False, settled=False, paused=False, shadow=None, receipt="", error="",
+    status=0, headers=None, body="", waited_ms=0,
+)
+
 
 class Decision(dict[str, Any]):
     """The result of one check: a dict with the API's response fields. It is truthy if the check is allowed.
@@ -22,9 +29,7 @@ class Decision(dict[str, Any]):
     _unanswered: Literal["", "failure", "timeout"] = ""  # why no node has the check in its usage
 
     def __init__(self, fields: Mapping[str, Any] | Iterable[tuple[str, Any]] = (), **more: Any) -> None:
-        super().__init__(via="", limit=0, remaining=0, reset_ms=0, retry_ms=0, by="", rule="", current=0)
-        self.update(never=False, repeat=False, settled=False, paused=False, shadow=[], receipt="", error="")
-        self.update(status=0, headers={}, body="", waited_ms=0)
+        super().__init__(_ZERO_FIELDS, shadow=[], headers={})
         self.update(fields, **more)
 
     def __bool__(self) -> bool:

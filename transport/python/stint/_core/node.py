@@ -22,6 +22,7 @@ class _Node:
         self.host: str = url.hostname
         self.port: int = url.port
         self.https = url.scheme == "https"
+        self.name: object = None  # in its cluster, as its latest response to a check has it
         self.failures = 0  # since the last response
         self.last_error = ""
         self.down_until = 0.0  # it lapses if the probes stop, as they do after a fork

@@ -1,13 +1,15 @@
-"""The call that finds out when a failed node responds again. It does no I/O."""
+"""The peeks that a client sends for its own sake. They do no I/O."""
 
 from __future__ import annotations
 
 import contextlib
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
 from stint._core.batch import _Batch
 from stint._core.item import _Item
+from stint._core.log import _log
 from stint._core.routes import _CHECK
 
 if TYPE_CHECKING:
@@ -18,17 +20,39 @@ if TYPE_CHECKING:
 _PROBE_PAUSE = 0.25  # seconds between two probes of a node that has failed
 
 
-class _Probe(_Batch):
-    """A peek that asks whether a node responds."""
+class _Peek(_Batch):
+    """A peek for one node that nobody waits for. The response has the node's name."""
 
-    def __init__(self, cluster: _Cluster) -> None:
-        super().__init__(cluster, _CHECK, [_Item.of({"key": "stint-client-probe-0", "limits": ["1/1s"], "hits": 0})])
+    def __init__(self, cluster: _Cluster, key: object = "stint-client-probe-0", limits: Any = ("1/1s",)) -> None:
+        super().__init__(cluster, _CHECK, [_Item.of({"key": key, "limits": limits, "hits": 0})])
 
     def record_response(self, node: _Node, response: _Response) -> None:
         with contextlib.suppress(ValueError):
-            response.answers(_CHECK, 1)
+            node.name = response.answers(_CHECK, 1).node
+
+    def record_failure(self, node: _Node, error: Exception) -> None:
+        _log.debug("%s failed a peek: %s", node.address, error)
+
+
+class _Probe(_Peek):
+    """Asks whether a node that has failed responds again."""
+
+    def record_response(self, node: _Node, response: _Response) -> None:
+        super().record_response(node, response)
         node.recover()
 
     def record_failure(self, node: _Node, error: Exception) -> None:
         if node.failures:  # otherwise it has answered a caller meanwhile
             node.down_until = time.monotonic() + self.cluster.timeout + _PROBE_PAUSE + 2
+
+
+def _prompt_failover(batch: _Batch, start_peek: Callable[[_Peek, _Node], None]) -> None:
+    """Peeks at a key through another node, because its holder is late.
+
+    Only a forward shows the cluster that a holder hangs, and a failover that began with the retry would end too late.
+    An earlier retry would count twice whenever the holder resumes.
+    """
+    others = [node for node in batch.cluster.order(None) if node is not batch.holder]
+    check = batch.items[0].fields
+    if others:
+        start_peek(_Peek(batch.cluster, check.get("key"), check.get("limits")), others[0])

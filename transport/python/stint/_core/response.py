@@ -12,6 +12,8 @@ from stint._core.routes import _CHECK
 if TYPE_CHECKING:
     from stint._core.routes import _Route
 
+_decode_json = json.JSONDecoder().decode
+
 
 class _NothingSpent(OSError):
     """A failure after which the node has certainly not counted the checks."""
@@ -25,21 +27,27 @@ class _Unsupported(_NothingSpent):
     """A gateway in front of the node does not pass this route."""
 
 
+class _Answers(NamedTuple):
+    decisions: list[Decision]
+    node: object  # the name of the node that has responded, if it gives that
+    holders: object  # likewise, a list with the name of each check's holder
+
+
 class _Response(NamedTuple):
     status: int
     content_type: str
     body: bytes
     closes: bool  # a node that is shutting down closes each connection
 
-    def answers(self, route: _Route, count: int) -> list[Decision]:
+    def answers(self, route: _Route, count: int) -> _Answers:
         """Raises ValueError if an item is invalid, and OSError if the node failed."""
         try:
-            fields = json.loads(self.body) if "json" in self.content_type else {}  # or a proxy's error page
+            fields = _decode_json(self.body.decode()) if "json" in self.content_type else {}  # or a proxy's error page
             answers = [Decision(a) for a in fields.get(route.answers, ())]
         except (ValueError, TypeError, AttributeError) as error:
             raise OSError(f"malformed response: {error}") from error
         if len(answers) == count:
-            return answers
+            return _Answers(answers, fields.get("node"), fields.get("holders"))
         problem = str(fields.get("detail") or f"unexpected status {self.status} {http.client.responses.get(self.status, '')}")
         if self.status in (400, 413):
             raise ValueError(problem)
