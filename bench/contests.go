@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"os/exec"
 	"slices"
 	"sync"
@@ -19,9 +20,6 @@ import (
 
 // contestConnections is how many requests run at once while a rate is measured.
 const contestConnections = 32
-
-// warmUpTurns lets a JavaScript engine compile the path of a request, which takes thousands of them.
-const warmUpTurns = 5
 
 // contests compares each framework's usual limiter over one Redis with Stint over a cluster.
 type contests struct {
@@ -66,8 +64,10 @@ func (c *contests) run(ctx context.Context, chosen []apps.Contest) {
 			var err error
 			one.url, one.process, err = one.app.Start(ctx, c.group, c.dir, options)
 			try.To(err)
-			one.rate(ctx, c.turn)
-			one.latencies(ctx, warmUpTurns*c.turn)
+			fmt.Fprintf(os.Stderr, "warming up %s: %s\n", one.app.Name, one.name)
+			for i := range contest.WarmUp {
+				latencyOf(ctx, one.url+"/plain", one.limiter != apps.NoLimiter, i%appUsers)
+			}
 		}
 		for range c.rounds {
 			for _, one := range all {
@@ -126,14 +126,10 @@ func (c *contests) contestants(ctx context.Context, contest apps.Contest) []*con
 	return all
 }
 
-func (c *contestant) latencies(ctx context.Context, turn time.Duration) []time.Duration {
-	return latencies(ctx, c.url+"/plain", c.limiter != apps.NoLimiter, turn)
-}
-
 // measureLatency sends requests one after another for a turn.
 func (c *contestant) measureLatency(ctx context.Context, turn time.Duration) {
 	appBefore, serversBefore := c.cpu(ctx)
-	all := c.latencies(ctx, turn)
+	all := latencies(ctx, c.url+"/plain", c.limiter != apps.NoLimiter, turn)
 	appAfter, serversAfter := c.cpu(ctx)
 	slices.Sort(all)
 	c.medians = append(c.medians, medianOf(all))

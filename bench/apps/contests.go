@@ -27,17 +27,24 @@ type Contest struct {
 	App
 	// HasStore reports whether Stint can be the store of the usual limiter.
 	HasStore bool
+	// WarmUp is how many requests it takes to reach its lasting speed.
+	WarmUp int
 }
 
 // Go needs BuildGo, and a policy in the file api.yaml.
 var Go = App{"Go", "httprate", "./golimiters PORT"}
 
+const (
+	warmUp    = 2000   // by then, the client knows the holders of all users
+	jitWarmUp = 15_000 // by then, Node.js has also compiled the path of a request
+)
+
 var Contests = []Contest{
-	{App: App{"Express", "express-rate-limit", "node express_limiters.mjs PORT"}, HasStore: true},
-	{App: App{"Fastify", "@fastify/rate-limit", "node fastify_limiters.mjs PORT"}},
-	{App: App{"FastAPI", "slowapi", uvicorn + "fastapi_limiters:app"}, HasStore: true},
-	{App: App{"Flask", "Flask-Limiter", gunicorn + "flask_limiters:app"}, HasStore: true},
-	{App: Go},
+	{App: App{"Express", "express-rate-limit", "node express_limiters.mjs PORT"}, HasStore: true, WarmUp: jitWarmUp},
+	{App: App{"Fastify", "@fastify/rate-limit", "node fastify_limiters.mjs PORT"}, WarmUp: jitWarmUp},
+	{App: App{"FastAPI", "slowapi", uvicorn + "fastapi_limiters:app"}, HasStore: true, WarmUp: warmUp},
+	{App: App{"Flask", "Flask-Limiter", gunicorn + "flask_limiters:app"}, HasStore: true, WarmUp: warmUp},
+	{App: Go, WarmUp: warmUp},
 }
 
 // BuildGo builds the Go application into a directory of Install.
