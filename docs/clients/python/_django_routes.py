@@ -27,6 +27,7 @@ class _Limits(NamedTuple):
     outer: list[Declaration]  # around the whole view
     by_method: dict[str, list[Declaration]]  # on handlers such as LoginView.post
     by_action: dict[Declaration, set[str]]  # on other handlers, each with the HTTP methods or the name of its handlers
+    actions: set[str]  # of the route in Django REST framework or Django Ninja, written in the same way
 
 
 def place_of(request: Any, view: Any, declaration: Declaration) -> Place:
@@ -49,7 +50,8 @@ def place_of(request: Any, view: Any, declaration: Declaration) -> Place:
     actions = sorted(limits.by_action.items(), key=lambda pair: -len(pair[1]))
     shown = [other for other, labels in actions if labels >= own or labels <= own]
     others = [(",".join(sorted(labels)), other) for other, labels in actions if other not in shown]
-    return Place(pattern, [*limits.outer, *shown], ",".join(sorted(own)), others, prefix)
+    has_further_actions = own < limits.actions  # a method such as `initial` is no action, and covers them all
+    return Place(pattern, [*limits.outer, *shown], ",".join(sorted(own)), others, prefix, has_further_actions)
 
 
 @functools.lru_cache(maxsize=_CACHED_ROUTES)
@@ -93,7 +95,14 @@ def _limits_of(callback: Any) -> _Limits:
         for limit in [*limits_on(operation.run), *limits_on(operation.view_func)]:
             actions.setdefault(limit, set()).update(operation.methods)
     by_action = {limit: labels for limit, labels in actions.items() if limit not in outer}
-    return _Limits(list(dict.fromkeys(outer)), by_method, by_action)
+    return _Limits(list(dict.fromkeys(outer)), by_method, by_action, _actions_of(callback, view_class))
+
+
+def _actions_of(callback: Any, view_class: Any) -> set[str]:
+    if of_view_set := getattr(callback, "actions", None):
+        return {verb.upper() for verb in of_view_set if verb != "head"}
+    of_ninja = {method for operation in _ninja_operations(callback) for method in operation.methods}
+    return of_ninja or {name for name in _STANDARD_ACTIONS if hasattr(view_class, name)}
 
 
 def _labels_of_action(callback: Any, name: str, method: Any) -> list[str]:

@@ -55,6 +55,7 @@ class Place(NamedTuple):
     action: str = ""  # the limit's own, on a route that has several
     other_actions: Sequence[tuple[str, Declaration]] = ()  # the limits that only other requests of the route reach
     prefix: str | None = None  # what the request has before the route; a client may vary it, so it is only for warnings
+    has_further_actions: bool = False  # the route has actions that the limit does not cover, with or without limits
 
 
 class _Passage(NamedTuple):
@@ -120,6 +121,8 @@ class Declaration:
             if passage.limit is self and passage.route == place.route:
                 return passage
         rule = self._rule_of_action(place) or self._rule_among(place.route, place.shown, passages)
+        if place.has_further_actions:
+            self._ask_for_name(f'"{rule}" would pass to a limit on another action of its route', _keeping(rule))
         if place.prefix is not None and self._prefixes.setdefault(rule, place.prefix) != place.prefix:
             self._ask_for_name(
                 f'it counts as "{rule}" under every prefix of its application',

@@ -28,6 +28,8 @@ __all__ = ["ResponseMiddleware", "rate_limit"]
 
 _CHANNEL = "stint.channel"
 _CLIENT_LEFT = 499
+_NOT_GIVEN = object()
+_CONNECTION = inspect.Parameter("connection", inspect.Parameter.POSITIONAL_OR_KEYWORD, annotation=HTTPConnection)
 
 
 class ResponseMiddleware:
@@ -129,7 +131,9 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
 
     FastAPI takes about as long for each further dependency as a node for a check. So plain functions are called directly.
     """
-    async def calling_functions(connection: HTTPConnection) -> Decision:
+    async def calling_functions(connection: HTTPConnection, result: Any = _NOT_GIVEN) -> Decision:
+        if result is not _NOT_GIVEN:  # the application's own dependency calls this one
+            return await admit(connection, result)
         if options.skip and await _call(options.skip, connection):
             return await admit(connection, SKIPPED)
         return await admit(connection, await _call(options.function, connection) if options.function else None)
@@ -138,11 +142,12 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
         return await admit(connection, result)
 
     functions = filter(None, (options.function, options.skip))
-    are_plain = all(options.declaration and _is_plain(function) for function in functions)
-    dependency: Callable[..., Any] = calling_functions if are_plain else with_dependencies
+    if all(options.declaration and _is_plain(function) for function in functions):
+        vars(calling_functions)["__signature__"] = inspect.Signature([_CONNECTION])  # or `result` would come from the query
+        return calling_functions
     # FastAPI can resolve the names of types only for a plain function.
-    dependency.__annotations__ = {"connection": HTTPConnection, "result": Any, "return": Decision}
-    return dependency
+    with_dependencies.__annotations__ = {"connection": HTTPConnection, "result": Any, "return": Decision}
+    return with_dependencies
 
 
 def _functions_of(options: Options) -> Callable[..., Any]:

@@ -82,6 +82,34 @@ class CountsTest(unittest.TestCase):
         names = [r"GET /\^set/\$", r"POST /\^set/\$", "GET /ninja/", "POST /ninja/"]  # a declaration warns only once
         self.expect_warnings(*(f'with name="{name}"' for name in names))
 
+    def test_a_lone_limit_on_one_of_several_actions_asks_for_a_name(self):
+        def actions(base, limited, **options):
+            handlers = {"list": lambda *_: response.Response(), "create": lambda *_: response.Response()}
+            return method_decorator(self.in_django("5/1h", **options), name=limited)(type("Codes", (base,), handlers))
+
+        both, api = {"get": "list", "post": "create"}, ninja.NinjaAPI()
+        api.get("/")(lambda request: [])
+        api.post("/")(self.in_django("5/1h")(lambda request: []))
+        routes = {
+            "set/": actions(viewsets.ViewSet, "create").as_view(dict(both)),
+            "generic/": actions(generics.ListCreateAPIView, "create").as_view(),
+            "ninja/": api.urls,
+            "named/": actions(viewsets.ViewSet, "create", name="create").as_view(dict(both)),
+            "whole/": actions(viewsets.ViewSet, "dispatch").as_view(dict(both)),
+            "single/": actions(viewsets.ViewSet, "create").as_view({"post": "create"}),
+        }
+        with generated_apps.serving_django([urls.path(*route) for route in routes.items()]) as send:
+            for path in routes:
+                self.assertEqual(passed(send, [f"POST /{path}"]), 5, path)
+        self.expect_warnings(*(f'another action of its route.* name="/{path}/"' for path in ("set", "generic", "ninja")))
+
+    def test_the_query_cannot_choose_the_caller_of_a_dependency(self):
+        app = fastapi.FastAPI(dependencies=[fastapi.Depends(stint.fastapi.rate_limit(self.async_limiter, "3/1h", key=self.key))])
+        app.add_middleware(stint.fastapi.ResponseMiddleware)
+        app.get("/")(lambda: "")
+        with fastapi.testclient.TestClient(app) as client:
+            self.assertEqual(passed(client.request, ["GET /?result=a", "GET /?result=b&request=b"], 4), 3)
+
     def test_formats_and_languages_count_together(self):
         class Codes(viewsets.ViewSet):
             @method_decorator(self.in_django("3/1h"))
@@ -139,7 +167,7 @@ class CountsTest(unittest.TestCase):
             ("9/1h", "GET /", "POST /", 'name="POST /"'),
             ("9/1h", "/", "POST /", 'name="POST /"'),
             ("9/1h", "reads", "/", 'only now got its name, .*name="POST /"'),
-            ("9/1m", None, "/", None),
+            ("9/1m", None, "/", 'another action.*name="/"'),
         ]:
             with self.subTest(rate=rate, name=name):
                 self.warn.reset_mock()
