@@ -1022,7 +1022,8 @@ class _Node:
 
 _MAX_HEAD_BYTES = 64 << 10  # also of a line in a chunked body
 _MAX_RESPONSE_BYTES = 64 << 20
-_STATUS_LINE = re.compile(r"http/1\.[01] [1-9][0-9][0-9](?!\S)")
+_WHITE_SPACE = " \t\v\f\xa0"  # what the JavaScript package trims
+_STATUS_LINE = re.compile(r"http/1\.[01] [1-9][0-9][0-9]( |\r|\Z)")
 _HEADER_LINE = re.compile(r"\r\n(content-type|content-length|transfer-encoding|connection):([^\r]*)")
 _CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,16})[ \t]*(;|\Z)")
 
@@ -1084,7 +1085,7 @@ class _ResponseParser:
         text, ending, rest = self._unread.partition(b"\r\n\r\n" if is_head else b"\r\n")
         if len(text) + len(ending) > _MAX_HEAD_BYTES:
             raise _malformed("its headers are larger than 64 KiB")
-        if is_head and not b"HTTP/1.".startswith(text[:7]):
+        if is_head and not b"HTTP/1.".startswith(self._unread[:7]):
             raise _malformed("it is not HTTP/1")
         if not ending:
             return False
@@ -1116,9 +1117,12 @@ def _parse_head(head: bytes) -> _Head:
     text = head.lower().decode("latin-1")
     if not _STATUS_LINE.match(text):
         raise _malformed("its status line is invalid")
+    if re.search(r"\r(?!\n)|(?<!\r)\n", text):
+        raise _malformed("a header has a line break")
     headers: dict[str, str] = {}
     for name, value in _HEADER_LINE.findall(text):
-        headers[name] = f"{headers[name]},{value.strip()}" if name in headers else value.strip()
+        value = value.strip(_WHITE_SPACE)
+        headers[name] = f"{headers[name]},{value}" if headers.get(name) else value
     status = int(text[9:12])
     content_type = headers.get("content-type", "")
     connection = headers.get("connection", "")

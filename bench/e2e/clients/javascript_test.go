@@ -124,7 +124,8 @@ func TestJavaScriptPackage(t *testing.T) {
 	runJavaScriptExample(p, javaScriptExample(t, "## The client", "## Jobs"))
 
 	p.copyFiles("bench/e2e/clients/testdata/javascript", "transport/client/testdata/*.json")
-	runJavaScriptTests(p, "client.test.mjs express.test.mjs limits.test.mjs outage.test.mjs")
+	p.addCertificates()
+	runJavaScriptTests(p, "client.test.mjs connections.test.mjs express.test.mjs limits.test.mjs outage.test.mjs")
 }
 
 func javaScriptExample(t *testing.T, headings ...string) string {

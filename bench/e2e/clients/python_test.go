@@ -67,7 +67,7 @@ func TestPythonPackage(t *testing.T) {
 		})
 	}
 	t.Run("tests", func(t *testing.T) {
-		runPythonTests(in(t, fromGit), "test_client test_aio test_middleware test_frameworks test_limits test_outage test_httpx")
+		runPythonTests(in(t, fromGit), "test_client test_aio test_middleware test_frameworks test_limits test_outage test_httpx test_connections")
 	})
 	t.Run("licence", func(t *testing.T) {
 		installed := in(t, fromGit).run(`python3 -c 'from importlib.metadata import files
@@ -129,7 +129,8 @@ func runPythonExample(p *project) {
 	p.expectSpent("team:7", "100000/1m", 812)
 }
 
-func runPythonTests(p *project, modules string) {
+// addCertificates gives the project's fake nodes the files for TLS.
+func (p *project) addCertificates() {
 	p.t.Helper()
 	ca := kit.NewCA(p.t, "ca")
 	cert, key, err := ca.Sign("node", time.Now().Add(time.Hour))
@@ -137,6 +138,11 @@ func runPythonTests(p *project, modules string) {
 		p.t.Fatal(err)
 	}
 	p.env = append(p.env, "TLS_CA="+ca.CA(), "TLS_CERT="+cert, "TLS_KEY="+key)
+}
+
+func runPythonTests(p *project, modules string) {
+	p.t.Helper()
+	p.addCertificates()
 	p.copyFiles("bench/e2e/clients/testdata/python", "transport/client/testdata/*.json")
 	out := p.run("python3 -m unittest " + modules + " 2>&1")
 	p.t.Log(regexp.MustCompile(`Ran \d+ tests`).FindString(out))

@@ -7,7 +7,8 @@ import { DAY } from "./duration.mjs"
 
 /** @import { Fields } from "./check.mjs" */
 /** @import { Cluster } from "./cluster.mjs" */
-/** @import { Clock, Node } from "./node.mjs" */
+/** @import { Node } from "./node.mjs" */
+/** @import { Clock } from "./pool.mjs" */
 
 const OUTAGE_PAUSE = 500 // an outage is reported once nothing has passed undecided for so long
 const OUTAGE_FOR = 60_000 // or once it has lasted so long

@@ -82,7 +82,8 @@ export class ResponseParser {
 
   /** @param {string} head in lowercase */
   #readHead(head) {
-    if (!/^http\/1\.[01] [1-9]\d\d(?!\S)/.test(head)) throw malformed("its status line is invalid")
+    if (!/^http\/1\.[01] [1-9]\d\d( |\r|$)/.test(head)) throw malformed("its status line is invalid")
+    if (/\r(?!\n)|(?<!\r)\n/.test(head)) throw malformed("a header has a line break")
     const response = this.#response
     response.status = Number(head.slice(9, 12))
     if (response.status < 200) return // the final response follows
