@@ -62,7 +62,7 @@ func TestTablesThatPassedAStrictCheckGetOnlyNotes(t *testing.T) {
 	for table, want := range map[string]string{
 		"user,v\nann,f\n":            `the policy has "false"`,
 		"user,v\n$2b$12$abc,false\n": "is a hash, but not SHA-256",
-		`{"count": 9, "results": [{"user": "ann", "v": "false"}]}`: "is only one page: the field count says that there are 9 rows, not 1",
+		`{"count": 9, "results": [{"user": "ann", "v": "false"}]}`: "may be only one page: the field count says that there are 9 rows, not 1",
 	} {
 		_, problems := ParseAll(time.Now(), []File{{Name: "a.yaml", Src: []byte(policy)}, {Name: "customers.csv", Src: []byte(table)}})
 		if len(problems.Of(Note)) != len(problems) || !strings.Contains(fmt.Sprint(problems), want) {

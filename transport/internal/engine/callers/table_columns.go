@@ -68,9 +68,12 @@ func (r *tableReader) open(name string, src []byte) bool {
 	if err != nil {
 		return r.unreadable(err)
 	}
-	if missing := r.content.MissingPages(); missing != "" {
+	if r.Origin != nil && (!r.isLocalCopy || !r.Origin.MayHavePages) { // a node judges the pages when it fetches them
+		return true
+	}
+	if missing := r.content.MissingPages(r.Lookups()); missing != "" {
 		r.once(r.advisory(), r.at, "export it without pagination",
-			"table "+yamlfile.Quote(r.Name)+" is only one page: "+yamlfile.Printable(missing))
+			"table "+yamlfile.Quote(r.Name)+" may be only one page: "+yamlfile.Printable(missing))
 	}
 	return true
 }

@@ -23,6 +23,8 @@ type TableOrigin struct {
 	// TokenFile has the bearer token for the URL, and LocalCopy the rows for commands. Both are as the policy
 	// has them, or "".
 	TokenFile, LocalCopy string
+	// MayHavePages is false if the policy says that one response has all rows.
+	MayHavePages bool
 }
 
 // A TableFollower keeps a table current.
@@ -80,10 +82,11 @@ var OriginFields = []yamlfile.Field[*Reader, *TableOrigin]{
 		o.LocalCopy = s
 		d.checkJWTText(val, "local_copy")
 	}),
+	yamlfile.FlagKey[*Reader]("paginated", func(o *TableOrigin) *bool { return &o.MayHavePages }),
 }
 
 func (d *Reader) tableOrigin(n *yaml.Node) *TableOrigin {
-	o := &TableOrigin{Refresh: defaultRefresh}
+	o := &TableOrigin{Refresh: defaultRefresh, MayHavePages: true}
 	if seen := yamlfile.Fields(d, n, "a table", OriginFields, o); seen["url"] == nil {
 		d.Errorf(n, urlExample, "url is missing")
 	}
@@ -139,6 +142,18 @@ func (t *Table) Reading() string {
 		}
 	}
 	return b.String()
+}
+
+// Lookups returns the columns that the policy reads.
+func (t *Table) Lookups() (lookups []table.Lookup) {
+	for _, s := range t.sources {
+		l := table.Lookup{Column: s.column}
+		for _, attribute := range s.by {
+			l.Keys = append(l.Keys, t.policy.Attributes[attribute].Name)
+		}
+		lookups = append(lookups, l)
+	}
+	return lookups
 }
 
 // Read reads a version of a table from a URL. The extension of name says whether src is YAML. The version is

@@ -40,6 +40,24 @@ func (v *TableVersion) SharesSource(other *TableVersion) bool {
 	return v != nil && other != nil && slices.ContainsFunc(v.Fills, func(f Fill) bool { return slices.ContainsFunc(other.Fills, f.IsSameSource) })
 }
 
+// KeysNotIn returns a number for each key that a later version lacks, in ascending order. Both versions must have
+// the same [Table.Reading].
+func (v *TableVersion) KeysNotIn(later *TableVersion) (numbers []int) {
+	if v == later {
+		return nil
+	}
+	first := 0
+	for i, c := range v.columns {
+		for key := range c.keys.Len() {
+			if later.columns[i].keys.Find(c.keys.At(key)) == noRow {
+				numbers = append(numbers, first+key)
+			}
+		}
+		first += c.keys.Len()
+	}
+	return numbers
+}
+
 // A columnIndex has the value of one source for each key.
 type columnIndex struct {
 	*keyIndex

@@ -16,6 +16,11 @@ func (f *File) Empty(columns ...string) *Table {
 	if len(f.json) != 1 || !isHollow(f.json[0], Row{Cells: columns}, 0) {
 		return nil
 	}
+	// The rows may be in a field that usually describes the response: {"tags": [], "page": {"users": [...]}}.
+	fields := Row{Cells: f.fieldNames}
+	if f.jsonRows.count > 0 && !slices.ContainsFunc(columns, func(name string) bool { return len(find(fields, ColumnOf(fields, name))) == 0 }) {
+		return nil
+	}
 	t, _ := new(packedRows).table(0, slices.Compact(slices.Sorted(slices.Values(columns)))...)
 	return t
 }

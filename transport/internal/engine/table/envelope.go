@@ -1,16 +1,21 @@
 package table
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
+	"iter"
 	"slices"
-	"strconv"
+	"strings"
+
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
-// This file reads the object that an API puts around its rows, and what that says about further pages:
+// This file finds the rows in the objects that an API puts around them:
 //
-//	{"count": 250, "next": "https://app.example.com/customers?page=2", "results": [...]}
+//	{"status": {"code": 0}, "payload": {"count": 250, "results": [...]}}
 //
-// There is no standard for it, so fields are recognized by their usual names, as [Fold] writes them.
+// Names of fields are compared as [Fold] writes them.
 
 var (
 	// contentFields have the rows, or an object around them.
@@ -20,31 +25,9 @@ var (
 		"meta", "metadata", "responsemetadata", "links", "link", "pagination", "paginator", "paging", "page", "pages", "pageinfo",
 		"pageable", "sort", "cursor", "cursors", "info", "resultinfo", "hydraview", "view", "errors", "warnings", "messages", "details",
 	}
-	// nextFields have a link to the next page, or else its number or cursor.
-	nextFields = []string{
-		"next", "nextlink", "nexturl", "nexturi", "nexthref", "nextpage", "nextpageurl", "nextpageuri", "nextpagelink", "nextrecordsurl",
-		"odatanextlink", "hydranext",
-	}
-	cursorFields = []string{
-		"nextcursor", "nexttoken", "nextpagetoken", "nextoffset", "nextmarker", "continuation", "continuationtoken", "lastevaluatedkey",
-	}
-	moreFields  = []string{"hasmore", "hasmorepages", "hasnext", "hasnextpage", "more", "truncated", "istruncated"}
-	lastFields  = []string{"last", "islast", "islastpage", "done"}
-	totalFields = []string{
-		"count", "total", "totalcount", "totalitems", "totalelements", "totalresults", "totalrecords", "totalrows", "totalentries",
-		"totalsize", "totaldocs", "odatacount", "hydratotalitems",
-	}
-	pagesFields = []string{"pages", "totalpages", "pagecount", "numpages", "lastpage"}
 )
 
 func isOneOf(name string, fields []string) bool { return slices.Contains(fields, Fold(name)) }
-
-// An envelope is an object around rows.
-type envelope struct {
-	rows json.RawMessage // a list or a map; nil if it is not clear which field has them
-	// scopes has the objects around the rows, whose other fields may describe the pages.
-	scopes []json.RawMessage
-}
 
 // maxScopeFields is the most fields of an envelope. A larger object is a map of callers.
 const maxScopeFields = 32
@@ -69,123 +52,191 @@ func fewFields(value json.RawMessage) (fields []field) {
 	return fields
 }
 
-// envelopeOf returns the envelope that an object is. ok is false for any other object, such as a map in which
-// a caller may be named "next".
-func envelopeOf(object json.RawMessage, depth int) (e envelope, ok bool) {
-	const maxDepth = 3
-	var lists, objects []field
-	for _, f := range fewFields(object) {
-		switch {
-		case isOneOf(f.name, metaFields) || isOneOf(f.name, nextFields) || isOneOf(f.name, cursorFields):
-		case f.value[0] == '[':
-			lists = append(lists, f)
-		case f.value[0] == '{':
-			objects = append(objects, f)
-		}
-	}
-	scopes := []json.RawMessage{object}
-	if rows := onlyRows(lists); rows != nil && (firstKind(rows) == '{' || !slices.ContainsFunc(objects, isContent)) {
-		return envelope{rows, scopes}, true
-	}
-	for _, f := range objects {
-		if depth == maxDepth || (!isContent(f) && len(objects) > 1) {
-			continue
-		}
-		if inner, ok := envelopeOf(f.value, depth+1); ok {
-			inner.scopes = append(inner.scopes, object)
-			return inner, true
-		}
-		if isContent(f) {
-			return envelope{f.value, scopes}, true
-		}
-	}
-	return envelope{scopes: scopes}, len(lists) > 0
-}
-
 func isContent(f field) bool { return isOneOf(f.name, contentFields) }
 
-// onlyRows returns the one list that can have the rows, or nil.
-func onlyRows(lists []field) json.RawMessage {
-	hasObjects := func(f field) bool { return firstKind(f.value) == '{' }
-	isAny := func(field) bool { return true }
-	for _, fits := range []func(field) bool{hasObjects, isContent, isAny} {
-		at := slices.IndexFunc(lists, fits)
-		switch {
-		case at < 0:
-		case slices.ContainsFunc(lists[at+1:], fits):
-			return nil
-		default:
-			return lists[at].value
-		}
-	}
-	return nil
+func isMeta(f field) bool {
+	return isOneOf(f.name, metaFields) || isOneOf(f.name, nextFields) || isOneOf(f.name, cursorFields)
 }
 
-// readScope adds what the fields of an object say about the pages.
-func (p *Paging) readScope(object json.RawMessage, depth int) {
-	const maxDepth = 3
-	for _, f := range fewFields(object) {
-		text := scalarOf(f.value)
-		number, notNumber := strconv.Atoi(text)
-		sign := "the field " + f.name
-		switch {
-		case isOneOf(f.name, nextFields):
-			p.namesNext = true
-			p.AddNext(sign, targetOf(f.value))
-		case isOneOf(f.name, cursorFields):
-			p.namesNext = true
-			p.AddCursor(sign, targetOf(f.value))
-		case Fold(f.name) == "cursor" && text != "":
-			p.cursor = text
-		case Fold(f.name) == "offset" && notNumber != nil: // a number is where this page begins
-			p.AddCursor(sign, text)
-		case isOneOf(f.name, moreFields) && text == "true", isOneOf(f.name, lastFields) && text == "false":
-			p.More = sign
-		case isOneOf(f.name, moreFields) && text == "false":
-			p.isLast = true
-		case isOneOf(f.name, totalFields) && notNumber == nil:
-			p.Rows.Add(sign, number)
-		case isOneOf(f.name, pagesFields) && notNumber == nil:
-			p.Pages.Add(sign, number)
-		case isOneOf(f.name, metaFields) && f.value[0] == '[':
-			p.readLinks(sign, f.value)
-		case isOneOf(f.name, metaFields) && depth < maxDepth:
-			p.readScope(f.value, depth+1)
-		}
-	}
+func (f field) isListOfObjects() bool { return f.value[0] == '[' && firstKind(f.value) == '{' }
+
+// A container is a list or an object, with the path that leads to it.
+type container struct {
+	field
+	parent *container // nil for the whole file
+	depth  int
 }
 
-// readLinks reads a list such as [{"rel": "next", "href": "/customers?page=2"}].
-func (p *Paging) readLinks(sign string, list json.RawMessage) {
-	isNext := func(f field) bool { return (f.name == "rel" || f.name == "relation") && scalarOf(f.value) == "next" }
-	for link := range itemsOf(list) {
-		if slices.ContainsFunc(fewFields(link), isNext) {
-			p.AddNext(sign, targetOf(link))
-		}
-	}
+// containersIn returns a value, and the lists and objects in it. It does not look into lists. Both the reader of
+// rows and the reader of pages use this search, so rows cannot come from a place whose pages are overlooked.
+func containersIn(value json.RawMessage) iter.Seq[*container] {
+	return func(yield func(*container) bool) { (&container{field: field{value: value}}).visit(yield) }
 }
 
-// targetOf returns the link, the number or the cursor in a value, or "" if it has none.
-func targetOf(value json.RawMessage) string {
-	fields := fewFields(value)
-	for _, f := range fields {
-		if isOneOf(f.name, []string{"href", "url", "uri", "link"}) {
-			return scalarOf(f.value)
+func (c *container) visit(yield func(*container) bool) bool {
+	const maxDepth = 4
+	if !yield(c) {
+		return false
+	}
+	if c.value[0] != '{' || c.depth == maxDepth {
+		return true
+	}
+	for name, value := range fieldsOf(c.value) {
+		if value[0] != '[' && value[0] != '{' {
+			continue
+		}
+		inner := &container{field{name, value}, c, c.depth + 1}
+		if !inner.visit(yield) {
+			return false
 		}
 	}
-	if slices.ContainsFunc(fields, func(f field) bool { return f.value[0] != 'n' }) {
-		return "an object"
-	}
-	return scalarOf(value)
+	return true
 }
 
-// scalarOf returns the text of a string, a number or a boolean, and otherwise "".
-func scalarOf(value json.RawMessage) string {
-	switch value[0] {
-	case '"':
-		return unquote(value)
-	case '[', '{', 'n':
+// path returns the container's path as jq writes it.
+func (c *container) path() string {
+	if c.parent == nil {
 		return ""
 	}
-	return string(value)
+	return c.parent.path() + yamlfile.Printable(fmt.Sprintf(".%.64s", c.name))
+}
+
+// isUnder reports whether a field on the container's path passes a test.
+func (c *container) isUnder(test func(field) bool) bool {
+	return c.parent != nil && (test(c.field) || c.parent.isUnder(test))
+}
+
+// outermost returns the first field of the container's path.
+func (c *container) outermost() field {
+	if c.depth <= 1 {
+		return c.field
+	}
+	return c.parent.outermost()
+}
+
+// A Lookup names the columns that a policy reads together. Column is "" if it only asks whether a key is listed.
+type Lookup struct {
+	Keys   []string
+	Column string
+}
+
+// hasColumn reports whether a value is an object with the field of a column, or with its first part.
+func hasColumn(value json.RawMessage, column string) bool {
+	if value[0] != '{' || column == "" {
+		return false
+	}
+	outer, _, _ := strings.Cut(strings.ReplaceAll(column, "[", "."), ".")
+	names := []string{Fold(column), Fold(outer)}
+	for name := range fieldsOf(value) {
+		if isOneOf(name, names) {
+			return true
+		}
+	}
+	return false
+}
+
+// isListFor reports whether the container is a list whose first object has the keys of a lookup.
+func (c *container) isListFor(l Lookup) bool {
+	if !c.isListOfObjects() {
+		return false
+	}
+	for first := range itemsOf(c.value) {
+		return !slices.ContainsFunc(l.Keys, func(key string) bool { return !hasColumn(first, key) })
+	}
+	return false
+}
+
+// isMapFor reports whether the container is a map from the keys of a lookup to objects with its column.
+func (c *container) isMapFor(l Lookup) bool { return leadsToColumn(c.value, len(l.Keys), l.Column) }
+
+func leadsToColumn(value json.RawMessage, levels int, column string) bool {
+	if levels == 0 || value[0] != '{' {
+		return hasColumn(value, column)
+	}
+	isFound := false
+	for _, entry := range fieldsOf(value) {
+		if entry[0] != '{' && entry[0] != 'n' {
+			return false
+		}
+		isFound = isFound || leadsToColumn(entry, levels-1, column)
+	}
+	return isFound
+}
+
+// An evidence is a reason to take a container for the rows. A higher one is better. The lower ones are for
+// rows without names of columns, as in a list of networks or on an empty page.
+type evidence uint8
+
+const (
+	noEvidence evidence = iota
+	anyList
+	contentObject // {"data": {"ann": "pro"}}
+	listInContent // {"data": {"networks": []}}
+	contentList   // {"items": []}
+	listOfObjects
+	metaListWithKeys // {"details": [{"user": "ann"}]}
+	mapWithColumn
+	listWithKeys
+)
+
+func (c *container) evidence(lookups []Lookup) evidence {
+	if c.value[0] == '{' {
+		switch {
+		case slices.ContainsFunc(lookups, c.isMapFor):
+			return mapWithColumn
+		case isContent(c.field) && !slices.ContainsFunc(fewFields(c.value), isContentObject):
+			return contentObject
+		}
+		return noEvidence
+	}
+	hasKeys := slices.ContainsFunc(lookups, c.isListFor)
+	describesResponse := c.isUnder(isMeta) && !isContent(c.field)
+	switch {
+	case describesResponse && hasKeys:
+		return metaListWithKeys
+	case describesResponse:
+		return noEvidence
+	case hasKeys:
+		return listWithKeys
+	case c.isListOfObjects():
+		return listOfObjects
+	case isContent(c.field):
+		return contentList
+	case c.isUnder(isContent):
+		return listInContent
+	}
+	return anyList
+}
+
+func isContentObject(f field) bool { return isContent(f) && f.value[0] == '{' }
+
+// findRows returns the container that has the rows for the lookups. isClear is false if another one may have
+// rows too. knownPath is where earlier pages had their rows, or "".
+func findRows(value json.RawMessage, lookups []Lookup, knownPath string) (rows *container, isClear bool) {
+	var best evidence
+	for c := range containersIn(value) {
+		if knownPath != "" && c.path() == knownPath {
+			return c, !c.hasRival()
+		}
+		if best >= mapWithColumn && c.value[0] == '{' && c.depth > rows.depth {
+			continue // it cannot be better, and a map has up to a million of these
+		}
+		found := c.evidence(lookups)
+		switch {
+		case rows == nil, cmp.Or(cmp.Compare(found, best), cmp.Compare(rows.depth, c.depth)) > 0:
+			rows, best, isClear = c, found, true
+		case found == best && c.depth == rows.depth:
+			isClear = false
+		}
+	}
+	return rows, isClear && !rows.hasRival()
+}
+
+// hasRival reports whether a list has a list of objects beside it, which may have the canceled customers.
+func (c *container) hasRival() bool {
+	if c.parent == nil || c.value[0] != '[' {
+		return false
+	}
+	isRival := func(f field) bool { return f.name != c.name && f.isListOfObjects() && !isMeta(f) }
+	return slices.ContainsFunc(fewFields(c.parent.value), isRival)
 }

@@ -10,8 +10,6 @@ import (
 	"strings"
 
 	"github.com/valyala/fastjson"
-
-	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // This file reads the shapes in which databases and APIs export rows as JSON:
@@ -32,58 +30,43 @@ func tooManyFields(rows int) error {
 	return fmt.Errorf("the objects have more than %d different fields: remove those that the policy does not use", maxCells/rows)
 }
 
-// An innerList is a list of objects inside an object.
-type innerList struct {
-	path string // as jq writes it
-	list json.RawMessage
-}
-
-// listsIn returns the first two lists of objects in a value.
-func listsIn(value json.RawMessage, path string, depth int) (lists []innerList) {
-	const maxDepth = 4
-	if value[0] == '[' && firstKind(value) == '{' {
-		return []innerList{{yamlfile.Printable(path), value}}
-	}
-	if value[0] != '{' || depth == maxDepth {
-		return nil
-	}
-	for name, field := range fieldsOf(value) {
-		if len(lists) < 2 && (field[0] == '[' || field[0] == '{') {
-			lists = append(lists, listsIn(field, fmt.Sprintf("%s.%.64s", path, name), depth+1)...)
+// onlyList returns the one list of objects in an object. Lists that only describe the response may be beside it.
+func onlyList(object json.RawMessage) (json.RawMessage, error) {
+	var lists, content []*container // the first two of each
+	for c := range containersIn(object) {
+		if !c.isListOfObjects() {
+			continue
+		}
+		if len(lists) < 2 {
+			lists = append(lists, c)
+		}
+		if !isOneOf(c.outermost().name, metaFields) {
+			content = append(content, c)
+		}
+		if len(content) == 2 {
+			break
 		}
 	}
-	return lists
-}
-
-// rowsBesideLinks returns the list of an object whose other lists only describe the response, or nil.
-func rowsBesideLinks(object json.RawMessage) json.RawMessage {
-	var lists []innerList
-	for _, f := range fewFields(object) {
-		if !isOneOf(f.name, metaFields) {
-			lists = append(lists, listsIn(f.value, "", 1)...)
-		}
+	switch {
+	case len(lists) == 0:
+		return nil, ErrShape
+	case len(lists) == 1:
+		return lists[0].value, nil
+	case len(content) == 1 && !reportsError(object):
+		return content[0].value, nil
 	}
-	if len(lists) != 1 || reportsError(object) {
-		return nil
-	}
-	return lists[0].list
+	// One of them may have the canceled customers.
+	return nil, quoting("the file has several lists", ", such as %s and %s: keep one, for example with jq '%[1]s'", lists[0].path(), lists[1].path())
 }
 
 // records returns the values that become rows.
 func (f *File) records() (iter.Seq[json.RawMessage], error) {
 	if only := f.json[0]; len(f.json) == 1 && only[0] == '{' && !f.hasLines {
-		switch lists := listsIn(only, "", 0); len(lists) {
-		case 0:
-			return nil, ErrShape
-		case 1:
-			return itemsOf(lists[0].list), nil
-		default:
-			if rows := rowsBesideLinks(only); rows != nil {
-				return itemsOf(rows), nil
-			}
-			// One of them may have the cancelled customers.
-			return nil, quoting("the file has several lists", ", such as %s and %s: keep one, for example with jq '%[1]s'", lists[0].path, lists[1].path)
+		list, err := onlyList(only)
+		if err != nil {
+			return nil, err
 		}
+		return itemsOf(list), nil
 	}
 	return func(yield func(json.RawMessage) bool) {
 		for _, value := range f.json {

@@ -32,25 +32,27 @@ type Page struct {
 	Count int
 
 	form  form
+	path  string                    // of the rows in JSON
 	text  string                    // for textForm
 	items iter.Seq[json.RawMessage] // for the others; a map has two for each row
 }
 
-// MissingPages says why the file is only a part of its table, or returns "".
-func (f *File) MissingPages() string {
+// MissingPages says why the file may be only a part of its table, or returns "".
+func (f *File) MissingPages(lookups []Lookup) string {
 	if f.json == nil {
 		return ""
 	}
-	p := f.page()
+	p := f.page(lookups, "")
 	if p.Next != "" {
 		return "it has a link to a next page"
 	}
+	p.Rows = p.Total()
 	return p.Missing(p.Count, 1)
 }
 
 const cursorSign = "the field cursor"
 
-func (f *File) page() *Page {
+func (f *File) page(lookups []Lookup, knownPath string) *Page {
 	switch {
 	case f.json == nil:
 		return &Page{form: textForm, text: f.text, Count: countTextRows(f.text)}
@@ -58,32 +60,17 @@ func (f *File) page() *Page {
 		records, _ := f.records() // only a single object can have an error
 		return &Page{form: linesForm, items: records, Count: countItems(records)}
 	}
-	p := &Page{Count: -1}
-	rows := f.json[0]
-	if e, ok := envelopeOf(rows, 0); ok {
-		rows = e.rows
-		for _, scope := range e.scopes {
-			p.readScope(scope, 0)
+	rows, isClear := findRows(f.json[0], lookups, knownPath)
+	p := &Page{Count: -1, path: rows.path()}
+	if isClear && !reportsError(f.json[0]) {
+		p.form = listForm
+		if rows.value[0] == '{' {
+			p.form = mapForm
 		}
+		p.items = itemsOf(rows.value)
+		p.Count = countItems(p.items) / p.itemsPerRow()
 	}
-	if p.Doubt == "" && !p.namesNext && p.Rows.Sign == "" {
-		p.AddCursor(cursorSign, p.cursor)
-	}
-	if p.isLast {
-		p.Next = ""
-		p.More = ""
-		p.Doubt = ""
-	}
-	if rows == nil || reportsError(f.json[0]) {
-		return p
-	}
-	p.form = listForm
-	p.items = itemsOf(rows)
-	p.Count = countItems(p.items)
-	if rows[0] == '{' {
-		p.form = mapForm
-		p.Count /= 2
-	}
+	p.readPath(rows, p.Count)
 	return p
 }
 
@@ -107,11 +94,15 @@ func firstLine(text string) string { return text[:endOfCell(text, '\n')] }
 
 // A Joiner joins pages. The zero Joiner has none.
 type Joiner struct {
+	// Lookups tell the rows from other lists and objects.
+	Lookups []Lookup
+
 	Pages, Rows int
 	// Bytes is the size of what it holds. File needs as much again.
 	Bytes int
 
 	form   form   // of the first page with rows
+	path   string // of the rows in that page
 	header string // the first line of that page, for textForm
 	parts  [][]byte
 	hashes []uint64 // of the distinct rows of each page
@@ -127,7 +118,7 @@ func (j *Joiner) Read(name string, src []byte, budget *Budget) (*Page, error) {
 		return nil, err
 	}
 	f.hasLines = f.hasLines || j.form == linesForm // the last page may have a single line
-	p := f.page()
+	p := f.page(j.Lookups, j.path)
 	if j.Pages > 0 && p.Doubt == cursorSign { // a source with links only repeats the cursor of the request
 		p.Doubt = ""
 	}
@@ -157,6 +148,7 @@ func (j *Joiner) Add(p *Page) error {
 		j.hashes = appendHashes(j.hashes, p.items, p.itemsPerRow())
 	}
 	j.form = p.form
+	j.path = p.path
 	j.parts = append(j.parts, part)
 	j.Bytes += len(part)
 	if j.Rows > MaxRows && j.form != textForm { // a text's lines need not all be rows

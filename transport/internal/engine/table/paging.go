@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -18,6 +19,12 @@ type Paging struct {
 	// Rows and Pages are the size of the whole table.
 	Rows, Pages Total
 
+	// unclearRows may be the size of the table, or another total. count may also be the size of this page.
+	unclearRows, count Total
+	// size is the most rows that a page has, or 0.
+	size int
+	// aside is a sign of more pages in an object that may be about something else, or "".
+	aside string
 	// isLast says that the response denies a next page. Some APIs send a cursor all the same.
 	isLast bool
 	// cursor is the field of that name. It may stand for this page if namesNext says that another field, even an
@@ -36,6 +43,31 @@ type Total struct {
 func (t *Total) Add(sign string, count int) {
 	if t.Sign == "" || count > t.Count {
 		*t = Total{count, sign}
+	}
+}
+
+// signAbove returns the sign of a total that exceeds a count, or "". A negative count is unknown.
+func (t Total) signAbove(count int) string {
+	if count < 0 || t.Count <= count {
+		return ""
+	}
+	return t.Sign
+}
+
+// Total returns the number that is most likely the size of the whole table.
+func (p *Paging) Total() Total {
+	switch {
+	case p.Rows.Sign != "":
+		return p.Rows
+	case p.unclearRows.Sign == "" || p.count.Count > p.unclearRows.Count:
+		return p.count
+	}
+	return p.unclearRows
+}
+
+func (p *Paging) trustTotalAbove(count int) {
+	if total := p.Total(); total.Count > count {
+		p.Rows = total
 	}
 }
 
@@ -68,4 +100,31 @@ func (p *Paging) Missing(rows, pages int) string {
 		return p.More + " says that more rows follow"
 	}
 	return ""
+}
+
+// usualPageSizes are the default and maximum sizes that APIs tend to have.
+var usualPageSizes = []int{10, 15, 20, 25, 30, 50, 100, 200, 250, 500, 1000, 2000, 2500, 5000, 10_000}
+
+// Suspicion says why a table that ends with this response may not be whole, although nothing is plainly
+// [Paging.Missing]. Otherwise it returns "".
+func (p *Paging) Suspicion(rows, pages int) string {
+	switch sign := cmp.Or(p.Doubt, p.Total().signAbove(rows)); {
+	case sign != "":
+		return fmt.Sprintf("%.100s suggests more pages", sign)
+	case pages > 1 || p.confirms(rows):
+		return ""
+	case p.aside != "":
+		return fmt.Sprintf("%.100s suggests more pages", p.aside)
+	case rows > 0 && rows == p.size:
+		return fmt.Sprintf("the response has exactly %d rows, which is its page size", rows)
+	case slices.Contains(usualPageSizes, rows):
+		return fmt.Sprintf("the response has exactly %d rows, which is a usual page size", rows)
+	}
+	return ""
+}
+
+// confirms reports whether a response without a sign of more pages says that it has all rows.
+func (p *Paging) confirms(rows int) bool {
+	total := cmp.Or(p.Rows, p.unclearRows)
+	return p.isLast || p.namesNext || p.Pages.Count == 1 || (total.Sign != "" && total.Count == rows)
 }

@@ -209,8 +209,10 @@ func (f *File) Table(columns ...string) (*Table, error) {
 	}
 	best := f.findHeader(columns)
 	if best.score <= 1 && len(f.json) > 1 && f.json[0][0] == '{' {
-		if lists := listsIn(f.json[0], "", 0); len(lists) > 0 {
-			return nil, quoting("the file has several pages", ", each with the list %[1]s: join them, for example with jq -c '%[1]s[]'", lists[0].path)
+		for c := range containersIn(f.json[0]) {
+			if c.isListOfObjects() {
+				return nil, quoting("the file has several pages", ", each with the list %[1]s: join them, for example with jq -c '%[1]s[]'", c.path())
+			}
 		}
 	}
 	t := &Table{Header: best.row, Separator: best.separator, skipped: best.index + 1}

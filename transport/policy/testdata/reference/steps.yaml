@@ -32,6 +32,7 @@ unobservable:
   - tables.*.refresh
   - tables.*.token_file
   - tables.*.local_copy
+  - tables.*.paginated
   - quota_page
   - customer_page
   - customer_page.provider

@@ -71,6 +71,7 @@ func (d *faultyDisk) want(t *testing.T, when string, copies, texts, heads int) {
 
 func TestTheDiskGetsOnlyWhatHasChanged(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
+		w.set(customers(11), nil) // ten rows look like a page
 		disk := &faultyDisk{copies: map[string]*memoryDisk{}}
 		n := w.start(disk, "a")[0]
 		disk.want(t, "at first", 1, 1, 0)

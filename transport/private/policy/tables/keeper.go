@@ -158,8 +158,15 @@ func idOf(p *policy.Policy, t *callers.Table) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// originOf stands for the URL of a table, which may have a secret.
-func originOf(t *callers.Table) string { return sumOf([]byte(t.Origin.URL))[:24] }
+// originOf stands for the URL of a table, which may have a secret. It includes `paginated`, so that a change of that
+// has the table fetched and judged again.
+func originOf(t *callers.Table) string {
+	origin := t.Origin.URL
+	if !t.Origin.MayHavePages {
+		origin += "\nwithout pages"
+	}
+	return sumOf([]byte(origin))[:24]
+}
 
 // follow returns the follower for a table, and creates it if there is none. The caller holds k.changing.
 func (k *Keeper) follow(p *policy.Policy, t *callers.Table, isPushed bool) (_ *follower, isNew bool) {

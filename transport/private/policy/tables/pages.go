@@ -35,8 +35,9 @@ var errRepeated = errors.New("the pagination repeats rows, so others may be miss
 
 var errLoop = errors.New("the pagination leads back to an earlier page: the last page must have no next link")
 
-// get fetches a source. known has the validators for a conditional request, if any.
-func (k *Keeper) get(ctx context.Context, s source, known Head) (*response, error) {
+// get fetches the source. known has the validators for a conditional request, if any.
+func (f *follower) get(known Head) (*response, error) {
+	k, s := f.keeper, f.source
 	token, err := k.token(s)
 	if err != nil {
 		return nil, err
@@ -45,12 +46,14 @@ func (k *Keeper) get(ctx context.Context, s source, known Head) (*response, erro
 	if err != nil {
 		return nil, errors.New("the URL is invalid")
 	}
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	ctx, cancel := context.WithTimeout(f.running, fetchTimeout)
 	defer cancel()
 	client := k.client(s)
 	defer client.CloseIdleConnections() // a node may not fetch again for hours
 	for attempt := 1; ; attempt++ {
 		w := walk{keeper: k, client: client, token: token, at: first, seen: map[[sha256.Size]byte]bool{}}
+		w.mayHavePages = f.reader.Origin.MayHavePages
+		w.joined.Lookups = f.reader.Lookups()
 		r, err := w.run(ctx, known)
 		switch {
 		case err == nil:
@@ -68,9 +71,10 @@ func (k *Keeper) get(ctx context.Context, s source, known Head) (*response, erro
 
 // A walk goes through the pages of a table once.
 type walk struct {
-	keeper *Keeper
-	client *http.Client
-	token  string
+	keeper       *Keeper
+	client       *http.Client
+	token        string
+	mayHavePages bool // as the policy says
 
 	at     *url.URL // of the current page
 	number int      // of the current page, from 1
@@ -95,7 +99,7 @@ func (w *walk) run(ctx context.Context, known Head) (*response, error) {
 			return nil, err
 		}
 		if w.number == 1 && page.Next == "" {
-			return onlyPage(r, page)
+			return w.onlyPage(r, page)
 		}
 		if err := w.add(page); err != nil {
 			return nil, err
@@ -135,30 +139,35 @@ func (w *walk) decode(r *response) (*table.Page, error) {
 	return page, nil
 }
 
+const adviceIfWhole = "if these are all rows, add paginated: false to the table"
+
 // onlyPage returns a response without a next link, unless it says that rows are missing.
-func onlyPage(r *response, page *table.Page) (*response, error) {
-	if missing := page.Missing(page.Count, 1); missing != "" {
-		return nil, notWhole(missing)
+func (w *walk) onlyPage(r *response, page *table.Page) (*response, error) {
+	switch missing := page.Missing(page.Count, 1); {
+	case !w.mayHavePages:
+		r.warning = warningOf(missing, "the policy has paginated: false, so the rows are used: check the source")
+	case missing != "":
+		return nil, fmt.Errorf("%w; %s", notWhole(missing), adviceIfWhole)
+	default:
+		r.warning = warningOf(page.Suspicion(page.Count, 1), "turn off pagination, or send a link to the next page; "+adviceIfWhole)
 	}
 	// An empty body is usually a failed export. JSON Lines have no other way to say that there are no rows.
-	mayBeEmpty := page.Rows.Sign != "" || r.format == ".jsonl" || r.format == ".ndjson"
+	mayBeEmpty := page.Total().Sign != "" || r.format == ".jsonl" || r.format == ".ndjson"
 	if mayBeEmpty && len(bytes.TrimSpace(r.body)) == 0 {
 		r.body = []byte(table.EmptyFile)
 	}
 	if mentionsPages(r.header) { // the body stays the same when a second page appears
 		r.etag, r.modified = "", ""
 	}
-	r.warning = doubtOf(page)
 	return r, nil
 }
 
-// doubtOf returns the warning for a last page that may not be the last, or "".
-func doubtOf(last *table.Page) string {
-	if last.Doubt == "" {
+// warningOf returns the warning for a reason to miss rows, or "" if there is no reason.
+func warningOf(reason, advice string) string {
+	if reason == "" {
 		return ""
 	}
-	return fmt.Sprintf("rows may be missing: %.100s suggests more pages "+
-		"(turn off pagination, or send a link with every page but the last)", yamlfile.Printable(last.Doubt))
+	return fmt.Sprintf("rows may be missing: %.200s (%s)", yamlfile.Printable(reason), advice)
 }
 
 func notWhole(missing string) error {
@@ -170,11 +179,11 @@ func (w *walk) add(page *table.Page) error {
 		w.first = page.Paging
 	}
 	// A "count" that is no more than this page has is not the table's.
-	if page.Rows.Count > max(page.Count, 0) {
-		if page.Rows.Count < w.total {
+	if total := page.Total().Count; total > max(page.Count, 0) {
+		if total < w.total {
 			return errShifted
 		}
-		w.total = page.Rows.Count
+		w.total = total
 	}
 	before := w.joined.Rows
 	if err := w.joined.Add(page); err != nil {
@@ -193,13 +202,18 @@ func (w *walk) add(page *table.Page) error {
 func (w *walk) finish(last *table.Page) (*response, error) {
 	whole := w.first
 	whole.More = last.More
+	whole.Doubt = last.Doubt
+	if w.lastWithRows < w.number { // the links lead beyond the rows, so even an unclear total shows a loss
+		whole.Rows = whole.Total()
+	}
 	if missing := whole.Missing(w.joined.Rows, w.joined.Pages); missing != "" {
 		return nil, notWhole(missing)
 	}
-	if w.joined.Rows-w.joined.TakeRepeats() < whole.Rows.Count {
+	if w.joined.Rows-w.joined.TakeRepeats() < min(whole.Total().Count, w.joined.Rows) {
 		return nil, errRepeated
 	}
-	r := &response{warning: doubtOf(last)}
+	r := &response{isJoined: true}
+	r.warning = warningOf(whole.Suspicion(w.joined.Rows, w.joined.Pages), "turn off pagination, or send a link with every page but the last")
 	r.body, r.format = w.joined.File()
 	return r, nil
 }

@@ -40,6 +40,7 @@ func TestAFaultyPeerLeavesTheSource(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
+				w.set(customers(11), nil) // ten rows look like a page
 				w.policy = hourly
 				w.start(nil, "a")
 				w.setMeddle(func(_ string, _ *Query, r *Reply) error {

@@ -125,11 +125,7 @@ func (f *follower) fetchCopy(before *tableCopy, why motive) (*tableCopy, error) 
 	if f.isOwn(before) && why == polled && time.Since(time.UnixMilli(before.Received)) < validatorTime {
 		known = before.Head
 	}
-	response, err := f.keeper.get(f.running, f.source, known)
-	if err != nil {
-		return nil, err
-	}
-	next, err := f.copyOf(response, before)
+	next, err := f.fetchConfirmed(before, known)
 	if err != nil {
 		return nil, err
 	}

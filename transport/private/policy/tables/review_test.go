@@ -23,6 +23,7 @@ func wantWarning(t *testing.T, want string, nodes ...*node) {
 
 func TestEveryVersionIsReviewed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
+		w.policy = policyWithoutPages
 		nodes := w.start(nil, "a", "b")
 		for _, c := range []struct{ row, want string }{
 			{"secret-x,Pro", `row 12, column plan: no rule names the value "Pro"; the policy has "pro"`},
@@ -46,6 +47,7 @@ func TestEveryVersionIsReviewed(t *testing.T) {
 
 func TestNewRulesReviewTheSameIndex(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
+		w.set(customers(11), nil)
 		n := w.start(nil, "a")[0]
 		before := n.active()[0].current.Load().version
 		for _, c := range []struct{ plan, want string }{{"PRO", `the policy has "PRO"`}, {"pro", ""}} {

@@ -130,6 +130,7 @@ type response struct {
 	format         string
 	etag, modified string
 	header         http.Header
+	isJoined       bool // from several pages
 	// warning says why rows may be missing, or is "".
 	warning string
 }
