@@ -77,9 +77,10 @@ func newStreamingAPI(t *testing.T) *streamingAPI {
 
 // routes has a backend that is down, a timeout and a retry.
 var routes = []string{
-	"routes: [{ match: { prefix: / }, route: { cluster: app, timeout: 0s } }]",
-	`routes: [{ match: { prefix: /down }, route: { cluster: down } }, { match: { prefix: /silent }, route: { cluster: app, timeout: 3s } },
-                        { match: { prefix: / }, route: { cluster: app, timeout: 0s, retry_policy: { retry_on: retriable-status-codes, retriable_status_codes: [502] } } }]`,
+	"- { match: { prefix: / }, route: { cluster: app, timeout: 0s } }",
+	`- { match: { prefix: /down }, route: { cluster: down } }
+                        - { match: { prefix: /silent }, route: { cluster: app, timeout: 3s } }
+                        - { match: { prefix: / }, route: { cluster: app, timeout: 0s, retry_policy: { retry_on: retriable-status-codes, retriable_status_codes: [502] } } }`,
 	"    - name: app\n", "    - { name: down, load_assignment: { cluster_name: down } }\n    - name: app\n",
 }
 

@@ -30,7 +30,7 @@ func envoyGatewayExtProc(s *setup) proc.Spec {
 	c := parseEnvoy(s.t, testdata(s.t, "generated.yaml"))
 	c.replaceFilter(at(patches, 0, "operation", "value"))
 	buffer := at(patches, 2, "operation")
-	at(c.manager, "route_config", "virtual_hosts", 0)[buffer["path"].(string)[1:]] = buffer["value"]
+	c.route()[buffer["path"].(string)[1:]] = buffer["value"]
 	clear(c.stint)
 	merge(s.t, c.stint, toJSON(s.t, at(patches, 1, "operation", "value")))
 	merge(s.t, at(c.route(), "route"), webSockets)
@@ -42,7 +42,7 @@ func istioExtProc(s *setup) proc.Spec {
 	c := parseEnvoy(s.t, replace(s.t, testdata(s.t, "generated.yaml"), "ENDPOINTS", s.endpointsFile("grpc")))
 	patches := at(parse(s.t, s.block("yaml", blockEnvoyFilter)), "spec")["configPatches"]
 	c.replaceFilter(at(patches, 0, "patch", "value"))
-	maps.Copy(at(c.manager, "route_config", "virtual_hosts", 0), at(patches, 1, "patch", "value"))
+	maps.Copy(c.route(), at(patches, 1, "patch", "value"))
 	maps.Copy(c.stint, at(patches, 2, "patch", "value"))
 	c.stint["name"] = "outbound|7074||stint.default.svc.cluster.local"
 	at(c.stint, "eds_cluster_config")["service_name"] = "stint"

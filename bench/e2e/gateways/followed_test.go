@@ -75,12 +75,12 @@ var hardCases = []hardCase{
 	{name: "the client leaves a download", run: func(v *visitor) {
 		conn, _ := v.open("/download?kib=64&hold", 64<<10)
 		conn.Close()
-	}, want: outcome{"200", billed{64, 0}}},
+	}, want: outcome{"200", billed{64, 0}}, except: map[string]outcome{"ext_proc": {"200", billed{64, 64}}}},
 	{name: "the API breaks a download", run: func(v *visitor) {
 		_, response := v.open("/download?kib=64&hold&abort", 64<<10)
 		v.releaseAPI()
 		v.finish(response)
-	}, want: outcome{"200 failed", billed{64, 0}}},
+	}, want: outcome{"200 failed", billed{64, 0}}, except: map[string]outcome{"ext_proc": {"200 failed", billed{64, 64}}}},
 	{name: "an upload breaks off", run: func(v *visitor) {
 		conn := v.send("POST /upload?after=100000", "Content-Length: 9000000\r\n", strings.Repeat("x", 100_000))
 		v.awaitAPI()
@@ -100,6 +100,10 @@ var hardCases = []hardCase{
 	}, want: outcome{"200 429", billed{1, 0}}},
 	{name: "a long prompt", isBulky: true, run: func(v *visitor) { v.post("/chat", prompt(4_000_000, "")) },
 		want: outcome{"200", billed{7, 0}}, except: map[string]outcome{"ext_proc-0.6.0": {"200", billed{1000, 1000}}}},
+	{name: "a long prompt in chunks", isBulky: true, run: func(v *visitor) {
+		body := prompt(2_000_000, "")
+		v.read(v.send("POST /chat", "Transfer-Encoding: chunked\r\n", fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(body), body)))
+	}, want: outcome{"200", billed{7, 0}}, except: map[string]outcome{"ext_proc-0.6.0": {"200", billed{1000, 1000}}}},
 	{name: "a long prompt with a second model", isBulky: true, run: func(v *visitor) { v.post("/chat", prompt(1_500_000, `,"model":"large"`)) },
 		want: outcome{"400", billed{10, 10}}, except: map[string]outcome{"ext_proc": {"200", billed{1000, 1000}}, "begin": {"200", billed{1000, 1000}}}},
 	{name: "a token with an invented key", run: func(v *visitor) {

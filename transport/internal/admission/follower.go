@@ -159,6 +159,16 @@ func (f *Follower) Sent(size int64) {
 // Truncate reports that Write does not get all of the body.
 func (f *Follower) Truncate() { f.call.Work.Body().Interrupted = true }
 
+// Buffered is Sent for bytes that a gateway may still hold. If the body ends early, a cost by size is an estimate.
+func (f *Follower) Buffered(size int64) {
+	f.call.Work.Body().IsBuffered = true
+	f.Sent(size)
+}
+
+// LoseContact reports that Stint sees no more of the request, through no fault of its client. Unless its status is
+// known, it is assumed to succeed, and a cost that relies on that is an estimate.
+func (f *Follower) LoseContact() { f.call.outcome.isUnfollowed = true }
+
 // flush waits until all parts are read.
 func (f *Follower) flush() {
 	if f.decompressor != nil && f.decompressor.Finish() != nil {
@@ -253,10 +263,11 @@ func (f *Follower) Resume(status int) {
 	f.prepareForBody()
 }
 
-// EndUnfollowed ends an allowed call for which its integration has no room. If it is served all the same, it costs
-// what it has reserved, and takes no slot.
+// EndUnfollowed ends an allowed call for which its integration has no room. If it is served all the same, it takes
+// no slot, and counts as after [Follower.LoseContact].
 func (c *Call) EndUnfollowed(isServed bool) {
 	if isServed {
+		c.outcome.isUnfollowed = true
 		c.Interrupt(lifetime.Admitted)
 	} else {
 		c.Interrupt(lifetime.NotForwarded)

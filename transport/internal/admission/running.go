@@ -28,6 +28,7 @@ type outcome struct {
 	isRevised    bool   // the response has changed the call's headers
 	hasResponse  bool   // Respond was called
 	isUnreported bool   // see Follower.EndUnreported
+	isUnfollowed bool   // see Follower.LoseContact
 	mayGoOn      bool   // see Follower.EndUnknown
 	isCounted    bool   // the keeper counts it as running
 	isAnnounced  bool   // see lifetime.Record.WasAnnounced
@@ -96,6 +97,7 @@ func (c *Call) End(status int, header func(name string) []string) {
 func (c *Call) setResponse(status int, header func(name string) []string) {
 	c.outcome.status = cmp.Or(c.outcome.status, status)
 	c.outcome.response = work.Response{Status: status, Header: header, IsUnknown: c.life.machine.Price() == lifetime.AtLeastReserved}
+	c.outcome.response.IsUnfollowed = c.outcome.isUnfollowed && c.outcome.response.IsUnknown
 	if !c.outcome.isUnreported {
 		c.outcome.response.Ending = c.Ending()
 	}

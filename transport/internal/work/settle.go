@@ -15,6 +15,8 @@ type Response struct {
 	// IsUnknown means that the request was interrupted before the status. The status then need not
 	// say what the backend has done.
 	IsUnknown bool
+	// IsUnfollowed means that it is unknown because Stint could not follow the request.
+	IsUnfollowed bool
 	// Ending is how the request has ended. It is lifetime.Admitted if nobody has seen that.
 	Ending lifetime.Ending
 }
@@ -23,6 +25,9 @@ type Response struct {
 func (a *Response) isUnknown() bool { return a.IsUnknown || a.Status == grpcstatus.ClientClosed }
 
 func (r *Reservation) counts(a *Response) bool {
+	if a.IsUnfollowed {
+		return r.countsSuccess()
+	}
 	return r.Outcomes.Count(a.Status) || (a.isUnknown() && r.Outcomes.CountUnknown())
 }
 
@@ -115,6 +120,8 @@ func (r *Reservation) setCost(a *Response, body Body) {
 		body.IsUnanswered = a.isUnknown()
 		r.Cost, reported = r.Meter.Measure(a.Status, a.Header, body)
 	}
+	mayBeUndelivered := body.IsBuffered && body.Interrupted && body.Sent > 0 && r.Meter != nil && r.Meter.CountsSize()
+	r.IsEstimate = mayBeUndelivered || (a.IsUnfollowed && r.dependsOnEnd())
 	lacksUsage := false
 	if !reported {
 		switch r.chargeIfUnreported(a) {

@@ -97,6 +97,8 @@ type Body struct {
 	Sent        int64 // bytes of the response body; -1: not known
 	Received    int64 // bytes of the request body
 	Interrupted bool  // the response body ended early
+	// IsBuffered means that Sent includes bytes in the buffer of a gateway, which drops them if the body ends early.
+	IsBuffered bool `json:"-"`
 	// IsUnanswered means that the request was interrupted before its response. Only settlement sets it.
 	IsUnanswered bool `json:"-"`
 	// MayBeLonger means that the integration has seen only the first Received bytes of the request's body.
@@ -161,10 +163,7 @@ func (w *Work) OutwaitsClient() bool {
 
 // HoldsOnlySlots reports whether nothing but the release of concurrency slots depends on the response.
 func (w *Work) HoldsOnlySlots() bool {
-	return !slices.ContainsFunc(w.reservations, func(r Reservation) bool {
-		isMeasured := r.Meter != nil || r.Upload != nil
-		return isMeasured || r.Outcomes.ReadsStatus()
-	})
+	return !slices.ContainsFunc(w.reservations, func(r Reservation) bool { return r.dependsOnEnd() })
 }
 
 // CountsUpload reports whether a cost depends on how much of the request's body is yet to arrive.

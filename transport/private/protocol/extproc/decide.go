@@ -55,7 +55,7 @@ func (x *exchange) onWholeBody(in *proc.HttpBody) error {
 	if in.EndOfStream || size == x.request.ContentLength { // trailers may follow
 		return x.decide(bodyOfRequest, gate.RemoteBody{IsWhole: true, Bytes: in.Body})
 	}
-	return x.decideWithout(size, "set request_body_buffer_limit in Envoy's virtual host to the node's --max-body")
+	return x.decideWithout(size, "set request_body_buffer_limit in Envoy's route to the node's --max-body")
 }
 
 // decideWithout decides a request whose body has at least this size, and has not arrived whole.
@@ -159,7 +159,7 @@ func (x *exchange) conclude(c *admission.Call, at part, received int64) {
 	if lacksStream {
 		// A client must not switch its own limits off by filling the node.
 		wouldEvade := c.Work.IsEnforced() && x.door.capacity.isFloodedBy(x.client())
-		isAllowed = g.FailureMode.Allows() && !wouldEvade
+		isAllowed = g.FailureMode.Allows() && !wouldEvade && !c.Work.MustBeFollowed()
 	}
 	g.Count.Allowed.AddIf(isAllowed)
 	g.Count.Denied.AddIf(!isAllowed)

@@ -132,15 +132,15 @@ func TestDialogs(t *testing.T) {
 		"the API's error":     {[]any{request("/status"), follows, reply("503", viaUpstream, 1<<5, 1), "ResponseHeaders 499", "end"}, "answered 0"},
 		"a later filter":      {[]any{request("/status"), follows, reply("403", "rbac", 0, 0), "ResponseHeaders 499", "end"}, "answered 0"},
 
-		"early trailers":  {[]any{request("/status"), follows, notFound, "InvalidArgument"}, "abandoned 1"},
-		"a low status":    {[]any{request("/status"), follows, response("99"), "InvalidArgument"}, "abandoned 1"},
-		"a high status":   {[]any{request("/status"), follows, response("1000"), "InvalidArgument"}, "abandoned 1"},
+		"early trailers":  {[]any{request("/status"), follows, notFound, "InvalidArgument"}, "abandoned about 1"},
+		"a low status":    {[]any{request("/status"), follows, response("99"), "InvalidArgument"}, "abandoned about 1"},
+		"a high status":   {[]any{request("/status"), follows, response("1000"), "InvalidArgument"}, "abandoned about 1"},
 		"a gRPC error":    {[]any{request("/status"), follows, isGRPC, "ResponseHeaders 499", notFound, "ResponseTrailers", "end"}, "answered 0"},
 		"a canceled call": {[]any{request("/status"), follows, isGRPC, "ResponseHeaders 499"}, "abandoned 1"},
 		"tokens":          {[]any{request("/tokens"), "RequestHeaders -Accept-Encoding NONE/NONE"}, "abandoned about 100"},
 		"no content":      {[]any{request("/size"), follows, empty, "ResponseHeaders 400", "end"}, "answered 0"},
 		"a download":      {[]any{request("/size"), follows, ok, streamsSize, responsePart(20_000), "ResponseBody", responseBody("x"), "ResponseBody", "end"}, "answered 21"},
-		"half a download": {[]any{request("/size"), follows, ok, streamsSize, responsePart(7000), "ResponseBody"}, "abandoned 7"},
+		"half a download": {[]any{request("/size"), follows, ok, streamsSize, responsePart(7000), "ResponseBody"}, "abandoned about 7"},
 		"a skipped part":  {[]any{request("/size"), follows, ok, streamsSize, responsePart(3_000_000), "end"}, "stopped about 100, lost"},
 		"a short export":  {[]any{request("/slots"), follows, responseWith("content-length", "9"), "ResponseHeaders 499 NONE/STREAMED"}, "answered 1"},
 		"a long export":   {[]any{request("/slots"), follows, responseWith("content-length", "9000000"), "ResponseHeaders 499"}, "answered 1"},
@@ -157,8 +157,8 @@ func TestDialogs(t *testing.T) {
 	}
 }
 
-// Invoices leave estimates out by default, so a client must not get one by leaving a download.
-func TestADownloadIsAnEstimateOnlyIfItMayGoOn(t *testing.T) {
+// Invoices leave estimates out by default, so a client must not get one by leaving an upload.
+func TestAnUploadIsAnEstimateOnlyIfItMayGoOn(t *testing.T) {
 	pause := func(d time.Duration) func(*site, stream) {
 		return func(*site, stream) { time.Sleep(d) }
 	}
@@ -169,7 +169,7 @@ func TestADownloadIsAnEstimateOnlyIfItMayGoOn(t *testing.T) {
 		"the client leaves":        {pause(time.Second), "abandoned 7"},
 		"the connection is silent": {pause(3 * time.Second), "abandoned about 7"},
 		"the connection closes":    {func(s *site, _ stream) { s.locked(func() { s.conn.Close() }) }, "abandoned about 7"},
-		"the stream is refused":    {func(s *site, x stream) { s.talk(x, response("200"), "InvalidArgument") }, "abandoned about 7"},
+		"the stream is refused":    {func(s *site, x stream) { s.talk(x, response("99"), "InvalidArgument") }, "abandoned about 7"},
 		"only the stream is silent": {func(s *site, _ stream) {
 			for range 5 {
 				time.Sleep(time.Second)
@@ -181,7 +181,7 @@ func TestADownloadIsAnEstimateOnlyIfItMayGoOn(t *testing.T) {
 			withSite(t, transport.Allow, func(s *site) {
 				s.open().cancel()
 				time.Sleep(5 * time.Second) // a silence before the request does not count
-				x := s.talk(s.open(), request("/size"), follows, response("200"), "ResponseHeaders 400 NONE/STREAMED", responsePart(7000), "ResponseBody")
+				x := s.talk(s.open(), request("/upload", "content-length", "6000000"), "RequestHeaders STREAMED/NONE", requestBody("7 bytes", false), "RequestBody")
 				c.beforeEnd(s, x)
 				x.cancel()
 				s.expectRecords(c.record)

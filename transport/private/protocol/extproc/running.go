@@ -146,7 +146,7 @@ func (r *run) needsBody() bool {
 func (x *exchange) onResponseBody(in *proc.HttpBody) {
 	r := x.run
 	r.sent += int64(len(in.Body))
-	r.follower.Sent(r.sent)
+	r.follower.Buffered(r.sent)
 	r.follower.Write(in.Body)
 	if in.EndOfStream {
 		x.end() // before the client has the last byte
@@ -173,8 +173,12 @@ func (r *run) noteAnswer(arrived time.Time) {
 // leaves or the backend fails, it closes only the stream. A change of the cluster or a failed keepalive closes the
 // whole connection, and a timeout of the filter follows a silence or a slow answer.
 func (x *exchange) mayGoOn() bool {
-	wasInTime := x.run.isConfirmed && !x.run.wasSlow
-	return x.isRefused || !wasInTime || !x.stream.HasKeptContact()
+	return !x.run.isConfirmed || x.hasLostContact()
+}
+
+// hasLostContact reports whether the node or its connection has given Envoy a reason to close the stream.
+func (x *exchange) hasLostContact() bool {
+	return x.isRefused || x.run.wasSlow || !x.stream.HasKeptContact()
 }
 
 // onClosed ends a request whose stream has closed.
@@ -195,6 +199,9 @@ func (x *exchange) onClosed() {
 	if r.streamsUpload && !r.missesUpload {
 		r.upload.MayBeLonger = true
 	}
+	if x.hasLostContact() {
+		r.follower.LoseContact()
+	}
 	r.follower.EndUnknown(r.upload)
 }
 
@@ -203,6 +210,7 @@ func (x *exchange) abandon() {
 	switch x.phase {
 	case running:
 		defer x.closeRun()
+		x.run.follower.LoseContact()
 		x.run.follower.EndUnreported(lifetime.Admitted) // nobody knows the outcome
 	case responding:
 		defer x.closeRun()

@@ -265,7 +265,7 @@ func (d *Door) endAtOnce(c *admission.Call, v *Verdict) {
 	case c.Work == nil:
 		c.End(0, nil)
 		return
-	case !d.gate.FailureMode.Allows():
+	case !d.gate.FailureMode.Allows() || c.Work.MustBeFollowed():
 		*v = problemVerdict(&tooManyRunning)
 	}
 	v.Via = transport.ViaUnavailable.String()

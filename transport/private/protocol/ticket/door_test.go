@@ -480,7 +480,7 @@ rules: { chat: { per: message, key: [service], limits: 5/1s } }
 }
 
 func TestWithoutRoomForATicketTheFailureModeDecides(t *testing.T) {
-	for mode, want := range map[transport.Mode]string{transport.Allow: "admitted 1", transport.Deny: "not_forwarded 0"} {
+	for mode, want := range map[transport.Mode]string{transport.Allow: "admitted 0", transport.Deny: "not_forwarded 0"} {
 		inCluster(t, func(c *cluster, _ *Door) {
 			d := c.start("small", door.Config{FailureMode: mode, Bodies: budget.NewShare("", "", 2*ticketBytes, nil)})
 			c.expectAllowed(d, "/login", true)

@@ -1,0 +1,32 @@
+package work
+
+import (
+	"net/http"
+	"slices"
+)
+
+// This file is for a request whose status Stint misses through its own fault, as when it has no room to follow
+// it. Unlike a client that leaves, its caller is not to blame, so the request is assumed to succeed.
+
+// countsSuccess reports whether any successful response counts. Otherwise the rule is for failures, such as
+// wrong passwords.
+func (r *Reservation) countsSuccess() bool {
+	for status := http.StatusOK; status < http.StatusMultipleChoices; status++ {
+		if r.Outcomes.Count(status) {
+			return true
+		}
+	}
+	return false
+}
+
+// dependsOnEnd reports whether the way in which a request ends can change its cost.
+func (r *Reservation) dependsOnEnd() bool {
+	return r.Meter != nil || r.Upload != nil || r.Outcomes.ReadsStatus()
+}
+
+// MustBeFollowed reports whether a rule that fails closed would not limit the request at all without its status.
+func (w *Work) MustBeFollowed() bool {
+	return slices.ContainsFunc(w.reservations, func(r Reservation) bool {
+		return r.isEnforced() && !r.Check.Unavailable.Allows() && !r.countsSuccess()
+	})
+}
