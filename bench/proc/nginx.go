@@ -28,9 +28,11 @@ func (g *Group) StartNginx(
 	page := string(try.Get(os.ReadFile(filepath.Join(try.Get(ModuleRoot(ctx)), "docs", "guides", "nginx.md"))))
 	_, site, _ := strings.Cut(page, "```nginx\n")
 	site, _, _ = strings.Cut(site, "```")
+	const primary, backup = " fail_timeout=10s;", " backup max_fails=0;"
 	for old, address := range map[string]string{
 		"listen 80;": "listen " + addr + ";", "127.0.0.1:3000": api,
-		"server 127.0.0.1:7070 max_fails=0;": "server " + strings.Join(nodes, " max_fails=0; server ") + " max_fails=0;",
+		"127.0.0.1:7070" + primary: strings.Join(nodes, primary+" server ") + primary,
+		"127.0.0.1:7070" + backup:  strings.Join(nodes, backup+" server ") + backup,
 	} {
 		if !strings.Contains(site, old) {
 			return nil, "", fmt.Errorf("configure nginx: docs/guides/nginx.md has no %q", old)

@@ -11,6 +11,21 @@ end
 -- headers and 15 kB. Beyond them the check fails, and HAProxy 2.6 can crash.
 local max_headers, max_bytes = 90, 12000
 
+-- Checks share the global maxconn with the clients, who would wait for them forever.
+core.register_task(function()
+	local clients = 0
+	for name, frontend in pairs(core.frontends) do
+		if name ~= "stint" and name ~= "GLOBAL" then -- the latter is the stats socket
+			clients = clients + (frontend:get_stats().slim or 0)
+		end
+	end
+	local all = core.get_info().Maxconn
+	if 2 * clients >= all then
+		core.Warning(("stint: HAProxy can deadlock, because its frontends accept %d of %d connections: "
+			.. "set their maxconn to less than half in total"):format(clients, all))
+	end
+end)
+
 core.register_action("ask-stint", { "http-req" }, function(txn)
 	if txn.f:req_fhdr_cnt() > max_headers or #txn.sf:req_hdrs() + #txn.sf:pathq() > max_bytes then
 		return txn:done(txn:reply{ status = 431 })

@@ -75,6 +75,10 @@ func (a *application) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Has("own-header") {
 		w.Header().Set("X-RateLimit-Limit", ownLimit)
 	}
+	if r.URL.Query().Has("download") {
+		w.Write(download)
+		return
+	}
 	if r.URL.Path == "/forbidden" {
 		w.WriteHeader(http.StatusForbidden)
 	}
@@ -88,6 +92,9 @@ func switchProtocols(w http.ResponseWriter, to string) {
 		conn.Close()
 	}
 }
+
+// download is more than the sockets to a client hold.
+var download = make([]byte, 8<<20)
 
 // ownLimit is the value of the application's own X-RateLimit-Limit.
 const ownLimit = "1000"

@@ -67,9 +67,10 @@ func (r response) String() string {
 
 // A client has an IP address of its own, and so its own counters.
 type client struct {
-	t  *testing.T
-	g  *gateway
-	ip net.IP
+	t       *testing.T
+	g       *gateway
+	ip      net.IP
+	timeout time.Duration // of each connection
 }
 
 var serial atomic.Uint32
@@ -79,7 +80,7 @@ func unique() string { return fmt.Sprint("id", serial.Add(1)) }
 
 func (g *gateway) newClient(t *testing.T) client {
 	n := serial.Add(1)
-	return client{t, g, net.IPv4(127, byte(1+n>>16), byte(n>>8), byte(n))}
+	return client{t, g, net.IPv4(127, byte(1+n>>16), byte(n>>8), byte(n)), 30 * time.Second}
 }
 
 // spentClient returns a client that has used up its limit for a request.
@@ -103,15 +104,20 @@ func (c client) dial() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return conn, conn.SetDeadline(time.Now().Add(30 * time.Second))
+	return conn, conn.SetDeadline(time.Now().Add(c.timeout))
 }
 
 // send sends requests in turn on one new connection, and returns the response to the last.
-func (c client) send(requests ...request) (last response) {
+func (c client) send(requests ...request) response {
 	conn, err := c.dial()
 	if err != nil {
 		return response{err: err}
 	}
+	return c.sendOn(conn, requests...)
+}
+
+// sendOn is send for an open connection, which it closes.
+func (c client) sendOn(conn net.Conn, requests ...request) (last response) {
 	defer conn.Close()
 	reader := bufio.NewReader(conn)
 	for _, r := range requests {

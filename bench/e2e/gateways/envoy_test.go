@@ -107,6 +107,15 @@ func (s *setup) runEnvoy(c envoyConfig) proc.Spec {
 	if s.variant == forGRPC {
 		c.app["typed_extension_protocol_options"] = s.envoyBootstrap().stint["typed_extension_protocol_options"]
 	}
+	if s.variant == withFewConnections {
+		c.root["overload_manager"] = object{"resource_monitors": []object{{
+			"name": "envoy.resource_monitors.global_downstream_max_connections",
+			"typed_config": object{
+				"@type":                             "type.googleapis.com/envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig",
+				"max_active_downstream_connections": fewConnections,
+			},
+		}}}
+	}
 	appIP, appPort, _ := net.SplitHostPort(s.app.address)
 	text := replace(s.t, toJSON(s.t, c.root),
 		`{"address":"0.0.0.0","port_value":8080}`, `{"address":"127.0.0.1","port_value":`+s.port()+`}`,

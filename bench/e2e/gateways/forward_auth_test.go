@@ -16,9 +16,17 @@ import (
 
 func traefik(flags ...string) func(*setup) proc.Spec {
 	return func(s *setup) proc.Spec {
-		config := replace(s.t, s.block("yaml", 0), "stint:7070/v1/auth", s.services["checks"].Address+"/v1/auth?timeout_ms=9000")
+		internal := kit.Loopback(kit.FreePorts(s.t, 1)[0])
+		config := s.block("yaml", 0)
+		server := lineWith(s.t, config, "stint-0:7070")
+		config = replace(s.t, config, server, s.eachPod(server, "stint-0:7070", "checks"),
+			"127.0.0.1:7069/v1/auth", internal+"/v1/auth?timeout_ms=9000",
+			"responseHeaderTimeout: 2s", "responseHeaderTimeout: 15s", "dialTimeout: 2s", "dialTimeout: 10s", "timeout: 2s", "timeout: 10s")
 		switch s.variant {
 		case asPrinted:
+		case withFewConnections: // Traefik can only limit requests in flight
+			config = replace(s.t, config, "[no-upgrade,", "[few, no-upgrade,",
+				"    no-upgrade:", fmt.Sprintf("    few: { inFlightReq: { amount: %d } }\n    no-upgrade:", fewConnections/8))
 		case forGRPC:
 			config = replace(s.t, config, "http://app:3000", s.advice("h2c://app:3000"))
 		case forBodies:
@@ -31,6 +39,7 @@ func traefik(flags ...string) func(*setup) proc.Spec {
 			"--global.checkNewVersion=false", "--global.sendAnonymousUsage=false",
 			"--entryPoints.web.address=" + s.address, "--providers.file.filename=" + file,
 		}
+		args = append(args, strings.Fields(replace(s.t, s.block("text", 0), "127.0.0.1:7069", internal))...)
 		return proc.Spec{Name: "traefik", Path: s.path, Args: append(args, flags...)}
 	}
 }
@@ -40,13 +49,16 @@ func caddy(n int) func(*setup) proc.Spec {
 	return func(s *setup) proc.Spec {
 		site := s.block("caddyfile", n)
 		options := ""
+		if s.variant == withFewConnections { // Caddy can only limit its connections to upstreams
+			site = replace(s.t, site, "transport http {", fmt.Sprint("transport http {\nmax_conns_per_host ", fewConnections/8))
+		}
 		if s.variant == forGRPC {
 			site = replace(s.t, site, "127.0.0.1:3000", s.advice("h2c://127.0.0.1:3000"))
 			options = "\tservers {\n\t\tprotocols h1 h2c\n\t}\n" // the test has no TLS
 		}
 		site = replace(s.t, site,
 			"api.example.com {", "http://api.example.com:"+s.port()+" {\n\tbind 127.0.0.1",
-			"127.0.0.1:7070 {", strings.Join(s.pods("checks"), " ")+" {\n"+s.advice("lb_try_duration 1s")+"\n"+s.advice("fail_duration 1s"),
+			"127.0.0.1:7070 {", strings.Join(s.pods("checks"), " ")+" {",
 			"127.0.0.1:3000", s.app.address, "/v1/auth?", "/v1/auth?timeout_ms=9000")
 		site = kit.RelaxCaddyTimeouts(site)
 		spec := kit.CaddySpec(s.t, s.path, s.dir, site)
@@ -69,8 +81,18 @@ func haproxy(s *setup) proc.Spec {
 		app += " " + s.advice("proto h2")
 	}
 	site = replace(s.t, s.haproxyServers(site, "127.0.0.1:7070", "checks"),
-		"/etc/haproxy/stint.lua", script, "abns@stint", socket, "bind :80", "bind "+s.address, "127.0.0.1:3000", app,
-		"timeout connect 250ms", "timeout connect 10s", "timeout server 2s", "timeout server 10s\n    timeout check 10s")
+		"/etc/haproxy/stint.lua", script, "abns@stint", socket, "127.0.0.1:3000", app, "bind :80", "bind "+s.address,
+		"timeout connect 2s", "timeout connect 10s", "timeout server 2s", "timeout server 10s", "timeout check 2s", "timeout check 10s")
+	return s.runHAProxy(site)
+}
+
+func (s *setup) runHAProxy(site string) proc.Spec {
+	s.t.Helper()
+	if s.variant == withFewConnections { // the page's two limits keep their ratio
+		site = strings.NewReplacer("maxconn 8000", "", "maxconn 3500", fmt.Sprint("maxconn ", fewConnections*3500/8000)).Replace(site)
+		site = replace(s.t, site, "frontend api", "frontend api\n    backlog 1024") // so that all clients can connect at once
+		site = fmt.Sprintf("global\n    maxconn %d\n%s", fewConnections, site)
+	}
 	return kit.HaproxySpec(s.t, s.path, s.dir, site)
 }
 

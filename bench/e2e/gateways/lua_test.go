@@ -3,7 +3,6 @@
 package gateways
 
 import (
-	"os"
 	"path/filepath"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
@@ -22,14 +21,9 @@ func (s *setup) runLua(standIn string, config object) proc.Spec {
 	}
 	kit.WriteFile(s.t, filepath.Join(s.dir, "config.json"), toJSON(s.t, config))
 	site := replace(s.t, testdata(s.t, "lua/nginx.conf"), "MODULES", modules, "DIRECTORY", s.dir, "STAND_IN", standIn)
-	spec := kit.NginxSpec(s.t, s.path, s.dir, s.nginxSite(site))
-	file := filepath.Join(s.dir, "nginx.conf")
-	conf, err := os.ReadFile(file)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	spec := s.runNginx(s.nginxSite(site))
 	load := "load_module " + filepath.Join(filepath.Dir(luaModule), "ndk_http_module.so") + ";\nload_module " + luaModule + ";\n"
-	kit.WriteFile(s.t, file, load+string(conf))
+	s.editNginx("daemon off;", load+"daemon off;")
 	return spec
 }
 
@@ -39,7 +33,7 @@ func kong(s *setup) proc.Spec {
 	if s.failsClosed {
 		merge(s.t, config, s.advice("fail_open: false"))
 	}
-	handler := replace(s.t, kit.RecipeFile(s.t, "kong/handler.lua"), "set_timeouts(250, 1000, 2000)", "set_timeouts(10000, 10000, 10000)")
+	handler := replace(s.t, kit.RecipeFile(s.t, "kong/handler.lua"), "set_timeouts(2000, 1000, 2000)", "set_timeouts(10000, 10000, 10000)")
 	kit.WriteFile(s.t, filepath.Join(s.dir, "handler.lua"), handler)
 	kit.WriteFile(s.t, filepath.Join(s.dir, "schema.lua"), kit.RecipeFile(s.t, "kong/schema.lua"))
 	return s.runLua("kong", config)

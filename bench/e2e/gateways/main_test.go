@@ -4,8 +4,8 @@
 // of the Helm chart. A recipe is taken from its page. Only addresses, the token and the timeouts are
 // replaced, the last because a busy machine may stall a node for longer than they allow.
 //
-// To select recipes or scenarios, name them: -run 'TestChecks/scenarios/^nginx$/evasion'. The restart
-// and the outage always follow.
+// To select recipes or scenarios, name them: -run 'TestChecks/scenarios/^nginx$/evasion'. The restart,
+// the outage and the frozen node always follow.
 package gateways
 
 import (
@@ -67,7 +67,14 @@ func run(t *testing.T, d *deployment, recipes []recipe) {
 		}
 	})
 	t.Run("one limit through all gateways", func(t *testing.T) { sharedLimit(t, gateways) })
+	var watches []watch
+	for _, g := range gateways {
+		if !g.lacksHealthChecks {
+			watches = append(watches, g.newWatch(t))
+		}
+	}
 	// The pods that these restart belong to the whole test, so they are not subtests.
 	rollingRestart(t, d, gateways)
 	outage(t, d, gateways)
+	frozenNode(t, d, watches) // last, because the nodes are busy with its aftermath for a while
 }

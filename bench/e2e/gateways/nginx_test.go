@@ -5,6 +5,8 @@ package gateways
 import (
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -20,19 +22,39 @@ func (s *setup) nginxSite(site string) string {
 		listen += " http2"
 		site = replace(s.t, site, "proxy_pass http://127.0.0.1:3000;", "grpc_pass grpc://127.0.0.1:3000;")
 	}
-	site = replace(s.t, site, "listen 80", listen, "127.0.0.1:3000", s.app.address)
+	site = replace(s.t, site, "127.0.0.1:3000", s.app.address, "listen 80", listen) // in this order, because listen may have port 30000
 	return strings.NewReplacer(
 		"deny_status=403", "deny_status=403&timeout_ms=9000",
-		"proxy_connect_timeout 250ms", "proxy_connect_timeout 10s", "proxy_read_timeout 2s", "proxy_read_timeout 10s",
+		"proxy_connect_timeout 2s", "proxy_connect_timeout 10s", "proxy_read_timeout 2s", "proxy_read_timeout 10s",
 	).Replace(site)
+}
+
+func (s *setup) runNginx(site string) proc.Spec {
+	s.t.Helper()
+	spec := kit.NginxSpec(s.t, s.path, s.dir, site)
+	if s.variant == withFewConnections {
+		s.editNginx("events {}", fmt.Sprintf("events { worker_connections %d; }", fewConnections))
+	}
+	return spec
+}
+
+// editNginx changes the file that runNginx has written.
+func (s *setup) editNginx(old, with string) {
+	s.t.Helper()
+	file := filepath.Join(s.dir, "nginx.conf")
+	conf, err := os.ReadFile(file)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	kit.WriteFile(s.t, file, replace(s.t, string(conf), old, with))
 }
 
 func nginx(s *setup) proc.Spec {
 	s.advice("grpc_pass grpc://127.0.0.1:3000;")
 	site := s.block("nginx", 0)
-	server := lineWith(s.t, site, "127.0.0.1:7070")
-	site = replace(s.t, site, server, s.eachPod(server, "127.0.0.1:7070", "checks"))
-	return kit.NginxSpec(s.t, s.path, s.dir, s.nginxSite(site))
+	servers := lineWith(s.t, site, "127.0.0.1:7070 fail_timeout") + lineWith(s.t, site, "127.0.0.1:7070 backup")
+	site = replace(s.t, site, servers, s.eachPod(servers, "127.0.0.1:7070", "checks"))
+	return s.runNginx(s.nginxSite(site))
 }
 
 // ingressNginx translates the page's annotations as the controller does.
@@ -57,6 +79,6 @@ func ingressNginx(withSnippets bool) func(*setup) proc.Spec {
 			"LOCATION_SNIPPET", parse(s.t, s.block("yaml", 1))["location-snippet"].(string),
 			"AUTH_SNIPPET", annotation("auth-snippet"), "AUTH_HEADERS", headers, "AUTH_URL", annotation("auth-url"),
 			"stint.default.svc.cluster.local:7070", s.services["checks"].Address)
-		return kit.NginxSpec(s.t, s.path, s.dir, s.nginxSite(site))
+		return s.runNginx(s.nginxSite(site))
 	}
 }

@@ -18,18 +18,19 @@ func nginxBalancer(s *setup) proc.Spec {
 	site = replace(s.t, site,
 		lineWith(s.t, site, "10.0.0.2:8080"), "", first, s.eachPod(first, "10.0.0.1:8080", "api"),
 		"listen 80", "listen "+s.address, "proxy_connect_timeout 1s", "proxy_connect_timeout 10s")
-	return kit.NginxSpec(s.t, s.path, s.dir, site)
+	return s.runNginx(site)
 }
 
 func haproxyBalancer(s *setup) proc.Spec {
 	site := s.block("haproxy", 0)
-	site = replace(s.t, site, lineWith(s.t, site, "10.0.0.2:8080"), "", "bind :80", "bind "+s.address, "timeout connect 1s", "timeout connect 10s")
-	return kit.HaproxySpec(s.t, s.path, s.dir, s.haproxyServers(site, "10.0.0.1:8080", "api"))
+	site = replace(s.t, site, lineWith(s.t, site, "10.0.0.2:8080"), "", "bind :80", "bind "+s.address, "timeout connect 1s", "timeout connect 10s",
+		"timeout check 2s", "timeout check 4s")
+	return s.runHAProxy(s.haproxyServers(site, "10.0.0.1:8080", "api"))
 }
 
 func tcpBalancer(s *setup) proc.Spec {
-	site := replace(s.t, s.block("haproxy", 1), "bind :80", "bind "+s.address)
-	return kit.HaproxySpec(s.t, s.path, s.dir, s.haproxyServers(site, "10.0.0.1:8080", "api"))
+	site := replace(s.t, s.block("haproxy", 1), "bind :80", "bind "+s.address, "timeout check 2s", "timeout check 4s")
+	return s.runHAProxy(s.haproxyServers(site, "10.0.0.1:8080", "api"))
 }
 
 func apache(s *setup) proc.Spec {
@@ -44,6 +45,9 @@ func apache(s *setup) proc.Spec {
 
 func lighttpd(s *setup) proc.Spec {
 	conf := replace(s.t, s.block("lighttpd", 0), "= 80\n", "= "+s.port()+"\n", "=> 8080", "=> "+kit.PortOf(s.services["api"].Address))
+	if s.variant == withFewConnections {
+		conf += "server.max-connections = " + strconv.Itoa(fewConnections) + "\n"
+	}
 	file := filepath.Join(s.dir, "lighttpd.conf")
 	kit.WriteFile(s.t, file, conf+"server.bind = \"127.0.0.1\"\nserver.document-root = "+strconv.Quote(s.dir)+"\n")
 	return proc.Spec{Name: "lighttpd", Path: s.path, Args: []string{"-D", "-f", file}}

@@ -28,6 +28,7 @@ type recipe struct {
 	failsClosed             bool // with a 503, after the change that the guide describes
 	sendsDescriptors        bool // the policy sees descriptors instead of the request
 	redirectsEscapedSlashes bool // by its own default
+	lacksHealthChecks       bool // it cannot tell a frozen stint proxy from a slow API
 }
 
 const (
@@ -69,11 +70,11 @@ var proxyRecipes = []recipe{
 }
 
 var otherProxyRecipes = []recipe{
-	{name: "nginx", row: inFrontOfProxy, page: "proxy.md", program: "nginx", configure: nginxBalancer},
+	{name: "nginx", row: inFrontOfProxy, page: "proxy.md", program: "nginx", configure: nginxBalancer, lacksHealthChecks: true},
 	{name: "HAProxy", row: inFrontOfProxy, page: "proxy.md", program: "haproxy", configure: haproxyBalancer},
-	{name: "Apache httpd", row: inFrontOfProxy, page: "other-proxies.md", program: "apache2", configure: apache},
-	{name: "lighttpd", row: inFrontOfProxy, page: "other-proxies.md", program: "lighttpd", configure: lighttpd},
-	{name: "Varnish", row: inFrontOfProxy, page: "other-proxies.md", program: "varnishd", configure: varnish},
+	{name: "Apache httpd", row: inFrontOfProxy, page: "other-proxies.md", program: "apache2", configure: apache, lacksHealthChecks: true},
+	{name: "lighttpd", row: inFrontOfProxy, page: "other-proxies.md", program: "lighttpd", configure: lighttpd, lacksHealthChecks: true},
+	{name: "Varnish", row: inFrontOfProxy, page: "other-proxies.md", program: "varnishd", configure: varnish, lacksHealthChecks: true},
 }
 
 func (r recipe) tableRow() string { return cmp.Or(r.row, r.name) }
@@ -109,6 +110,7 @@ const (
 	asPrinted variant = iota
 	forGRPC
 	forBodies
+	withFewConnections
 )
 
 // A gateway is a running recipe.

@@ -78,13 +78,14 @@ func outage(t *testing.T, d *deployment, gateways []*gateway) {
 		all.Go(func() {
 			got := c.send(request{target: "/login?x=1", body: "{}"})
 			result := fmt.Sprintf("fails closed (%d)", got.status)
+			hasSeveralErrors := c.g.row == inFrontOfProxy || c.g.program == "traefik" || c.g.program == "caddy"
 			switch {
 			case got.body == echo(http.MethodPost, "/login?x=1", 2):
 				result = "fails open"
 			case got.err != nil:
 				result = "no connection"
-			case c.g.row == inFrontOfProxy && got.status >= http.StatusInternalServerError:
-				result = "fails closed" // the status depends on the proxy
+			case hasSeveralErrors && got.status >= http.StatusInternalServerError:
+				result = "fails closed" // the status depends on the proxy, and on its last health check
 			}
 			if !c.g.failsClosed {
 				c.g.report(t, columnOutage, result, got)

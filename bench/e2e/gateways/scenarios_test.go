@@ -41,6 +41,8 @@ var scenarios = []struct {
 	{"gRPC", grpcCallers},
 	{"uploads", uploads},
 	{"bodies", bodies},
+	{"full gateway", fullGateway},
+	{"slow clients", slowClients},
 }
 
 // exactLimit also shows that a client's parameters and token have no effect on the check.

@@ -56,6 +56,8 @@ func startTCPLoadBalancer(t *testing.T, stint, sendOption string) (address strin
 	address = kit.Loopback(kit.FreePorts(t, 1)[0])
 	site = replaceOnce(t, site, "bind :80", "bind "+address)
 	site = replaceOnce(t, site, "10.0.0.1:8080 send-proxy-v2", stint+" "+sendOption)
+	// The tests of the gateways cover the health check of the admin port.
+	site = replaceOnce(t, replaceOnce(t, site, "option httpchk GET /readyz", ""), " port 7073", "")
 	process := must(kit.NewGroup(t).Start(kit.HaproxySpec(t, haproxy, t.TempDir(), site)))
 	if err := process.Listening(t.Context(), address); err != nil {
 		t.Fatal(err, process.Tail(20))

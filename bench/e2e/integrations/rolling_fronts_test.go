@@ -76,7 +76,7 @@ func (f *front) configure(t *testing.T, path string, port int, app string) proc.
 	// The pages of the integrations name one node, and explain how to add more. Here the proxies
 	// know two of the three, which is the harder case.
 	site = regexp.MustCompile(`(server )127\.0\.0\.1:7070([^;]*;)`).ReplaceAllString(site, "${1}10.0.0.1:7070$2 ${1}10.0.0.2:7070$2")
-	site = strings.Replace(site, "reverse_proxy 127.0.0.1:7070 {", "reverse_proxy 10.0.0.1:7070 10.0.0.2:7070 {\n\t\t\tlb_try_duration 1s\n\t\t\tfail_duration 1s", 1)
+	site = strings.Replace(site, "reverse_proxy 127.0.0.1:7070 {", "reverse_proxy 10.0.0.1:7070 10.0.0.2:7070 {", 1)
 	site = strings.NewReplacer(
 		"10.0.0.", "127.0.0.", "7070", strconv.Itoa(port), "7073", strconv.Itoa(port+server.AdminOffset), "127.0.0.1:3000", app,
 		"listen 80;", "listen "+f.addr+";", ":80 {", "http://"+f.addr+" {", "api.example.com {", "http://"+f.addr+" {", "bind :80", "bind "+f.addr,

@@ -70,6 +70,9 @@ func TestTableFromAURL(t *testing.T) {
 	refresh := []string{"table", "refresh", "customers", "--admin", c.Nodes[1].Admin()}
 	wantLimitAt(t, c.Nodes, "secret-100", "100")
 
+	const doubt = "exactly 100 rows, which is a usual page size"
+	kit.Expect(t, kit.ExitOK, doubt, refresh...)
+	kit.Expect(t, kit.ExitOK, doubt, "health", "--admin", c.Nodes[1].Admin())
 	rows.Store(101)
 	kit.Expect(t, kit.ExitOK, "has 101 rows", refresh...)
 	wantLimitAt(t, c.Nodes, "secret-100", "1000")

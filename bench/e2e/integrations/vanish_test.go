@@ -111,6 +111,7 @@ func TestMachinesThatVanish(t *testing.T) {
 			own := port + j
 			run(balancers, own, b.start(t, b.program, t.TempDir(), strings.NewReplacer(
 				"10.0.0.1:8080", ip(firstProxy)+listen, "10.0.0.2:8080", ip(secondProxy)+listen, "listen 80;", fmt.Sprintf("listen %d;", own), "bind :80", fmt.Sprint("bind :", own),
+				"port 7073", fmt.Sprint("port ", kit.PortOf(cluster.Nodes[0].Admin())),
 			).Replace(b.site)))
 			ways = append(ways, &apiPath{balancer: b.name, backends: kind.name, protocol: kind.protocol, url: "http://" + kit.HostPort(ip(balancers), own)})
 		}

@@ -40,7 +40,7 @@ function Stint:access(conf)
   local url = conf.url .. (conf.url:find("?", 1, true) and "&" or "?") .. "size=" .. size
 
   local client = http.new()
-  client:set_timeouts(250, 1000, 2000)
+  client:set_timeouts(2000, 1000, 2000)
   local answer, err = client:request_uri(url, { method = "GET", headers = headers, keepalive_timeout = 60000, keepalive_pool = 32 })
   if not answer then
     kong.log.err("cannot reach Stint: ", err)

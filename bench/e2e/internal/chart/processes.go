@@ -77,6 +77,16 @@ func HostAddress(t *testing.T, r Runtime) string {
 	return conn.LocalAddr().(*net.UDPAddr).IP.String()
 }
 
+// Process returns the process of a pod that runs in a Runtime of NewProcesses.
+func (k *Kubelet) Process(i int) *proc.Process {
+	k.t.Helper()
+	r, ok := k.runtime.(*processes)
+	if !ok {
+		k.t.Fatalf("the pods of %T are not processes of this test", k.runtime)
+	}
+	return r.running[k.podName(i)].process
+}
+
 func (r *processes) Start(pod Pod) map[string]string {
 	r.t.Helper()
 	p := &processPod{Pod: pod, host: r.hostOf(pod.Name), root: r.t.TempDir()}

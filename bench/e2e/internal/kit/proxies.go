@@ -36,7 +36,7 @@ func CaddySpec(t *testing.T, path, dir, site string) proc.Spec {
 // RelaxCaddyTimeouts raises the timeouts of the guide's configurations. They assume an idle machine,
 // and a test's node may stall for longer.
 func RelaxCaddyTimeouts(site string) string {
-	return strings.NewReplacer("dial_timeout 250ms", "dial_timeout 10s", "response_header_timeout 2s", "response_header_timeout 10s").Replace(site)
+	return strings.ReplaceAll(site, "_timeout 2s", "_timeout 10s")
 }
 
 func HaproxySpec(t *testing.T, path, dir, site string) proc.Spec {
