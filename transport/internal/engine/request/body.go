@@ -47,7 +47,7 @@ type body struct {
 
 	in    *bufio.Reader // the text, without compression and byte order mark
 	size  int64         // bytes of the text read so far
-	limit int64         // the maximum of size
+	limit int64         // no piece is read once size exceeds it
 	watch WatchedStream // nil if the door cannot watch the remainder
 
 	smallOnly bool        // a body over SmallBody is not read
@@ -132,6 +132,11 @@ func (b *body) read(s *Source) bool {
 
 // readPiece feeds the next piece of the text to the parsers, and returns the next state.
 func (b *body) readPiece() bodyState {
+	// The piece that crosses the limit still counts, if reading may stop there. Pieces need not end at the limit.
+	if b.size > b.limit {
+		b.deferred = b.deferred || b.smallOnly
+		return bodyUnreadable
+	}
 	if _, err := b.in.Peek(1); err == io.EOF {
 		return b.finish()
 	} else if err != nil {
@@ -147,10 +152,6 @@ func (b *body) readPiece() bodyState {
 	_, _ = b.forms.Write(piece)
 	_, _ = b.in.Discard(len(piece))
 	b.size += int64(len(piece))
-	if b.size > b.limit {
-		b.deferred = b.deferred || b.smallOnly
-		return bodyUnreadable
-	}
 	return bodyPartlyRead
 }
 
