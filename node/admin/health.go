@@ -189,6 +189,10 @@ func UsageWarnings(policies []*policy.Policy, now time.Time) []string {
 	var warnings []string
 	for _, p := range policies {
 		for _, u := range inspect.UnknownUsageOf(p) {
+			if u.Assumed.Responses > 0 && now.Sub(u.Assumed.LastAt) < usageWarningTime {
+				warnings = append(warnings, fmt.Sprintf("Rule %s/%s has assumed a part of the cost of some responses (%d so far). "+
+					"The last one %s. Check the rule's cost.answer and its prices.", p.Name, u.Rule, u.Assumed.Responses, u.Assumed.LastReason))
+			}
 			if age := now.Sub(u.LastAt); u.Responses > 0 && age < usageWarningTime {
 				warnings = append(warnings, fmt.Sprintf("Rule %s/%s has charged an estimate for successful responses whose tokens it "+
 					"could not count (%d so far). The last one, %v ago, %s. Exempt routes that run no model, deny requests whose "+

@@ -233,13 +233,39 @@ func TestAIBudgetInMoneyDeniesRequestsWithoutUsage(t *testing.T) {
 	}
 }
 
-func TestAIBudgetInMoney(t *testing.T) {
+func TestAIBudgetInMoneyPricesTheModelThatRuns(t *testing.T) {
+	const small, large = 17_500, 210_000
 	blocks := aiBlocks(t)
-	ai := aiResponses[0]
-	for model, want := range map[string]uint64{"small": 17500, "large": 210000, "new": 210000} {
-		call := aiCall{integration: "proxy", policy: blocks[2], prices: blocks[1], path: ai.path, body: `{"model":"` + model + `"}`, api: writing(ai.whole)}
-		if _, hits, _ := call.charge(t); hits != want {
-			t.Errorf("model %s: charged %d, want %d", model, hits, want)
+	prices := blocks[1] + "Org/Tiny-1.5,0.25,1.25\n"
+	padding := `"text":"` + strings.Repeat("x", 21<<20) + `"`
+	for request, want := range map[string]uint64{
+		`/v1/chat/completions {"model":"small"}`:                     small,
+		`/v1/chat/completions {"model":"large"}`:                     large,
+		`/v1/chat/completions {"model":"new"}`:                       large,
+		`/v1/chat/completions {"model":7}`:                           large,
+		`/v1/chat/completions {"model":"large","Model":"small"}`:     large,
+		`/v1/chat/completions?model=large {"model":"small"}`:         large,
+		`/engines/large/chat/completions {"model":"small"}`:          large,
+		`/openai/deployments/large/embeddings {"model":"small"}`:     large,
+		`/v1/messages?beta=true {"model":"small"}`:                   small,
+		`/v1/messages {"model":"small",PADDING}`:                     small,
+		`/v1/messages {PADDING,"model":"large"}`:                     large,
+		`/v1/responses {"model":"Org/Tiny-1.5"}`:                     small,
+		`/v1beta/interactions {"model":"small"}`:                     small,
+		`/v1beta/models/small:generateContent {}`:                    small,
+		`/v1beta/models/small%3AgenerateContent {}`:                  small,
+		`/v1beta/models/small:70b:generateContent {}`:                large,
+		`/v1beta/models/Org/Tiny-1.5:generateContent {}`:             small,
+		`/v1/models/small:streamGenerateContent?alt=sse {}`:          small,
+		`/v1beta/models/small:embedContent {"model":"models/small"}`: small,
+		`/v1beta/models/large:generateContent {"model":"small"}`:     large,
+		`/v1beta/models/small:generateContent {"model":"large"}`:     large,
+		`/v1beta/tunedModels/mine:generateContent {"model":"small"}`: large,
+	} {
+		path, body, _ := strings.Cut(strings.Replace(request, "PADDING", padding, 1), " ")
+		call := aiCall{integration: "proxy", policy: blocks[2], prices: prices, path: path, body: body, api: writing(aiResponses[0].whole)}
+		if status, hits, estimated := call.charge(t); hits != want || estimated != 0 {
+			t.Errorf("%s got %d, and cost %d with %d estimates; want %d with none", request, status, hits, estimated, want)
 		}
 	}
 }

@@ -132,12 +132,19 @@ func (r *Reservation) setCost(a *Response, body Body) {
 			r.IsEstimate = true
 		case chargeReserved:
 			r.Cost = max(r.Cost, estimate)
-			r.IsEstimate = true
+			r.IsEstimate = !r.Meter.LacksOnlyPrice()
 			isSuccess := a.Status/100 == 2 && !a.isUnknown() && !body.Interrupted
-			lacksUsage = isSuccess && r.Meter.CountsTokens()
+			lacksUsage = r.IsEstimate && isSuccess && r.Meter.CountsTokens()
 		}
 	}
+	assumption := ""
+	if r.Meter != nil && !r.IsEstimate && r.Cost > 0 {
+		assumption = r.Meter.Assumption()
+	}
 	for _, stats := range r.Stats {
+		if assumption != "" {
+			stats.AssumedCosts.add(assumption)
+		}
 		if lacksUsage {
 			stats.UnknownUsage.add(r.Meter.Shortfall())
 		}

@@ -81,6 +81,10 @@ type Meter interface {
 	Write(part []byte)
 	// Measure returns the cost. Unless the response has reported all of it, that is a lower bound.
 	Measure(status int, header func(name string) []string, body Body) (hits int64, reported bool)
+	// LacksOnlyPrice reports whether Measure has had all counts of the response, but no price from the request.
+	LacksOnlyPrice() bool
+	// Assumption says what Measure has assumed about reported counts, in a clause about the response, or is "".
+	Assumption() string
 	// Delivered estimates the cost of the part that Measure has seen, without the policy's default.
 	Delivered(status int, header func(name string) []string) int64
 	// HasFailed reports whether the body has an error of the API, as a stream can after its status 200.
@@ -112,7 +116,11 @@ type Body struct {
 type Stats struct {
 	Running                      atomic.Int64
 	Reserved, Settled, Estimated atomic.Uint64
-	UnknownUsage                 UnknownUsage
+	// UnknownUsage has the successful and complete AI responses whose tokens could not be counted. Unlike a broken
+	// stream, each shows a route or a format that will be estimated again.
+	UnknownUsage Doubts
+	// AssumedCosts has the responses with a Meter.Assumption.
+	AssumedCosts Doubts
 }
 
 // Add adds a reservation. w may be nil, and the result is not.

@@ -24,6 +24,7 @@ type Reader struct {
 	slots  []int        // by index in json.Fields: the index in values
 	values [][]byte     // by index in cost.Fields, or by input of the expression
 	usage  *usageReader // nil: the cost is not about AI tokens
+	price  priceState   // as of the last evaluation
 }
 
 // usageEnvelopes are the objects that hold `usage` in the streams of Anthropic, of OpenAI's
@@ -175,23 +176,6 @@ func (a *Reader) isInterrupted() bool {
 	return a.body.Interrupted && (a.usage == nil || !a.usage.hasEnded)
 }
 
-// evaluate returns the highest cost for the request's inputs, with and without untrusted headers.
-func (a *Reader) evaluate(status int, header func(name string) []string) (hits int64, reported bool) {
-	reported = true
-	readings := a.cost.captured
-	if readings == nil {
-		readings = [][]any{nil}
-	}
-	for _, captured := range readings {
-		in := &responseInputs{Reader: a, status: status, header: header, captured: captured}
-		result, err := a.cost.Expr.Expr.Run(in)
-		n, ok := ParseHits(result.Text)
-		hits = max(hits, int64(n))
-		reported = reported && ok && err == nil && !result.Partial && !in.estimated
-	}
-	return hits, reported
-}
-
 func last(values []string) string {
 	if len(values) == 0 {
 		return ""
@@ -202,10 +186,15 @@ func last(values []string) string {
 // responseInputs implements expr.Values for one evaluation.
 type responseInputs struct {
 	*Reader
-	status    int
-	header    func(name string) []string
-	captured  []any
-	estimated bool // a token count or a size was not final
+	status   int
+	header   func(name string) []string
+	captured []any
+	// unclearAs is what the expression gets for an unclear value of the request.
+	unclearAs any
+
+	estimated    bool // a token count or a size was not final
+	readsUnclear bool // it has read an unclear value of the request
+	lacksValue   bool // it has read a header or a field that the response does not have
 }
 
 func (in *responseInputs) Value(i int) any {
@@ -217,6 +206,9 @@ func (in *responseInputs) Value(i int) any {
 		return max(start, in.body.Received)
 	case input.Var == expr.Size && in.cost.isSizeDeclared && in.body.BrokeOff:
 		return in.body.Arrived
+	case !input.OfResponse() && in.captured[i] == expr.Unclear:
+		in.readsUnclear = true
+		return in.unclearAs
 	case !input.OfResponse():
 		return in.captured[i]
 	case input.Var == "response.code":
@@ -236,6 +228,7 @@ func (in *responseInputs) Value(i int) any {
 		refused := in.status >= 400 && !in.body.Interrupted
 		return in.usage.count(strings.TrimPrefix(input.Var, expr.Tokens), isIncomplete && !refused, in.body.Received)
 	}
+	in.lacksValue = true
 	return expr.Absent
 }
 

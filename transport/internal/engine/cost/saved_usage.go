@@ -13,6 +13,8 @@ type savedUsage struct {
 	Running     bool      `json:"running,omitempty"`
 	HasUsage    bool      `json:"has_usage,omitempty"`
 	Unknown     string    `json:"unknown,omitempty"`
+	Uncounted   string    `json:"uncounted,omitempty"`
+	StandIn     bool      `json:"stand_in,omitempty"`
 	Preliminary bool      `json:"preliminary,omitempty"`
 	Final       bool      `json:"final,omitempty"`
 	Ended       bool      `json:"ended,omitempty"`
@@ -39,6 +41,7 @@ func (u *usageReader) save() *savedUsage {
 		JSON: u.json.Progress(), Reported: u.model[:], Preliminary: u.preliminary, Final: u.final,
 		Embedding: u.isEmbedding, Running: u.isRunning, HasUsage: u.hasUsage, Unknown: u.unknown,
 		Ended: u.hasEnded, Failed: u.hasFailed, MustEnd: u.mustEnd, DoneSoFar: uint(u.doneSoFar),
+		Uncounted: u.uncounted, StandIn: u.isStandIn,
 		Text: savedText{m.bytes, m.pieces, m.inString, m.escaped, m.generated, uint(m.length), m.start[:min(m.length, len(m.start))]},
 	}
 	if u.apart != [numPlaces]tokenCounts{} {
@@ -58,6 +61,7 @@ func (u *usageReader) restore(s *savedUsage) error {
 	u.preliminary, u.final = s.Preliminary, s.Final
 	u.hasEnded, u.mustEnd, u.doneSoFar = s.Ended, s.MustEnd, int(s.DoneSoFar%uint(len(doneLine)))
 	u.hasFailed = s.Failed
+	u.uncounted, u.isStandIn = s.Uncounted, s.StandIn
 	t := &s.Text
 	u.text = textMeter{bytes: t.Bytes, pieces: t.Pieces, inString: t.InString, escaped: t.Escaped, generated: t.Generated}
 	u.text.length = int(min(t.Length, 1<<30))

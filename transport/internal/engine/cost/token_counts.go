@@ -80,6 +80,20 @@ func (c *tokenCounts) output() int64 {
 	return max(c[outputTokens]+c[thoughtTokens], c[totalTokens]-c.input())
 }
 
+// addOmittedCache corrects an input that should include the cache, and is too small for that. LiteLLM 1.74 leaves
+// out the writes: 48,100 prompt_tokens with 48,000 read and 2,000 written are an input of 50,100.
+func (c *tokenCounts) addOmittedCache() {
+	var omitted int64
+	switch cache := c[cacheReadTokens] + c[cacheWriteTokens]; {
+	case c[cacheReadTokens] > c[inputTokens]:
+		omitted = cache
+	case cache > c[inputTokens]:
+		omitted = c[cacheWriteTokens]
+	}
+	c[inputTokens] += omitted
+	c[totalTokens] += omitted
+}
+
 // fitTotal lowers counts that exceed their own total, because a gateway has reported some tokens under the
 // names of two providers. LiteLLM sends 50,100 prompt_tokens, of which it repeats 50,000 as Anthropic's
 // cache_read_input_tokens. With 200 of output and a total of 50,300, the input is 50,100.

@@ -14,7 +14,7 @@ import (
 
 // This file reads the token counts of OpenAI, Anthropic and Gemini, streamed or not. The field names
 // do not conflict, so no format has to be configured. The providers keep adding fields, so a usage
-// object is read whole: a count that has no place here makes the cost an estimate.
+// object is read whole: a count that has no place here is reported to the operator.
 
 // A place says what a value in a response is.
 type place uint8
@@ -31,13 +31,16 @@ const (
 	eventType
 	candidates
 	apiError
+	choices
+	runningUsage // it stands in until the response has any other
 	numPlaces
 )
 
 var (
-	whole   = &expr.Shape{All: true}
-	svgOnly = &expr.Shape{Item: &expr.Shape{Fields: []expr.Field{{Name: "svg_usage", Shape: whole}}}}
-	endOnly = &expr.Shape{Item: &expr.Shape{Fields: []expr.Field{{Name: "finishReason", Shape: whole}}}}
+	whole     = &expr.Shape{All: true}
+	svgOnly   = &expr.Shape{Item: &expr.Shape{Fields: []expr.Field{{Name: "svg_usage", Shape: whole}}}}
+	errorOnly = &expr.Shape{Item: &expr.Shape{Fields: []expr.Field{{Name: "error", Shape: whole}}}}
+	endOnly   = &expr.Shape{Item: &expr.Shape{Fields: []expr.Field{{Name: "finishReason", Shape: whole}}}}
 )
 
 var usagePlaces = []struct {
@@ -65,9 +68,11 @@ var usagePlaces = []struct {
 	{"embeddings", nil, embeddings},
 	// The last event of an Interactions stream, and its step.delta events.
 	{"interaction.usage", whole, usage},
-	{"metadata.total_usage", whole, preliminaryUsage},
+	{"metadata.total_usage", whole, runningUsage},
 	// All providers.
 	{"error", whole, apiError},
+	// OpenRouter.
+	{"choices", errorOnly, choices},
 }
 
 // lastEvents are the types with which streams end, as JSON.
@@ -102,7 +107,10 @@ type usageReader struct {
 	hasFailed bool   // the body has an error
 	isRunning bool   // the last status is that of a job that goes on in the background
 	hasUsage  bool   // there was a usage object, whatever was in it
-	unknown   string // the first field that may have tokens which are not counted
+	unknown   string // the first usage object or count that cannot be read
+	uncounted string // a field with a kind of token that no count includes
+	// isStandIn says that model has only the counts of runningUsage.
+	isStandIn bool
 }
 
 func newUsageReader() *usageReader {
@@ -153,9 +161,6 @@ func (u *usageReader) Field(path int, value []byte, exact bool) {
 		u.hasEnded = u.hasEnded || slices.Contains(lastEvents, string(value))
 		u.hasFailed = u.hasFailed || slices.Contains(errorEvents, string(value))
 		return
-	case apiError:
-		u.hasFailed = u.hasFailed || bytes.HasPrefix(value, []byte("{"))
-		return
 	case candidates:
 		u.mustEnd = true
 		u.hasEnded = u.hasEnded || bytes.Contains(value, []byte(`"finishReason"`))
@@ -163,6 +168,14 @@ func (u *usageReader) Field(path int, value []byte, exact bool) {
 	}
 	parsed, err := u.parser.ParseBytes(value)
 	switch {
+	case at.place == apiError:
+		u.hasFailed = u.hasFailed || isError(parsed)
+	case at.place == choices:
+		for _, choice := range parsed.GetArray() {
+			u.hasFailed = u.hasFailed || isError(choice.Get("error"))
+		}
+	case at.place == runningUsage:
+		u.readRunningUsage(parsed.GetObject())
 	case at.place == outputItems:
 		u.readOutputItems(parsed.GetArray())
 	case err != nil || parsed.Type() != fastjson.TypeObject:
@@ -177,7 +190,31 @@ func (u *usageReader) Field(path int, value []byte, exact bool) {
 	}
 }
 
+// isError reports whether the value of a field "error", which may be nil, describes one. Ollama sends a string.
+func isError(value *fastjson.Value) bool {
+	return value.GetObject() != nil || len(value.GetStringBytes()) > 0
+}
+
+// readRunningUsage reads the counts so far of an Interactions stream. Other APIs echo the caller's own metadata at
+// that place, so it must never change what the API reports.
+func (u *usageReader) readRunningUsage(object *fastjson.Object) {
+	if object == nil || (u.hasUsage && !u.isStandIn) {
+		return
+	}
+	object.Visit(func(name []byte, value *fastjson.Value) {
+		if field, isCount := countFields[string(name)]; isCount {
+			n, _ := countOf(value)
+			u.model[field.kind] = max(u.model[field.kind], n)
+		}
+	})
+	u.hasUsage, u.preliminary, u.isStandIn = true, true, true
+}
+
 func (u *usageReader) readUsage(object *fastjson.Value, at place) {
+	if u.isStandIn {
+		u.model = tokenCounts{}
+		u.preliminary, u.isStandIn = false, false
+	}
 	counts, isFinal := u.readCounts(object)
 	u.model.raise(counts)
 	u.hasUsage = true
@@ -250,10 +287,24 @@ func (u *usageReader) readCounts(object *fastjson.Value) (counts tokenCounts, is
 		}
 	})
 	if otherTokens > counts[totalTokens] {
-		u.noteUnknown(otherName)
+		u.uncounted = otherName
+	}
+	// A gateway that only adds up input and output says nothing about the cache by that. LiteLLM gives Anthropic's
+	// 100 input_tokens, 48,000 cache_read_input_tokens and 200 output_tokens a total of 300.
+	isPlainSum := counts[totalTokens] > 0 && counts[totalTokens] == counts[inputTokens]+counts[outputTokens]
+	if isPlainSum && hasAnthropicNames(object) {
+		counts[totalTokens] = 0
+	} else if isPlainSum {
+		counts.addOmittedCache()
 	}
 	counts.fitTotal()
 	return counts, isFinal
+}
+
+// hasAnthropicNames reports whether the input of a usage object leaves out the cache. OpenAI's includes it, and has
+// either another name or details.
+func hasAnthropicNames(object *fastjson.Value) bool {
+	return object.Exists("input_tokens") && !object.Exists("input_tokens_details") && !object.Exists("prompt_tokens")
 }
 
 // countOf reads a number that is not negative. value may be nil.
@@ -297,7 +348,7 @@ func (u *usageReader) isComplete() bool { return u.shortfall() == "" }
 func (u *usageReader) shortfall() string {
 	switch hasInput := u.model.input() > 0; {
 	case u.unknown != "":
-		return fmt.Sprintf("has the field %.64q, which Stint does not understand", u.unknown)
+		return describeUnknown(u.unknown)
 	case u.isRunning && !hasInput:
 		return "is that of a job that runs in the background"
 	case u.hasUsage && u.mustEnd && !u.hasEnded:
@@ -308,6 +359,10 @@ func (u *usageReader) shortfall() string {
 		return "has usage without a final count of tokens"
 	}
 	return "has no usage"
+}
+
+func describeUnknown(field string) string {
+	return fmt.Sprintf("has the field %.64q, which Stint does not understand", field)
 }
 
 // count returns a variable of response.tokens. With estimate, it fills in what was not reported

@@ -1,6 +1,7 @@
 package cost
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -63,7 +64,22 @@ func TestUsage(t *testing.T) {
 		"a total with the cache":              {`{"usage":{"input_tokens":10,"cache_read_input_tokens":80,"output_tokens":10,"total_tokens":100}}`, 90, 10, 80, ""},
 		"a total with iterations":             {`{"usage":{"prompt_tokens":154000,"completion_tokens":3500,"total_tokens":157500,` + compaction + `}}`, 154000, 3500, 0, ""},
 		"thoughts within the output":          {`{"usageMetadata":{"promptTokenCount":50,"candidatesTokenCount":10,"thoughtsTokenCount":3,"totalTokenCount":60}}`, 50, 10, 0, ""},
-		"a new count of 0":                    {`{"usage":{"input_tokens":9,"output_tokens":1,"video_tokens":0}}`, 9, 1, 0, ""},
+		"LiteLLM 1.83, whose total leaves out the cache": {`{"usage":{"input_tokens":100,"cache_read_input_tokens":48000,
+			"cache_creation_input_tokens":2000,"output_tokens":200,"total_tokens":300}}`, 50100, 200, 48000, ""},
+		"such a total with a small cache": {`{"usage":{"input_tokens":90,"cache_read_input_tokens":8,"output_tokens":10,"total_tokens":100}}`, 98, 10, 8, ""},
+		"such a total in a stream": {events(`{"message":{"usage":{"input_tokens":10,"cache_read_input_tokens":80}}}`,
+			`{"usage":{"input_tokens":10,"output_tokens":5,"total_tokens":15}}`), 90, 5, 80, ""},
+		"such a total with iterations": {`{"usage":{"input_tokens":4000,"output_tokens":500,"total_tokens":4500,` + compaction + `}}`, 154000, 3500, 0, ""},
+		"Responses with a repeated cache": {`{"usage":{"input_tokens":90,"input_tokens_details":{"cached_tokens":80},
+			"cache_read_input_tokens":80,"output_tokens":10,"total_tokens":100}}`, 90, 10, 80, ""},
+		"LiteLLM 1.74, whose prompt leaves out the writes": {`{"usage":{"prompt_tokens":48100,"cache_read_input_tokens":48000,
+			"cache_creation_input_tokens":2000,"completion_tokens":200,"total_tokens":48300}}`, 50100, 200, 48000, ""},
+		"a prompt without any cache": {`{"usage":{"prompt_tokens":9,"cache_read_input_tokens":80,"completion_tokens":1,"total_tokens":10}}`, 89, 1, 80, ""},
+		"a prompt that is all cache": {`{"usage":{"prompt_tokens":80,"cache_read_input_tokens":80,"completion_tokens":1,"total_tokens":81}}`, 80, 1, 80, ""},
+		"a caller's metadata":        {`{"metadata":{"total_usage":"1"},"usage":{"input_tokens":9,"output_tokens":1}}`, 9, 1, 0, ""},
+		"a caller's counts first":    {`{"metadata":{"total_usage":{"total_cached_tokens":9,"input_tokens":"x"}},"usage":{"input_tokens":9,"output_tokens":1}}`, 9, 1, 0, ""},
+		"a caller's counts last":     {`{"usage":{"input_tokens":9,"output_tokens":1},"metadata":{"total_usage":{"total_cached_tokens":9}}}`, 9, 1, 0, ""},
+		"a new count of 0":           {`{"usage":{"input_tokens":9,"output_tokens":1,"video_tokens":0}}`, 9, 1, 0, ""},
 
 		"a new count":              {`{"usage":{"input_tokens":9,"output_tokens":1,"video_tokens":4}}`, 9, 1, 0, `"video_tokens"`},
 		"a new list":               {`{"usage":{"input_tokens":9,"output_tokens":1,"agents":[{"usage":{"input_tokens":4}}]}}`, 9, 1, 0, `"agents"`},
@@ -89,7 +105,7 @@ func TestUsage(t *testing.T) {
 			if want := [3]int64{c.input, c.output, c.cached}; got != want {
 				t.Errorf("%s: the input, output and cached tokens are %v, want %v", name, got, want)
 			}
-			if got := u.shortfall(); !strings.Contains(got, c.shortfall) || (got == "") != (c.shortfall == "") {
+			if got := cmp.Or(u.shortfall(), (&Reader{usage: u}).Assumption()); !strings.Contains(got, c.shortfall) || (got == "") != (c.shortfall == "") {
 				t.Errorf("%s: shortfall() = %q, want %q", name, got, c.shortfall)
 			}
 		}

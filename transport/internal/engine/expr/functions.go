@@ -82,7 +82,8 @@ func has(v ref.Val) ref.Val {
 
 func orValue(v, fallback ref.Val) ref.Val {
 	v = unwrap(v)
-	if isMissing(v) {
+	unknown, isUnknown := v.(*types.Unknown)
+	if isMissing(v) || (isUnknown && UnclearOrDefault.Contains(unknown)) {
 		return fallback
 	}
 	return v

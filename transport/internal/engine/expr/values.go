@@ -14,8 +14,8 @@ import (
 
 // Values supplies the inputs of an expression.
 type Values interface {
-	// Value returns an input by its index: a string, an int64, a time.Time, JSON, PrunedJSON, Absent
-	// or Unclear.
+	// Value returns an input by its index: a string, an int64, a time.Time, JSON, PrunedJSON, Absent,
+	// Unclear or UnclearOrDefault.
 	Value(input int) any
 }
 
@@ -25,6 +25,8 @@ var (
 	Absent any = absence{}
 	// Unclear is a value that exists but cannot be read. It is a CEL unknown.
 	Unclear = types.NewUnknown(0, nil)
+	// UnclearOrDefault is like Unclear, except that orValue replaces it.
+	UnclearOrDefault = types.NewUnknown(1, nil)
 )
 
 type absence struct{}

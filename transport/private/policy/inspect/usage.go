@@ -9,7 +9,9 @@ import (
 // UnknownUsage counts the successful AI responses under a rule whose tokens could not be counted.
 type UnknownUsage struct {
 	Rule string
-	work.UnknownUsageStats
+	work.DoubtStats
+	// Assumed has the responses whose counts were reported, and charged on an assumption.
+	Assumed work.DoubtStats
 }
 
 // UnknownUsageOf returns the counts of the rules that have reserved a cost, since the policy was loaded.
@@ -17,7 +19,7 @@ func UnknownUsageOf(p *policy.Policy) (all []UnknownUsage) {
 	for _, r := range (*engine.Policy)(p).Rules() {
 		stats := &r.Counters.Work
 		if unknown := stats.UnknownUsage.Stats(); unknown.Responses > 0 || stats.Reserved.Load() > 0 {
-			all = append(all, UnknownUsage{r.Name, unknown})
+			all = append(all, UnknownUsage{r.Name, unknown, stats.AssumedCosts.Stats()})
 		}
 	}
 	return all
