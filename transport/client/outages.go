@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/sleep"
+	"github.com/stint-limiter/stint/transport/internal/socket"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
@@ -124,7 +124,7 @@ func (r *outageReporter) noteFailure(scope outageScope, err error) {
 		return
 	}
 	one := oneRequestAt(r.c.now())
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
+	if socket.IsTimeout(err) {
 		one.timeouts = 1
 	}
 	r.add(scope, one)

@@ -1,10 +1,12 @@
 package client
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -108,4 +110,14 @@ func TestLimitsInCodeHaveAShareInAnOutage(t *testing.T) {
 			nw.expectOutages(t, x.outages...)
 		})
 	}
+}
+
+func TestASilentNodeIsReportedAsATimeout(t *testing.T) {
+	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
+		for _, cause := range []error{silenceError{}, context.DeadlineExceeded, os.ErrDeadlineExceeded, errClosedEarly} {
+			c.outages.noteFailure(outageScope{}, c.failure(fmt.Errorf("read response: %w", cause), nil))
+		}
+		c.Close()
+		nw.expectOutages(t, reportedOutage{Requests: 4, Timeouts: 3})
+	})
 }

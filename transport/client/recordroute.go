@@ -56,7 +56,7 @@ func (r *recordRoute) startTest() *chan struct{} {
 			session := recordSession{id: r.c.newID(), node: n, sequence: 1}
 			result := batchNotSent
 			if _, err := session.connect(); err == nil {
-				result = session.send(session.request(nil, true), nil)
+				result = session.deliver(nil, true, nil)
 			}
 			session.conn.close()
 			if result == batchBooked {

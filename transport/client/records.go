@@ -32,7 +32,8 @@ func (c *Client) bookingToAccept(r *transport.Request) *lifetime.Booking {
 // appendRecord appends a record, with a check for each part.
 func appendRecord(b []byte, r *lifetime.Record) []byte {
 	start := len(b)
-	b = msgpack.AppendString(append(b, "\x81\xa6ending"...), r.Ending.String())
+	b = appendDetails(append(b, "\x81\xa7details"...), r) // withoutDetails expects them first
+	b = msgpack.AppendString(appendField(b, start, "\xa6ending"), r.Ending.String())
 	number := func(field string, n uint64) {
 		if n > 0 {
 			b = msgpack.AppendUint(appendField(b, start, field), n)

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
@@ -22,20 +24,17 @@ import (
 const (
 	onlyDecides = "it steers the decision, which is over"
 	onlyAnswers = "it serves the response to the caller"
-	namesCause  = "the format lacks it, so the dashboard cannot name this cause of a denial"
+	notLearned  = "the response to a check lacks it, so a client cannot name this cause of a denial"
 	nodeKnows   = "the node adds it from its own overrides, blocks and shadow mode"
 )
 
 // leftOut has the fields of a record that do not reach the node, each with the reason. A struct stands for all
 // its fields.
 var leftOut = map[string]string{
-	"Checks.Columns":    "the node looks them up in its own tables when it books the usage",
-	"Unlimited.Columns": "as Checks.Columns",
-	"Routes":            "the format has no routes, so the dashboard shows none for a client's requests",
-	"Settlements":       "the node has decided them as checks; Costs and IsRefunded have their result",
-	"Settled":           "as Settlements",
-	"IsFromClient":      "the node sets it",
-	"Delivery":          "it is the client's own progress in sending the record",
+	"Settlements":  "the node has decided them as checks; Costs and IsRefunded have their result",
+	"Settled":      "as Settlements",
+	"IsFromClient": "the node sets it",
+	"Delivery":     "it is the client's own progress in sending the record",
 
 	"Checks.Address":     "the client has sent a blocked request under its blocked key",
 	"Checks.Caller":      "the node derives it from the rule's name in the key",
@@ -68,17 +67,19 @@ var leftOut = map[string]string{
 	"Decisions.Full":      "Via says the same",
 	"Decisions.Holder":    "it serves refunds and explain",
 	"Decisions.KeepsEnds": "it serves the rollback",
-	"Decisions.LockedOut": namesCause,
+	"Decisions.LockedOut": notLearned,
 	"Decisions.Never":     onlyAnswers,
-	"Decisions.Paused":    namesCause,
 	"Decisions.Receipt":   "it serves refunds",
 	"Decisions.Repeat":    "a request has one record, however often its checks were sent",
-	"Decisions.Reset":     "the format lacks it, so other regions do not learn when a first_hit_window has begun",
 	"Decisions.Retry":     onlyAnswers,
 	"Decisions.Settled":   "as Settlements",
-	"Decisions.Share":     namesCause,
+	"Decisions.Share":     notLearned,
 	"Decisions.Turn":      "a request has its record when it no longer waits",
 }
+
+type itemRoute struct{}
+
+func (itemRoute) RouteOf(int) string { return "GET /items/{id}" }
 
 // sampleRecords returns records in which every other field has a value at least once.
 func sampleRecords() []lifetime.Record {
@@ -90,7 +91,10 @@ func sampleRecords() []lifetime.Record {
 	}
 	hourly, daily := limit("api", "chat", "100/1h"), limit("api", "chat", "900/1d")
 	allowed := []transport.Decision{{Outcome: bucket.Outcome{Allowed: true, By: 1, State: bucket.State{Limit: 900, Remaining: 850}}}}
+	var denied transport.Decision
+	denied.Paused, denied.Reset = true, time.Minute
 	return []lifetime.Record{
+		{Ending: lifetime.Denied, Routes: itemRoute{}, Checks: checks(limit("api", "chat", "5/1h first_hit_window")), Decisions: []transport.Decision{denied}},
 		{Scope: lifetime.Running, ID: 7, Checks: checks(hourly, daily), Decisions: allowed},
 		{
 			ID: 7, WasAnnounced: true, Ending: lifetime.Answered, Status: 200, DecidedAt: time.Now().Add(-3 * time.Second),
@@ -143,6 +147,33 @@ func TestEachFieldOfARecordReachesTheNodeOrIsLeftOut(t *testing.T) {
 		for _, field := range slices.Sorted(maps.Keys(leftOut)) {
 			if !slices.Contains(fields, field) {
 				t.Errorf("leftOut has %s, which is no field of a record", field)
+			}
+		}
+	})
+}
+
+func TestAnOlderNodeGetsRecordsWithoutDetails(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		nw := newNetwork("a:1")
+		defer nw.close()
+		node := &fieldKeeper{Checker: doortest.New()}
+		var refusals atomic.Int32
+		nw.nodes["a:1"].door = native.New(native.Config{Checker: node})
+		nw.nodes["a:1"].handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
+			isTooNew := strings.Contains(string(ctx.Request.Body()), "details")
+			if isTooNew {
+				refusals.Add(1)
+				ctx.SetStatusCode(fasthttp.StatusBadRequest)
+			}
+			return isTooNew
+		}
+		c := newTestClient(t, nw, Config{Addrs: []string{"a:1"}})
+		defer c.Close()
+		for i, record := range sampleRecords() {
+			c.records.Record(&record)
+			synctest.Wait()
+			if got := node.latest.Swap(nil); got == nil || refusals.Load() != 1 {
+				t.Errorf("record %d: the node has %v after %d refusals, want it booked after one in all", i, got, refusals.Load())
 			}
 		}
 	})
@@ -208,6 +239,8 @@ func (values fieldValues) add(v reflect.Value, path string) {
 		values[path] = append(values[path], string(v.Bytes())) // a copy, because the node reuses its memory
 	case v.Type() == reflect.TypeFor[time.Time]():
 		values[path] = append(values[path], v.Interface().(time.Time).UnixMilli())
+	case v.Type() == reflect.TypeFor[lifetime.Routes]():
+		values[path] = append(values[path], v.Interface().(lifetime.Routes).RouteOf(0))
 	case v.Kind() == reflect.Pointer:
 		values.add(v.Elem(), path)
 	case v.Kind() == reflect.Slice:

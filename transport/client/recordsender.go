@@ -168,8 +168,7 @@ func (s *recordSender) sendBatch() bool {
 		}
 		batch, markSent := s.nextBatch()
 		s.session.sequence++
-		request := s.session.request(batch.records, false)
-		result := s.session.send(request, markSent)
+		result := s.session.deliver(batch.records, false, markSent)
 		if result == batchRefused {
 			refusals++
 		}
@@ -178,7 +177,7 @@ func (s *recordSender) sendBatch() bool {
 			s.remove(batch)
 			return true
 		case result == batchInDoubt:
-			s.retireSession(request, batch.finals)
+			s.retireSession(batch)
 			s.remove(batch)
 			return false
 		case refusals == len(s.c.nodes):
@@ -217,7 +216,7 @@ func (s *recordSender) connect(n *node) bool {
 		return false
 	}
 	if s.session != nil && s.session != session {
-		s.retireSession(nil, tally{})
+		s.retireSession(nil)
 	}
 	s.session = session
 	if isNew { // also the same node may have restarted
@@ -228,13 +227,13 @@ func (s *recordSender) connect(n *node) bool {
 	return true
 }
 
-// retireSession ends the session in the background. inDoubt is its last request if the node may have booked
+// retireSession ends the session in the background. inDoubt is its last batch if the node may have booked
 // that, or else nil.
-func (s *recordSender) retireSession(inDoubt []byte, finals tally) {
+func (s *recordSender) retireSession(inDoubt *recordBatch) {
 	old := s.session
 	s.session = nil
 	isKnownToNode := old.hasBooked || inDoubt != nil
-	if !isKnownToNode || !s.c.goUntilClose(func() { old.end(inDoubt, finals) }) {
+	if !isKnownToNode || !s.c.goUntilClose(func() { old.end(inDoubt) }) {
 		old.conn.close()
 	}
 }

@@ -22,10 +22,15 @@ type recordSession struct {
 	conn      *nodeConn
 	sequence  uint64
 	hasBooked bool // the node has confirmed a batch
+	// isNodeOlder says that the node at the other end of conn has refused the details of a record.
+	isNodeOlder bool
 }
 
 // request returns the HTTP request for the session's current batch. isLast ends the session.
 func (s *recordSession) request(records [][]byte, isLast bool) []byte {
+	if s.isNodeOlder {
+		records = withoutDetails(records)
+	}
 	body := msgpack.AppendString([]byte("\x84\xa7session"), s.id)
 	body = msgpack.AppendUint(append(body, "\xa8sequence"...), s.sequence)
 	body = msgpack.AppendBool(append(body, "\xa4last"...), isLast)
@@ -45,6 +50,7 @@ const (
 	batchNotSent             // the node has not booked it, and may later
 	batchRefused             // the node does not take it
 	batchInDoubt             // the node may have booked it
+	batchInvalid             // the node cannot read it, perhaps because of the details
 )
 
 // connect makes sure that the session has a connection.
@@ -54,6 +60,7 @@ func (s *recordSession) connect() (isNew bool, err error) {
 		return false, nil
 	}
 	s.conn.close()
+	s.isNodeOlder = false // it may have been upgraded
 	s.conn, err = c.dial(s.node, time.Now().Add(c.cfg.Attempt))
 	return true, err
 }
@@ -81,11 +88,27 @@ func (s *recordSession) send(request []byte, markSent func()) batchResult {
 	case err == nil && r.status == http.StatusNoContent:
 		s.hasBooked = true
 		return batchBooked
+	case err == nil && r.status == http.StatusBadRequest && !s.isNodeOlder:
+		return batchInvalid
 	case err == nil && r.status < 500 && !slices.Contains(passingStatuses, r.status):
 		c.cfg.Log.Debug("a node has refused records", "node", s.node.addr, "status", r.status, "response", string(r.body))
 		return batchRefused
 	}
 	return batchNotSent
+}
+
+// deliver sends the session's current batch, in the form that the node takes. A node books nothing of a batch that it
+// cannot read, so the second attempt has the same number.
+func (s *recordSession) deliver(records [][]byte, isLast bool, markSent func()) batchResult {
+	result := s.send(s.request(records, isLast), markSent)
+	if result == batchInvalid {
+		if _, err := s.connect(); err != nil {
+			return batchNotSent
+		}
+		s.isNodeOlder = true
+		result = s.send(s.request(records, isLast), markSent)
+	}
+	return result
 }
 
 // passingStatuses are the refusals that say nothing about records. A wrong token stops the checks too.
@@ -95,22 +118,22 @@ var passingStatuses = []int{http.StatusUnauthorized, http.StatusRequestTimeout, 
 const maxProblemBytes = 64 << 10
 
 // end tells the node that another session has taken over the running requests. If inDoubt is not nil, the
-// node may have booked that request, so it is repeated first. It has a number of final records.
-func (s *recordSession) end(inDoubt []byte, finals tally) {
+// node may have booked that batch, so it is repeated first.
+func (s *recordSession) end(inDoubt *recordBatch) {
 	defer func() { s.conn.close() }()
-	if inDoubt != nil && !s.repeat(inDoubt) {
-		s.node.c.loseRecords(finals)
+	if inDoubt != nil && !s.repeat(inDoubt.records, false) {
+		s.node.c.loseRecords(inDoubt.finals)
 		return
 	}
 	s.sequence++
-	s.repeat(s.request(nil, true))
+	s.repeat(nil, true)
 }
 
 // repeat sends a batch until the node confirms it, and reports whether it has.
-func (s *recordSession) repeat(request []byte) bool {
+func (s *recordSession) repeat(records [][]byte, isLast bool) bool {
 	for until := time.Now().Add(confirmFor); time.Now().Before(until); {
 		_, err := s.connect()
-		if err == nil && s.send(request, nil) == batchBooked {
+		if err == nil && s.deliver(records, isLast, nil) == batchBooked {
 			return true
 		}
 		// A node that refuses connections has crashed, and reports a gap. Its next run would not know the batch.

@@ -55,6 +55,12 @@ type Record struct {
 	Delivery *Delivery
 }
 
+// MaxColumns and MaxRoute bound the bytes of those texts in the record of a client.
+const (
+	MaxColumns = 16 << 10
+	MaxRoute   = 512
+)
+
 // An Unlimited is the usage of a key under a rule that has `limits: unlimited` for it.
 type Unlimited struct {
 	Policy, Rule string

@@ -181,6 +181,7 @@ func (c *call) readRecordBatch(s source) (*recordBatch, error) {
 var sentScopes = []lifetime.Scope{lifetime.OneRequest, lifetime.CostOnly, lifetime.Fragment, lifetime.Running}
 
 func (c *call) readRecord(s source, r *lifetime.Record, mostChecks int) error {
+	var details recordDetails
 	err := readObject(s, func(name []byte) (err error) {
 		var n int64
 		var i int
@@ -194,6 +195,8 @@ func (c *call) readRecord(s source, r *lifetime.Record, mostChecks int) error {
 		case "ending":
 			i, err = readName(s, lifetime.Endings, func(i int) string { return lifetime.Ending(i).String() })
 			r.Ending = lifetime.Ending(i)
+		case "details":
+			err = details.read(s)
 		case "announced":
 			r.WasAnnounced, err = s.boolean()
 		case "status":
@@ -214,7 +217,7 @@ func (c *call) readRecord(s source, r *lifetime.Record, mostChecks int) error {
 	if err == nil && r.Scope == lifetime.Running && r.ID == 0 {
 		err = errors.New("a running request needs an id")
 	}
-	return err
+	return cmp.Or(err, details.addTo(r))
 }
 
 func (c *call) readRecordedCheck(s source, r *lifetime.Record) error {

@@ -190,6 +190,8 @@ func detachedChecks(checks []transport.Check) (own []transport.Check, size int) 
 	own = slices.Clone(checks)
 	for i := range own {
 		own[i].Key, own[i].Tenant = bytes.Clone(own[i].Key), nil
+		own[i].Columns = bytes.Clone(own[i].Columns)
+		size += len(own[i].Columns)
 		size += int(unsafe.Sizeof(own[i])) + len(own[i].Key) + len(own[i].Limits)*int(unsafe.Sizeof(transport.Limit{}))
 	}
 	return own, size
