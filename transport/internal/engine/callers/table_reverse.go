@@ -3,6 +3,7 @@ package callers
 import (
 	"bytes"
 	"slices"
+	"sync"
 
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
@@ -101,17 +102,53 @@ func (l *Lookup) mayHaveRow(c *columnIndex, s *request.Source) bool {
 func (l *Lookup) keysWith(attribute int, s *request.Source) (keys [][]byte) {
 	text, _, _ := l.Value(attribute, nil)
 	want, c := string(text), l.columnOf(s)
-	isWanted := make([]bool, c.values.Len())
-	for i := range isWanted {
-		cell := c.values.At(i)
-		isWanted[i] = string(cell) == want || ((s.Lower || s.Secret) && l.valueOfCell(s, string(cell)) == want)
+	x := l.valueIndexOf(c, s)
+	values := slices.Clone(x.converted[want])
+	if value := c.values.Find([]byte(want)); value != noRow {
+		values = append(values, value)
 	}
-	for row, value := range c.cells {
-		if isWanted[value] {
-			keys = append(keys, c.keys.At(row))
+	for _, value := range values {
+		for row := x.first[value]; row != noRow; row = x.next[row] {
+			keys = append(keys, c.keys.At(int(row)))
 		}
 	}
 	return keys
+}
+
+// A valueIndex finds the rows of a column by their value. Usage is looked up for thousands of customers at a time.
+type valueIndex struct {
+	// first has the first row of each value, and next the following row with the same value as each row, or noRow.
+	first, next []int32
+	// converted has the values that `lower` or `secret` change, by the result.
+	converted map[string][]int
+}
+
+// A cellForm says how a source converts its cells.
+type cellForm struct{ isLower, isSecret bool }
+
+// valueIndexOf builds the index when it is first needed, because most columns are never searched.
+func (l *Lookup) valueIndexOf(c *columnIndex, s *request.Source) *valueIndex {
+	build := sync.OnceValue(func() *valueIndex { return l.indexValues(c, s) })
+	index, _ := c.byValue.LoadOrStore(cellForm{s.Lower, s.Secret}, build)
+	return index.(func() *valueIndex)()
+}
+
+func (l *Lookup) indexValues(c *columnIndex, s *request.Source) *valueIndex {
+	x := &valueIndex{first: slices.Repeat([]int32{noRow}, c.values.Len()), next: make([]int32, len(c.cells)), converted: map[string][]int{}}
+	for row, value := range slices.Backward(c.cells) {
+		x.next[row] = x.first[value]
+		x.first[value] = int32(row)
+	}
+	if !s.Lower && !s.Secret {
+		return x
+	}
+	for value := range c.values.Len() {
+		cell := string(c.values.At(value))
+		if text := l.valueOfCell(s, cell); text != cell {
+			x.converted[text] = append(x.converted[text], value)
+		}
+	}
+	return x
 }
 
 func (l *Lookup) valueOfCell(s *request.Source, cell string) string {

@@ -72,6 +72,9 @@ type columnIndex struct {
 	days  map[string]uint8
 	times map[string]string
 
+	// byValue has a func() *valueIndex for each cellForm in which the column was searched.
+	byValue sync.Map
+
 	digestOnce sync.Once
 	digest     uint64
 }
