@@ -67,11 +67,19 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) {
 	}
 	if q.billing != "" {
 		export.BillingPeriod = billingPeriod(lookup, q, now)
+		export.Calendars = lookup.Calendars(q.Policy)
 		export.ReadsTimeZones = q.timeZoneFrom != ""
 	}
 	result, err := a.ExportHistory(ctx, &export)
 	if unknownRule != nil {
 		result.Inexact, result.Warnings = true, append(result.Warnings, unknownRule.Error())
+	}
+	for _, name := range q.columns {
+		if out.hasRows && !out.filledColumns[name] && !lookup.IsBooked(name) {
+			result.Inexact = true
+			result.Warnings = append(result.Warnings, fmt.Sprintf("the column %.64q is empty, because usage is stored only with its key, "+
+				"and with what tables have for that key: take the attribute from a table, or add it to the rule's key", name))
+		}
 	}
 	out.end(&result, q, err)
 }

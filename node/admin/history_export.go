@@ -68,10 +68,14 @@ type historyWriter struct {
 
 	hasSent, isInPeriod bool
 	periods, rows       int // rows counts those of the current period
+
+	// hasRows and filledColumns are about all periods.
+	hasRows       bool
+	filledColumns map[string]bool
 }
 
 func newHistoryWriter(w http.ResponseWriter, now time.Time) *historyWriter {
-	h := &historyWriter{response: w, began: now, sentAt: now}
+	h := &historyWriter{response: w, began: now, sentAt: now, filledColumns: map[string]bool{}}
 	h.out = bufio.NewWriterSize(h, exportBuffer)
 	_, _ = h.out.WriteString(`{"periods":[`)
 	return h
@@ -117,6 +121,10 @@ func (h *historyWriter) Rows(from, to time.Time, rows []usagehistory.ExportedRow
 	for i := range rows {
 		r := &rows[i]
 		row := exportedRow{Row: r.Row, Complete: len(r.Gaps) == 0, Gaps: r.Gaps, Columns: r.Columns}
+		h.hasRows = true
+		for name := range r.Columns {
+			h.filledColumns[name] = true
+		}
 		if to.Before(h.began) {
 			row.ID = rowID(&r.Row, from, to)
 		}

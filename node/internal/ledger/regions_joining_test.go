@@ -200,3 +200,30 @@ func TestAReportLacksARegionUntilItIsRetired(t *testing.T) {
 		wantGaps("without it again", time.Now().Add(-time.Second), "stint region retire us")
 	})
 }
+
+func TestARegionThatIsWipedBeforeItsConsentLeavesAGap(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		began := time.Now()
+		w := startWorld(t, 2, 1, regionPolicy, http.NotFoundHandler(), "")
+		defer w.stop()
+		const eu, us = 0, 1
+		lacksUS := func() bool {
+			time.Sleep(healTime)
+			report := w.nodes[eu].History(context.Background(), &server.HistoryQuery{From: began.Truncate(time.Minute), To: time.Now()})
+			return slices.ContainsFunc(report.Gaps, func(g server.HistoryGap) bool { return strings.Contains(g.Reason, "region us have lost") })
+		}
+		w.isCut.Store(true)
+		w.restart(eu) // neither knows of the other afterward
+		w.restart(us)
+		w.operate(us, http.MethodPut, "/v1/blocks", fields{"key": "user=test"}, nil)
+		w.isCut.Store(false)
+		if lacksUS() || !w.differences(eu).NeedsConsent {
+			t.Fatal("at first, want us to await consent, and to have lost nothing")
+		}
+		w.restart(us)
+		if !lacksUS() {
+			t.Error("after us was wiped, the report has no gap for it")
+		}
+	})
+}

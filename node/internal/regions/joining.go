@@ -126,6 +126,9 @@ func (l *link) checkJoin() error {
 		v, third := judge(&here, &there)
 		isAllowed := v == mayMerge || (v == mayMergeSoon && isSecondLook)
 		l.mayMerge.Store(isAllowed)
+		if since, isKnown := there.StartOf(l.Name); isKnown && !isAllowed {
+			l.service.history.SeeRegion(l.Name, since)
+		}
 		switch {
 		case isAllowed:
 			return nil

@@ -48,6 +48,7 @@ type Manager interface {
 
 // A History has the usage of this region. *historyservice.Service implements it.
 type History interface {
+	SeeRegion(region string, since int64)
 	Since(ctx context.Context) (since int64, isKnown bool)
 	Members() historyservice.Members
 	Relay(ctx context.Context, node string, request []byte) ([]byte, error)

@@ -20,12 +20,17 @@ type keyColumns struct {
 	attributes []int
 }
 
-func (p *Policy) compileColumns() {
+// usageKeys returns the keys under which usage is booked.
+func (p *Policy) usageKeys() []callers.Alternative {
 	alternatives := slices.Clone(p.unlimitedKeys)
 	for _, r := range p.rules {
 		alternatives = append(alternatives, r.Alternatives...)
 	}
-	for _, a := range alternatives {
+	return alternatives
+}
+
+func (p *Policy) compileColumns() {
+	for _, a := range p.usageKeys() {
 		isAddress := len(a.Parts) == 1 && p.IsNetwork(a.Parts[0])
 		if isAddress || p.columnsOf(a.Parts) != nil {
 			continue
@@ -116,6 +121,14 @@ func (plan *Plan) readColumns(key callers.Key, m *pattern.Pattern) []byte {
 		}
 	}
 	return slices.Clip(plan.keyText[from:])
+}
+
+// IsBooked reports whether an attribute is a part of a key, or one of its columns.
+func (p *Policy) IsBooked(name string) bool {
+	isNamed := func(i int) bool { return p.identity.Attributes[i].Name == name }
+	isPart := func(a callers.Alternative) bool { return slices.ContainsFunc(a.Parts, isNamed) }
+	isColumn := func(c keyColumns) bool { return slices.ContainsFunc(c.attributes, isNamed) }
+	return slices.ContainsFunc(p.usageKeys(), isPart) || slices.ContainsFunc(p.columns, isColumn)
 }
 
 // ColumnNames returns the attributes that are booked with the usage of a key.

@@ -270,6 +270,9 @@ func writeGaps(w io.Writer, state string, gaps []admin.HistoryGap, canAccept boo
 		if gap.Size != nil {
 			fmt.Fprintf(w, "  %s\n", show.Plain(describeSize(&gap)))
 		}
+		if canAccept && gap.MayClose {
+			fmt.Fprintf(w, "  first run the report again when %s responds: accepting the gap bills without its usage\n", show.Plain(gap.Node))
+		}
 		if canAccept && gap.ID != "" {
 			fmt.Fprintf(w, "  to accept it: stint usage accept %s\n", show.Plain(gap.ID))
 		}

@@ -83,6 +83,25 @@ func (l Lookup) Calendar(e *usage.Entry, now time.Time) usage.Calendar {
 	return usage.CalendarOf(&month)
 }
 
+// Calendars returns those that a customer can have under the selected policy, or under any if that is "".
+func (l Lookup) Calendars(selected string) (calendars []usage.Calendar) {
+	for _, p := range l {
+		if selected != "" && selected != p.Name {
+			continue
+		}
+		for _, month := range billing.PossibleMonths(p) {
+			calendars = append(calendars, usage.CalendarOf(&month))
+		}
+	}
+	slices.Sort(calendars)
+	return slices.Compact(calendars)
+}
+
+// IsBooked reports whether any policy stores an attribute with usage.
+func (l Lookup) IsBooked(name string) bool {
+	return slices.ContainsFunc(l, func(p *policy.Policy) bool { return billing.IsBooked(p, name) })
+}
+
 // Columns implements usagehistory.Customers.
 func (l Lookup) Columns(e *usage.Entry) string {
 	if p := l.named(e.Policy); p != nil {

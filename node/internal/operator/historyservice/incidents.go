@@ -1,15 +1,10 @@
 package historyservice
 
 import (
-	"time"
-
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/lifetime"
 )
-
-// maxHiccup is how long checks may time out before that is an outage.
-const maxHiccup = time.Second
 
 // RecordIncident gives reports a gap. It returns false for a repeat.
 func (h *Service) RecordIncident(in usagehistory.Incident) (isNew bool) {
@@ -24,15 +19,18 @@ func (h *Service) RecordOutage(o *lifetime.Outage) {
 	if o.Policy != "" || o.Rule == transport.Inline { // otherwise the rule may be that of any policy
 		in.Rule = o.Rule
 	}
-	if o.Timeouts == o.Requests && o.Last.Sub(o.First) <= maxHiccup {
+	if o.Timeouts == o.Requests && o.Last.Sub(o.First) <= usagehistory.MaxHiccup {
 		in.Kind = usagehistory.TimedOut
 	}
-	if !h.RecordIncident(in) || in.Kind == usagehistory.TimedOut {
+	if !h.RecordIncident(in) {
 		return
 	}
 	// The client forgets the outage now, and a node without requests would have no gap if it crashed.
 	h.saver.SaveNow()
 	h.toReplicate.send()
+	if in.Kind == usagehistory.TimedOut {
+		return
+	}
 	h.warnOfOutage.Do(func() {
 		h.log.Warn("a client has let requests pass undecided", "requests", o.Requests, "from", o.First, "to", o.Last,
 			"hint", "usage reports have a gap for them; stint usage lists the outages of all clients")

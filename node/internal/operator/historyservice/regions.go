@@ -111,6 +111,9 @@ func (h *Service) Since(ctx context.Context) (since int64, isKnown bool) {
 	return h.cluster().Since(ctx, time.Now())
 }
 
+// SeeRegion is usagehistory.History.SeeRegion.
+func (h *Service) SeeRegion(region string, since int64) { h.history.SeeRegion(region, since) }
+
 // withRegionNames keeps the gaps accepted that were accepted before the regions were joined.
 func withRegionNames(ids, regions []string) []string {
 	for _, id := range ids {

@@ -101,6 +101,17 @@ func (o *Outline) Group() string {
 	return slices.MinFunc(o.Joins, func(a, b string) int { return cmp.Or(cmp.Compare(servesSince(a), servesSince(b)), cmp.Compare(a, b)) })
 }
 
+// StartOf returns since when a region of the group serves, in Unix seconds.
+func (o *Outline) StartOf(region string) (since int64, isKnown bool) {
+	since = math.MaxInt64
+	for _, key := range o.Joins {
+		if strings.HasPrefix(key, region+"/") {
+			since = min(since, servesSince(key))
+		}
+	}
+	return since, since < math.MaxInt64
+}
+
 // Outline describes the table with at most n of its changes.
 func (t *Table) Outline(n int) (o Outline) {
 	t.mu.Lock()

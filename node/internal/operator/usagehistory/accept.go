@@ -89,7 +89,7 @@ func parseAcceptances(ids []string) acceptances {
 
 // cover reports whether a gap leaves a report complete.
 func (all acceptances) cover(g *Gap) bool {
-	if g.Reason == reasonIdle || g.Reason == reasonTimedOut {
+	if g.Reason == reasonIdle || g.Reason == reasonHiccup {
 		return true
 	}
 	needed := g.acceptance()

@@ -99,6 +99,16 @@ func (g *reporter) reportBillingPeriods(ctx context.Context) error {
 	return err
 }
 
+// withPossiblePeriods extends a range by the billing periods of customers of whom no usage is left.
+func (g *reporter) withPossiblePeriods(from, to time.Time) (time.Time, time.Time) {
+	for _, calendar := range g.Calendars {
+		if start, end, err := g.BillingPeriod("", usage.Rule{}, calendar); err == nil {
+			from, to = minTime(from, start), maxTime(to, end)
+		}
+	}
+	return from, to
+}
+
 func byTime(a, b window) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to)) }
 
 // addAndEnd passes on some customers as a period of their own.

@@ -30,3 +30,25 @@ func TestABillCoversAllPeriodsAndNamesTheirGaps(t *testing.T) {
 		t.Errorf("a period that begins in an expired minute gives %+v, want an error", r)
 	}
 }
+
+func TestALostRegionMayHaveHadTheOnlyUsageOfAPeriod(t *testing.T) {
+	late := usage.NewCalendar(15, 0)
+	period := func(_ string, _ usage.Rule, calendar usage.Calendar) (from, to time.Time, err error) {
+		if calendar == late {
+			return monday.Add(6 * time.Hour), monday.Add(18 * time.Hour), nil
+		}
+		return monday, monday.Add(12 * time.Hour), nil
+	}
+	rebuilt := withRequests(0)
+	rebuilt.runs[rebuilt.Self].Began = monday.Add(15 * time.Hour).Unix()
+	c := Cluster{Nodes: map[string]Source{}, JoinedAt: map[string]time.Time{"us": monday.Add(14 * time.Hour)}}
+	c.AddRegion("eu", only(withRequests(1)), nil)
+	c.AddRegion("us", only(rebuilt), nil)
+	for calendar, want := range map[usage.Calendar][]string{
+		late:                    {"us/* 14:00-15:00 all nodes of region us have lost their usage at once"},
+		usage.NewCalendar(1, 0): nil,
+	} {
+		r := reportOf(t, c, Export{BillingPeriod: period, Calendars: []usage.Calendar{calendar}})
+		expectEqual(t, "the gaps", gapTexts(r.Gaps), want)
+	}
+}

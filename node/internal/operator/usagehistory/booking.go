@@ -13,7 +13,7 @@ type Customers interface {
 	// Calendar returns the calendar in which the usage is booked. The entry has that of its rule's monthly
 	// limit, or none.
 	Calendar(e *usage.Entry, now time.Time) usage.Calendar
-	// Columns returns the columns of usage that has come without any, as that of the Go client does.
+	// Columns returns the columns of usage that has come without any, as from a Go client before 0.8.0.
 	Columns(e *usage.Entry) string
 }
 
@@ -24,7 +24,7 @@ type rowKey struct {
 }
 
 // booked returns the sums of a slice as a block has them. Its keys lack the names of rules, each
-// customer has a calendar, and details have their times.
+// customer has a calendar, and details have their times. It reads tables, so the caller must not hold h.mu.
 func (h *History) booked(s *usage.Slice) *usage.Sums {
 	sums := withoutRuleNames(s)
 	var customers Customers

@@ -58,3 +58,19 @@ func TestEarlierUsageTakesTheOlderCalendar(t *testing.T) {
 		t.Errorf("usage without a calendar has the periods %v and %v, want %v, and %v for a customer with no other", ann, idle, closed, today)
 	}
 }
+
+func TestTablesAreReadOutsideTheLock(t *testing.T) {
+	h, lookups := withRequests(0), 0
+	h.Customers = func() Customers {
+		if h.mu.TryLock() {
+			lookups++
+			h.mu.Unlock()
+		}
+		return fakeCustomers{}
+	}
+	h.Recorder.Add(new(used("ann", 1)))
+	now := monday.Add(usage.SliceTime)
+	h.blocksFor(&Request{Unit: Hour, To: now.Unix()}, func(RunID) bool { return true }, now)
+	h.Rotate(now)
+	expectEqual(t, "the lookups of a query and a rotation that find the lock free", lookups, 2)
+}

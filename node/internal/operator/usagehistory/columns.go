@@ -16,8 +16,8 @@ import (
 // earlier ones have left without a value, because the customer's row may have changed or gone meanwhile:
 //
 //	when            for the usage of                               by
-//	at the request  the node's own policies                        the engine, in transport.Check.Columns
-//	at the booking  clients, whose checks and records have none    lookUpColumns
+//	at the request  policies in a node or a Go client              the engine, in transport.Check.Columns
+//	at the booking  old clients, whose records have none           lookUpColumns
 //	at the report   releases and policies that lacked the column   defaultColumns
 
 // A RowPart is the usage of a row that was booked with the same values in the report's columns.

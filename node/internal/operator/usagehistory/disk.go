@@ -54,6 +54,11 @@ var errNotOpen = errors.New("the file is not open yet")
 // errDamaged is wrapped by errors that a retry cannot fix.
 var errDamaged = errors.New("the file is corrupt")
 
+var errEmpty = fmt.Errorf("%w: it is empty", errDamaged)
+
+// damaged is in the name of a file that was set aside.
+const damaged = "damaged"
+
 // open opens the file, if it is not open. A damaged file is renamed, and a new one takes its place.
 func (d *disk) open(now time.Time) error {
 	if d.db != nil {
@@ -74,6 +79,12 @@ func (d *disk) open(now time.Time) error {
 func (d *disk) tryOpen() error {
 	st, err := os.Stat(d.path)
 	isNew := errors.Is(err, fs.ErrNotExist) || (err == nil && !st.IsDir() && st.Size() == 0)
+	if isNew && err == nil && st.Mode().IsRegular() {
+		return errEmpty // bbolt would take it for a new one
+	}
+	if isNew && datafile.WasSetAside(d.path, damaged) { // the last run has stopped before it could replace the file
+		d.wasSetAside = true
+	}
 	var db *bbolt.DB
 	err = guard(func() (err error) {
 		if !isNew {
@@ -114,7 +125,7 @@ func (d *disk) setAside(now time.Time, why error) error {
 		go func() { _ = guard(db.Close) }() // it may wait forever for a transaction that panicked
 	}
 	d.mu.Unlock()
-	aside, err := datafile.SetAside(d.path, "damaged", now)
+	aside, err := datafile.SetAside(d.path, damaged, now)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("move corrupt file aside: %w", err)
 	}

@@ -22,6 +22,8 @@ type Gap struct {
 	Reason string    `json:"reason"`
 	// Size is nil if nothing is known about what is missing.
 	Size *GapSize `json:"size,omitempty"`
+	// MayClose says that the usage is only out of reach, so a later report may have it.
+	MayClose bool `json:"may_close,omitempty"`
 	// Policy and Key are empty unless the gap can touch only that policy, or that customer.
 	Policy string `json:"policy,omitempty"`
 	Key    string `json:"key,omitempty"`
@@ -31,6 +33,8 @@ type Gap struct {
 	about, formerly string
 	// isOneLoss says that the subject has a hash of what is lost, so that a further loss has another.
 	isOneLoss bool
+	// hidesCustomers says that whole histories are missing, and with them the billing days of their customers.
+	hidesCustomers bool
 }
 
 // A GapSize says how much a gap can hold.
@@ -85,7 +89,13 @@ func (g *Gap) subject() string { return cmp.Or(g.about, g.Node, "unverified-toke
 // unread returns the gap of a node whose usage a report cannot read. It spans much of the report, so accepting
 // it must not accept the node's crashes too.
 func unread(node string, from, to time.Time, reason string) Gap {
-	return Gap{Node: node, From: from, To: to, Reason: reason, about: node + ":unread", formerly: node}
+	return Gap{Node: node, From: from, To: to, Reason: reason, about: node + ":unread", formerly: node, hidesCustomers: true}
+}
+
+// mayClose reports whether the gap is that of a node or a region that has not responded.
+func (g *Gap) mayClose(now time.Time) bool {
+	isStillAway := g.Reason == reasonStopped && g.To.After(now)
+	return isStillAway || g.Reason == whySilent(g.Node) || g.Reason == fmt.Sprintf(reasonDiskRead, errNotOpen)
 }
 
 // The reasons of gaps.
@@ -105,7 +115,8 @@ const (
 	reasonDiskRead    = "its disk cannot be read: %s"
 	reasonNoRow       = "the customer was removed from the table, and the usage was booked without their billing day or columns; restore the row"
 	reasonUndecided   = "clients let requests pass while no node responded"
-	reasonTimedOut    = "clients let requests pass whose checks timed out for a moment; a node may have counted them"
+	reasonTimedOut    = "clients let requests pass whose checks timed out for more than a second"
+	reasonHiccup      = "clients let requests pass whose checks timed out for a moment; a node may have counted them"
 	reasonNoTable     = "requests passed while a table was not loaded, so the rules that read it did not count them"
 	reasonRegionLost  = "all nodes of region %s have lost their usage at once"
 	reasonUnlisted    = "region %[1]s is not in the --regions of this node; add it, or run stint region retire %[1]s if it is gone"
@@ -118,7 +129,9 @@ func (p *plan) gaps(spans []Span, now time.Time) []Gap {
 	var gaps []Gap
 	adder := func(node string) addGap {
 		return func(from, to int64, reason string, size *GapSize) {
-			gaps = append(gaps, Gap{Node: node, From: time.Unix(from, 0).UTC(), To: time.Unix(to, 0).UTC(), Reason: reason, Size: size})
+			gap := Gap{Node: node, From: time.Unix(from, 0).UTC(), To: time.Unix(to, 0).UTC(), Reason: reason, Size: size}
+			gap.hidesCustomers = reason == reasonLost || reason == reasonDamaged
+			gaps = append(gaps, gap)
 		}
 	}
 	for name, c := range p.catalogs {

@@ -40,6 +40,19 @@ func TestADamagedFileIsAGap(t *testing.T) {
 	}
 }
 
+func TestAnEmptiedFileIsAGap(t *testing.T) {
+	for name, isGap := range map[string]bool{
+		"n0.usage": true, "old-name.usage": true, "n0.usage.damaged-20270101T000000Z": true,
+		"n1.usage.damaged-20270101T000000Z": false, "n0.snapshot": false,
+	} {
+		dir := t.TempDir()
+		mustSucceed(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		mustSucceed(t, os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Now().Add(-time.Minute)))
+		r := runQuery(t, monday, Query{From: monday.Add(-day), To: monday}, opened(t, dir))
+		expectEqual(t, "an empty "+name+" is a gap", !r.Complete, isGap)
+	}
+}
+
 func TestAClockThatWasSetBackIsAGap(t *testing.T) {
 	h := newHistory("", DayKeys)
 	h.add(slice(monday.Add(30*day), "user=1", search, 1))

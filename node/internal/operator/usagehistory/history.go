@@ -76,7 +76,10 @@ type History struct {
 	// reading is read-locked while blocks are read outside mu, which prevents their eviction from disk.
 	reading sync.RWMutex
 
-	mu       sync.Mutex // protects the rest, and no slice of the recorder ends while it is held
+	// rotating is held while a slice is neither in the recorder nor in a block. It is locked before mu.
+	rotating sync.Mutex
+
+	mu       sync.Mutex // protects the rest
 	runs     runSet
 	blocks   map[blockID]*block
 	arrivals uint64
@@ -123,14 +126,16 @@ func (h *History) scaled(bytes int64) int64 { return bytes * int64(max(h.Keys, D
 
 // Rotate ends a slice of the recorder, and stores it as a block.
 func (h *History) Rotate(now time.Time) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.rotating.Lock()
+	defer h.rotating.Unlock()
 	h.addSlice(new(h.Recorder.Rotate(now)))
 }
 
 // Wake ends the run's idle state. If it reports true, save and replicate at once: until then, a crash
 // is taken to have lost nothing.
 func (h *History) Wake() (wasIdle bool) {
+	h.rotating.Lock()
+	defer h.rotating.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	self := h.runs[h.Self]
@@ -158,19 +163,25 @@ func (h *History) Resume(start uint64) {
 
 // End is the last Rotate of a node that stops.
 func (h *History) End(now time.Time) {
+	h.Rotate(now)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.addSlice(new(h.Recorder.Rotate(now)))
 	h.runs[h.Self].Ended = true
 	h.saving.dirty = true
 }
 
 func (h *History) addSlice(s *usage.Slice) {
+	var data []byte
+	if len(s.Rules) > 0 {
+		data = pack(h.booked(s), 1)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	self := h.runs[h.Self]
 	wasIdle := self.isIdle()
 	if len(s.Rules) > 0 {
 		id := h.sliceID(s)
-		h.put(id, pack(h.booked(s), 1))
+		h.put(id, data)
 		h.noteOverflow(s.InexactRules(), s.Ends)
 		self.addRules(s.Rules)
 		self.addSlices(Day.startOf(id.Start), 1)

@@ -37,9 +37,7 @@ func slice(begins time.Time, key string, rule usage.Rule, allowed int64) *usage.
 
 // add stores a slice without a recorder.
 func (h *History) add(s *usage.Slice) {
-	h.mu.Lock()
 	h.addSlice(s)
-	h.mu.Unlock()
 	h.Maintain(s.Ends)
 }
 

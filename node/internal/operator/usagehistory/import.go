@@ -20,8 +20,10 @@ import (
 const importBatch = 16 << 20
 
 // importOthers copies the unknown runs from the directory's other files, and adds them to own. The
-// runs are saved only after their blocks, so an interrupted import is repeated.
-func (h *History) importOthers(own *fileIndex, now time.Time) error {
+// runs are saved only after their blocks, so an interrupted import is repeated. hasLost reports that a file
+// cannot be read, and may be this node's under its old name.
+func (h *History) importOthers(own *fileIndex, now time.Time) (hasLost bool, err error) {
+	isNewName := len(own.Runs) == 0
 	dir := filepath.Dir(h.Path)
 	files, _ := os.ReadDir(dir) // the node's own file has just been opened there
 	for _, file := range files {
@@ -35,14 +37,21 @@ func (h *History) importOthers(own *fileIndex, now time.Time) error {
 			err = h.importFile(own, other, &index, now)
 			_ = other.close()
 			if err != nil {
-				return err
+				return false, err
 			}
 		} else if !errors.Is(err, bbolterrors.ErrTimeout) { // a timeout means that its node is running
+			hasLost = hasLost || (isNewName && !other.isJustWritten())
 			h.Log.Warn("cannot read the usage history of another node name", "file", other.path, "error", err,
 				"hint", "reports lack what only this file has; remove it to silence this warning")
 		}
 	}
-	return nil
+	return hasLost, nil
+}
+
+// isJustWritten reports whether another node may be creating the file.
+func (d *disk) isJustWritten() bool {
+	info, err := os.Stat(d.path)
+	return err != nil || time.Since(info.ModTime()) < lockWait
 }
 
 // openToImport opens another node's file read-only, without waiting for its lock.
@@ -51,8 +60,10 @@ func (d *disk) openToImport() (index fileIndex, err error) {
 	if err != nil {
 		return index, err
 	}
-	if info.Size() == 0 {
-		return index, nil // its node is about to create it
+	if info.Size() == 0 && d.isJustWritten() {
+		return index, nil
+	} else if info.Size() == 0 {
+		return index, errEmpty
 	}
 	err = guard(func() (err error) {
 		d.db, err = bbolt.Open(d.path, 0o600, &bbolt.Options{Timeout: time.Millisecond, ReadOnly: true})

@@ -17,8 +17,7 @@ type IncidentKind string
 const (
 	// Undecided means that a client has reached no node.
 	Undecided IncidentKind = "undecided"
-	// TimedOut means that a node was slow for a moment. That happens on ordinary days, and the node may
-	// have counted the requests, so the gap is accepted automatically.
+	// TimedOut means that the checks of a client have timed out for at most MaxHiccup (hiccups.go).
 	TimedOut IncidentKind = "timed-out"
 	// NoTable means that rules were skipped, because their table had never been loaded.
 	NoTable IncidentKind = "no-table"
@@ -49,6 +48,11 @@ type incident struct {
 	From     int64         `json:"from"`
 	To       int64         `json:"to"`
 	Requests int64         `json:"requests"`
+	// FirstMs and LastMs are the times of the requests in Unix milliseconds. Release 0.7.0 has left them 0.
+	FirstMs int64 `json:"first_ms,omitempty"`
+	LastMs  int64 `json:"last_ms,omitempty"`
+	// IsSummary says that the incident stands for several hiccups that were apart.
+	IsSummary bool `json:"summary,omitempty"`
 }
 
 type incidentScope struct {
@@ -77,6 +81,8 @@ func (h *History) RecordIncident(reported Incident) (isNew bool) {
 		From:     reported.From.Unix(),
 		To:       reported.To.Unix() + 1,
 		Requests: max(reported.Requests, 1),
+		FirstMs:  reported.From.UnixMilli(),
+		LastMs:   reported.To.UnixMilli(),
 	}
 	if reported.Kind == TimedOut || len(reported.Policy)+len(reported.Rule)+len(reported.Key) > maxScopeBytes {
 		in.Scope = incidentScope{Kind: reported.Kind}
@@ -96,9 +102,10 @@ func (h *History) RecordIncident(reported Incident) (isNew bool) {
 }
 
 func (r *run) addIncident(in incident) {
+	r.summarizeHiccups()
 	var ofKind []*incident
 	for i := range r.Incidents {
-		if r.Incidents[i].Scope.Kind == in.Scope.Kind {
+		if r.Incidents[i].Scope.Kind == in.Scope.Kind && !r.Incidents[i].IsSummary {
 			ofKind = append(ofKind, &r.Incidents[i])
 		}
 	}
@@ -108,7 +115,7 @@ func (r *run) addIncident(in incident) {
 		case own.Scope != in.Scope:
 			return false
 		case in.Scope.Kind == TimedOut:
-			return Day.startOf(own.From) == Day.startOf(in.From)
+			return own.joins(&in)
 		case in.ID == "":
 			return own.pauseTo(&in) <= time.Minute
 		}
@@ -129,11 +136,21 @@ func (in *incident) pauseTo(other *incident) time.Duration {
 	return time.Duration(max(in.From, other.From)-min(in.To, other.To)) * time.Second
 }
 
+// joins reports whether two incidents of one scope are one gap.
+func (in *incident) joins(other *incident) bool {
+	if in.Scope.Kind == TimedOut {
+		return in.pauseTo(other) < hiccupPause
+	}
+	return in.pauseTo(other) < 0
+}
+
 func (in *incident) absorb(other *incident) {
 	if in.Scope != other.Scope {
 		in.Scope = incidentScope{Kind: in.Scope.Kind}
 	}
 	in.ID = "" // it no longer equals the same report at another node
+	in.FirstMs = min(in.FirstMs, other.FirstMs)
+	in.LastMs = max(in.LastMs, other.LastMs)
 	in.From = min(in.From, other.From)
 	in.To = max(in.To, other.To)
 	in.Requests += other.Requests
@@ -162,8 +179,12 @@ func (p *plan) incidentGaps() (gaps []Gap) {
 			continue
 		}
 		isCounted[in.ID] = true
+		if in.IsSummary {
+			gaps = append(gaps, in.gap())
+			continue
+		}
 		previous := latest[in.Scope]
-		if previous != nil && previous.pauseTo(in) < 0 {
+		if previous != nil && previous.joins(in) {
 			previous.absorb(in)
 			continue
 		}
@@ -185,9 +206,13 @@ func (in *incident) gap() Gap {
 		size.Rules = append(size.Rules, ruleName(usage.Rule{Policy: s.Policy, Rule: s.Rule}))
 	}
 	from, to := window{in.From, in.To}.times()
+	reason := cmp.Or(incidentReasons[s.Kind], string(s.Kind)) // a later release may have more kinds
+	if in.IsSummary || in.isHiccup() {
+		reason = reasonHiccup
+	}
 	return Gap{
 		Policy: s.Policy, Key: s.Key, From: from, To: to, Size: size,
-		Reason:    cmp.Or(incidentReasons[s.Kind], string(s.Kind)), // a later release may have more kinds
+		Reason:    reason,
 		about:     lossName(string(s.Kind), s.Policy, s.Rule, s.Key, in.Requests),
 		isOneLoss: true,
 	}

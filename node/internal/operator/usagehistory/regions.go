@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 )
@@ -36,20 +37,56 @@ func (r *LackingRegion) gap(now time.Time) Gap {
 		to, reason = now, reasonUnlisted
 	}
 	return Gap{
-		Node: r.Name + "/" + everyNode, Reason: fmt.Sprintf(reason, r.Name),
+		Node: r.Name + "/" + everyNode, Reason: fmt.Sprintf(reason, r.Name), hidesCustomers: true,
 		From: r.Joined.Truncate(time.Second).UTC(), To: to.Truncate(time.Second).Add(time.Second).UTC(),
 	}
 }
 
 // lostRegions returns a gap for each region whose nodes know no run from the time when it began to serve.
 func (p *plan) lostRegions(joinedAt map[string]time.Time) (gaps []Gap) {
-	for region, joined := range joinedAt {
+	for region, joined := range p.withSeenRegions(joinedAt) {
 		if since := p.historySince(region); since > joined.Unix() {
 			from, to := joined.Truncate(time.Second).UTC(), time.Unix(since, 0).UTC()
-			gaps = append(gaps, Gap{Node: region + "/" + everyNode, From: from, To: to, Reason: fmt.Sprintf(reasonRegionLost, region)})
+			reason := fmt.Sprintf(reasonRegionLost, region)
+			gaps = append(gaps, Gap{Node: region + "/" + everyNode, From: from, To: to, Reason: reason, hidesCustomers: true})
 		}
 	}
 	return gaps
+}
+
+// SeeRegion notes since when a region serves whose first join has to wait, in Unix seconds. Until then, that region
+// alone has the record of its start, and would lose it together with its usage.
+func (h *History) SeeRegion(region string, since int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.runs[h.Self].seeRegion(region, since) {
+		h.saving.dirty = true
+	}
+}
+
+func (r *run) seeRegion(region string, since int64) (isNews bool) {
+	if known, isKnown := r.SeenRegions[region]; isKnown && known <= since {
+		return false
+	}
+	if r.SeenRegions == nil {
+		r.SeenRegions = map[string]int64{}
+	}
+	r.SeenRegions[region] = since
+	return true
+}
+
+// withSeenRegions returns the earliest known start of each region.
+func (p *plan) withSeenRegions(joinedAt map[string]time.Time) map[string]time.Time {
+	starts := map[string]time.Time{}
+	maps.Copy(starts, joinedAt)
+	for _, r := range p.runs {
+		for region, since := range r.SeenRegions {
+			if known, isKnown := starts[region]; !isKnown || since < known.Unix() {
+				starts[region] = time.Unix(since, 0)
+			}
+		}
+	}
+	return starts
 }
 
 // historySince returns when the history of a region begins, or 0 if its nodes cannot tell.

@@ -2,6 +2,7 @@ package usagehistory
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -40,6 +41,7 @@ func TestWhatARegionLacksIsAGap(t *testing.T) {
 		expectEqual(t, "the gaps", gapTexts(r.Gaps), []string{x.want})
 		for _, gap := range r.Gaps {
 			expectEqual(t, x.want+": MissingRegion()", gap.MissingRegion(), x.missing)
+			expectEqual(t, x.want+": MayClose", gap.MayClose, strings.HasSuffix(x.want, "did not respond"))
 		}
 	}
 }

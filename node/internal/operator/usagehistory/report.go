@@ -33,6 +33,8 @@ type Export struct {
 	IsFromExact, IsToExact bool
 	// BillingPeriod, if it is set, gives each row its own period in place of From and To.
 	BillingPeriod BillingPeriod
+	// Calendars are those that customers can have. They need BillingPeriod.
+	Calendars []usage.Calendar
 	// Columns names the attributes that each row gets.
 	Columns []string
 	// Tables may be nil.

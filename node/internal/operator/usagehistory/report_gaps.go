@@ -93,6 +93,7 @@ func (g *reporter) sortOut(gaps []Gap, from, to time.Time) (open, accepted []Gap
 			continue
 		}
 		part.ID = gap.id(g.now)
+		part.MayClose = gap.mayClose(g.now)
 		if g.acceptances.cover(&part) {
 			accepted = append(accepted, part)
 		} else {
@@ -144,7 +145,15 @@ func (row *ExportedRow) addGaps(gaps []Gap) {
 // nameGaps records what the result lacks.
 func (g *reporter) nameGaps() {
 	r := &g.result
-	r.Gaps, r.Accepted = g.sortOut(slices.Concat(g.sharedGaps(), join(g.overflows)), r.From, r.To)
+	for _, gap := range slices.Concat(g.sharedGaps(), join(g.overflows)) {
+		from, to := r.From, r.To
+		if gap.hidesCustomers {
+			from, to = g.withPossiblePeriods(from, to)
+		}
+		open, accepted := g.sortOut([]Gap{gap}, from, to)
+		r.Gaps = append(r.Gaps, open...)
+		r.Accepted = append(r.Accepted, accepted...)
+	}
 	r.Gaps = slices.AppendSeq(r.Gaps, maps.Values(g.openOfCustomers))
 	r.Accepted = slices.AppendSeq(r.Accepted, maps.Values(g.acceptedOfCustomers))
 	sortGaps(r.Gaps)

@@ -148,14 +148,17 @@ func (q *Request) hasRun() (func(RunID) bool, error) {
 
 // blocksFor returns the blocks that a request selects, including one for the current slice.
 func (h *History) blocksFor(q *Request, hasRun func(RunID) bool, now time.Time) (blocks []block, begins int64) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	blocks, begins = h.cover(q.Unit, q.From, q.To, hasRun), h.begins()
-	if !hasRun(h.Self) {
-		return blocks, begins
+	var present usage.Slice
+	h.rotating.Lock()
+	if hasRun(h.Self) {
+		present = h.Recorder.Current(now)
 	}
-	present := h.Recorder.Current(now)
+	h.mu.Lock()
+	blocks, begins = h.cover(q.Unit, q.From, q.To, hasRun), h.begins()
 	id := h.sliceID(&present)
+	h.mu.Unlock()
+	h.rotating.Unlock()
+
 	if start := q.Unit.startOf(id.Start); len(present.Rules) > 0 && q.From <= start && start < q.To {
 		present.Entries = slices.DeleteFunc(present.Entries, func(e usage.Entry) bool { return q.ByRule || !q.wantsKey(e.Key, e.Rule) })
 		blocks = append(blocks, block{blockID: id, data: pack(h.booked(&present), 1)})

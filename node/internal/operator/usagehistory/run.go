@@ -44,6 +44,8 @@ type run struct {
 	Unidentified map[int64]int64 `json:"unidentified,omitempty"`
 	// Incidents are the uncounted requests that the run has learned of. They may be from before it began.
 	Incidents []incident `json:"incidents,omitempty"`
+	// SeenRegions has what History.SeeRegion has noted.
+	SeenRegions map[string]int64 `json:"seen_regions,omitempty"`
 	// BooksColumns is set unless the run is of an earlier release.
 	BooksColumns bool `json:"columns,omitempty"`
 	// Silent is set if the run is known only from gossip. Earlier releases do not announce their runs.
@@ -97,6 +99,7 @@ func (r *run) clone() run {
 	copied := *r
 	copied.Slices = maps.Clone(r.Slices)
 	copied.Unidentified = maps.Clone(r.Unidentified)
+	copied.SeenRegions = maps.Clone(r.SeenRegions)
 	copied.Rules = slices.Clone(r.Rules)
 	copied.Resumed = slices.Clone(r.Resumed)
 	copied.Incidents = slices.Clone(r.Incidents)
@@ -127,6 +130,9 @@ func (r *run) merge(other *run) {
 	}
 	if other.incidentRequests() > r.incidentRequests() { // likewise
 		r.Incidents = slices.Clone(other.Incidents)
+	}
+	for region, since := range other.SeenRegions {
+		r.seeRegion(region, since)
 	}
 	r.BooksColumns = r.BooksColumns || other.BooksColumns
 	for from, to := range other.Unidentified {
@@ -166,7 +172,7 @@ func (s runSet) learn(r *run) bool {
 	known.merge(r)
 	isSame := known.Ended == before.Ended && known.Silent == before.Silent && known.GoneAt == before.GoneAt
 	isSame = isSame && known.isIdle() == before.isIdle() && known.SeenToGoAt == before.SeenToGoAt && len(known.Resumed) == len(before.Resumed)
-	isSame = isSame && known.incidentRequests() == before.incidentRequests()
+	isSame = isSame && known.incidentRequests() == before.incidentRequests() && maps.Equal(known.SeenRegions, before.SeenRegions)
 	return !isSame || !maps.Equal(known.Slices, before.Slices) || !maps.Equal(known.Unidentified, before.Unidentified)
 }
 

@@ -115,7 +115,8 @@ func (h *History) load(now time.Time) error {
 		return err
 	}
 	stored.addLegacyRun(h.Self.Node, began)
-	if err := h.importOthers(&stored, now); err != nil {
+	hasLostOldName, err := h.importOthers(&stored, now)
+	if err != nil {
 		return err
 	}
 	h.mu.Lock()
@@ -131,7 +132,7 @@ func (h *History) load(now time.Time) error {
 	for u := range h.horizons {
 		h.horizons[u] = max(h.horizons[u], stored.Horizons[u])
 	}
-	h.runs[h.Self].LostFile = h.disk.wasSetAside
+	h.runs[h.Self].LostFile = h.disk.wasSetAside || hasLostOldName
 	h.saving.isLoaded, h.saving.dirty = true, true
 	return nil
 }

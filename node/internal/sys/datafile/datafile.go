@@ -12,6 +12,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -58,4 +60,11 @@ func SetAside(path, reason string, now time.Time) (string, error) {
 		aside = fmt.Sprint(base, "-", i)
 	}
 	return aside, os.Rename(path, aside)
+}
+
+// WasSetAside reports whether a file that SetAside has renamed for a reason is still there.
+func WasSetAside(path, reason string) bool {
+	files, _ := os.ReadDir(filepath.Dir(path)) // whoever opens the path reports the error
+	prefix := filepath.Base(path) + "." + reason + "-"
+	return slices.ContainsFunc(files, func(f os.DirEntry) bool { return strings.HasPrefix(f.Name(), prefix) })
 }

@@ -41,6 +41,28 @@ func Month(public *policy.Policy, key, ruleName string, now bucket.Instant) (buc
 // HasMonths reports whether a policy has a monthly quota.
 func HasMonths(p *policy.Policy) bool { return (*engine.Policy)(p).HasMonthlyLimits() }
 
+// PossibleMonths returns the limits that Month can return under the rules of a policy. A billing day that comes from
+// an attribute can be any.
+func PossibleMonths(public *policy.Policy) []bucket.Limit {
+	p := (*engine.Policy)(public)
+	months := []bucket.Limit{{Window: bucket.Month, Algorithm: bucket.FixedWindow, TimeZone: p.TimeZone()}}
+	for _, r := range p.Rules() {
+		for _, l := range r.Limits {
+			if !l.IsMonthly() {
+				continue
+			}
+			months = append(months, l.Limit)
+			for day := uint8(1); day <= 31 && r.Renewal != nil; day++ {
+				months = append(months, l.Renewing(day))
+			}
+		}
+	}
+	return months
+}
+
+// IsBooked reports whether a policy stores an attribute with the usage of some key.
+func IsBooked(p *policy.Policy, name string) bool { return (*engine.Policy)(p).IsBooked(name) }
+
 // HasRenewsOn reports whether a rule takes the billing day from an attribute.
 func HasRenewsOn(p *policy.Policy, ruleName string) bool {
 	r := (*engine.Policy)(p).RuleNamed(ruleName)

@@ -1,10 +1,13 @@
 package billing_test
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/policy/billing"
 )
@@ -106,5 +109,57 @@ func TestTheColumnsOfAKey(t *testing.T) {
 		if got, hasLost := billing.Columns(p, x.key), billing.HasLostColumns(p, x.key, x.rule); got != x.columns || hasLost != x.hasLost {
 			t.Errorf("got the columns %q, and lost: %v; want %+v", got, hasLost, x)
 		}
+	}
+}
+
+func parseKeys(t testing.TB, rows string) *policy.Policy {
+	const text = `
+name: t
+tables: { keys: keys.csv }
+attributes:
+  key:      { header: X-Key }
+  customer: { table: keys, by: key, column: customer, lower: true }
+  sub:      { table: keys, by: key, column: sub }
+rules: { all: { key: [customer], limits: 9/1h } }
+`
+	files := []policy.File{{Name: "a.yaml", Src: []byte(text)}, {Name: "keys.csv", Src: []byte("key,customer,sub\n" + rows)}}
+	policies, problems := policy.ParseAll(time.Now(), files)
+	if problems.Err() {
+		t.Fatal(problems)
+	}
+	return policies[0]
+}
+
+func TestACustomerHasWhatAllItsRowsShare(t *testing.T) {
+	p := parseKeys(t, "a,ann,x\nb,Bob,y\nc,ann,x\nd,cy,x\ne,di,x\nf,CY,z\ng,di,z\n")
+	for customer, want := range map[string]string{"ann": "sub=1:x", "bob": "sub=1:y", "cy": "", "di": "", "gone": ""} {
+		if got := billing.Columns(p, "customer="+customer); got != want {
+			t.Errorf("the columns of %s are %q, want %q", customer, got, want)
+		}
+	}
+	for name, want := range map[string]bool{"customer": true, "sub": true, "key": false} {
+		if got := billing.IsBooked(p, name); got != want {
+			t.Errorf("IsBooked(%s) = %v, want %v", name, got, want)
+		}
+	}
+}
+
+func TestOnlyRenewsOnMakesEveryBillingDayPossible(t *testing.T) {
+	for p, want := range map[*policy.Policy]bool{parseCustomers(t, "ann,15,pro\n"): true, parseKeys(t, "a,ann,x\n"): false} {
+		months := billing.PossibleMonths(p)
+		if got := slices.ContainsFunc(months, func(l bucket.Limit) bool { return l.RenewsOn == 31 }); got != want {
+			t.Errorf("PossibleMonths = %v; want one that renews on the 31st: %v", months, want)
+		}
+	}
+}
+
+func BenchmarkColumnsInALargeTable(b *testing.B) {
+	var rows strings.Builder
+	for i := range 500_000 {
+		fmt.Fprintf(&rows, "k%d,c%d,s%[2]d\n", i, i/2)
+	}
+	p := parseKeys(b, rows.String())
+	for b.Loop() {
+		billing.Columns(p, "customer=c7")
 	}
 }
