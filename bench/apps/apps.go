@@ -10,7 +10,9 @@
 //	repeat=100    repeats the first part
 //	until=FILE    sends the last part when that file exists
 //	slow=1        waits for that file before it responds
-//	fail=1        raises an error
+//	fail=1        raises an error in place of the response
+//	drop=1        raises an error in place of the last part
+//	mark=FILE     creates that file when the request has arrived
 //
 // X-Received has the CRC-32 of the request's body, and X-Seen its Accept-Encoding and
 // Stint-Would-Deny. /stats responds with the counts of the client.

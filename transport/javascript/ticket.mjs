@@ -83,7 +83,8 @@ export class Ticket {
    * @param {import("node:http").OutgoingHttpHeaders} headers with names in lower case
    */
   start(status, headers) {
-    this.#status = this.hasClientLeft && status >= 500 ? 499 : Math.trunc(status) // it may have failed for that reason alone
+    const mayBeCanceled = this.hasClientLeft && !this.#drainPause // the handler of a drained request is not told
+    this.#status = mayBeCanceled && status >= 500 ? 499 : Math.trunc(status)
     this.#headers = headerObject(headers)
     this.#length = Number(headers["content-length"] ?? Infinity)
   }

@@ -1,6 +1,6 @@
 // What the JavaScript applications share. Package apps describes the API.
 
-import { existsSync } from "node:fs"
+import { existsSync, writeFileSync } from "node:fs"
 import { setTimeout as sleep } from "node:timers/promises"
 import { gzipSync } from "node:zlib"
 import { Client } from "stint-limiter"
@@ -17,7 +17,7 @@ export function stats() {
 /** Returns the response that a request asks for. It has either a text or a stream. */
 export async function plan(url, header, body) {
   const query = new URL(url, "http://localhost").searchParams
-  if (query.has("fail")) throw new Error("the request asked for a failure")
+  if (query.has("mark")) writeFileSync(query.get("mark"), "")
   const parts = query.has("part") ? query.getAll("part") : ["hello"]
   parts[0] = parts[0].repeat(Number(query.get("repeat") ?? 1))
   const headers = {
@@ -27,13 +27,15 @@ export async function plan(url, header, body) {
     ...(query.has("cost") && { "X-Cost": query.get("cost") }),
   }
   while (query.has("slow") && !existsSync(query.get("until"))) await sleep(10)
-  const content = parts.length > 1 ? { stream: stream(parts, query.get("until")) } : { text: parts[0] }
+  if (query.has("fail")) throw new Error("the request asked for a failure")
+  const content = parts.length > 1 ? { stream: stream(parts, query.get("until"), query.has("drop")) } : { text: parts[0] }
   return { status: Number(query.get("status") ?? 200), headers, ...content }
 }
 
-async function* stream(parts, until) {
+async function* stream(parts, until, drops) {
   for (const part of parts.slice(0, -1)) yield Buffer.from(part)
   while (until && !existsSync(until)) yield await sleep(10, Buffer.from(" "))
+  if (drops) throw new Error("the request asked for a broken stream")
   yield Buffer.from(parts.at(-1))
 }
 

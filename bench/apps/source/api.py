@@ -19,8 +19,10 @@ class Plan:
 
     def __init__(self, query: str, headers: Any, body: bytes) -> None:
         fields = parse_qs(query)
-        if "fail" in fields:
-            raise RuntimeError("the request asked for a failure")
+        if "mark" in fields:
+            open(fields["mark"][0], "w").close()
+        self.fails = "fail" in fields
+        self.drops = "drop" in fields
         self.status = int(fields.get("status", ["200"])[0])
         self.parts = fields.get("part", ["hello"])
         self.parts[0] *= int(fields.get("repeat", ["1"])[0])
@@ -39,13 +41,20 @@ class Plan:
     def think(self) -> None:
         while self.is_slow and self.must_wait():
             time.sleep(0.01)
+        if self.fails:
+            raise RuntimeError("the request asked for a failure")
+
+    def last_part(self) -> str:
+        if self.drops:
+            raise RuntimeError("the request asked for a broken stream")
+        return self.parts[-1]
 
     def stream(self) -> Iterator[str]:
         yield from self.parts[:-1]
         while self.must_wait():
             time.sleep(0.01)
             yield " "  # a server notices only in a write that its client has left
-        yield self.parts[-1]
+        yield self.last_part()
 
     async def async_stream(self) -> AsyncIterator[str]:
         for part in self.parts[:-1]:
@@ -53,4 +62,4 @@ class Plan:
         while self.must_wait():
             await asyncio.sleep(0.01)
             yield " "
-        yield self.parts[-1]
+        yield self.last_part()

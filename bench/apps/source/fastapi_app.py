@@ -20,7 +20,7 @@ async def stats() -> dict[str, int]:
 @routes.api_route("/{_:path}", methods=["GET", "POST"])
 async def serve(request: Request) -> Response:
     plan = Plan(request.url.query, request.headers, await request.body())
-    if plan.is_slow:
+    if plan.is_slow or plan.fails:
         await asyncio.to_thread(plan.think)
     if len(plan.parts) > 1:
         return StreamingResponse(plan.async_stream(), plan.status, plan.headers)

@@ -14,7 +14,6 @@ class Exchange {
   #head = "open"
   #held = []
   #isReporting = false
-  #isDestroyed = false // by the application
   #owesDrain = false // a held write has returned false
   #movedListeners = new Set()
   #withheld = []
@@ -40,8 +39,9 @@ class Exchange {
       })
     }
     this.#wrap("destroy", (pass, ...args) => {
-      this.#isDestroyed = true
       this.#release()
+      const isCausedByClient = this.#withheld.length === 0 && this.#isClosedByClient()
+      this.#end(isCausedByClient ? "abandoned" : "cut")
       return pass(...args)
     })
   }
@@ -218,24 +218,40 @@ class Exchange {
       return true
     }
     if (ticket.ending) return emit()
-    const end = (/** @type {"answered" | "abandoned"} */ ending) => {
-      ticket.end(ending)
-      this.#reportSoon()
-    }
     if (this.#res.writableEnded) { // by earlier middleware
-      end("answered")
+      this.#end("answered")
       return emit()
     }
+    // Express destroys the socket if a handler fails in mid-response. So does a timeout, after which the handler goes on.
+    const ending = this.#head === "open" || this.#isClosedByClient() ? "abandoned" : "cut"
     ticket.hasClientLeft = true
-    if (!ticket.verdict.drain || !this.#req.complete || this.#isDestroyed) {
-      end("abandoned")
+    if (!ticket.verdict.drain || !this.#req.complete) {
+      this.#end(ending)
       return emit()
     }
-    this.#withheld.push(emit)
-    ticket.limitDrain(() => end("abandoned"))
+    this.#withheld.push(hideClosedState(this.#res), emit)
+    ticket.limitDrain(() => this.#end(ending))
     this.#emitDrain() // the handler may be waiting for the client to read
     return true
   }
+
+  #isClosedByClient() {
+    const req = this.#req
+    if (req.httpVersionMajor > 1) return Boolean(Reflect.get(req, "stream")?.closed)
+    return Boolean(req.socket.readableEnded || req.socket.errored || !req.complete)
+  }
+
+  #end(ending) {
+    if (this.#ticket.ending) return
+    this.#ticket.end(ending)
+    this.#reportSoon()
+  }
+}
+
+function hideClosedState(res) {
+  const names = ["destroyed", "_closed"].filter((name) => Reflect.get(res, name) === true)
+  for (const name of names) Reflect.set(res, name, false)
+  return () => names.forEach((name) => Reflect.set(res, name, true))
 }
 
 function setGivenHeaders(res, given) {

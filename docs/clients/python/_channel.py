@@ -166,10 +166,10 @@ class _Exchange:
             return
         if self._is_websocket and not error:
             await self._end("answered")
-        elif self._ticket.has_client_left or self._incoming.has_client_left:
-            await self._end("abandoned")
         else:
-            await self._end("cut")
+            self._look_for_client()
+            has_given_up = self._ticket.has_client_left and (self._is_websocket or not error)
+            await self._end("abandoned" if has_given_up else self._ticket.failure())
         await self._send_head()
 
     async def receive(self) -> Message:
@@ -182,7 +182,8 @@ class _Exchange:
 
     async def send(self, message: Message) -> None:
         ticket, kind = self._ticket, message["type"]
-        ticket.has_client_left |= self._incoming.has_client_left and kind.startswith("http.")
+        if kind.startswith("http."):
+            self._look_for_client()
         if kind in _MESSAGES_WITH_HEADERS:
             self._head = message = {**message, "headers": list(message.get("headers") or ())}
             ticket.start(message.get("status", 101) if kind != "websocket.accept" else 101, decode_headers(message["headers"]))
@@ -200,6 +201,11 @@ class _Exchange:
             await self._end("answered")
         await self._send_head()
         await self._pass_on(message)
+
+    def _look_for_client(self) -> None:
+        if self._incoming.has_client_left:
+            self._ticket.has_client_left = True
+            self._ticket.has_body_failed = not self._incoming.is_body_complete
 
     async def _send_head(self) -> None:
         head, self._head = self._head, None

@@ -71,7 +71,8 @@ class _Stream:
         try:
             part = next(self._parts, None)
         except BaseException:
-            self._reporter.report(self._ticket, "abandoned" if self._look_for_client() else "cut")
+            self._look_for_client()
+            self._reporter.report(self._ticket, self._ticket.failure())
             raise
         self._look_for_client()
         ending = _due_ending(self._ticket, part)
@@ -160,7 +161,7 @@ class _AsyncStream:
             await self._report("abandoned")
             raise
         except Exception as error:
-            await self._report("abandoned" if self._ticket.has_client_left else "cut")
+            await self._report(self._ticket.failure())
             if self._queue:
                 await self._queue.put(error)
 

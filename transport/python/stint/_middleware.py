@@ -214,10 +214,18 @@ class Ticket:
         self._sent = 0  # of the written bytes, those before the client left
         self._unreported = bytearray()
 
+    def is_abandoned(self) -> bool:
+        """Reports whether the client has left, and the application may have failed for that reason alone."""
+        return self.has_client_left and (self.has_body_failed or not self.drains)
+
+    def failure(self) -> str:
+        """Returns the ending of a request whose application has raised an error."""
+        return "abandoned" if self.is_abandoned() else "cut"
+
     def start(self, status: int, headers: Headers) -> None:
         # As at the proxy, a client that leaves before the response cannot pay less by it. One that is drained gets its
-        # real outcome, unless the application has failed.
-        self.status = _CLIENT_LEFT if self.has_client_left and (status >= 500 or not self.drains) else status
+        # real outcome, because its application has not been told.
+        self.status = _CLIENT_LEFT if self.is_abandoned() and (status >= 500 or not self.drains) else status
         self._headers = header_object(headers)
         self.length = content_length(self._headers.get("content-length"))
 
@@ -238,7 +246,7 @@ class Ticket:
     def reports(self, ending: str | None = None) -> Iterator[_Item]:
         """Yields the reports that bring the node up to date. Without an ending, the request runs on."""
         self._is_start_due, self.has_ended = False, ending is not None
-        if ending and self.has_client_left and self.status in (0, _CLIENT_LEFT):
+        if ending and self.is_abandoned() and self.status in (0, _CLIENT_LEFT):
             ending = "abandoned"
         body, self._unreported = self._unreported, bytearray()
         report: dict[str, Any] = {"ticket": self.verdict["ticket"], "status": self.status, "headers": self._headers}
