@@ -224,7 +224,7 @@ func TestEachCustomerIsBilledForTheirOwnPeriod(t *testing.T) {
 	})
 
 	rows := export(t, n, "--billing", "last", "--column", "subscription")
-	wantEvents := map[string]string{}
+	ids := map[string]bool{}
 	for _, row := range rows {
 		to := time.Date(now.Year(), now.Month(), days[row["key"]], 0, 0, 0, 0, zone)
 		if to.After(now) {
@@ -235,7 +235,7 @@ func TestEachCustomerIsBilledForTheirOwnPeriod(t *testing.T) {
 		if got := row["from"] + row["to"] + row["hits"]; got != want || row["column.subscription"] != "sub_"+row["key"][len("user="):] {
 			t.Errorf("the row is %v, want %s and the subscription", row, want)
 		}
-		wantEvents[row["id"]] = fmt.Sprint(row["column.subscription"], " ", to.Unix()-1, " ", row["hits"])
+		ids[row["id"]] = true
 		link, status := kit.Stint(t, "customer", "link", row["key"], "--admin="+n.Admin())
 		if status != kit.ExitOK {
 			t.Fatalf("stint customer link %s: %s", row["key"], link)
@@ -245,7 +245,7 @@ func TestEachCustomerIsBilledForTheirOwnPeriod(t *testing.T) {
 			t.Errorf("the page of %s lacks %q with %s hits", row["key"], text, row["hits"])
 		}
 	}
-	if len(wantEvents) != 2 {
+	if len(ids) != 2 {
 		t.Fatalf("the rows are %v, want two with different IDs", rows)
 	}
 
@@ -258,7 +258,10 @@ func TestEachCustomerIsBilledForTheirOwnPeriod(t *testing.T) {
 	kit.Expect(t, kit.ExitUse, "is not an attribute", "usage", "--column", "iban", "--admin="+n.Admin())
 
 	kit.Expect(t, kit.ExitOK, "stint usage --column subscription", "policy", "check", policy)
-	t.Run("the manual's recipe for Lago", func(t *testing.T) { runLagoRecipe(t, n, wantEvents) })
+	since := now.AddDate(0, 0, -40).Truncate(time.Hour)
+	due := hitsBetween(requests, since, now)
+	due["user=globex"]++
+	t.Run("the manual's recipe for Lago", func(t *testing.T) { runLagoRecipe(t, n, since, due) })
 }
 
 // A request that cannot be met exactly gets a report and a warning in every format. Only --strict fails.

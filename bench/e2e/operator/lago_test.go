@@ -3,100 +3,69 @@
 package operator
 
 import (
-	"encoding/json"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
+	"github.com/stint-limiter/stint/transport/private/testing/lagotest"
 )
 
-// A lago takes batches of one event, and refuses a duplicate as Lago's source does.
-type lago struct {
-	mu     sync.Mutex
-	events map[string]string
-	// fault, if set, responds to the next request.
-	fault http.HandlerFunc
-}
-
-func validationError(field, code string) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusUnprocessableEntity)
-		fmt.Fprintf(w, `{"status":422,"error":"Unprocessable Entity","code":"validation_errors","error_details":{"0":{%q:[%q]}}}`, field, code)
+// runLagoRecipe runs the guide's job with the real command, first for each way in which Lago can refuse its events. want
+// has the hits of each key since a time.
+func runLagoRecipe(t *testing.T, n *proc.Node, since time.Time, want map[string]int64) {
+	prereq.Program(t, "python3")
+	lago := &lagotest.Lago{Codes: []string{"calls", "enterprise"}}
+	lago.SetTime(since)
+	for key := range want {
+		lago.Subscribe(strings.Replace(key, "user=", "sub_", 1), key)
 	}
-}
-
-func (l *lago) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var body struct {
-		Events [1]struct {
-			ID           string `json:"transaction_id"`
-			Subscription string `json:"external_subscription_id"`
-			Code         string
-			Timestamp    int64
-			Properties   struct{ Hits int64 }
+	var refusal atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if status := refusal.Load(); status != 0 && r.Method == http.MethodPost {
+			w.Header().Set("Location", "/api/v1/subscriptions")
+			w.WriteHeader(int(status))
+			return
+		}
+		lago.SetTime(time.Now())
+		lago.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	dir := t.TempDir()
+	kit.WriteFile(t, filepath.Join(dir, "lago.py"), manual.Page(t, "docs/integrations/lago.py"))
+	os.Symlink(kit.Binary, filepath.Join(dir, "stint"))
+	run := func() (string, error) {
+		job := exec.Command("sh", "-c", strings.Replace(kit.RecipeBlock(t, "billing.md", "sh", 0), "2027-03-01", since.UTC().Format(time.RFC3339), 1))
+		job.Dir = dir
+		job.Env = append(job.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "STINT_ADMIN="+n.Admin(), "LAGO_URL="+server.URL, "LAGO_API_KEY="+lagotest.APIKey)
+		out, err := job.CombinedOutput()
+		return string(out), err
+	}
+	for _, status := range []int32{301, 401, 404, 422, 429, 500} {
+		refusal.Store(status)
+		if out, err := run(); err == nil || !strings.Contains(out, "Lago has not taken") {
+			t.Errorf("after a %d, the job returns %v and prints %q; want it to fail", status, err, out)
 		}
 	}
-	err := json.NewDecoder(r.Body).Decode(&body)
-	switch e, fault := body.Events[0], l.fault; {
-	case fault != nil:
-		l.fault = nil
-		fault(w, r)
-	case err != nil || r.URL.Path != "/api/v1/events/batch" || r.Header.Get("Authorization") != "Bearer key" || e.Code == "":
-		w.WriteHeader(http.StatusBadRequest)
-	case l.events[e.ID] != "":
-		validationError("transaction_id", "value_already_exist")(w, r)
-	default:
-		l.events[e.ID] = fmt.Sprint(e.Subscription, " ", e.Timestamp, " ", e.Properties.Hits)
-		fmt.Fprint(w, `{"events":[{}]}`)
-	}
-}
-
-func (l *lago) taken() map[string]string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return maps.Clone(l.events)
-}
-
-// runLagoRecipe runs the guide's job three times for each way in which its first event can fail.
-func runLagoRecipe(t *testing.T, n *proc.Node, want map[string]string) {
-	prereq.Program(t, "jq")
-	status := func(code int) http.HandlerFunc {
-		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
-	}
-	for name, fault := range map[string]http.HandlerFunc{
-		"a redirect":          status(http.StatusMovedPermanently),
-		"a wrong key":         status(http.StatusUnauthorized),
-		"a rate limit":        status(http.StatusTooManyRequests),
-		"a failure":           status(http.StatusInternalServerError),
-		"an invalid event":    validationError("transaction_id", "value_is_mandatory"),
-		"a closed connection": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
-	} {
-		receiver := &lago{events: map[string]string{}, fault: fault}
-		server := httptest.NewServer(receiver)
-		run := func() (string, error) {
-			job := exec.Command("sh", "-c", `stint() { "$BINARY" "$@" --admin="$ADMIN"; }`+"\n"+kit.RecipeBlock(t, "billing.md", "sh", 0))
-			job.Dir = t.TempDir()
-			job.Env = append(job.Environ(), "BINARY="+kit.Binary, "ADMIN="+n.Admin(), "LAGO_URL="+server.URL, "LAGO_API_KEY=key")
-			out, err := job.CombinedOutput()
-			return string(out), err
+	refusal.Store(0)
+	for range 2 {
+		out, err := run()
+		got := map[string]int64{}
+		for invoice, hits := range lago.Invoices() {
+			got[strings.Replace(invoice.Subscription, "sub_", "user=", 1)] += hits
 		}
-		if out, err := run(); err == nil || !strings.Contains(out, "Lago has not taken") || len(receiver.taken()) != len(want)-1 {
-			t.Errorf("after %s, the job returns %v, prints %q and has sent %v; want it to fail, and to send the other rows", name, err, out, receiver.taken())
+		if err != nil || out != "" || !maps.Equal(got, want) {
+			t.Errorf("the job returns %v and prints %q, and Lago invoices %v; want it to succeed with %v", err, out, got, want)
 		}
-		for range 2 { // some events are duplicates, and then all
-			if out, err := run(); err != nil || out != "" || !maps.Equal(receiver.taken(), want) {
-				t.Errorf("a run after %s returns %v, prints %q and has sent %v; want it to succeed with %v", name, err, out, receiver.taken(), want)
-			}
-		}
-		server.Close()
 	}
 }

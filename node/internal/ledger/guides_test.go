@@ -11,13 +11,8 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"net/http/httptest"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -27,11 +22,11 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport/private/protocol/ticket"
 	"github.com/stint-limiter/stint/transport/private/testing/bubble"
+	"github.com/stint-limiter/stint/transport/private/testing/lagotest"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// This file invoices a quarter with the manual's policies and its billing job. The nodes run in simulated time,
-// which no other process can enter. So the job runs afterward, on the reports that its command would have got.
+// This file invoices a quarter with the manual's policies and its billing job. It compares Lago's invoices with a ledger.
 
 // A tariff is a policy of the manual, and what its text says that a request costs.
 type tariff struct {
@@ -63,17 +58,7 @@ func printed(t *testing.T, page, language string, index int) string {
 	return strings.TrimRight(manual.CodeBlocks(manual.Page(t, "docs/guides/"+page), language)[index], "\n") + "\n"
 }
 
-type invoice struct {
-	subscription string
-	month        time.Month
-}
-
-// A billingDay is a report for the job, and what must have been invoiced once the job has run.
-type billingDay struct {
-	report         []byte
-	isComplete     bool
-	due, estimates map[invoice]int64
-}
+type invoice = lagotest.Invoice
 
 type subscriber struct{ key, subscription string }
 
@@ -85,41 +70,40 @@ type business struct {
 	web             *http.Client
 	customers       map[string]subscriber
 	owed, estimates map[invoice]int64
-	days            []billingDay
+	billers         []*biller
+}
+
+// runBusiness calls f in simulated time.
+func runBusiness(t *testing.T, prices tariff, billers []*biller, f func(*business)) {
+	b := &business{tariff: prices, billers: billers, customers: map[string]subscriber{}, owed: map[invoice]int64{}, estimates: map[invoice]int64{}}
+	b.policy = strings.NewReplacer(b.edits...).Replace(printed(t, b.page, "yaml", b.block))
+	b.policy = strings.Replace(b.policy, "\nrules:", "\n"+printed(t, "billing.md", "yaml", 0)+"rules:", 1)
+	b.prices = printed(t, "ai-tokens.md", "csv", 0)
+	data := t.TempDir()
+	bubble.Test(t, func(t *testing.T) {
+		c := &cluster{t: t, network: simnet.New(1), nodes: make([]*node, 2), hashKey: []byte("the hash key of a simulated cluster")}
+		c.dataOf = func(name string) string { return filepath.Join(data, name) }
+		b.quarter = &quarter{cluster: c}
+		dial := func(ctx context.Context, _, address string) (net.Conn, error) {
+			return c.network.Host(operatorIP).Dial(ctx, address)
+		}
+		b.web = &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+		defer time.Sleep(time.Minute) // until the servers' timers have ended
+		f(b)
+	})
 }
 
 func TestTheGuidesInvoiceAQuarter(t *testing.T) {
 	for name, tariff := range tariffs {
 		t.Run(name, func(t *testing.T) {
-			b := &business{tariff: tariff, customers: map[string]subscriber{}, owed: map[invoice]int64{}, estimates: map[invoice]int64{}}
-			b.policy = strings.NewReplacer(b.edits...).Replace(printed(t, b.page, "yaml", b.block))
-			b.policy = strings.Replace(b.policy, "\nrules:", "\n"+printed(t, "billing.md", "yaml", 0)+"rules:", 1)
-			b.prices = printed(t, "ai-tokens.md", "csv", 0)
-			data := t.TempDir()
-			bubble.Test(t, func(t *testing.T) {
-				c := &cluster{t: t, network: simnet.New(1), nodes: make([]*node, 2), hashKey: []byte("the hash key of a simulated cluster")}
-				c.dataOf = func(name string) string { return filepath.Join(data, name) }
-				b.quarter = &quarter{cluster: c}
-				dial := func(ctx context.Context, _, address string) (net.Conn, error) {
-					return c.network.Host(operatorIP).Dial(ctx, address)
-				}
-				b.web = &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-				defer time.Sleep(time.Minute) // until the servers' timers have ended
-				b.runQuarter()
-			})
-			runJob(t, b.days, false)
-			runJob(t, b.days, true)
-			runBesideReleasedJob(t, b.days[0])
+			runBusiness(t, tariff, []*biller{newBiller(t, 0), newBiller(t, 3, billEstimates)}, (*business).runQuarter)
 		})
 	}
 }
 
 func (b *business) runQuarter() {
-	for _, name := range []string{"unlucky", "rotates", "moves", "leaves"} {
-		b.customers[name] = subscriber{"key of " + name, name}
-	}
 	b.onDay(time.January, func() {
-		b.pushTable()
+		b.signUp("unlucky", "rotates", "moves", "leaves")
 		b.callAll()
 		for _, behavior := range []string{"overloaded", "refused", "error event", "hangs up", "breaks"} {
 			b.call("unlucky", behavior, b.failed)()
@@ -131,7 +115,7 @@ func (b *business) runQuarter() {
 		// The table changes and the node is deployed, under streams in the proxy and in an application.
 		cut, short, handedOver := b.call("unlucky", "endless", b.failed), b.call("leaves", "", b.answered), b.beginInWorker("rotates", b.answered)
 		b.customers["rotates"] = subscriber{"a new key", "rotates"}
-		b.customers["moves"] = subscriber{"key of moves", "moved"}
+		b.subscribe("moves", "moved")
 		delete(b.customers, "leaves")
 		b.pushTable()
 		short()
@@ -143,23 +127,30 @@ func (b *business) runQuarter() {
 		}
 		b.start(0)
 		b.waitReady()
+		b.bill()
+		b.terminate("leaves", "moves")
 	})
 	b.onDay(time.February, func() {
-		b.askForBill()
-		b.customers["moves"] = subscriber{"key of moves", "moved again"}
+		b.subscribe("moves", "moved again")
+		b.terminate("moved")
 		b.pushTable()
 		b.callAll()
-		b.askForBill()
+		b.bill()
 		b.beginInWorker("unlucky", b.failed) // the worker is killed
 		b.estimates[b.invoiceOf("unlucky")] += b.reserved
 		time.Sleep(ticket.Lifetime + 5*time.Second)
+		if b.reserved > 0 {
+			b.bill("incomplete: ")
+		} else {
+			b.bill()
+		}
 	})
 	b.onDay(time.March, func() {
 		if b.reserved > 0 {
-			b.accept(b.askForBill("unlucky"), 1)
+			b.acceptGap(1)
 		}
-		b.askForBill()
 		b.callAll()
+		b.bill()
 	})
 	outage := time.Now().Add(time.Minute) // all nodes are down
 	b.onDay(time.April, func() {
@@ -169,17 +160,23 @@ func (b *business) runQuarter() {
 				`{"id":"b","requests":1,"timeouts":1,"first_age_ms":%[1]d,"last_age_ms":%[1]d}]}`, age, age-9000)
 			b.send("POST", n.address(server.DefaultPort)+wire.UndecidedPath, body, nil).Body.Close()
 		}
-		b.accept(b.askForBill("unlucky", "rotates", "moved again"), 109)
-		b.askForBill()
+		b.bill("no node responded")
+		b.acceptGap(109)
+		b.bill()
 	})
 }
 
 // onDay runs the cluster on the second day of a month.
 func (b *business) onDay(month time.Month, f func()) {
-	time.Sleep(time.Until(time.Date(2000, month, 2, 9, 0, 0, 0, time.UTC)))
+	b.at(time.Date(2000, month, 2, 9, 0, 0, 0, time.UTC), f)
+}
+
+func (b *business) at(when time.Time, f func()) {
+	time.Sleep(time.Until(when))
 	b.serve(backendAddress, http.HandlerFunc(provider))
 	b.startAll()
 	defer b.stop()
+	time.Sleep(10 * time.Second) // until each node has heard that the other's last run has ended
 	f()
 }
 
@@ -241,7 +238,7 @@ func (b *business) send(method, target, body string, header http.Header) *http.R
 }
 
 func (b *business) invoiceOf(customer string) invoice {
-	return invoice{b.customers[customer].subscription, time.Now().UTC().Month()}
+	return invoice{Subscription: b.customers[customer].subscription, Month: time.Now().UTC().Month()}
 }
 
 // call starts a request through the proxy, and enters its price in the ledger.
@@ -277,123 +274,24 @@ func (b *business) beginInWorker(customer string, price int64) string {
 	return out.Verdicts[0].Ticket
 }
 
-// askForBill keeps today's report for the job, which must hold back last month for some subscriptions.
-func (b *business) askForBill(heldBack ...string) []admin.HistoryGap {
-	response := b.send("GET", b.nodes[1].address(server.DefaultPort+server.AdminOffset)+"/v1/usage?billing=last&columns=subscription", "", nil)
+// usage returns the response of /v1/usage, as one line.
+func (b *business) usage(query string) []byte {
+	response := b.send("GET", b.nodes[0].address(server.DefaultPort+server.AdminOffset)+"/v1/usage?"+query, "", nil)
 	defer response.Body.Close()
 	text, _ := io.ReadAll(response.Body)
-	var report admin.History
-	if err := json.Unmarshal(text, &report); err != nil || report.Complete != (len(heldBack) == 0) {
-		b.t.Fatalf("on %v the report is %s, want gaps only for %q", time.Now(), text, heldBack)
+	if response.StatusCode != http.StatusOK {
+		b.t.Fatalf("the report for %s is %s", query, text)
 	}
-	due, last := maps.Clone(b.owed), time.Now().UTC().Month()-1
-	maps.DeleteFunc(due, func(i invoice, _ int64) bool {
-		return i.month > last || (i.month == last && slices.Contains(heldBack, i.subscription))
-	})
-	b.days = append(b.days, billingDay{text, report.Complete, due, maps.Clone(b.estimates)})
-	return report.Gaps
+	return text
 }
 
-func (b *business) accept(gaps []admin.HistoryGap, requests int64) {
+// acceptGap accepts the only gap of the last billing period.
+func (b *business) acceptGap(requests int64) {
+	var report admin.History
+	json.Unmarshal(b.usage("billing=last"), &report)
+	gaps := report.Gaps
 	if len(gaps) != 1 || gaps[0].Size.Requests != requests || gaps[0].To.Sub(gaps[0].From) > 10*time.Second {
 		b.t.Fatalf("the gaps are %+v, want one of %d requests within 10 seconds", gaps, requests)
 	}
 	b.put(b.nodes[0], "/v1/usage/gaps", fields{"key": gaps[0].ID})
-}
-
-// A lago adds up events. Like the real one, it drops a repeated ID only within one subscription.
-type lago struct {
-	mu       sync.Mutex
-	seen     map[[2]string]bool
-	invoices map[invoice]int64
-}
-
-type lagoEvent struct {
-	ID           string `json:"transaction_id"`
-	Subscription string `json:"external_subscription_id"`
-	Code         string
-	Timestamp    int64
-	Properties   struct{ Hits int64 }
-}
-
-// ServeHTTP takes one event, or a batch. Lago inserts a batch in one transaction, which a duplicate rolls back.
-func (l *lago) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var body struct {
-		Event  lagoEvent
-		Events []lagoEvent
-	}
-	json.NewDecoder(r.Body).Decode(&body)
-	if r.URL.Path != "/api/v1/events/batch" {
-		body.Events = []lagoEvent{body.Event}
-	}
-	if slices.ContainsFunc(body.Events, func(e lagoEvent) bool { return l.seen[[2]string{e.Subscription, e.ID}] }) {
-		http.Error(w, `{"error_details":{"transaction_id":["value_already_exist"]}}`, http.StatusUnprocessableEntity)
-		return
-	}
-	for _, e := range body.Events {
-		if e.Code != "requests" { // that rule has no price
-			l.seen[[2]string{e.Subscription, e.ID}] = true
-			l.invoices[invoice{e.Subscription, time.Unix(e.Timestamp, 0).UTC().Month()}] += e.Properties.Hits
-		}
-	}
-}
-
-func newLago() *lago { return &lago{seen: map[[2]string]bool{}, invoices: map[invoice]int64{}} }
-
-// run runs a job on the day's report.
-func (day billingDay) run(t *testing.T, script, lagoURL string) ([]byte, error) {
-	const stint = `stint() { [ "$*" = "usage --billing last --column subscription --json --strict" ] && cat report && $IS_COMPLETE; }`
-	job := exec.Command("sh", "-c", stint+"\n"+script)
-	job.Dir = t.TempDir()
-	job.Env = append(job.Environ(), "LAGO_URL="+lagoURL, fmt.Sprint("IS_COMPLETE=", day.isComplete))
-	os.WriteFile(filepath.Join(job.Dir, "report"), day.report, 0o600)
-	return job.CombinedOutput()
-}
-
-// runBesideReleasedJob sends a period with the jobs of both manuals. One of its customers has had two subscriptions.
-func runBesideReleasedJob(t *testing.T, day billingDay) {
-	released, err := os.ReadFile("testdata/billing-job-0.6.0.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
-	current := printed(t, "billing.md", "sh", 0)
-	for first, jobs := range map[string][]string{"released": {string(released), current}, "current": {current, string(released)}} {
-		receiver := newLago()
-		api := httptest.NewServer(receiver)
-		t.Cleanup(api.Close)
-		var after []map[invoice]int64
-		for _, job := range jobs {
-			if out, err := day.run(t, job, api.URL); err != nil {
-				t.Fatalf("with the %s job first, a job returns %v and prints %q", first, err, out)
-			}
-			after = append(after, maps.Clone(receiver.invoices))
-		}
-		if len(after[0]) == 0 || !maps.Equal(after[0], after[1]) {
-			t.Errorf("the %s job invoices %v, and the other makes that %v; want no change", first, after[0], after[1])
-		}
-	}
-}
-
-func runJob(t *testing.T, days []billingDay, billsEstimates bool) {
-	receiver := newLago()
-	api := httptest.NewServer(receiver)
-	defer api.Close()
-	script := strings.Replace(printed(t, "billing.md", "sh", 0), "bill_estimates=false", fmt.Sprint("bill_estimates=", billsEstimates), 1)
-	for i, day := range days {
-		out, err := day.run(t, script, api.URL)
-		if (err == nil) != day.isComplete || strings.Contains(string(out), "held back") == day.isComplete {
-			t.Errorf("run %d returns %v and prints %q, want it to hold back rows and fail: %v", i, err, out, !day.isComplete)
-		}
-		want := maps.Clone(day.due)
-		for invoice := range want {
-			if billsEstimates {
-				want[invoice] += day.estimates[invoice]
-			}
-		}
-		if !maps.Equal(receiver.invoices, want) {
-			t.Fatalf("after run %d with estimates %v, the invoices are\n%v, want\n%v\nThe report is %s", i, billsEstimates, receiver.invoices, want, day.report)
-		}
-	}
 }
