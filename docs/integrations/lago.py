@@ -209,6 +209,7 @@ class Job:
         self.has_problems = False
         self.start = 0  # earlier usage is not this job's
         self.starts: dict[str, int] = {}  # of the accounts that have their own
+        self.lossy: set[tuple[str, int]] = set()  # the accounts and hours of which Stint may have lost usage
 
     def complain(self, text: str) -> None:
         self.has_problems = True
@@ -271,12 +272,13 @@ class Job:
             begins, ends = seconds(period["from"]), seconds(period["to"])
             if begins != max(hour_of(begins), self.starts.get(account, self.start)) or row["rule"] in self.options.skip:
                 continue
-            may_have_shrunk = row.get("hits_error") or any(first <= ends and begins <= last for first, last in losses)
+            if row.get("hits_error") or any(first <= ends and begins <= last for first, last in losses):
+                self.lossy.add((account, begins))
             hits = self.billed_hits(row)
             known = {tally.subscription: tally for tally in self.state.tallies("account = ? AND hour = ?", account, begins)}
             for subscription in {*hits, *known} - {FREE}:
                 tally = known.get(subscription) or Tally(account, begins, subscription)
-                is_loss = may_have_shrunk and 0 <= hits[subscription] < tally.due  # and no refund
+                is_loss = (account, begins) in self.lossy and 0 <= hits[subscription] < tally.due  # and no refund
                 if hits[subscription] != tally.due and not is_loss:
                     self.state.put(dataclasses.replace(tally, due=hits[subscription], used_at=max(begins, ends - 1)))
 
@@ -331,7 +333,9 @@ class Job:
         """Adds the events that Lago has, and the state lacks."""
         while found := self.lago.call(f"events/{tally.next_id()}", may_lack=True):
             tally.add_event(int(found["event"]["properties"]["hits"]))
-            self.state.put(tally)
+        if (tally.account, tally.hour) in self.lossy and tally.due >= 0:
+            tally.due = max(tally.due, tally.sent)
+        self.state.put(tally)
         self.state.db.commit()
 
     def send(self, routed: list[tuple[Tally, Json]]) -> None:

@@ -131,6 +131,8 @@ func TestTheGuidesJobRefundsNothingForLostUsage(t *testing.T) {
 		b.at(time.Now(), func() {
 			b.callUnentered("ann")
 			b.bill(`"n0": its usage file was damaged`, `"n1": its usage file was damaged`)
+			os.Remove(filepath.Join(b.billers[0].dir, "lago.db"))
+			b.bill(`"n0": its usage file was damaged`, `"n1": its usage file was damaged`)
 		})
 	})
 }
