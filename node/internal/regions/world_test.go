@@ -246,3 +246,5 @@ func (m *member) stop() {
 	m.service.Stop(2 * time.Second)
 	m.crash()
 }
+
+func (*member) SeeRegion(string, int64) {}

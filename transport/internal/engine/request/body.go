@@ -132,10 +132,8 @@ func (b *body) read(s *Source) bool {
 
 // readPiece feeds the next piece of the text to the parsers, and returns the next state.
 func (b *body) readPiece() bodyState {
-	// The piece that crosses the limit still counts, if reading may stop there. Pieces need not end at the limit.
 	if b.size > b.limit {
-		b.deferred = b.deferred || b.smallOnly
-		return bodyUnreadable
+		return b.exceedLimit()
 	}
 	if _, err := b.in.Peek(1); err == io.EOF {
 		return b.finish()
@@ -152,7 +150,16 @@ func (b *body) readPiece() bodyState {
 	_, _ = b.forms.Write(piece)
 	_, _ = b.in.Discard(len(piece))
 	b.size += int64(len(piece))
+	// Of a body that is declared too long, a door passes minBodyRead and one more byte. Reading may still stop there.
+	if b.size > max(b.limit, minBodyRead+1) {
+		return b.exceedLimit()
+	}
 	return bodyPartlyRead
+}
+
+func (b *body) exceedLimit() bodyState {
+	b.deferred = b.deferred || b.smallOnly
+	return bodyUnreadable
 }
 
 // finish tells the parsers that the text has ended, and returns the last state.
