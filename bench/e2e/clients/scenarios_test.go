@@ -120,9 +120,9 @@ func scenarios() []scenario {
 			c.note(long)
 			c.note(chat("{}"))
 			c.note(chat(`{"usage":{"input_tokens":9,"output_tokens":1,"iterations":[{"type":"compaction","input_tokens":80,"output_tokens":10}]}}`))
-			c.note(chat(`{"usage":{"input_tokens":9,"output_tokens":1,"video_tokens":5}}`)) // the estimate stays
+			c.note(chat(`{"usage":{"input_tokens":9,"output_tokens":1,"video_tokens":5}}`)) // the known tokens count
 			c.notes = append(c.notes, fmt.Sprint(c.remaining("chat")))
-		}, []string{"200 9000", "- -", "200 8950", "200 8750", "200 7750", "200 7650", "7650"}},
+		}, []string{"200 9000", "- -", "200 8950", "200 8750", "200 7750", "200 7650", "8640"}},
 		{"a client that leaves pays for all tokens", func(c *caller) {
 			path, release := c.heldPath("/chat?" + url.Values{"part": {"data: {}\n\n", "\n\ndata: " + usage(3000) + "\n\n"}}.Encode())
 			before := c.remaining("chat")
@@ -251,15 +251,20 @@ func TestMiddlewareEqualsTheProxy(t *testing.T) {
 			t.Errorf("%s denies with\n%q\nwant, as the proxy,\n%q", c.user, c.denials, callers[0].denials)
 		}
 	}
-	unknown := 0.0
-	for _, n := range cluster.Nodes {
-		if count := kit.Metric(t, n, `stint_rule_unknown_usage_total{policy="api",rule="chat"}`); count > 0 && !math.IsInf(count, 1) {
-			kit.Expect(t, kit.ExitOK, "ai-usage: Rule api/chat has charged an estimate", "health", "--admin", n.Admin())
-			unknown += count
+	for metric, warning := range map[string]string{
+		"stint_rule_unknown_usage_total": "has charged an estimate",
+		"stint_rule_assumed_cost_total":  "has assumed a part of the cost",
+	} {
+		total := 0.0
+		for _, n := range cluster.Nodes {
+			if count := kit.Metric(t, n, metric+`{policy="api",rule="chat"}`); count > 0 && !math.IsInf(count, 1) {
+				kit.Expect(t, kit.ExitOK, "Rule api/chat "+warning, "health", "--admin", n.Admin())
+				total += count
+			}
 		}
-	}
-	if want := float64(2 * len(callers)); unknown != want {
-		t.Errorf("stint_rule_unknown_usage_total is %v, want %v: two for each integration", unknown, want)
+		if want := float64(len(callers)); total != want {
+			t.Errorf("%s is %v, want %v: one for each integration", metric, total, want)
+		}
 	}
 	kit.Within(t, 20*time.Second, func() error {
 		usage := usageByCaller(t, first, callers)
