@@ -253,10 +253,12 @@ class Job:
             self.complain(f"not read: usage before {iso(since)} is too old; export what Lago lacks with stint usage")
         ranges = [(day, day + DAY) for day in range(since, now, DAY)]
         ranges += [(start, hour_of(start) + HOUR) for start in starts if start % HOUR and since < start < now]
-        gaps = {}
+        gaps: dict[str, Json] = {}
         for begins, ends in ranges:
             report = read_usage(begins, ends if ends < now - 60 else None)  # the node's clock may be behind
-            gaps.update({gap["id"]: gap for gap in report.get("gaps") or [] if gap["id"] not in gaps})
+            for gap in report.get("gaps") or []:
+                # An ID is SUBJECT@FROM-TO. A gap without a known start begins with each report, and the first covers the rest.
+                gaps.setdefault(re.sub(r"@\d+-", "@", gap["id"]), gap)
             self.note_report(report)
         for gap in gaps.values():
             advice = "if it is gone for good" if gap.get("may_close") else "to bill without it"
