@@ -189,6 +189,33 @@ func TestEarlySettlements(t *testing.T) {
 	})
 }
 
+func TestUnfollowedRequestIsAssumedToSucceed(t *testing.T) {
+	for outcomes, cost := range map[string]string{
+		"401":                        "0",
+		"[302, 401]":                 "0",
+		"{ not: 200 }":               "0",
+		"{ not: 2xx }":               "0",
+		"{ count: 401, clear: 200 }": "0",
+		"{ count: 200, clear: 302 }": "0",
+		"201":                        "~1",
+		"302":                        "~1",
+		"[2xx, 404]":                 "~1",
+		"{ not: 5xx }":               "~1",
+	} {
+		inRig(t, outcomes, "r: { limits: 5/1h, outcomes: "+outcomes+" }", func(r *rig) {
+			r.begin("/").EndUnfollowed(true)
+			r.expectRecords("admitted 0: " + cost)
+		})
+	}
+	inRig(t, "it clears no failure", "r: { limits: 5/1h, outcomes: { count: 401, clear: 200 } }", func(r *rig) {
+		f := r.follow()
+		f.Start(401, admission.FromBackend)
+		end(f)
+		r.begin("/").EndUnfollowed(true)
+		r.expect("remaining beside a reservation", remaining(r.begin("/")), "3")
+	})
+}
+
 func TestSlots(t *testing.T) {
 	inRig(t, "they are renewed through an outage, and until the end", oneSlot, func(r *rig) {
 		f := r.follow()

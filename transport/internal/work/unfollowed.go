@@ -8,11 +8,23 @@ import (
 // This file is for a request whose status Stint misses through its own fault, as when it has no room to follow
 // it. Unlike a client that leaves, its caller is not to blame, so the request is assumed to succeed.
 
-// countsSuccess reports whether any successful response counts. Otherwise the rule is for failures, such as
+// countsSuccess reports whether a successful response counts. Otherwise the rule is for failures, such as
 // wrong passwords.
 func (r *Reservation) countsSuccess() bool {
-	for status := http.StatusOK; status < http.StatusMultipleChoices; status++ {
-		if r.Outcomes.Count(status) {
+	o := r.Outcomes
+	switch {
+	case anyStatus(200, 599, o.Clears): // a login form may fail with 200, and succeed with 302
+		return false
+	case o.Count(http.StatusOK) || anyStatus(200, 299, o.Lists):
+		return true
+	}
+	// Redirects are successes, unless the rule counts them with errors.
+	return !anyStatus(400, 599, o.Count)
+}
+
+func anyStatus(first, last int, matches func(status int) bool) bool {
+	for status := first; status <= last; status++ {
+		if matches(status) {
 			return true
 		}
 	}
