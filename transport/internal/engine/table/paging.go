@@ -83,7 +83,7 @@ func (p *Paging) AddNext(sign, value string) {
 
 // AddCursor takes a value that stands for the next page.
 func (p *Paging) AddCursor(sign, value string) {
-	if !slices.Contains([]string{"", "0", "-1", "false"}, value) {
+	if !slices.Contains([]string{"", "0", "-1", "false", "null"}, value) {
 		p.Doubt = sign
 	}
 }
@@ -125,6 +125,9 @@ func (p *Paging) Suspicion(rows, pages int) string {
 
 // confirms reports whether a response without a sign of more pages says that it has all rows.
 func (p *Paging) confirms(rows int) bool {
-	total := cmp.Or(p.Rows, p.unclearRows)
+	total := p.Rows
+	if rows != p.size { // the total of a full page may count only that page
+		total = cmp.Or(total, p.unclearRows)
+	}
 	return p.isLast || p.namesNext || p.Pages.Count == 1 || (total.Sign != "" && total.Count == rows)
 }

@@ -66,14 +66,21 @@ func (p *Paging) readPath(rows *container, count int) {
 	if isFull := count > 0 && count == p.size; isFull { // beside "per_page", a total is about the rows
 		p.trustTotalAbove(count)
 	}
-	p.aside = cmp.Or(aside.More, aside.Doubt, aside.Pages.signAbove(1), aside.Total().signAbove(count))
+	p.aside = aside.anySign(count)
+}
+
+// anySign returns a plain or unclear sign that a first page of count rows is not the only one, or "".
+func (p *Paging) anySign(count int) string {
+	return cmp.Or(p.More, p.Doubt, p.Pages.signAbove(1), p.Total().signAbove(count))
 }
 
 func (p *Paging) readField(f field, in scope) {
 	text := scalarOf(f.value)
 	number, notNumber := strconv.Atoi(text)
 	sign := "the field " + f.name
-	switch name := Fold(f.name); {
+	name := Fold(f.name)
+	in.aside.readHint(name, sign, text)
+	switch {
 	case slices.Contains(nextFields, name):
 		p.namesNext = true
 		p.AddNext(sign, targetOf(f.value))

@@ -32,7 +32,7 @@ func readHeaders(p *table.Paging, h http.Header) {
 			p.Pages.Add("the header "+name, count)
 		}
 	}
-	for _, name := range []string{"X-Next-Page", "X-Next-Cursor", "Next-Range", "X-Ms-Continuation"} {
+	for _, name := range []string{"X-Next-Page", "X-Next-Cursor", "Next-Range", "X-Ms-Continuation", "Sforce-Locator"} {
 		p.AddCursor("the header "+name, strings.ToLower(h.Get(name)))
 	}
 	if hasMore, _ := strconv.ParseBool(h.Get("X-Has-More")); hasMore {
@@ -52,6 +52,13 @@ func readHeaders(p *table.Paging, h http.Header) {
 			p.Next = strings.TrimSpace(link[1])
 			p.Doubt = "the header Link"
 		}
+	}
+}
+
+// readHeaderHints adds the headers that are too unclear for a refusal.
+func readHeaderHints(page *table.Page, h http.Header) {
+	for _, name := range []string{"Total", "Pagination", "X-Pagination"} {
+		page.AddHeaderHint(name, h.Get(name))
 	}
 }
 

@@ -136,6 +136,7 @@ func (w *walk) decode(r *response) (*table.Page, error) {
 		return new(table.Page), nil //nolint:nilerr // see above
 	}
 	readHeaders(&page.Paging, r.header)
+	readHeaderHints(page, r.header)
 	return page, nil
 }
 
@@ -205,6 +206,9 @@ func (w *walk) finish(last *table.Page) (*response, error) {
 	whole.Doubt = last.Doubt
 	if w.lastWithRows < w.number { // the links lead beyond the rows, so even an unclear total shows a loss
 		whole.Rows = whole.Total()
+		if w.total > 0 && w.total == w.joined.Rows {
+			whole.Doubt = ""
+		}
 	}
 	if missing := whole.Missing(w.joined.Rows, w.joined.Pages); missing != "" {
 		return nil, notWhole(missing)

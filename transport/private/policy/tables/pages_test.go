@@ -152,6 +152,25 @@ func TestOtherSignsOfPages(t *testing.T) {
 			{beside(`"offset": "itr/rec"`), "the field offset"},
 			{send(rows, "Content-Range", "0-0/*"), "Content-Range, which has no total"},
 			{send(rows, "X-Next-Page", "2"), "the header X-Next-Page"},
+			{beside(`"metadata": {"continue": "abc"}`), "the field continue"},
+			{beside(`"nbHits": 2`), "the field nbHits"},
+			{beside(`"found": 2`), "the field found"},
+			{beside(`"exceededTransferLimit": true`), "the field exceededTransferLimit"},
+			{beside(`"info": {"more_records": true}`), "the field more_records"},
+			{beside(`"page_context": {"has_more_page": true}`), "the field has_more_page"},
+			{beside(`"PaginationToken": "abc"`), "the field PaginationToken"},
+			{beside(`"list_metadata": {"after": "abc"}`), "the field after"},
+			{beside(`"isDone": false`), "the field isDone"},
+			{beside(`"found": 1, "more_records": false, "after": null, "isDone": true, "nextSyncToken": "abc"`), ""},
+			{beside(`"has_more": false, "end_cursor": "abc"`), ""},
+			{beside(`"limit": 2, "total": 1`), ""},
+			{beside(`"limit": 1, "total": 1`), "its page size"},
+			{send(rows, "X-Pagination", `{"TotalCount": 2}`), "the header X-Pagination"},
+			{send(rows, "X-Pagination", `{"TotalCount": 1, "HasNext": false}`), ""},
+			{send(rows, "X-Pagination", `{"TotalCount`), ""},
+			{send(rows, "Total", "2"), "the header Total"},
+			{send(rows, "Sforce-Locator", "abc"), "the header Sforce-Locator"},
+			{send(rows, "Sforce-Locator", "null"), ""},
 			{send(rows), ""},
 			{beside(`"has_more": false, "next_cursor": "abc"`), ""},
 			{beside(`"cursor": "abc", "next_cursor": null`), ""},
@@ -266,4 +285,16 @@ func TestWholeTableThatAlwaysLinksToANextPage(t *testing.T) {
 			wantWarning(t, "the field next suggests more pages", n)
 		})
 	}
+}
+
+func TestTotalConfirmsPagesWithEndlessLinks(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set("", func(out http.ResponseWriter, r *http.Request) {
+			from, _ := strconv.Atoi(r.URL.Query().Get("from"))
+			inEnvelope(fmt.Sprintf(`{"results": [ROWS], "total": TOTAL, "next": "?from=%d"}`, from+10)).of(17)(out, r)
+		})
+		n := w.start(nil, "a")[0]
+		wantRule(t, "secret-16", "pro", n)
+		wantWarning(t, "", n)
+	})
 }
