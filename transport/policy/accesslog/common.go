@@ -78,6 +78,8 @@ func (e *Entry) readHead(head string) error {
 		if ip, _ := parseAddress(lastOf(second)); ip.IsValid() {
 			e.readPrefix(client, ip)
 			client, rest = second, afterSecond
+		} else if second != "-" && strings.HasPrefix(afterSecond, "- ") {
+			return errClient // HOST NAME - USER: the server has logged the client's name
 		}
 	}
 	ident, user, ok := strings.Cut(rest, " ")

@@ -120,6 +120,7 @@ func TestUnreadLines(t *testing.T) {
 		{`203.0.113.9 - - [20/Dec/2026:10:00:05 +0000] "-" 408 0`, errNoRequest.Error()},
 		{`203.0.113.9 - - [20/Dec/2026:10:00:05 +0000] "\x16\x03\x01" 400 150`, errNoRequest.Error()},
 		{`203.0.113.9 - - [20/Foo/2026:10:00:05 +0000] "GET / HTTP/1.1" 200 5`, errTime.Error()},
+		{`192.0.2.1 host.example.com - - [20/Dec/2026:10:00:05 +0000] "GET / HTTP/1.1" 200 5`, errClient.Error()},
 		{`host.example.com - - [20/Dec/2026:10:00:05 +0000] "GET / HTTP/1.1" 200 5`, errClient.Error()},
 		{`203.0.113.9 - - [20/Dec/2026:10:00:05 +0000] "GET / HT`, errTruncated.Error()},
 		{`2026/12/20 10:00:05 [error] 7#7: *1 open() "/x" failed`, errUnknown.Error()},
@@ -250,6 +251,22 @@ func TestSizes(t *testing.T) {
 		}
 		if e, err := r.Next(); err != nil || e.Size != 512 {
 			t.Errorf("%s: Next() = %+v, %v; want size 512", line, e, err)
+		}
+	}
+}
+
+func TestQuotedW3CFields(t *testing.T) {
+	const head = "#Fields: date time c-ip cs-method cs-uri-stem cs(X-User-Id) cs(Referer) sc-status\n2026-12-20 10:00:05 203.0.113.9 GET /a "
+	for fields, user := range map[string]string{
+		`"Ann Lee" -`:       "Ann Lee",
+		`"Ann ""A"" Lee" -`: `Ann "A" Lee`,
+		`"a+b" "c d"`:       "a+b",
+		`Ann+Lee ""`:        "Ann Lee",
+		`"a b"`:             `"a`, // the quotes are a client's
+	} {
+		want := "12-20T10:00:05 203.0.113.9 GET /a 200 X-User-Id=[" + user + "]"
+		if got := read(t, head+fields+" 200\n", ""); got != want {
+			t.Errorf("%s is read as %s, want %s", fields, got, want)
 		}
 	}
 }

@@ -36,12 +36,12 @@ func newW3C(line string) (f format, ok bool) {
 
 func (w *w3c) read(p *parser, line string, e *Entry) error {
 	// CloudFront separates fields with tabs, and percent-encodes values a second time. IIS
-	// separates them with spaces, and writes a space inside a field as +.
+	// separates them with spaces, and writes a space inside a field as +, or quotes the field.
 	tabs := strings.IndexByte(line, '\t') >= 0
 	if tabs {
 		e.fields = append(e.fields, strings.Split(line, "\t")...)
 	} else {
-		e.fields = append(e.fields, strings.Fields(line)...)
+		e.fields = w.appendFields(e.fields, line)
 	}
 	if len(e.fields) != len(w.names) {
 		return errFields
@@ -51,13 +51,39 @@ func (w *w3c) read(p *parser, line string, e *Entry) error {
 		if !ok {
 			continue
 		}
-		value := strings.ReplaceAll(e.fields[i], "+", " ")
+		value := e.fields[i]
 		if tabs {
-			value = unescapeURL(unescapeURL(e.fields[i]))
+			value = unescapeURL(unescapeURL(value))
+		} else if !strings.Contains(line, `"`+value+`"`) && !strings.Contains(value, " ") { // in quotes, + is itself
+			value = strings.ReplaceAll(value, "+", " ")
 		}
 		e.headers = append(e.headers, header{http.CanonicalHeaderKey(strings.TrimSuffix(name, ")")), value})
 	}
 	return p.readFields(w.names, e)
+}
+
+// w3cField matches a field in quotes, in which a quote is doubled, or else a word.
+var w3cField = regexp.MustCompile(`"((?:[^"]|"")*)"(?: |$)|\S+`)
+
+// appendFields splits a line at the spaces outside of quotes. A log that quotes nothing can have a client's
+// own quotes, so the line is split at every space if that gives the wrong number of fields.
+func (w *w3c) appendFields(to []string, line string) []string {
+	words := strings.Fields(line)
+	if !strings.Contains(line, `"`) {
+		return append(to, words...)
+	}
+	matches := w3cField.FindAllStringSubmatch(line, len(w.names)+1)
+	if len(matches) != len(w.names) {
+		return append(to, words...)
+	}
+	for _, match := range matches {
+		field := strings.TrimSpace(match[0])
+		if match[1] != "" || field == `""` {
+			field = strings.ReplaceAll(match[1], `""`, `"`)
+		}
+		to = append(to, field)
+	}
+	return to
 }
 
 func unescapeURL(s string) string {
