@@ -3,7 +3,6 @@ package transport
 import (
 	"fmt"
 	"hash/maphash"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -44,7 +43,7 @@ type LimitCache struct {
 	mu sync.Mutex // protects rules
 	// rules has the limits that callers have sent, by rule name. It is a pointer because a map
 	// field would make LimitCache incomparable, and released versions were comparable.
-	rules *map[string][]Limit
+	rules *map[string]*sentRule
 }
 
 // A limitEntry is immutable once it is stored in a slot.
@@ -52,6 +51,7 @@ type limitEntry struct {
 	hash   uint64
 	texts  string // each text is prefixed with its length, so distinct lists have distinct keys
 	limits []Limit
+	rule   *sentRule // nil unless the entry is from OfRule
 }
 
 // NewLimitCache returns an empty cache.
@@ -82,7 +82,7 @@ func (c *LimitCache) Limits(texts [][]byte) ([]Limit, error) {
 	if err != nil {
 		return nil, err // errors are not cached: invalid input must not evict valid entries
 	}
-	c.store(&limitEntry{hash, string(key), limits})
+	c.store(&limitEntry{hash: hash, texts: string(key), limits: limits})
 	return limits, nil
 }
 
@@ -112,6 +112,7 @@ func (c *LimitCache) OfRule(policy, rule []byte, limits []Limit) []Limit {
 	}
 	hash := maphash.Bytes(c.seed, key)
 	if e := c.find(hash, key); e != nil {
+		e.rule.update(&e.limits)
 		return e.limits
 	}
 	labeled := slices.Clone(limits)
@@ -120,11 +121,13 @@ func (c *LimitCache) OfRule(policy, rule []byte, limits []Limit) []Limit {
 		labeled[i].Rule = string(rule)
 		labeled[i].Shared = true
 	}
-	if !c.keepRule(string(policy)+"\x00"+string(rule), labeled) {
+	e := &limitEntry{hash: hash, texts: string(key), limits: labeled}
+	e.rule = c.keepRule(string(policy)+"\x00"+string(rule), &e.limits)
+	if e.rule == nil {
 		return limits
 	}
 	if len(key) <= maxCachedTexts {
-		c.store(&limitEntry{hash, string(key), labeled})
+		c.store(e)
 	}
 	return labeled
 }
@@ -133,27 +136,44 @@ func (c *LimitCache) OfRule(policy, rule []byte, limits []Limit) []Limit {
 // rules are counted as inline.
 const maxRules = 1000
 
-func (c *LimitCache) keepRule(name string, limits []Limit) bool {
+// A sentRule has the limits that were last sent under a rule's name.
+type sentRule struct{ latest atomic.Pointer[[]Limit] }
+
+// keepRule returns the rule with a name, or nil if there is no room for it.
+func (c *LimitCache) keepRule(name string, limits *[]Limit) *sentRule {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.rules == nil {
-		c.rules = &map[string][]Limit{}
+		c.rules = &map[string]*sentRule{}
 	}
 	rules := *c.rules
-	if rules[name] == nil && len(rules) >= maxRules {
-		return false
+	if rules[name] == nil {
+		if len(rules) >= maxRules {
+			return nil
+		}
+		rules[name] = new(sentRule)
+		rules[name].latest.Store(limits)
+	}
+	rules[name].update(limits)
+	return rules[name]
+}
+
+// update runs for each check of the rule. It writes only if the limits have changed.
+func (r *sentRule) update(limits *[]Limit) {
+	latest := r.latest.Load()
+	if latest == limits {
+		return
 	}
 	// A settlement or a renewal has only some of the rule's limits. A library's store reads a count
 	// beyond the rule's limit with the highest possible count, which says nothing about the rule.
 	isNew := func(l Limit) bool {
-		return !slices.ContainsFunc(rules[name], func(known Limit) bool {
+		return !slices.ContainsFunc(*latest, func(known Limit) bool {
 			return known.Text == l.Text || (l.Count == bucket.MaxHits && known.Scope == l.Scope)
 		})
 	}
-	if slices.ContainsFunc(limits, isNew) {
-		rules[name] = limits
+	if slices.ContainsFunc(*limits, isNew) {
+		r.latest.Store(limits)
 	}
-	return true
 }
 
 // Rules returns the most recent limits of each rule passed to [LimitCache.OfRule].
@@ -163,7 +183,11 @@ func (c *LimitCache) Rules() [][]Limit {
 	if c.rules == nil {
 		return nil
 	}
-	return slices.Collect(maps.Values(*c.rules))
+	var list [][]Limit
+	for _, r := range *c.rules {
+		list = append(list, *r.latest.Load())
+	}
+	return list
 }
 
 // LimitsOf is like [LimitCache.Limits], but takes strings.
