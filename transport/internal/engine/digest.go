@@ -15,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/response"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // Digest returns a hash of the policy's meaning, which nodes use to compare policies.
@@ -27,6 +28,56 @@ func (p *Policy) Digest() uint64 {
 // name. Lists keep their order, because it matters for keys and sources.
 func (p *Policy) canonicalText() []byte {
 	var m canonicalWriter
+	m.settings(p)
+	for _, a := range sorted(p.identity.Attributes[1:], func(a *callers.Attribute) string { return a.Name }) {
+		m.attribute(&a, p.identity.TableDigest)
+	}
+	m.outputs(p)
+	m.exemptions(p, "exempt", p.exempt)
+	for _, r := range sorted(p.rules, func(r **Rule) string { return (*r).Name }) {
+		m.ruleWithoutDenial(p, r)
+		m.denial(p, r)
+	}
+	return m.text
+}
+
+// RowsOf starts the name of the values that an attribute reads from table files.
+const RowsOf = "table rows of "
+
+// SettingTexts returns the canonical text of all but the rules, by a name for operators such as "attribute user".
+func (p *Policy) SettingTexts() map[string]string {
+	var settings, exemptions canonicalWriter
+	settings.settings(p)
+	settings.outputs(p)
+	exemptions.exemptions(p, "exempt", p.exempt)
+	parts := map[string]string{"top-level settings": string(settings.text), "exempt": string(exemptions.text)}
+	for _, a := range p.identity.Attributes[1:] {
+		if !a.Computed || yamlfile.IsIdentifier(a.Name) { // the others are parts of rules
+			var m canonicalWriter
+			m.attribute(&a, func(s *request.Source) []string {
+				digest := p.identity.TableDigest(s)
+				if p.identity.Tables[s.Table].Origin != nil {
+					return digest
+				}
+				parts[RowsOf+a.Name] += digest[1]
+				return []string{digest[0], p.identity.ColumnName(s)}
+			})
+			parts["attribute "+a.Name] = string(m.text)
+		}
+	}
+	return parts
+}
+
+// RuleText returns the canonical text of a rule without its own limits.
+func (p *Policy) RuleText(r *Rule) string {
+	var all, limits canonicalWriter
+	all.ruleWithoutDenial(p, r)
+	all.denial(p, r)
+	limits.limits(" limit", r.Limits)
+	return strings.Replace(string(all.text), string(limits.text), "", 1)
+}
+
+func (m *canonicalWriter) settings(p *Policy) {
 	m.line("policy", p.Name)
 	m.options(p)
 	for _, prefix := range p.identity.ClientIP.Trusted {
@@ -38,21 +89,15 @@ func (p *Policy) canonicalText() []byte {
 	}
 	m.unlessDefault("ipv6_prefix", strconv.Itoa(p.identity.Attributes[0].Sizes.IPv6), "64")
 	m.issuers(p)
-	for _, a := range sorted(p.identity.Attributes[1:], func(a *callers.Attribute) string { return a.Name }) {
-		m.attribute(&a, p.identity.TableDigest)
-	}
+}
+
+func (m *canonicalWriter) outputs(p *Policy) {
 	m.headers("header", p.renderer.Headers)
 	for i := range p.notify {
 		m.line("notify", append(p.notify[i].subscriptions(), p.notify[i].URL)...)
 	}
 	m.flag("quota_page "+p.quotaPage, p.quotaPage != "")
 	m.customerPage(p)
-	m.exemptions(p, "exempt", p.exempt)
-	for _, r := range sorted(p.rules, func(r **Rule) string { return (*r).Name }) {
-		m.ruleWithoutDenial(p, r)
-		m.denial(p, r)
-	}
-	return m.text
 }
 
 func (m *canonicalWriter) options(p *Policy) {

@@ -34,6 +34,8 @@ type View struct {
 	Rule  *Rule
 	Parts callers.Key
 	Check transport.Check // without limits if the caller is exempt or unlimited
+
+	override *override // the one in the policy file that applies, or nil
 }
 
 // Views returns the views of all rules that may count the caller, in file order.
@@ -59,6 +61,7 @@ func (plan *Plan) view(rule *Rule, now bucket.Instant) *View {
 	}
 	key := &plan.keys[c.key]
 	v := &View{Rule: rule, Parts: c.by.Parts, Terms: Terms{Policy: p.Name, Rule: rule.Name, Key: string(key.text)}}
+	v.override = c.override()
 	v.Fair, v.AfterAddress = rule.Fair != nil, p.prefersAddress(rule, c.by)
 	v.Conditional = slices.ContainsFunc(rule.When, func(c callers.Condition) bool { return l.IsUnknown(c.Attribute) })
 	exempt := l.ExemptsCaller(p.allExempt) || l.ExemptsCaller(rule.Exempt) || (rule.Otherwise && l.ExemptsCaller(p.otherwiseExempt))

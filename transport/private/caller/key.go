@@ -2,6 +2,7 @@ package caller
 
 import (
 	"encoding/hex"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -95,3 +96,15 @@ func Unquote(s string) (value, rest string, ok bool) {
 }
 
 func isAlnum(c byte) bool { return c-'0' < 10 || c|0x20-'a' < 26 }
+
+// Conceal returns a key NAME=VALUE with the hash of its value, as a secret attribute has it.
+func Conceal(key string, hash func(string) string) string {
+	name, value, _ := strings.Cut(key, "=")
+	if plain, rest, isQuoted := Unquote(value); isQuoted && rest == "" {
+		value = plain
+	}
+	if strings.HasPrefix(value, "sha256:") {
+		return key
+	}
+	return name + "=" + hash(value)
+}
