@@ -43,9 +43,10 @@ type Node struct {
 	draining     atomic.Bool // Drain was called: the node is not ready, but still decides
 	// the node is still starting and no member can decide for it, so failure_mode applies immediately
 	cannotDecide atomic.Bool
-	roundTimeout atomic.Int64              // Timers.RoundTimeout, extended for the round-trip time
-	obstacles    obstacles                 // why the node is not ready
-	warnings     atomic.Pointer[[]Warning] // see warnings.go
+	roundTimeout atomic.Int64                 // Timers.RoundTimeout, extended for the round-trip time
+	obstacles    obstacles                    // why the node is not ready
+	warnings     atomic.Pointer[[]Warning]    // see warnings.go
+	lost         atomic.Pointer[[]LostMember] // see lost.go
 	policies     policies
 
 	// routes has one route per partition, never nil. Only the loop stores them.

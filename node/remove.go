@@ -89,7 +89,7 @@ func (n *Node) Remove(name string) (visible, whole int, err error) {
 func (lp *loop) removeForOperator(name string) error {
 	r := &lp.roster
 	m, isListed := lp.view.Get(name)
-	wasMember := r.HasSeat(name) || slices.Contains(r.formerPeers, name)
+	wasMember := r.HasSeat(name) || slices.Contains(r.formerPeers, name) || lp.hasDied(name)
 	switch {
 	case r.IsNamesake(name, r.members): // the earlier node is meant, and removeMember spares a live one
 	case !isListed && wasMember:

@@ -33,6 +33,8 @@ type rosterState struct {
 	// formerPeers has the other members of the node's last run. After a restart of the whole cluster, unreturned
 	// has those that are not back.
 	formerPeers, unreturned []string
+	// deaths has the members that have died, until they are back or replaced. See lost.go.
+	deaths []LostMember
 
 	awaited     condtimer.Timer // a starting node lacks only the roster
 	unconfirmed condtimer.Timer // a member lacks the roster of a leaving node

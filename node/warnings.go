@@ -92,6 +92,7 @@ func (lp *loop) updateWarnings() {
 	report(WarnLink, "a link between members has failed", "all links between members work", lp.linkWarning())
 	report(WarnOtherCluster, "refusing another cluster", "no more contact with another cluster", lp.view.OtherCluster)
 	lp.warnings.Store(&list)
+	lp.updateLostMembers()
 }
 
 func (lp *loop) roundTripWarning() string {
