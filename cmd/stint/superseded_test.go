@@ -27,3 +27,13 @@ func TestALostConcurrentChangeFails(t *testing.T) {
 		s.Close()
 	}
 }
+
+func TestAWrongRoleIsARefusal(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"detail":"the role steer is required"}`, http.StatusForbidden)
+	}))
+	defer s.Close()
+	if got := run([]string{"block", "user=42", "--admin", s.Listener.Addr().String()}); got != 2 {
+		t.Errorf("stint block: exit %d, want 2", got)
+	}
+}

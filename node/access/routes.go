@@ -80,6 +80,9 @@ var Routes = map[string]Route{
 	"PUT /v1/regions/retired":     {Needs: Steer},
 	"DELETE /v1/regions/retired":  {Needs: Steer},
 
+	"GET /v1/policies/history":   {Needs: Read},
+	"POST /v1/policies/rollback": {Needs: Steer},
+
 	"POST /v1/tables/refresh": {Needs: Steer},
 
 	"POST /v1/notify/test": {Needs: Steer}, // it sends messages to other servers

@@ -36,6 +36,8 @@ type Config struct {
 	Doors func() []DoorStats
 	// MissingSince returns when a member stopped responding, or zero.
 	MissingSince func(member string) time.Time
+	// Forgotten is called when an operator has removed a member. It may be nil.
+	Forgotten func(member string)
 	// Proxy returns the counters of the proxy in front of an API, or nil if there is none.
 	Proxy func() *proxy.Stats
 	// Regions returns the state of the links to other regions. It may be nil, and may return nil.
@@ -89,6 +91,8 @@ type Config struct {
 	BudgetFaults func() []Fault
 	// SaveFaults names the files under --data that cannot be saved now. It may be nil.
 	SaveFaults func() []Fault
+	// LossFaults names the members that were removed after a crash. It may be nil.
+	LossFaults func() []Fault
 	// PolicyFaults says why policies do not apply as they are written. It may be nil.
 	PolicyFaults func() []Fault
 	// RefusalFaults describes the checks that are being refused, and RefusedChecks counts them. Both may be nil.
@@ -193,6 +197,9 @@ func (a *api) routes() map[string]http.Handler {
 		"GET /v1/policies":      http.HandlerFunc(a.pushedPolicies),
 		"PUT /v1/policies":      a.push(false),
 		"DELETE /v1/policies":   a.push(true),
+
+		"GET /v1/policies/history":   jsonHandler(a.pushHistory),
+		"POST /v1/policies/rollback": jsonHandler(a.rollback),
 
 		"POST /v1/tables/refresh": jsonHandler(a.refreshTables),
 

@@ -9,9 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // A RecordStore holds the overrides, blocks and pushed policies of the whole cluster.
@@ -31,9 +33,23 @@ type RecordStore interface {
 	// EndLockouts is like Reset, but leaves what was spent.
 	EndLockouts(peeks []transport.Check) (missed []transport.Check)
 
-	// PushPolicies makes the files of a record the policies of all members, or changes nothing. An
-	// overrides.RefusedError names the members that cannot use them.
-	PushPolicies(ctx context.Context, r overrides.Record, acceptShrink bool) (overrides.PutResult, error)
+	// Within returns records of the callers and smaller groups in a group.
+	Within(group string) []overrides.Record
+	// Rulings asks the enforcing code about some checks, as if the pending records were stored.
+	Rulings(checks []transport.Check, pending []overrides.Record) []overrides.Ruling
+	// CounterKinds returns a limit for each kind of counter that overrides use or have used.
+	CounterKinds() []bucket.Limit
+
+	// PreparePush returns an overrides.RefusedError if a member cannot use the files of a record. It calls
+	// review with their policies, and hashes their secrets, except for the columns in inClear.
+	PreparePush(
+		ctx context.Context, r *overrides.Record, acceptShrink bool, review func([]*policy.Policy, overrides.Files),
+	) (inClear []string, err error)
+	// Push makes them the policies of all members.
+	Push(r overrides.Record) (overrides.PutResult, error)
+	// History returns the active push, and then the earlier ones. FilesOf returns the files of one of those.
+	History() []overrides.PastPush
+	FilesOf(*overrides.PastPush) (overrides.Files, error)
 	// Policies returns the last push or its removal, or nil.
 	Policies() *overrides.Record
 	// Running says which policies this node applies.
@@ -52,6 +68,9 @@ type ChangeRequest struct {
 	ForMS int64 `json:"for_ms,omitempty" want:"a number of milliseconds, such as 3600000 for an hour"`
 	// KeepOthers makes an override replace only the limits with the same window and unit.
 	KeepOthers bool `json:"keep_others,omitempty" want:"true or false"`
+	// OnTop keeps an override or a block that outlasts this one, so that it applies again afterward. In a
+	// removal, it selects only the temporary change.
+	OnTop bool `json:"on_top,omitempty" want:"true or false"`
 	// OwnOnly makes a reset leave the counters that the caller shares with others, such as those of
 	// an API key's customer.
 	OwnOnly bool `json:"own_only,omitempty" want:"true or false"`
@@ -125,6 +144,7 @@ func (a *api) withSubject(do func(o *ChangeRequest, s *subject, err error) (any,
 			return nil, err
 		}
 		s, err := a.resolveSubject(r.Context(), o.Key)
+		o.Policy, o.Rule = a.splitRule(o.Policy, o.Rule, s.programs)
 		return do(&o, &s, err)
 	}
 }
@@ -141,74 +161,23 @@ func (a *api) recordHandler(kind string, remove bool) jsonHandler {
 		if remove {
 			return a.remove(kind, o, s)
 		}
-		if err := a.checkSet(kind, o, s, err); err != nil {
+		c, err := a.planSet(kind, o, s, err)
+		if err != nil {
 			return nil, err
 		}
-		return a.set(kind, o, s)
+		return a.set(c)
 	})
 }
 
-// checkSet returns why an override or a block is refused, or nil. unresolved is the error of
-// resolveSubject.
-func (a *api) checkSet(kind string, o *ChangeRequest, s *subject, unresolved error) error {
-	if err := a.checkHasEffect(kind, o, s, unresolved); err != nil {
-		return err
-	}
-	r := a.recordsToSet(kind, o, s)[0]
-	if err := r.Valid(); err != nil || kind != overrides.Override {
-		return err
-	}
-	return s.checkChangesALimit(&r)
-}
-
-// recordsToSet returns the records of an override or a block. One for direct checks comes last.
-func (a *api) recordsToSet(kind string, o *ChangeRequest, s *subject) []overrides.Record {
-	records := a.recordsToStore(s, kind)
-	if kind == overrides.Override && a.overridesDirect(o, s) {
-		direct := a.directOverride(s)
-		if !a.mayBeOfProgram(o, s) {
-			// The others are the attributes that a bare value may also belong to.
-			records = slices.DeleteFunc(records, func(r Record) bool { return r.Key == direct.Key || !s.hasRule(o) })
-		}
-		records = append(records, direct)
-	}
-	for i := range records {
-		r := &records[i]
-		r.Policy = cmp.Or(r.Policy, o.Policy)
-		r.Rule = o.Rule
-		r.Limits = o.Limits
-		r.KeepOthers = o.KeepOthers
-		if o.ForMS > 0 {
-			r.Expires = time.Now().UnixMilli() + o.ForMS
-		}
-	}
-	return records
-}
-
 // set sets an override or a block.
-func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
-	records := a.recordsToSet(kind, o, s)
-	if kind == overrides.Block {
-		return a.put(records, o, s)
+func (a *api) set(c *change) (any, error) {
+	if c.sets(overrides.Block) {
+		return a.put(c)
 	}
-	if err := a.refuseUnknownRule(o, s); err != nil {
-		return nil, err
-	}
-	dropped := a.droppedNote(&records[0])
-	s.direct = a.directLimitsOf(s)
-	lockouts := a.lockoutsToRaise(s, o, &records[0])
-	response, err := a.put(records, o, s)
+	lockouts := a.lockoutsToRaise(c.subject, c.request, &c.requested[0])
+	response, err := a.put(c)
 	if err != nil {
 		return nil, err
-	}
-	response.addNote(a.blockNote(records[0].Key))
-	response.addNote(dropped)
-	response.addNote(a.narrowerNote(s, o))
-	response.addNote(s.widerNote(&records[0]))
-	response.addNote(s.unknownRulesNote(o))
-	hasDirect := s.isSeenDirectly() || len(s.direct) > 0
-	if hasDirect && o.isForAllRules() && !a.overridesDirect(o, s) {
-		response.addNote("direct checks with this key keep their own limits: add --direct for those")
 	}
 	a.endLockouts(&lockouts)
 	return lockouts.report(response)
@@ -229,11 +198,7 @@ func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 			regionNote = a.lockoutNote()
 		}
 	}
-	wanted := append(s.spellings(), a.asSecrets(s.text)...)
-	if kind == overrides.Override {
-		wanted = append(wanted, a.setTogether(s)...)
-	}
-	records, err := a.findActive(kind, o, s, wanted)
+	c, err := a.planRemoval(kind, o, s)
 	switch {
 	case err != nil && !lockouts.found() && regionNote != "":
 		return nil, fmt.Errorf("%w; %s", err, regionNote)
@@ -243,50 +208,36 @@ func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 		return nil, problem(http.StatusServiceUnavailable, lockouts.failure())
 	case err != nil: // there was no block, but a lockout
 		ended := Record{Kind: kind, Key: withoutRule(lockouts.ended[0].Key), Removed: true}
-		response := ChangeResult{Record: ended, Missed: []string{}, Note: lockouts.warning()}
-		response.addNote(regionNote)
+		response := ChangeResult{Record: ended, Missed: []string{}}
+		response.addNote(lockouts.warning(), regionNote)
 		return lockouts.report(&response)
 	}
-	for i := range records {
-		records[i].Removed = true
-	}
-	response, err := a.put(records, o, s)
+	response, err := a.put(c)
 	if err != nil {
 		return nil, err
 	}
-	response.addNote(lockouts.warning())
-	response.addNote(regionNote)
+	response.addNote(lockouts.warning(), regionNote)
 	return lockouts.report(response)
 }
 
-// asSecrets returns the keys that a text has if it is a secret. A record may have been stored under
-// one of them before any traffic showed what the text is.
-func (a *api) asSecrets(text string) []overrides.Record {
-	records := []overrides.Record{{Key: a.Hash(text)}}
-	for _, n := range a.Callers(text) {
-		if n.Secret {
-			records = append(records, overrides.Record{Key: n.Keys[0]})
-		}
-	}
-	return records
-}
-
 // store stores records on all nodes. A node that has not responded is only named, because it catches up by itself.
-func (a *api) store(records []overrides.Record, reason, author string) (*ChangeResult, error) {
+func (a *api) store(records []overrides.Record) (*ChangeResult, error) {
 	response := &ChangeResult{Records: records, Region: a.region(), Missed: []string{}}
 	for i := range records {
 		r := &records[i]
-		r.Reason = reason
-		r.Author = author
 		result, err := a.Store.Put(*r)
+		if err != nil && i > 0 {
+			return nil, problem(http.StatusConflict, fmt.Sprintf("%s was changed, but not %s: %v", records[0].Key, r.Key, err))
+		}
 		if err != nil {
 			return nil, err
 		}
 		r.Stamp = result.Stamp
+		response.Older = result.Older
 		response.Missed = append(response.Missed, result.Missed...)
-		if result.Newer != nil && !hasSameEffect(r, result.Newer) {
+		if result.Newer != nil && !hasSameEffect(r.Top(), result.Newer.Top()) {
 			response.Superseded = true
-			response.Note = "not applied: another operator changed it at the same time. Now active: " + describe(result.Newer)
+			response.addNote("not applied: another operator changed it at the same time. Now active: " + describe(result.Newer.Top()))
 		}
 	}
 	slices.Sort(response.Missed)
@@ -302,62 +253,34 @@ func hasSameEffect(a, b *Record) bool {
 	return a.Removed == b.Removed && endsTogether && hasSameLimits
 }
 
-// put stores the records of a request, and describes their effect on its subject.
-func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*ChangeResult, error) {
-	response, err := a.store(records, o.Reason, o.Author)
+// put stores a change, and responds with its effect.
+func (a *api) put(c *change) (*ChangeResult, error) {
+	effect := a.effectOf(c)
+	response, err := a.store(c.pending)
 	if err != nil {
 		return nil, err
 	}
-	r := &records[0]
-	if !s.isUncounted() || r.Kind == overrides.Override {
+	if s := c.subject; s != nil && (!s.isUncounted() || c.requested[0].Kind == overrides.Override) {
 		response.Reached = new(len(s.callers()))
 	}
+	older := response.Older
+	response.Older = nil
 	if response.Superseded {
 		return response, nil
 	}
-	note := a.note(r, s)
-	response.Remains = r.Removed && note != ""
+	response.Effect = effect
+	response.Remains = c.isRemoval() && len(effect.Wins) > 0
+	var note string
+	switch {
+	case len(older) == 0 || c.isRemoval():
+	case c.sets(overrides.Override) && slices.ContainsFunc(c.pending, func(r Record) bool { return r.OnTop != nil }):
+		response.Older = older
+		note = "an older release on " + listOf(older) + " still applies the override beneath this one"
+	case c.subject != nil && c.subject.mayBeSecret:
+		note = "an older release on " + listOf(older) + " applies this only to secrets and direct checks: for another caller, specify NAME=VALUE"
+	}
 	response.addNote(note)
-	response.addNote(s.unchangedNote(r))
-	response.addNote(s.afterAddressNote(r))
-	response.addNote(s.lifted(r))
-	response.addNote(s.newCounts(r))
-	response.addNote(s.keptMax(r))
-	response.addNote(a.shadowNote(r, s))
 	return response, nil
-}
-
-// findActive returns the active records that an operator wants to remove. They may have other keys
-// today, if the policies have changed since.
-func (a *api) findActive(kind string, o *ChangeRequest, s *subject, wanted []overrides.Record) (list []overrides.Record, err error) {
-	keys := []string{o.Key}
-	for _, w := range wanted {
-		keys = append(keys, w.Key)
-	}
-	slices.Sort(keys)
-	// What a request without a policy has set, one without a policy removes. A stamp names one record.
-	takesDirect := o.allowsDirect(s) && o.IfStamp == 0
-	for _, key := range slices.Compact(keys) {
-		for _, r := range a.Store.OfKey(key) {
-			hasPolicy := r.Policy == o.Policy || (r.Policy == DirectPolicy && takesDirect)
-			if r.Kind == kind && hasPolicy && r.Rule == o.Rule {
-				list = append(list, overrides.Record{Kind: kind, Key: r.Key, Group: r.Group, Policy: r.Policy, Rule: r.Rule})
-			}
-		}
-	}
-	if len(list) > 0 {
-		return list, nil
-	}
-	err = fmt.Errorf("there is no such %s", kind)
-	for _, w := range wanted {
-		if rest := a.overridesOf(w.Key); kind == overrides.Override && rest != "" {
-			return nil, fmt.Errorf("%w; the key has %s: specify the same policy and rule", err, rest)
-		}
-		if _, by := a.Store.Find(w.Key); kind == overrides.Block && by != nil {
-			return nil, fmt.Errorf("%w; %s is blocked by %s", err, w.Key, by.Key)
-		}
-	}
-	return nil, err
 }
 
 // isUncounted reports whether the subject is an attribute by which no rule counts. A block of it

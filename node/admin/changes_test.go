@@ -23,7 +23,7 @@ func TestOnlyADifferentConcurrentChangeSupersedes(t *testing.T) {
 	}
 	for newer, want := range map[string]bool{"5/1m": false, "9/1m": true} {
 		a := api{Config: Config{Store: racedStore{newer: override(newer)}}}
-		got, err := a.store([]Record{override("5/1m")}, "", "")
+		got, err := a.store([]Record{override("5/1m")})
 		if err != nil || got.Superseded != want || strings.Contains(got.Note, newer) != want {
 			t.Errorf("5/1m against %s = %+v, %v; want superseded: %v", newer, got, err, want)
 		}

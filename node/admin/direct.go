@@ -26,14 +26,9 @@ func (s *subject) isSeenDirectly() bool {
 	return slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy == "" })
 }
 
-// isKeyOfRule reports whether a rule counts by what the operator has written. That a bare value could
-// be an attribute's is not enough.
-func (s *subject) isKeyOfRule() bool {
-	if s.Attribute != "" && !s.Listed {
-		return false
-	}
-	return len(s.Own) > 0 || slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy != "" })
-}
+// isKeyOfRule reports whether a policy's rule counts by what the operator has written. That a bare value
+// could be an attribute's is not enough.
+func (s *subject) isKeyOfRule() bool { return s.place == anywhere && len(s.Own) > 0 }
 
 // allowsDirect reports whether a request may change a subject's direct checks. A request about a
 // rule's key must select them, because they may protect something else, such as logins.
@@ -41,31 +36,15 @@ func (o *ChangeRequest) allowsDirect(s *subject) bool {
 	return o.Policy == DirectPolicy || (o.isForAllRules() && !s.isKeyOfRule())
 }
 
-// overridesDirect reports whether an override is for the subject's direct checks.
-func (a *api) overridesDirect(o *ChangeRequest, s *subject) bool {
-	switch {
-	case !o.allowsDirect(s):
-		return false
-	case o.Policy == DirectPolicy || s.isSeenDirectly():
-		return true
-	case len(s.reached) > 0:
-		return false
-	case len(a.Rules()) == 0:
-		return s.hasDirectChecks || len(s.programs) == 0
-	}
-	namesAttribute := s.ofPolicy && (s.Attribute == "" || s.Listed)
-	return s.hasDirectChecks && !namesAttribute
-}
-
 // directOverride returns the record that overrides a subject's direct checks. Their key is the
 // operator's text, unless that is an address or may be a secret.
 func (a *api) directOverride(s *subject) Record {
-	r := Record{Kind: overrides.Override, Key: s.text, Group: s.Group}
+	r := Record{Kind: overrides.Override, Key: s.text, Group: s.Group || hasWildcard(s.text)}
 	_, isAddress := caller.Address([]byte(s.Keys[0]))
 	switch {
-	case isAddress, policy.HasAttribute(s.text) && strings.Contains(s.Keys[0], "=sha256:"):
+	case isAddress, !hasWildcard(s.text) && s.ofPolicy && policy.HasAttribute(s.text) && strings.Contains(s.Keys[0], "=sha256:"):
 		r = s.records(overrides.Override)[0]
-	case s.Group, strings.HasPrefix(s.text, "sha256:"):
+	case r.Group, strings.HasPrefix(s.text, "sha256:"):
 	case slices.ContainsFunc(a.Callers(s.text), func(n policy.Named) bool { return n.Secret }):
 		r.Key = a.Hash(s.text)
 	}
@@ -73,29 +52,10 @@ func (a *api) directOverride(s *subject) Record {
 	return r
 }
 
-// setTogether returns the overrides for rules that one request has set beside one for direct checks,
-// because nothing showed which of them a bare value was for. Traffic may have shown that since.
-func (a *api) setTogether(s *subject) (list []Record) {
-	for _, direct := range a.Store.OfKey(a.directOverride(s).Key) {
-		for _, n := range a.Callers(s.text) {
-			for _, r := range a.Store.OfKey(n.Keys[0]) {
-				gap := time.Duration(direct.Stamp-r.Stamp) * time.Millisecond
-				if direct.Policy == DirectPolicy && gap.Abs() < maxStoreTime && hasSameEffect(&direct, &r) {
-					list = append(list, r)
-				}
-			}
-		}
-	}
-	return list
-}
-
-// maxStoreTime bounds the time between the records of one request.
-const maxStoreTime = 10 * time.Second
-
 // sentKeys returns the keys under which checks with their own limits may count the subject.
 func (s *subject) sentKeys() []string {
 	keys := map[string]bool{s.text: true}
-	if s.Attribute == "" {
+	if s.Attribute == "" && s.place == anywhere {
 		keys[s.Keys[0]] = true
 	}
 	for i := range s.reached {
@@ -144,13 +104,18 @@ func (a *api) peeksUnder(s *subject, limits []transport.Limit) (peeks []transpor
 
 // sentCounters returns peeks at the subject's counters under limits that checks have sent. It omits
 // those that certainly have no hits and no lockout, and those that a rule shares.
-func (a *api) sentCounters(s *subject) (found []transport.Check) {
+func (a *api) sentCounters(s *subject) []transport.Check {
 	// A lockout is not visible under a higher limit than the one that was exceeded.
 	lowestFirst := slices.SortedFunc(slices.Values(s.sent), func(a, b transport.Limit) int { return cmp.Compare(a.Count, b.Count) })
 	peeks := s.appendReplacements(a.peeksUnder(s, lowestFirst))
 	peeks = slices.DeleteFunc(peeks, func(c transport.Check) bool {
 		return slices.ContainsFunc(s.Own, func(own transport.Check) bool { return isSameCounter(&own, &c) })
 	})
+	return a.withHits(peeks)
+}
+
+// withHits omits the peeks whose counters certainly have no hits and no lockout.
+func (a *api) withHits(peeks []transport.Check) (found []transport.Check) {
 	probes := withAnyLockouts(peeks)
 	for i := range probes {
 		probes[i].OnSplit = transport.SplitFull

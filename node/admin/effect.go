@@ -1,241 +1,283 @@
 package admin
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
-	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/codekey"
 	"github.com/stint-limiter/stint/transport/private/policy/inspect"
 )
 
-// This file finds overrides that do less than they say. One is refused only if it certainly has no
-// effect. Otherwise it gets a note.
+// An Effect is what a change does, or would do. Commands, their dry runs and the dashboard all show it.
+type Effect struct {
+	// Limits has the rules whose limits change. A push has Differences instead.
+	Limits []LimitChange `json:"limits,omitempty"`
+	// Replaces has the records that end with the change.
+	Replaces []Record `json:"replaces,omitempty"`
+	// Wins has the overrides and blocks that decide for the caller despite the change.
+	Wins []Record `json:"wins,omitempty"`
+	// Overruled says that a new override does not apply under one of its rules, because another wins.
+	Overruled bool `json:"overruled,omitempty"`
 
-// checkHasEffect returns an error if an override or a block would affect nobody. unresolved is the
-// error of resolveSubject.
-func (a *api) checkHasEffect(kind string, o *ChangeRequest, s *subject, unresolved error) error {
-	_, isUncounted := errors.AsType[uncounted](unresolved)
-	switch {
-	case o.Policy == DirectPolicy: // any text can be the key of a direct check
-		return nil
-	case unresolved != nil && !isUncounted:
-		return unresolved
-	case kind == overrides.Block && isUncounted && !s.isUncounted():
-		return unresolved
-	case kind == overrides.Block: // it also denies callers that are exempt, or counted by another key
-		return nil
-	case s.hasRule(o), a.mayBeOfProgram(o, s), a.overridesDirect(o, s):
-		return nil
-	}
-	text := joinNotes(s.noRule(o.Policy, o.Rule), a.narrowerNote(s, o))
-	if rules := a.programRuleNames(s); len(rules) > 0 {
-		text += "; middleware has sent the rules " + strings.Join(rules, ", ") + ", and stint top shows their keys"
-	}
-	if s.hasDirectChecks {
-		text += "; for checks that carry their own limits, use --direct"
-	}
-	return errors.New(text)
+	Differences []inspect.Difference `json:"differences,omitempty"`
+	Restarts    []inspect.Restart    `json:"restarts,omitempty"`
+	// Unmatched has the first records that match nothing after a push, and UnmatchedTotal counts all.
+	Unmatched      []Record `json:"unmatched,omitempty"`
+	UnmatchedTotal int      `json:"unmatched_total,omitempty"`
+
+	// Notes say what an operator may not expect, one statement each.
+	Notes []string `json:"notes,omitempty"`
 }
 
-// hasRule reports whether a rule that the request selects is known to count by the subject.
-func (s *subject) hasRule(o *ChangeRequest) bool {
-	ofPolicy := func(c transport.Check) bool { return o.matchesLimit(&c.Limits[0]) }
-	ofProgram := func(e usage.Entry) bool {
-		// The denials of a blocked attribute are listed under a rule, although none counts by it.
-		isCounted := e.Allowed > 0 || slices.ContainsFunc(s.programs, func(p Program) bool { return p.Policy == e.Policy })
-		return e.Policy != "" && isCounted && o.matchesRule(e.Policy, e.Rule.Rule)
-	}
-	return slices.ContainsFunc(s.Own, ofPolicy) || slices.ContainsFunc(s.reached, ofProgram)
+// A LimitChange has the limits of one rule, such as "20/1h", "blocked" or "20/1h (shadow mode)".
+type LimitChange struct {
+	Policy string `json:"policy,omitempty"`
+	Rule   string `json:"rule"`
+	Before string `json:"before"`
+	After  string `json:"after"`
 }
 
-// mayBeOfProgram reports whether the request selects a rule whose keys the node cannot know: one of a
-// program, or the limits of Envoy's descriptors. A caller that obeys Retry-After has no recent usage there.
-func (a *api) mayBeOfProgram(o *ChangeRequest, s *subject) bool {
-	isCountedElsewhere := len(s.reached) > 0 || s.onlySharesCounters() || s.isKeyOfRule()
-	hasFormOfRule := policy.HasAttribute(s.Keys[0]) || s.Keys[0] == "everyone"
-	if !hasFormOfRule || (o.isForAllRules() && isCountedElsewhere) {
+// add adds the notes that are new and not empty. It returns all notes in one text, for the field note.
+func (e *Effect) add(notes ...string) string {
+	for _, note := range notes {
+		if note != "" && !slices.Contains(e.Notes, note) {
+			e.Notes = append(e.Notes, note)
+		}
+	}
+	return strings.Join(e.Notes, "; ")
+}
+
+func (t *ChangeResult) addNote(notes ...string) { t.Note = t.Effect.add(notes...) }
+
+// A change is what an operator has asked for, before it is stored.
+type change struct {
+	// request and subject are nil unless the change is about callers.
+	request *ChangeRequest
+	subject *subject
+	probes  []probe
+	// requested has the records as the operator means them. pending has what will be stored for each, which
+	// differs if one lies on top of another. A reset and a push have neither.
+	requested, pending []Record
+	// usage is nil unless shadow mode changes. It has the rules and limits that checks have sent.
+	usage *Usage
+	// push is nil unless the policies change.
+	push *policyChange
+}
+
+func (c *change) isRemoval() bool { return len(c.requested) > 0 && c.requested[0].Removed }
+
+func (c *change) sets(kind string) bool {
+	return len(c.requested) > 0 && c.requested[0].Kind == kind && !c.isRemoval()
+}
+
+// covers reports whether the change selects the rule of a probe.
+func (c *change) covers(p *probe) bool {
+	if p.isDirect() {
+		return c.request.allowsDirect(c.subject)
+	}
+	if p.check.Limits[0].Policy == codekey.Policy && c.sets(overrides.Override) && c.leavesOutCode() {
 		return false
 	}
-	ofDescriptor := func(l transport.Limit) bool {
-		return l.Policy != "" && l.Rule == transport.Inline && o.matchesLimit(&l)
-	}
-	return slices.ContainsFunc(s.sent, ofDescriptor) ||
-		slices.ContainsFunc(a.foreignPrograms(s), func(p Program) bool { return o.matchesRule(p.Policy, p.Rule) })
+	return !p.isDerived && c.request.matchesLimit(&p.check.Limits[0])
 }
 
-// foreignPrograms returns the rules of programs whose policies this node does not load.
-func (a *api) foreignPrograms(s *subject) []Program {
-	return slices.DeleteFunc(slices.Clone(s.programs), func(program Program) bool {
-		return slices.ContainsFunc(a.activePolicies(), func(p *policy.Policy) bool { return p.Name == program.Policy })
-	})
+// leavesOutCode reports whether a bare value is only for the policy's rule that the request names.
+func (c *change) leavesOutCode() bool {
+	return c.subject.hasReading(inCode) && c.subject.isForRuleOfPolicy(c.request)
 }
 
-func (a *api) programRuleNames(s *subject) []string {
-	return firstDistinct(a.foreignPrograms(s), func(p Program) string { return strconv.Quote(p.Rule) })
-}
-
-// narrowerRules returns the rules that count a subject by more attributes than it has.
-func (a *api) narrowerRules(s *subject) (list []inspect.NarrowerRule) {
-	for _, p := range a.activePolicies() {
-		list = append(list, inspect.NarrowerRules(p, s.Keys[0], time.Now())...)
-	}
-	return list
-}
-
-// narrowerNote names the rules that a change leaves out because they need more of the key, or returns "".
-func (a *api) narrowerNote(s *subject, o *ChangeRequest) string {
-	return joinNotes(firstDistinct(a.narrowerRules(s), func(r inspect.NarrowerRule) string {
-		if !o.matchesRule(r.Policy, r.Rule) {
-			return ""
+// ownLimits returns the limits that the selected rules are known to have for the subject.
+func (c *change) ownLimits() (own []transport.Limit) {
+	for _, p := range c.probes {
+		if p.isCertain && c.covers(&p) {
+			own = append(own, p.check.Limits...)
 		}
-		return fmt.Sprintf("rule %q still applies as before, because it counts by %s: for that rule, specify %s,%s=VALUE, with * for any value",
-			r.Rule, r.Key, s.Keys[0], strings.Join(r.Needs, "=VALUE,"))
-	})...)
-}
-
-// blockNote names the block that denies a key whatever its limits and counters are, or returns "".
-func (a *api) blockNote(key string) string {
-	if _, by := a.Store.Find(key); by != nil {
-		return "still blocked by " + by.Key
 	}
-	return ""
+	return own
 }
 
-// widerNote names the rules that count an unlimited caller together with others, or returns "".
-func (s *subject) widerNote(r *overrides.Record) string {
-	scope := ChangeRequest{Policy: r.Policy, Rule: r.Rule}
-	return joinNotes(firstDistinct(slices.Concat(s.Derived, s.Others), func(c transport.Check) string {
-		l := &c.Limits[0]
-		canDeny := scope.matchesLimit(l) && !l.Shadow
-		if !canDeny || !r.IsUnlimited() || s.Group {
-			return ""
+// An outcome is what the enforcing code makes of a probe.
+type outcome struct {
+	probe
+	before, after overrides.Ruling
+}
+
+// effectOf returns the effect of a change that is not stored yet.
+func (a *api) effectOf(c *change) (e Effect) {
+	if c.push != nil {
+		a.comparePolicies(c.push, &e)
+		return e
+	}
+	outcomes := a.outcomesOf(c)
+	for _, o := range outcomes {
+		l := &o.check.Limits[0]
+		limits := LimitChange{l.Policy, l.Rule, describeRuling(&o.before), describeRuling(&o.after)}
+		if o.isCertain && limits.Before != limits.After && !slices.Contains(e.Limits, limits) {
+			e.Limits = append(e.Limits, limits)
 		}
-		return fmt.Sprintf("rule %q still applies, because it counts by %s", l.Rule, c.Key)
-	})...)
+	}
+	for i := range c.requested {
+		a.addReplaced(&c.requested[i], &c.pending[i], &e)
+	}
+	if c.usage != nil {
+		e.add(a.shadowNotes(c, outcomes)...)
+	}
+	if c.subject == nil {
+		return e
+	}
+	won := c.addWinners(outcomes, &e)
+	if c.sets(overrides.Override) {
+		e.add(a.overrideNotes(c, won)...)
+	}
+	e.add(a.exceptionNotes(c)...)
+	if !c.isRemoval() {
+		e.add(a.keyNotes(c)...)
+	}
+	return e
 }
 
-// checkChangesALimit returns an error if an override has a kind of limit that can never apply.
-func (s *subject) checkChangesALimit(r *overrides.Record) error {
-	limits, err := r.ParseLimits()
-	if err != nil {
-		return err
+func (a *api) outcomesOf(c *change) []outcome {
+	checks := make([]transport.Check, len(c.probes))
+	for i := range c.probes {
+		checks[i] = c.probes[i].check
 	}
-	own, possible := s.ownLimits(r), s.possibleLimits(r)
-	for i, l := range limits {
-		// A block may follow the override, so it does not matter whether there is one now.
-		isExemption := l.Unit != bucket.Places && exemptsFromBlocks(r)
-		if len(own) > 0 && !hasKindOf(own, l) && !hasKindOf(possible, l) && !isExemption {
-			return fmt.Errorf("%s would have no effect, because %s. Override that, or change the policy", r.Limits[i], nothingToReplace(own, l))
+	before, after := a.Store.Rulings(checks, nil), a.Store.Rulings(checks, c.pending)
+	outcomes := make([]outcome, len(checks))
+	for i := range outcomes {
+		outcomes[i] = outcome{c.probes[i], before[i], after[i]}
+	}
+	return outcomes
+}
+
+func describeRuling(r *overrides.Ruling) string {
+	if r.Block != nil {
+		return transport.Blocked
+	}
+	var texts []string
+	for i := range r.Limits {
+		texts = append(texts, r.Limits[i].Text)
+	}
+	text := strings.Join(slices.Compact(texts), ", ")
+	if r.InShadow {
+		text += " (shadow mode)"
+	}
+	return text
+}
+
+// activeLike returns the active record that r would replace, or nil.
+func (a *api) activeLike(r *Record) *Record {
+	for _, active := range a.Store.OfKey(r.Key) {
+		if r.Replaces(&active) {
+			return &active
 		}
 	}
 	return nil
 }
 
-// ownLimits returns the limits that the rules of an override have for the subject now. For a group,
-// they are those of one member.
-func (s *subject) ownLimits(r *overrides.Record) (own []transport.Limit) {
-	for _, rule := range s.overriddenRules(r) {
-		own = append(own, rule.own...)
+// addReplaced says what becomes of the record in whose place a change is stored.
+func (a *api) addReplaced(requested, pending *Record, e *Effect) {
+	old := a.activeLike(requested)
+	if old == nil {
+		return
 	}
-	return own
-}
-
-// possibleLimits returns the limits that an override may meet: for another member of a group, after
-// a table has changed or an override in the file has ended, or in a program, whose keys are unknown.
-func (s *subject) possibleLimits(r *overrides.Record) []transport.Limit {
-	limits := slices.Clone(s.Possible)
-	for _, p := range s.programs {
-		limits = append(limits, p.limits()...)
+	ended := old.Layers()
+	if isKept := pending.OnTop != nil || requested.Removed != pending.Removed; isKept {
+		ended = ended[:len(ended)-1]
 	}
-	scope := ChangeRequest{Policy: r.Policy, Rule: r.Rule}
-	return slices.DeleteFunc(limits, func(l transport.Limit) bool { return !scope.matchesRule(l.Policy, l.Rule) })
-}
-
-// exemptsFromBlocks reports whether an override exempts its key from the block of a wider group.
-func exemptsFromBlocks(r *overrides.Record) bool {
-	return r.Policy == "" && r.Rule == "" && r.Key != "everyone"
-}
-
-func nothingToReplace(own []transport.Limit, l bucket.Limit) string {
-	kind := "rate limit"
-	if l.Unit == bucket.Places {
-		kind = "concurrency limit"
-	}
-	has := firstDistinct(own, func(of transport.Limit) string { return fmt.Sprintf("rule %q has %s", of.Rule, of.Text) })
-	return fmt.Sprintf("there is no %s to replace: %s", kind, strings.Join(has, ", "))
-}
-
-// unchangedNote names a limit of an override that replaces nothing at present, or returns "".
-func (s *subject) unchangedNote(r *overrides.Record) string {
-	own := s.ownLimits(r)
-	limits, _ := r.ParseLimits() // the record was accepted
-	replacing := (&overrides.Limits{Record: r, Limits: limits}).Replacing(own)
-	for i, l := range limits {
+	for _, r := range ended {
+		e.Replaces = append(e.Replaces, *r)
 		switch {
-		case len(own) > 0 && !slices.Contains(replacing, l):
-			return fmt.Sprintf("%s changes no limit now, because it applies only to checks with the same window, and these send %s", r.Limits[i], own[0].Text)
-		case len(own) == 0 || hasKindOf(own, l):
-		case s.Group && hasKindOf(s.possibleLimits(r), l):
-			return fmt.Sprintf("%s applies only to some of these callers. For the others, %s", r.Limits[i], nothingToReplace(own, l))
-		case exemptsFromBlocks(r):
-			return fmt.Sprintf("%s changes no limit now, because %s. It only exempts the key from a block of its network or group",
-				r.Limits[i], nothingToReplace(own, l))
+		case requested.Removed && len(ended) > 1:
+			e.add("this removes " + describeInFull(r))
+		case requested.Removed:
+		case r == old && r.Outlasts(requested) && r.Kind != overrides.Shadow:
+			e.add("this replaces "+describeInFull(r)+", which will not return",
+				"to keep a lasting "+r.Kind+", add --on-top to the temporary one. If it is gone already, set it again first")
 		default:
-			return fmt.Sprintf("%s changes no limit now, because %s", r.Limits[i], nothingToReplace(own, l))
+			e.add("this replaces " + describeInFull(r))
 		}
 	}
-	return ""
-}
-
-// afterAddressNote names the rules that count by an override's key only without an address, or returns "".
-func (s *subject) afterAddressNote(r *overrides.Record) string {
-	scope := ChangeRequest{Policy: r.Policy, Rule: r.Rule}
-	rules := firstDistinct(s.Own, func(c transport.Check) string {
-		if !scope.matchesLimit(&c.Limits[0]) || !s.Terms.Of(&c).AfterAddress {
-			return ""
-		}
-		return strconv.Quote(c.Limits[0].Rule)
-	})
-	if r.Kind != overrides.Override || r.Removed || len(rules) == 0 {
-		return ""
+	if pending.OnTop != nil {
+		e.add("afterward, " + describeInFull(old) + " applies again")
+	} else if dropped := old.LimitsUntouchedBy(requested); len(dropped) > 0 && !requested.Removed {
+		e.add("this drops " + strings.Join(dropped, ", ") + " of the key's earlier override: only limits of the policy are kept. " +
+			"To have both, set them in one override")
 	}
-	return fmt.Sprintf("no effect on HTTP requests under rule %s: its key lists the address first, and every such request has one. "+
-		"Only a check without ip gets this override. Override the address, or reorder the key", strings.Join(rules, " and "))
 }
 
-// droppedNote names the limits of an earlier override that an operator may expect r to keep, or
-// returns "". Call it before r is stored.
-func (a *api) droppedNote(r *overrides.Record) string {
-	limits, _ := r.ParseLimits() // checkSet has parsed them
-	var dropped []string
-	for _, earlier := range a.Store.OfKey(r.Key) {
-		if earlier.Kind != overrides.Override || earlier.Policy != r.Policy || earlier.Rule != r.Rule || r.IsUnlimited() {
+// addWinners names the records that decide despite a change. It returns the outcomes that a new override decides.
+func (c *change) addWinners(outcomes []outcome, e *Effect) (won []outcome) {
+	var notes []string
+	wins := func(r *Record, note string) {
+		if !hasIdentity(e.Wins, r) {
+			e.Wins = append(e.Wins, *r)
+			notes = append(notes, note)
+		}
+	}
+	for _, o := range outcomes {
+		if block := o.after.Block; block != nil && !c.sets(overrides.Block) && (c.covers(&o.probe) || o.isDerived) {
+			wins(block, "still blocked by "+block.Key)
+		}
+		if c.sets(overrides.Override) && o.before.Block != nil && o.after.Block == nil {
+			notes = append(notes, "this exempts the key from the block of "+o.before.Block.Key)
+		}
+		switch r := o.after.Override; {
+		case r == nil || o.isDerived:
+		case c.isRemoval() && c.requested[0].Kind == overrides.Override:
+			wins(r, "still active: "+describeOverride(r)+", set for "+r.Key)
+		case !c.sets(overrides.Override) || !c.covers(&o.probe):
+		case hasIdentity(c.pending, r):
+			won = append(won, o)
+		case !o.isCertain || o.isAffectedBy(&c.requested[0]):
+			e.Overruled = true
+			wins(r, fmt.Sprintf("another override wins: %s has %s. To remove it, run: %s", r.Key, describeOverride(r), removalCommand(r)))
+		}
+	}
+	e.add(firstNotes(notes)...)
+	return won
+}
+
+func hasIdentity(list []Record, r *Record) bool {
+	return slices.ContainsFunc(list, func(other Record) bool { return r.Replaces(&other) })
+}
+
+// exceptionNotes names the callers in a group for whom their own record decides despite a change.
+func (a *api) exceptionNotes(c *change) []string {
+	var notes []string
+	for _, group := range c.requested {
+		if !group.Group {
 			continue
 		}
-		had, _ := earlier.ParseLimits()
-		for i, old := range had {
-			replaces := func(l bucket.Limit) bool {
-				if l.Unit == bucket.Places || old.Unit == bucket.Places {
-					return l.Unit == old.Unit
-				}
-				return !r.KeepOthers || (l.Window == old.Window && l.Unit == old.Unit)
+		inner := change{pending: c.pending}
+		for _, r := range a.Store.Within(group.Key) {
+			p := standIn(r.Key, cmp.Or(group.Policy, r.Policy, "any"), cmp.Or(group.Rule, r.Rule))
+			if group.Policy == DirectPolicy {
+				p = standIn(r.Key, "", transport.Inline)
+			} else if r.Policy == DirectPolicy {
+				continue
 			}
-			if !slices.ContainsFunc(limits, replaces) {
-				dropped = append(dropped, earlier.Limits[i])
-			}
+			inner.probes = append(inner.probes, p)
+		}
+		for _, o := range a.outcomesOf(&inner) {
+			notes = append(notes, c.describeException(&o))
 		}
 	}
-	if len(dropped) == 0 {
-		return ""
+	return firstNotes(notes)
+}
+
+func (c *change) describeException(o *outcome) string {
+	key, own := string(o.check.Key), o.after.Override
+	switch {
+	case c.sets(overrides.Block) && o.after.Block == nil:
+		return key + " is not blocked, because an override exempts it"
+	case !c.sets(overrides.Block) && o.after.Block != nil:
+		return key + " stays blocked"
+	case c.requested[0].Kind == overrides.Override && own != nil && !hasIdentity(c.pending, own):
+		return own.Key + " keeps its override of " + describeOverride(own)
 	}
-	return "this drops " + strings.Join(dropped, ", ") + " of the key's earlier override: only limits of the policy are kept. " +
-		"To have both, set them in one override"
+	return ""
 }

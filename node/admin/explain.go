@@ -105,8 +105,13 @@ func (a *api) explain(r *http.Request) (any, error) {
 			}
 		}
 	}
-	a.denyBlocked(response.Limits, key, s.BlockedBy)
-	a.markShadows(&response, s.sent)
+	isBlocked := a.denyBlocked(&response, &s)
+	a.markShadows(&response, s.sent, isBlocked)
+	a.addReasons(&response, &s)
+	m := newMatcher(a.Store, a.activePolicies())
+	for i := range response.Operators {
+		response.Operators[i] = m.listed(&response.Operators[i])
+	}
 	if q.Get("usage") != "false" {
 		response.CutBack = a.cutBackUnder(r.Context(), &response.Explanation)
 	}
@@ -162,25 +167,59 @@ func withoutRule(key []byte) string {
 // maxGroupExplained is how many callers of a group are explained: the busiest of the last minute.
 const maxGroupExplained = 20
 
-// denyBlocked marks the limits of blocked keys as denied. key applies to the limits that have none
-// of their own. A block of blockedBy, which may be "", denies under all limits.
-func (a *api) denyBlocked(limits []node.LimitState, key, blockedBy string) {
-	now, blocks := time.Now(), map[string]*overrides.Record{}
-	for i := range limits {
-		l := &limits[i]
-		of := cmp.Or(blockedBy, l.Key, key)
-		block, known := blocks[of]
-		if !known {
-			_, block = a.Store.Find(of)
-			blocks[of] = block
+// denyBlocked marks the limits under which a block denies the caller, and reports for each whether one does.
+func (a *api) denyBlocked(e *Explanation, s *subject) (isBlocked []bool) {
+	checks := make([]transport.Check, len(e.Limits))
+	for i, l := range e.Limits {
+		checks[i] = standIn(cmp.Or(l.Key, e.Key), l.Policy, l.Rule).check
+		for _, r := range s.readings {
+			if r.BlockedBy != "" && r.Terms.Of(&checks[i]).Rule != "" {
+				checks[i].Address = []byte(r.BlockedBy) // as a policy marks the checks of a blocked request
+			}
 		}
-		if block == nil {
+	}
+	for i, ruling := range a.Store.Rulings(checks, nil) {
+		isBlocked = append(isBlocked, ruling.Block != nil)
+		for _, r := range []*Record{ruling.Block, ruling.Override} {
+			if r != nil && !hasIdentity(e.Operators, r) {
+				e.Operators = append(e.Operators, r.At(time.Now()))
+			}
+		}
+		if ruling.Block == nil {
 			continue
 		}
+		l := &e.Limits[i]
 		l.Allowed, l.Via = false, transport.ViaDeniedCache.String()
 		l.Conditional, l.DependsOn, l.NewValue = false, "", false
-		if block.Expires > 0 {
-			l.RetryMS = max(block.Expires-now.UnixMilli(), 1)
+		if ruling.Block.Expires > 0 {
+			l.RetryMS = max(ruling.Block.Expires-time.Now().UnixMilli(), 1)
+		}
+	}
+	return isBlocked
+}
+
+// addReasons adds what the policies and their tables say about a caller.
+func (a *api) addReasons(e *Explanation, s *subject) {
+	e.Hint = cmp.Or(a.spellingHint(s), s.codeKeyHint())
+	key := s.text // with a secret in plain text, a table finds its row however it lists it
+	if s.Attribute != "" {
+		key = s.Attribute + "=" + s.text
+	}
+	var parts []Record
+	if s.Group {
+		parts = a.Store.Within(s.Keys[0])
+	}
+	for _, p := range a.activePolicies() {
+		e.Reasons = append(e.Reasons, inspect.Reasons(p, key, time.Now())...)
+		for _, credential := range inspect.Credentials(p, key, time.Now()) {
+			if _, block := a.Store.Find(credential); block != nil {
+				parts = append(parts, block.At(time.Now()))
+			}
+		}
+	}
+	for _, r := range parts {
+		if r.Kind == overrides.Block && !hasIdentity(e.Operators, &r) && !hasIdentity(e.PartlyBlocked, &r) {
+			e.PartlyBlocked = append(e.PartlyBlocked, r)
 		}
 	}
 }

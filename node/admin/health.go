@@ -78,18 +78,11 @@ func (a *api) writeWarnings(w io.Writer) {
 	for _, text := range UsageWarnings(a.activePolicies(), time.Now()) {
 		fmt.Fprintf(w, "ai-usage: %s\n", text)
 	}
-	if a.PolicyFaults != nil {
-		for _, fault := range a.PolicyFaults() {
-			fmt.Fprintf(w, "%s: %s\n", fault.Cause, fault.Text)
+	for _, faults := range []func() []Fault{a.LossFaults, a.PolicyFaults, a.RefusalFaults, a.SaveFaults} {
+		if faults == nil {
+			continue
 		}
-	}
-	if a.RefusalFaults != nil {
-		for _, fault := range a.RefusalFaults() {
-			fmt.Fprintf(w, "%s: %s\n", fault.Cause, fault.Text)
-		}
-	}
-	if a.SaveFaults != nil {
-		for _, fault := range a.SaveFaults() {
+		for _, fault := range faults() {
 			fmt.Fprintf(w, "%s: %s\n", fault.Cause, fault.Text)
 		}
 	}

@@ -96,7 +96,7 @@ func (a *api) lockoutsToRaise(s *subject, o *ChangeRequest, override *Record) (r
 	g := a.findLockable(s, o, nil)
 	for batch := range g.batches() {
 		peeks := a.limitsOf(batch, o)
-		if a.overridesDirect(o, s) {
+		if o.allowsDirect(s) {
 			peeks = append(peeks, withAnyLockouts(a.sentPeeks(batch))...)
 		}
 		a.findLockouts(raisedBy(override, slices.DeleteFunc(peeks, isLeft)), batch.Terms, &result)

@@ -102,6 +102,9 @@ func (a *api) forget(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, problem(http.StatusConflict, err.Error())
 	}
+	if a.Forgotten != nil {
+		a.Forgotten(name)
+	}
 	result := Forgotten{Name: name}
 	if 2*visible <= whole {
 		result.Warning = fmt.Sprintf("this node reached only %d of %d members. If %s is deciding behind a network partition, "+

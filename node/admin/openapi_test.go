@@ -37,6 +37,7 @@ func TestOpenAPIHasEachField(t *testing.T) {
 	for name, of := range map[string]reflect.Type{
 		"Order": reflect.TypeFor[ChangeRequest](), "Told": reflect.TypeFor[ChangeResult](), "Record": reflect.TypeFor[Record](),
 		"Push": reflect.TypeFor[Push](), "Pushed": reflect.TypeFor[Pushed](), "Policies": reflect.TypeFor[LastPush](),
+		"PushHistory": reflect.TypeFor[PushHistory](), "Rollback": reflect.TypeFor[Rollback](),
 		"Members": reflect.TypeFor[Members](),
 		"Reach":   reflect.TypeFor[Reach](), "Targets": reflect.TypeFor[targets.Report](),
 		"Top":         reflect.TypeFor[Usage](),

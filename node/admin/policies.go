@@ -2,7 +2,9 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -10,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // MaxPolicies is the maximum total size of pushed policy files, including their names.
@@ -25,6 +28,8 @@ type Push struct {
 	Author string       `json:"author,omitempty" want:"a name, such as \"ann\""`
 	// AcceptShrink accepts tables that have lost many of their rows.
 	AcceptShrink bool `json:"accept_shrink,omitempty" want:"true or false"`
+	// DryRun validates the push and returns its effect, but changes nothing.
+	DryRun bool `json:"dry_run,omitempty" want:"true or false"`
 }
 
 // push returns the handler that pushes policy files to all members, or removes the push so that
@@ -41,40 +46,60 @@ func (a *api) push(remove bool) jsonHandler {
 			Reason:  p.Reason,
 			Author:  cmp.Or(p.Author, access.Owner(request)),
 			Removed: remove,
+			Lineage: &overrides.Lineage{Previous: new(overrides.AsPast(a.Store.Policies()).Stamp)},
 		}
 		for _, f := range p.Files {
 			r.Files = append(r.Files, overrides.File{Name: f.Name, Text: []byte(f.Text)})
 		}
-		var result overrides.PutResult
-		var refused overrides.RefusedError
-		var err error
-		switch {
-		case !remove:
-			result, err = a.Store.PushPolicies(request.Context(), r, p.AcceptShrink)
-		case len(p.Files) > 0:
-			err = errors.New("DELETE does not accept files: use PUT to push policies")
-		default:
-			result, err = a.Store.Put(r)
+		if remove && len(p.Files) > 0 {
+			return nil, errors.New("DELETE does not accept files: use PUT to push policies")
 		}
-		switch {
-		case errors.As(err, &refused):
-			return nil, problem(http.StatusConflict, err.Error())
-		case errors.Is(err, overrides.ErrNone):
-			return nil, errors.New("the nodes already use their local policy files")
-		case err != nil:
-			return nil, err
-		}
-		response := Pushed{Push: result.Push, Missed: append([]string{}, result.Missed...), Note: result.Refused}
-		if len(result.InClear) > 0 {
-			note := "stored in plain text, because a policy uses it for more than looking up a row by a secret: " +
-				strings.Join(result.InClear, ", ")
-			response.Note = strings.TrimPrefix(response.Note+"; "+note, "; ")
-		}
-		if result.Newer != nil {
-			response.Newer, response.Note = describe(result.Newer), ""
-		}
+		return a.replacePolicies(request.Context(), r, &p)
+	}
+}
+
+// replacePolicies applies a push or its removal with the options in p.
+func (a *api) replacePolicies(ctx context.Context, r Record, p *Push) (*Pushed, error) {
+	response := &Pushed{Missed: []string{}, Restores: r.Lineage.Restores}
+	inClear, err := a.Store.PreparePush(ctx, &r, p.AcceptShrink, func(policies []*policy.Policy, files overrides.Files) {
+		response.Effect = a.effectOf(&change{push: &policyChange{policies, files, r.Lineage}})
+	})
+	var result overrides.PutResult
+	if err == nil && !p.DryRun {
+		r.Lineage.DeniedBefore = a.deniedFraction(ctx)
+		result, err = a.Store.Push(r)
+	}
+	switch _, isRefused := errors.AsType[overrides.RefusedError](err); {
+	case isRefused:
+		return nil, problem(http.StatusConflict, err.Error())
+	case errors.Is(err, overrides.ErrNone):
+		return nil, errors.New("the nodes already use their local policy files")
+	case err != nil:
+		return nil, err
+	}
+	response.Push = result.Push
+	response.Missed = append(response.Missed, result.Missed...)
+	if result.Newer != nil {
+		response.Newer, response.Effect = describe(result.Newer), Effect{}
 		return response, nil
 	}
+	if len(inClear) > 0 {
+		response.Effect.add("stored in plain text, because a policy uses it for more than looking up a row by a secret: " +
+			strings.Join(inClear, ", "))
+	}
+	if history := a.Store.History(); !p.DryRun && len(history) > 1 && !isRestorable(&history[1]) {
+		response.Effect.add(fmt.Sprintf("no rollback can restore push %d, because the history has no room for its files", history[1].Push))
+	}
+	response.Note = response.Effect.add()
+	return response, nil
+}
+
+// deniedFraction returns the fraction of the last minute's requests that were denied.
+func (a *api) deniedFraction(ctx context.Context) float64 {
+	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
+	defer cancel()
+	requests := a.Usage(ctx, nil).Requests
+	return float64(requests.Denied) / float64(max(requests.Allowed+requests.Denied, 1))
 }
 
 // addRunningPolicies adds which policies each member applies. Members with this node's digest apply

@@ -14,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -23,6 +24,10 @@ type fakeStore struct {
 	own    overrides.Running
 	last   *overrides.Record
 	others map[string]overrides.Running
+}
+
+func (fakeStore) Rulings(checks []transport.Check, _ []Record) []overrides.Ruling {
+	return make([]overrides.Ruling, len(checks))
 }
 
 func (s fakeStore) Running() overrides.Running  { return s.own }

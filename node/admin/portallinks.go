@@ -17,8 +17,23 @@ const (
 	defaultLinkTTL, maxLinkTTL = 30 * 24 * time.Hour, 400 * 24 * time.Hour
 )
 
+// customerOf reduces a bare value to its first reading, because a link is for one caller. err is that of
+// resolveSubject.
+func (a *api) customerOf(s *subject, err error) (*subject, error) {
+	first := s.readings[0]
+	switch attributes := s.attributes(); {
+	case err != nil || len(s.reached) > 0:
+	case len(attributes) > 1:
+		err = severalAttributes(s.text, attributes)
+	case len(first.Own) == 0 && len(a.Rules()) > 0 && !s.hasDirectChecks:
+		err = uncounted(first.noRule("", ""))
+	}
+	return &first, err
+}
+
 // createPortalLink creates a link that shows a customer their limits and usage, and nothing else.
 func (a *api) createPortalLink(o *ChangeRequest, s *subject, err error) (any, error) {
+	s, err = a.customerOf(s, err)
 	lasts := time.Duration(cmp.Or(o.ForMS, defaultLinkTTL.Milliseconds())) * time.Millisecond
 	isUnlimited := func(p *policy.Policy) bool { return len(s.Keys) > 0 && billing.HasUnlimitedPlan(p, s.Keys[0]) }
 	if none := uncounted(""); errors.As(err, &none) && slices.ContainsFunc(a.activePolicies(), isUnlimited) {
@@ -30,9 +45,6 @@ func (a *api) createPortalLink(o *ChangeRequest, s *subject, err error) (any, er
 		err = fmt.Errorf("%s matches several callers, but a customer page shows only one: specify a single caller", o.Key)
 	case lasts > maxLinkTTL:
 		err = fmt.Errorf("for_ms %d: a link can be valid for at most %d ms (400 days)", o.ForMS, maxLinkTTL.Milliseconds())
-	}
-	if err == nil && s.Keys[0] == s.unconfirmed {
-		err = errors.New("the key may be a secret: specify its attribute, as in user=42")
 	}
 	url, until := "", time.Now().Add(lasts)
 	if err == nil {
@@ -53,6 +65,7 @@ func (a *api) createPortalLink(o *ChangeRequest, s *subject, err error) (any, er
 // revoke revokes all portal links of a customer, on all nodes. The record lasts as long as any of
 // the links could.
 func (a *api) revoke(o *ChangeRequest, s *subject, err error) (any, error) {
+	s, err = a.customerOf(s, err)
 	if unclear := ambiguous(""); errors.As(err, &unclear) {
 		return nil, err
 	}
@@ -63,9 +76,9 @@ func (a *api) revoke(o *ChangeRequest, s *subject, err error) (any, error) {
 	// The policies may have changed since the link was created, so its key may be the literal text,
 	// however they read it today. The text may be a secret, so only its hash is stored.
 	var keys []string
-	for _, r := range a.recordsToStore(s, overrides.Revocation) {
+	for _, key := range s.Keys {
 		if s.ofPolicy || len(s.reached) > 0 {
-			keys = append(keys, r.Key)
+			keys = append(keys, key)
 		}
 	}
 	shown := o.Key // only for the response

@@ -1,11 +1,13 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -28,6 +30,9 @@ type Reach struct {
 	Note string `json:"note,omitempty"`
 	// Region is where Callers and Share were counted, if the cluster is joined with other regions.
 	Region string `json:"region,omitempty"`
+	// Records and Effect are those of the change in the query, if it has one.
+	Records []Record `json:"records,omitempty"`
+	Effect  Effect   `json:"effect,omitzero"`
 }
 
 // sampleTime is how long the nodes sample senders before the callers of a shared key are counted.
@@ -39,12 +44,17 @@ func (a *api) reach(r *http.Request) (any, error) {
 		return nil, err
 	}
 	s, unresolved := a.resolveSubject(ctx, key)
-	if err := a.checkIntended(r.URL.Query(), &s, unresolved); err != nil {
+	query := r.URL.Query()
+	o := ChangeRequest{Key: key}
+	o.Policy, o.Rule = a.splitRule(query.Get("policy"), query.Get("rule"), s.programs)
+	intended, err := a.planIntended(query, &o, &s, unresolved)
+	if err != nil {
 		return nil, err
 	}
+	effect := a.effectOf(intended)
 	var note string
-	if query := r.URL.Query(); query.Get("counters") == "true" {
-		note = s.sharedCountersNote(&ChangeRequest{Policy: query.Get("policy"), Rule: query.Get("rule")})
+	if query.Get("counters") == "true" {
+		note = s.sharedCountersNote(&o)
 		if s.onlySharesCounters() {
 			s, _ = a.resolveSubject(ctx, string(s.Derived[0].Key))
 		}
@@ -62,9 +72,10 @@ func (a *api) reach(r *http.Request) (any, error) {
 
 	reach := Reach{Key: a.keyToStore(&s, s.Keys[0]), Callers: len(s.callers()), Share: a.shareOf(ctx, &s, &live), Note: note}
 	reach.Region = a.region()
-	if query := r.URL.Query(); s.Group && query.Get("idle") == "true" {
-		scope := ChangeRequest{Policy: query.Get("policy"), Rule: query.Get("rule")}
-		reach.Callers = max(reach.Callers, len(a.findGroup(&s, s.groupLimits(&scope)).rules))
+	reach.Records, reach.Effect = intended.pending, effect
+	reach.Effect.add(note)
+	if s.Group && query.Get("idle") == "true" {
+		reach.Callers = max(reach.Callers, len(a.findGroup(&s, s.groupLimits(&o)).rules))
 	}
 	if hidesCallers {
 		reach.Callers = max(reach.Callers, callersAmong(live.Senders))
@@ -80,24 +91,30 @@ func (a *api) reach(r *http.Request) (any, error) {
 	return reach, nil
 }
 
-// checkIntended returns the error with which the change in a query would be refused. Without one, it
-// returns nil: the change itself then reports what is wrong with a key.
-func (a *api) checkIntended(query url.Values, s *subject, unresolved error) error {
+// planIntended returns the change in a query, or the error with which it would be refused. If the query has
+// none, the change is empty.
+func (a *api) planIntended(query url.Values, o *ChangeRequest, s *subject, unresolved error) (*change, error) {
 	kind := query.Get("kind")
-	if kind == "" {
-		return nil
+	switch {
+	case kind == "" && query.Get("idle") == "true":
+		return &change{request: o, subject: s, probes: a.probesOf(s, o)}, nil
+	case kind == "":
+		return &change{}, nil
+	case kind != overrides.Override && kind != overrides.Block:
+		return nil, fmt.Errorf("kind %.20q: want override or block", kind)
 	}
-	if kind != overrides.Override && kind != overrides.Block {
-		return fmt.Errorf("kind %.20q: want override or block", kind)
-	}
-	o := ChangeRequest{
-		Key: query.Get("key"), Policy: query.Get("policy"), Rule: query.Get("rule"),
-		Limits: query["limit"], KeepOthers: query.Get("keep_others") == "true",
+	o.Limits = query["limit"]
+	o.KeepOthers = query.Get("keep_others") == "true"
+	o.OnTop = query.Get("on_top") == "true"
+	var err error
+	o.ForMS, err = strconv.ParseInt(cmp.Or(query.Get("for_ms"), "0"), 10, 64)
+	if err != nil || o.ForMS < 0 || o.ForMS > MaxFor.Milliseconds() {
+		return nil, fmt.Errorf("for_ms must be between 0 (no expiry) and %d (ten years)", MaxFor.Milliseconds())
 	}
 	if err := checkNamesSomebody(o.Key); err != nil {
-		return err
+		return nil, err
 	}
-	return a.checkSet(kind, &o, s, unresolved)
+	return a.planSet(kind, o, s, unresolved)
 }
 
 // needsSample reports whether a sample of the current traffic may show more callers behind a subject.

@@ -38,11 +38,12 @@ func (a *api) listRecords(w http.ResponseWriter, r *http.Request) {
 	out := bufio.NewWriter(w)
 	defer out.Flush()
 	fmt.Fprint(out, `{"records":[`)
-	err = writeRecords(out, page.Records, "")
+	m := newMatcher(a.Store, a.activePolicies())
+	err = writeRecords(out, m, page.Records, "")
 	for err == nil && !paged && page.Next != "" {
 		page, err = a.Store.Page(page.Next, limit)
 		if err == nil {
-			err = writeRecords(out, page.Records, ",")
+			err = writeRecords(out, m, page.Records, ",")
 		}
 	}
 	if err != nil { // the client has gone
@@ -56,9 +57,9 @@ func (a *api) listRecords(w http.ResponseWriter, r *http.Request) {
 }
 
 // writeRecords writes records with commas between them, and separator before the first.
-func writeRecords(w io.Writer, records []overrides.Record, separator string) error {
+func writeRecords(w io.Writer, m *matcher, records []overrides.Record, separator string) error {
 	for i := range records {
-		text, err := json.Marshal(&records[i])
+		text, err := json.Marshal(m.listed(&records[i]))
 		if err != nil {
 			return err
 		}

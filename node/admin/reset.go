@@ -24,7 +24,9 @@ type resetTally struct {
 	direct, spared []transport.Check
 	slots          slotCount
 	pauseNote      string
-	hasRule        bool // a rule's counter is among them
+	// spenders are the readings of a bare value that had spent something.
+	spenders []string
+	hasRule  bool // a rule's counter is among them
 }
 
 // reset resets the subject's counters: under the limits that count it, and under those in the request.
@@ -55,7 +57,11 @@ func (a *api) reset(o *ChangeRequest, s *subject, unresolved error) (any, error)
 	g := a.findGroup(s, append(s.groupLimits(o), named...))
 	t := resetTally{callers: map[string]bool{}}
 	for batch := range g.batches() {
-		a.resetBatch(o, a.countersToReset(o, s, batch, named, &t), &t)
+		peeks := a.countersToReset(o, s, batch, named, &t)
+		if len(s.readings) > 1 && !s.Group {
+			t.spenders = firstDistinct(a.withHits(peeks), func(c transport.Check) string { return withoutRule(c.Key) })
+		}
+		a.resetBatch(o, peeks, &t)
 	}
 	if s.Group && len(named) > 0 {
 		// The pattern itself was tried as a key too.
@@ -91,6 +97,11 @@ func (t *resetTally) directNote(s *subject) string {
 	return ""
 }
 
+// namesDirectLimits reports whether the limits in a reset tell that its bare value is the key of direct checks.
+func (o *ChangeRequest) namesDirectLimits(s *subject) bool {
+	return len(o.Limits) > 0 && o.allowsDirect(s) && s.place != anywhere && !policy.HasAttribute(s.text)
+}
+
 // onlySharesCounters reports whether rules count the subject only by what follows from it.
 func (s *subject) onlySharesCounters() bool { return len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group }
 
@@ -113,7 +124,11 @@ func (a *api) countersToReset(o *ChangeRequest, s, batch *subject, named []trans
 	if t.spared == nil {
 		t.spared = spared
 	}
-	return append(a.limitsOf(batch, o), sent...)
+	if o.namesDirectLimits(s) {
+		return sent
+	}
+	peeks := append(a.limitsOf(batch, o), sent...)
+	return append(peeks, a.dormantCounters(batch, o, peeks)...)
 }
 
 func (a *api) resetBatch(o *ChangeRequest, peeks []transport.Check, t *resetTally) {
@@ -148,10 +163,12 @@ func (a *api) resetOnlyPause(o *ChangeRequest, s *subject, reason error) (Reset,
 		if err := a.refuseUnknownRule(o, s); err != nil {
 			return Reset{}, err
 		}
-		advice := cmp.Or(a.narrowerNote(s, o), "if the checks carry their own limits, specify those limits too")
+		advice := cmp.Or(joinNotes(a.narrowerNotes(s, o)...), s.codeKeyHint(), "if the checks carry their own limits, specify those limits too")
 		return Reset{}, fmt.Errorf("%w; %s", reason, advice)
 	}
-	return Reset{Key: o.Key, Note: cmp.Or(note, "nothing was spent"), Region: a.region()}, nil
+	response := Reset{Key: o.Key, Region: a.region()}
+	response.addNote(cmp.Or(note, "nothing was spent"))
+	return response, nil
 }
 
 func nothingToReset(o *ChangeRequest, g *group) error {
@@ -167,24 +184,30 @@ func nothingToReset(o *ChangeRequest, g *group) error {
 
 func (a *api) describeReset(o *ChangeRequest, g *group, t *resetTally) Reset {
 	s := g.subject
-	r := Reset{Key: s.Keys[0], Limits: t.limits, Note: s.sharedCountersNote(o), Region: a.region()}
+	r := Reset{Key: s.Keys[0], Limits: t.limits, Region: a.region()}
+	r.Effect = a.effectOf(&change{request: o, subject: s, probes: a.probesOf(s, o)})
+	r.addNote(s.sharedCountersNote(o))
 	switch {
 	case s.Group:
 		r.Callers = len(t.callers)
 		if len(t.direct) > 0 && !t.hasRule {
 			r.Key = a.directOverride(s).Key
 		}
-	case len(t.direct) > 0 && len(o.Limits) == 0 && t.direct[0].Limits[0].Rule == transport.Inline:
+	case o.namesDirectLimits(s), len(t.direct) > 0 && len(o.Limits) == 0 && t.direct[0].Limits[0].Rule == transport.Inline:
 		r.Key = a.directOverride(s).Key
+	case len(t.spenders) == 1:
+		r.Key = t.spenders[0]
 	case s.onlySharesCounters():
 		r.Key = string(s.Derived[0].Key)
 	}
-	r.addNote(a.blockNote(r.Key))
 	if len(t.spared) > 0 {
 		r.addNote("the direct checks of " + keysOf(t.spared) + " are not reset: add --direct for those")
 	}
 	if r.Key == s.Keys[0] || len(t.direct) == 0 {
-		r.addNote(a.narrowerNote(s, o))
+		r.addNote(a.narrowerNotes(s, o)...)
+	}
+	if len(t.spenders) > 1 {
+		r.addNote("this resets " + listOf(t.spenders) + ": to reset only one, specify NAME=VALUE or --direct")
 	}
 	r.addNote(g.doubt)
 	r.addNote(s.unknownRulesNote(o))
@@ -222,7 +245,7 @@ func (t *resetTally) failure(g *group) error {
 	return nil
 }
 
-func (r *Reset) addNote(note string) { r.Note = joinNotes(r.Note, note) }
+func (r *Reset) addNote(notes ...string) { r.Note = r.Effect.add(notes...) }
 
 // sharedCountersNote names the counters that a reset takes although they are not the subject's own,
 // or returns "".

@@ -179,6 +179,12 @@ type Explanation struct {
 	Narrower []inspect.NarrowerRule `json:"narrower,omitempty"`
 	// the overrides and blocks of the keys by which this caller is counted
 	Operators []Record `json:"operators,omitempty"`
+	// Reasons say why the rules that tell callers apart apply to this one, or why they do not.
+	Reasons []inspect.Reason `json:"reasons,omitempty"`
+	// PartlyBlocked has the blocks that deny some of the caller's requests, such as that of a customer's API key.
+	PartlyBlocked []Record `json:"partly_blocked,omitempty"`
+	// Hint suggests another key if this one seems mistaken.
+	Hint string `json:"hint,omitempty"`
 	// the tenants that were cut back in the last minute under the caller's fair limits
 	CutBack []node.CutBackTenant `json:"cut_back,omitempty"`
 }
@@ -203,8 +209,9 @@ type ChangeResult struct {
 	// because no rule counts by the key.
 	Reached *int     `json:"reached,omitempty"`
 	Missed  []string `json:"missed"`          // nodes that did not respond
-	Older   []string `json:"older,omitempty"` // released, but no longer set
-	Note    string   `json:"note,omitempty"`  // what the operator may not expect
+	Older   []string `json:"older,omitempty"` // nodes whose release cannot apply the change
+	Note    string   `json:"note,omitempty"`  // the notes of Effect in one text
+	Effect  Effect   `json:"effect"`
 	// Superseded says that a concurrent change has won. Note names it.
 	Superseded bool `json:"superseded,omitempty"`
 	// Remains says that another override or block applies after a removal. Note names it.
@@ -220,6 +227,7 @@ type Reset struct {
 	Reached *int   `json:"reached,omitempty"` // how many callers of the last minute the key names
 	Note    string `json:"note,omitempty"`    // names the counters that others share, and what was not reset
 	Region  string `json:"region,omitempty"`  // as in ChangeResult
+	Effect  Effect `json:"effect,omitzero"`
 
 	// Callers is how many callers of a network or a wildcard were reset, including idle ones.
 	Callers int `json:"callers,omitempty"`
@@ -256,7 +264,10 @@ type Pushed struct {
 	Missed []string `json:"missed"`          // nodes that did not respond
 	Older  []string `json:"older,omitempty"` // released, but no longer set
 	Newer  string   `json:"newer,omitempty"` // a concurrent push by another operator, which is now active
-	Note   string   `json:"note,omitempty"`  // what the operator may not expect
+	Note   string   `json:"note,omitempty"`  // the notes of Effect in one text
+	Effect Effect   `json:"effect,omitzero"`
+	// Restores is set in the response to a rollback: the restored push, or 0 for the nodes' own files.
+	Restores *int64 `json:"restores,omitempty"`
 }
 
 // A LastPush is the last push, or its removal.

@@ -15,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/codekey"
 )
 
 // This file starts and stops shadow mode, and reports it.
@@ -42,34 +43,53 @@ func (a *api) startShadow(r *http.Request) (any, error) {
 	if o.ForMS < 1 || o.ForMS > MaxFor.Milliseconds() {
 		return nil, fmt.Errorf("for_ms %d: must be between 1 and %d (ten years), because shadow mode always ends", o.ForMS, MaxFor.Milliseconds())
 	}
-	record := Record{Kind: overrides.Shadow, Key: overrides.ShadowKey, Policy: o.Policy, Rule: o.Rule, Expires: time.Now().UnixMilli() + o.ForMS}
+	u := a.usageOfRules(r.Context())
+	o.Policy, o.Rule = a.splitRule(o.Policy, o.Rule, u.Programs)
+	record := Record{
+		Kind: overrides.Shadow, Key: overrides.ShadowKey, Policy: o.Policy, Rule: o.Rule,
+		Reason: o.Reason, Author: o.Author, Expires: time.Now().UnixMilli() + o.ForMS,
+	}
 	if err := a.checkShadowHasEffect(r.Context(), &record); err != nil {
 		return nil, err
 	}
-	response, err := a.store([]Record{record}, o.Reason, o.Author)
-	if err == nil {
-		response.addNote(a.stillEnforcedNote(r.Context(), &record))
-	}
-	return response, err
+	return a.put(a.planShadows([]Record{record}, &u))
 }
 
-// stillEnforcedNote says what a shadow mode that sounds complete leaves out, or returns "".
-func (a *api) stillEnforcedNote(ctx context.Context, record *Record) string {
-	isStarted := func(policy string) bool {
-		return slices.ContainsFunc(a.shadows(), func(r Record) bool { return r.Policy == policy && r.Rule == "" })
-	}
+// usageOfRules returns the rules and limits that checks have sent. It does not wait for a slow member.
+func (a *api) usageOfRules(ctx context.Context) Usage {
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
-	u := a.Usage(ctx, []Record{{Key: overrides.ShadowKey}}) // only a report about a key has the sent limits
-	isForAllRules := record.Policy == "" && record.Rule == ""
-	hasRules := len(a.activePolicies()) > 0 || len(u.Programs) > 0
-	switch {
-	case record.Policy == DirectPolicy && hasRules && !isStarted(""):
-		return "this leaves out the rules of policies and middleware: for those, start it without --direct"
-	case isForAllRules && !isStarted(DirectPolicy) && (hasInlineKeys(&u) || len(u.SentLimits) > 0 || len(u.Missing) > 0):
-		return directShadowAdvice
+	return a.Usage(ctx, []Record{{Key: overrides.ShadowKey}}) // only a report about a key has the sent limits
+}
+
+func (a *api) planShadows(records []Record, u *Usage) *change {
+	return &change{requested: records, pending: records, probes: a.probesOfRules(u.Programs), usage: u}
+}
+
+// shadowNotes is the part of an Effect that says what a change of shadow mode leaves as it is.
+func (a *api) shadowNotes(c *change, outcomes []outcome) (notes []string) {
+	r, u := &c.requested[0], c.usage
+	if r.Removed {
+		rest := slices.DeleteFunc(a.shadows(), func(active Record) bool { return hasIdentity(c.pending, &active) })
+		if len(rest) > 0 {
+			notes = append(notes, "still in shadow mode: "+shadowScopes(rest))
+		}
+		return notes
 	}
-	return ""
+	scope := ChangeRequest{Policy: r.Policy, Rule: r.Rule}
+	mayHaveDirect := hasInlineKeys(u) || len(u.SentLimits) > 0 || len(u.Missing) > 0
+	for _, o := range outcomes {
+		switch l := &o.check.Limits[0]; {
+		case o.after.InShadow:
+		case o.isDirect() && scope.isForAllRules() && mayHaveDirect:
+			notes = append(notes, directShadowAdvice)
+		case l.Text == transport.Blocked && scope.matchesRule(l.Policy, l.Rule):
+			notes = append(notes, fmt.Sprintf("rule %q still denies, because it has limits: blocked. To lift that, specify the rule", l.Rule))
+		case l.Text != transport.Blocked && r.Policy == DirectPolicy:
+			notes = append(notes, "this leaves out the rules of policies and middleware: for those, start it without --direct")
+		}
+	}
+	return append(notes, a.awaitedRuleNote(r, u.Programs))
 }
 
 const directShadowAdvice = "direct checks, which carry their own limits, are still enforced. " +
@@ -77,7 +97,8 @@ const directShadowAdvice = "direct checks, which carry their own limits, are sti
 
 // checkShadowHasEffect returns an error unless the record covers a limit that can deny.
 func (a *api) checkShadowHasEffect(ctx context.Context, record *Record) error {
-	if record.Policy == DirectPolicy {
+	isInCode := record.Policy == codekey.Policy || (record.Policy == "" && record.Rule != "" && len(a.activePolicies()) == 0)
+	if record.Policy == DirectPolicy || isInCode {
 		return nil // they can arrive at any time
 	}
 	limits := limitsOfRules(a.activePolicies())
@@ -118,24 +139,25 @@ func (a *api) stopShadow(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	u := a.usageOfRules(r.Context())
+	o.Policy, o.Rule = a.splitRule(o.Policy, o.Rule, u.Programs)
 	var removals []Record
 	for _, active := range a.shadows() {
 		hasPolicy := o.Policy == "" || o.Policy == active.Policy
 		if hasPolicy && (o.Rule == "" || o.Rule == active.Rule) {
-			removals = append(removals, Record{Kind: active.Kind, Key: active.Key, Policy: active.Policy, Rule: active.Rule, Removed: true})
+			removals = append(removals, Record{
+				Kind: active.Kind, Key: active.Key, Policy: active.Policy, Rule: active.Rule,
+				Reason: o.Reason, Author: o.Author, Removed: true,
+			})
 		}
 	}
 	if len(removals) == 0 && len(a.shadows()) == 0 {
 		return nil, errors.New("no rule is in shadow mode")
 	}
 	if len(removals) == 0 {
-		return nil, fmt.Errorf("shadow mode was not started for %s, but for %s", ShadowScope(o.Policy, o.Rule), a.shadowScopes())
+		return nil, fmt.Errorf("shadow mode was not started for %s, but for %s", ShadowScope(o.Policy, o.Rule), shadowScopes(a.shadows()))
 	}
-	response, err := a.store(removals, o.Reason, o.Author)
-	if err == nil && len(a.shadows()) > 0 {
-		response.addNote("still in shadow mode: " + a.shadowScopes())
-	}
-	return response, err
+	return a.put(a.planShadows(removals, &u))
 }
 
 func (a *api) shadows() []Record { return shadowsOf(a.Store) }
@@ -144,8 +166,8 @@ func shadowsOf(store RecordStore) []Record {
 	return slices.DeleteFunc(store.OfKey(overrides.ShadowKey), func(r Record) bool { return r.Kind != overrides.Shadow })
 }
 
-func (a *api) shadowScopes() string {
-	return strings.Join(firstDistinct(a.shadows(), func(r Record) string { return ShadowScope(r.Policy, r.Rule) }), " and ")
+func shadowScopes(shadows []Record) string {
+	return strings.Join(firstDistinct(shadows, func(r Record) string { return ShadowScope(r.Policy, r.Rule) }), " and ")
 }
 
 // ShadowScope names the rules that a policy and a rule select. Either may be empty.
@@ -170,7 +192,7 @@ func ShadowFaults(store RecordStore, policies []*policy.Policy) (faults []Fault)
 			text += " (" + strings.Join(strings.Fields(who), " ") + ")"
 		}
 		hasRule := slices.ContainsFunc(limitsOfRules(policies), func(l transport.Limit) bool { return r.Shadows(&l) })
-		if hasRule || len(policies) == 0 || r.Policy == DirectPolicy {
+		if hasRule || len(policies) == 0 || r.Policy == DirectPolicy || r.Policy == codekey.Policy {
 			text += ". Its limits deny nothing. To enforce them now, run stint shadow stop."
 		} else {
 			text += ". It matches no rule of this node's policies, so it switches off none of their limits. " +
@@ -181,23 +203,9 @@ func ShadowFaults(store RecordStore, policies []*policy.Policy) (faults []Fault)
 	return faults
 }
 
-// shadowNote says that an override cannot deny yet, or returns "".
-func (a *api) shadowNote(r *Record, s *subject) string {
-	for _, shadow := range a.shadows() {
-		isInShadow := func(rule overriddenRule) bool { return rule.isAffected && shadow.Shadows(&rule.limits[0]) }
-		if !r.IsUnlimited() && slices.ContainsFunc(s.overriddenRules(r), isInShadow) {
-			return "it denies nothing while " + ShadowScope(shadow.Policy, shadow.Rule) + " is in shadow mode"
-		}
-	}
-	return ""
-}
-
 // markShadows marks the limits of an explanation that are in shadow mode, and adds the records that say so.
-// sent are the limits that checks have carried.
-func (a *api) markShadows(e *Explanation, sent []transport.Limit) {
-	if slices.ContainsFunc(e.Operators, func(r Record) bool { return r.Kind == overrides.Block }) {
-		return // the block decides
-	}
+// sent are the limits that checks have carried. isBlocked says under which limits a block decides.
+func (a *api) markShadows(e *Explanation, sent []transport.Limit, isBlocked []bool) {
 	for _, shadow := range a.shadows() {
 		applies := false
 		for i := range e.Limits {
@@ -207,7 +215,7 @@ func (a *api) markShadows(e *Explanation, sent []transport.Limit) {
 			if l.Rule == transport.Inline || slices.ContainsFunc(sent, isSame) {
 				limit.Policy, limit.Rule = "", transport.Inline // a descriptor's own limit follows direct checks
 			}
-			if shadow.Shadows(&limit) {
+			if shadow.Shadows(&limit) && !isBlocked[i] {
 				l.Shadow, applies = true, true
 			}
 		}

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
@@ -30,12 +28,16 @@ type subject struct {
 	hasAllSent bool
 	// hasDirectChecks reports that any key has had a direct check since the nodes started.
 	hasDirectChecks bool
-	// direct are the limits of this caller's direct checks. Only an override looks them up.
-	direct []transport.Limit
 	// ofPolicy reports that Keys are attributes of a policy, and not inline keys of checks.
 	ofPolicy bool
-	// unconfirmed is the one of Keys that is only the operator's text, and may be a secret.
-	unconfirmed string
+	// readings are the callers that the text stands for, of which the subject is the union. A reading has none.
+	readings []subject
+	// place is where a reading's keys occur.
+	place place
+	// mayBeSecret says that the text is a bare value that must not be stored or logged.
+	mayBeSecret bool
+	// similar is a known caller whose key differs only in case, or "".
+	similar string
 }
 
 // records returns a record of a kind for each of the subject's keys.
@@ -51,22 +53,6 @@ func (s *subject) records(kind string) (list []overrides.Record) {
 	return list
 }
 
-// recordsToStore is like records, but has a hash in place of a key that may be a secret.
-func (a *api) recordsToStore(s *subject, kind string) []overrides.Record {
-	records := s.records(kind)
-	for i := range records {
-		records[i].Key = a.keyToStore(s, records[i].Key)
-	}
-	return records
-}
-
-func (a *api) keyToStore(s *subject, key string) string {
-	if key == s.unconfirmed {
-		return a.Hash(key)
-	}
-	return key
-}
-
 // callers returns the callers of the last minute. Doors and programs may name one caller in several
 // ways.
 func (s *subject) callers() (keys []string) {
@@ -78,7 +64,7 @@ func (s *subject) callers() (keys []string) {
 			if at.Addr().Is4() {
 				key = "ip=" + at.Addr().String()
 			}
-		} else if (key == s.text || slices.Contains(s.PlainKeys, key)) && !s.Group {
+		} else if !s.Group {
 			key = s.Keys[0]
 		}
 		if !slices.Contains(keys, key) {
@@ -86,61 +72,6 @@ func (s *subject) callers() (keys []string) {
 		}
 	}
 	return keys
-}
-
-// resolveSubject finds the callers that a text names. An error says why it matches nobody, or that
-// it is ambiguous. The subject then includes all candidates.
-func (a *api) resolveSubject(ctx context.Context, text string) (s subject, err error) {
-	text = withoutRule([]byte(strings.TrimSpace(text)))
-	list := a.Callers(text)
-	if listed := slices.DeleteFunc(slices.Clone(list), func(n policy.Named) bool { return !n.Listed }); len(listed) == 1 {
-		list = listed
-	}
-	if len(list) == 1 && (list[0].Attribute == "" || list[0].Listed) {
-		found, u := a.candidates(ctx, text, list)
-		found[0].ofPolicy = true
-		return found[0], a.validateSubject(ctx, &found[0], &u, true)
-	}
-	// It may be the value of an attribute, or an inline key.
-	list = append(list, policy.Named{Keys: []string{text}, Group: strings.Contains(text, "*") && !isQuoted(text)})
-	found, u := a.candidates(ctx, text, list)
-	seen := slices.DeleteFunc(slices.Clone(found), func(f subject) bool { return len(f.reached) == 0 })
-	if possible := slices.DeleteFunc(slices.Clone(found), func(f subject) bool { return f.Unlisted }); len(possible) > 1 {
-		found = possible
-	}
-	literal := &found[len(found)-1]
-	secrets := slices.DeleteFunc(slices.Clone(found), func(f subject) bool { return !f.Secret })
-	if len(secrets) > 0 && !literal.Group {
-		literal.unconfirmed = text
-	}
-	network, near := caller.NearNetwork(text)
-	switch {
-	case len(seen) > 1 && seen[1].Attribute != "":
-		return mergeSubjects(seen), severalAttributes(text, seen)
-	case len(seen) > 0:
-		return mergeSubjects(seen), nil
-	case near && len(found) > 1:
-		return mergeSubjects(found), fmt.Errorf("%w. If this is a caller's name, use %s",
-			invalidAddress(text, text), found[0].Keys[0])
-	case near && (network != "" || !hasInlineKeys(&u)):
-		return *literal, invalidAddress(text, text)
-	case len(found) == 1:
-		s = *literal
-	case len(found) == 2 && hasInlineKeys(&u):
-		s = mergeSubjects(found)
-	case len(found) == 2:
-		s = found[0]
-	case hasInlineKeys(&u):
-		s = mergeSubjects(append([]subject{*literal}, secrets...))
-		for _, f := range found[:len(found)-1] {
-			if !f.Secret {
-				s.Others, s.Terms = append(s.Others, f.Own...), append(s.Terms, f.Terms...)
-			}
-		}
-	default:
-		return mergeSubjects(found), severalAttributes(text, found)
-	}
-	return s, a.validateSubject(ctx, &s, &u, false)
 }
 
 func severalAttributes(text string, list []subject) error {
@@ -161,34 +92,6 @@ func (a ambiguous) Error() string { return string(a) }
 func isQuoted(text string) bool {
 	_, _, quoted := caller.Unquote(text[strings.IndexByte(text, '=')+1:])
 	return quoted
-}
-
-// candidates returns the subjects that a text may name, with their usage in the last minute.
-func (a *api) candidates(ctx context.Context, text string, list []policy.Named) (found []subject, u Usage) {
-	var all []overrides.Record
-	for _, n := range list {
-		f := subject{text: text, Named: n, ofPolicy: n.Attribute != ""}
-		found, all = append(found, f), append(all, f.spellings()...)
-	}
-	var asWritten []overrides.Record
-	if len(list) == 1 && text != list[0].Keys[0] {
-		asWritten = []overrides.Record{{Key: text}} // a program may send a secret in plain text
-	}
-	u = a.Usage(ctx, append(all, asWritten...))
-	for i := range found {
-		f := &found[i]
-		f.programs = u.Programs
-		f.sent = u.SentLimits
-		f.hasAllSent = u.HasAllSentLimits
-		f.hasDirectChecks = hasInlineKeys(&u)
-		applies := overrides.Applies(append(f.spellings(), asWritten...))
-		for _, e := range u.Entries {
-			if applies(e.Key) {
-				f.reached = append(f.reached, e)
-			}
-		}
-	}
-	return found, u
 }
 
 // spellings returns records that match the subject's keys in a usage report.
@@ -219,7 +122,7 @@ func (a *api) validateSubject(ctx context.Context, s *subject, u *Usage, known b
 				"specify the full value", s.text)
 		}
 	}
-	if len(s.Own) > 0 || len(a.Rules()) == 0 {
+	if len(s.Own) > 0 || len(a.Rules()) == 0 || s.hasReading(inCode) {
 		return nil
 	}
 	if !known {
@@ -276,6 +179,7 @@ func invalidAddress(text, value string) error {
 // mergeSubjects combines subjects into one.
 func mergeSubjects(list []subject) (s subject) {
 	s = list[0]
+	s.readings = list
 	for _, other := range list[1:] {
 		s.Keys = slices.Concat(s.Keys, other.Keys)
 		s.Own, s.Possible = slices.Concat(s.Own, other.Own), slices.Concat(s.Possible, other.Possible)
@@ -284,7 +188,6 @@ func mergeSubjects(list []subject) (s subject) {
 		s.PlainKeys = slices.Concat(s.PlainKeys, other.PlainKeys)
 		s.reached, s.Group = slices.Concat(s.reached, other.reached), s.Group || other.Group
 		s.BlockedBy = cmp.Or(s.BlockedBy, other.BlockedBy)
-		s.unconfirmed = cmp.Or(s.unconfirmed, other.unconfirmed)
 	}
 	return s
 }
@@ -300,80 +203,6 @@ func (a *api) hasKeysLike(ctx context.Context, text string) bool {
 	return len(a.Usage(ctx, []overrides.Record{{Key: strings.TrimSpace(name) + "=*", Group: true}}).Entries) > 0
 }
 
-// patternHint returns a correction if the text looks like a pattern in another syntax. It returns
-// "" if it does not, or if a caller has exactly this name.
-func (s *subject) patternHint() string {
-	text := s.text
-	m := caller.FindForeignSyntax(text[strings.IndexByte(text, '=')+1:])
-	if m == nil || len(s.reached) > 0 || strings.Contains(text, `="`) {
-		return ""
-	}
-	name, _, named := strings.Cut(text, "=")
-	if named {
-		name += "="
-	} else {
-		name = ""
-	}
-	repair := "specify each caller separately, or use a wildcard: " + name + "corp-*"
-	if len(m.Values) > 0 && !m.Not {
-		repair = "to match several callers, specify each separately: " + name + strings.Join(m.Values, ", "+name)
-	}
-	return fmt.Sprintf("this matches a single caller whose name contains %s; %s", m.Mark, repair)
-}
-
-// peeks returns peeks at the limits of the rules that count the subject, including those of programs.
-// For a group it covers the callers in s.reached.
-func (a *api) peeks(s *subject) (list []transport.Check) {
-	if !s.Group {
-		list = slices.Concat(s.Own, s.Derived)
-		for _, p := range s.programs {
-			for _, key := range s.keysInProgram(p) {
-				list = append(list, a.peeksOfProgram(p, key)...)
-			}
-		}
-		return list
-	}
-	seen := map[string]bool{}
-	for _, e := range s.reached {
-		for _, p := range s.programs {
-			if p.Policy == e.Policy && p.Rule == e.Rule.Rule {
-				list = append(list, a.peeksOfProgram(p, e.Key)...)
-			}
-		}
-		if seen[e.Key] {
-			continue
-		}
-		seen[e.Key] = true
-		for _, n := range a.Callers(e.Key) {
-			if e.Policy == "" && n.Attribute != "" {
-				continue // the key 42 of a direct check is not the caller user=42
-			}
-			list = append(list, n.Own...)
-			s.Terms = append(s.Terms, n.Terms...)
-		}
-	}
-	return list
-}
-
-// keysInProgram returns the keys under which a program's rule may count a single caller. An IPv6 caller
-// has a whole /64, but the store of a library counts each address in it by itself.
-func (s *subject) keysInProgram(p Program) []string {
-	keys := slices.Clone(s.Keys)
-	addIfIPv6 := func(key string) {
-		address, err := netip.ParseAddr(strings.TrimPrefix(key, "ip="))
-		if key = "ip=" + address.String(); err == nil && address.Is6() && !slices.Contains(keys, key) {
-			keys = append(keys, key)
-		}
-	}
-	addIfIPv6(s.text)
-	for _, e := range s.reached {
-		if e.Policy == p.Policy && e.Rule.Rule == p.Rule {
-			addIfIPv6(e.Key)
-		}
-	}
-	return keys
-}
-
 // keepBusiest reduces a group to its busiest callers.
 func (s *subject) keepBusiest(callers int) {
 	kept := map[string]bool{}
@@ -383,30 +212,4 @@ func (s *subject) keepBusiest(callers int) {
 		}
 		return !kept[e.Key]
 	})
-}
-
-// peeksOfProgram returns a peek at each limit that a program's rule has for a key.
-func (a *api) peeksOfProgram(p Program, key string) (list []transport.Check) {
-	c := transport.Check{Key: caller.AppendOfRule(nil, p.Policy, p.Rule, []byte(key))}
-	_, _, at := caller.CutRule(c.Key)
-	c.Caller = uint16(at)
-	c.Limits = p.limits()
-	if len(c.Limits) > 0 {
-		a.Override(&c)
-	}
-	for i := range c.Limits {
-		list = append(list, transport.Check{Key: c.Key, Limits: c.Limits[i : i+1]})
-	}
-	return list
-}
-
-func (p *Program) limits() (limits []transport.Limit) {
-	for _, text := range p.Limits {
-		if l, err := bucket.Parse(text); err == nil { // a later release may know other limits
-			limit := transport.NewLimit(p.Policy, p.Rule, l)
-			limit.Share()
-			limits = append(limits, limit)
-		}
-	}
-	return limits
 }

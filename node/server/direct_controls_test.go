@@ -267,14 +267,16 @@ func TestControlsReachAnIdleCallerOfAProgramsRule(t *testing.T) {
 	}
 	for typed, key := range map[string]string{"2001:db8::1": "ip=2001:db8::/64", "key=org:7": "key=org:7"} {
 		remaining("POST /login", key, 4)
-		x.order("PUT /v1/overrides", `{"key":"`+typed+`","rule":"login","limits":["50/1h"]}`, "400 ", "POST /login")
+		x.order("PUT /v1/overrides", `{"key":"`+typed+`","rule":"login","limits":["50/1h"]}`, "200 ", "no node knows", "POST /login")
 		x.order("PUT /v1/overrides", `{"key":"`+typed+`","rule":"POST /login","limits":["50/1h"]}`, "200 ")
 		remaining("POST /login", key, 48)
 		remaining("all", key, 4)
 		x.order("PUT /v1/reset", `{"key":"`+typed+`"}`, "200 ")
 		remaining("POST /login", key, 49)
 	}
-	x.order("PUT /v1/overrides", `{"key":"42","limits":["50/1h"]}`, "400 ", "stint top")
+	x.order("PUT /v1/overrides", `{"key":"user=42","rule":"all","limits":["50/1h"]}`, "400 ", "specify key=42", "stint top")
+	x.order("PUT /v1/overrides", `{"key":"42","limits":["50/1h"]}`, "200 ")
+	remaining("all", "key=42", 49)
 }
 
 func TestAResetOfDirectChecksLeavesUsersOfTheSameName(t *testing.T) {

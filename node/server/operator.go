@@ -194,6 +194,7 @@ func (s *Server) newReporter() *status.Reporter {
 		IsHistoryReplicated: s.history.IsReplicated,
 		BudgetFaults:        s.budgetFaults,
 		SaveFaults:          s.saveFaults,
+		LossFaults:          s.lossFaults,
 		PolicyFaults:        s.policyFaults,
 		RefusalFaults:       s.refusalFaults,
 		ProxyStats:          s.proxyStats,
@@ -214,6 +215,7 @@ func (s *Server) policyFaults() []admin.Fault {
 	faults := admin.ShadowFaults(s.manager, s.policies.All())
 	faults = append(faults, admin.ApplicationFaults(s.policies.All(), time.Now())...)
 	faults = append(faults, admin.ProgramFaults(s.programs())...)
+	faults = append(faults, s.unmatched.Faults(s.manager, s.policies.All())...)
 	if text := s.policies.IgnoredEdit(); text != "" {
 		faults = append(faults, admin.Fault{Cause: "pushed", Now: true, Count: 1, Text: text})
 	}

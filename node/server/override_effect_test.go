@@ -58,3 +58,53 @@ func TestAnOverrideSaysWhatItDropsOfTheEarlierOne(t *testing.T) {
 	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["6/1h"],"keep_others":true}`, "200 ", "not drops")
 	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["4 concurrent"]}`, "200 ", "drops 6/1h")
 }
+
+func TestAResetFindsCountersThatDecideNothingNow(t *testing.T) {
+	x := newSite(t, byUser+"rules: { all: { limits: 1/1h } }", "")
+	spendAll := func() {
+		t.Helper()
+		x.passes(1, 2, "GET /", "X-User: a")
+		for _, want := range []string{allowedCheck, deniedCheck} {
+			x.direct(`"key":"a","limits":["1/1h"]`, want)
+			x.inCode("login", "key=a", "1/1h", want)
+		}
+	}
+	for range 2 {
+		spendAll()
+		x.order("PUT /v1/overrides", `{"key":"a","limits":["1/1w"]}`, "200 ")
+		x.order("PUT /v1/reset", `{"key":"a"}`, "200 ")
+		spendAll()
+		x.order("DELETE /v1/overrides", `{"key":"a"}`, "200 ")
+		spendAll()
+		x.order("PUT /v1/reset", `{"key":"a"}`, "200 ")
+		x.order("PUT /v1/overrides", `{"key":"a","limits":["1/1w"]}`, "200 ")
+		spendAll()
+		x.order("DELETE /v1/overrides", `{"key":"a"}`, "200 ")
+	}
+}
+
+func TestATemporaryOverrideKeepsOthersOfTheOneBeneath(t *testing.T) {
+	x := newSite(t, byUser+"rules: { all: { limits: [1/1h, 2/1w] } }", "")
+	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["3/1h","5/1d"]}`, "200 ")
+	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["9/1h"],"on_top":true}`, "400 ", "must expire")
+	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["9/1h"],"on_top":true,"keep_others":true,"for_ms":3600000}`, `"after":"9/1h, 5/1d"`)
+	x.passes(5, 9, "GET /", "X-User: a")
+	x.order("DELETE /v1/overrides", `{"key":"user=a","on_top":true}`, `"after":"3/1h, 5/1d"`)
+	x.order("DELETE /v1/overrides", `{"key":"user=a","on_top":true}`, "400 ", "no such temporary")
+}
+
+func TestAChangeOfAGroupNamesItsExceptions(t *testing.T) {
+	x := newSite(t, "rules: { all: { key: [ip], limits: 1/1h } }", "")
+	x.order("PUT /v1/overrides", `{"key":"192.0.2.0","limits":["3/1h"]}`, "200 ")
+	x.order("PUT /v1/overrides", `{"key":"192.0.2.0/24","limits":["5/1h"]}`, "ip=192.0.2.0 keeps its override", "not overruled")
+	x.order("PUT /v1/blocks", `{"key":"192.0.2.0/24"}`, "ip=192.0.2.0 is not blocked")
+	x.order("PUT /v1/overrides", `{"key":"192.0.2.7","limits":["3/1h"]}`, "exempts the key from the block of ip=192.0.2.0/24")
+	x.order("PUT /v1/blocks", `{"key":"198.51.100.0/24"}`, "200 ", "not note")
+}
+
+func TestAnOverrideIsNotOverruledWhereItWouldChangeNothing(t *testing.T) {
+	x := newSite(t, byUser+"rules: { rate: { limits: 1/1h }, slots: { limits: 2 concurrent max=1m } }", "")
+	x.order("PUT /v1/overrides", `{"key":"user=a","rule":"slots","limits":["9 concurrent"]}`, "200 ")
+	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["5/1h"]}`, "200 ", "not overruled")
+	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["5 concurrent"]}`, `"overruled":true`)
+}

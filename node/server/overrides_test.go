@@ -17,7 +17,7 @@ func TestAnOverrideKeepsTheUnitOfItsRule(t *testing.T) {
 
 func TestAnOverrideNamesTheLimitsThatItLifts(t *testing.T) {
 	x := newSite(t, byUser+"rules: { all: { limits: [2/1h, 5/month fixed_window] } }", "")
-	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["9/1h"]}`, `lifts 5/month fixed_window of rule \"all\"`, "not 2/1h")
+	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["9/1h"]}`, `lifts 5/month fixed_window of rule \"all\"`, "not 2/1h of rule")
 	x.passes(9, 12, "GET /", "X-User: a")
 
 	x.order("PUT /v1/overrides", `{"key":"user=b","limits":["9/1h"],"keep_others":true}`, "200 ", "not lifts")

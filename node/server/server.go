@@ -52,6 +52,7 @@ type Server struct {
 	doors       *doorSet
 	node        *node.Node
 	manager     *manage.Manager
+	unmatched   admin.UnmatchedWatch
 	directory   *enforce.Directory
 	notifier    *notify.Notifier
 	access      *accessSet

@@ -56,7 +56,7 @@ rules:
   office: { match: /b, when: 'cidr("203.0.113.0/24").containsIP(source.address)', key: [ip], limits: blocked }
 `, "")
 	x.passes(2, 3, "GET /login", "from 198.51.100.1")
-	x.explain("198.51.100.9", `"key":"net=198.51.100.0/24"`, `"locked_out":true`, "not office")
+	x.explain("198.51.100.9", `"key":"net=198.51.100.0/24"`, `"locked_out":true`, `not "rule":"office","limit"`, `"rule":"office","applies":false`)
 	x.explain("203.0.113.9", "office", "not conditional")
 	x.order("DELETE /v1/blocks", `{"key":"198.51.100.9"}`, "200 ")
 	x.explain("198.51.100.9", `"spent":2`, "not locked_out")

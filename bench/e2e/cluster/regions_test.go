@@ -56,7 +56,7 @@ func TestRegions(t *testing.T) {
 	await(`us +connected +\d+m?s`, "members", "--admin", eu.Admin())
 	kit.Expect(t, 0, "2 of 5 remaining", append([]string{"check", "k", "5/1h", "--hits", "3", "--addr", eu.Checks()}, credentials...)...)
 	await("2 of 5 remaining", "check", "k", "5/1h", "--hits", "0", "--addr", us.Checks())
-	await(`k +inline +1 +0 +3`, "usage", "--admin", us.Admin())
+	await(`k +\(direct\) +1 +0 +3`, "usage", "--admin", us.Admin())
 	await("of the traffic in region us", "block", "k", "--dry-run", "--admin", us.Admin())
 	await("seen in region eu in the last minute", "block", "k", "--admin", eu.Admin())
 	await("ends lockouts only in region us", "unblock", "k", "--limit", "5/1h", "--admin", us.Admin())

@@ -37,7 +37,7 @@ ip=192.0.2.1  api/address  900/1m  3      897        denied …
 user=7        api/trial    3/1m    3      0          denied … (shadow rule: not enforced)
 n0 is the holder of user=7
 `},
-		{"nobody --limit 4/1m", "KEY     RULE    LIMIT  SPENT  REMAINING  NEXT REQUEST\nnobody  inline  4/1m   0      4          allowed\nn0 is the holder of nobody\n"},
+		{"nobody --limit 4/1m", "KEY     RULE      LIMIT  SPENT  REMAINING  NEXT REQUEST\nnobody  (direct)  4/1m   0      4          allowed\nn0 is the holder of nobody\n"},
 		{"user=8", "user=8 has no usage under any policy. For a limit that is sent with checks, add --limit\n"},
 	} {
 		if got := run(append([]string{"explain"}, strings.Fields(x.args)...)...); got != x.want {

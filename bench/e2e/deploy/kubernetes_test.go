@@ -183,7 +183,7 @@ func checkAdminPortIsProtected(t *testing.T, k *chart.Kubelet, readToken string)
 	t.Helper()
 	block := []string{"block", "192.0.2.1", "--admin", k.Address(0, "admin")}
 	kit.Expect(t, kit.ExitUnavailable, "a token is required", block...)
-	kit.Expect(t, kit.ExitUnavailable, "the role steer is required", append(block, "--token-from", kit.TempFile(t, "token", readToken))...)
+	kit.Expect(t, kit.ExitUse, "the role steer is required", append(block, "--token-from", kit.TempFile(t, "token", readToken))...)
 }
 
 // checkNoSecretWarning fails the test if a node warns that it has no secret, or that its secret is

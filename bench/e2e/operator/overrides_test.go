@@ -190,7 +190,7 @@ func TestOperatorMistakes(t *testing.T) {
 		{"override remove user=42 --rule=export", kit.ExitUse, `9/1h for rule "search" and 7/1h for all rules`},
 		{"override remove user=42", kit.ExitOK, `still active: 9/1h for rule "search"`},
 		{"override remove user=42", kit.ExitUse, "there is no such override"},
-		{"override set user=42 8/1h --policy=shop", kit.ExitOK, "user=42 has 8/1h"},
+		{"override set user=42 8/1h --policy=shop", kit.ExitDenied, "stint override remove user=42 --rule search"},
 		{"override list", kit.ExitOK, "8/1h    all of shop"},
 		// Callers that a policy does not limit.
 		{"override set user=vip 9/1h --rule=free", kit.ExitUse, `makes the key "user=vip" unlimited`},

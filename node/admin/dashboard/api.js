@@ -47,9 +47,3 @@ async function send(method, path, change) {
   if (result.superseded) throw new Error(result.note);
   return result;
 }
-
-// caveatsOf returns what the response to a change says that an operator may not expect, or "".
-function caveatsOf(result) {
-  const behind = result.missed ?? [];
-  return (behind.length ? ` Not yet active on ${behind.join(", ")}.` : "") + (result.note ? ` Note: ${inPageTerms(result.note)}.` : "");
-}

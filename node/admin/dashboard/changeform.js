@@ -92,13 +92,17 @@ $("change").onsubmit = async event => {
     const request = { key, reason: event.target.reason.value, ...change.fields(event.target) };
     const shared = await reachConfirmation(key, change.verb);
     const confirmation = confirmationOf(change, request, shared);
+    if (confirmation && change !== CHANGES.reset) {
+      confirmation.consequence += await previewOf(event.submitter.value, { ...request, on_top: request.for_ms > 0 });
+    }
     if (confirmation && !await confirmed(confirmation)) return;
     showResult("Sending…", "soft");
     const result = await change.apply({ ...request, key: target });
     const caveats = caveatsOf(result);
     const matches = shared && !result.callers ? "" : describeMatches(result);
     const matchesNobody = result.reached === 0 && !result.callers;
-    showResult(change.done + matches + caveats, caveats || matchesNobody ? "denied" : "allowed");
+    const done = result.effect?.overruled ? "The override is stored, but another one wins." : change.done;
+    showResult(done + matches + changesOf(result) + caveats, caveats || matchesNobody ? "denied" : "allowed");
     refresh();
   } catch (error) {
     showResult(error.message, "denied");

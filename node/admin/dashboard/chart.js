@@ -24,9 +24,9 @@ class Chart {
     new ResizeObserver(() => this.draw()).observe(this.element);
   }
 
-  // show takes steps {from, to, allowed, denied} in chronological order.
-  show(steps, from, to) {
-    Object.assign(this, { steps, from, to });
+  // show takes steps {from, to, allowed, denied} in chronological order, and marks {time, label} with the latest first.
+  show(steps, from, to, marks) {
+    Object.assign(this, { steps, from, to, marks });
     this.draw();
   }
 
@@ -75,6 +75,7 @@ class Chart {
       this.timeAxis(),
       this.area("allowed", () => 0, step => step.allowed),
       this.area("denied", step => step.allowed, step => step.allowed + step.denied),
+      this.markLines(),
       ...(selected ? [this.highlight(selected)] : []));
     this.drawTooltip(selected);
   }
@@ -113,6 +114,20 @@ class Chart {
       return `M${left},${this.y(lower(step))}V${this.y(upper(step))}H${this.x(step.to)}V${this.y(lower(step))}Z`;
     });
     return svg("path", { class: className, d: boxes.join("") });
+  }
+
+  markLines() {
+    const lines = svg("g", { class: "marks" });
+    let lastLabel = Infinity;
+    for (const { time, label } of this.marks.filter(mark => mark.time >= this.from)) {
+      const x = this.x(time);
+      lines.append(svg("line", { x1: x, x2: x, y1: CHART_MARGIN.top - 8, y2: this.y(0) }));
+      const labelX = Math.max(x + 4, 2 * MIN_TICK_PIXELS); // beside the unit of the axis
+      if (lastLabel - labelX < MIN_TICK_PIXELS) continue;
+      lines.append(svg("text", { x: labelX, y: 11, "text-anchor": "end" }, label));
+      lastLabel = labelX;
+    }
+    return lines;
   }
 
   highlight(step) {

@@ -10,7 +10,12 @@ const formatCount = n => Math.round(n).toLocaleString("en");
 const formatRate = n => n >= 100 ? formatCount(n) : n.toFixed(1);
 const formatPercent = share => share > 0 && share < 0.01 ? "under 1%" : Math.round(100 * share) + "%";
 const plural = (n, one, many = one + "s") => `${formatCount(n)} ${n === 1 ? one : many}`;
-const ruleName = row => [row.policy, row.rule].filter(Boolean).join("/");
+
+// The API has the rule "inline" where there is none.
+function ruleName({ policy, rule }) {
+  if (rule === "inline") return policy ? `${policy}/(none)` : "(direct)";
+  return [policy, rule].filter(Boolean).join("/");
+}
 
 const formatDay = ms => new Date(ms).toLocaleDateString("en-GB", { day: "numeric", month: "short" });
 const formatClock = ms => new Date(ms).toLocaleTimeString("en-GB");

@@ -150,7 +150,7 @@ class Graph {
     const live = this.liveSteps();
     const past = (this.history?.periods ?? []).flatMap(period => this.historySteps(period, live));
     const steps = [...past, ...live].filter(step => step.to > this.now - length).sort((a, b) => a.from - b.from);
-    this.chart.show(steps, this.now - length, this.now);
+    this.chart.show(steps, this.now - length, this.now, pushMarks());
     render(this.numbers, ...["allowed", "denied"].map(verdict => {
       const rate = this.current ? formatRate(this.figure(this.current.rules, verdict + "_per_s", this.current.requests)) : "–";
       return el("span", {}, el("b", { className: verdict }, rate), " " + verdict);

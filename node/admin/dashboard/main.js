@@ -18,6 +18,7 @@ async function loadSnapshot() {
     get("/v1/live").catch(() => null), // see currentRates
     get("/v1/shares").catch(() => ({ tenants: [] })), // the rest of the page works without it
     loadUnfoldedLimits(),
+    loadPushes(),
   ]);
   return { top, cluster, records, shares, rates: currentRates(top, live), receivedAt: Date.now() };
 }
@@ -46,13 +47,14 @@ function redraw() {
   if ($("panel").open && panelSenders) drawSenders(panelSenders);
   if (!snapshot) return;
   const { top, cluster, records, rates } = snapshot;
-  const problems = [...floodWarnings(rates), ...squeezeWarnings(snapshot.shares), ...clusterWarnings(cluster, top)];
+  const problems = [...pushWarnings(rates), ...floodWarnings(rates), ...squeezeWarnings(snapshot.shares), ...clusterWarnings(cluster, top)];
   drawProblems(problems);
   drawKeys(snapshot);
   drawNodes(cluster, top.conditions ?? {});
   drawTargets(rates);
   drawShares(snapshot);
   drawRecords(records);
+  drawPushes();
   drawShadowForm(top);
   if (!isStale()) $("status").textContent = clusterSummary(cluster, problems.length > 0);
   $("updated").textContent = `Updated ${formatTime(rates.now)} ${timeZoneName()}`;

@@ -4,6 +4,9 @@
 const PARTITIONS = 4093;
 const MAX_MOVES = 5;
 const MAX_FAULTY_NODES = 10;
+const URGENT_CAUSES = [
+  "jwt-keys", "jwt-rejected", "policy-table", "budget", "refused", "shadow", "pushed", "rule-names", "unmatched", "lost-member",
+];
 
 function stateOf(member) {
   if (isStale()) return "unknown";
@@ -77,10 +80,10 @@ function clusterWarnings(cluster, top) {
   ].map(text => el("p", {}, text));
 }
 
-// faultWarnings shows each ongoing fault with tokens, budgets, policies or refused checks once, because it usually affects all nodes.
+// faultWarnings shows each urgent fault once, because it usually affects all nodes.
 function faultWarnings(conditions) {
   const faults = Object.entries(conditions).flatMap(([name, condition]) => (condition?.faults ?? []).map(fault => ({ ...fault, name })));
-  const urgent = faults.filter(fault => fault.now && ["jwt-keys", "jwt-rejected", "policy-table", "budget", "refused", "shadow", "pushed", "rule-names"].includes(fault.cause));
+  const urgent = faults.filter(fault => fault.now && URGENT_CAUSES.includes(fault.cause));
   return [...Map.groupBy(urgent, fault => `${fault.cause} ${fault.kind}`).values()].map(same => (
     `On ${formatNames([...new Set(same.map(fault => fault.name))])}: ${same[0].text}`));
 }

@@ -58,6 +58,7 @@ function openPanel(key) {
   $("change").rule.replaceChildren();
   offerScopes($("change").rule, [{}]);
   $("holder").textContent = $("panel-row").textContent = "";
+  render($("reasons"));
   limitsTable.show([], "Loading…");
   sendersTable.show([], "Loading…");
   if (!$("panel").open) $("panel").showModal();
@@ -97,6 +98,7 @@ function drawExplanation(explanation) {
   if (explanation.caller && explanation.caller !== panelKey) setPanelKey(explanation.caller);
   const limits = explanation.limits ?? [];
   limitsTable.show(limits, "Nothing is spent under this key.");
+  drawReasons(explanation);
   offerScopes($("change").rule, explanation.rules ?? []);
   const narrower = (explanation.narrower ?? []).map(r => ` Rule ${ruleName(r)} may deny it, and is not shown because it counts by ${r.key}.`);
   const records = (explanation.operators ?? []).map(r => (
@@ -108,6 +110,17 @@ function drawExplanation(explanation) {
     const id = flowID({ ...limit, key: limit.key || explanation.key });
     explained.set(id, Math.min(limit.remaining ?? 0, explained.get(id) ?? Infinity));
   }
+}
+
+function drawReasons({ reasons = [], partly_blocked = [], hint }) {
+  const line = (className, text) => el("p", { className }, text);
+  render($("reasons"),
+    ...firstLines(partly_blocked, block => `Some of its requests are denied: ${block.key} is blocked.`).map(text => line("denied", text)),
+    ...reasons.map(reason => {
+      const verdict = reason.applies ? "applies" : "does not apply";
+      return line(reason.applies ? "" : "soft", `Rule ${ruleName(reason)} ${reason.conditional ? "may apply" : verdict}: ${reason.because}.`);
+    }),
+    ...hint ? [line("denied", `Note: ${hint}`)] : []);
 }
 
 // openLinkedKey follows a link such as #user=42.

@@ -31,7 +31,7 @@ async function blockForAnHour(key, reason) {
       quickBlocks.delete(key);
     } else {
       const result = await setRecord("block", { key, for_ms: HOUR, reason });
-      quickBlocks.set(key, { doneAt: Date.now(), message: caveatsOf({ ...result, note: "" }) });
+      quickBlocks.set(key, { doneAt: Date.now(), message: missedOf(result) });
     }
   } catch (error) {
     quickBlocks.set(key, { message: " " + error.message });

@@ -11,11 +11,23 @@ function limitsOfRecord(record) {
   return record.limits.join(", ") + (record.keep_others ? " (others kept)" : "");
 }
 
+function limitsCell(record) {
+  const limits = span(record.kind === "block" ? "denied" : "", limitsOfRecord(record) + (record.on_top ? " (afterward)" : ""));
+  if (record.unmatched) limits.append(el("div", { className: "denied" }, `Matches nothing: ${record.unmatched}.`));
+  return limits;
+}
+
+// layersOf returns the temporary change on top of a record, if there is one, and then the record.
+function layersOf(record) {
+  const { kind, key, policy, rule, stamp, unmatched, on_top } = record;
+  return on_top ? [{ kind, key, policy, rule, stamp, unmatched, ...on_top, isOnTop: true }, record] : [record];
+}
+
 const recordsTable = new Table("records", [
   { ...textColumn("Key", record => record.key, "key"), cell: record => record.kind === "shadow" ? span("", "all callers") : keyLink(record.key) },
   {
     ...textColumn("Limits", limitsOfRecord),
-    cell: record => span(record.kind === "block" ? "denied" : "", limitsOfRecord(record)),
+    cell: limitsCell,
   },
   { label: "", cell: record => el("button", { onclick: () => removeRecord(record) }, "Remove") },
   textColumn("Rule", record => ruleName(record) ? scopeName(record) : "all"),
@@ -27,12 +39,12 @@ const recordsTable = new Table("records", [
   },
   textColumn("Author", record => record.author ?? ""),
   textColumn("Reason", record => record.reason ?? ""),
-], { rowID: record => record.kind + flowID(record) });
+], { rowID: record => record.kind + flowID(record) + Boolean(record.isOnTop) });
 
 const loadRecords = () => get("/v1/steering", { limit: RECORDS_PER_PAGE, after: pageCursors.at(-1) ?? "" });
 
 function drawRecords(page) {
-  recordsTable.show(page.records, "No overrides or blocks. Click a key above to add one.");
+  recordsTable.show(page.records.flatMap(layersOf), "No overrides or blocks. Click a key above to add one.");
   $("pager").hidden = !page.next && pageCursors.length === 0;
   $("previous").disabled = pageCursors.length === 0;
   $("next").disabled = !page.next || page.next === pageCursors.at(-1);
@@ -48,14 +60,18 @@ function drawRecords(page) {
   };
 }
 
-async function removeRecord({ kind, key, policy, rule, stamp }) {
+async function removeRecord({ kind, key, policy, rule, stamp, isOnTop, on_top }) {
   const isShadow = kind === "shadow";
   const what = isShadow ? `shadow mode ${policy || rule ? "for " + scopeName({ policy, rule }) : "everywhere"}` : `the ${kind} of ${key}`;
   const question = `Remove ${what}?`;
-  if (!await confirmed({ question, consequence: "The usual limits apply again at once.", action: "Remove" })) return;
+  let consequence = "The usual limits apply again at once.";
+  if (isOnTop) consequence = `The ${kind} beneath it applies again at once.`;
+  if (on_top) consequence += ` The temporary ${kind} on top of it ends too.`;
+  if (!await confirmed({ question, consequence, action: "Remove" })) return;
   let message;
   try {
-    message = caveatsOf(await send("DELETE", `/v1/${kind}s`, isShadow ? { policy, rule } : { key, policy, rule, if_stamp: stamp }));
+    const request = isShadow ? { policy, rule } : { key, policy, rule, if_stamp: stamp, on_top: isOnTop };
+    message = caveatsOf(await send("DELETE", `/v1/${kind}s`, request)).trim();
     quickBlocks.delete(key);
     if (isShadow) showShadowResult("", "");
   } catch (error) {

@@ -26,8 +26,10 @@ $("shadow").onsubmit = async event => {
     };
     if (!await confirmed(confirmation)) return;
     showShadowResult("Sending…", "soft");
-    const caveats = caveatsOf(await send("PUT", "/v1/shadows", request));
-    showShadowResult(`Started for ${scopeName(request)}. To end it early, remove it from the list above.${caveats}`, caveats ? "denied" : "allowed");
+    const result = await send("PUT", "/v1/shadows", request);
+    const caveats = caveatsOf(result);
+    const done = `Started for ${scopeName(request)}. To end it early, remove it from the list above.`;
+    showShadowResult(done + changesOf(result) + caveats, caveats ? "denied" : "allowed");
   } catch (error) {
     showShadowResult(error.message, "denied");
   }

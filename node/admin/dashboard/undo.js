@@ -3,45 +3,55 @@
 
 let undoOffer = null; // {text, undo}; undo is missing once there is nothing left to do
 
-// setRecord sends an override or a block. It first reads the records that this replaces.
+// setRecord sends an override or a block. A temporary one lies on top of what is there.
 async function setRecord(kind, request) {
-  const before = await get("/v1/explain", { key: request.key, usage: false }).catch(() => null);
-  const result = await send("PUT", `/v1/${kind}s`, request);
+  const result = await send("PUT", `/v1/${kind}s`, request.for_ms ? { ...request, on_top: true } : request);
   const records = result.records ?? [result.record];
-  const keys = [...new Set(records.map(record => record.key))];
-  const text = `${formatNames(keys)} ${kind === "block" ? "is blocked" : "has an override"}.`;
-  // Without the earlier records, an undo could remove a block that someone else has set.
-  undoOffer = { text, undo: before && (() => undoRecord(kind, records, before.operators ?? [])) };
+  const [key, ...others] = new Set(records.map(record => record.key));
+  const also = others.length ? ` That includes ${formatNames(others)}.` : "";
+  const text = `${key} ${kind === "block" ? "is blocked" : "has an override"}.${also}`;
+  // An older node does not say what it has replaced, so an undo could remove a block that someone else has set.
+  undoOffer = { text, undo: result.effect && (() => undoRecord(kind, records, result.effect.replaces ?? [])) };
   drawUndo();
   return result;
 }
 
 async function undoRecord(kind, records, before) {
-  const keys = [...new Set(records.map(record => record.key))];
-  undoOffer = { text: "Undoing…" };
-  drawUndo();
+  const what = `${kind} of ${records[0].key}`;
+  announce("Undoing…");
   try {
     let caveats = "";
-    for (const { key, policy, rule, stamp } of records) {
-      const replaced = before.find(record => record.kind === kind && record.key === key && record.policy === policy && record.rule === rule);
-      caveats += caveatsOf({ ...await restoreRecord(kind, { key, policy, rule, if_stamp: stamp }, replaced), note: "" });
+    for (const { key, policy, rule, stamp, on_top } of records) {
+      const replaced = before.findLast(record => record.key === key && record.policy === policy && record.rule === rule);
+      const target = { key, policy, rule, if_stamp: stamp, on_top: Boolean(on_top) };
+      const result = await restoreRecord(kind, target, replaced);
+      if (replaced?.on_top && timeLeft(replaced.on_top) > 0) {
+        await restoreRecord(kind, { ...target, if_stamp: result.record.stamp, on_top: true }, replaced.on_top);
+      }
+      caveats ||= missedOf(result);
       quickBlocks.delete(key);
     }
-    undoOffer = { text: `The ${kind} of ${formatNames(keys)} is undone.${caveats}` };
+    undoOffer = { text: `The ${what} is undone.${caveats}` };
     showResult("", "");
   } catch (error) {
-    undoOffer = { text: `Cannot undo the ${kind} of ${formatNames(keys)}: ${error.message}`, undo: () => undoRecord(kind, records, before) };
+    undoOffer = { text: `Cannot undo the ${what}: ${error.message}`, undo: () => undoRecord(kind, records, before) };
   }
   drawUndo();
   refresh();
 }
 
+const timeLeft = record => record.expires_ms ? record.expires_ms - (snapshot?.rates.now ?? Date.now()) : 0;
+
 // The node refuses if the record no longer has the stamp in target: someone has changed it since.
 function restoreRecord(kind, target, replaced) {
-  const left = replaced?.expires_ms ? replaced.expires_ms - (snapshot?.rates.now ?? Date.now()) : 0;
-  if (!replaced || (replaced.expires_ms && left <= 0)) return send("DELETE", `/v1/${kind}s`, target);
+  if (!replaced || (replaced.expires_ms && timeLeft(replaced) <= 0)) return send("DELETE", `/v1/${kind}s`, target);
   const { limits, keep_others, reason, author } = replaced;
-  return send("PUT", `/v1/${kind}s`, { ...target, limits, keep_others, reason, author, for_ms: left });
+  return send("PUT", `/v1/${kind}s`, { ...target, limits, keep_others, reason, author, for_ms: timeLeft(replaced) });
+}
+
+function announce(text) {
+  undoOffer = { text };
+  drawUndo();
 }
 
 function dismissUndo() {

@@ -226,6 +226,9 @@ func (n *node) run(command model.Command) error {
 	if command.For > 0 {
 		body["for_ms"] = command.For.Milliseconds()
 	}
+	if command.OnTop {
+		body["on_top"] = true
+	}
 	if command.Slots {
 		body["slots"] = true
 	}

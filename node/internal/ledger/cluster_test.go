@@ -196,14 +196,18 @@ func (c *cluster) push(policy string) {
 
 // put calls a route of the admin API, and reports whether it succeeded.
 func (c *cluster) put(n *node, route string, in any) bool {
+	return c.callAdmin(n, http.MethodPut, route, in)
+}
+
+func (c *cluster) callAdmin(n *node, method, route string, in any) bool {
 	body, _ := json.Marshal(in)
 	address := n.address(server.DefaultPort + server.AdminOffset)
-	request, _ := http.NewRequest(http.MethodPut, "http://"+address+route, bytes.NewReader(body))
+	request, _ := http.NewRequest(method, "http://"+address+route, bytes.NewReader(body))
 	request.Header.Set("Content-Type", "application/json")
 	conn, err := c.network.Host(operatorIP).Dial(context.Background(), address)
 	failed := func(err error) bool {
 		if err != nil && !n.hasCrashed.Load() {
-			c.t.Errorf("PUT %s: %v", route, err)
+			c.t.Errorf("%s %s: %v", method, route, err)
 		}
 		return err != nil
 	}
@@ -217,7 +221,7 @@ func (c *cluster) put(n *node, route string, in any) bool {
 		return false
 	}
 	if text, _ := io.ReadAll(response.Body); response.StatusCode != http.StatusOK && !c.hasFaults {
-		c.t.Errorf("PUT %s %s: status %d, want 200: %s", route, body, response.StatusCode, text)
+		c.t.Errorf("%s %s %s: status %d, want 200: %s", method, route, body, response.StatusCode, text)
 	}
 	return response.StatusCode == http.StatusOK
 }

@@ -3,7 +3,9 @@ package ledger
 import (
 	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -137,7 +139,8 @@ func TestAResetFreesOnlyTheSlotsOfItsRegion(t *testing.T) {
 		} {
 			var got admin.Reset
 			w.call(w.nodes[step.node], server.AdminOffset, http.MethodPut, "/v1/reset", fields{"key": "k", "limits": []string{limit}, "slots": step.slots}, &got)
-			if got.Key, got.Reached = "", nil; got != step.want {
+			step.want.Effect.Notes = strings.Split(step.want.Note, "; ")
+			if got.Key, got.Reached = "", nil; !reflect.DeepEqual(got, step.want) {
 				t.Errorf("a reset at node %d with slots=%v returned %+v, want %+v", step.node, step.slots, got, step.want)
 			}
 			time.Sleep(healTime)

@@ -11,7 +11,7 @@ const (
 	OK          Code = 0
 	Denied      Code = 1 // the check was denied
 	Failed      Code = 1 // a policy has errors, or the node did not start, or is not ready
-	Usage       Code = 2 // usage error
+	Usage       Code = 2 // usage error, or the token has the wrong role
 	Unavailable Code = 3 // the node is unreachable or refused the request
 )
 

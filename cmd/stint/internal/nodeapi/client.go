@@ -218,6 +218,11 @@ func statusError(path string, status int, response []byte) error {
 	switch err := errors.New(problem.Detail); status {
 	case http.StatusBadRequest: // the node explains what is wrong with the request
 		return exit.Usage.With(err)
+	case http.StatusForbidden:
+		if path == wire.Path { // for a check, it means that nobody has decided
+			return exit.Unavailable.With(err)
+		}
+		return exit.Usage.With(err)
 	case http.StatusConflict:
 		return exit.Failed.With(err)
 	case http.StatusUnauthorized:

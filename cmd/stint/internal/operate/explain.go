@@ -22,9 +22,9 @@ func newExplain() *cobra.Command {
 		Use:   "explain KEY",
 		Short: "Show why a key is allowed or denied",
 		Long: `Show how much of each limit a key has spent, whether its next request would be
-allowed, and its overrides and blocks. No hits are counted.
+allowed, why its rules apply, and its overrides and blocks. No hits are counted.
 
-Write KEY as attribute=value, such as ip=203.0.113.9. If rules count by several attributes, separate
+Write KEY as a plain value, or as attribute=value. If rules count by several attributes, separate
 them with commas: user=42,ip=203.0.113.9.`,
 		Example: `  stint explain ip=203.0.113.9
 
@@ -75,6 +75,29 @@ func nextDecision(l *node.LimitState) string {
 		show.If(l.Shadow, " (shadow rule: not enforced)")
 }
 
+// describeRecord returns a sentence about an override, a block or shadow mode.
+func describeRecord(r *admin.Record) string {
+	text := r.Key + " has " + strings.Join(r.Limits, ", ") + show.If(r.KeepOthers, " (others kept)")
+	switch r.Kind {
+	case "block":
+		text = r.Key + " is blocked"
+	case "shadow":
+		text = "shadow mode is on"
+	}
+	switch {
+	case r.Policy == admin.DirectPolicy:
+		text += " for direct checks"
+	case r.Rule != "":
+		text += " for " + show.Rule(r.Policy, r.Rule)
+	case r.Policy != "":
+		text += " for " + r.Policy
+	}
+	text += show.If(r.Expires > 0, " until "+show.Timestamp(r.Expires))
+	text += show.If(r.Author != "", ", by "+r.Author)
+	text += show.If(r.Reason != "", ": "+r.Reason)
+	return show.Plain(text)
+}
+
 func writeExplanation(e *admin.Explanation, w io.Writer) error {
 	if e.Row != "" {
 		fmt.Fprintln(w, show.Plain(e.Caller+" is listed in "+e.Row))
@@ -84,30 +107,32 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 		fmt.Fprintf(w, "%s is paused for %v: a check with pause_ms has paused it, and stint reset ends that\n", show.Plain(e.PausedKey), left)
 	}
 	blocked := false
-	for _, o := range e.Operators {
-		what := "has " + strings.Join(o.Limits, ", ") + show.If(o.KeepOthers, " (others kept)")
-		if o.Kind == "block" {
-			what, blocked = "is blocked", true
+	for _, r := range e.Operators {
+		blocked = blocked || r.Kind == "block"
+		fmt.Fprintln(w, describeRecord(r.Top()))
+		if r.OnTop != nil {
+			fmt.Fprintln(w, "afterward,", describeRecord(&r))
 		}
-		if o.Kind == "shadow" {
-			o.Key, what = "shadow mode", "is on"
+		if r.Unmatched != "" {
+			fmt.Fprintln(w, show.Plain(nodeapi.DescribeUnmatched(r)))
 		}
-		rules := o.Policy
-		if o.Rule != "" {
-			rules = ruleName(o.Policy, o.Rule)
-		}
-		if o.Policy == admin.DirectPolicy {
-			rules = "direct checks"
-		}
-		what += show.If(rules != "", " for "+rules)
-		what += show.If(o.Expires > 0, " until "+show.Timestamp(o.Expires))
-		what += show.If(o.Author != "", ", by "+o.Author)
-		what += show.If(o.Reason != "", ": "+o.Reason)
-		fmt.Fprintln(w, show.Plain(o.Key+" "+what))
 	}
+	for _, r := range e.PartlyBlocked {
+		fmt.Fprintln(w, "some of its requests are denied:", describeRecord(&r))
+	}
+	for _, r := range e.Reasons {
+		verdict := "does not apply"
+		if r.Conditional {
+			verdict = "may apply"
+		} else if r.Applies {
+			verdict = "applies"
+		}
+		fmt.Fprintln(w, show.Plain(fmt.Sprintf("rule %s %s: %s", show.Rule(r.Policy, r.Rule), verdict, r.Because)))
+	}
+	nodeapi.WriteNotes(w, e.Hint, nil)
 	for _, r := range e.Narrower {
 		fmt.Fprintf(w, "rule %s may deny it, and is not shown because it counts by %s: explain %s,%s=VALUE\n",
-			ruleName(r.Policy, r.Rule), r.Key, show.Plain(e.Caller), strings.Join(r.Needs, "=VALUE,"))
+			show.Rule(r.Policy, r.Rule), r.Key, show.Plain(e.Caller), strings.Join(r.Needs, "=VALUE,"))
 	}
 	if len(e.Limits) == 0 {
 		if !blocked && e.PausedMS == 0 && len(e.Narrower) == 0 {
@@ -125,7 +150,7 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 		if l.DependsOn != "" {
 			limit, left = "at most "+limit, "at most "+left
 		}
-		t.Row(cmp.Or(l.Key, e.Key), ruleName(l.Policy, l.Rule), limit, spent, left, nextDecision(&l))
+		t.Row(cmp.Or(l.Key, e.Key), show.Rule(l.Policy, l.Rule), limit, spent, left, nextDecision(&l))
 	}
 	if err := t.Write(w); err != nil {
 		return err
@@ -147,7 +172,7 @@ func writeCutBack(tenants []node.CutBackTenant, w io.Writer) error {
 	t := show.NewTable("TENANT", "KEY", "RULE", "LIMIT", "WEIGHT", "SHARE", "DENIED")
 	for _, c := range tenants[:min(len(tenants), maxCutBackRows)] {
 		denied := fmt.Sprint(c.Denied) + show.If(c.Shadow, " (shadow rule: not enforced)")
-		t.Row(c.Tenant, c.Key, ruleName(c.Policy, c.Rule), c.Limit, fmt.Sprint(c.Weight), fmt.Sprint(c.Share), denied)
+		t.Row(c.Tenant, c.Key, show.Rule(c.Policy, c.Rule), c.Limit, fmt.Sprint(c.Weight), fmt.Sprint(c.Share), denied)
 	}
 	if err := t.Write(w); err != nil {
 		return err
@@ -157,6 +182,3 @@ func writeCutBack(tenants []node.CutBackTenant, w io.Writer) error {
 	}
 	return nil
 }
-
-// ruleName returns a rule's name, prefixed with its policy's name if there is one.
-func ruleName(policy, rule string) string { return strings.TrimPrefix(policy+"/"+rule, "/") }

@@ -121,6 +121,11 @@ func queryHealth(page string, timeout time.Duration) (warnings []string, err err
 	if len(lines) > 1 {
 		lines = lines[1:] // the first line is the node's phase, which the reasons below it explain
 	}
+	for i, line := range lines {
+		if text, ok := strings.CutPrefix(line, "steering: "); ok { // probes and metrics keep the released name
+			lines[i] = "overrides: " + text
+		}
+	}
 	return nil, errors.New(cmp.Or(strings.Join(lines, "; "), http.StatusText(status)))
 }
 

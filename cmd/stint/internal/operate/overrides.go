@@ -2,14 +2,11 @@ package operate
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -20,6 +17,8 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/codekey"
 )
 
 // This file has the commands for overrides, blocks and resets. They work through any node.
@@ -62,9 +61,10 @@ func parseFor(text string) (ms int64, err error) {
 	return d.Milliseconds(), nil
 }
 
-// withExpiryFlag adds --for.
+// withExpiryFlag adds --for and --on-top.
 func (o *change) withExpiryFlag(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().StringVar(&o.duration, "for", "", "`DURATION` Expire after this time, such as 30m, 24h or 7d. (default: no expiry)")
+	cmd.Flags().BoolVar(&o.OnTop, "on-top", false, "With --for, keep what this would replace, so that it applies again afterward.")
 	return cmd
 }
 
@@ -72,11 +72,11 @@ func (o *change) withExpiryFlag(cmd *cobra.Command) *cobra.Command {
 const singleKeyHelp = `
 
 KEY identifies a caller, either as "stint top" shows it (user=42) or by its plain value: an IP
-address, an API key or an email address.`
+address, an API key, an email address or what a key function returns.`
 
 // keyHelp is singleKeyHelp for commands that also take a group of callers.
-const keyHelp = singleKeyHelp + ` A CIDR range (203.0.113.0/24) or a wildcard (user=corp-*)
-matches many callers.`
+const keyHelp = singleKeyHelp + ` A CIDR range
+(203.0.113.0/24) or a wildcard (user=corp-*) matches many callers.`
 
 func newOverride() *cobra.Command {
 	cmd := cli.Parent(&cobra.Command{
@@ -84,7 +84,7 @@ func newOverride() *cobra.Command {
 		Short: "Set, list and remove custom limits for a key",
 		Long: `Manage overrides, which replace the limits of one key. A change reaches
 all nodes within a second, and does not reset the key's counters.` + keyHelp,
-		Example: `  stint override set user=42 10000/1h --for 24h --reason "launch day"
+		Example: `  stint override set user=42 10000/1h --for 24h --on-top --reason "launch day"
   stint override list
   stint override remove user=42`,
 	})
@@ -100,9 +100,9 @@ func newOverrideSet() *cobra.Command {
 		Long: `Override the limits of a key. LIMIT is a rate, a number of concurrency slots, or "unlimited".
 Rates replace all rate limits of a rule, unless you add --keep-others. Without --rule, the override
 applies to every rule that counts by the key. If none does, it applies to the key's direct checks,
-which carry their own limits.` + keyHelp,
+which carry their own limits. The command exits with 1 if another override wins over this one.` + keyHelp,
 		Example: `  # Raise a limit for one day
-  stint override set user=42 10000/1h --for 24h --reason "launch day"
+  stint override set user=42 10000/1h --for 24h --on-top --reason "launch day"
 
   # Change the limit per minute, and keep the monthly quota
   stint override set user=42 9000/1m --keep-others
@@ -122,91 +122,14 @@ which carry their own limits.` + keyHelp,
 
 func newOverrideRemove() *cobra.Command {
 	var o change
-	return withSelection(o.command(&cobra.Command{
+	cmd := o.command(&cobra.Command{
 		Use:   "remove KEY",
 		Short: "Remove an override, restoring the policy's limits",
 		Example: `  stint override remove user=42
   stint override remove user=42 --rule search`,
-	}, http.MethodDelete, "/v1/overrides", "%s has the policy's limits again"), &o.Policy, &o.Rule)
-}
-
-func newOverrideList() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "List the active overrides and blocks",
-		Example: `  stint override list`,
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return listRecords(cmd.OutOrStdout())
-		},
-	}
-	nodeapi.AdminFlags(cmd)
-	nodeapi.JSONFlag(cmd, "")
-	return cmd
-}
-
-// listRecords prints all pages as one list.
-func listRecords(w io.Writer) error {
-	records := []json.RawMessage{} // kept raw, to preserve the fields of newer releases
-	for after := ""; ; {
-		var page struct {
-			Records []json.RawMessage
-			Next    string
-		}
-		path := fmt.Sprintf("/v1/steering?limit=%d&after=%s", admin.MaxPage, url.QueryEscape(after))
-		if _, err := nodeapi.JSON(nodeapi.LongWait, http.MethodGet, path, nil, &page); err != nil {
-			return err
-		}
-		records = append(records, page.Records...)
-		if page.Next == "" {
-			break
-		}
-		after = page.Next
-	}
-	text, err := json.Marshal(map[string]any{"records": records, "total": len(records)})
-	if err != nil {
-		return err
-	}
-	if nodeapi.AsJSON() {
-		return nodeapi.PrintJSON(w, text)
-	}
-	var list admin.Records
-	if err := json.Unmarshal(text, &list); err != nil {
-		return nodeapi.Unavailable("cannot parse the node's response: %w", err)
-	}
-	return writeRecords(&list, w)
-}
-
-func writeRecords(list *admin.Records, w io.Writer) error {
-	if len(list.Records) == 0 {
-		fmt.Fprintln(w, "no overrides and no blocks")
-		return nil
-	}
-	t := show.NewTable("KEY", "LIMITS", "RULE", "UNTIL", "BY", "REASON")
-	for _, r := range list.Records {
-		limits, until := strings.Join(r.Limits, ", "), "no expiry"
-		rules := ruleName(r.Policy, r.Rule)
-		switch {
-		case r.Policy == "" && r.Rule == "":
-			rules = "all"
-		case r.Policy == admin.DirectPolicy:
-			rules = "direct checks"
-		case r.Rule == "":
-			rules = "all of " + r.Policy
-		}
-		limits += show.If(r.KeepOthers, " (others kept)")
-		if r.Kind == "block" {
-			limits = "blocked"
-		}
-		if r.Kind == "shadow" {
-			limits = "shadow mode"
-		}
-		if r.Expires > 0 {
-			until = show.Timestamp(r.Expires)
-		}
-		t.Row(r.Key, limits, rules, until, r.Author, r.Reason)
-	}
-	return t.Write(w)
+	}, http.MethodDelete, "/v1/overrides", "%s has the policy's limits again")
+	cmd.Flags().BoolVar(&o.OnTop, "on-top", false, "Remove only a temporary override, and keep the one beneath it.")
+	return withSelection(cmd, &o.Policy, &o.Rule)
 }
 
 func newBlock() *cobra.Command {
@@ -223,6 +146,8 @@ list" shows the active blocks.` + keyHelp,
   # Block a network
   stint block 203.0.113.0/24 --for 1h`,
 	}, http.MethodPut, "/v1/blocks", "%s is blocked"))
+	isDirect := cmd.Flags().Bool("direct", false, "Take a plain value only as the key of direct checks.")
+	cmd.PreRun = func(*cobra.Command, []string) { o.Policy = show.If(*isDirect, admin.DirectPolicy) }
 	return o.withReach(cmd, "block")
 }
 
@@ -309,33 +234,49 @@ func (o *change) send(w io.Writer, method, path, done string) error {
 	if o.Slots {
 		fmt.Fprintf(w, "freed %s\n", show.Plural(uint64(response.SlotsFreed), "concurrency slot"))
 	}
-	nodeapi.WriteNotes(w, response.Note, response.Missed)
+	writeOtherKeys(w, response.Records)
+	nodeapi.WriteEffect(w, &response.Effect, response.Note, response.Missed)
+	if response.Effect.Overruled || len(response.Older) > 0 {
+		return errIncomplete
+	}
 	return nil
 }
 
-// confirmation fills in done for the keys that a change has affected, and says for what it holds.
-func (o *change) confirmation(done, key string, result *admin.ChangeResult) string {
-	keys := []string{cmp.Or(result.Record.Key, key, o.Key)}
-	for _, r := range result.Records {
-		if !slices.Contains(keys, r.Key) {
-			keys = append(keys, r.Key)
+// errIncomplete ends a command whose change is stored, but does not apply everywhere. Its notes say why.
+var errIncomplete = exit.Failed.With(nil)
+
+// writeOtherKeys names what a change covers besides its first record, as a plain value does.
+func writeOtherKeys(w io.Writer, records []admin.Record) {
+	var others []string
+	for _, r := range records[min(len(records), 1):] {
+		switch {
+		case r.Policy == admin.DirectPolicy || !policy.HasAttribute(r.Key):
+			others = append(others, r.Key+" in direct checks")
+		case strings.HasPrefix(r.Key, codekey.Prefix):
+			others = append(others, r.Key+" in limits in code")
+		default:
+			others = append(others, r.Key+" under rules")
 		}
 	}
-	isDirect := cmp.Or(result.Record.Policy, o.Policy) == admin.DirectPolicy
-	switch {
-	case result.Remains || (isDirect && result.Record.Removed):
-		done = "the " + result.Record.Kind + " of %s is removed"
-	case len(keys) > 1:
-		done = strings.NewReplacer("%s is", "%s are", "%s has", "%s have").Replace(done)
+	if len(others) > 0 {
+		fmt.Fprintln(w, "also for", show.Plain(strings.Join(others, ", ")))
 	}
-	text := fmt.Sprintf(done, show.Plain(strings.Join(keys, " and "))) + show.If(o.duration != "", " for "+o.duration)
+}
+
+// confirmation fills in done for the first key that a change has affected, and says for what it holds.
+func (o *change) confirmation(done, key string, result *admin.ChangeResult) string {
+	isDirect := cmp.Or(result.Record.Policy, o.Policy) == admin.DirectPolicy
+	if result.Remains || (isDirect && result.Record.Removed) {
+		done = "the " + show.If(o.OnTop, "temporary ") + result.Record.Kind + " of %s is removed"
+	}
+	text := fmt.Sprintf(done, show.Plain(cmp.Or(result.Record.Key, key, o.Key))) + show.If(o.duration != "", " for "+o.duration)
 	switch {
-	case isDirect && len(result.Records) <= 1:
+	case isDirect:
 		text += " in direct checks"
-	case !isDirect && (o.Policy != "" || o.Rule != ""):
+	case o.Policy != "" || o.Rule != "":
 		text += " under " + admin.ShadowScope(o.Policy, o.Rule)
 	}
-	return text
+	return text + show.If(result.Effect.Overruled, ", except where another override wins")
 }
 
 // describeMatches says how many recent callers a change matches. callers counts keys, so it is less

@@ -2,6 +2,7 @@ package operate
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -23,31 +24,15 @@ const reachWait = 3 * time.Second
 func (o *change) withReach(cmd *cobra.Command, kind string) *cobra.Command {
 	isReset := kind == "reset"
 	var dryRun bool
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "Show how many callers and what fraction of the traffic this would hit, and change nothing.")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "Show whom this would hit and what it would do, and change nothing.")
 	apply := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		query := url.Values{"key": args[:1], "counters": {strconv.FormatBool(isReset)}, "policy": {o.Policy}, "rule": {o.Rule}}
-		if dryRun && !isReset { // the node then refuses what it would refuse to set
-			query["kind"], query["limit"], query["keep_others"] = []string{kind}, args[1:], []string{strconv.FormatBool(o.KeepOthers)}
-		}
-		if dryRun && isReset {
-			query.Set("idle", "true")
+		if dryRun {
+			return o.preview(cmd.OutOrStdout(), kind, query, args[1:])
 		}
 		path := "/v1/reach?" + query.Encode()
 		var reach admin.Reach
-		if dryRun {
-			if _, err := parseFor(o.duration); err != nil && o.duration != "" {
-				return err
-			}
-			_, err := nodeapi.JSON(nodeapi.LongWait, http.MethodGet, path, nil, &reach)
-			if err != nil {
-				return err
-			}
-			fmt.Fprintln(cmd.OutOrStdout(), describeReach(&reach))
-			nodeapi.WriteNotes(cmd.OutOrStdout(), reach.Note, nil)
-			fmt.Fprintln(cmd.OutOrStdout(), "nothing was changed")
-			return nil
-		}
 		// A slow node must not prevent the change.
 		if _, err := nodeapi.JSON(reachWait, http.MethodGet, path, nil, &reach); err == nil && reach.Several {
 			fmt.Fprintln(cmd.ErrOrStderr(), describeReach(&reach))
@@ -57,6 +42,40 @@ func (o *change) withReach(cmd *cobra.Command, kind string) *cobra.Command {
 		return apply(cmd, args)
 	}
 	return cmd
+}
+
+// preview prints the effect that a change would have, and fails as the change would.
+func (o *change) preview(w io.Writer, kind string, query url.Values, limits []string) error {
+	if kind == "reset" {
+		query.Set("idle", "true")
+	} else {
+		query.Set("kind", kind)
+		query["limit"] = limits
+		query.Set("keep_others", strconv.FormatBool(o.KeepOthers))
+		query.Set("on_top", strconv.FormatBool(o.OnTop))
+	}
+	if o.duration != "" {
+		ms, err := parseFor(o.duration)
+		if err != nil {
+			return err
+		}
+		query.Set("for_ms", strconv.FormatInt(ms, 10))
+	}
+	var reach admin.Reach
+	if _, err := nodeapi.JSON(nodeapi.LongWait, http.MethodGet, "/v1/reach?"+query.Encode(), nil, &reach); err != nil {
+		return err
+	}
+	if len(reach.Records) > 0 {
+		reach.Key = reach.Records[0].Key
+	}
+	fmt.Fprintln(w, describeReach(&reach))
+	writeOtherKeys(w, reach.Records)
+	nodeapi.WriteEffect(w, &reach.Effect, reach.Note, nil)
+	fmt.Fprintln(w, "nothing was changed")
+	if reach.Effect.Overruled {
+		return errIncomplete
+	}
+	return nil
 }
 
 func describeReach(r *admin.Reach) string {

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,7 +24,7 @@ type selection struct {
 func withSelection(cmd *cobra.Command, policy, rule *string) *cobra.Command {
 	var s selection
 	cmd.Flags().StringArrayVar(&s.policies, "policy", nil, "`NAME` Apply only to the rules of this policy. Repeatable.")
-	cmd.Flags().StringArrayVar(&s.rules, "rule", nil, "`NAME` Apply only to this rule. Repeatable.")
+	cmd.Flags().StringArrayVar(&s.rules, "rule", nil, "`NAME` Apply only to this rule, such as search or code/login. Repeatable.")
 	cmd.Flags().BoolVar(&s.direct, "direct", false, "Apply to direct checks, which carry their own limits, instead of to all rules.")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -32,14 +33,17 @@ func withSelection(cmd *cobra.Command, policy, rule *string) *cobra.Command {
 			s.policies = slices.DeleteFunc(s.policies, isFileName)
 		}
 		scopes := s.scopes()
+		var incomplete error
 		for i, scope := range scopes {
 			*policy = scope.policy
 			*rule = scope.rule
-			if err := run(cmd, args); err != nil {
+			if err := run(cmd, args); errors.Is(err, errIncomplete) {
+				incomplete = err
+			} else if err != nil {
 				return withSkipped(err, scopes[i+1:])
 			}
 		}
-		return nil
+		return incomplete
 	}
 	return cmd
 }

@@ -90,6 +90,6 @@ func sendShadow(w io.Writer, method string, o *admin.ShadowRequest, done string)
 	for _, r := range response.Records {
 		fmt.Fprintln(w, show.Plain(admin.ShadowScope(r.Policy, r.Rule)), done)
 	}
-	nodeapi.WriteNotes(w, response.Note, response.Missed)
+	nodeapi.WriteEffect(w, &response.Effect, response.Note, response.Missed)
 	return nil
 }

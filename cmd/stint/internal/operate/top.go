@@ -140,7 +140,7 @@ func writeTop(u *admin.Usage, rows []admin.Entry, w io.Writer) error {
 		case e.Limit > 0:
 			left = fmt.Sprintf("%d of %d", e.Remaining, e.Limit)
 		}
-		t.Row(e.Key, ruleName(e.Policy, e.Rule.Rule), rate(e.Requests()), rate(e.Denied), left, show.Since(e.Since))
+		t.Row(e.Key, show.Rule(e.Policy, e.Rule.Rule), rate(e.Requests()), rate(e.Denied), left, show.Since(e.Since))
 	}
 	if err := t.Write(w); err != nil {
 		return err

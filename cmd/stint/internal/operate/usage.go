@@ -19,6 +19,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/transport"
 )
 
 const (
@@ -106,6 +107,9 @@ func (o *usageFlags) query(cmd *cobra.Command) url.Values {
 			q.Set(strings.ReplaceAll(name, "-", "_"), value)
 		}
 	}
+	if q.Get("rule") == show.Rule("", transport.Inline) {
+		q.Set("rule", transport.Inline)
+	}
 	if len(o.columns) > 0 {
 		q.Set("columns", strings.Join(o.columns, ","))
 	}
@@ -189,7 +193,7 @@ func (u *usageTable) write(w io.Writer) error {
 			errorBound = fmt.Sprintf("+%d", e.Error) + show.If(e.HitsError != e.Error, fmt.Sprintf(", +%d hits", e.HitsError))
 		}
 		p := &u.Periods[period]
-		t.Row(u.minute(p.From), u.minute(p.To), e.Key, ruleName(e.Policy, e.Rule.Rule), e.Allowed, e.Denied, e.Hits, e.Estimated,
+		t.Row(u.minute(p.From), u.minute(p.To), e.Key, show.Rule(e.Policy, e.Rule.Rule), e.Allowed, e.Denied, e.Hits, e.Estimated,
 			errorBound, e.WouldDeny, show.Since(e.Since))
 		return nil
 	})

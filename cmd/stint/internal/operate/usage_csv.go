@@ -120,7 +120,7 @@ func describeGap(gap admin.HistoryGap) string {
 // noteColumns finds out which columns a row needs.
 func (u *usageTable) noteColumns(e *usageRow) {
 	if e.Estimated != 0 {
-		u.estimated[ruleName(e.Policy, e.Rule.Rule)] += e.Estimated
+		u.estimated[show.Rule(e.Policy, e.Rule.Rule)] += e.Estimated
 	}
 	if len(e.Parts) > 0 {
 		u.dividedRows++

@@ -31,13 +31,18 @@ func newPolicyPush() *cobra.Command {
 		Short: "Activate policy files on all nodes",
 		Long: `Validate policy files and activate them on all nodes, replacing the files that the
 nodes were started with. Every node validates them first. If any node rejects them, nothing changes.
+The command prints the rules that change, the counters that restart, and the overrides and blocks
+that match nothing afterward. "stint policy rollback" goes back.
 
 Exit status:
   0  the policies are active
   1  the files were rejected, or a concurrent push won
-  2  usage error
+  2  usage error, or the token has the wrong role
   3  the node is unreachable or refused the request`,
 		Example: `  stint policy push shop.yaml web.yaml --reason "new prices"
+
+  # See what would change
+  stint policy push shop.yaml web.yaml --dry-run
 
   # Return to the files that each node was started with
   stint policy push --own-files`,
@@ -61,6 +66,7 @@ Exit status:
 	}
 	nodeapi.ChangeFlags(cmd, &p.Reason, &p.Author)
 	cmd.Flags().BoolVar(&p.AcceptShrink, "accept-shrink", false, "Push the files even if a table has lost many of its rows.")
+	cmd.Flags().BoolVar(&p.DryRun, "dry-run", false, dryRunHelp)
 	cmd.Flags().BoolVar(&ownFiles, "own-files", false,
 		"Remove the pushed policies, so that each node uses its own --policy files again.")
 	return cmd
@@ -98,22 +104,44 @@ func readPush(w io.Writer, p *admin.Push, paths []string) (names []string, err e
 	return names, nil
 }
 
+const dryRunHelp = "Validate on all nodes and show the effect, but change nothing."
+
 // sendPush sends or removes a push, and prints the confirmation done. A %d in done stands for the
 // number of the push.
 func sendPush(w io.Writer, p *admin.Push, method, done string) error {
+	response, err := replacePolicies(method, "/v1/policies", p)
+	if err != nil {
+		return err
+	}
+	if !p.DryRun {
+		fmt.Fprintln(w, strings.Replace(done, "%d", fmt.Sprint(response.Push), 1))
+	}
+	writePushEffect(w, response, p.DryRun)
+	return nil
+}
+
+func replacePolicies(method, path string, request any) (*admin.Pushed, error) {
 	slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for a node that has not responded yet") })
 	defer slow.Stop()
 	var response admin.Pushed
-	if _, err := nodeapi.JSON(nodeapi.LongWait, method, "/v1/policies", p, &response); err != nil {
-		return err
+	if _, err := nodeapi.JSON(nodeapi.LongWait, method, path, request, &response); err != nil {
+		return nil, err
 	}
 	if response.Newer != "" {
-		return exit.Failed.With(fmt.Errorf("not applied: another operator changed the policies at the same time. "+
+		return nil, exit.Failed.With(fmt.Errorf("not applied: another operator changed the policies at the same time. "+
 			"Now active: %s", show.Plain(response.Newer)))
 	}
-	fmt.Fprintln(w, strings.Replace(done, "%d", fmt.Sprint(response.Push), 1))
-	nodeapi.WriteNotes(w, response.Note, response.Missed)
-	return nil
+	return &response, nil
+}
+
+func writePushEffect(w io.Writer, response *admin.Pushed, isDryRun bool) {
+	if isDryRun && len(response.Effect.Differences) == 0 {
+		fmt.Fprintln(w, "these policies equal the active ones")
+	}
+	nodeapi.WriteEffect(w, &response.Effect, response.Note, response.Missed)
+	if isDryRun {
+		fmt.Fprintln(w, "nothing was changed")
+	}
 }
 
 func newPolicyPushed() *cobra.Command {

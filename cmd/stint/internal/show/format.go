@@ -3,6 +3,8 @@ package show
 import (
 	"fmt"
 	"time"
+
+	"github.com/stint-limiter/stint/transport"
 )
 
 // If returns text if the condition is true, and "" otherwise.
@@ -36,3 +38,17 @@ func Since(ms int64) string {
 
 // Timestamp formats a Unix time in milliseconds, to the minute.
 func Timestamp(ms int64) string { return time.UnixMilli(ms).UTC().Format(MinuteLayout + " UTC") }
+
+// Rule returns the name of a rule for people, such as shop/search. Reports for programs have the rule
+// inline where there is none.
+func Rule(policy, rule string) string {
+	switch {
+	case rule == transport.Inline && policy == "":
+		return "(direct)"
+	case rule == transport.Inline:
+		return policy + "/(none)"
+	case policy == "":
+		return rule
+	}
+	return policy + "/" + rule
+}

@@ -37,6 +37,8 @@ type Command struct {
 	Slots bool
 	// For is how long an override, a block or a pause lasts. 0 means that it never expires.
 	For time.Duration
+	// OnTop keeps the override or block that outlasts this one.
+	OnTop bool
 
 	expires time.Time
 }
@@ -80,12 +82,12 @@ func (m *Model) Run(c Command, now time.Time) {
 	isSame := func(earlier Command) bool { return earlier.Key == c.Key && earlier.Rule == c.Rule }
 	switch c.Verb {
 	case SetOverride:
-		m.overrides = append(slices.DeleteFunc(m.overrides, isSame), c)
+		m.overrides = c.addTo(m.overrides, isSame)
 		m.endLockoutsOfRaised(c)
 	case RemoveOverride:
 		m.overrides = slices.DeleteFunc(m.overrides, isSame)
 	case Block:
-		m.blocks = append(slices.DeleteFunc(m.blocks, isSame), c)
+		m.blocks = c.addTo(m.blocks, isSame)
 	case Unblock:
 		m.blocks = slices.DeleteFunc(m.blocks, isSame)
 		m.endLockouts(c)
@@ -99,6 +101,15 @@ func (m *Model) Run(c Command, now time.Time) {
 	case Pause:
 		m.pause(c)
 	}
+}
+
+// addTo replaces the same overrides or blocks in a list. Only the lowest can stay, and it then precedes c.
+func (c Command) addTo(list []Command, isSame func(Command) bool) []Command {
+	layers := []Command{c}
+	if i := slices.IndexFunc(list, isSame); i >= 0 && c.OnTop && list[i].isActive(c.expires) {
+		layers = []Command{list[i], c}
+	}
+	return append(slices.DeleteFunc(list, isSame), layers...)
 }
 
 func (m *Model) reset(c Command) {
@@ -177,12 +188,12 @@ func (m *Model) endLockoutsOfRaised(c Command) {
 }
 
 // applyOverride gives a charge the limits that an operator has set. An override for the rule takes
-// precedence over one for all rules.
+// precedence over one for all rules, and one on top over the one beneath it.
 func (m *Model) applyOverride(c charge, now time.Time) charge {
 	var best *Command
 	for i := range m.overrides {
 		o := &m.overrides[i]
-		if o.isActive(now) && o.targets(c.rule, c.caller) && (best == nil || o.Rule != "") {
+		if o.isActive(now) && o.targets(c.rule, c.caller) && (best == nil || o.Rule != "" || best.Rule == "") {
 			best = o
 		}
 	}

@@ -86,6 +86,9 @@ func describeCommand(c *model.Command) string {
 	if c.Slots {
 		text += " --slots"
 	}
+	if c.OnTop {
+		text += " --on-top"
+	}
 	if c.KeepOthers {
 		text += " --keep-others"
 	}

@@ -193,6 +193,9 @@ func (g *generator) command() *model.Command {
 	if c.Key.Name == "user" && c.Verb != model.Reset && len(g.Steps)%3 == 0 {
 		return &model.Command{Verb: model.Pause, Key: c.Key, For: cmp.Or(c.For, 3*time.Second)}
 	}
+	if onTop := g.onTopOfEarlier(); onTop != nil && len(g.Steps)%2 == 1 {
+		return onTop
+	}
 	// A command that undoes an earlier one is rarely found by chance.
 	for _, step := range g.Steps {
 		earlier := step.Command
@@ -204,6 +207,27 @@ func (g *generator) command() *model.Command {
 		}
 	}
 	return c
+}
+
+// onTopOfEarlier returns a temporary change on top of a permanent one, or nil. An override has the same
+// kinds of limits, so that it keeps none of those beneath.
+func (g *generator) onTopOfEarlier() *model.Command {
+	for _, step := range slices.Backward(g.Steps) {
+		if step.Command == nil {
+			continue
+		}
+		c := *step.Command
+		if c.For > 0 || (c.Verb != model.SetOverride && c.Verb != model.Block) {
+			return nil
+		}
+		c.OnTop, c.For = true, 2*time.Second
+		c.Limits = slices.Clone(c.Limits)
+		for i := range c.Limits {
+			c.Limits[i].Count++
+		}
+		return &c
+	}
+	return nil
 }
 
 func (g *generator) shadowCommand() *model.Command {

@@ -19,6 +19,7 @@ import (
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/caller"
+	"github.com/stint-limiter/stint/transport/private/codekey"
 )
 
 // A Checker wraps the node for all integrations. It applies overrides, denies blocked checks
@@ -196,6 +197,9 @@ func (s *Checker) match(c *transport.Check) *overrides.Match {
 	}
 	if c.Limits[0].Policy == "" {
 		return s.ForClientKey(c.Key[c.Caller:], whole...)
+	}
+	if c.Limits[0].Policy == codekey.Policy {
+		return s.forCodeKey(c.Limits[0].Rule, c.Key[c.Caller:], whole...)
 	}
 	return s.forPolicyKey(c.Key[c.Caller:], whole...)
 }

@@ -1,12 +1,16 @@
 package enforce
 
 import (
+	"bytes"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/caller"
+	"github.com/stint-limiter/stint/transport/private/codekey"
 )
 
 // A Directory finds the overrides and blocks of a key. A key may contain a secret in plain text,
@@ -27,7 +31,41 @@ func (d *Directory) forPolicyKey(key []byte, keys ...[]byte) *overrides.Match {
 			keys = append(keys, hashed)
 		}
 	}
-	return d.Table.Find(keys...)
+	return d.Table.Find(d.appendConcealed(keys, key)...)
+}
+
+// appendConcealed appends a key with its value hashed, if a record may have it so. An operator's bare
+// value is stored that way if it may be a secret.
+func (d *Directory) appendConcealed(keys [][]byte, key []byte) [][]byte {
+	name, value, _ := bytes.Cut(key, []byte("="))
+	if !d.Table.HasHashedValues(name) || bytes.HasPrefix(value, []byte("sha256:")) {
+		return keys
+	}
+	return append(keys, []byte(caller.Conceal(string(key), d.Hash)))
+}
+
+// forCodeKey is forPolicyKey for a limit in code. The store of a library may know only a part of the
+// caller's value, or only its network.
+func (d *Directory) forCodeKey(rule string, key []byte, keys ...[]byte) *overrides.Match {
+	if d.Table.HasSlashedKeys() && strings.Contains(rule, "/") {
+		for _, whole := range codekey.Rejoined(rule, string(key)) {
+			keys = d.appendConcealed(append(keys, []byte(whole)), []byte(whole))
+		}
+	}
+	match := d.forPolicyKey(key, keys...)
+	network, isWide := codekey.WideNetwork(key)
+	if !isWide {
+		return match
+	}
+	// No address in the network may free it from a block, so their overrides come last.
+	var blocks, others *overrides.Match
+	for _, inner := range d.Table.WithinNetwork(network) {
+		if inner.Block != nil {
+			blocks = &overrides.Match{Block: inner.Block, Wider: blocks}
+		}
+		others = inner.Then(others)
+	}
+	return blocks.Then(match.Then(others))
 }
 
 // ForClientKey is like forPolicyKey, for a key that a client or an operator wrote.
@@ -41,7 +79,7 @@ func (d *Directory) ForClientKey(key []byte, keys ...[]byte) *overrides.Match {
 	if d.Table.HasHashedKeys() {
 		keys = append(keys, []byte(d.Hash(string(key))))
 	}
-	return d.Table.Find(keys...)
+	return d.Table.Find(d.appendConcealed(keys, key)...)
 }
 
 // anyBlock represents all blocks on an attribute in the response to a probe.

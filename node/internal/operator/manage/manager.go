@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/operator/enforce"
@@ -17,6 +18,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/transport"
 )
 
 const (
@@ -163,9 +165,19 @@ func (s *Manager) activate(accepted []overrides.Record, from string) {
 }
 
 func (s *Manager) logRecord(r *overrides.Record, more ...any) {
+	if r.Kind == overrides.PastPolicies { // the push that follows it is logged
+		return
+	}
 	what, args := r.Kind, []any{"key", r.Key}
+	if r.OnTop != nil {
+		r = r.Top()
+		args = append(args, "on_top", true)
+	}
 	if r.Kind == overrides.Policies {
 		args = []any{"push", r.Push, "files", len(r.Files)}
+	}
+	if r.Lineage != nil && r.Lineage.Restores != nil {
+		args = append(args, "restores", *r.Lineage.Restores)
 	}
 	if r.Kind == overrides.Reset {
 		what, args = "reset for all regions", []any{"region", r.Region}
@@ -216,9 +228,7 @@ func (s *Manager) Put(r overrides.Record) (result overrides.PutResult, err error
 	r.Push = stored.Push // the table numbers the pushes
 	result.Push, result.Stamp = r.Push, stored.Stamp
 	s.logRecord(&r, "from", "this node")
-	before := s.policies.Names()
 	s.policies.Follow(s.table.Policies)
-	result.Refused = refusedChecks(before, s.policies.Names())
 	// A member that gossip has declared dead may only have stalled, and still serve its clients.
 	others := s.membersThat(func(m members.Member) bool { return m.Live() || m.State == members.Dead })
 	replies, errs := make([]overrides.Response, len(others)), make([]error, len(others))
@@ -229,6 +239,9 @@ func (s *Manager) Put(r overrides.Record) (result overrides.PutResult, err error
 			s.log.Warn("cannot send operator change to peer", "member", others[i], "error", err,
 				"hint", "the peer synchronizes within seconds once it responds again")
 			continue
+		}
+		if replies[i].IsOlder() {
+			result.Older = append(result.Older, others[i])
 		}
 		accepted, err := s.table.Merge(time.Now(), replies[i].Records)
 		if err != nil {
@@ -257,14 +270,23 @@ func (s *Manager) Find(key string) (list []overrides.Record, blocked *overrides.
 	now := time.Now()
 	all := s.directory.ForClientKey([]byte(key))
 	for scope := all; scope != nil; scope = scope.Wider {
-		if scope.Block != nil && scope.Block.IsActive(now) {
-			list = append(list, *scope.Block)
-		}
-		for _, o := range scope.Overrides {
-			if o.IsActive(now) {
-				list = append(list, *o.Record)
-			}
-		}
+		list = append(list, scope.Records(now)...)
 	}
 	return list, all.BlockAt(now)
 }
+
+// Within returns active records of the callers and smaller groups in a group.
+func (s *Manager) Within(group string) (list []overrides.Record) {
+	for _, match := range s.table.Within(group) {
+		list = append(list, match.Records(time.Now())...)
+	}
+	return list
+}
+
+// Rulings is enforce.Directory.Rulings.
+func (s *Manager) Rulings(checks []transport.Check, pending []overrides.Record) []overrides.Ruling {
+	return s.directory.Rulings(checks, pending)
+}
+
+// CounterKinds is overrides.Table.CounterKinds.
+func (s *Manager) CounterKinds() []bucket.Limit { return s.table.CounterKinds() }

@@ -15,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/protocol/peer"
 )
 
@@ -102,28 +103,59 @@ func (c *trialCache) result(files overrides.Files, try func([]overrides.File) er
 	return err
 }
 
-// PushPolicies makes the files of a record the policies of all nodes, or returns an error and
-// changes nothing.
-func (s *Manager) PushPolicies(ctx context.Context, r overrides.Record, acceptShrink bool) (result overrides.PutResult, err error) {
+// PreparePush returns an error unless all nodes can apply a push or its removal. It hashes the secrets in
+// the record's files, and names the columns where it cannot. review gets the policies that would be active.
+// It must not keep them, because the memory budget has room for only one new version.
+func (s *Manager) PreparePush(
+	ctx context.Context, r *overrides.Record, acceptShrink bool, review func([]*policy.Policy, overrides.Files),
+) (inClear []string, err error) {
 	if err := r.Valid(); err != nil {
-		return result, err
+		return nil, err
 	}
-	var inClear []string
-	r.Files, inClear, err = s.policies.HashSecrets(r.Files, acceptShrink)
+	if r.Removed {
+		if active := s.table.Policies(); active == nil || active.Removed {
+			return nil, overrides.ErrNone
+		}
+		review(s.policies.Local(), nil)
+		return nil, nil
+	}
+	r.Files, inClear, err = s.policies.HashSecrets(r.Files, acceptShrink, review)
 	if err != nil {
-		return result, overrides.RefusedError(s.node.Name() + ": " + err.Error())
+		return nil, overrides.RefusedError(s.node.Name() + ": " + err.Error())
 	}
 	if err := r.Valid(); err != nil {
-		return result, fmt.Errorf("with each secret replaced by its hash, %w", err)
+		return nil, fmt.Errorf("with each secret replaced by its hash, %w", err)
 	}
 	if err := s.tryEverywhere(ctx, r.Files); err != nil {
 		s.log.Warn("policy push rejected", "author", r.Author, "error", err)
-		return result, err
+		return nil, err
 	}
-	result, err = s.Put(r)
-	result.InClear = inClear
-	return result, err
+	return inClear, nil
 }
+
+// Push stores a record that PreparePush has accepted, and adds the one that it replaces to the history.
+func (s *Manager) Push(r overrides.Record) (overrides.PutResult, error) {
+	history, err := s.table.Archive(s.table.Policies())
+	if err != nil {
+		return overrides.PutResult{}, fmt.Errorf("keep the active push for a rollback: %w", err)
+	}
+	var wg sync.WaitGroup // a member that does not respond must delay the push only once
+	defer wg.Wait()
+	for _, past := range history {
+		wg.Go(func() {
+			if _, err := s.Put(past); err != nil {
+				s.log.Error("cannot add a push to the history", "push", past.Past.Push, "error", err)
+			}
+		})
+	}
+	return s.Put(r)
+}
+
+// History is overrides.Table.History.
+func (s *Manager) History() []overrides.PastPush { return s.table.History() }
+
+// FilesOf is overrides.Table.FilesOf.
+func (s *Manager) FilesOf(p *overrides.PastPush) (overrides.Files, error) { return s.table.FilesOf(p) }
 
 // tryAtPeers returns an overrides.RefusedError if a live member cannot load the files.
 func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
@@ -171,19 +203,6 @@ func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMes
 		return "no response, so it may still enforce its old policies: repair or stop it, and push again"
 	}
 	return why
-}
-
-// refusedChecks describes the checks that are rejected after the active policies changed from
-// before to now. It returns "" if there are none.
-func refusedChecks(before, now []string) string {
-	if len(before) == 1 && len(now) > 1 {
-		return fmt.Sprintf("there are now %d policies: checks that do not name one are rejected", len(now))
-	}
-	gone := slices.DeleteFunc(slices.Clone(before), func(name string) bool { return slices.Contains(now, name) })
-	if len(gone) == 0 {
-		return ""
-	}
-	return "checks that name the policy " + strings.Join(gone, " or ") + " are now rejected"
 }
 
 // Policies returns the record of the last push or of its removal, or nil.

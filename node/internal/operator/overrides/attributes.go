@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/private/caller"
+	"github.com/stint-limiter/stint/transport/private/codekey"
 )
 
 // A policy reads an attribute only if a rule needs it, or while a block names it. So the table
@@ -22,6 +23,29 @@ func (t *Table) HasHashedKeys() bool { return t.index.Load().hashedKeys }
 func (r *Record) isFoundByHash() bool {
 	return (r.Kind == Block || r.Policy == DirectPolicy) && strings.HasPrefix(r.Key, "sha256:")
 }
+
+// HasHashedValues reports whether a record has a hash in place of the value of an attribute.
+func (t *Table) HasHashedValues(name []byte) bool {
+	return t.index.Load().hashedNames[string(name)] > 0
+}
+
+// hashedName returns NAME if the key of an override or a block is NAME=sha256:…, and otherwise "".
+func (r *Record) hashedName() string {
+	if name, value, _ := strings.Cut(r.Key, "="); r.isListed() && strings.HasPrefix(value, hashPrefix) {
+		return name
+	}
+	return ""
+}
+
+// HasSlashedKeys reports whether a record may be for one of the keys of codekey.Rejoined.
+func (t *Table) HasSlashedKeys() bool { return t.index.Load().slashedKeys }
+
+func (r *Record) mayHaveSlash() bool {
+	return strings.HasPrefix(r.Key, codekey.Prefix) && (strings.Contains(r.Key, "/") || r.hashedName() != "")
+}
+
+// Names returns the attribute names in the record's key, separated by commas.
+func (r *Record) Names() string { return namesOf(r.Key) }
 
 // namesOf returns the attribute names of a key, separated by commas, or "" if it has none.
 func namesOf(key string) string {

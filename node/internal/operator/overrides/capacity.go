@@ -27,7 +27,7 @@ var (
 
 // The heap usage of a record, apart from its strings. TestBytesCoverTheHeap verifies these.
 const (
-	entryBytes = 460 // the entry, and its slots in the maps
+	entryBytes = 540 // the entry, and its slots in the maps
 	indexBytes = 720 // its nodes in the index, while it is active
 	limitBytes = 96  // one parsed limit
 )
@@ -37,6 +37,12 @@ func (e *entry) bytes() int64 {
 	n := entryBytes + cap(e.raw) + len(e.Key) + len(e.Reason) + len(e.Author) + len(e.Policy) + len(e.Rule) + cap(e.Counters)
 	for _, f := range e.Files {
 		n += cap(f.Text)
+	}
+	if e.Past != nil {
+		n += cap(e.Past.Archive)
+	}
+	if top := e.OnTop; top != nil {
+		n += entryBytes + len(top.Reason) + len(top.Author) + limitBytes*len(top.Limits)
 	}
 	if e.isListed() && !e.inactive {
 		n += indexBytes + 2*len(e.indexKey) + limitBytes*len(e.Limits)
@@ -139,6 +145,15 @@ func (t *Table) countActive(e *entry, n int) {
 	}
 	if e.isFoundByHash() {
 		t.activeHashed += n
+	}
+	if e.mayHaveSlash() {
+		t.activeSlashed += n
+	}
+	if name := e.hashedName(); name != "" {
+		t.activeHashedNames[name] += n
+		if t.activeHashedNames[name] == 0 {
+			delete(t.activeHashedNames, name)
+		}
 	}
 }
 

@@ -43,7 +43,7 @@ type journal struct {
 const minRecordsToAppend = 1000
 
 func (j *journal) add(e *entry) {
-	if j.capacity == 0 || e.Kind == Policies { // a rewrite removes the previous push from the disk
+	if j.capacity == 0 || e.Kind == Policies || e.Kind == PastPolicies { // a rewrite removes the replaced files from the disk
 		j.capacity, j.pending = 0, nil
 		return
 	}

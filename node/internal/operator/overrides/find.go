@@ -2,6 +2,7 @@ package overrides
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -38,6 +39,9 @@ type index struct {
 	groups     []groupMatch          // the wildcard groups, the most specific first
 	shadows    []*Record             // see shadows.go
 	direct     bool                  // see Table.HasDirect
+
+	hashedNames map[string]int // see Table.HasHashedValues
+	slashedKeys bool           // see Table.HasSlashedKeys
 }
 
 type groupMatch struct {
@@ -56,6 +60,8 @@ type Match struct {
 type Limits struct {
 	*Record
 	Limits []bucket.Limit
+	// isLayer says that Record is the Top of the next override.
+	isLayer bool
 }
 
 // BlockAt returns the active block, or nil. The most specific record wins, so an override for all
@@ -202,6 +208,8 @@ func (t *Table) publish() {
 	}
 	next.direct = t.activeDirect > 0
 	next.hashedKeys = t.activeHashed > 0
+	next.hashedNames = maps.Clone(t.activeHashedNames)
+	next.slashedKeys = t.activeSlashed > 0
 	t.touched = nil
 	next.tree = tree.Commit()
 	next.addresses = false
@@ -230,8 +238,10 @@ func (t *Table) match(indexKey string) *Match {
 		case e.Kind == Block:
 			s.Block = &e.Record
 		case e.Kind == Override:
-			if limits, err := e.ParseLimits(); err == nil { // a later release may have other kinds of limits
-				s.Overrides = append(s.Overrides, Limits{&e.Record, limits})
+			for _, r := range e.Layers() {
+				if limits, err := r.ParseLimits(); err == nil { // a later release may have other kinds of limits
+					s.Overrides = append(s.Overrides, Limits{Record: r, Limits: limits, isLayer: r != &e.Record})
+				}
 			}
 		}
 	}
@@ -239,7 +249,7 @@ func (t *Table) match(indexKey string) *Match {
 		return nil
 	}
 	// The override that names a rule comes before one that names a policy, and that before one for all.
-	slices.SortFunc(s.Overrides, func(a, b Limits) int {
+	slices.SortStableFunc(s.Overrides, func(a, b Limits) int {
 		return cmp.Or(cmp.Compare(b.Rule, a.Rule), cmp.Compare(b.Policy, a.Policy))
 	})
 	return s

@@ -28,8 +28,13 @@ func (t *Table) WithHashes(now time.Time) (records int, isPushed bool) {
 		case e.isListed() && strings.Contains(e.Key, hashPrefix):
 			records++
 		case e.Kind == Policies:
-			isPushed = slices.ContainsFunc(e.Files, func(f File) bool { return bytes.Contains(f.Text, []byte(hashPrefix)) })
+			isPushed = e.Files.HaveHashes()
 		}
 	}
 	return records, isPushed
+}
+
+// HaveHashes reports whether one of the files has a hashed secret.
+func (files Files) HaveHashes() bool {
+	return slices.ContainsFunc(files, func(f File) bool { return bytes.Contains(f.Text, []byte(hashPrefix)) })
 }

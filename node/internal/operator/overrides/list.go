@@ -50,7 +50,7 @@ func (t *Table) Page(now time.Time, after string, limit int) (Page, error) {
 			page.Next = cursorOf(&page.Records[limit-1])
 			return false
 		}
-		page.Records = append(page.Records, e.Record)
+		page.Records = append(page.Records, e.At(now))
 		return true
 	})
 	return page, nil
@@ -68,7 +68,7 @@ func (t *Table) OfKey(now time.Time, key string) (list []Record) {
 	defer t.mu.Unlock()
 	t.listed.AscendGreaterOrEqual(&entry{Record: Record{Key: key}}, func(e *entry) bool {
 		if e.Key == key && e.IsActive(now) {
-			list = append(list, e.Record)
+			list = append(list, e.At(now))
 		}
 		return e.Key == key
 	})

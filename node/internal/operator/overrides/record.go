@@ -27,6 +27,10 @@ const (
 	Revocation = "revocation"
 	// Policies replaces the local policy files of all members (policies.go).
 	Policies = "policies"
+	// PastPolicies keeps a push that another has replaced (history.go).
+	PastPolicies = "past-policies"
+	// MemberForgotten says that an operator knows of the loss of the member that is its key.
+	MemberForgotten = "member-forgotten"
 	// LinkEpoch marks since when the revocations are complete (links.go).
 	LinkEpoch = "link-epoch"
 	// Purge ends the retention of old removed and expired records early (purge.go).
@@ -83,6 +87,20 @@ type Record struct {
 	// Counters are those of a Reset. Region is where a Reset or a RegionJoined was made.
 	Counters []byte `json:"counters,omitempty"`
 	Region   string `json:"region,omitempty"`
+
+	// OnTop applies in place of the record until it expires. It may be nil.
+	OnTop *Layer `json:"on_top,omitempty"`
+	// OfPolicy says that a policy of the nodes matched the record when it was made. Without it, a key
+	// that no policy knows may be that of a direct check.
+	OfPolicy bool `json:"of_policy,omitempty"`
+	// Former has limits of the overrides that this one has replaced (counters.go).
+	Former []string `json:"former,omitempty"`
+	// Lineage is set in a push or its removal, unless release 0.7.0 or an earlier one has made it.
+	Lineage *Lineage `json:"lineage,omitempty"`
+	// Past is the content of a PastPolicies.
+	Past *PastPush `json:"past,omitempty"`
+	// Unmatched says why the record matches nothing since the policies have changed. Only the admin API sets it.
+	Unmatched string `json:"unmatched,omitempty"`
 }
 
 // Bounds of a record. Together they keep one under maxRecord.
@@ -105,10 +123,8 @@ type PutResult struct {
 	Push   int64    // the number of pushed policies
 	Stamp  int64    // of the stored record
 	Missed []string // members that did not respond
-	// Refused describes the checks that the new policies reject. It is empty if there are none.
-	Refused string
-	// InClear names the columns of pushed tables that have secrets and could not be hashed.
-	InClear []string
+	// Older has the members that run release 0.7.0.
+	Older []string
 	// Newer is the record of a concurrent change that has superseded this one, or nil.
 	Newer *Record
 }
@@ -136,13 +152,17 @@ func (r *Record) retainUntil() time.Time {
 // replaces another is retained for that long, or until the other would have been pruned anyway.
 const keepReplaced = 90 * 24 * time.Hour
 
+var uncountedKinds = []string{
+	Policies, PastPolicies, MemberForgotten, LinkEpoch, AcceptedGap, Reset, RegionJoined, RegionAdmitted, RegionRetired,
+}
+
 // Valid returns an error for the operator if the record is invalid.
 func (r *Record) Valid() error {
 	if err := transport.ValidKey([]byte(r.Key)); err != nil {
 		return err
 	}
 	switch {
-	case !r.isCounted() && !slices.Contains([]string{Policies, LinkEpoch, AcceptedGap, Reset, RegionJoined, RegionAdmitted, RegionRetired}, r.Kind):
+	case !r.isCounted() && !slices.Contains(uncountedKinds, r.Kind):
 		return fmt.Errorf("kind %.20q: want override, block, revocation or policies", r.Kind)
 	case len(r.Reason) > maxReason:
 		return fmt.Errorf("reason: %d bytes; the maximum is %d", len(r.Reason), maxReason)
@@ -166,6 +186,9 @@ func (r *Record) Valid() error {
 		return r.validPolicies()
 	}
 	_, err := r.ParseLimits()
+	if err == nil && r.OnTop != nil {
+		return r.Top().Valid()
+	}
 	return err
 }
 
@@ -261,6 +284,9 @@ func readEntry(raw []byte) (*entry, error) {
 func (r *Record) identity() string {
 	return r.Kind + "\x00" + r.Key + "\x00" + r.Policy + "\x00" + r.Rule
 }
+
+// Replaces reports whether two records have the same identity, so that a table keeps only the later one.
+func (r *Record) Replaces(other *Record) bool { return r.identity() == other.identity() }
 
 func hash(s string) uint64 { return hashBytes([]byte(s)) }
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/btree"
 	iradix "github.com/hashicorp/go-immutable-radix"
+
+	"github.com/stint-limiter/stint/bucket"
 )
 
 // parts is the number of checksums that a sync compares. A record belongs to part id % parts.
@@ -49,6 +51,10 @@ type Table struct {
 	linkEpoch     int64                 // see LinkEpoch
 	journal       journal
 
+	activeHashedNames map[string]int // active records with a key NAME=sha256:…, by NAME
+	activeSlashed     int            // active records for which mayHaveSlash holds
+	counterKinds      []bucket.Limit // see CounterKinds
+
 	index atomic.Pointer[index] // written under mu
 	// directEnded is when the last record with DirectPolicy ended, in Unix milliseconds, or 0. See HadDirect.
 	directEnded atomic.Int64
@@ -60,6 +66,7 @@ func NewTable(node uint64, changed func()) *Table {
 	t := &Table{node: node, changed: changed, all: map[uint64]*entry{}, byIndexKey: map[string][]*entry{}, names: map[string]int{}}
 	t.listed = btree.NewG(32, listedBefore)
 	t.nextExpiry = math.MaxInt64
+	t.activeHashedNames = map[string]int{}
 	t.index.Store(&index{tree: iradix.New()})
 	return t
 }
@@ -82,6 +89,7 @@ func (t *Table) Put(now time.Time, r Record) (raw []byte, err error) {
 	}
 	if old != nil {
 		r.Kept = min(old.retainUntil().UnixMilli(), r.Stamp+keepReplaced.Milliseconds())
+		r.inheritCounters(&old.Record)
 	}
 	e, err := newEntry(&r)
 	if err != nil {
@@ -147,6 +155,7 @@ func (t *Table) store(old, e *entry) {
 	t.count(e)
 	t.journal.add(e)
 	t.notePurge(e)
+	t.noteCounterKinds(&e.Record)
 	if e.Kind == LinkEpoch && (t.linkEpoch == 0 || e.Stamp < t.linkEpoch) {
 		t.linkEpoch = e.Stamp
 	}
@@ -209,4 +218,12 @@ func (t *Table) Revocation(key string) int64 {
 		return r.Stamp
 	}
 	return 0
+}
+
+// ForgottenAt returns when an operator has last removed a member, or zero.
+func (t *Table) ForgottenAt(member string) time.Time {
+	if r := t.get(MemberForgotten, member); r != nil {
+		return time.UnixMilli(r.Stamp)
+	}
+	return time.Time{}
 }

@@ -119,8 +119,10 @@ func (s *Set) admitPush(policies []*policy.Policy, files overrides.Files) error 
 
 // HashSecrets is like Try, and also returns the files with the secrets in their tables replaced by
 // hashes. inClear names the columns where that is not possible. Unless acceptShrink is set, it also
-// refuses a table that has lost many of its rows.
-func (s *Set) HashSecrets(files []overrides.File, acceptShrink bool) (hashed []overrides.File, inClear []string, err error) {
+// refuses a table that has lost many of its rows. It calls review with the policies and those files.
+func (s *Set) HashSecrets(
+	files []overrides.File, acceptShrink bool, review func([]*policy.Policy, overrides.Files),
+) (hashed []overrides.File, inClear []string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	result, problems := s.loader(recordBytes(files)).HashSecrets(time.Now(), policyFiles(files), s.hashKey)
@@ -139,5 +141,6 @@ func (s *Set) HashSecrets(files []overrides.File, acceptShrink bool) (hashed []o
 	for _, f := range result.Files {
 		hashed = append(hashed, overrides.File{Name: f.Name, Text: f.Src})
 	}
+	review(result.Policies, hashed)
 	return hashed, result.InClear, s.admitPush(result.Policies, hashed)
 }

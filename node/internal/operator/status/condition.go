@@ -32,6 +32,7 @@ func (s *Reporter) condition() *admin.Condition {
 	}
 	faults := append(c.faults(), backendFaults(s.ProxyStats())...)
 	faults = append(faults, s.BudgetFaults()...)
+	faults = append(faults, s.LossFaults()...)
 	faults = append(faults, s.PolicyFaults()...)
 	faults = append(faults, s.RefusalFaults()...)
 	faults = append(faults, s.SaveFaults()...)

@@ -48,6 +48,8 @@ type Reporter struct {
 	SaveFaults func() []admin.Fault
 	// PolicyFaults says why policies do not apply as they are written.
 	PolicyFaults func() []admin.Fault
+	// LossFaults names the members that were removed after a crash.
+	LossFaults func() []admin.Fault
 	// RefusalFaults describes the checks that are being refused.
 	RefusalFaults func() []admin.Fault
 	// ProxyStats returns nil without a proxy.

@@ -119,9 +119,11 @@ test("the operator's commands apply", async (t) => {
     assert.equal(await send("plain", "shadowed", 1), "429")
   })
 
-  await t.test("a network and a user are named as top shows them", async () => {
+  await t.test("a network and a user are named as top shows them, or by a plain value", async () => {
     const network = `2001:db8:${randomInt(1, 0xffff).toString(16)}:100::/56`
-    for (const [key, name] of [[network, network], [`user:${ip}`, `key=user:${ip}`]]) {
+    const other = network.replace(":100::", ":200::")
+    const plain = [[other, other.replace(":200::/56", ":2ab::9")], [`Ann ${ip}`, `Ann ${ip}`]]
+    for (const [key, name] of [[network, network], [`user:${ip}`, `key=user:${ip}`], ...plain]) {
       assert.equal(await send("plain", key, 1), "200")
       await stint("block", name)
       assert.equal(await send("plain", key, 1), "429")

@@ -68,6 +68,16 @@ class OperatorTest(unittest.TestCase):
             stint("reset", name)
             self.expect("+++-")
 
+    def test_a_key_with_a_slash(self):
+        self.caller = f"org/{random.randrange(1 << 60)}"
+        self.expect("+++-")
+        stint("reset", self.caller)
+        self.expect("+")
+        stint("block", self.caller)
+        self.expect("-")
+        self.caller += "0"
+        self.expect("+")
+
     def test_block(self):
         self.expect("+")
         stint("block", self.caller)

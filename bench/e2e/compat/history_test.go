@@ -1,0 +1,58 @@
+//go:build e2e
+
+package compat
+
+import (
+	"testing"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/transport/wire"
+)
+
+// The last release applies what lies beneath a temporary change, and keeps both that and the history of pushes.
+func TestLayersAndPushesSurviveARollbackToTheRelease(t *testing.T) {
+	t.Parallel()
+	c := kit.StartCluster(t, 2, "--data", t.TempDir())
+	a, b := c.Nodes[0], c.Nodes[1]
+	run := func(status int, says string, args ...string) {
+		t.Helper()
+		kit.Expect(t, status, says, append(args, "--admin="+a.Admin())...)
+	}
+	push := func(limit int) {
+		run(kit.ExitOK, "is active", "policy", "push", kit.TempFile(t, "shop.yaml", kit.ShopPolicyWithSearchLimit(limit)), "--reason=new prices")
+	}
+	has := func(n *proc.Node, user string, limit int) {
+		t.Helper()
+		if d := kit.CheckAsUser(t, n, user, "/search"); int(d.Limit) != limit {
+			t.Errorf("%s gets %+v, want a limit of %d", user, d, limit)
+		}
+	}
+	restartAs(t, c, b, binaryOf(t, proc.Released))
+	push(11)
+	push(12)
+	run(kit.ExitOK, "push 1 is restored", "policy", "rollback")
+	has(b, "ann", 11)
+	run(kit.ExitOK, "has 20/1h", "override", "set", "user=acme", "20/1h")
+	run(kit.ExitDenied, "an older release", "override", "set", "user=acme", "50/1h", "--for=1d", "--on-top")
+	run(kit.ExitOK, "key=eve", "block", "eve")
+	run(kit.ExitOK, "applies again", "block", "eve", "--for=1ms", "--on-top")
+	has(a, "acme", 50)
+
+	restartAs(t, c, a, binaryOf(t, proc.Released))
+	has(a, "acme", 20)
+	if d := kit.Decide(t, a, wire.Check{Key: "\x01code\x1flogin\x1fkey=eve", Limits: []string{"9/1h"}}); d.Allowed {
+		t.Errorf("eve gets %+v under a limit in code, want a denial", d)
+	}
+	push(13)
+	kit.RestartAll(t, c)
+
+	restartAs(t, c, a, kit.Binary)
+	has(a, "acme", 50)
+	run(kit.ExitOK, "new prices", "policy", "history")
+	run(kit.ExitDenied, "does not have what preceded", "policy", "rollback")
+	run(kit.ExitOK, "push 2 is restored", "policy", "rollback", "2")
+	has(b, "ann", 12)
+	run(kit.ExitOK, "push 4 is restored", "policy", "rollback", "4")
+	has(b, "ann", 13)
+}

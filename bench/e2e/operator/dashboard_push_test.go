@@ -1,0 +1,67 @@
+//go:build e2e
+
+package operator
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+)
+
+func TestDashboardOffersTheRollbackOfABadPush(t *testing.T) {
+	t.Parallel()
+	n := kit.StartCluster(t, 1).Nodes[0]
+	push := func(limit int, reason string) {
+		file := kit.TempFile(t, "shop.yaml", kit.ShopPolicyWithSearchLimit(limit))
+		kit.Expect(t, kit.ExitOK, "is active", "policy", "push", file, "--author=ann", "--reason="+reason, "--admin="+n.Admin())
+	}
+	push(100_000, "launch")
+	kit.CheckAsUser(t, n, "42", "/search")
+	b := openBrowser(t, n.AdminURL())
+	b.waitFor("#pushes", "1 (active)", "launch")
+	if text := b.text("#problems"); strings.Contains(text, "Denials") {
+		t.Errorf("after a good push the page warns: %s", text)
+	}
+
+	push(1, "<b>new prices</b>")
+	kit.WaitFor(t, "the page offers the rollback", func() bool {
+		for range 10 {
+			kit.CheckAsUser(t, n, "42", "/search")
+		}
+		text := b.text("#problems")
+		return strings.Contains(text, "Denials have risen from 0%") && strings.Contains(text, "(ann: <b>new prices</b>). Roll back")
+	})
+	if marks := b.eval(`document.querySelector("#traffic .marks").textContent`); !strings.Contains(marks, "push 2") {
+		t.Errorf("the graph has the marks %q, want push 2", marks)
+	}
+	b.click("#pushes button", "Roll back") // unlike the warning, it stays when the traffic ends
+	b.waitFor("#confirm", "Roll back to push 1?", "rule search: 1/1h", "100000/1h")
+	b.click("#confirm-yes", "Roll back")
+	b.waitFor("#pushes", "3 (active)", "rollback to push 1")
+	kit.WaitFor(t, "requests pass again", func() bool { return kit.CheckAsUser(t, n, "42", "/search").Allowed })
+}
+
+func TestDashboardPutsATemporaryOverrideOnTop(t *testing.T) {
+	t.Parallel()
+	n := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "shop.yaml", `name: shop
+attributes: { user: { header: X-User-Id } }
+rules: { search: { when: { user: "a*" }, key: [user], limits: 2/1h } }
+`)).Nodes[0]
+	kit.Expect(t, kit.ExitOK, "has 20/1h", "override", "set", "user=acme", "20/1h", "--reason=contract", "--admin="+n.Admin())
+	b := openBrowser(t, n.AdminURL()+"/#user=acme")
+	b.waitFor("#reasons", "Rule shop/search applies: user=acme")
+	b.fill("#change [name=limits]", "50/1h")
+	b.fill("#change [name=for]", "1d")
+	b.click("#change button", "Override")
+	b.waitFor("#result", "shop/search: 20/1h → 50/1h", "contract) applies again")
+	b.click("#panel-close", "Close")
+	b.waitFor("#records", "50/1h", "20/1h (afterward)")
+	b.click("#records button", "Remove")
+	b.waitFor("#confirm", "beneath it applies again")
+	b.click("#confirm-yes", "Remove")
+	b.waitFor("#records-error", "still active: 20/1h")
+	if d := kit.CheckAsUser(t, n, "acme", "/search"); d.Limit != 20 {
+		t.Errorf("acme gets %+v, want the contract's limit of 20", d)
+	}
+}

@@ -1,0 +1,112 @@
+package operate
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
+	"github.com/stint-limiter/stint/node/admin"
+)
+
+func newOverrideList() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List the active overrides and blocks",
+		Example: `  stint override list`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return listRecords(cmd.OutOrStdout())
+		},
+	}
+	nodeapi.AdminFlags(cmd)
+	nodeapi.JSONFlag(cmd, "")
+	return cmd
+}
+
+// listRecords prints all pages as one list.
+func listRecords(w io.Writer) error {
+	records := []json.RawMessage{} // kept raw, to preserve the fields of newer releases
+	for after := ""; ; {
+		var page struct {
+			Records []json.RawMessage
+			Next    string
+		}
+		path := fmt.Sprintf("/v1/steering?limit=%d&after=%s", admin.MaxPage, url.QueryEscape(after))
+		if _, err := nodeapi.JSON(nodeapi.LongWait, http.MethodGet, path, nil, &page); err != nil {
+			return err
+		}
+		records = append(records, page.Records...)
+		if page.Next == "" {
+			break
+		}
+		after = page.Next
+	}
+	text, err := json.Marshal(map[string]any{"records": records, "total": len(records)})
+	if err != nil {
+		return err
+	}
+	if nodeapi.AsJSON() {
+		return nodeapi.PrintJSON(w, text)
+	}
+	var list admin.Records
+	if err := json.Unmarshal(text, &list); err != nil {
+		return nodeapi.Unavailable("cannot parse the node's response: %w", err)
+	}
+	return writeRecords(&list, w)
+}
+
+func writeRecords(list *admin.Records, w io.Writer) error {
+	if len(list.Records) == 0 {
+		fmt.Fprintln(w, "no overrides and no blocks")
+		return nil
+	}
+	t := show.NewTable("KEY", "LIMITS", "RULE", "UNTIL", "BY", "REASON")
+	for _, listed := range list.Records {
+		for _, r := range listed.Layers() {
+			until := "no expiry"
+			if r.Expires > 0 {
+				until = show.Timestamp(r.Expires)
+			}
+			limits := limitsCell(r) + show.If(r.OnTop != nil, " (afterward)") + show.If(listed.Unmatched != "", " (matches nothing)")
+			t.Row(r.Key, limits, ruleCell(r), until, r.Author, r.Reason)
+		}
+	}
+	if err := t.Write(w); err != nil {
+		return err
+	}
+	for _, r := range list.Records {
+		if r.Unmatched != "" {
+			fmt.Fprintln(w, show.Plain(nodeapi.DescribeUnmatched(r)))
+		}
+	}
+	return nil
+}
+
+func limitsCell(r *admin.Record) string {
+	switch r.Kind {
+	case "block":
+		return "blocked"
+	case "shadow":
+		return "shadow mode"
+	}
+	return strings.Join(r.Limits, ", ") + show.If(r.KeepOthers, " (others kept)")
+}
+
+func ruleCell(r *admin.Record) string {
+	switch {
+	case r.Policy == "" && r.Rule == "":
+		return "all"
+	case r.Policy == admin.DirectPolicy:
+		return "direct checks"
+	case r.Rule == "":
+		return "all of " + r.Policy
+	}
+	return strings.TrimPrefix(r.Policy+"/", "/") + r.Rule // as --rule takes it
+}

@@ -1,0 +1,102 @@
+package policycmd
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
+	"github.com/stint-limiter/stint/cmd/stint/internal/show"
+	"github.com/stint-limiter/stint/node/admin"
+)
+
+func newPolicyHistory() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "history",
+		Short:   "List the recent pushes, with who made them and why",
+		Example: `  stint policy history`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return nodeapi.Print(nodeapi.ShortWait, "/v1/policies/history", cmd.OutOrStdout(), writeHistory)
+		},
+	}
+	nodeapi.AdminFlags(cmd)
+	nodeapi.JSONFlag(cmd, "")
+	return cmd
+}
+
+func writeHistory(history *admin.PushHistory, w io.Writer) error {
+	if len(history.Pushes) == 0 {
+		fmt.Fprintln(w, "nothing has been pushed: the nodes use their own policy files")
+		return nil
+	}
+	t := show.NewTable("PUSH", "FILES", "SINCE", "BY", "REASON")
+	for i, p := range history.Pushes {
+		number, files := "-", "own files"
+		if p.Push > 0 {
+			number, files = fmt.Sprint(p.Push), strings.Join(p.Files, ", ")
+		}
+		if p.Restores != nil {
+			files += " (rollback" + show.If(*p.Restores > 0, fmt.Sprint(" to ", *p.Restores)) + ")"
+		}
+		files += show.If(p.Dropped, " (not kept)")
+		t.Row(number+show.If(i == 0, " (active)"), files, show.If(p.Since > 0, show.Timestamp(p.Since)), p.Author, p.Reason)
+	}
+	return t.Write(w)
+}
+
+func newPolicyRollback() *cobra.Command {
+	var o admin.Rollback
+	cmd := &cobra.Command{
+		Use:   "rollback [PUSH]",
+		Short: "Undo the last push, or return to an earlier one",
+		Long: `Restore the policies that preceded the active push, on all nodes. A second rollback goes
+further back. PUSH selects a push by its number in "stint policy history".
+
+Exit status:
+  0  the earlier policies are active
+  1  the history lacks them, a node rejected them, or a concurrent push won
+  2  usage error, or the token has the wrong role
+  3  the node is unreachable or refused the request`,
+		Example: `  stint policy rollback --reason "denies paying customers"
+
+  # See what a return to push 7 would change
+  stint policy rollback 7 --dry-run`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if len(args) > 0 {
+				if o.To, err = strconv.ParseInt(args[0], 10, 64); err != nil || o.To < 1 {
+					return fmt.Errorf("push %q: want a number from stint policy history, such as 7", args[0])
+				}
+			}
+			o.Author = nodeapi.AuthorOr(o.Author)
+			response, err := replacePolicies(http.MethodPost, "/v1/policies/rollback", &o)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(cmd.OutOrStdout(), describeRollback(response, o.DryRun))
+			writePushEffect(cmd.OutOrStdout(), response, o.DryRun)
+			return nil
+		},
+	}
+	nodeapi.ChangeFlags(cmd, &o.Reason, &o.Author)
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, dryRunHelp)
+	return cmd
+}
+
+func describeRollback(response *admin.Pushed, isDryRun bool) string {
+	isOwnFiles := response.Restores == nil || *response.Restores == 0
+	switch {
+	case isOwnFiles && isDryRun:
+		return "all nodes would use their own policy files"
+	case isOwnFiles:
+		return "all nodes use their own policy files again"
+	case isDryRun:
+		return fmt.Sprintf("this would restore push %d", *response.Restores)
+	}
+	return fmt.Sprintf("push %d is restored, and active as push %d", *response.Restores, response.Push)
+}

@@ -1,0 +1,84 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+)
+
+func pushBody(policy string, isDryRun bool) string {
+	return fmt.Sprintf(`{"files":[{"name":"api.yaml","text":%q}],"dry_run":%t}`, "name: api\n"+policy, isDryRun)
+}
+
+func TestAPushSaysWhatRestartsAndWhatMatchesNothing(t *testing.T) {
+	const before = `attributes: { user: { header: X-User }, org: { header: X-Org } }
+rules: { all: { key: [user], limits: 1/1h } }`
+	for name, c := range map[string]struct {
+		old, new           string
+		restarts, unblocks bool
+	}{
+		"nothing":          {"", "", false, false},
+		"another option":   {"limits:", "failure_mode: deny, limits:", false, false},
+		"an unused name":   {"org", "team", false, false},
+		"another window":   {"1h", "1d", true, false},
+		"a renamed rule":   {"all", "main", true, false},
+		"another key":      {"[user]", "[org]", true, false},
+		"a renamed key":    {"user", "account", true, true},
+		"a secret":         {"X-User", "X-User, secret: true", true, true},
+		"lowercase values": {"X-User", "X-User, lower: true", true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newSite(t, before, "")
+			// As release 0.7.0 has stored them. The second is for direct checks.
+			x.s.manager.Put(overrides.Record{Kind: overrides.Block, Key: "user=Eve"})
+			x.s.manager.Put(overrides.Record{Kind: overrides.Block, Key: "job=7"})
+			x.passes(1, 1, "GET /", "X-User: Ann", "X-Org: a")
+			ifSo := map[bool]string{false: "not "}
+			for _, isDryRun := range []bool{true, false} {
+				x.order("PUT /v1/policies", pushBody(strings.ReplaceAll(before, c.old, c.new), isDryRun), "200 ", "not job=7",
+					ifSo[c.old != ""]+`"differences"`, ifSo[c.restarts]+`"restarts"`, ifSo[c.unblocks]+`"unmatched"`)
+			}
+			passes := map[bool]int{true: 1}
+			x.passes(passes[c.restarts], 1, "GET /", "X-User: Ann", "X-Org: a")
+			x.passes(passes[c.unblocks], 1, "GET /", "X-User: Eve", "X-Org: e")
+			x.order("GET /v1/steering", "", ifSo[c.unblocks]+`"unmatched"`)
+			x.order("GET /v1/top", "", ifSo[c.unblocks]+"nothing matches 1 of")
+		})
+	}
+}
+
+func TestRollbacksGoBackThroughABoundedHistory(t *testing.T) {
+	x := newSite(t, "rules: { all: { key: [ip], limits: 100/1h } }", "")
+	const rollback = "POST /v1/policies/rollback"
+	x.order(rollback, `{}`, "409 ", "nothing has been pushed")
+	for push := 1; push <= 12; push++ {
+		x.order("PUT /v1/policies", pushBody(fmt.Sprintf("rules: { all: { key: [ip], limits: %d/1h } }", push), false), "200 ")
+	}
+	x.order(rollback, `{"to":1}`, "409 ", "no push 1")
+	x.order(rollback, `{"to":12}`, "409 ", "already active")
+	x.order(rollback, `{"if_since_ms":1}`, "409 ", "have changed")
+	x.order(rollback, `{"to":2,"dry_run":true}`, `"restores":2`)
+	x.order(rollback, `{}`, `"push":13`, `"restores":11`)
+	x.order(rollback, `{}`, `"push":14`, `"restores":10`)
+	x.passes(10, 12, "GET /")
+	x.order(rollback, `{"to":4}`, `"restores":4`)
+	x.order(rollback, `{}`, "409 ", "does not have what preceded")
+}
+
+func TestAPushComparesTablesDespiteTheirHashes(t *testing.T) {
+	const text = `tables: { customers: customers.csv }
+attributes: { api_key: { header: X-Key, secret: true }, customer: { table: customers, by: api_key, column: customer } }
+rules: { all: { key: [customer], limits: 1/1h } }`
+	const head = "api_key,customer\n"
+	x := newSite(t, text, head+"k1,acme\n")
+	for _, step := range []struct{ row, want string }{
+		{"k2,acme", "table rows of customer"}, {"k2,acme", "not differences"}, {"k3,acme", "table customers"},
+	} {
+		body := fmt.Sprintf(`{"files":[{"name":"api.yaml","text":%q},{"name":"customers.csv","text":%q}]}`, "name: api\n"+text, head+step.row+"\n")
+		x.order("PUT /v1/policies", body, "200 ", step.want)
+	}
+	x.order("POST /v1/policies/rollback", `{}`, "table customers")
+	x.passes(1, 2, "GET /", "X-Key: k2")
+}
