@@ -76,7 +76,6 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) {
 	}
 	for _, name := range q.columns {
 		if out.hasRows && !out.filledColumns[name] && !lookup.IsBooked(name) {
-			result.Inexact = true
 			result.Warnings = append(result.Warnings, fmt.Sprintf("the column %.64q is empty, because usage is stored only with its key, "+
 				"and with what tables have for that key: take the attribute from a table, or add it to the rule's key", name))
 		}

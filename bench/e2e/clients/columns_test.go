@@ -45,5 +45,5 @@ rules: { all: { key: [customer], limits: 100/1h } }
 	for _, part := range []string{`{"subscription":"first"},"hits":30}`, `{"subscription":"second"},"hits":20}`} {
 		kit.Expect(t, kit.ExitOK, part, "usage", "--json", "--strict", "--column=subscription", "--admin", node.Admin())
 	}
-	kit.Expect(t, 1, `the column "team" is empty`, "usage", "--json", "--strict", "--column=team", "--admin", node.Admin())
+	kit.Expect(t, kit.ExitOK, `the column "team" is empty`, "usage", "--json", "--strict", "--column=team", "--admin", node.Admin())
 }
