@@ -2,7 +2,6 @@ package client
 
 import (
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 	"github.com/stint-limiter/stint/transport/lifetime"
 )
@@ -21,7 +20,7 @@ func appendDetails(b []byte, r *lifetime.Record) []byte {
 	for i := range r.Checks {
 		for todo := allLimits(&r.Checks[i]); todo != 0; {
 			part := nextPart(&r.Checks[i], todo)
-			b = appendPartDetails(b, &r.Checks[i], &r.Decisions[i], part)
+			b = appendPartDetails(b, r, i, part)
 			todo &^= part
 		}
 	}
@@ -46,9 +45,13 @@ func beginWithColumns(b, columns []byte) []byte {
 	return msgpack.AppendString(append(b, "\x81\xa7columns"...), columns)
 }
 
-func appendPartDetails(b []byte, check *transport.Check, d *transport.Decision, part uint64) []byte {
+func appendPartDetails(b []byte, r *lifetime.Record, i int, part uint64) []byte {
+	check, d := &r.Checks[i], &r.Decisions[i]
 	start := len(b)
 	b = beginWithColumns(b, check.Columns)
+	if hits := r.ReportedHits(i); hits > 0 {
+		b = msgpack.AppendUint(appendField(b, start, "\xa8reported"), uint64(hits))
+	}
 	if d.By < 0 || part&(1<<d.By) == 0 {
 		return b
 	}

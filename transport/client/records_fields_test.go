@@ -98,7 +98,7 @@ func sampleRecords() []lifetime.Record {
 		{Scope: lifetime.Running, ID: 7, Checks: checks(hourly, daily), Decisions: allowed},
 		{
 			ID: 7, WasAnnounced: true, Ending: lifetime.Answered, Status: 200, DecidedAt: time.Now().Add(-3 * time.Second),
-			Checks: checks(hourly, daily), Decisions: allowed, Costs: []int64{30}, IsEstimate: []bool{true},
+			Checks: checks(hourly, daily), Decisions: allowed, Costs: []int64{30}, IsEstimate: []bool{true}, Reported: []int64{20},
 			Unlimited: []lifetime.Unlimited{
 				{Policy: "api", Rule: "free", Key: []byte("user=1"), Columns: []byte("plan=3:pro"), Hits: 2, IsRepeat: true},
 			},

@@ -37,6 +37,9 @@ type Record struct {
 	Costs []int64
 	// IsEstimate says for each of Costs whether the response has failed to report it.
 	IsEstimate []bool
+	// Reported has for each estimate among Costs the part that the response has reported, such as the input
+	// tokens of a canceled stream. It may be empty if all are 0.
+	Reported []int64
 	// IsRefunded is the reverse of CountsAsRequest for each of Costs, in the record of a client. That has no
 	// settlements.
 	IsRefunded []bool
@@ -116,6 +119,14 @@ func (r *Record) Hits(check int) int64 {
 		return r.Costs[check]
 	}
 	return r.Checks[check].Hits
+}
+
+// ReportedHits returns the part of a check's estimate that the response has reported.
+func (r *Record) ReportedHits(check int) int64 {
+	if len(r.Reported) == 0 {
+		return 0
+	}
+	return r.Reported[check]
 }
 
 // CountsAsRequest reports whether a request that has cost nothing stays spent under the limits on

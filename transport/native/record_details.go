@@ -20,6 +20,7 @@ type recordDetails struct {
 type useDetails struct {
 	columns  []byte
 	resetMs  int64
+	reported int64
 	isPaused bool
 }
 
@@ -63,6 +64,8 @@ func (u *useDetails) read(s source) error {
 			u.columns, err = readBoundedText(s, lifetime.MaxColumns)
 		case "reset_ms":
 			u.resetMs, err = readCount(s, maxResetMs)
+		case "reported":
+			u.reported, err = readCount(s, transport.MaxHits)
 		case "paused":
 			u.isPaused, err = s.boolean()
 		default:
@@ -92,6 +95,12 @@ func (d *recordDetails) addTo(r *lifetime.Record) error {
 		decision := &r.Decisions[i]
 		decision.Reset = time.Duration(u.resetMs) * time.Millisecond
 		decision.Paused = u.isPaused
+		if u.reported > 0 {
+			if len(r.Reported) == 0 {
+				r.Reported = make([]int64, len(r.Checks))
+			}
+			r.Reported[i] = u.reported
+		}
 	}
 	for i, u := range d.unlimited {
 		r.Unlimited[i].Columns = u.columns

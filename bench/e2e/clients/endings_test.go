@@ -39,6 +39,7 @@ rules:
 const (
 	wordEvent  = `data: {"choices":[{"delta":{"content":"twelve bytes"}}]}` + "\n\n"
 	usageEvent = `data: {"usage":{"prompt_tokens":70,"completion_tokens":7,"total_tokens":77}}` + "\n\n"
+	inputEvent = `data: {"message":{"usage":{"input_tokens":70}}}` + "\n\n"
 	errorEvent = `data: {"error":{"type":"overloaded"}}` + "\n\n"
 	chatPrompt = `{"prompt":"twenty!"}`
 )
@@ -74,6 +75,7 @@ type ending struct {
 var endings = []ending{
 	{name: "a whole stream", last: usageEvent, want: asReported},
 	{name: "a stream without usage", last: wordEvent, want: asReserved},
+	{name: "a stream that reports only its input", last: inputEvent, want: charge{1000, 1000 - 70}},
 	{name: "an error event", last: errorEvent, want: asDelivered},
 	{name: "a broken stream", query: "drop=1", last: usageEvent, want: asDelivered, extProcDiffers: envoyIsSilent},
 	{name: "a 400", query: "slow=1&status=400", want: noCharge},

@@ -37,6 +37,7 @@ type outcome struct {
 	// These are the fields of the same names in lifetime.Record.
 	costs       []int64
 	isEstimate  []bool
+	reported    []int64
 	settlements []transport.Check
 	settled     []transport.Decision
 }
@@ -44,7 +45,10 @@ type outcome struct {
 // reset empties the outcome, and keeps its memory.
 func (o *outcome) reset() {
 	clear(o.settlements)
-	*o = outcome{costs: o.costs[:0], isEstimate: o.isEstimate[:0], settlements: o.settlements[:0], settled: o.settled[:0]}
+	*o = outcome{
+		costs: o.costs[:0], isEstimate: o.isEstimate[:0], reported: o.reported[:0],
+		settlements: o.settlements[:0], settled: o.settled[:0],
+	}
 }
 
 // Run reports that an allowed request runs without a record. If this process crashes meanwhile, usage
@@ -218,6 +222,7 @@ func (c *Call) record() {
 		r.record.Scope, r.record.DecidedAt = c.scope(), c.life.triedAt
 		r.record.Checks, r.record.Decisions = r.Checks, r.Decisions
 		r.record.Costs, r.record.IsEstimate = o.costs, o.isEstimate
+		r.record.Reported = o.reported
 		r.record.Settlements, r.record.Settled = o.settlements, o.settled
 	}
 	c.booking().Record(&r.record)
@@ -256,7 +261,7 @@ func (c *Call) Tally() {
 // isFree reports whether an allowed request has ended in a way that costs nothing.
 func (c *Call) isFree() bool { return c.Allowed && c.life.machine.Price() == lifetime.Nothing }
 
-// setFinalCosts fills in costs and isEstimate, unless the checks have the final costs themselves.
+// setFinalCosts fills in costs, isEstimate and reported, unless the checks have the final costs themselves.
 func (c *Call) setFinalCosts() {
 	o := &c.outcome
 	if c.Work == nil && !c.isFree() {
@@ -264,10 +269,11 @@ func (c *Call) setFinalCosts() {
 	}
 	for i := range c.round.Checks {
 		o.costs, o.isEstimate = append(o.costs, c.round.Checks[i].Hits), append(o.isEstimate, false)
+		o.reported = append(o.reported, 0)
 	}
 	if c.isFree() {
 		clear(o.costs)
 	} else {
-		c.Work.FillCosts(o.costs, o.isEstimate)
+		c.Work.FillCosts(o.costs, o.isEstimate, o.reported)
 	}
 }

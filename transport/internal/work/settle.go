@@ -96,11 +96,13 @@ func (w *Work) HasCosts() bool {
 	return true
 }
 
-// FillCosts sets the final hits of the reservations, and whether they are estimates, by their Index.
-func (w *Work) FillCosts(costs []int64, isEstimate []bool) {
+// FillCosts sets the final hits of the reservations, whether they are estimates, and the reported parts of those,
+// by their Index.
+func (w *Work) FillCosts(costs []int64, isEstimate []bool, reported []int64) {
 	for i := range w.reservations {
 		r := &w.reservations[i]
 		costs[r.Index], isEstimate[r.Index] = r.Cost, r.IsEstimate
+		reported[r.Index] = r.Reported
 	}
 }
 
@@ -135,6 +137,9 @@ func (r *Reservation) setCost(a *Response, body Body) {
 			r.IsEstimate = !r.Meter.LacksOnlyPrice()
 			isSuccess := a.Status/100 == 2 && !a.isUnknown() && !body.Interrupted
 			lacksUsage = r.IsEstimate && isSuccess && r.Meter.CountsTokens()
+		}
+		if r.IsEstimate {
+			r.Reported = min(r.Cost, r.Meter.Reported(a.Status, a.Header))
 		}
 	}
 	assumption := ""

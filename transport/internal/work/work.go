@@ -51,7 +51,8 @@ type Reservation struct {
 type Result struct {
 	HasCost    bool  `json:"has_cost,omitempty"` // only its concurrency slots remain to be settled
 	Cost       int64 `json:"cost,omitempty"`     // the final hits, once HasCost is set
-	IsEstimate bool  `json:"estimate,omitempty"` // the response has not reported them
+	IsEstimate bool  `json:"estimate,omitempty"` // the response has not reported all of them
+	Reported   int64 `json:"reported,omitempty"` // the part of an estimate that it has reported
 }
 
 // Outcomes selects the responses that count.
@@ -87,6 +88,8 @@ type Meter interface {
 	Assumption() string
 	// Delivered estimates the cost of the part that Measure has seen, without the policy's default.
 	Delivered(status int, header func(name string) []string) int64
+	// Reported returns the cost of only the AI tokens that the response has reported so far.
+	Reported(status int, header func(name string) []string) int64
 	// HasFailed reports whether the body has an error of the API, as a stream can after its status 200.
 	HasFailed() bool
 }

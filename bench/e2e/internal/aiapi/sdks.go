@@ -150,8 +150,12 @@ func compareUsage(t *testing.T, due map[string]scenario, api *API, node *proc.No
 	}
 	for name, want := range due {
 		got, used := rows[name], api.Account(name).Tokens
-		if want.isEstimate && (got.Hits < want.hits || got.Estimated != got.Hits) {
-			return fmt.Errorf("%s is billed %+v, want at least %d hits, all estimated", name, got, want.hits)
+		reported := 0
+		if strings.HasPrefix(name, "anthropic-") {
+			reported = inputTokens + 1 // in message_start
+		}
+		if want.isEstimate && (got.Hits < want.hits || got.Estimated != got.Hits-reported) {
+			return fmt.Errorf("%s is billed %+v, want at least %d hits, all but %d estimated", name, got, want.hits, reported)
 		}
 		if !want.isEstimate && (got.Hits != want.hits || used != want.hits || got.Estimated != 0) {
 			return fmt.Errorf("%s is billed %+v and has used %d tokens, want %d for both and no estimate", name, got, used, want.hits)

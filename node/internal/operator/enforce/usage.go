@@ -108,7 +108,7 @@ func (s *Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
 				}
 				a.Corrects = r.Scope == lifetime.Fragment
 				if isEstimate(r, i) {
-					a.Estimated = a.Hits
+					a.Estimated = max(a.Hits-r.ReportedHits(i), 0)
 				}
 				a.IsRepeat = from > 0 || (i > 0 && repeatsKey(r, i))
 			}

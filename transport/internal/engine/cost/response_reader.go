@@ -25,6 +25,9 @@ type Reader struct {
 	values [][]byte     // by index in cost.Fields, or by input of the expression
 	usage  *usageReader // nil: the cost is not about AI tokens
 	price  priceState   // as of the last evaluation
+
+	// onlyReported keeps an evaluation from estimating the tokens that the response lacks.
+	onlyReported bool
 }
 
 // usageEnvelopes are the objects that hold `usage` in the streams of Anthropic, of OpenAI's
@@ -140,6 +143,17 @@ func (a *Reader) Delivered(status int, header func(name string) []string) int64 
 	return hits
 }
 
+// Reported implements work.Meter.
+func (a *Reader) Reported(status int, header func(name string) []string) int64 {
+	if a.usage == nil || a.usage.count("total", false, 0) == 0 {
+		return 0
+	}
+	exact := *a
+	exact.onlyReported = true
+	hits, _ := exact.read(status, header)
+	return hits
+}
+
 // read returns the cost as far as the response shows it.
 func (a *Reader) read(status int, header func(name string) []string) (hits int64, reported bool) {
 	switch {
@@ -226,7 +240,7 @@ func (in *responseInputs) Value(i int) any {
 		in.estimated = in.estimated || isIncomplete
 		// The model has not run for a request that the API refused.
 		refused := in.status >= 400 && !in.body.Interrupted
-		return in.usage.count(strings.TrimPrefix(input.Var, expr.Tokens), isIncomplete && !refused, in.body.Received)
+		return in.usage.count(strings.TrimPrefix(input.Var, expr.Tokens), isIncomplete && !refused && !in.onlyReported, in.body.Received)
 	}
 	in.lacksValue = true
 	return expr.Absent

@@ -60,3 +60,35 @@ func TestTheCostOfAResponseThatReportsNone(t *testing.T) {
 		}
 	}
 }
+
+func TestReportedTokensAreNoPartOfAnEstimate(t *testing.T) {
+	start := events(`{"message":{"usage":{"input_tokens":70,"output_tokens":1}}}`)
+	text := events(`{"delta":{"text":"twelve bytes"}}`)
+	gemini := events(`{"candidates":[{}],"usageMetadata":{"promptTokenCount":70,"totalTokenCount":75}}`)
+	for name, c := range map[string]struct {
+		body           string
+		ending         lifetime.Ending
+		cost, reported int64
+	}{
+		"canceled after a word":         {start + text, lifetime.Abandoned, 1000, 81},
+		"canceled before message_stop":  {start + text + events(`{"usage":{"output_tokens":9}}`), lifetime.Abandoned, 1000, 89},
+		"canceled with a running total": {gemini, lifetime.Abandoned, 1000, 85},
+		"canceled without usage":        {text, lifetime.Abandoned, 1000, 0},
+		"broken after a word":           {start + text, lifetime.Cut, 83, 81},
+		"broken before any output":      {start, lifetime.Cut, 0, 0},
+		"a deploy":                      {start + text, lifetime.Stopped, 0, 0},
+	} {
+		saved := SavedReader{Expr: &savedExpr{Text: "10 + response.tokens.total", Sources: []string{""}}, Values: make([][]byte, 1), MinHits: 500}
+		meter, err := new(Restorer).Restore(&saved)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := new(work.Work).Add(work.Reservation{Estimate: 1000, Outcomes: new(Outcomes), Meter: meter})
+		w.Read([]byte(c.body))
+		*w.Body() = work.Body{Interrupted: true, Received: 400}
+		w.End(&work.Response{Status: 200, Ending: c.ending})
+		if got := w.Reservations()[0].Result; got.Cost != c.cost || got.Reported != c.reported {
+			t.Errorf("%s: got %+v, want a cost of %d, of which %d are reported", name, got, c.cost, c.reported)
+		}
+	}
+}
