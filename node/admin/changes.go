@@ -185,6 +185,9 @@ func (a *api) set(c *change) (any, error) {
 
 // remove removes an override or a block. For a block, it also ends the subject's lockouts.
 func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
+	if err := a.chooseNamesakeToRemove(kind, o, s); err != nil {
+		return nil, err
+	}
 	var lockouts lockoutResult
 	var regionNote string
 	if kind == overrides.Block {

@@ -134,6 +134,7 @@ func (a *api) effectOf(c *change) (e Effect) {
 		e.add(a.overrideNotes(c, won)...)
 	}
 	e.add(a.exceptionNotes(c)...)
+	e.add(c.subject.sparedNote())
 	if !c.isRemoval() {
 		e.add(a.keyNotes(c)...)
 	}

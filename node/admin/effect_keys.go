@@ -85,7 +85,7 @@ func (a *api) bareValueHint(s *subject, o *ChangeRequest) string {
 			return fmt.Sprintf("this leaves out policy %q, which only middleware loads: for its callers, specify NAME=VALUE", p.Policy)
 		}
 	}
-	if len(a.Rules()) > 0 && len(s.attributes()) == 0 {
+	if len(a.Rules()) > 0 && len(s.attributes()) == 0 && len(s.spared) == 0 {
 		return "this leaves out the policies, because no attribute that is a key by itself can have this value: for their callers, specify NAME=VALUE"
 	}
 	return ""

@@ -44,6 +44,7 @@ func (a *api) planSet(kind string, o *ChangeRequest, s *subject, unresolved erro
 	}
 	// A stamp names a stored record, which the dashboard restores whatever the policies are now.
 	if o.IfStamp == 0 {
+		unresolved = s.chooseNamesake(o, unresolved)
 		if err := cmp.Or(a.refuseUnknownRule(o, s), a.checkHasEffect(kind, o, s, unresolved)); err != nil {
 			return nil, err
 		}
@@ -184,7 +185,7 @@ func (a *api) storedKeys(o *ChangeRequest, s *subject) (keys []string) {
 	}
 	all := slices.Concat(s.Keys, s.PlainKeys, []string{o.Key})
 	for _, n := range a.Callers(s.text) {
-		if n.Secret || s.place != anywhere {
+		if n.Secret || (s.place != anywhere && !slices.Contains(s.spared, n.Attribute)) {
 			all = append(all, n.Keys...)
 		}
 	}
@@ -213,6 +214,9 @@ func (a *api) nothingToRemove(kind string, o *ChangeRequest, s *subject, others 
 		if _, by := a.Store.Find(key); kind == overrides.Block && by != nil {
 			return fmt.Errorf("%w; %s is blocked by %s", err, a.keyToStore(s, key), by.Key)
 		}
+	}
+	if note := s.sparedNote(); note != "" {
+		return fmt.Errorf("%w; %s", err, note)
 	}
 	return err
 }

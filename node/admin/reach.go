@@ -97,6 +97,7 @@ func (a *api) planIntended(query url.Values, o *ChangeRequest, s *subject, unres
 	kind := query.Get("kind")
 	switch {
 	case kind == "" && query.Get("idle") == "true":
+		_ = s.chooseNamesake(o, unresolved) // only the reset can refuse, because it may name limits or end a pause
 		return &change{request: o, subject: s, probes: a.probesOf(s, o)}, nil
 	case kind == "":
 		return &change{}, nil

@@ -15,8 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/private/policy/inspect"
 )
 
-// This file decides whom an operator's text means. That follows from the text and the policies alone.
-// The recent traffic only orders the result, and lets a command refuse a likely mistake.
+// This file decides whom an operator's text can mean. That follows from the text and the policies alone.
+// The recent traffic only orders the result, and lets a command refuse a likely mistake. See also namesakes.go.
 
 // A place is where a key occurs.
 type place int

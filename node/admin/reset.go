@@ -36,6 +36,7 @@ func (a *api) reset(o *ChangeRequest, s *subject, unresolved error) (any, error)
 	if err != nil {
 		return nil, err
 	}
+	unresolved = s.chooseNamesake(o, unresolved)
 	isForDirect := len(named) > 0 || o.Policy == DirectPolicy
 	if o.OwnOnly && !isForDirect && s.onlySharesCounters() {
 		return nil, fmt.Errorf("%s has no counters of its own: it shares those of %s", s.Keys[0], withoutRule(s.Derived[0].Key))
@@ -164,7 +165,7 @@ func (a *api) resetOnlyPause(o *ChangeRequest, s *subject, reason error) (Reset,
 			return Reset{}, err
 		}
 		advice := cmp.Or(joinNotes(a.narrowerNotes(s, o)...), s.codeKeyHint(), "if the checks carry their own limits, specify those limits too")
-		return Reset{}, fmt.Errorf("%w; %s", reason, advice)
+		return Reset{}, fmt.Errorf("%w; %s", reason, joinNotes(advice, s.sparedNote()))
 	}
 	response := Reset{Key: o.Key, Region: a.region()}
 	response.addNote(cmp.Or(note, "nothing was spent"))

@@ -38,6 +38,8 @@ type subject struct {
 	mayBeSecret bool
 	// similar is a known caller whose key differs only in case, or "".
 	similar string
+	// spared are the attributes that could have a bare value, but that a change leaves out.
+	spared []string
 }
 
 // records returns a record of a kind for each of the subject's keys.

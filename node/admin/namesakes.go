@@ -1,0 +1,95 @@
+package admin
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/stint-limiter/stint/transport"
+)
+
+// This file keeps a change of a bare value to one of several namesakes, such as user=42 and team=42. They are
+// unrelated callers. Scripts for earlier releases rely on the choice of the one with recent traffic.
+
+// namesakes returns the readings under attributes that a request can affect. No caller has another's
+// secret by chance, so those are left out.
+func (s *subject) namesakes(o *ChangeRequest) []subject {
+	isInScope := func(l transport.Limit) bool { return o.matchesRule(l.Policy, l.Rule) }
+	return slices.DeleteFunc(s.attributes(), func(r subject) bool {
+		return r.Secret || (!o.isForAllRules() && !slices.ContainsFunc(r.Possible, isInScope))
+	})
+}
+
+// chooseNamesake narrows the subject of an override, a block or a reset. It returns unresolved, which is the
+// error of resolveSubject, or else an error if nothing tells the namesakes apart.
+func (s *subject) chooseNamesake(o *ChangeRequest, unresolved error) error {
+	all := s.namesakes(o)
+	if len(all) < 2 || unresolved != nil {
+		return unresolved
+	}
+	if len(s.reached) == 0 && !s.hasDirectChecks {
+		return severalAttributes(s.text, s.attributes())
+	}
+	s.keepNamesakes(all, withTraffic(all))
+	return nil
+}
+
+// chooseNamesakeToRemove narrows the subject of a removal, so that a namesake keeps its own record.
+func (a *api) chooseNamesakeToRemove(kind string, o *ChangeRequest, s *subject) error {
+	all := s.namesakes(o)
+	if len(all) < 2 || o.IfStamp != 0 {
+		return nil
+	}
+	recordsOf := func(r subject) []Record {
+		stored := slices.Concat(a.Store.OfKey(r.Keys[0]), a.Store.OfKey(a.concealed(r.Keys[0])))
+		return slices.DeleteFunc(stored, func(r Record) bool { return r.Kind != kind || !o.removes(&r, s) })
+	}
+	// A change of a bare value has also stored a record for limits in code, which shows whom it has meant.
+	ofValue := recordsOf(readingInCode(s.text))
+	isOfValue := func(r Record) bool {
+		return slices.ContainsFunc(ofValue, func(v Record) bool { return isSameChange(r.Top(), v.Top()) })
+	}
+	kept := slices.DeleteFunc(slices.Clone(all), func(r subject) bool { return !slices.ContainsFunc(recordsOf(r), isOfValue) })
+	switch {
+	case len(kept) == 1:
+	case len(s.reached) > 0:
+		kept = withTraffic(all)
+	case len(ofValue) == 0:
+		kept = all
+	}
+	withRecords := slices.DeleteFunc(slices.Clone(kept), func(r subject) bool { return len(recordsOf(r)) == 0 })
+	if len(withRecords) > 1 {
+		return severalAttributes(s.text, withRecords)
+	}
+	s.keepNamesakes(all, kept)
+	return nil
+}
+
+func isSameChange(a, b *Record) bool {
+	return hasSameEffect(a, b) && a.Author == b.Author && a.Reason == b.Reason
+}
+
+// keepNamesakes removes the readings that are in all, but not in kept.
+func (s *subject) keepNamesakes(all, kept []subject) {
+	var readings []subject
+	var spared []string
+	for _, r := range s.readings {
+		isSame := func(other subject) bool { return other.Attribute == r.Attribute }
+		if slices.ContainsFunc(all, isSame) && !slices.ContainsFunc(kept, isSame) {
+			spared = append(spared, r.Attribute)
+		} else {
+			readings = append(readings, r)
+		}
+	}
+	narrowed := mergeSubjects(readings)
+	narrowed.mayBeSecret, narrowed.spared = s.mayBeSecret, spared
+	*s = narrowed
+}
+
+// sparedNote names the attributes that a change leaves out, or returns "". It omits the value, which may be a secret.
+func (s *subject) sparedNote() string {
+	if len(s.spared) == 0 {
+		return ""
+	}
+	return "this leaves out any " + strings.Join(s.spared, " or ") + " with that value: for such a caller, specify " +
+		strings.Join(s.spared, "=VALUE or ") + "=VALUE"
+}
