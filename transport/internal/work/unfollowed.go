@@ -15,11 +15,22 @@ func (r *Reservation) countsSuccess() bool {
 	switch {
 	case anyStatus(200, 599, o.Clears): // a login form may fail with 200, and succeed with 302
 		return false
+	case r.exemptsLoginRedirect():
+		return false
 	case o.Count(http.StatusOK) || anyStatus(200, 299, o.Lists):
 		return true
 	}
 	// Redirects are successes, unless the rule counts them with errors.
 	return !anyStatus(400, 599, o.Count)
+}
+
+// exemptsLoginRedirect reports whether the rule counts all but the redirect that follows a successful login.
+// A rule that measures its cost is a quota, whatever it exempts.
+func (r *Reservation) exemptsLoginRedirect() bool {
+	o := r.Outcomes
+	countsOthers := o.Count(http.StatusMultipleChoices) && !o.Lists(http.StatusMultipleChoices)
+	exemptsRedirect := !o.Count(http.StatusFound) || !o.Count(http.StatusSeeOther)
+	return countsOthers && exemptsRedirect && r.Meter == nil && r.Upload == nil
 }
 
 func anyStatus(first, last int, matches func(status int) bool) bool {
