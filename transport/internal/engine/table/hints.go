@@ -17,6 +17,8 @@ var (
 	endHint    = regexp.MustCompile(`^(isdone|(is|list)?complete|endof(stream|list)|lastpage)$`)
 	cursorHint = regexp.MustCompile(`^(after|bookmark|continue|(next|nextpage|page|paging|pagination|continue|after|end|scroll)(token|cursor|key|marker|id))$`)
 	totalHint  = regexp.MustCompile(`^(found|(nb|num|total|estimatedtotal)` + rowWords + `|(total)?(row|item|record|result)s?count)$`)
+
+	incompleteHint = regexp.MustCompile(`^((has|is)?(incomplete|partial)(search|` + rowWords + `)?|timedout)$`)
 )
 
 // readHint takes a field by its folded name.

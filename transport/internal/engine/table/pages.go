@@ -122,6 +122,9 @@ func (j *Joiner) Read(name string, src []byte, budget *Budget) (*Page, error) {
 	if j.Pages > 0 && p.Doubt == cursorSign { // a source with links only repeats the cursor of the request
 		p.Doubt = ""
 	}
+	if j.Pages == 0 && p.aside == "" {
+		p.aside = p.rowTotalSign(j.Lookups)
+	}
 	return p, nil
 }
 

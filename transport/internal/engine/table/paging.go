@@ -16,6 +16,8 @@ type Paging struct {
 	More string
 	// Doubt is a sign that there may be one, or "". For example, many APIs send a cursor with their last page too.
 	Doubt string
+	// Incomplete is a sign that the source gave up on its query, or "". Its total then counts only what it has found.
+	Incomplete string
 	// Rows and Pages are the size of the whole table.
 	Rows, Pages Total
 
@@ -23,7 +25,7 @@ type Paging struct {
 	unclearRows, count Total
 	// size is the most rows that a page has, or 0.
 	size int
-	// aside is a sign of more pages in an object that may be about something else, or "".
+	// aside is a sign of more pages in an object or a column that may be about something else, or "".
 	aside string
 	// isLast says that the response denies a next page. Some APIs send a cursor all the same.
 	isLast bool
@@ -111,6 +113,8 @@ func (p *Paging) Suspicion(rows, pages int) string {
 	switch sign := cmp.Or(p.Doubt, p.Total().signAbove(rows)); {
 	case sign != "":
 		return fmt.Sprintf("%.100s suggests more pages", sign)
+	case p.Incomplete != "":
+		return fmt.Sprintf("%.100s suggests an incomplete result", p.Incomplete)
 	case pages > 1 || p.confirms(rows):
 		return ""
 	case p.aside != "":

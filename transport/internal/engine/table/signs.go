@@ -125,6 +125,8 @@ func (p *Paging) readFlag(name, sign string, isSet bool) {
 		p.isLast = true
 	case slices.Contains(lastFields, name):
 		p.namesNext = true
+	case isSet && incompleteHint.MatchString(name):
+		p.Incomplete = sign
 	case name == "done" && !isSet: // it may also be about a job
 		p.Doubt = sign
 	}

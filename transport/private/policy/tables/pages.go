@@ -83,8 +83,9 @@ type walk struct {
 	// first is what the first page has said. The table must have at least that size: later rows can wait for the
 	// next fetch.
 	first        table.Paging
-	total        int // the latest number of rows that a page has declared
-	lastWithRows int // the number of the latest page that had rows
+	total        int    // the latest number of rows that a page has declared
+	lastWithRows int    // the number of the latest page that had rows
+	incomplete   string // a sign of an incomplete result on any page
 }
 
 func (w *walk) run(ctx context.Context, known Head) (*response, error) {
@@ -179,6 +180,7 @@ func (w *walk) add(page *table.Page) error {
 	if w.number == 1 {
 		w.first = page.Paging
 	}
+	w.incomplete = cmp.Or(w.incomplete, page.Incomplete)
 	// A "count" that is no more than this page has is not the table's.
 	if total := page.Total().Count; total > max(page.Count, 0) {
 		if total < w.total {
@@ -204,6 +206,7 @@ func (w *walk) finish(last *table.Page) (*response, error) {
 	whole := w.first
 	whole.More = last.More
 	whole.Doubt = last.Doubt
+	whole.Incomplete = w.incomplete
 	if w.lastWithRows < w.number { // the links lead beyond the rows, so even an unclear total shows a loss
 		whole.Rows = whole.Total()
 		if w.total > 0 && w.total == w.joined.Rows {

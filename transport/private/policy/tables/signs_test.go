@@ -49,6 +49,38 @@ var responsesWithoutALink = map[string]struct {
 	"an unusual size":      {body: `ROWS`, rows: 101},
 	"CSV":                  {body: customers(1000), warning: "usual page size"},
 	"pages inside a row":   {body: `{"secret-0": {"plan": "pro", "invoices": {"data": [{"id": 1}], "has_more": true}}}`},
+
+	"an incomplete search": {body: `{"total_count": 7, "incomplete_results": true, "items": ROWS}`, rows: 7, warning: "incomplete_results suggests"},
+	"a complete search":    {body: `{"total_count": 7, "incomplete_results": false, "items": ROWS}`, rows: 7},
+	"a timeout":            {body: `{"timed_out": true, "has_more": false, "items": ROWS}`, rows: 7, warning: "timed_out suggests"},
+
+	"a total in each row":       {body: twoRowsWith("full_count", "90", "90"), warning: "column full_count suggests"},
+	"a total as a string":       {body: twoRowsWith("count", `"90"`, `"90"`), warning: "column count suggests"},
+	"a total in CSV":            {body: "api_key,plan,total\nsecret-0,pro,90\nsecret-1,pro,90\n", warning: "column total suggests"},
+	"all rows of a total":       {body: twoRowsWith("full_count", "2", "2")},
+	"each row's own total":      {body: twoRowsWith("total", "90", "91")},
+	"equal quotas":              {body: twoRowsWith("quota", "90", "90")},
+	"equal totals, and the end": {body: `{"next": null, "results": ` + twoRowsWith("total", "90", "90") + `}`},
+}
+
+func twoRowsWith(column, first, second string) string {
+	const row = `{"api_key": "secret-%d", "plan": "pro", %q: %s}`
+	return fmt.Sprintf("["+row+","+row+"]", 0, column, first, 1, column, second)
+}
+
+func TestAnIncompleteResultOnALaterPage(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set("", func(out http.ResponseWriter, r *http.Request) {
+			if r.URL.Query().Has("page") {
+				fmt.Fprintf(out, `{"incomplete_results": true, "items": [`+objectRow+`]}`, 7)
+				return
+			}
+			fmt.Fprint(out, withRows(`{"next": "?page=2", "items": ROWS}`, 7))
+		})
+		n := w.start(nil, "a")[0]
+		wantRule(t, "secret-7", "pro", n)
+		wantWarning(t, "incomplete_results suggests", n)
+	})
 }
 
 func TestOnlyPlainSignsRefuseATable(t *testing.T) {
