@@ -144,6 +144,8 @@ func (a *api) blockScopeNote(r *Record, s *subject) string {
 			"block the key too, or add a limit without `key` to the whole application"
 	case len(s.Own) > 0 || len(s.reached) > 0 || len(a.Rules()) == 0:
 		return ""
+	case s.place == inCode && s.hasLimitsInCode():
+		return "this applies to each limit in code whose key function returns that value"
 	case isAddress:
 		return "no rule counts by IP address, so the affected callers are unknown. Every request from there is denied"
 	case s.isUncounted():

@@ -1,9 +1,11 @@
 package admin
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -22,6 +24,9 @@ func (s *subject) namesakes(o *ChangeRequest) []subject {
 // chooseNamesake narrows the subject of an override, a block or a reset. It returns unresolved, which is the
 // error of resolveSubject, or else an error if nothing tells the namesakes apart.
 func (s *subject) chooseNamesake(o *ChangeRequest, unresolved error) error {
+	if _, isAmbiguous := errors.AsType[ambiguous](unresolved); isAmbiguous && s.narrowToScope(o) {
+		unresolved = nil
+	}
 	all := s.namesakes(o)
 	if len(all) < 2 || unresolved != nil {
 		return unresolved
@@ -31,6 +36,30 @@ func (s *subject) chooseNamesake(o *ChangeRequest, unresolved error) error {
 	}
 	s.keepNamesakes(all, withTraffic(all))
 	return nil
+}
+
+// narrowToScope reports whether the rules that a request selects count at most one of the attributes with
+// traffic. If so, it removes the other attributes with traffic.
+func (s *subject) narrowToScope(o *ChangeRequest) bool {
+	if o.isForAllRules() || o.Policy == DirectPolicy {
+		return false
+	}
+	seen := withTraffic(s.attributes())
+	kept := slices.DeleteFunc(slices.Clone(seen), func(r subject) bool { return !r.isCountedInScope(o) })
+	if len(kept) > 1 {
+		return false
+	}
+	s.keepNamesakes(seen, kept)
+	s.spared = nil // the request could not have changed them
+	return true
+}
+
+// isCountedInScope reports whether a rule that a request selects counts a reading, or a key derived from it.
+func (s *subject) isCountedInScope(o *ChangeRequest) bool {
+	isInScope := func(l transport.Limit) bool { return o.matchesRule(l.Policy, l.Rule) }
+	return slices.ContainsFunc(s.Possible, isInScope) ||
+		slices.ContainsFunc(s.Derived, func(c transport.Check) bool { return slices.ContainsFunc(c.Limits, isInScope) }) ||
+		slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return o.matchesRule(e.Policy, e.Rule.Rule) })
 }
 
 // chooseNamesakeToRemove narrows the subject of a removal, so that a namesake keeps its own record.

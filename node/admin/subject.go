@@ -83,7 +83,11 @@ func severalAttributes(text string, list []subject) error {
 		}
 		return s.Keys[0]
 	})
-	return ambiguous(fmt.Sprintf("%q is ambiguous: specify %s", text, strings.Join(may, " or ")))
+	message := fmt.Sprintf("%q is ambiguous: specify %s", text, strings.Join(may, " or "))
+	if list[0].hasLimitsInCode() {
+		message += "; for limits in code, specify " + readingInCode(text).Keys[0]
+	}
+	return ambiguous(message)
 }
 
 // ambiguous is the error of a value that several attributes can have.
