@@ -21,7 +21,7 @@ import (
 	"github.com/stint-limiter/stint/transport/private/testing/lagotest"
 )
 
-// This file runs billing jobs against nodes in simulated time. That stands still while the test waits for a job's
+// This file runs billing jobs against nodes in simulated time. The clock stops while the test waits for a job's
 // process, which gets its reports through a pipe.
 
 // A biller is a Lago with its job.
