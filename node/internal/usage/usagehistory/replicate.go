@@ -39,7 +39,7 @@ type Replicator struct {
 // A peerState is what one member has accepted.
 type peerState struct {
 	offered                    map[RunID]uint64 // for each run, up to which arrival its blocks were offered
-	announcedAt                time.Time        // when this run was last announced to the member
+	announcedAt                time.Time        // when this run was last announced to the member; zero: that is due
 	failingSince, offeredAllAt time.Time
 	// knowsAll is set once all runs were announced to the member.
 	knowsAll bool
@@ -47,7 +47,7 @@ type peerState struct {
 	knowsIdle bool
 }
 
-// announceEvery is how often this run's progress is announced to members without a replica.
+// announceEvery is how often, at most, this run's progress is announced to a member without a replica.
 const announceEvery = time.Minute
 
 const (
@@ -78,6 +78,7 @@ func (r *Replicator) Replicate(ctx context.Context, members []Member, now time.T
 			peer.offeredAllAt = now
 		}
 	}
+	r.scheduleAnnouncement(now)
 	failed := r.send(ctx, members, r.replicas, now)
 	for id, peer := range r.peers {
 		err := failed[id]
@@ -94,6 +95,20 @@ func (r *Replicator) Replicate(ctx context.Context, members []Member, now time.T
 		}
 	}
 	return result
+}
+
+// scheduleAnnouncement makes an announcement due for the member that has waited longest. One member per round
+// is enough in a cluster of any size, because a report merges what all members know.
+func (r *Replicator) scheduleAnnouncement(now time.Time) {
+	var oldest *peerState
+	for _, peer := range r.peers {
+		if !peer.announcedAt.IsZero() && (oldest == nil || peer.announcedAt.Before(oldest.announcedAt)) {
+			oldest = peer
+		}
+	}
+	if oldest != nil && now.Sub(oldest.announcedAt) >= announceEvery {
+		oldest.announcedAt = time.Time{}
+	}
 }
 
 // A Replication is the result of a round.
@@ -132,7 +147,7 @@ func (r *Replicator) send(ctx context.Context, members []Member, replicas int, n
 	var all sync.WaitGroup
 	for _, m := range live {
 		peer := r.peers[m.RunID]
-		isDue := len(due[m.RunID]) > 0 || now.Sub(peer.announcedAt) >= announceEvery || (peer.knowsIdle && !isIdle)
+		isDue := len(due[m.RunID]) > 0 || peer.announcedAt.IsZero() || (peer.knowsIdle && !isIdle)
 		if isDue && m.RunID != r.history.Self {
 			all.Go(func() {
 				if err := r.update(ctx, m, peer, due[m.RunID], now); err != nil {

@@ -264,3 +264,45 @@ func TestASliceIsRolledUpWhileItIsOffered(t *testing.T) {
 	c.serve(1)
 	c.expect(0, "a 00:00:00-00:00:05")
 }
+
+func TestARoundDoesNotGrowWithTheCluster(t *testing.T) {
+	const size = 300
+	c := newCluster(t)
+	called := make([]bool, size)
+	for i := range size {
+		n := c.start(fmt.Sprint("n", i), "")
+		receive := n.source
+		n.source = func(ctx context.Context, r Request) (Response, error) {
+			called[i] = true
+			return receive(ctx, r)
+		}
+	}
+	sender := c.nodes[0]
+	round := func() (members int) {
+		clear(called)
+		sender.add(slice(c.now, "user=1", search, 1))
+		c.now = c.now.Add(usage.SliceTime)
+		sender.Replicate(t.Context(), c.members(), c.now)
+		for _, wasCalled := range called {
+			if wasCalled {
+				members++
+			}
+		}
+		return members
+	}
+	expectEqual(t, "the members that a new run calls", round(), size-1)
+	expectEqual(t, "the members that it calls next", round(), 1)
+
+	c.now = c.now.Add(announceEvery)
+	began := c.now.Unix()
+	for range size {
+		if members := round(); members != 2 {
+			t.Fatalf("a round has called %d members, want the replica and one other", members)
+		}
+	}
+	for _, n := range c.nodes {
+		if through := n.runs[sender.Self].Through; through <= began {
+			t.Errorf("%s knows the run until %d, want a time after %d", n.Self.Node, through, began)
+		}
+	}
+}
