@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -42,14 +44,15 @@ func TestWhyAPacketIsNotDelivered(t *testing.T) {
 		<-x.served
 		x.serve(sc)
 		say(ControlUrgent)
+		say(ControlBulk)
 		if f := x.out.failures(); f != nil {
 			t.Errorf("over a connection that was closed meanwhile: %v, want no failure", f)
 		}
 
-		// The member is silent. The bulk stream has no connection, and so no answer to look for.
+		// The member is silent.
 		x.in.got()
 		x.mem.Cut("n0", "n1")
-		for stream, after := range []time.Duration{ControlTimeout + finalReadTimeout, bulkTimeoutFactor * ControlTimeout} {
+		for stream, after := range []time.Duration{ControlTimeout + finalReadTimeout, bulkTimeoutFactor*ControlTimeout + finalReadTimeout} {
 			say(ControlStream(stream))
 			time.Sleep(after - 1)
 			if f := x.out.failures(); f != nil {
@@ -214,5 +217,27 @@ func TestCloseLeavesAPacketUndelivered(t *testing.T) {
 		}
 		close(hang)
 		x.close()
+	})
+}
+
+func TestARefusedPacketKeepsItsConnection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var dials atomic.Int64
+		x := newControlPair(t, func(c *ClientConfig, _ *ServerConfig) {
+			dial := c.Dial
+			c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				dials.Add(1)
+				return dial(ctx, addr)
+			}
+		})
+		defer x.close()
+		x.in.reject = errors.New("the loop is stalled")
+		for range 3 {
+			x.out.put(x.client, ControlUrgent, "x")
+			expectOneFailure(t, "refused", x.out.failures(), ErrRefused)
+		}
+		if n := dials.Load(); n != 1 {
+			t.Errorf("three refused packets have opened %d connections, want 1", n)
+		}
 	})
 }

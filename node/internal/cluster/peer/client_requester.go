@@ -149,7 +149,8 @@ func (r *requester) payloadOf(a attempt, count int) ([]byte, error) {
 		return nil, a.err
 	}
 	payload, err := r.openResponse(a.body, count)
-	if err != nil && !errors.Is(err, errAgain) && !errors.Is(err, errStale) {
+	// A member that is short of CPU refuses packets during each stall. A new connection would add to its load.
+	if err != nil && !errors.Is(err, errAgain) && !errors.Is(err, ErrRefused) {
 		r.conn.drop()
 	}
 	if err == nil && r.measuresRTT {
