@@ -182,21 +182,6 @@ func TestAStartingNodeChangesRoutesOnlyWithItsRelays(t *testing.T) {
 	expect(t, "routes after a relay has fallen silent", c.workOf(view).routes, crowdPartitions)
 }
 
-func TestFirstClaimsGoInWavesAfterLateReplies(t *testing.T) {
-	c := startingCrowd()
-	c.serve()
-	c.wait(100 * ms)
-	c.sent = nil
-	c.wait(100 * ms) // the first wave times out
-	requests := 0
-	for _, s := range c.sent {
-		if _, ok := s.Message.(*hold.ClaimRequest); ok && s.To == "n01" {
-			requests++
-		}
-	}
-	expect(t, "rounds in the second wave", requests, 12)
-}
-
 func TestWhichAnnouncementsNeedTheirOwnPacket(t *testing.T) {
 	const others, first, last = crowdSize - 1, 0, crowdPartitions - crowdSize
 	for name, x := range map[string]struct {

@@ -1,5 +1,7 @@
 package hold
 
+import "time"
+
 // A roundLimiter is congestion control for claims. A round polls every member, and a node may need
 // one for each partition that it holds. On machines that are short of CPU this causes a retry
 // storm: replies are late, so all nodes retry, and have even less time to reply. After a late
@@ -9,6 +11,8 @@ package hold
 type roundLimiter struct {
 	rounds          int // partitions with a claim; may include rounds that ended since the last runTimers
 	requestsAllowed int // limit on the ClaimRequests in flight
+
+	nextWaveAt time.Duration // the earliest time for further first claims: see delayNextWave
 }
 
 const (
@@ -46,6 +50,9 @@ func (m *Machine) startBackgroundClaim(i int) {
 func (m *Machine) adjustRoundLimit(c *claim) {
 	if m.now-c.sentAt >= m.timers.RoundTimeout && m.hasSlowVoter(c) {
 		m.roundLimiter.backOff()
+		if !c.target.Known() {
+			m.delayNextWave()
+		}
 	} else {
 		m.roundLimiter.grow(len(c.voters))
 	}
