@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
@@ -11,6 +12,9 @@ import (
 // measureEvery is how often a live member that responds to nothing else gets a query, to find out
 // whether it is merely too far away for the timeouts.
 const measureEvery = 2 * time.Second
+
+// maxMeasured bounds the members that get such a query at one time. Each query opens a connection.
+const maxMeasured = 6
 
 // extraConnections is how many connections a node opens to all members together, beyond one stream
 // for each. Every member's budget for the peer port covers them.
@@ -51,13 +55,17 @@ func (lp *loop) measureSilentMembers() {
 	if !lp.due(&lp.measuredAt, measureEvery) {
 		return
 	}
+	var silent []*peerLink
 	lp.contacts.eachLink(func(c *contact, l *peerLink) {
-		if c.goneAt != 0 || time.Since(lp.lastResponse(c)) < measureEvery {
-			return
+		if c.goneAt == 0 && time.Since(lp.lastResponse(c)) >= measureEvery {
+			silent = append(silent, l)
 		}
+	})
+	rand.Shuffle(len(silent), func(i, j int) { silent[i], silent[j] = silent[j], silent[i] })
+	for _, l := range silent[:min(len(silent), maxMeasured)] {
 		lp.clientUsers.Go(func() {
 			// reachability.go and split.go report a silent member.
 			_ = l.client.MeasureRoundTrip(context.Background())
 		})
-	})
+	}
 }

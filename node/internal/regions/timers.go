@@ -38,6 +38,8 @@ const (
 	totalsInterval = 10 * time.Minute
 	// roundPause is the least time between two such rounds, and pollPause that between two attempts to start one.
 	roundPause, pollPause = 10 * time.Second, 2 * time.Second
+	// peersPerPollPause is how many members of its region a node asks in each pollPause, on average.
+	peersPerPollPause = 6
 	// totalsPause follows each message with totals, so that a round takes little of the CPU.
 	totalsPause = 20 * time.Millisecond
 	// promptLag is the lag up to which a link has no backlog.

@@ -59,7 +59,7 @@ func (s *Service) compareTotals() {
 		s.reportObstacle(all.Obstacle)
 		if all.Obstacle != "" {
 			s.mayHaveLost.CompareAndSwap(false, invites)
-			pause = pollPause
+			pause = pollPauseWith(len(s.config.Manager.LivePeers()))
 			continue
 		}
 		s.mayLackHits.Store(false)
@@ -73,6 +73,12 @@ func (s *Service) compareTotals() {
 		}
 		lastRound, pause = time.Now(), roundPause
 	}
+}
+
+// pollPauseWith returns the time between two attempts to start a round. Each attempt asks all members, and an
+// obstacle can last for days. So a node with 60 peers waits ten times as long as one with six.
+func pollPauseWith(peers int) time.Duration {
+	return max(pollPause, pollPause*time.Duration(peers)/peersPerPollPause)
 }
 
 // sleep returns false if the service stops meanwhile.

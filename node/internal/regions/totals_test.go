@@ -209,3 +209,11 @@ func (m *member) recordRequest(key, limit string, cost int64) {
 	}
 	m.service.Collector().Record(r)
 }
+
+func TestPollsDuringAnObstacleDoNotGrowWithTheRegion(t *testing.T) {
+	for peers, want := range map[int]time.Duration{0: 2 * time.Second, 6: 2 * time.Second, 12: 4 * time.Second, 300: 100 * time.Second} {
+		if got := pollPauseWith(peers); got != want {
+			t.Errorf("pollPauseWith(%d) = %v, want %v", peers, got, want)
+		}
+	}
+}
