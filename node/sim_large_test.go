@@ -58,7 +58,7 @@ const maxSharedRings = 100
 func (l *simLarge) buildRing(now *ring.Ring, names []string, zones map[string]string) (r *ring.Ring, err error) {
 	if len(names) < int(l.minMembers.Load()) {
 		time.Sleep(simBootWait)
-		names = names[:1]
+		names, zones = names[:1], map[string]string{names[0]: zones[names[0]]}
 	}
 	var were []string
 	if now != nil {
