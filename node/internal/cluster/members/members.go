@@ -65,6 +65,8 @@ type Members struct {
 	replaced           chan struct{} // to joinLoop
 	fatal              chan error    // buffers one error
 
+	yieldedToAt atomic.Uint64 // see provenance.Node
+
 	mu          sync.Mutex     // protects the following fields
 	self        meta           // this node's metadata; selfLoop passes it on to memberlist
 	lastRefused refusedCluster // the other cluster that this node has last refused

@@ -55,7 +55,9 @@ func (m meta) asParty() provenance.Node {
 func (m *Members) Provenance() provenance.Node {
 	self := m.own()
 	self.hashKey = m.cfg.HashKey.Proposal()
-	return self.asParty()
+	party := self.asParty()
+	party.YieldedToAt = m.yieldedToAt.Load()
+	return party
 }
 
 // changeData calls f with m.mu held, and gossips what has changed.
@@ -106,6 +108,9 @@ func (m *Members) checkData(g meeting) error {
 	verdict, other := provenance.Decide(self, g.parties...)
 	if verdict == provenance.Belongs {
 		return nil
+	}
+	if other.YieldsTo(self) {
+		m.yieldedToAt.CompareAndSwap(0, uint64(time.Now().UnixNano()))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -58,6 +58,9 @@ type Node struct {
 	HashKey       uint64 // the fingerprint
 	// UsesHashKey says that the node has counted under that key.
 	UsesHashKey bool
+	// YieldedToAt is when another node first had to yield to this one, in the unit of cluster IDs, or 0. It is not
+	// gossiped: the other side waits for this node with either verdict that depends on it.
+	YieldedToAt uint64
 }
 
 func (n Node) hasData() bool { return n.Content != Empty }
@@ -134,6 +137,9 @@ func (n Node) judge(other Node) Verdict {
 	case n.WasMeantToJoin && other.IsNewcomer() && (other.mayBeTrial() || other.outweighs(n)):
 		return Belongs // the other node is the one that acts
 	case n.wouldOverrule(other) && n.givesWayTo(other):
+		if n.mayHaveDisplaced(other) {
+			return Prevails
+		}
 		return Yields
 	}
 	return Belongs
@@ -167,6 +173,16 @@ func (n Node) givesWayTo(other Node) bool {
 		return other.IsServing
 	}
 	return n.Origin > other.Origin
+}
+
+// YieldsTo reports whether n must set its rules aside in favor of the other node's.
+func (n Node) YieldsTo(other Node) bool { return n.judge(other) == Yields }
+
+// mayHaveDisplaced reports whether the other side may consist of nodes that have yielded. They return without edits, and
+// so not as newcomers. If n gave way to them in turn, the rules of all would be set aside.
+func (n Node) mayHaveDisplaced(other Node) bool {
+	wasNoCluster := other.Cluster == 0 || other.Cluster > n.YieldedToAt
+	return n.YieldedToAt != 0 && wasNoCluster && !other.IsNewcomer() && !other.outweighs(n)
 }
 
 // Follow returns the state of a node that has admitted a member, and so shares its data.

@@ -35,6 +35,7 @@ func TestDecide(t *testing.T) {
 	otherKey := func(n *Node) { n.HashKey = 1 }
 	unchecked := func(n *Node) { n.Content = Unchecked }
 	meant := func(n *Node) { n.WasMeantToJoin = true }
+	yieldedTo := func(at uint64) Node { return withRules.with(meant).with(func(n *Node) { n.YieldedToAt = at }) }
 	later := func(n *Node) { n.Origin = 10 }
 	for name, c := range map[string]struct {
 		self, other Node
@@ -45,6 +46,11 @@ func TestDecide(t *testing.T) {
 		"one of them has rules, too":        {withRules.with(meant), cluster(long), Yields, Pending},
 		"two of them have":                  {withRules.with(meant).with(later), withRules.with(meant), Yields, Pending},
 		"one of those has served more":      {withRules.with(meant).with(later).with(func(n *Node) { n.Service = long }), withRules.with(meant), Prevails, Pending},
+		"the one that has yielded is back":  {yieldedTo(8), servedAlone, Prevails, Pending},
+		"two are back, as a cluster":        {yieldedTo(8), cluster(brief(50)), Prevails, Pending},
+		"a cluster from before that":        {yieldedTo(10), cluster(brief(50)), Yields, Pending},
+		"a later one that has served long":  {yieldedTo(8), cluster(long), Yields, Pending},
+		"an earlier node with rules":        {yieldedTo(11).with(later), withRules.with(meant), Yields, Pending},
 		"such a node meets a trial":         {withRules.with(meant), withRules.with(later), Pending, Foreign},
 		"its own cluster":                   {withRules.with(unchecked), cluster(long).with(func(n *Node) { n.Cluster = 7 }), Belongs, Belongs},
 		"the same origin":                   {withRules, cluster(long).with(func(n *Node) { n.Origin = 7 }), Belongs, Belongs},
