@@ -77,6 +77,8 @@ type loop struct {
 	mergeRound    mergeRound           // merges.go
 	resumedAt     time.Duration        // when rejoin.resumed was set
 	nextHelper    int                  // rotates the members that get a control.Seek
+	// hasNeverMetMember covers earlier runs too, so it is false without Config.Data. See meetMember.
+	hasNeverMetMember bool
 
 	policyWatch   policyWatch
 	warningTimers warningTimers

@@ -138,6 +138,7 @@ func (lp *loop) updateLinks() {
 		if isNamesake && !m.Live() { // one packet from this later run would make the member refuse the earlier node
 			continue
 		}
+		lp.meetMember()
 		keep[m.Name] = true
 		if err := lp.contacts.connect(peer.Member{Name: m.Name, StartID: m.StartID}, m.PeerAddr); err != nil {
 			lp.log.Error("cannot create peer connection", "member", m.Name, "error", err,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/ring"
 )
 
 // After a claim, a split or a link failure, other members may have entries of this node's partitions.
@@ -26,6 +27,19 @@ type mergeRound struct {
 func (lp *loop) expectMerges() {
 	lp.table.ExpectMerges(true)
 	lp.mergeRound.awaited = nil
+}
+
+// meetMember must precede any exchange of entries. A node that has only served alone may have been a trial, or have had a
+// wrong --join. Its hits add to the cluster's, but whoever has reset a caller on it has not seen the cluster's counter.
+func (lp *loop) meetMember() {
+	if !lp.hasNeverMetMember {
+		return
+	}
+	lp.hasNeverMetMember = false
+	for p := range ring.Partitions {
+		lp.table.Partition(p).ConfineResets(lp.clock.Now())
+		lp.tickIfDue()
+	}
 }
 
 // ExpectsMerges reports whether a holder may not know all jobs of its keys, because other members may

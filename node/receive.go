@@ -50,6 +50,7 @@ func (lp *loop) handleControl() {
 
 // recordHeard records that a member is alive, regardless of gossip.
 func (lp *loop) recordHeard(m peer.Member) {
+	lp.meetMember()
 	c := lp.contacts.get(m.Name)
 	lp.side.Heard(lp.lastTick, m.Name, m.StartID)
 	if c.goneAt != 0 {

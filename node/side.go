@@ -22,6 +22,7 @@ func (lp *loop) startSide(hasRestored bool) {
 	var stored roster.Stored
 	if lp.cfg.Data != "" {
 		lp.rosterFile, stored = openRosterFile(lp.cfg.Data, lp.cfg.Name, lp.log)
+		lp.hasNeverMetMember = stored.Cluster == 0
 	}
 	if lp.cfg.HasMoved {
 		stored = stored.Moved()

@@ -15,7 +15,7 @@ type resetReach uint64
 const (
 	// resetEverywhere is a reset that joined regions send to each other.
 	resetEverywhere resetReach = 1
-	// resetHere is that of a lockout, or one that this region knows only from a total.
+	// resetHere is that of a lockout or of a node without regions, or one that this region knows only from a total.
 	resetHere resetReach = 2
 )
 
@@ -25,6 +25,8 @@ func (p *Partition) rememberReset(now bucket.Instant, req *LimitRequest, reach r
 	if p.isCompared(req) { // other regions may have hits that this one lacks
 		until = max(until, now+Lifetime(&req.Limit))
 		p.dropAux(now, companionRefunded.of(req.ID))
+	} else {
+		reach = resetHere // a node that was tried alone may join a region later
 	}
 	p.writeSpare(now, companionReset.of(req.ID), now, until, uint64(reach))
 }

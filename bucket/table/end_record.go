@@ -49,6 +49,7 @@ const (
 	endValue
 )
 
+func (k endKind) isReset() bool      { return k == endVoid || k == endVoidKey }
 func (k endKind) isSettlement() bool { return k == endSettle || k == endCharge }
 func (k endKind) hasAccount() bool   { return k == endRefund || k.isSettlement() }
 
@@ -181,6 +182,24 @@ func (p *Partition) recordReset(now bucket.Instant, req *LimitRequest) {
 	// Even without a merge, a renewal would restore a permit (mayRestorePermit).
 	if req.Limit.Unit == bucket.Places || p.needsEndRecord(foreign) {
 		p.recordEnd(now, until+x.kind.grace(), x, target)
+	}
+}
+
+// ConfineResets drops the records of all resets and cleared lockouts. These stay applied to the partition's entries, but
+// no merge applies them to others. So no other node may have a copy of the partition's generations.
+func (p *Partition) ConfineResets(now bucket.Instant) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var records []ID // each removal moves entries
+	for gen := range p.generations {
+		for i := range gen.size() {
+			if e := gen.at(i); auxKindOf(e) == auxEnd && endIn(e).kind.isReset() {
+				records = append(records, e.ID)
+			}
+		}
+	}
+	for _, id := range records {
+		p.dropAux(now, id)
 	}
 }
 

@@ -277,6 +277,32 @@ func TestResetSurvivesMerges(t *testing.T) {
 	}
 }
 
+func TestAConfinedResetClearsOnlyItsOwnSide(t *testing.T) {
+	for _, l := range endLimits {
+		t.Run(l.String(), func(t *testing.T) {
+			s, reset, refunded := newSides(t), scoped(l, "reset"), scoped(l, "refunded")
+			s.cut()
+			allowed(t, s.old, s.now, 20, reset)
+			allowed(t, s.old, s.now, 20, refunded)
+			allowed(t, s.claimer, s.now, 10, reset)
+			refund(t, s.claimer, s.now, bucket.MaxHits, 0, reset)
+			refund(t, s.claimer, s.now, 5, 0, refunded)
+			s.claimer.ConfineResets(s.now)
+			s.wantUsed(reset, 20)
+			s.wantUsed(refunded, 15)
+		})
+	}
+}
+
+func TestAConfinedResetFreesNoPermitOfTheOtherSide(t *testing.T) {
+	s, slot := newSides(t), scoped(concurrencyLimit(1, 10*time.Minute), "k")
+	s.cut()
+	do(t, s.old, s.now, Job{bucket.Reserve, jobNumber(1)}, 1, slot)
+	refund(t, s.claimer, s.now, bucket.MaxHits, 0, slot)
+	s.claimer.ConfineResets(s.now)
+	s.wantUsed(slot, 1)
+}
+
 // The other side spends before and after the reset, within one slot or window. It also refunds hits
 // of either time, and settles a reservation of either time.
 func TestResetSparesLaterHitsOfTheOtherSide(t *testing.T) {

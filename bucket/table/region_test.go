@@ -361,3 +361,19 @@ func TestOnlyCountersHaveTotals(t *testing.T) {
 		}
 	}
 }
+
+func TestAResetFromBeforeANodeHadRegionsClearsNoOtherRegion(t *testing.T) {
+	for _, limit := range comparedLimits {
+		all := newTestRegions(t, 2, limit)
+		serving, tried := all[0], all[1]
+		serving.do(regionNoon, Job{}, 5)
+		regions := tried.table.regions.Swap(nil)
+		tried.do(regionNoon, Job{}, 1)
+		tried.do(regionNoon+minute, Job{}, -bucket.MaxHits)
+		tried.table.SetRegions(*regions)
+		serving.sendTotals(regionNoon+2*minute, tried, nil)
+		if got := serving.used(regionNoon + 3*minute); got != 5 {
+			t.Errorf("%s: the serving region counts %d, want 5", limit, got)
+		}
+	}
+}

@@ -20,7 +20,7 @@ import (
 // planAside returns what the node must give up for a verdict.
 func (s *Server) planAside(verdict *members.SetAsideError) datadir.Aside {
 	a := datadir.Aside{
-		KeepsCounters: !verdict.HasOtherHashKey && !(verdict.IsForeign && s.dataDir.MayHaveResets()),
+		KeepsCounters: !verdict.HasOtherHashKey && !(verdict.IsForeign && s.dataDir.HasLeftEstablishedCluster()),
 		KeepsPast:     !verdict.IsForeign,
 		Origin:        verdict.Cluster,
 	}

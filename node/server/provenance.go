@@ -169,9 +169,6 @@ func (s *Server) recordPlace() {
 	if s.members == nil {
 		return
 	}
-	if s.manager.HasReset() {
-		s.dataDir.NoteReset()
-	}
 	self := s.members.Provenance()
 	if self.WasMeantToJoin { // the next start knows that from the record's --join
 		self.Origin = 0

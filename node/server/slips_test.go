@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
@@ -58,6 +59,16 @@ func (r *rollout) sendTraffic(hosts string) {
 			r.served += string(host)
 		}
 	}
+}
+
+// reset clears one of the counters that campus.spend uses.
+func (r *rollout) reset(host rune, key string) {
+	n := r.nodes[host]
+	limits, err := n.limits.LimitsOf([]string{"1/24h"})
+	if err != nil {
+		r.Fatal(err)
+	}
+	n.manager.Reset([]transport.Check{{Key: []byte(key), Limits: limits}})
 }
 
 func (r *rollout) closePorts(hosts string) {
@@ -132,6 +143,7 @@ var slips = map[string]func(*rollout){
 		n := r.nodes[added]
 		n.manager.Put(overrides.Record{Kind: overrides.Block, Key: first, Expires: time.Now().Add(time.Second).UnixMilli()})
 		n.manager.Put(overrides.Record{Kind: overrides.Override, Key: first + "0", Limits: []string{"unlimited"}, Policy: overrides.DirectPolicy})
+		r.reset(added, first+"1")
 		r.run(2)
 	},
 	"an old disk": func(r *rollout) {
@@ -238,4 +250,53 @@ func TestEverySlipAtTheFirstStart(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Nodes cannot reach each other, so the operator makes the same change on each.
+func TestAChangeOnEachLoneNodeOutlastsTheirMerge(t *testing.T) {
+	for seed := range *schedules {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				r := &rollout{campus: newCampus(t, uint64(seed), 0), hosts: "12345"[:2+seed%4]}
+				defer r.close()
+				r.network.Gossip.Link(func(from, to netip.AddrPort) bool { return from == to })
+				r.start(r.shuffled(), r.hosts)
+				r.run(40)
+				r.sendTraffic(r.hosts)
+				for _, n := range r.nodes {
+					n.manager.Put(overrides.Record{Kind: overrides.Override, Key: "ann", Limits: []string{"2/24h"}, Policy: overrides.DirectPolicy})
+				}
+				r.run(2)
+				r.network.Gossip.Link(func(_, _ netip.AddrPort) bool { return true })
+				r.run(60)
+				for host, n := range r.nodes {
+					if rules := n.manager.Table().Rules(time.Now()); len(rules) != 1 {
+						t.Errorf("host %c has the rules %+v, want the override", host, rules)
+					}
+					r.wantData('1', "host"+string(host), allData)
+				}
+			})
+		})
+	}
+}
+
+func TestAResetOnAMemberThatHasRestartedAloneReachesItsCluster(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := &rollout{campus: newCampus(t, 0, 0)}
+		defer r.close()
+		r.start("12", "12")
+		r.run(20)
+		r.stop("21") // so host 2 still counts host 1 as a member
+		r.closePorts("2")
+		r.start("12", "12")
+		r.run(120)
+		r.spend('1', "ann")
+		r.run(5)
+		r.reset('2', "ann0")
+		r.network.Gossip.Link(func(_, _ netip.AddrPort) bool { return true })
+		r.run(60)
+		if got := r.spend('1', "ann"); got != 1 {
+			t.Errorf("%d exhausted keys pass, want the one that was reset", got)
+		}
+	})
 }

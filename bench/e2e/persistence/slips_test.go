@@ -95,22 +95,39 @@ func TestChangesOnANodeWithAWrongJoinDoNotLoosenItsCluster(t *testing.T) {
 	}
 }
 
-func TestAResetInATrialWipesNoCounterOfTheCluster(t *testing.T) {
+func TestAResetOnAStrayNodeWipesNoCounterOfTheCluster(t *testing.T) {
 	t.Parallel()
-	h, data := newHosts(t), t.TempDir()
-	h.flags = append(secretFlags(t), "--policy", policyWith(t, "5/24h"))
-	first, second, tried := h.start(2, t.TempDir(), 2, 3), h.start(3, t.TempDir(), 2, 3), h.start(4, data)
-	awaitSettled(t, first, second)
-	wantAdmitted(t, first, "ann", 5)
-	admitted(t, tried, "ann", 1)
-	operate(t, tried, "", "reset", "user=ann")
-	stop(t, tried)
+	for slip, wrongJoin := range map[string][]int{"a wrong --join": {7, 8}, "a missing --join": nil} {
+		t.Run(slip, func(t *testing.T) {
+			t.Parallel()
+			h, data := newHosts(t), t.TempDir()
+			h.flags = append(secretFlags(t), "--policy", policyWith(t, "5/24h"))
+			first, second := h.start(2, t.TempDir(), 2, 3), h.start(3, t.TempDir(), 2, 3)
+			awaitSettled(t, first, second)
+			wantAdmitted(t, first, "ann", 5)
 
-	tried = h.start(4, data, 2, 3, 4)
-	awaitWords(t, tried, "health", "its counters")
-	kit.AwaitMembers(t, first.Admin(), 3)
-	awaitHealth(t, first, "settled", "--settled")
-	wantAdmitted(t, first, "ann", 0)
+			h.flags = append(h.flags, "--join-wait", "1s")
+			stray := h.start(4, data, wrongJoin...)
+			kit.BecomesReady(t, stray)
+			for _, user := range []string{"ann", "bob", "cat"} {
+				admitted(t, stray, user, 2)
+			}
+			stop(t, stray) // a reset of restored hits is always recorded for merges
+			stray = h.start(4, data, wrongJoin...)
+			kit.BecomesReady(t, stray)
+			operate(t, stray, "", "reset", "user=ann")
+			operate(t, stray, "", "reset", "user=cat")
+			stop(t, stray)
+
+			h.flags = h.flags[:len(h.flags)-2]
+			h.start(4, data, 2, 3, 4)
+			kit.AwaitMembers(t, first.Admin(), 3)
+			awaitHealth(t, first, "settled", "--settled")
+			for user, want := range map[string]int{"ann": 0, "bob": 3, "cat": 5} {
+				wantAdmitted(t, first, user, want)
+			}
+		})
+	}
 }
 
 func TestASmokeTestDoesNotDisplaceTheNodeThatGrows(t *testing.T) {

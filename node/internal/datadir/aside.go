@@ -38,28 +38,14 @@ type Yielded struct {
 	IsAll bool
 }
 
-// NoteReset records that an operator has reset counters on this node. m may be nil.
-func (m *Memory) NoteReset() {
-	if m == nil {
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.next.HasResets = true
-	m.save()
-}
-
-// MayHaveResets reports whether the node's counters may include resets, which a merge would apply to the other
-// side's counters too. Those of a former member may have the resets of its whole cluster. m may be nil.
-func (m *Memory) MayHaveResets() bool {
-	if m == nil {
+// HasLeftEstablishedCluster reports whether the node's counters are a part of another cluster's. They include that
+// cluster's resets, which would apply to the cluster that it was cloned from. m may be nil.
+func (m *Memory) HasLeftEstablishedCluster() bool {
+	if m == nil || !m.past.IsNewcomer {
 		return false
 	}
-	m.mu.Lock()
-	hasResets := m.next.HasResets
-	m.mu.Unlock()
 	stored := roster.Peek(m.own.dir, m.own.name)
-	return hasResets || (m.past.IsNewcomer && stored.Cluster != 0 && !stored.IsProvisional)
+	return stored.Cluster != 0 && !stored.IsProvisional
 }
 
 // SetAsideAtNextStart waits for that start because the files are open until then. m may be nil.

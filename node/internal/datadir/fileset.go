@@ -38,8 +38,6 @@ type record struct {
 	Unread string `json:"unread,omitempty"`
 	// Present has all names that had files then, in the same way. Release 0.9.0 leaves it empty.
 	Present string `json:"present,omitempty"`
-	// HasResets says that an operator has reset counters on this node, in any run.
-	HasResets bool `json:"resets,omitempty"`
 	// UsageRun is the last run that has saved the usage file.
 	UsageRun Run `json:"usage_run,omitzero"`
 	// HasLostUsage keeps that result of Memory.LastUsage until another run has saved, because a start can fail.

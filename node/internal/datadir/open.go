@@ -44,7 +44,6 @@ func Open(dir string, n Node, log *slog.Logger, reserve func() error) (Dir, erro
 	last := n.lastRun(own)
 	missing := last.describeMissing()
 	next := record{IsNamed: n.IsNamed, Port: n.Port}
-	next.HasResets = own.record.HasResets || (mustInherit && from.record.HasResets)
 	next.UsageRun, next.HasLostUsage = last.lastUsage()
 	if mustInherit && !next.HasLostUsage {
 		next.UsageRun, next.HasLostUsage = from.lastUsage()

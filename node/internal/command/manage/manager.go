@@ -65,7 +65,6 @@ type Manager struct {
 	// synchronized reports that the initial sync is complete, or has timed out.
 	synchronized atomic.Bool
 	trials       trialCache
-	hasReset     atomic.Bool
 	// loggedOverruled is how many of the table's Overruled records Run has logged.
 	loggedOverruled int
 

@@ -18,7 +18,6 @@ const resetTimeout = 2 * time.Second
 // Under a concurrency limit it frees all slots, and the requests that hold them end at their next
 // renewal. Each region has its own slots, so that stays in this one.
 func (s *Manager) Reset(peeks []transport.Check) (missed []transport.Check) {
-	s.hasReset.Store(true)
 	missed = s.sendForEach(peeks, func(c *transport.Check) { c.Hits = -transport.MaxHits })
 	if s.regions != nil {
 		isLocal := func(c transport.Check) bool { return c.Limits[0].Unit == bucket.Places }
@@ -54,6 +53,3 @@ func (s *Manager) sendForEach(peeks []transport.Check, operation func(*transport
 	}
 	return missed
 }
-
-// HasReset reports whether Reset was called in this run.
-func (s *Manager) HasReset() bool { return s.hasReset.Load() }
