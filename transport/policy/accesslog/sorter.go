@@ -2,6 +2,7 @@ package accesslog
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"compress/flate"
 	"container/heap"
@@ -15,6 +16,8 @@ import (
 
 // This file sorts lines by their times in bounded memory. Each full batch is sorted and written to a temporary
 // file, and the files are merged as they are read. Few lines never leave the memory.
+//
+// Stint's image has no temporary directory, and other containers are read-only. The compressed batches then stay in memory.
 
 const (
 	maxBatchBytes = 32 << 20
@@ -106,7 +109,7 @@ func (s *sorter) spillBatch() error {
 func (s *sorter) startMerge() error {
 	for i, f := range s.files {
 		f.rank = i
-		f.text = bufio.NewReader(flate.NewReader(io.NewSectionReader(f.file, 0, 1<<62)))
+		f.text = bufio.NewReader(flate.NewReader(f.packed))
 		if err := f.advance(); err == nil {
 			heap.Push(&s.heads, f)
 		} else if !errors.Is(err, io.EOF) {
@@ -140,20 +143,23 @@ func (s *sorter) close() (err error) {
 
 // A sortedFile is compressed, because the temporary directory may itself be in memory.
 type sortedFile struct {
-	file *os.File
-	text *bufio.Reader
-	head timedLine // the next line
-	rank int       // breaks ties between files
+	file   *os.File // nil if none could be created
+	packed io.Reader
+	text   *bufio.Reader
+	head   timedLine // the next line
+	rank   int       // breaks ties between files
 }
 
 // writeSorted writes the lines that next returns.
 func writeSorted(next func() (timedLine, error)) (*sortedFile, error) {
 	file, err := os.CreateTemp("", "stint-replay-")
 	if err != nil {
-		return nil, sortError(err)
+		var packed bytes.Buffer
+		err := writeLines(&packed, next)
+		return &sortedFile{packed: bytes.NewReader(bytes.Clone(packed.Bytes()))}, err // without the buffer's spare room
 	}
 	_ = os.Remove(file.Name()) // logs have secrets, so no crash may leave the file. On Windows, only close removes it
-	f := &sortedFile{file: file}
+	f := &sortedFile{file: file, packed: io.NewSectionReader(file, 0, 1<<62)}
 	if err := writeLines(file, next); err != nil {
 		return nil, errors.Join(sortError(err), f.close())
 	}
@@ -199,6 +205,9 @@ func (f *sortedFile) advance() error {
 }
 
 func (f *sortedFile) close() error {
+	if f.file == nil {
+		return nil
+	}
 	defer os.Remove(f.file.Name())
 	return f.file.Close()
 }

@@ -9,12 +9,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 )
 
 func TestSorterIsStableWithinItsBounds(t *testing.T) {
-	dir := t.TempDir()
+	t.Run("in files", func(t *testing.T) { testSorter(t, t.TempDir()) })
+	t.Run("without a temporary directory", func(t *testing.T) { testSorter(t, filepath.Join(t.TempDir(), "missing")) })
+}
+
+func testSorter(t *testing.T, dir string) {
 	t.Setenv("TMPDIR", dir)
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, lines := range []int{0, 9, 10, 11, 30, 95} {
@@ -41,13 +44,5 @@ func TestSorterIsStableWithinItsBounds(t *testing.T) {
 		if left, _ := os.ReadDir(dir); err != nil || len(left) > 0 {
 			t.Errorf("close() = %v, and leaves %v", err, left)
 		}
-	}
-}
-
-func TestSorterSaysWhatToDoWithoutATemporaryDirectory(t *testing.T) {
-	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
-	s := sorter{maxBytes: 1, maxFiles: 3}
-	if err := s.add(timedLine{}); err == nil || !strings.Contains(err.Error(), "set TMPDIR") {
-		t.Errorf("add() = %v, want advice on TMPDIR", err)
 	}
 }
