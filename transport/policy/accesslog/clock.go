@@ -18,6 +18,12 @@ import (
 // maxLate is how much earlier than the previous line a line can be merely because its request was slow.
 const maxLate = 5 * time.Minute
 
+// A smaller step back shows in stepLines lines in a row, each over minStep earlier than a line before them.
+const (
+	minStep   = time.Minute
+	stepLines = 20
+)
+
 // A position orders the lines of all logs. It counts microseconds, with room for two passes in each hour.
 type position int64
 
@@ -40,11 +46,12 @@ type clock struct {
 	// There can be several, because the zones of Europe repeat adjacent hours.
 	latest map[time.Time]position
 
-	// previous is the time of the previous line. steps counts the lines that are over maxLate earlier than that, unless
-	// a repeated hour explains it, and stepped adds up by how much.
-	previous time.Time
-	steps    int
-	stepped  time.Duration
+	// newest is the highest time since the last step back, and behind counts the lines toward stepLines.
+	newest time.Time
+	behind int
+	// steps counts the steps back that no repeated hour explains, and stepped adds them up.
+	steps   int
+	stepped time.Duration
 }
 
 func newClock() clock { return clock{latest: map[time.Time]position{}} }
@@ -56,12 +63,23 @@ func (c *clock) positionOf(e *Entry) position {
 	if e.mayBeLocal && c.isInRepeatedHour(e.Time) {
 		at = c.choosePass(at, e.Time)
 	}
-	if back := c.previous.Sub(e.Time); back > maxLate && !at.isInSecondPass() {
+	c.countStep(at, e.Time)
+	return at
+}
+
+func (c *clock) countStep(at position, logged time.Time) {
+	switch back := c.newest.Sub(logged); {
+	case back <= 0, at.isInSecondPass():
+		c.newest, c.behind = logged, 0
+	case back <= minStep:
+		c.behind = 0
+	case back <= maxLate && c.behind+1 < stepLines:
+		c.behind++
+	default:
 		c.steps++
 		c.stepped += back
+		c.newest, c.behind = logged, 0
 	}
-	c.previous = e.Time
-	return at
 }
 
 // choosePass takes the pass that is nearer to the latest line. After 02:59:58 in the first pass, 02:00:01 is in the

@@ -70,6 +70,22 @@ func TestTheSecondPassThroughAnHourFollowsTheFirst(t *testing.T) {
 	}
 }
 
+func TestASmallStepBackIsReportedUnlikeSlowRequests(t *testing.T) {
+	for name, c := range map[string]struct {
+		log  string
+		want time.Duration
+	}{
+		"a clock that is set back": {"12:10 " + strings.Repeat("12:07 ", 50) + "12:08 12:11", 3 * time.Minute},
+		"slow requests":            {strings.Repeat("12:10 12:07 ", 50), 0},
+		"slower and slow ones":     {"12:10 " + strings.Repeat("12:07 12:09 ", 50), 0},
+	} {
+		_, m := mergedTimes(t, "2026-06-01", jsonLine, time.RFC3339, c.log)
+		if _, got := m.SetBack(); got != c.want {
+			t.Errorf("%s: the time goes back by %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 func TestOnlyLocalTimeRepeatsAnHour(t *testing.T) {
 	const w3cLine = "#Fields: date time cs-method cs-uri-stem\n%s GET /\n"
 	for name, c := range map[string]struct {

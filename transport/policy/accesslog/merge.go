@@ -144,7 +144,7 @@ func (m *Merged) closeLog() error {
 	return nil
 }
 
-// SetBack returns how many times the logs' timestamps went back by more than five minutes, and by how much in total.
+// SetBack returns how many times the logs' timestamps went back further than slow requests explain, and by how much in total.
 func (m *Merged) SetBack() (times int, by time.Duration) { return m.steps, m.stepped }
 
 // RepeatedHours returns the starts of the hours that the end of daylight saving time has repeated, as the logs write them.
