@@ -62,6 +62,6 @@ func (t *trial) checkOutcomes(rule *wiring.Rule) {
 
 // isOwnResponseOfGateway reports whether the response is a redirect or a file, which gateways send without the application.
 func (r *response) isOwnResponseOfGateway() bool {
-	isFile := r.status == http.StatusOK && r.header.Get("Last-Modified") != "" && r.mediaType() != "application/json"
+	isFile := r.status == http.StatusOK && r.header.Get("Last-Modified") != "" && !strings.HasSuffix(r.mediaType(), "json")
 	return isFile || r.redirect() != ""
 }

@@ -3,6 +3,7 @@
 package verify
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -85,6 +86,9 @@ func run(requests []request, o options, out, progress io.Writer) error {
 			return err
 		}
 	}
+	if all.outage != nil && all.count(failed) == 0 {
+		return all.outage
+	}
 	if all.count(failed) > 0 || (o.isStrict && all.count(noted)+all.count(unknown) > 0) {
 		return exit.Failed.With(nil)
 	}
@@ -111,6 +115,7 @@ func (all *report) try(requests []request, prober *prober, text io.Writer) error
 		u := urlReport{Method: r.method, URL: r.shownURL(), Results: t.results}
 		if t.first != nil {
 			u.Status, rules = t.first.status, t.first.marker.Rules
+			all.outage = cmp.Or(all.outage, t.outage())
 			for _, c := range t.first.counts() {
 				reached = append(reached, c.policy+"/"+c.Rule)
 			}

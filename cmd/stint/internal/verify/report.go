@@ -16,6 +16,8 @@ type report struct {
 	URLs    []urlReport `json:"urls"`
 	// NotTried has the rules that have counted no request, as POLICY/RULE.
 	NotTried []string `json:"not_tried"`
+
+	outage error // of the first URL whose application is down
 }
 
 type urlReport struct {

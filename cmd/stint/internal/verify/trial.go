@@ -49,11 +49,9 @@ func (t *trial) run() error {
 	}
 	t.do("application", t.checkServed)
 	t.do("checked", t.checkCounts)
-	if err := t.outage(); err != nil {
-		if slices.ContainsFunc(t.results, func(r result) bool { return r.Status == failed }) {
-			return nil // a gateway's retries show only in an outage
-		}
-		return err
+	if t.outage() != nil { // after the counts, because a gateway's retries show only in an outage
+		t.do("application", func() { t.say(unknown, "the application does not respond, so nothing else is tried", "") })
+		return t.err
 	}
 	t.do("checked", t.checkFollowUps)
 	t.do("rules", t.checkRules)

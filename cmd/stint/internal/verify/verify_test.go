@@ -121,11 +121,11 @@ var application http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *h
 	}
 })
 
-// answering responds to everything with a status, and perhaps the name and value of a header.
+// answering responds to everything with a status, and perhaps the names and values of headers.
 func answering(status int, header ...string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if len(header) > 0 {
-			w.Header().Set(header[0], header[1])
+		for pair := range slices.Chunk(header, 2) {
+			w.Header().Set(pair[0], pair[1])
 		}
 		w.WriteHeader(status)
 	})
@@ -305,6 +305,7 @@ func TestVerify(t *testing.T) {
 		{name: "a team from a header", url: serve(t, teamFrom("X-User-Id", embedded(application))) + "/team", want: "headers=fail", says: "attributes"},
 		{name: "case", url: "POST " + behind(gateway{ignoresCase: true}) + "/login", want: "spellings=fail", says: "ignore_case"},
 		{name: "a method override", url: "DELETE " + serve(t, embedded(overriding(application))) + "/orders", want: "override=fail override=fail", says: "?_method=DELETE"},
+		{name: "an API with dates", url: serve(t, answering(200, "Last-Modified", "Mon, 01 Jan 2024 00:00:00 GMT", "Content-Type", "application/hal+json")), want: "checked=fail"},
 		{name: "a redirect past a rule", url: serve(t, answering(301, "Location", "/")) + "/reports", want: "checked=fail"},
 		{name: "a second balancer", url: behind(gateway{hasSecondAddress: true}) + "/items", want: "address=fail", says: "in some requests"},
 		{name: "403", url: behind(gateway{denialStatus: 403}) + "/items", want: "denial=fail", says: "403 instead of 429"},
@@ -360,6 +361,7 @@ func TestVerifyClaimsOnlyWhatItHasShown(t *testing.T) {
 		}
 	})
 	correct, deaf := serve(t, gateway{}.before(t, s, application)), serve(t, gateway{ignoresDenials: true}.before(t, s, ordering))
+	down, unchecked := serve(t, gateway{}.before(t, s, answering(502)))+"/items", serve(t, application)+"/items"
 	for _, c := range []struct {
 		name string
 		options
@@ -370,7 +372,10 @@ func TestVerifyClaimsOnlyWhatItHasShown(t *testing.T) {
 		{"a correct setup", options{isStrict: true}, []string{correct + "/items"}, exit.OK, "/items (status 200)\n"},
 		{"an unserved URL", options{}, []string{correct + "/typo"}, exit.OK, "Found 0 mistakes. Made 1 note. Did not try 11 rules.\n"},
 		{"an unserved URL, strictly", options{isStrict: true}, []string{correct + "/typo"}, exit.Failed, "/typo (status 404)\n"},
-		{"an API that is down", options{}, []string{serve(t, gateway{}.before(t, s, answering(502))) + "/items"}, exit.Unavailable, "502 Bad Gateway"},
+		{"an API that is down", options{}, []string{down}, exit.Unavailable, "502 Bad Gateway"},
+		{"an API that is down, strictly", options{isStrict: true}, []string{down}, exit.Unavailable, "Could not tell in 1 case."},
+		{"one of two is down", options{asJSON: true}, []string{down, correct + "/items"}, exit.Unavailable, `"status":200`},
+		{"a mistake beside an outage", options{}, []string{unchecked, down}, exit.Failed, "Found 1 mistake."},
 		{"ignored denials", options{}, []string{"POST " + deaf + "/login", "POST " + deaf + "/items"}, exit.Failed, "/items\n  ?     no further POST"},
 	} {
 		if text, code := verify(t, c.options, c.urls...); code != c.want || !strings.Contains(text, c.says) {
