@@ -72,9 +72,12 @@ func (m *Matcher) WithPrograms(programs func() []adminapi.Program, now time.Time
 	return m
 }
 
-// whySilent says that the rule of an override has had no check for a whole window, while rules that are new since then
-// have. It returns "" for a rule that is only quiet. For example, shop:login with 5/1m had its last check at 12:00, and
-// store:login its first at 11:58. From 12:15 on, the overrides of shop:login match nothing.
+// whySilent says that the rule of an override has no checks any more, while rules that may have replaced it have. It
+// returns "" for a rule that is only quiet. For example, shop:login had its last check at 12:00, and store:login its
+// first at 11:58. From 12:15 on, the overrides of shop:login match nothing.
+//
+// Deploys add unrelated rules all the time. So a rule with another base name counts only if it began just when the
+// other fell silent, and only after a whole window of silence.
 func (m *Matcher) whySilent(r *overrides.Record) string {
 	if m.programs == nil || r.Kind != overrides.Override || r.Rule == "" {
 		return ""
@@ -87,13 +90,18 @@ func (m *Matcher) whySilent(r *overrides.Record) string {
 	if since == 0 {
 		since = r.Stamp
 	}
-	if m.now.Sub(time.UnixMilli(since)) < max(minSilence, use.longestWindow) {
+	silence := m.now.Sub(time.UnixMilli(since))
+	if silence < minSilence {
 		return ""
+	}
+	mayReplace := func(p adminapi.Program) bool {
+		beganThen := p.FirstUsed > r.Stamp && (use.lastCheck == 0 || p.FirstUsed < since+maxDeploy.Milliseconds())
+		return (beganThen && silence >= use.longestWindow) || baseNameOf(p.Rule) == baseNameOf(r.Rule)
 	}
 	own := m.store.OfKey(r.Key)
 	newer := firstDistinct(m.programs(), func(p adminapi.Program) string {
 		isNew := p.Policy == use.policy && p.FirstUsed > since-maxDeploy.Milliseconds() && p.LastUsed > since+minSilence.Milliseconds()
-		if !isNew || slices.ContainsFunc(own, func(other overrides.Record) bool { return isSameRule(other.Rule, p.Rule) }) {
+		if !isNew || !mayReplace(p) || slices.ContainsFunc(own, func(other overrides.Record) bool { return isSameRule(other.Rule, p.Rule) }) {
 			return ""
 		}
 		return p.Policy + "/" + p.Rule
@@ -102,6 +110,15 @@ func (m *Matcher) whySilent(r *overrides.Record) string {
 		return ""
 	}
 	return use.describe(r.Rule) + ", and checks now come for " + strings.Join(newer, ", ")
+}
+
+// baseNameOf returns login for shop:login, and for "shop login/5/1/hour".
+func baseNameOf(rule string) string {
+	if route, ok := codekey.Route(rule); ok {
+		rule = route
+	}
+	beforePath, _, _ := strings.Cut(rule, "/") // the colon in /items/:id ends no prefix
+	return rule[strings.LastIndexAny(beforePath, ": ")+1:]
 }
 
 // cachedUse is useOf, or nil. Thousands of records name the same rule.

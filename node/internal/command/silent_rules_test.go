@@ -32,6 +32,11 @@ func TestWhichOverridesADeployLeavesBehind(t *testing.T) {
 		{"a second application", "code", "login", "5/1m", 250, "shop:login", 200, false},
 		{"a second application, at first", "code", "login", "5/1m", 290, "shop:login", 295, false},
 		{"a rule that is quiet for less than its window", "code", "export", "3/1d", 190, "download", 200, false},
+		{"an added prefix, under a monthly quota", "code", "export", "900/month", 190, "shop:export", 200, true},
+		{"an added prefix, on a quiet rule", "code", "s/5/1/day", "5/1d", 110, "shop s/5/1/day", 280, true},
+		{"another window, on a quiet rule", "code", "s/5/1/day", "5/1d", 110, "s/5/1/hour", 280, true},
+		{"a quiet rule, and a deploy that adds another", "code", "GET /items/:id", "5/1m", 190, "GET /users/:id", 250, false},
+		{"a quiet rule of a new application", "code", "export", "5/1m", 5, "login", 1, false},
 		{"a quiet rule without a deploy", "code", "export", "5/1m", 190, "login", 50, false},
 		{"a rule of a policy in Go middleware", "web", "login", "5/1m", 190, "signin", 200, false},
 	} {
