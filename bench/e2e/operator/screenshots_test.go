@@ -70,6 +70,7 @@ func stage(t *testing.T, incident checksBody) (*proc.Cluster, *browser) {
 func (b *browser) screenshot(file, theme string, width, height int) {
 	b.t.Helper()
 	b.call("Emulation.setEmulatedMedia", params{"features": []params{{"name": "prefers-color-scheme", "value": theme}}}, nil)
+	b.call("Emulation.setScrollbarsHidden", params{"hidden": true}, nil) // the top of a longer page would have one
 	b.resize(width, max(height, 600))
 	if height == 0 {
 		whole, err := strconv.Atoi(b.eval(`document.documentElement.scrollHeight`))
