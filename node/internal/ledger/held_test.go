@@ -65,7 +65,7 @@ func TestTheGuidesJobKeepsADecisionUnderAnyLaterFlag(t *testing.T) {
 		invoiced int64
 	}
 	type runOf080 run
-	released := jobOf080(t)
+	released := jobOf(t, release080)
 	for name, steps := range map[string][]any{
 		"billed as held": {
 			run{held, estimate}, run{billEstimates, estimate}, "dated", run{billEstimates, estimate}, lose, run{billEstimates, estimate},
@@ -121,7 +121,7 @@ func TestTheGuidesJobKeepsADecisionUnderAnyLaterFlag(t *testing.T) {
 func TestTheGuidesJobFindsTheAssumedCostsThatTheJobOf080HasLeftOut(t *testing.T) {
 	x := newBiller(t, 0)
 	current := x.script
-	x.script = jobOf080(t)
+	x.script = jobOf(t, release080)
 	runBusiness(t, byHeader, []*biller{x}, func(b *business) {
 		b.onDay(time.January, func() {
 			b.signUp("ann")

@@ -126,9 +126,11 @@ func (x *biller) loseResponses() {
 	})
 }
 
-// jobOf080 returns the path of that release's script.
-func jobOf080(t *testing.T) string {
-	source, err := exec.Command("git", "show", "4bc29363:docs/integrations/lago.py").Output()
+const release080, release090 = "4bc29363", "c3398d46"
+
+// jobOf returns the path of a released commit's script.
+func jobOf(t *testing.T, commit string) string {
+	source, err := exec.Command("git", "show", commit+":docs/integrations/lago.py").Output()
 	if err != nil {
 		t.Fatalf("git show: %v; this test needs the repository's history", err)
 	}
@@ -138,9 +140,15 @@ func jobOf080(t *testing.T) string {
 }
 
 // Each job takes over from the other, after a run that has succeeded and after one whose last response was lost.
-func TestTheGuidesJobSharesItsStateWithThatOf080(t *testing.T) {
+func TestTheGuidesJobSharesItsStateWithReleasedJobs(t *testing.T) {
+	for _, commit := range []string{release080, release090} {
+		t.Run(commit, func(t *testing.T) { takeTurnsWithJobOf(t, commit) })
+	}
+}
+
+func takeTurnsWithJobOf(t *testing.T, commit string) {
 	x := newBiller(t, 0)
-	released, current := jobOf080(t), x.script
+	released, current := jobOf(t, commit), x.script
 	runBusiness(t, tariffs["tokens"], []*biller{x}, func(b *business) {
 		b.onDay(time.January, func() {
 			b.customers["forgiven"] = subscriber{"key of forgiven", ""}
