@@ -177,3 +177,39 @@ func TestRostersMergeInAnyOrderAndHaveTheirOwnDigests(t *testing.T) {
 		}
 	}
 }
+
+func TestALargeClusterGetsTheRosterInTurns(t *testing.T) {
+	var others string
+	for i := range 100 {
+		others += string(rune('À' + i)) // the helpers take one letter for each member
+	}
+	s := newSolo(rosterOf(1, "a"+others), serving("a"+others))
+	s.confirm(others)
+	s.run(10 * testSettle)
+	ask := func(name string) { s.Receive(name, 5, &Message{Roster: s.roster, Unseen: true}) }
+	for _, name := range others {
+		ask(string(name))
+	}
+
+	answered := map[string]bool{}
+	for range 4 {
+		if s.IsAtRest() {
+			t.Fatalf("the keeper is at rest after replies to %d of 100 members", len(answered))
+		}
+		for name := range answered { // they must not get ahead of the others
+			ask(name)
+		}
+		sent := 0
+		s.now += testStep
+		s.Step(s.now, s.members, func(to string, _ *Message) {
+			answered[to] = true
+			sent++
+		})
+		if sent != 32 {
+			t.Errorf("a Step has sent %d messages, want 32", sent)
+		}
+	}
+	if len(answered) != 100 {
+		t.Errorf("%d members have a reply after four Steps, want 100", len(answered))
+	}
+}

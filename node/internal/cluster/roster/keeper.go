@@ -205,9 +205,9 @@ func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m
 		k.change(members)
 		k.agreeIfConfirmed(members)
 	}
-	k.sendRoster(now, members, send)
+	hasUnsent := k.sendRoster(now, members, send)
 	hasTimers := len(k.absentFor)+len(k.waitingFor) > 0 || k.spareFor > 0
-	k.isAtRest = k.state == active && len(k.roster.Proposals) == 0 && !hasTimers && k.IsKnownToAll(members)
+	k.isAtRest = k.state == active && len(k.roster.Proposals) == 0 && !hasTimers && !hasUnsent && k.IsKnownToAll(members)
 	k.wasAtRest = k.isAtRest
 }
 
@@ -241,15 +241,25 @@ func (k *Keeper) IsKnownToAll(members Members) bool {
 // resendsPerSettle is how often in Config.Settle a message is repeated until it has had its effect.
 const resendsPerSettle = 4
 
-func (k *Keeper) sendRoster(now time.Duration, members Members, send func(to string, m *Message)) {
+// maxMessagesPerStep bounds a node's work while the roster changes. Each message has all seats, so 300 members
+// would otherwise each have to merge 90,000 seats in every Step.
+const maxMessagesPerStep = 32
+
+// sendRoster begins with the members that have waited longest. It reports whether some must wait for the next Step.
+func (k *Keeper) sendRoster(now time.Duration, members Members, send func(to string, m *Message)) (hasUnsent bool) {
+	var due []string
 	for name, e := range k.exchanges {
 		if !members[name].Responds {
 			continue
 		}
 		isDue := e.sent != k.digest || now-e.sentAt >= k.cfg.Settle/resendsPerSettle
-		if !e.needsReply && (!isDue || k.hasSameRoster(name)) {
-			continue
+		if e.needsReply || (isDue && !k.hasSameRoster(name)) {
+			due = append(due, name)
 		}
+	}
+	slices.SortFunc(due, func(a, b string) int { return cmp.Compare(k.exchanges[a].sentAt, k.exchanges[b].sentAt) })
+	for _, name := range due[:min(len(due), maxMessagesPerStep)] {
+		e := k.exchanges[name]
 		e.needsReply, e.sent, e.sentAt = false, k.digest, now
 		m := &Message{Roster: k.roster, HasQuorum: k.HasQuorum(), Leaving: members[k.cfg.Self].Leaving, Yours: e.reported, Unseen: !e.hasReported}
 		for absent, duration := range k.absentFor {
@@ -257,4 +267,5 @@ func (k *Keeper) sendRoster(now time.Duration, members Members, send func(to str
 		}
 		send(name, m)
 	}
+	return len(due) > maxMessagesPerStep
 }
