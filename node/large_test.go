@@ -5,6 +5,7 @@ package node
 import (
 	"flag"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +20,7 @@ import (
 var (
 	simMembers = flag.String("sim.members", "12", "sizes of the clusters of TestLarge, separated by commas")
 	simRestart = flag.Int("sim.restart", 3, "how many nodes TestLarge restarts; 0: all, a tenth at a time")
+	simSkip    = flag.String("sim.skip", "^$", "a regular expression for the phases that TestLarge leaves out")
 	simPatient = flag.Float64("sim.patience", 1, "the --patience of the nodes of TestLarge")
 )
 
@@ -30,7 +32,7 @@ const maxStall = 20 * time.Millisecond
 // check may fail or wait for long. It prints the control packets that a node sends in each phase.
 //
 //	go test -tags long ./node -run TestLarge -sim.members 100 -sim.restart 0 -timeout 0 -v
-//	go test -tags long ./node -run TestLarge -sim.members 300 -sim.restart 1 -timeout 0 -v
+//	go test -tags long ./node -run TestLarge -sim.members 300 -sim.skip 'leaves|restarted|cut' -timeout 0 -v
 func TestLarge(t *testing.T) {
 	for _, text := range strings.Split(*simMembers, ",") {
 		members, err := strconv.Atoi(text)
@@ -56,7 +58,7 @@ func runLarge(t *testing.T, members int) {
 	stop, lost := func() {}, false
 	defer func() { stop() }()
 	phase := func(what string, longest time.Duration, do func()) {
-		if lost {
+		if lost || regexp.MustCompile(*simSkip).MatchString(what) {
 			return
 		}
 		s.ledger.mu.Lock()
@@ -85,7 +87,11 @@ func runLarge(t *testing.T, members int) {
 		time.Sleep(time.Second)
 	}
 	s.large.minMembers.Store(int64(members))
-	phase(fmt.Sprintf("%d nodes start", members), 0, s.boot)
+	phase(fmt.Sprintf("%d nodes start", members), 0, func() {
+		for _, name := range s.names[:members] {
+			s.start(name, false)
+		}
+	})
 	phase("no checks arrive", 0, func() { time.Sleep(5 * time.Second) })
 	stop = s.clients()
 	s.large.minMembers.Store(0)
