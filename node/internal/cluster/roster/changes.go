@@ -65,11 +65,25 @@ func (k *Keeper) change(members Members) {
 	k.resumeOwnSeats(members)
 	k.passSeatsToSuccessors(members)
 	k.handOverSpareSeat(members)
-	if k.state == active && len(k.roster.Proposals) == 0 {
+	if k.state == active && len(k.roster.Proposals) == 0 && k.mayPropose(members) {
 		if holders := k.dueChanges(members); len(holders) > 0 {
 			k.set(k.roster.propose(holders, members))
 		}
 	}
+}
+
+// fewNewcomers is the number of newcomers up to which all members propose at once.
+const fewNewcomers = 6
+
+// mayPropose lets the members take turns by name, one in each Config.Settle, while many newcomers wait. Each
+// member has seen them arrive in another order, and would give them other seats. With 200 newcomers, the combined
+// proposals could number 40,000, which no message can carry.
+func (k *Keeper) mayPropose(members Members) bool {
+	if len(k.waitingFor) <= fewNewcomers {
+		return true
+	}
+	turn := slices.Index(members.Serving(k.cfg.Self), k.cfg.Self)
+	return k.waitingFor[k.Newcomers()[0]] >= time.Duration(turn)*k.cfg.Settle
 }
 
 func (k *Keeper) ownSeats(members Members) (indexes []int) {

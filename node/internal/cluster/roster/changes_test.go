@@ -136,3 +136,25 @@ func TestAMissingMemberIsNamedOnce(t *testing.T) {
 		t.Errorf("Count() = %+v, want 4 seats, and c and d missing", got)
 	}
 }
+
+func TestMembersTakeTurnsToProposeManyNewcomers(t *testing.T) {
+	for name, x := range map[string]struct {
+		others, newcomers string
+		waits             time.Duration
+	}{
+		"the first member by name": {others: "bc", newcomers: "defghij"},
+		"the third":                {others: "AB", newcomers: "defghij", waits: 2 * testSettle},
+		"the third, with few":      {others: "AB", newcomers: "defghi"},
+	} {
+		s := newSolo(rosterOf(1, "a"+x.others), serving("a"+x.others))
+		s.confirm(x.others)
+		s.run(10 * testSettle)
+		s.members = serving("a" + x.others + x.newcomers)
+		s.run(x.waits - testStep)
+		early := len(s.roster.Proposals)
+		s.run(3 * testStep)
+		if got := len(s.roster.Proposals); early != 0 || got != len(x.newcomers) {
+			t.Errorf("%s: %d proposals before %v and %d after, want 0 and %d", name, early, x.waits, got, len(x.newcomers))
+		}
+	}
+}
