@@ -501,7 +501,11 @@ class Batch {
       if ("ticket" in answer || "queued" in answer) Object.defineProperty(answer, "owner", { value: node })
       return this.#route === ROUTES.check && answer.via === "unavailable"
     })
-    if (this.#route === ROUTES.check && this.pending.length > 0) this.#dropUnsafeRetries()
+    if (this.#route !== ROUTES.check || this.pending.length === 0) return
+    this.#dropUnsafeRetries()
+    // By this header, the retry replaces them in the usage.
+    const isInUsage = (/** @type {Decision} */ answer) => answer.allowed && !("unrecorded" in answer)
+    this.#headers["Stint-Undecided"] = this.pending.map((n) => Number(isInUsage(this.#answers[n]))).join("")
   }
 
   /**
@@ -540,6 +544,7 @@ class Batch {
     this.pending = this.pending.filter((n) => this.#mayRetry(n))
     this.#retried = true
     this.#headers = { ...this.#headers, "Stint-Resent": "true" }
+    delete this.#headers["Stint-Undecided"] // a node may have applied it
   }
 
   /**

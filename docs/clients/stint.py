@@ -670,6 +670,9 @@ class _Batch(_Request):
                 self.pending.append(n)
         if self.route is _CHECK and self.pending:
             self._drop_unsafe_retries()
+            undecided = [self._answers[n] for n in self.pending]
+            digits = "".join("1" if answer and "unrecorded" not in answer else "0" for answer in undecided)
+            self.headers = {**self.headers, "Stint-Undecided": digits}  # so that the retry replaces them in the usage
 
     def record_failure(self, node: _Node, error: Exception) -> None:
         cause = error.cause if isinstance(error, _StaleConnection) else error
@@ -704,7 +707,9 @@ class _Batch(_Request):
     def _drop_unsafe_retries(self) -> None:
         self.pending = [n for n in self.pending if self._may_retry(n)]
         self._retried = True
-        self.headers = {**self.headers, "Stint-Resent": "true"}
+        headers = {**self.headers, "Stint-Resent": "true"}
+        headers.pop("Stint-Undecided", None)  # a node may have applied it
+        self.headers = headers
 
     def _may_retry(self, n: int) -> bool:
         """Reports whether to retry an item that a node may have counted. That may have ignored its automatic ID."""

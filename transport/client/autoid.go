@@ -3,6 +3,7 @@ package client
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/transport/private/msgpack"
@@ -45,9 +46,29 @@ func (l *stream) assignAutoIDs(now int64) {
 	}
 }
 
-// resentHead is the head of a request whose checks a node may have decided before.
-func (n *node) resentHead() []byte {
-	lines := []string{resend.Header + ": true\r\n"}
+// retryHeaders returns the header lines that describe earlier attempts of the calls in flight.
+func (l *stream) retryHeaders() (lines string) {
+	if slices.ContainsFunc(l.inFlight, func(k *call) bool { return k.retried && k.hasAutoIDs }) {
+		lines = resend.Header + ": true\r\n"
+	}
+	if !l.replacesUndecided {
+		return lines
+	}
+	var digits []byte
+	for _, k := range l.inFlight {
+		for i := range k.items {
+			digit := byte('0')
+			if k.items[i].isInUsage {
+				digit = '1'
+			}
+			digits = append(digits, digit)
+		}
+	}
+	return lines + resend.UndecidedHeader + ": " + string(digits) + "\r\n"
+}
+
+// headWith returns the head of a request with further header lines.
+func (n *node) headWith(lines ...string) []byte {
 	if n.c.routes != nil {
 		lines = append(lines, wire.HoldersHeader+": true\r\n")
 	}

@@ -88,7 +88,7 @@ type reader struct{ msgpack.Reader }
 // decision reads the decision for one item into d.
 func (r *reader) decision(d *Decision, item *item) {
 	*d = Decision{}
-	allowed := false
+	allowed, isUnrecorded := false, false
 	for range r.Map() {
 		name := r.Text()
 		switch string(name) {
@@ -112,6 +112,8 @@ func (r *reader) decision(d *Decision, item *item) {
 			d.Receipt = r.receipt()
 		case "repeat":
 			d.Repeat = r.Bool()
+		case "unrecorded":
+			isUnrecorded = r.Bool()
 		case "settled":
 			d.Settled = r.Bool()
 		case "paused":
@@ -139,6 +141,7 @@ func (r *reader) decision(d *Decision, item *item) {
 			r.Skip()
 		}
 	}
+	item.isInUsage = d.Allowed && !isUnrecorded
 	if !allowed {
 		r.Fail(errBadResponse)
 	}

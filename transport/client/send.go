@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -214,8 +213,8 @@ func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	patience -= min(patience/8, 25*time.Millisecond)
 	ms := min(max(patience/time.Millisecond, 1), transport.MaxTimeout/time.Millisecond)
 	prefix := n.head
-	if slices.ContainsFunc(l.inFlight, func(k *call) bool { return k.retried && k.hasAutoIDs }) {
-		prefix = n.resentHead()
+	if lines := l.retryHeaders(); lines != "" {
+		prefix = n.headWith(lines)
 	} else if l.c.routes != nil {
 		prefix = n.holdersHead
 	}
@@ -264,6 +263,7 @@ func (l *stream) completeCall(k *call, n *node) {
 // maybeDecided handles a failed request that the node may have decided. It keeps the calls that may be
 // retried, and fails the others.
 func (l *stream) maybeDecided(n *node, err error) {
+	l.replacesUndecided = false
 	l.dropExpired()
 	var failure *Error
 	l.keepIf(func(k *call) bool {

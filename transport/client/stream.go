@@ -41,6 +41,8 @@ type stream struct {
 	avoid       *node   // a node that just failed them but is still up, or nil
 	hasMetStale bool    // a reused connection has failed them, so they get new ones
 	undecidedBy []*node // nodes that responded but could not decide them
+	// replacesUndecided means that no node can have seen them since the last of those.
+	replacesUndecided bool
 	// suspects are the nodes in undecidedBy that had enough time. They are marked unable if another
 	// node decides one of the checks.
 	suspects []*node
@@ -143,7 +145,7 @@ func (l *stream) sendUntilComplete() {
 	l.c.awaitNames(time.Duration(l.inFlight[0].deadline-l.startedAt) / 2)
 	l.assignAutoIDs(l.startedAt)
 	l.avoid = nil
-	l.hasMetStale = false
+	l.hasMetStale, l.replacesUndecided = false, false
 	l.undecidedBy = l.undecidedBy[:0]
 	l.suspects = l.suspects[:0]
 	for {

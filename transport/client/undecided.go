@@ -130,7 +130,7 @@ func (l *stream) retryUndecided(n *node, late bool) {
 		}
 	}
 	clear(l.inFlight[len(flight):])
-	l.inFlight = flight
+	l.inFlight, l.replacesUndecided = flight, true
 }
 
 // undecidedChild returns a child call with the undecided checks that are safe to retry, or nil if
@@ -160,6 +160,7 @@ func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 			job:        old.job,
 			idempotent: old.idempotent,
 			autoID:     old.autoID,
+			isInUsage:  old.isInUsage,
 		})
 		r.retried = r.retried || (late && old.hits > 0 && !old.idempotent)
 	}

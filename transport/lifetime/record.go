@@ -99,10 +99,13 @@ const (
 	// Lost means that the record of such a request has not followed. It has only the checks, and makes a gap
 	// in usage reports.
 	Lost
+	// Withdrawn takes an allowed request out of the usage again, because the record of its retry replaces it.
+	Withdrawn
 )
 
 var scopeNames = [...]string{
 	OneRequest: "request", Batch: "batch", CostOnly: "cost", Fragment: "fragment", CountersOnly: "counters", Running: "running", Lost: "lost",
+	Withdrawn: "withdrawn",
 }
 
 // String returns the name in the check API.

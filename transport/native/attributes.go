@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -54,9 +55,14 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 	if err != nil {
 		return err
 	}
+	autoID := c.takeIDAttribute()
+	it.hasAutoID = autoID != 0
 	if p == nil {
-		it.useFailureMode, it.mode = true, c.door.gate.FailureMode
-		c.items = append(c.items, *it)
+		c.skip(it, c.door.gate.FailureMode)
+		return nil
+	}
+	if it.hasAutoID && hits > 0 && c.isAbandoned() {
+		c.skip(it, transport.Deny)
 		return nil
 	}
 	if c.attrs["path"] == "*" { // OPTIONS may have it
@@ -78,7 +84,6 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 		delete(c.attrs, own)
 	}
 	c.door.gate.NoteBlind(wiring.AttributeChecks)
-	autoID := c.takeIDAttribute()
 	c.plan(it, p, &r, hits, true)
 	c.countOnce(c.round.Checks[it.first:it.first+it.n], autoID)
 	lacksKey := it.plan.PendingKey() != nil

@@ -2,6 +2,7 @@ package native
 
 import (
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -82,5 +83,54 @@ func TestWhichIDsAreUsed(t *testing.T) {
 				t.Errorf("%s: %d of %d checks have an ID, want %d", name, got, checks, x.want)
 			}
 		})
+	}
+}
+
+// A leftConn is a connection that its client has closed.
+type leftConn struct {
+	net.Conn
+	lastUsed time.Time
+}
+
+func (leftConn) HasClientLeft() bool { return true }
+func (c leftConn) Waits() int64      { return c.lastUsed.UnixNano() }
+
+func TestWhatIsSkippedAfterTheClientHasLeft(t *testing.T) {
+	const direct, byPolicy = `"key":"k","limits":["5/1h"]`, `"attributes":{"ip":"192.0.2.1","(id)":"1"}`
+	for name, x := range map[string]struct {
+		fields            string
+		isBusy, isSkipped bool
+	}{
+		"an automatic ID":            {fields: direct + `,"id":"(auto)1"`, isSkipped: true},
+		"a policy check":             {fields: byPolicy, isSkipped: true},
+		"a busy connection":          {fields: byPolicy, isBusy: true},
+		"no ID, as when pipelining":  {fields: direct},
+		"the application's ID":       {fields: direct + `,"id":"1"`},
+		"a refund":                   {fields: direct + `,"id":"(auto)1","hits":-1`},
+		"a refund of a policy check": {fields: byPolicy + `,"hits":-1`},
+	} {
+		c, isSkipped := doortest.New(), true
+		c.Answer = func(*transport.Check, *transport.Decision) { isSkipped = false }
+		d := New(Config{Checker: c, Policies: doortest.Policies(t, "name: api\nrules: { all: { key: [ip], limits: 5/1h } }")})
+		now := time.Now()
+		conn := leftConn{lastUsed: now.Add(-time.Second)}
+		if x.isBusy {
+			conn.lastUsed = now
+		}
+		response, _ := connectionDoor{Door: d, client: conn, isJSON: true}.Answer(nil, []byte(`{"checks":[{`+x.fields+`}]}`), now)
+		if isSkipped != x.isSkipped || strings.Contains(string(response), "unavailable") != x.isSkipped {
+			t.Errorf("%s: skipped: %v, with the response %s; want skipped: %v", name, isSkipped, response, x.isSkipped)
+		}
+	}
+}
+
+func TestACheckWithoutItsPolicyIsUnrecorded(t *testing.T) {
+	d := New(Config{Checker: doortest.New()})
+	d.Missing = func(string) bool { return true }
+	for attributes, want := range map[string]bool{`{"(id)":"1"}`: true, `{}`: false} {
+		got := string(post(t, d, `{"checks":[{"attributes":`+attributes+`}]}`).Body())
+		if strings.Contains(got, `"unrecorded":true`) != want {
+			t.Errorf("%s got %s, want unrecorded: %v", attributes, got, want)
+		}
 	}
 }

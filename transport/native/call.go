@@ -41,8 +41,12 @@ type call struct {
 	memoLimits []transport.Limit
 
 	sender       sentrules.Sender
-	namesHolders bool // the request has wire.HoldersHeader
-	isResent     bool // the request has resend.Header
+	namesHolders bool   // the request has wire.HoldersHeader
+	isResent     bool   // the request has resend.Header
+	undecided    string // its resend.UndecidedHeader
+
+	client        clientConn // nil if hasClientLeft is final
+	hasClientLeft bool
 
 	statedLimits []transport.Limit // scratch space of attributeToRule
 	bodyCopy     []byte            // scratch space of connectionDoor.Answer
@@ -70,8 +74,9 @@ type item struct {
 	render         bool
 	receipt        bool // the check requests a receipt
 	job            bool // the check has an operation or an id
+	hasAutoID      bool
 	pause          bool // the check has pause_ms
-	useFailureMode bool // mode decides: the policy is missing, or is only partly applicable and fails closed
+	useFailureMode bool // mode decides: the client has left, or the policy is missing, or applies in part and fails closed
 	mode           transport.Mode
 }
 
@@ -100,7 +105,8 @@ func (c *call) release() {
 	}
 	c.door = nil
 	c.policies = nil
-	c.namesHolders, c.isResent = false, false
+	c.namesHolders, c.isResent, c.undecided = false, false, ""
+	c.client, c.hasClientLeft = nil, false
 	c.now, c.lacksKeys, c.hasPause = 0, false, false
 	c.wait, c.hasTurn, c.listened, c.waited = 0, false, nil, nil
 	c.items, c.texts = c.items[:0], c.texts[:0]

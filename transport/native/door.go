@@ -107,6 +107,9 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	defer c.release()
 	c.namesHolders = d.Node != "" && string(ctx.Request.Header.Peek(wire.HoldersHeader)) == "true"
 	c.isResent = string(ctx.Request.Header.Peek(resend.Header)) == "true"
+	c.undecided = string(ctx.Request.Header.Peek(resend.UndecidedHeader))
+	client := clientOf(ctx.Conn())
+	c.client = client
 	c.sender = sentrules.UnknownSender + sentrules.Sender(ctx.ConnID())
 	json := isJSON(body)
 	if err := c.parse(body, json); err != nil {
@@ -122,10 +125,10 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 		r.SetStatusCode(status)
 		r.Header.Set(fasthttp.HeaderRetryAfter, "1")
 	}
-	direct := connectionDoor{Door: d, sender: c.sender, namesHolders: c.namesHolders, isResent: c.isResent, isJSON: json}
+	direct := connectionDoor{Door: d, client: client, sender: c.sender, namesHolders: c.namesHolders, isResent: c.isResent, isJSON: json}
 	r.Header.SetContentType(direct.MediaType())
-	// The fast path does not see the headers, which carry the trace context.
-	if k, ok := ctx.Conn().(door.Keeper); ok && d.gate.Tracer == nil {
+	// The fast path does not see the headers, which carry the trace context and what was undecided.
+	if k, ok := ctx.Conn().(door.Keeper); ok && d.gate.Tracer == nil && c.undecided == "" {
 		k.Keep(&ctx.Request.Header, direct)
 	}
 	r.SetBody(c.out)
@@ -140,6 +143,7 @@ func (d *Door) Answer(out, body []byte, receivedAt time.Time) (response []byte, 
 // A connectionDoor is the door.Direct of one connection. It has what the fast path cannot read from a request.
 type connectionDoor struct {
 	*Door
+	client       clientConn // may be nil
 	sender       sentrules.Sender
 	namesHolders bool
 	isResent     bool
@@ -160,6 +164,9 @@ func (d connectionDoor) Answer(out, body []byte, receivedAt time.Time) (response
 	c := d.acquire(receivedAt)
 	c.sender = d.sender
 	c.namesHolders, c.isResent = d.namesHolders, d.isResent
+	if d.client != nil && receivedAt.UnixNano()-d.client.Waits() >= int64(minAbandonedAge) {
+		c.client = d.client
+	}
 	own := c.out
 	defer func() {
 		c.out = own // out belongs to the connection
@@ -242,6 +249,7 @@ func (c *call) decide(conn net.Conn) {
 	} else {
 		c.door.gate.Decide(&c.round)
 	}
+	c.replaceUndecided()
 	c.door.gate.RecordLatency(&c.round)
 }
 

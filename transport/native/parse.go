@@ -326,6 +326,11 @@ func (c *call) readCheck(s source) error {
 	if err = validTenant(&check); err != nil {
 		return err
 	}
+	it.hasAutoID = autoID != 0
+	if it.hasAutoID && c.isAbandoned() {
+		c.skip(&it, transport.Deny)
+		return nil
+	}
 	it.n = 1
 	c.attributeToRule(&check, &rule)
 	c.round.Checks = append(c.round.Checks, check)

@@ -15,31 +15,32 @@ import (
 
 // A view is one decision as the API presents it. The comments say when appendDecision omits a field.
 type view struct {
-	allowed   bool
-	by        *transport.Limit // nil if no limit decided; it and the next four fields are then omitted
-	limit     uint32
-	remaining uint32
-	reset     int64  // milliseconds
-	retry     int64  // milliseconds
-	via       string // omitted if empty: there was nothing to decide
-	policy    bool   // a policy decided: rule and current are written if a limit decided
-	rule      string
-	current   uint64
-	never     bool     // written only if true
-	repeat    bool     // written only if true
-	settled   bool     // written if true, and for a settlement
-	settle    bool     // the check is a settlement
-	paused    bool     // written if true, and for a pause
-	pause     bool     // the check is a pause
-	failure   string   // why a pause has failed; omitted if empty
-	shadow    []string // written only if there are any
-	receipt   bucket.Receipt
-	waited    int64       // milliseconds; omitted if 0
-	turn      bucket.Turn // omitted if NoQueue
-	render    bool        // status and headers are written, and the body if there is one
-	status    int
-	headers   []policy.Header
-	body      []byte
+	allowed    bool
+	by         *transport.Limit // nil if no limit decided; it and the next four fields are then omitted
+	limit      uint32
+	remaining  uint32
+	reset      int64  // milliseconds
+	retry      int64  // milliseconds
+	via        string // omitted if empty: there was nothing to decide
+	policy     bool   // a policy decided: rule and current are written if a limit decided
+	rule       string
+	current    uint64
+	never      bool     // written only if true
+	repeat     bool     // written only if true
+	unrecorded bool     // written only if true
+	settled    bool     // written if true, and for a settlement
+	settle     bool     // the check is a settlement
+	paused     bool     // written if true, and for a pause
+	pause      bool     // the check is a pause
+	failure    string   // why a pause has failed; omitted if empty
+	shadow     []string // written only if there are any
+	receipt    bucket.Receipt
+	waited     int64       // milliseconds; omitted if 0
+	turn       bucket.Turn // omitted if NoQueue
+	render     bool        // status and headers are written, and the body if there is one
+	status     int
+	headers    []policy.Header
+	body       []byte
 }
 
 // requestStats accumulates one request's contribution to the door's counters.
@@ -159,6 +160,7 @@ func (c *call) viewPlain(it *item, v *view) bool {
 // viewFailureMode returns the view of a check whose policy is missing or could not be applied.
 func viewFailureMode(it *item) view {
 	v := view{allowed: it.mode.Allows(), via: transport.ViaUnavailable.String(), render: it.render, status: 200}
+	v.unrecorded = v.allowed && it.hasAutoID // for resend.UndecidedHeader
 	if !v.allowed {
 		v.status, v.headers = 503, retryAfterHeaders
 	}

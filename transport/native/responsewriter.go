@@ -39,6 +39,9 @@ func appendDecision(b []byte, v *view, json bool) []byte {
 	if v.repeat {
 		w.boolean("repeat", true)
 	}
+	if v.unrecorded {
+		w.boolean("unrecorded", true)
+	}
 	if v.settled || v.settle {
 		w.boolean("settled", v.settled)
 	}

@@ -393,7 +393,10 @@ class Batch {
       if ("ticket" in answer || "queued" in answer) Object.defineProperty(answer, "owner", { value: node });
       return this.#route === ROUTES.check && answer.via === "unavailable";
     });
-    if (this.#route === ROUTES.check && this.pending.length > 0) this.#dropUnsafeRetries();
+    if (this.#route !== ROUTES.check || this.pending.length === 0) return;
+    this.#dropUnsafeRetries();
+    const isInUsage = (answer) => answer.allowed && !("unrecorded" in answer);
+    this.#headers["Stint-Undecided"] = this.pending.map((n) => Number(isInUsage(this.#answers[n]))).join("");
   }
   /**
    * @param {Node} node
@@ -429,6 +432,7 @@ class Batch {
     this.pending = this.pending.filter((n) => this.#mayRetry(n));
     this.#retried = true;
     this.#headers = { ...this.#headers, "Stint-Resent": "true" };
+    delete this.#headers["Stint-Undecided"];
   }
   /**
    * A node may have counted the item. Some count only once. Refunds are not retried. Others are retried once, because

@@ -34,6 +34,10 @@ func (s *Checker) recordRequests(r *lifetime.Record) {
 				count(i, i+1, d.Allowed)
 			}
 		}
+	case lifetime.Withdrawn:
+		if hasRequest(r) {
+			n.Allowed--
+		}
 	case lifetime.CostOnly, lifetime.Fragment, lifetime.CountersOnly, lifetime.Running, lifetime.Lost:
 	}
 	s.usage.CountRequests(n)

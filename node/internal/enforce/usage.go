@@ -30,6 +30,10 @@ func (s *Checker) Record(r *lifetime.Record) {
 			s.recordCorrection(&r.Checks[i], usage.Decision{Allowed: true, Hits: max(r.Checks[i].Hits, 1), IsUnknown: true})
 		}
 		return
+	case r.Scope == lifetime.Withdrawn: // other regions and webhooks have not counted an undecided check
+		s.recordUsage(make([]usage.Decision, 0, 2), r)
+		s.recordRequests(r)
+		return
 	case r.Scope == lifetime.CountersOnly:
 	case len(r.Checks) <= 1:
 		var few [2]usage.Decision // faster than the pool
@@ -90,9 +94,11 @@ func (s *Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
 		buffer = buffer[:len(buffer)+1]
 		return &buffer[len(buffer)-1]
 	}
+	isWithdrawn := r.Scope == lifetime.Withdrawn
 	for i := range r.Checks {
 		c, d := &r.Checks[i], &r.Decisions[i]
 		switch {
+		case isCorrection(c) && isWithdrawn:
 		case isCorrection(c):
 			correction := s.correctionOf(c, d)
 			setAssumption(&correction, r, i) // the refund of an assumed cost is assumed too
@@ -114,6 +120,9 @@ func (s *Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
 					a.Hits = 1 // it passed in shadow mode, with a cost that only serves to exceed the limit
 				}
 				a.Corrects = r.Scope == lifetime.Fragment
+				if isWithdrawn {
+					a.Undone, a.WouldDeny = true, false
+				}
 				if isEstimate(r, i) {
 					a.Estimated = max(a.Hits-r.ReportedHits(i), 0)
 				}
@@ -126,7 +135,7 @@ func (s *Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
 	for _, u := range r.Unlimited {
 		*next() = usage.Decision{
 			Key: u.Key, Columns: u.Columns, Rule: usage.Rule{Policy: u.Policy, Rule: u.Rule},
-			Allowed: true, Hits: u.Hits, IsRepeat: u.IsRepeat,
+			Allowed: true, Hits: u.Hits, IsRepeat: u.IsRepeat, Undone: isWithdrawn,
 		}
 	}
 	s.usage.AddAll(buffer)

@@ -19,6 +19,7 @@ import (
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/private/protocol/ticket/tickettest"
 	"github.com/stint-limiter/stint/transport/private/resend"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 const resendPolicy = `name: ledger
@@ -153,4 +154,85 @@ func TestAResentHitCountsOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+const undecidedPolicy = `name: ledger
+attributes: { user: { application: true } }
+key: [user]
+rules:
+  open:   { match: /open, limits: 2/1h }
+  closed: { match: /closed, limits: 2/1h, failure_mode: deny }
+  free:   { limits: 9/1h, overrides: [{ key: { user: provider-* }, limits: unlimited }] }
+`
+
+// checkAll sends one check of each user under a rule. Users whose holder is stalled get the failure mode.
+func (c *cluster) checkAll(at *node, rule, id string, users []string, header http.Header) []wire.Decision {
+	request := wire.Request{Timeout: 20}
+	for _, user := range users {
+		attributes := map[string]string{"path": "/" + rule, "user": user, resend.IDAttribute: id}
+		request.Checks = append(request.Checks, wire.Check{Attributes: attributes})
+	}
+	var answer wire.Answer
+	if err := c.postWith(c.t.Context(), at, wire.Path, header, request, &answer); err != nil {
+		c.t.Fatal(err)
+	}
+	return answer.Decisions
+}
+
+func TestARetryReplacesAnUndecidedCheckInTheUsage(t *testing.T) {
+	t.Parallel()
+	withPauses(t, &scenario{Nodes: 3}, func(t *testing.T, c *cluster, _ []string) {
+		c.push(undecidedPolicy)
+		ledger := &codeRun{cluster: c, served: map[codeAccount]int{}}
+		var users []string
+		for i := range 60 {
+			users = append(users, "provider-"+strconv.Itoa(i))
+		}
+		for _, step := range []struct {
+			name, rule   string
+			staysStalled bool
+			wantAllowed  bool
+		}{
+			{name: "undecided again", rule: "open", staysStalled: true, wantAllowed: true},
+			{name: "a repeat of an allowed check", rule: "open", wantAllowed: true},
+			{name: "denied", rule: "open"},
+			{name: "a repeat of a denied check", rule: "closed", wantAllowed: true},
+		} {
+			serve := func(user string) {
+				ledger.served[codeAccount{step.rule, "user=" + user}]++
+				ledger.served[codeAccount{"free", "user=" + user}]++
+			}
+			time.Sleep(2 * time.Second)
+			c.network.Streams.Pause(c.nodes[2].ip)
+			var undecided []string
+			digits := ""
+			for i, d := range c.checkAll(c.nodes[0], step.rule, step.name, users, http.Header{}) {
+				if d.Via == transport.ViaUnavailable.String() {
+					undecided = append(undecided, users[i])
+					digits += map[bool]string{true: "1", false: "0"}[d.Allowed]
+				} else if d.Allowed {
+					serve(users[i])
+				}
+			}
+			if len(undecided) == 0 {
+				t.Fatalf("%s: the stalled node holds none of the keys", step.name)
+			}
+			if !step.staysStalled {
+				c.network.Streams.Resume(c.nodes[2].ip)
+				time.Sleep(10 * time.Millisecond) // the holder gets the first attempts
+			}
+			header := http.Header{resend.Header: {"true"}, resend.UndecidedHeader: {digits}}
+			for i, d := range c.checkAll(c.nodes[1], step.rule, step.name, undecided, header) {
+				if d.Allowed != step.wantAllowed {
+					t.Errorf("%s: the retry of %s got %+v, want Allowed: %v", step.name, undecided[i], d, step.wantAllowed)
+				}
+				if d.Allowed {
+					serve(undecided[i])
+				}
+			}
+			c.network.Streams.Resume(c.nodes[2].ip)
+		}
+		time.Sleep(5 * time.Second)
+		ledger.checkUsage()
+	})
 }

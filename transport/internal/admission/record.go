@@ -50,12 +50,9 @@ func (d *Driver) Record(r *Round) {
 	r.recordUnlimited(d, lifetime.Admitted, false)
 }
 
-// recordUnlimited records the unlimited rules of the plans whose checks were allowed.
+// recordUnlimited records the unlimited rules of the plans whose checks were allowed, and are no repeats.
 func (r *Round) recordUnlimited(d *Driver, ending lifetime.Ending, isFree bool) {
 	for _, plan := range r.unlimited {
-		if plan.from < plan.to && !transport.AllAllowed(r.Decisions[plan.from:plan.to]) {
-			continue
-		}
 		for i := range plan.uses {
 			use := &plan.uses[i]
 			hasKey := func(k transport.Check) bool { return bytes.Equal(k.Key, use.Key) }
@@ -64,6 +61,9 @@ func (r *Round) recordUnlimited(d *Driver, ending lifetime.Ending, isFree bool) 
 			if isFree {
 				use.Hits = 0
 			}
+		}
+		if plan.from < plan.to && (!transport.AllAllowed(r.Decisions[plan.from:plan.to]) || r.hasRepeat(plan.group)) {
+			continue
 		}
 		r.record = lifetime.Record{Scope: lifetime.CostOnly, Ending: ending, Unlimited: plan.uses}
 		r.bookingAt(d).Record(&r.record)

@@ -147,7 +147,11 @@ export class Batch {
       if ("ticket" in answer || "queued" in answer) Object.defineProperty(answer, "owner", { value: node })
       return this.#route === ROUTES.check && answer.via === "unavailable"
     })
-    if (this.#route === ROUTES.check && this.pending.length > 0) this.#dropUnsafeRetries()
+    if (this.#route !== ROUTES.check || this.pending.length === 0) return
+    this.#dropUnsafeRetries()
+    // By this header, the retry replaces them in the usage.
+    const isInUsage = (/** @type {Decision} */ answer) => answer.allowed && !("unrecorded" in answer)
+    this.#headers["Stint-Undecided"] = this.pending.map((n) => Number(isInUsage(this.#answers[n]))).join("")
   }
 
   /**
@@ -186,6 +190,7 @@ export class Batch {
     this.pending = this.pending.filter((n) => this.#mayRetry(n))
     this.#retried = true
     this.#headers = { ...this.#headers, "Stint-Resent": "true" }
+    delete this.#headers["Stint-Undecided"] // a node may have applied it
   }
 
   /**

@@ -136,3 +136,22 @@ test("a check starts no timer that a test runner has faked", async (t) => {
   const { mock } = t.mock.method(global, "setTimeout")
   assert.deepEqual([(await client.allow("a", "5/1m")).via, mock.callCount()], ["holder", 0])
 })
+
+for (const { fields, want } of [
+  { fields: { allowed: true }, want: "1" },
+  { fields: { allowed: false }, want: "0" },
+  { fields: { allowed: true, unrecorded: true }, want: "0" },
+]) {
+  test(`the retry of ${JSON.stringify(fields)} says what is in the usage`, async () => {
+    const replies = [{ via: "unavailable", ...fields }, undefined, { allowed: true }]
+    /** @type {unknown[]} */
+    const got = []
+    const nodes = replies.map(() => fakeNode((check, req) => {
+      if (isProbe(check)) return { allowed: true }
+      got.push(req.headers["stint-undecided"])
+      return replies.shift()
+    }))
+    await new Client(await Promise.all(nodes), { timeout: PATIENCE }).allow("k", "5/1m", { id: "job" })
+    assert.deepEqual(got, [undefined, want, undefined])
+  })
+}

@@ -15,4 +15,7 @@ const (
 	CallHeader = "Stint-Call"
 	// Header, with the value "true", says that a node may have decided the call before.
 	Header = "Stint-Resent"
+	// UndecidedHeader says that a node has answered all checks of a call by its failure mode. It has a digit for each:
+	// 1 if that node's usage has the check as allowed, and otherwise 0.
+	UndecidedHeader = "Stint-Undecided"
 )

@@ -52,6 +52,21 @@ class BlockingTest(unittest.TestCase):
     def receiver_of(self, key: str, **more: Any) -> str:
         return str(self.allow(key, **more)["rule"])
 
+    def test_a_retry_says_what_is_in_the_usage(self) -> None:
+        for fields, want in {b'"allowed":true': "1", b'"allowed":false': "0", b'"allowed":true,"unrecorded":true': "0"}.items():
+            replies = [response(b'{"decisions":[{"via":"unavailable",%s}]}' % fields), b"", response(ALLOWED)]
+            got: list[object] = []
+
+            def respond(check: dict[str, Any]) -> bytes:
+                if check["hits"] == 0:
+                    return response(ALLOWED)
+                got.append(check["undecided"])
+                return replies.pop(0)
+
+            self.connect([FakeNode(self, respond) for _ in replies])
+            self.allow("k", id="job")
+            self.assertEqual(got, [None, want, None], fields)
+
     def test_only_plain_checks_go_to_the_holder(self) -> None:
         self.start_cluster()
         self.assertEqual([self.receiver_of(self.other, hits=0), self.receiver_of(self.other, id="x")], [self.other] * 2)
