@@ -134,18 +134,6 @@ class Failure extends Error {
 class StaleConnection extends Failure {}
 
 // -------------------------------------------------------------------------------------------------------------------------------
-// routes.mjs: The routes of a node's API.
-
-/** @typedef {{ path: string, items: string, answers: string, maxItems: number }} Route a route that takes a list */
-
-const ROUTES = {
-  check: { path: "/v1/check", items: "checks", answers: "decisions", maxItems: 1000 },
-  begin: { path: "/v1/begin", items: "requests", answers: "verdicts", maxItems: 256 },
-  wait: { path: "/v1/wait", items: "tickets", answers: "verdicts", maxItems: 256 },
-  end: { path: "/v1/end", items: "reports", answers: "results", maxItems: 256 },
-}
-
-// -------------------------------------------------------------------------------------------------------------------------------
 // check.mjs: The fields of a check, and their conversion to the API's types.
 
 const MAX_PAUSE = 3_600_000
@@ -246,6 +234,26 @@ function encodeCheck(fields) {
   if (!attributes) return `${JSON.stringify(fields).slice(0, -1)},"id":"${automaticID()}"}`
   const hasRoom = Object.keys(attributes).length < MAX_CHECK_ATTRIBUTES
   return JSON.stringify(hasRoom ? { ...fields, attributes: { ...attributes, "(id)": automaticID() } } : fields)
+}
+
+/**
+ * An ID among the attributes stays, because a node that does not know it ignores it.
+ * @param {Item} item
+ */
+function withoutAutoID(item) {
+  return item.fields.key ? { ...item, json: JSON.stringify(item.fields) } : item
+}
+
+// -------------------------------------------------------------------------------------------------------------------------------
+// routes.mjs: The routes of a node's API.
+
+/** @typedef {{ path: string, items: string, answers: string, maxItems: number }} Route a route that takes a list */
+
+const ROUTES = {
+  check: { path: "/v1/check", items: "checks", answers: "decisions", maxItems: 1000 },
+  begin: { path: "/v1/begin", items: "requests", answers: "verdicts", maxItems: 256 },
+  wait: { path: "/v1/wait", items: "tickets", answers: "verdicts", maxItems: 256 },
+  end: { path: "/v1/end", items: "reports", answers: "results", maxItems: 256 },
 }
 
 // -------------------------------------------------------------------------------------------------------------------------------
@@ -461,9 +469,9 @@ class Batch {
    */
   async #attempt(node, clock) {
     const items = this.pending.map((n) => this.#items[n])
-    const headers = this.#headers
+    const body = this.#encode(node.omitsAutoIDsUntil > performance.now() ? items.map(withoutAutoID) : items, clock.timeout)
     try {
-      const { answers, holders } = await node.ask(this.#route, items.length, this.#encode(items, clock.timeout), headers, clock)
+      const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock)
       this.#cluster.holders.learn(items, holders)
       this.#recordAnswers(node, answers)
     } catch (error) {
@@ -2561,6 +2569,7 @@ function badURL(reason) {
 // node.mjs: Sends requests to one node, and keeps its health.
 
 const DRAINING_FOR = 10_000 // how long other nodes are preferred to one that shuts down
+const OMIT_AUTO_IDS_FOR = 60_000 // after that, the node may have been upgraded
 
 /** One node. After a failure it is tried last. Once a probe has failed too, it is down, and no call waits for it. */
 class Node {
@@ -2571,6 +2580,7 @@ class Node {
   downUntil = 0 // it lapses if the probes stop
   drainingUntil = 0
   lacksTicketsUntil = 0
+  omitsAutoIDsUntil = 0 // a node of 0.9.0 uses every one, which costs it its leases and fills its table
   listenedUntil = 0
   isPolled = false
   #pool
@@ -2627,10 +2637,14 @@ class Node {
     } catch (error) {
       throw new Failure(`malformed response: ${/** @type {Error} */ (error).message}`, "unknown")
     }
-    const { [route.answers]: answers, detail, node, holders } = /** @type {Fields} */ (fields ?? {})
+    const { [route.answers]: answers, detail, node, holders, auto_ids } = /** @type {Fields} */ (fields ?? {})
     if (closes) this.drainingUntil = performance.now() + DRAINING_FOR // it is shutting down
     if (typeof node === "string") this.name = node
-    if (Array.isArray(answers) && answers.length === count) return { answers, holders }
+    if (Array.isArray(answers) && answers.length === count) {
+      const lacksBudget = !auto_ids && route === ROUTES.check && body.includes('"id":"(auto)')
+      if (lacksBudget) this.omitsAutoIDsUntil = performance.now() + OMIT_AUTO_IDS_FOR
+      return { answers, holders }
+    }
     const problem = String(detail ?? `unexpected status ${status} ${STATUS_CODES[status]}`)
     if (status === 400 || status === 413) throw new Invalid(problem)
     if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported")

@@ -383,6 +383,10 @@ class _Item(NamedTuple):
     weight: int = 0  # the bytes of a body that the node has to read
     wait: _Waiter | None = None  # adds a turn to each attempt
 
+    def without_auto_id(self) -> _Item:
+        """An ID among the attributes stays, because a node that does not know it ignores it."""
+        return self._replace(json=_encode_json(self.fields).encode()) if "key" in self.fields else self
+
     @staticmethod
     def of(fields: dict[str, Any], attached: bytes | None = None, weight: int = 0) -> _Item:
         if attached is None:
@@ -529,6 +533,7 @@ class _Answers(NamedTuple):
     decisions: list[Decision]
     node: object  # the name of the node that has responded, if it gives that
     holders: object  # likewise, a list with the name of each check's holder
+    has_budget: object  # for automatic IDs; it says so only if it has got one
 
 
 class _Response(NamedTuple):
@@ -550,7 +555,7 @@ class _Response(NamedTuple):
         except (ValueError, TypeError, AttributeError) as error:
             raise OSError(f"malformed response: {error}") from error
         if len(answers) == count:
-            return _Answers(answers, fields.get("node"), fields.get("holders"))
+            return _Answers(answers, fields.get("node"), fields.get("holders"), fields.get("auto_ids"))
         problem = str(fields.get("detail") or f"unexpected status {self.status} {http.client.responses.get(self.status, '')}")
         if self.status in (400, 413):
             raise ValueError(problem)
@@ -568,6 +573,7 @@ class _Response(NamedTuple):
 
 _NO_ROUTE_SECONDS = 10  # how long a gateway in front of a node is taken to pass only checks
 _DRAINING_SECONDS = 10  # how long other nodes are preferred to one that shuts down
+_OMIT_AUTO_IDS_SECONDS = 60  # after that, the node may have been upgraded
 _BYTES_PER_SECOND = 4 << 20  # a call gets more time for the bodies that it carries
 
 
@@ -602,6 +608,7 @@ class _Batch(_Request):
         self._first = first or self.holder
         self._retried = False
         self._lacks_route = False
+        self._omits_auto_ids = False  # in its latest attempt
         self._has_timed_out = False  # in its latest failure
 
     @property
@@ -635,13 +642,14 @@ class _Batch(_Request):
                 seconds *= 0.25 if node.failures else 0.75  # leave time for failover
             if seconds < 0.001:
                 return
+            self._omits_auto_ids = node.omits_auto_ids_until > time.monotonic()
             yield node, seconds
 
     def encode(self, seconds: float) -> bytes:
         """Returns the body of an attempt."""
         texts, attached = [], []
         for n in self.pending:
-            item = self.items[n]
+            item = self.items[n].without_auto_id() if self._omits_auto_ids else self.items[n]
             texts.append(item.wait.encode() if item.wait else item.json)
             attached.append(item.attached)
         timeout_ms = min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
@@ -649,7 +657,9 @@ class _Batch(_Request):
         return b"".join([text, *attached])
 
     def record_response(self, node: _Node, response: _Response) -> None:
-        answers, name, holders = response.answers(self.route, len(self.pending))
+        answers, name, holders, has_budget = response.answers(self.route, len(self.pending))
+        if not has_budget and self._has_sent_auto_id():
+            node.omits_auto_ids_until = time.monotonic() + _OMIT_AUTO_IDS_SECONDS
         if name:
             node.name = name
             self.cluster.holders.learn(self._slots, holders)
@@ -673,6 +683,11 @@ class _Batch(_Request):
             undecided = [self._answers[n] for n in self.pending]
             digits = "".join("1" if answer and "unrecorded" not in answer else "0" for answer in undecided)
             self.headers = {**self.headers, "Stint-Undecided": digits}  # so that the retry replaces them in the usage
+
+    def _has_sent_auto_id(self) -> bool:
+        if self.route is not _CHECK or self._omits_auto_ids:
+            return False
+        return any(b'"id":"(auto)' in self.items[n].json and not self.items[n].wait for n in self.pending)
 
     def record_failure(self, node: _Node, error: Exception) -> None:
         cause = error.cause if isinstance(error, _StaleConnection) else error
@@ -742,6 +757,7 @@ class _Node:
         self.down_until = 0.0  # it lapses if the probes stop, as they do after a fork
         self.draining_until = 0.0
         self.lacks_tickets_until = 0.0
+        self.omits_auto_ids_until = 0.0  # a node of 0.9.0 uses every one, which costs it its leases and fills its table
         self.listened_until = 0.0
 
     def is_healthy(self, now: float) -> bool:

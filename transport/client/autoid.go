@@ -19,7 +19,14 @@ const (
 	maxAutoIDs = 10 * resend.MaxPerSecond
 	// maxAutoIDBytes is what an ID adds to an encoded check, at most.
 	maxAutoIDBytes = 32
+	// omitAutoIDsFor is how long a node without resend.BudgetField gets none. After that it may have been upgraded.
+	omitAutoIDsFor = time.Minute
 )
+
+func (n *node) takesAutoIDs() bool {
+	until := n.omitsAutoIDsUntil.Load()
+	return until == 0 || n.c.now() >= until
+}
 
 // assignAutoIDs gives the new calls in flight their IDs.
 func (l *stream) assignAutoIDs(now int64) {
@@ -76,14 +83,14 @@ func (n *node) headWith(lines ...string) []byte {
 }
 
 // appendChecks appends the checks of a call as a node gets them.
-func (k *call) appendChecks(b []byte, takesRules bool) []byte {
+func (l *stream) appendChecks(b []byte, k *call, takesRules, takesAutoIDs bool) []byte {
 	appendEncoded := func(encoded []byte) []byte {
 		if takesRules {
 			return append(b, encoded...)
 		}
 		return appendWithoutRules(b, encoded)
 	}
-	if !k.hasAutoIDs {
+	if !k.hasAutoIDs || !takesAutoIDs {
 		return appendEncoded(k.buf)
 	}
 	for i := range k.items {
@@ -94,6 +101,7 @@ func (k *call) appendChecks(b []byte, takesRules bool) []byte {
 		case item.limits == nil:
 			b = appendWithIDAttribute(b, check, item.autoID)
 		default:
+			l.sentAutoIDs = true
 			b = appendAutoID(appendField(appendEncoded(check), mapStart, "\xa2id"), item.autoID)
 		}
 	}

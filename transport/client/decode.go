@@ -9,6 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/private/msgpack"
+	"github.com/stint-limiter/stint/transport/private/resend"
 )
 
 // This file decodes MessagePack responses. It allocates only for the strings in a policy's
@@ -46,8 +47,8 @@ func maxResponseSize(calls []*call) int {
 
 // readResponse decodes the decisions of a response into the calls, in order. After an error, some
 // may have been written.
-func readResponse(body []byte, calls []*call) (holderNames, error) {
-	var names holderNames
+func readResponse(body []byte, calls []*call) (envelope, error) {
+	var fields envelope
 	r := reader{msgpack.Reader{B: body}}
 	checks := 0
 	for _, k := range calls {
@@ -58,10 +59,13 @@ func readResponse(body []byte, calls []*call) (holderNames, error) {
 		name := r.Text()
 		switch string(name) {
 		case "node":
-			names.node = r.Text()
+			fields.node = r.Text()
+			continue
+		case resend.BudgetField:
+			fields.hasBudget = r.Bool()
 			continue
 		case "holders":
-			names.holders = r.B
+			fields.holders = r.B
 		}
 		if string(name) != "decisions" || seen {
 			r.Skip()
@@ -69,7 +73,7 @@ func readResponse(body []byte, calls []*call) (holderNames, error) {
 		}
 		seen = true
 		if n := r.Array(); n != checks {
-			return names, errBadResponse
+			return fields, errBadResponse
 		}
 		for _, k := range calls {
 			for i := range k.items {
@@ -78,9 +82,9 @@ func readResponse(body []byte, calls []*call) (holderNames, error) {
 		}
 	}
 	if r.Err != nil || !seen || len(r.B) != 0 {
-		return names, errBadResponse
+		return fields, errBadResponse
 	}
-	return names, nil
+	return fields, nil
 }
 
 type reader struct{ msgpack.Reader }
@@ -154,7 +158,7 @@ func (d *Decision) answer() *Answer {
 	return d.Answer
 }
 
-// limitText converts text to a string. If it names one of the check's limits, that limit's string
+// limitText converts text to a string. If it fields one of the check's limits, that limit's string
 // is reused to avoid an allocation.
 func limitText(text []byte, limits []transport.Limit) string {
 	for i := range limits {

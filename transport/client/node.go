@@ -47,6 +47,8 @@ type node struct {
 	timedOutAfter atomic.Int64
 	// omitsRulesUntil is 0 unless the node has refused the field "rule" (rule.go).
 	omitsRulesUntil atomic.Int64
+	// omitsAutoIDsUntil is 0 unless a response has lacked resend.BudgetField.
+	omitsAutoIDsUntil atomic.Int64
 	// undecidedErr caches undecidedError. It is reset when any node changes state.
 	undecidedErr atomic.Pointer[Error]
 

@@ -34,10 +34,11 @@ type routes struct {
 	identifyAt atomic.Int64 // the earliest time to identify them again
 }
 
-// holderNames has the fields node and holders of a response. They are empty if the node names no holders.
-type holderNames struct {
-	node    []byte
-	holders []byte // starts with the encoded array
+// An envelope has the fields of a response beside its decisions. node and holders are empty if it names no holders.
+type envelope struct {
+	hasBudget bool // for automatic IDs
+	node      []byte
+	holders   []byte // starts with the encoded array
 }
 
 // streamFor returns the stream for a call.
@@ -128,7 +129,7 @@ func (l *stream) promptFailover() {
 }
 
 // learnHolders notes the holders of the calls in flight, from a response on ln.
-func (l *stream) learnHolders(ln *nodeConn, names holderNames) {
+func (l *stream) learnHolders(ln *nodeConn, names envelope) {
 	c := l.c
 	if c.routes == nil {
 		return

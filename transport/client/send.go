@@ -127,14 +127,17 @@ func (l *stream) sendTo(n *node) {
 			l.maybeDecided(n, err)
 		}
 	case r.hasDecisions():
-		names, err := readResponse(r.body, l.inFlight)
+		fields, err := readResponse(r.body, l.inFlight)
 		if err != nil {
 			l.closeConn()
 			n.setState(down, err)
 			l.maybeDecided(n, err)
 			return
 		}
-		l.learnHolders(ln, names)
+		if l.sentAutoIDs && !fields.hasBudget {
+			n.omitsAutoIDsUntil.Store(ln.usedAt + int64(omitAutoIDsFor))
+		}
+		l.learnHolders(ln, fields)
 		l.handleDecisions(n, r.keepAlive, patience, time.Duration(ln.usedAt-sent))
 	case n.noteRefusedRule(&r): // the calls stay in flight
 	case r.status == http.StatusRequestTimeout && !fresh: // a proxy may send it before it closes an idle connection
@@ -225,9 +228,10 @@ func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	}
 	b := append(l.request[:headSpace], bodyHead...)
 	checks := 0
-	takesRules := n.takesRules()
+	takesRules, takesAutoIDs := n.takesRules(), n.takesAutoIDs()
+	l.sentAutoIDs = false
 	for _, k := range l.inFlight {
-		b = k.appendChecks(b, takesRules)
+		b = l.appendChecks(b, k, takesRules, takesAutoIDs)
 		checks += len(k.items)
 	}
 	binary.BigEndian.PutUint16(b[headSpace+len(bodyHead)-2:], uint16(checks))

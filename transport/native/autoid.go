@@ -20,6 +20,7 @@ func (c *call) takeIDAttribute() bucket.JobID {
 	if id == "" {
 		return 0
 	}
+	c.hasAutoID = true
 	delete(c.attrs, resend.IDAttribute)
 	return bucket.NewJobID([]byte(id))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/limitrole"
 	"github.com/stint-limiter/stint/transport/private/msgpack"
+	"github.com/stint-limiter/stint/transport/private/resend"
 )
 
 // A view is one decision as the API presents it. The comments say when appendDecision omits a field.
@@ -83,6 +84,9 @@ func (c *call) writeResponse(json bool) int {
 		if c.namesHolders {
 			fields = 3
 		}
+		if c.hasAutoID {
+			fields++
+		}
 		c.out = msgpack.AppendMap(c.out, fields)
 		c.out = msgpack.AppendString(c.out, "decisions")
 		c.out = msgpack.AppendArray(c.out, len(c.items))
@@ -132,6 +136,11 @@ func (c *call) writeResponse(json bool) int {
 	}
 	if c.namesHolders {
 		c.writeHolders(json)
+	}
+	if c.hasAutoID {
+		w := writer{out: c.out, json: json, fields: 1}
+		w.boolean(resend.BudgetField, true)
+		c.out = w.out
 	}
 	if json {
 		c.out = append(c.out, '}')

@@ -126,12 +126,6 @@ class Failure extends Error {
 }
 class StaleConnection extends Failure {
 }
-const ROUTES = {
-  check: { path: "/v1/check", items: "checks", answers: "decisions", maxItems: 1e3 },
-  begin: { path: "/v1/begin", items: "requests", answers: "verdicts", maxItems: 256 },
-  wait: { path: "/v1/wait", items: "tickets", answers: "verdicts", maxItems: 256 },
-  end: { path: "/v1/end", items: "reports", answers: "results", maxItems: 256 }
-};
 const MAX_PAUSE = 36e5;
 const MAX_CHECK_ATTRIBUTES = 64;
 function hasReceipt({ hits, receipt }) {
@@ -169,6 +163,15 @@ function encodeCheck(fields) {
   const hasRoom = Object.keys(attributes).length < MAX_CHECK_ATTRIBUTES;
   return JSON.stringify(hasRoom ? { ...fields, attributes: { ...attributes, "(id)": automaticID() } } : fields);
 }
+function withoutAutoID(item) {
+  return item.fields.key ? { ...item, json: JSON.stringify(item.fields) } : item;
+}
+const ROUTES = {
+  check: { path: "/v1/check", items: "checks", answers: "decisions", maxItems: 1e3 },
+  begin: { path: "/v1/begin", items: "requests", answers: "verdicts", maxItems: 256 },
+  wait: { path: "/v1/wait", items: "tickets", answers: "verdicts", maxItems: 256 },
+  end: { path: "/v1/end", items: "reports", answers: "results", maxItems: 256 }
+};
 const MAX_WAIT_MS = 3e5;
 const MAX_WAITED_MS = 36e5;
 const MAX_SLEEP = 36e5;
@@ -354,9 +357,9 @@ class Batch {
    */
   async #attempt(node, clock) {
     const items = this.pending.map((n) => this.#items[n]);
-    const headers = this.#headers;
+    const body = this.#encode(node.omitsAutoIDsUntil > performance.now() ? items.map(withoutAutoID) : items, clock.timeout);
     try {
-      const { answers, holders } = await node.ask(this.#route, items.length, this.#encode(items, clock.timeout), headers, clock);
+      const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock);
       this.#cluster.holders.learn(items, holders);
       this.#recordAnswers(node, answers);
     } catch (error) {
@@ -2043,6 +2046,7 @@ function badURL(reason) {
   return new TypeError(`invalid Stint URL: ${reason}`);
 }
 const DRAINING_FOR = 1e4;
+const OMIT_AUTO_IDS_FOR = 6e4;
 class Node {
   name = "";
   // in its cluster, as its latest response to a check has it
@@ -2055,6 +2059,8 @@ class Node {
   // it lapses if the probes stop
   drainingUntil = 0;
   lacksTicketsUntil = 0;
+  omitsAutoIDsUntil = 0;
+  // a node of 0.9.0 uses every one, which costs it its leases and fills its table
   listenedUntil = 0;
   isPolled = false;
   #pool;
@@ -2106,13 +2112,17 @@ class Node {
       throw new Failure(`malformed response: ${/** @type {Error} */
       error.message}`, "unknown");
     }
-    const { [route.answers]: answers, detail, node, holders } = (
+    const { [route.answers]: answers, detail, node, holders, auto_ids } = (
       /** @type {Fields} */
       fields ?? {}
     );
     if (closes) this.drainingUntil = performance.now() + DRAINING_FOR;
     if (typeof node === "string") this.name = node;
-    if (Array.isArray(answers) && answers.length === count) return { answers, holders };
+    if (Array.isArray(answers) && answers.length === count) {
+      const lacksBudget = !auto_ids && route === ROUTES.check && body.includes('"id":"(auto)');
+      if (lacksBudget) this.omitsAutoIDsUntil = performance.now() + OMIT_AUTO_IDS_FOR;
+      return { answers, holders };
+    }
     const problem = String(detail ?? `unexpected status ${status} ${import_node_http.STATUS_CODES[status]}`);
     if (status === 400 || status === 413) throw new Invalid(problem);
     if (status === 404 && route !== ROUTES.check) throw new Failure(problem, "unsupported");

@@ -3,6 +3,7 @@
 import { randomUUID } from "node:crypto"
 import { Decision } from "./decision.mjs"
 import { Failure, StaleConnection } from "./errors.mjs"
+import { withoutAutoID } from "./item.mjs"
 import { ROUTES } from "./routes.mjs"
 import { Wait } from "./wait.mjs"
 
@@ -107,9 +108,9 @@ export class Batch {
    */
   async #attempt(node, clock) {
     const items = this.pending.map((n) => this.#items[n])
-    const headers = this.#headers
+    const body = this.#encode(node.omitsAutoIDsUntil > performance.now() ? items.map(withoutAutoID) : items, clock.timeout)
     try {
-      const { answers, holders } = await node.ask(this.#route, items.length, this.#encode(items, clock.timeout), headers, clock)
+      const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock)
       this.#cluster.holders.learn(items, holders)
       this.#recordAnswers(node, answers)
     } catch (error) {

@@ -42,3 +42,11 @@ export function encodeCheck(fields) {
   const hasRoom = Object.keys(attributes).length < MAX_CHECK_ATTRIBUTES
   return JSON.stringify(hasRoom ? { ...fields, attributes: { ...attributes, "(id)": automaticID() } } : fields)
 }
+
+/**
+ * An ID among the attributes stays, because a node that does not know it ignores it.
+ * @param {Item} item
+ */
+export function withoutAutoID(item) {
+  return item.fields.key ? { ...item, json: JSON.stringify(item.fields) } : item
+}

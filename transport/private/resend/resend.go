@@ -11,6 +11,9 @@ const (
 	IDPrefix = "(auto)"
 	// IDAttribute has the automatic ID of a check with attributes, which takes no field "id".
 	IDAttribute = "(id)"
+	// BudgetField is true in the response to a call with an automatic ID. A node of 0.9.0 lacks it and has no [Budget],
+	// so the IDs would cost it its leases and fill its table. A client then sends it none for a minute.
+	BudgetField = "auto_ids"
 	// CallHeader has the ID of a call to /v1/begin.
 	CallHeader = "Stint-Call"
 	// Header, with the value "true", says that a node may have decided the call before.
