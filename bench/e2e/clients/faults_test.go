@@ -64,6 +64,8 @@ key: [user]
 rules:
   all:   { limits: 5/1h, outcomes: 200 }
   login: { match: /login/, limits: 1000/1h, failure_mode: deny }
+  reset: { match: "/reset/{token}.do", limits: 1000/1h, failure_mode: deny }
+  item:  { match: "/items/{id}", limits: 1000/1h }
 `
 
 // With the tag long, TestFaultsInAllTopologies adds the rest.
@@ -213,13 +215,20 @@ func TestMiddlewareFollowsTheFailureModeOfEachRoute(t *testing.T) {
 			if got := statuses(); got != [2]int{200, 200} {
 				t.Errorf("%s with on_error %s: a page and a login got %v, want both to pass", l, onError, got)
 			}
+			statusAt := func(path string) int {
+				return limiter{l.runtime, l.kind, l.address + path}.status(t, b.addrs[0]+"?timeout=60", l.String()+onError, "on_error="+onError)
+			}
+			statusAt("/reset/1.do")
+			statusAt("/items/1")
 			b.locked(func() { b.hasOutage, b.callsLeft = true, 0 })
 			if got := statuses(); got != want {
 				t.Errorf("%s with on_error %s: in an outage, a page and a login got %v, want %v", l, onError, got, want)
 			}
-			for path, want := range map[string]int{"/LOGIN": want[1], "/login/": want[1], "/logins": want[0]} {
-				route := limiter{l.runtime, l.kind, l.address + path}
-				if got := route.status(t, b.addrs[0]+"?timeout=60", l.String()+onError, "on_error="+onError); got != want {
+			for path, want := range map[string]int{
+				"/LOGIN": want[1], "/login/": want[1], "/logins": want[0],
+				"/reset/2.do": want[1], "/reset/undo": want[0], "/reset/2/3.do": want[0], "/reset/2.do/help": want[0], "/items/2": want[0],
+			} {
+				if got := statusAt(path); got != want {
 					t.Errorf("%s with on_error %s: in an outage, %s/ got %d, want %d", l, onError, path, got, want)
 				}
 			}

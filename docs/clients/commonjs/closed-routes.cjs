@@ -23,27 +23,56 @@ __export(stdin_exports, {
 });
 module.exports = __toCommonJS(stdin_exports);
 const MAX_ROUTES = 4096;
+const MAX_PATTERNS = 256;
 const MAX_ROUTE_LENGTH = 512;
 const REOPEN_AFTER = 6e4;
 class ClosedRoutes {
   /** @type {Map<string, number>} the oldest first */
   #reportedAt = /* @__PURE__ */ new Map();
+  /** @type {Map<string, RegExp>} the routes that have wildcards */
+  #patterns = /* @__PURE__ */ new Map();
   /**
    * @param {Incoming} incoming
    * @param {boolean} failsClosed
+   * @param {string} [pattern] the path of the policy's pattern
    */
-  learn(incoming, failsClosed) {
+  learn(incoming, failsClosed, pattern) {
     if (!failsClosed && this.#reportedAt.size === 0) return;
-    const route = routeOf(incoming);
+    if (pattern?.includes("{")) {
+      const route = routeOf({ method: incoming.method, path: pattern });
+      const isNew = !this.#patterns.has(route);
+      if (isNew && this.#patterns.size < MAX_PATTERNS) this.#patterns.set(route, expressionOf(route));
+    }
     const now = performance.now();
-    if (failsClosed || now - (this.#reportedAt.get(route) ?? now) >= REOPEN_AFTER) this.#reportedAt.delete(route);
-    if (failsClosed) this.#reportedAt.set(route, now);
-    if (this.#reportedAt.size > MAX_ROUTES) this.#reportedAt.delete(this.#reportedAt.keys().next().value ?? "");
+    for (const route of this.#routesOf(incoming)) {
+      if (failsClosed) {
+        this.#reportedAt.delete(route);
+        this.#reportedAt.set(route, now);
+      } else if (now - (this.#reportedAt.get(route) ?? now) >= REOPEN_AFTER) {
+        this.#forget(route);
+      }
+    }
+    while (this.#reportedAt.size > MAX_ROUTES) this.#forget(this.#reportedAt.keys().next().value ?? "");
   }
   /** @param {Incoming} incoming */
   has(incoming) {
-    return this.#reportedAt.has(routeOf(incoming));
+    return this.#routesOf(incoming).some((route) => this.#reportedAt.has(route));
   }
+  /** @param {Incoming} incoming */
+  #routesOf(incoming) {
+    const routes = [routeOf(incoming)];
+    for (const [route, expression] of this.#patterns) if (expression.test(routes[0])) routes.push(route);
+    return routes;
+  }
+  /** @param {string} route */
+  #forget(route) {
+    this.#reportedAt.delete(route);
+    this.#patterns.delete(route);
+  }
+}
+function expressionOf(route) {
+  const literals = route.split(/\{[^}]*\}/).map((text) => text.replace(/\W/g, "\\$&"));
+  return new RegExp(`^${literals.join("[^/]+")}$`);
 }
 function routeOf({ method, path }) {
   const segments = path.split("?", 1)[0].slice(0, MAX_ROUTE_LENGTH).toLowerCase().split("/");

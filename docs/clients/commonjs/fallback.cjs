@@ -82,7 +82,7 @@ class Fallback {
    */
   complete(incoming, attributes, verdict, hasReadBody) {
     if (!verdict.error) {
-      this.#closedRoutes.learn(incoming, Boolean(verdict.fails_closed));
+      this.#closedRoutes.learn(incoming, Boolean(verdict.fails_closed), verdict.route);
     } else if (verdict.via === "unavailable" && !this.#cluster.hasOnError && this.#closedRoutes.has(incoming)) {
       return Object.assign(verdict, { allowed: false });
     }

@@ -53,7 +53,7 @@ class Fallback:
     def complete(self, request: Mapping[str, Any], verdict: Decision, has_read_body: bool) -> Decision:
         """Learns from a node's verdict on a request for /v1/begin, or replaces the failure mode's."""
         if not verdict["error"]:
-            self._closed_routes.learn(request, verdict.pop("fails_closed", False))
+            self._closed_routes.learn(request, verdict.pop("fails_closed", False), verdict.pop("route", ""))
         elif verdict._unanswered and not self._cluster.has_on_error and self._closed_routes.has(request):
             verdict["allowed"] = False
             return verdict

@@ -3,40 +3,54 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import time
 from collections import OrderedDict
 from collections.abc import Mapping
 from typing import Any
 
 _MAX_ROUTES = 4096
+_MAX_PATTERNS = 256  # each request is compared with all
 _MAX_ROUTE_LENGTH = 512
 _REOPEN_SECONDS = 60
 
 
 class ClosedRoutes:
-    """A route is a method and a path. Threads can share it. Its methods take a request for /v1/begin.
+    """A route is a method and a path, which may be a pattern such as /reset/{token}.
 
     A rule may apply to only some callers of a route. So a route reopens only after a minute without such a rule.
+    Threads can share it. Its methods take a request for /v1/begin.
     """
 
     def __init__(self) -> None:
         self._reported_at: OrderedDict[str, float] = OrderedDict()  # the oldest first
+        self._patterns: dict[str, re.Pattern[str]] = {}  # the routes that have wildcards
 
-    def learn(self, request: Mapping[str, Any], fails_closed: bool) -> None:
+    def learn(self, request: Mapping[str, Any], fails_closed: bool, pattern: str) -> None:
         if not fails_closed and not self._reported_at:
             return
-        route, now = _route_of(request), time.monotonic()
-        with contextlib.suppress(KeyError):  # another thread has removed it
-            if fails_closed:
-                self._reported_at[route] = now
-                self._reported_at.move_to_end(route)
-                if len(self._reported_at) > _MAX_ROUTES:
-                    self._reported_at.popitem(last=False)
-            elif now - self._reported_at.get(route, now) >= _REOPEN_SECONDS:
-                del self._reported_at[route]
+        if "{" in pattern:
+            route = _route_of({"method": request["method"], "path": pattern})
+            if route not in self._patterns and len(self._patterns) < _MAX_PATTERNS:
+                self._patterns[route] = re.compile("[^/]+".join(map(re.escape, re.split(r"\{[^}]*\}", route))))
+        now = time.monotonic()
+        for route in self._routes_of(request):
+            with contextlib.suppress(KeyError):  # another thread has removed it
+                if fails_closed:
+                    self._reported_at[route] = now
+                    self._reported_at.move_to_end(route)
+                    if len(self._reported_at) > _MAX_ROUTES:
+                        self._patterns.pop(self._reported_at.popitem(last=False)[0], None)
+                elif now - self._reported_at.get(route, now) >= _REOPEN_SECONDS:
+                    del self._reported_at[route]
+                    self._patterns.pop(route, None)
 
     def has(self, request: Mapping[str, Any]) -> bool:
-        return _route_of(request) in self._reported_at
+        return any(route in self._reported_at for route in self._routes_of(request))
+
+    def _routes_of(self, request: Mapping[str, Any]) -> list[str]:
+        own = _route_of(request)
+        return [own, *(route for route, expression in self._patterns.copy().items() if expression.fullmatch(own))]
 
 
 def _route_of(request: Mapping[str, Any]) -> str:

@@ -246,13 +246,17 @@ func (d *Door) conclude(b *beginning) Verdict {
 	}
 	v := verdictOf(c)
 	failsClosed := slices.ContainsFunc(c.Round().Checks, func(k transport.Check) bool { return k.Unavailable == transport.Deny })
+	route := ""
+	if failsClosed {
+		route = c.Pattern()
+	}
 	if c.Allowed {
 		v.RequestHeaders = b.requestHeaders()
 	}
 	if !c.Allowed || c.Work == nil || !d.run(b, &v) {
 		d.endAtOnce(c, &v)
 	}
-	v.Warnings, v.FailsClosed = b.warnings, failsClosed
+	v.Warnings, v.FailsClosed, v.Route = b.warnings, failsClosed, route
 	n := &d.gate.Count
 	n.Allowed.AddIf(v.Allowed)
 	n.Denied.AddIf(!v.Allowed)

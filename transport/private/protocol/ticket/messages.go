@@ -149,6 +149,8 @@ type Verdict struct {
 	Callers *Callers `json:"callers,omitempty"`
 	// FailsClosed says that a rule of the request has failure_mode: deny, for middleware to remember.
 	FailsClosed bool `json:"fails_closed,omitempty"`
+	// Route is set with FailsClosed if a pattern has matched the whole path. It is that pattern's path, such as /reset/{token}.
+	Route string `json:"route,omitempty"`
 
 	// These fields are those of a decision at /v1/check.
 
