@@ -19,7 +19,7 @@ func (r *run) sendBurst(send *scenario.Send, nodeIndex int, waits []time.Duratio
 	bursts := make([][]*exchange, len(r.clusters))
 	for position := range scenario.BurstSize {
 		for i, c := range r.clusters {
-			e := r.begin(c.node(nodeIndex+position), send)
+			e := r.begin(c.node(nodeIndex+position), send, nil)
 			close(e.released)
 			bursts[i] = append(bursts[i], e)
 		}

@@ -158,6 +158,10 @@ func (e *statusError) Error() string {
 
 // call sends in as JSON, unless it is nil, and decodes the response into out, unless that is nil.
 func (n *node) call(port int, method, target string, in, out any) error {
+	return n.callWith(http.Header{}, port, method, target, in, out)
+}
+
+func (n *node) callWith(header http.Header, port int, method, target string, in, out any) error {
 	var body bytes.Buffer
 	if in != nil {
 		if err := json.NewEncoder(&body).Encode(in); err != nil {
@@ -168,6 +172,7 @@ func (n *node) call(port int, method, target string, in, out any) error {
 	if err != nil {
 		return err
 	}
+	request.Header = header.Clone()
 	request.Header.Set("Content-Type", "application/json")
 	response, err := n.roundTrip(operatorAddress, port, request)
 	switch {

@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 type totals struct {
 	policies, refused, undetermined int
 	allowed, denied, queued, bursts int
-	messages                        int
+	messages, resent                int
 	obeyed, commands, views         int
 }
 

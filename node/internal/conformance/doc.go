@@ -5,6 +5,7 @@
 // nodes in an in-memory network, and compare every response with the model's:
 //
 //   - Each request takes one of seven integrations at one of the nodes. All share the same counters.
+//   - Some calls of the check API and of /v1/begin have automatic IDs, and are sent twice.
 //   - Three clusters receive the steps in lockstep: one node, three nodes, and a twin. The twin's
 //     policy has no shadow rules, and it never sees the denied requests.
 //   - After the last step, the usage report of each rule must have the model's requests and hits.

@@ -21,10 +21,11 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/private/protocol/ticket/tickettest"
+	"github.com/stint-limiter/stint/transport/private/resend"
 )
 
 // send has the node decide a request through an integration. id names the exchange to the API.
-func (n *node) send(p *model.Policy, r model.Request, via model.Integration, id string) (model.Response, error) {
+func (n *node) send(p *model.Policy, r model.Request, via model.Integration, id string, how delivery) (model.Response, error) {
 	if via == model.EnvoyRLS {
 		return n.sendDescriptors(p, r)
 	}
@@ -50,7 +51,7 @@ func (n *node) send(p *model.Policy, r model.Request, via model.Integration, id 
 			})
 		}
 		recorder := httptest.NewRecorder()
-		n.handler(via).ServeHTTP(recorder, request)
+		n.handler(via, how).ServeHTTP(recorder, request)
 		return model.Response{Status: recorder.Code, Headers: recorder.Header(), Body: recorder.Body.String()}, nil
 	case model.ForwardAuth:
 		request.Header.Set("X-Forwarded-Method", r.Method)
@@ -61,16 +62,16 @@ func (n *node) send(p *model.Policy, r model.Request, via model.Integration, id 
 	case model.ExtAuthz:
 		return n.sendToExtAuthz(r, request)
 	}
-	return n.sendAttributes(p, r)
+	return n.sendAttributes(p, r, how)
 }
 
 // handler returns the API behind middleware. Middleware over HTTP reports to its own node, because
 // a relay takes time and the model has none for it. The ledger test relays reports.
-func (n *node) handler(via model.Integration) http.Handler {
+func (n *node) handler(via model.Integration, how delivery) http.Handler {
 	if via == model.Middleware {
 		return n.middleware
 	}
-	return tickettest.Middleware(n.post, n.post, &n.cluster.api)
+	return tickettest.Middleware(how.beginner(n), n.post, &n.cluster.api)
 }
 
 func (n *node) post(path string, in, out any) error {
@@ -153,10 +154,13 @@ func describe(p *model.Policy, r model.Request, addressName string) model.Fields
 	return fields
 }
 
-func (n *node) sendAttributes(p *model.Policy, r model.Request) (model.Response, error) {
+func (n *node) sendAttributes(p *model.Policy, r model.Request, how delivery) (model.Response, error) {
 	attributes := map[string]string{}
 	for _, f := range describe(p, r, "ip") {
 		attributes[f.Name] = f.Value
+	}
+	if how.autoID != "" {
+		attributes[resend.IDAttribute] = how.autoID
 	}
 	var out struct {
 		Decisions []struct {
@@ -167,7 +171,7 @@ func (n *node) sendAttributes(p *model.Policy, r model.Request) (model.Response,
 		}
 	}
 	in := map[string]any{"checks": []any{map[string]any{"attributes": attributes, "render": true}}}
-	if err := n.call(server.DefaultPort, http.MethodPost, "/v1/check", in, &out); err != nil {
+	if err := how.post(n, "/v1/check", http.Header{}, in, &out); err != nil {
 		if failed, ok := err.(*statusError); ok && failed.response.Status == http.StatusServiceUnavailable {
 			return failed.response, nil
 		}

@@ -199,7 +199,7 @@ func (r *run) send(send *scenario.Send, nodeIndex int) (*flight, error) {
 		for _, c := range r.clusters {
 			if !c.isTwin || !isInconsequential {
 				f.clusters = append(f.clusters, c)
-				f.exchanges = append(f.exchanges, r.begin(c.node(nodeIndex), send))
+				f.exchanges = append(f.exchanges, r.begin(c.node(nodeIndex), send, r.secondNode(f, c, nodeIndex)))
 			}
 		}
 	}
@@ -228,11 +228,27 @@ func (r *run) send(send *scenario.Send, nodeIndex int) (*flight, error) {
 	return f, r.finish(f)
 }
 
-// begin sends a request in the background.
-func (r *run) begin(n *node, send *scenario.Send) *exchange {
+// secondNode returns the node to which a request is resent, or nil.
+func (r *run) secondNode(f *flight, c *cluster, first int) *node {
+	if !f.send.LosesResponse || !f.decision.CountsOnce(f.send.Via) {
+		return nil
+	}
+	r.totals.resent++
+	if f.send.Via == model.BeginEnd {
+		return c.node(first) // a relay takes time, and the model has none for it
+	}
+	return c.node(first + 1)
+}
+
+// begin sends a request in the background. resentTo may be nil.
+func (r *run) begin(n *node, send *scenario.Send, resentTo *node) *exchange {
 	e := n.cluster.api.newExchange(send.Response)
+	how := delivery{resentTo: resentTo}
+	if send.LosesResponse {
+		how.autoID = e.id
+	}
 	go func() {
-		e.response, e.err = n.send(r.policy, send.Request, send.Via, e.id)
+		e.response, e.err = n.send(r.policy, send.Request, send.Via, e.id, how)
 		n.cluster.api.exchanges.Delete(e.id)
 		e.markDecided(false)
 		close(e.done)

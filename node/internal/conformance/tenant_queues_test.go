@@ -58,7 +58,7 @@ func sendBehindLoudTenant(c *cluster, p *model.Policy, via model.Integration, no
 	passesAtOnce := func(tenant byte) bool {
 		send := plainSend()
 		send.Via, send.Request.Peer = via, netip.AddrFrom4([4]byte{203, 0, 113, tenant})
-		e := r.begin(c.node(nodeIndex), &send)
+		e := r.begin(c.node(nodeIndex), &send, nil)
 		exchanges = append(exchanges, e)
 		close(e.released)
 		synctest.Wait()

@@ -144,7 +144,7 @@ func (r *run) checkQuotaPage(n *node, send *scenario.Send) error {
 	page := model.Request{Method: "GET", Host: next.Host, Path: r.policy.QuotaPage, Peer: next.Peer, Headers: send.Request.Headers, Cookies: next.Cookies}
 	page.Certificate = next.Certificate
 	page.HasCallback, page.Supplied, page.Undefined, page.LeftOut = next.HasCallback, next.Supplied, next.Undefined, next.LeftOut
-	response, err := n.send(r.policy, page, send.Via, "")
+	response, err := n.send(r.policy, page, send.Via, "", delivery{})
 	var got struct {
 		Limits  []quotaRow
 		Blocked bool

@@ -21,7 +21,7 @@ type way func(r *run, n *node, send scenario.Send, id string) (bool, error)
 func waitWithDelay(via model.Integration) way {
 	return func(r *run, n *node, send scenario.Send, _ string) (bool, error) {
 		send.Via = via
-		e := r.begin(n, &send)
+		e := r.begin(n, &send, nil)
 		close(e.released)
 		<-e.done
 		return e.reachedAPI, e.err

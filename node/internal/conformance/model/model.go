@@ -156,6 +156,21 @@ func (d Decision) PromisesToPass() bool {
 	return !d.Allowed && !d.FailsClosed && !slices.ContainsFunc(d.States, isUnsure)
 }
 
+// CountsOnce reports whether a resent request with an automatic ID gets the same decision, and changes nothing.
+// A node remembers each verdict of /v1/begin. The ID of a check is kept by the limits that it has spent from,
+// except distinct ones.
+func (d Decision) CountsOnce(via Integration) bool {
+	if via == BeginEnd {
+		return true
+	}
+	if via != CheckAPI || !d.Allowed {
+		return false
+	}
+	spends := func(l limitRequest) bool { return l.isEnforced() && l.amount() > 0 }
+	isDistinct := func(l limitRequest) bool { return l.limit.Unit == Distinct }
+	return slices.ContainsFunc(d.Job.limitRequests, spends) && !slices.ContainsFunc(d.Job.limitRequests, isDistinct)
+}
+
 // Decide decides a request, and spends its hits if it is allowed.
 func (m *Model) Decide(request Request, via Integration, now time.Time) Decision {
 	limitRequests := m.limitRequests(request, via, now)

@@ -3,6 +3,8 @@ package scenario
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/stint-limiter/stint/node/internal/conformance/model"
 )
 
 // A generator makes one scenario. All its values come from small sets, so that requests often share
@@ -19,12 +21,17 @@ func Generate(seed uint64, start time.Time) Scenario {
 	g := generator{random: rand.New(rand.NewPCG(seed, 0)), start: start}
 	if seed%focusEvery == 0 {
 		g.generateFocused(focuses[seed/focusEvery%uint64(len(focuses))])
-		return g.Scenario
+	} else {
+		g.generatePolicy()
+		g.generateSteps()
+		if g.chance(15) {
+			g.addFairRule()
+		}
 	}
-	g.generatePolicy()
-	g.generateSteps()
-	if g.chance(15) {
-		g.addFairRule()
+	for _, step := range g.Steps {
+		if s := step.Send; s != nil && (s.Via == model.CheckAPI || s.Via == model.BeginEnd) {
+			s.LosesResponse = g.chance(50)
+		}
 	}
 	return g.Scenario
 }

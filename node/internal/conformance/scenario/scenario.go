@@ -42,6 +42,8 @@ type Send struct {
 	Obeys bool
 	// InBurst sends the request [BurstSize] times at once, if the model can predict the queue.
 	InBurst bool
+	// LosesResponse gives the call an automatic ID, and resends it if the model says that it then counts once.
+	LosesResponse bool
 }
 
 // BurstSize is the number of requests in a burst.
@@ -121,6 +123,7 @@ func (s *Send) String() string {
 	add(s.StaysInFlight, "stays in flight")
 	add(s.ChecksViews, "checks the views first")
 	add(s.InBurst, "in a burst")
+	add(s.LosesResponse, "loses its first response")
 	add(s.Obeys, "obeys Retry-After")
 	return strings.Join(parts, ", ")
 }
