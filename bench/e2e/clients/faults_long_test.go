@@ -4,7 +4,7 @@ package clients
 
 import "testing"
 
-func TestFaultsInAllTopologies(t *testing.T) {
+func TestFaultsInOtherLayouts(t *testing.T) {
 	p := newLimiterProject(t)
 	limiters, nodes := p.startEveryKind(), p.startNodes()
 	for _, way := range []topology{listed, behindName, behindBalancer} {

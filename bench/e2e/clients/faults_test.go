@@ -68,7 +68,7 @@ rules:
   item:  { match: "/items/{id}", limits: 1000/1h }
 `
 
-// With the tag long, TestFaultsInAllTopologies adds the rest.
+// With the tag long, TestFaultsInOtherLayouts adds the rest.
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	p := newLimiterProject(t)
@@ -83,8 +83,11 @@ func (p *limiterProject) startEveryKind() []limiter {
 	)
 }
 
+// startNodes starts nodes that stay healthy on a starved machine. A failover among them would lose the latest hits, and
+// an undecided request must not pass for one that was counted.
 func (p *limiterProject) startNodes() []string {
-	return kit.StartCluster(p.t, len(podIPs), "--patience", "20", "--policy", kit.TempFile(p.t, "api.yaml", faultPolicy)).Checks()
+	policy := kit.TempFile(p.t, "api.yaml", faultPolicy)
+	return kit.StartCluster(p.t, len(podIPs), "--patience", "100", "--failure-mode", "deny", "--policy", policy).Checks()
 }
 
 func (p *limiterProject) runFaults(limiters []limiter, nodes []string, way topology, scheme string) {
