@@ -469,7 +469,8 @@ class Batch {
    */
   async #attempt(node, clock) {
     const items = this.pending.map((n) => this.#items[n])
-    const body = this.#encode(node.omitsAutoIDsUntil > performance.now() ? items.map(withoutAutoID) : items, clock.timeout)
+    const omitsIDs = node.omitsAutoIDsUntil > 0 && node.omitsAutoIDsUntil > performance.now()
+    const body = this.#encode(omitsIDs ? items.map(withoutAutoID) : items, clock.timeout)
     try {
       const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock)
       this.#cluster.holders.learn(items, holders)
@@ -1772,6 +1773,11 @@ class Cluster {
    */
   order(first) {
     const now = (this.#lastCall = performance.now())
+    if (this.nodes.every((node) => node.isHealthy(now))) { // sorting takes longer than encoding a check
+      const all = this.nodes.slice()
+      for (let at = all.indexOf(/** @type {Node} */ (first)); at > 0; at--) [all[at - 1], all[at]] = [all[at], all[at - 1]]
+      return all
+    }
     const rank = (/** @type {Node} */ n) => 4 * Number(n.failures > 0) + 2 * Number(n !== first) + Number(n.drainingUntil > now)
     const nodes = this.nodes.filter((node) => node.downUntil <= now)
     return nodes.sort((a, b) => rank(a) - rank(b))
@@ -2744,7 +2750,7 @@ export class Client {
    * @param {CheckFields & Waiting} options
    */
   allow(key, limits, { wait, signal, ...more } = {}) {
-    return this.#decide({ key, limits: [limits].flat(), ...more }, wait, signal)
+    return this.#decide({ key, limits: listOf(limits), ...more }, wait, signal)
   }
 
   /**
@@ -2764,7 +2770,7 @@ export class Client {
    * @param {Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting} options
    */
   async acquire(key, limits, { hits, wait, signal, id = randomUUID(), ...more } = {}) {
-    const check = { key, limits: [limits].flat(), id, ...more }
+    const check = { key, limits: listOf(limits), id, ...more }
     const renew = () => this.#decide({ ...check, renew: true }).catch((error) => this.#failedInBackground(error))
     const settle = (/** @type {number | undefined} */ cost) => this.#settle({ ...check, settle: true, hits: hitsOfCost(cost) })
     const decision = await this.#decide({ ...check, hits, reserve: true }, wait, signal).catch((error) => {
@@ -2925,4 +2931,12 @@ function untilAborted(work, signal) {
     work.then(resolve, (error) => reject(signal.aborted ? signal.reason : error))
       .finally(() => signal.removeEventListener("abort", abort))
   })
+}
+
+/**
+ * Array.flat alone would take a microsecond.
+ * @param {string | readonly string[]} limits
+ */
+function listOf(limits) {
+  return typeof limits === "string" ? [limits] : [limits].flat()
 }

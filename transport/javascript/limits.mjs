@@ -68,7 +68,8 @@ export class Limits {
     const trail = trailOf(request)
     const rule = this.declaration.ruleFor(trail, () => locate(this.declaration))
     if (this.#skip && this.#exempts(await this.#skip(request, response))) return new Decision({ allowed: true })
-    const caller = this.#callerOf(incoming, await this.#key?.(request))
+    const value = this.#key?.(request)
+    const caller = this.#callerOf(incoming, typeof value === "string" ? value : await value)
     const check = { key: `\x01${POLICY}\x1f${rule}\x1f${caller}`, limits: this.#limits }
     this.declaration.noteCheck(trail, check.key)
     // One middleware may be on a route twice. Without a name, it has one counter there, and must spend only once.

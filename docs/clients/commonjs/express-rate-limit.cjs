@@ -155,7 +155,8 @@ class StintStore {
   async #send(key, count, fields) {
     const limit = `${count}/${Math.ceil(this.#options.windowMs)}ms ${ALGORITHM}`;
     const id = fields.hits === 0 ? void 0 : (0, import_node_crypto.randomUUID)();
-    const decision = await this.#client.allow((0, import_store_keys.storeKey)(this.prefix, String(key)), limit, { ...fields, id });
+    const options = { id, ...fields };
+    const decision = await this.#client.allow((0, import_store_keys.storeKey)(this.prefix, String(key)), limit, options);
     if (decision.status === 400) throw new TypeError(`Stint cannot count under ${limit}: ${decision.error}`);
     if (decision.via === "unavailable" || decision.via === "local") {
       throw new Error(`Stint is unavailable: ${decision.error || "no node could decide in time"}`);

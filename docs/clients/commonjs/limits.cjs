@@ -80,7 +80,8 @@ class Limits {
     const trail = (0, import_trail.trailOf)(request);
     const rule = this.declaration.ruleFor(trail, () => locate(this.declaration));
     if (this.#skip && this.#exempts(await this.#skip(request, response))) return new import_stint.Decision({ allowed: true });
-    const caller = this.#callerOf(incoming, await this.#key?.(request));
+    const value = this.#key?.(request);
+    const caller = this.#callerOf(incoming, typeof value === "string" ? value : await value);
     const check = { key: `${POLICY}${rule}${caller}`, limits: this.#limits };
     this.declaration.noteCheck(trail, check.key);
     const identity = `${check.key} ${this.#allLimits}`;

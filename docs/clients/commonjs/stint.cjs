@@ -357,7 +357,8 @@ class Batch {
    */
   async #attempt(node, clock) {
     const items = this.pending.map((n) => this.#items[n]);
-    const body = this.#encode(node.omitsAutoIDsUntil > performance.now() ? items.map(withoutAutoID) : items, clock.timeout);
+    const omitsIDs = node.omitsAutoIDsUntil > 0 && node.omitsAutoIDsUntil > performance.now();
+    const body = this.#encode(omitsIDs ? items.map(withoutAutoID) : items, clock.timeout);
     try {
       const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock);
       this.#cluster.holders.learn(items, holders);
@@ -1409,6 +1410,14 @@ class Cluster {
    */
   order(first) {
     const now = this.#lastCall = performance.now();
+    if (this.nodes.every((node) => node.isHealthy(now))) {
+      const all = this.nodes.slice();
+      for (let at = all.indexOf(
+        /** @type {Node} */
+        first
+      ); at > 0; at--) [all[at - 1], all[at]] = [all[at], all[at - 1]];
+      return all;
+    }
     const rank = (n) => 4 * Number(n.failures > 0) + 2 * Number(n !== first) + Number(n.drainingUntil > now);
     const nodes = this.nodes.filter((node) => node.downUntil <= now);
     return nodes.sort((a, b) => rank(a) - rank(b));
@@ -2212,7 +2221,7 @@ class Client {
    * @param {CheckFields & Waiting} options
    */
   allow(key, limits, { wait, signal, ...more } = {}) {
-    return this.#decide({ key, limits: [limits].flat(), ...more }, wait, signal);
+    return this.#decide({ key, limits: listOf(limits), ...more }, wait, signal);
   }
   /**
    * Checks a request against the nodes' policy, given its method, path, host, ip and other attributes.
@@ -2230,7 +2239,7 @@ class Client {
    * @param {Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting} options
    */
   async acquire(key, limits, { hits, wait, signal, id = (0, import_node_crypto.randomUUID)(), ...more } = {}) {
-    const check = { key, limits: [limits].flat(), id, ...more };
+    const check = { key, limits: listOf(limits), id, ...more };
     const renew = () => this.#decide({ ...check, renew: true }).catch((error) => this.#failedInBackground(error));
     const settle = (cost) => this.#settle({ ...check, settle: true, hits: hitsOfCost(cost) });
     const decision = await this.#decide({ ...check, hits, reserve: true }, wait, signal).catch((error) => {
@@ -2372,5 +2381,8 @@ function untilAborted(work, signal) {
     signal.addEventListener("abort", abort, { once: true });
     work.then(resolve, (error) => reject(signal.aborted ? signal.reason : error)).finally(() => signal.removeEventListener("abort", abort));
   });
+}
+function listOf(limits) {
+  return typeof limits === "string" ? [limits] : [limits].flat();
 }
 module.exports = { ...module.exports };

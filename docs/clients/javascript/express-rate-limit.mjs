@@ -183,7 +183,8 @@ export class StintStore {
     const limit = `${count}/${Math.ceil(this.#options.windowMs)}ms ${ALGORITHM}`
     // With an id, a retry counts once. The check also goes to the holder, past leases and cached denials.
     const id = fields.hits === 0 ? undefined : randomUUID()
-    const decision = await this.#client.allow(storeKey(this.prefix, String(key)), limit, { ...fields, id })
+    const options = { id, ...fields } // V8 is slow to add a property after a spread
+    const decision = await this.#client.allow(storeKey(this.prefix, String(key)), limit, options)
     if (decision.status === 400) throw new TypeError(`Stint cannot count under ${limit}: ${decision.error}`)
     if (decision.via === "unavailable" || decision.via === "local") {
       throw new Error(`Stint is unavailable: ${decision.error || "no node could decide in time"}`)

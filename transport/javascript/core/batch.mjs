@@ -108,7 +108,8 @@ export class Batch {
    */
   async #attempt(node, clock) {
     const items = this.pending.map((n) => this.#items[n])
-    const body = this.#encode(node.omitsAutoIDsUntil > performance.now() ? items.map(withoutAutoID) : items, clock.timeout)
+    const omitsIDs = node.omitsAutoIDsUntil > 0 && node.omitsAutoIDsUntil > performance.now()
+    const body = this.#encode(omitsIDs ? items.map(withoutAutoID) : items, clock.timeout)
     try {
       const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock)
       this.#cluster.holders.learn(items, holders)

@@ -64,7 +64,7 @@ export class Client {
    * @param {CheckFields & Waiting} options
    */
   allow(key, limits, { wait, signal, ...more } = {}) {
-    return this.#decide({ key, limits: [limits].flat(), ...more }, wait, signal)
+    return this.#decide({ key, limits: listOf(limits), ...more }, wait, signal)
   }
 
   /**
@@ -84,7 +84,7 @@ export class Client {
    * @param {Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting} options
    */
   async acquire(key, limits, { hits, wait, signal, id = randomUUID(), ...more } = {}) {
-    const check = { key, limits: [limits].flat(), id, ...more }
+    const check = { key, limits: listOf(limits), id, ...more }
     const renew = () => this.#decide({ ...check, renew: true }).catch((error) => this.#failedInBackground(error))
     const settle = (/** @type {number | undefined} */ cost) => this.#settle({ ...check, settle: true, hits: hitsOfCost(cost) })
     const decision = await this.#decide({ ...check, hits, reserve: true }, wait, signal).catch((error) => {
@@ -245,4 +245,12 @@ function untilAborted(work, signal) {
     work.then(resolve, (error) => reject(signal.aborted ? signal.reason : error))
       .finally(() => signal.removeEventListener("abort", abort))
   })
+}
+
+/**
+ * Array.flat alone would take a microsecond.
+ * @param {string | readonly string[]} limits
+ */
+function listOf(limits) {
+  return typeof limits === "string" ? [limits] : [limits].flat()
 }

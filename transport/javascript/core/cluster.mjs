@@ -141,6 +141,11 @@ export class Cluster {
    */
   order(first) {
     const now = (this.#lastCall = performance.now())
+    if (this.nodes.every((node) => node.isHealthy(now))) { // sorting takes longer than encoding a check
+      const all = this.nodes.slice()
+      for (let at = all.indexOf(/** @type {Node} */ (first)); at > 0; at--) [all[at - 1], all[at]] = [all[at], all[at - 1]]
+      return all
+    }
     const rank = (/** @type {Node} */ n) => 4 * Number(n.failures > 0) + 2 * Number(n !== first) + Number(n.drainingUntil > now)
     const nodes = this.nodes.filter((node) => node.downUntil <= now)
     return nodes.sort((a, b) => rank(a) - rank(b))
