@@ -145,30 +145,33 @@ func (p *limiterProject) newFaultVisit(t *testing.T, l limiter, nodes []string, 
 
 const faultKeys = 4
 
-// overlap sends one request for each key, without waiting for the others.
-func (v *faultVisit) overlap() {
+// overlap sends one request for each key at an interval, without waiting for the others.
+func (v *faultVisit) overlap(interval time.Duration) {
 	var running sync.WaitGroup
 	for key := range faultKeys {
 		running.Go(func() { v.send(key, "") })
+		time.Sleep(interval)
 	}
 	running.Wait()
 }
 
 // whileInUse breaks the node that the client has chosen. Several requests meet the fault together.
 func (v *faultVisit) whileInUse(connected func()) {
-	v.overlap()
+	v.overlap(0)
 	connected()
 	pod := slices.MaxFunc(v.pods, func(a, b *balancer) int { return int(a.calls.Load() - b.calls.Load()) })
-	mayFail := int64(0)
+	mayFail, interval := int64(0), time.Duration(0)
 	if v.way == behindBalancer {
 		v.fault.balanced(pod)
 		if v.fault.isSilent {
-			mayFail = faultKeys
+			// A check that is queued behind a silent one leaves when that times out. With the same deadline, it could
+			// reach a node just as its caller gives up.
+			mayFail, interval = faultKeys, faultTimeout/8
 		}
 	} else {
 		v.fault.direct(pod)
 	}
-	v.overlap()
+	v.overlap(interval)
 	pod.endStall() // the node now also gets the call that the client has given up
 	failed := v.failed.Load()
 	if failed > 0 && mayFail > 0 {
