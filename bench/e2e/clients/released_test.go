@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,24 +35,30 @@ var releasedManuals = []struct {
 	{"0.9.0", "c3398d46", programsOf090},
 }
 
+var latestManual = releasedManuals[len(releasedManuals)-1].version
+
 var nodeBinary = flag.String("node-binary", "", "the stint `binary` that the released programs run against (default: this checkout's)")
+
+// With the tag long, TestManualsOfOtherVersions adds the earlier manuals.
+func TestProgramsOfReleasedManuals(t *testing.T) {
+	runReleasedPrograms(t, func(version string) bool { return version == latestManual })
+}
 
 // Each program of a released manual runs twice with today's packages and nodes. A server is stopped after the
 // first run and killed after the second, as soon as it has responded. The usage must be exact.
-func TestProgramsOfReleasedManuals(t *testing.T) {
+func runReleasedPrograms(t *testing.T, isChosen func(version string) bool) {
 	if own := kit.Binary; *nodeBinary != "" {
 		kit.Binary = *nodeBinary
 		t.Cleanup(func() { kit.Binary = own })
 	}
-	hasRun := map[string]bool{}
-	for _, release := range releasedManuals {
+	seen := map[string]bool{}
+	for _, release := range slices.Backward(releasedManuals) {
 		for _, example := range release.programs(releasedManual{t, release.commit}) {
 			identity := fmt.Sprint(example.files, example.command)
-			if hasRun[identity] { // an earlier manual has the same program
-				continue
+			if !seen[identity] && isChosen(release.version) { // a later manual may have the same program
+				t.Run(release.version+"/"+example.name, example.test)
 			}
-			hasRun[identity] = true
-			t.Run(release.version+"/"+example.name, example.test)
+			seen[identity] = true
 		}
 	}
 }
