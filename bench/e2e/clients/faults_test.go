@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/proc"
 )
 
 // A client gives a node three quarters of faultTimeout if it has another. The rest is for the failover, and only a
@@ -87,7 +88,26 @@ func (p *limiterProject) startEveryKind() []limiter {
 // an undecided request must not pass for one that was counted.
 func (p *limiterProject) startNodes() []string {
 	policy := kit.TempFile(p.t, "api.yaml", faultPolicy)
-	return kit.StartCluster(p.t, len(podIPs), "--patience", "100", "--failure-mode", "deny", "--policy", policy).Checks()
+	return startPatientCluster(p.t, "--failure-mode", "deny", "--policy", policy).Checks()
+}
+
+// startPatientCluster starts nodes whose failover takes 23 s. They need most of proc.StartTimeout to agree.
+func startPatientCluster(t *testing.T, args ...string) *proc.Cluster {
+	t.Helper()
+	config := proc.ClusterConfig{Binary: kit.Binary, Nodes: len(podIPs), Args: append([]string{"--patience", "100"}, args...)}
+	cluster, err := kit.NewGroup(t).LaunchCluster(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(cluster.Tails(20))
+		}
+	})
+	if err := cluster.AgreeWithin(t.Context(), 2*time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	return cluster
 }
 
 func (p *limiterProject) runFaults(limiters []limiter, nodes []string, way topology, scheme string) {

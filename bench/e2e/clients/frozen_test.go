@@ -30,7 +30,7 @@ func TestAFrozenNodeAddsNothingToTheUsage(t *testing.T) {
 		p.start("Python", "venv/bin/python3 limited.py", "asyncio", "limits", "ASGI"),
 	)
 	policy := "name: api\nattributes: { user: { application: true } }\nrules: { all: { key: [user], limits: 5/1h } }\n"
-	cluster := kit.StartCluster(t, 3, "--patience", "100", "--policy", kit.TempFile(t, "api.yaml", policy))
+	cluster := startPatientCluster(t, "--policy", kit.TempFile(t, "api.yaml", policy))
 	var visits []*visit
 	for _, l := range slices.Repeat(limiters, users) {
 		name := rand.Text()
