@@ -145,6 +145,8 @@ type Decision struct {
 	States []State
 	// Job is set if the request is allowed. Pass it to [Model.Settle].
 	Job *Job
+
+	keepsID bool // see CountsOnce
 }
 
 // PromisesToPass reports whether the request is denied with a wait after which it will be allowed.
@@ -160,15 +162,13 @@ func (d Decision) PromisesToPass() bool {
 // A node remembers each verdict of /v1/begin. The ID of a check is kept by the limits that it has spent from,
 // except distinct ones.
 func (d Decision) CountsOnce(via Integration) bool {
-	if via == BeginEnd {
-		return true
-	}
-	if via != CheckAPI || !d.Allowed {
-		return false
-	}
+	return via == BeginEnd || (via == CheckAPI && d.keepsID)
+}
+
+func keepsID(allowed []limitRequest) bool {
 	spends := func(l limitRequest) bool { return l.isEnforced() && l.amount() > 0 }
 	isDistinct := func(l limitRequest) bool { return l.limit.Unit == Distinct }
-	return slices.ContainsFunc(d.Job.limitRequests, spends) && !slices.ContainsFunc(d.Job.limitRequests, isDistinct)
+	return slices.ContainsFunc(allowed, spends) && !slices.ContainsFunc(allowed, isDistinct)
 }
 
 // Decide decides a request, and spends its hits if it is allowed.
@@ -215,6 +215,7 @@ func (m *Model) decide(limitRequests []limitRequest, via Integration, now time.T
 	hasTenant := recordTenants(limitRequests, decision.Allowed, now)
 	if decision.Allowed {
 		decision.Job = m.spend(limitRequests, via, now)
+		decision.keepsID = keepsID(limitRequests)
 	} else {
 		m.recordDenied(slices.DeleteFunc(slices.Clone(limitRequests), func(d limitRequest) bool { return !d.mayDeny(now) }))
 		decision.LeavesTrace = m.recordDenial(limitRequests, now) || hasTenant
