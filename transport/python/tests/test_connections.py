@@ -136,7 +136,7 @@ class AsyncTest(BlockingTest):
         self.loop = asyncio.new_event_loop()
         self.client = stint.aio.Client([node.address for node in nodes], timeout=timeout)
         self.addCleanup(self.loop.close)
-        self.addCleanup(lambda: self.loop.run_until_complete(self.client.aclose()))
+        self.addCleanup(self.loop.run_until_complete, self.client.aclose())
 
     def allow(self, key: str, **more: Any) -> Any:
         return self.loop.run_until_complete(super().allow(key, **more))
