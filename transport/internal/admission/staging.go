@@ -118,7 +118,10 @@ func isSplit(d *Driver, k *transport.Check) bool {
 
 // guardOf returns a reservation that spends what the check would, and can be undone.
 func guardOf(k transport.Check) transport.Check {
-	k.Op, k.Job, k.Refundable = bucket.Reserve, newJob(), bucket.RefundableAll
+	if k.Op != bucket.Once { // that keeps its ID, so that the guard of a resent check spends nothing
+		k.Job = newJob()
+	}
+	k.Op, k.Refundable = bucket.Reserve, bucket.RefundableAll
 	return k
 }
 
@@ -214,7 +217,7 @@ func simulate(k *transport.Check, d *transport.Decision) bool {
 // addConfirmation makes the hits of a guard final.
 func (s *staging) addConfirmation(i int) {
 	check, guard := s.batch.Checks[i], s.sent[i]
-	if check.Op == bucket.Ask {
+	if check.Op == bucket.Ask || check.Op == bucket.Once {
 		guard.Op, guard.Hits, guard.Each = bucket.Settle, bucket.AsReserved, false
 		s.stage.Checks, s.targets = append(s.stage.Checks, guard), append(s.targets, -1)
 		return
