@@ -95,7 +95,7 @@ func (n *Node) decide(r *transport.Request, w *workspace, hashes []table.KeyHash
 		borrow := uint32(0)
 		if fresh && before < 0 { // checks on one key take effect in order
 			if rt := n.routes[p].Load(); rt.here() {
-				decided = n.decideHere(now, rt, c, key, 0, p, w, &r.Decisions[i])
+				decided = n.decideHere(now, rt, c, key, table.CheckID{}, p, w, &r.Decisions[i])
 			} else {
 				decided, borrow = n.decideFromCache(now, c, key, w, &r.Decisions[i])
 			}

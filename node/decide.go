@@ -81,7 +81,8 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 	if e.ReturnsLease {
 		return n.takeBackLease(now, rt, part, e, a)
 	}
-	check := tablecheck.Check{Limits: e.Limits, Job: e.Job, Hits: e.Hits, ID: e.ID.Hash(), Receipt: e.Receipt}
+	id := table.CheckID{Hash: e.ID.Hash(), IsFirstAttempt: e.IsFirstAttempt}
+	check := tablecheck.Check{Limits: e.Limits, Job: e.Job, Hits: e.Hits, ID: id, Receipt: e.Receipt}
 	s := n.split.Load()
 	if s != nil && check.Asks() {
 		if n.decideInSplit(now, s, e.OnSplit, int(e.Partition), &check, &a.Outcome) != side.Decide {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/transport"
@@ -145,7 +146,8 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 	f.requestStart = n.leases.StartRequest(now)
 	switch {
 	case rt.here():
-		if n.watchdog.IsFresh(now) && n.decideHere(n.clock.Now(), rt, c, f.key, f.peerCheck.ID.Hash(), f.partition, w, &r.Decisions[f.index]) {
+		id := table.CheckID{Hash: f.peerCheck.ID.Hash()}
+		if n.watchdog.IsFresh(now) && n.decideHere(n.clock.Now(), rt, c, f.key, id, f.partition, w, &r.Decisions[f.index]) {
 			f.finish()
 		}
 	case f.movedTo != nil:

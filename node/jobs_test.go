@@ -49,3 +49,22 @@ func TestASettlementCountsOnce(t *testing.T) {
 		}
 	})
 }
+
+// A job's record has only 12 bits of the forwarded check that wrote it. Among thousands of repeats, some share them by chance.
+func TestEveryForwardedRepeatIsReported(t *testing.T) {
+	inSimOfThree(t, func(s *sim, a, b, _ *simNode) {
+		checks := make([]transport.Check, 1000)
+		for i := range checks {
+			checks[i] = job(fmt.Sprint("user", i), bucket.Once, fmt.Sprint("job", i), 1, limit(s.t, "10/1h"))
+		}
+		s.request(a, checks...)
+		for round := range 60 {
+			s.rng.Shuffle(len(checks), func(i, j int) { checks[i], checks[j] = checks[j], checks[i] }) // the bits depend on the position
+			for i, d := range s.request([]*simNode{a, b}[round%2], checks...) {
+				if !d.Repeat {
+					s.t.Fatalf("round %d: the repeat of job %d got %+v, want Repeat", round, i, d)
+				}
+			}
+		}
+	})
+}

@@ -32,7 +32,7 @@ const (
 	jobTagMask  = (1<<jobTagBits - 1) << jobTagShift
 )
 
-func tagOf(id CheckID) jobTag { return jobTag(max(uint64(id)>>(64-jobTagBits), 1) << jobTagShift) }
+func tagOf(id CheckID) jobTag { return jobTag(max(id.Hash>>(64-jobTagBits), 1) << jobTagShift) }
 
 func (r jobRecord) state() jobState { return jobState(r.FixedValue()) }
 func (r jobRecord) tag() jobTag     { return jobTag(r.FixedValue() & jobTagMask) }

@@ -38,12 +38,16 @@ func (j Job) Valid(hits int64) bool {
 //
 // Errors are those of Take, and ErrBadJob.
 func (p *Partition) Do(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) error {
-	return p.DoCheck(now, reqs, job, 0, hits, 0, out)
+	return p.DoCheck(now, reqs, job, CheckID{}, hits, 0, out)
 }
 
-// A CheckID is a hash that identifies a forwarded check through the retries of its node. 0 means
-// none.
-type CheckID uint64
+// A CheckID identifies a forwarded check through the retries of its node. The zero value means none.
+type CheckID struct {
+	Hash uint64
+	// IsFirstAttempt rules out that the check has written the job's record. Without it, one in 4,096 repeats would
+	// match the record's few bits by chance, and would be billed again.
+	IsFirstAttempt bool
+}
 
 // DoCheck is Do for a check that its node may retry at the next holder. The job's record keeps a few
 // bits of the ID. If the job was counted by an earlier attempt of the same check, the caller has not
@@ -93,7 +97,7 @@ func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id
 	default:
 		p.spendOnce(now, reqs, job, hits, r, out)
 	}
-	if id != 0 && out.Allowed && job.Op != bucket.Renew {
+	if id.Hash != 0 && out.Allowed && job.Op != bucket.Renew {
 		p.matchCheckID(now, job.ID, id, out)
 	}
 	return nil
@@ -105,7 +109,7 @@ func (p *Partition) matchCheckID(now bucket.Instant, job bucket.JobID, id CheckI
 	tag := tagOf(id)
 	p.eachAux(now, jobRecordID(job), func(gen *generation, e *entry) {
 		switch record := (jobRecord{e}); {
-		case record.tag() == tag:
+		case record.tag() == tag && !id.IsFirstAttempt:
 			out.Repeat = false
 		case record.tag() == 0 && !out.Repeat && gen == &p.own && e.FixedStart() == now:
 			record.addTag(tag)

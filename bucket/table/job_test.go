@@ -258,9 +258,10 @@ func TestRecentIDsStayAfterAClaim(t *testing.T) {
 }
 
 func TestOnlyItsCallerRepeatsAJob(t *testing.T) {
-	const first, second CheckID = 1 << 60, 2 << 60
+	first, second := CheckID{Hash: 1 << 60}, CheckID{Hash: 2 << 60}
+	collision := CheckID{Hash: first.Hash + 1, IsFirstAttempt: true}
 	p, reqs := openPartition(100), []LimitRequest{scoped(sliding(10, time.Hour), "k")}
-	for i, id := range []CheckID{first, first, second, second, 0, first} {
+	for i, id := range []CheckID{first, first, second, second, {}, collision, first} {
 		var out bucket.Outcome
 		err := p.DoCheck(noon, reqs, Job{bucket.Once, 1}, id, 1, 0, &out)
 		if want := id != first; err != nil || out.Repeat != want || out.Current != 1 {

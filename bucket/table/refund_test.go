@@ -144,7 +144,7 @@ func TestSecondRefundOfTokensAfterAClaim(t *testing.T) {
 // refundOnce refunds the hits of a receipt under a job ID.
 func refundOnce(t *testing.T, p *Partition, now bucket.Instant, job bucket.JobID, hits int64, r bucket.Receipt, req LimitRequest) (out bucket.Outcome) {
 	t.Helper()
-	if err := p.DoCheck(now, []LimitRequest{req}, Job{bucket.Once, job}, 0, -hits, r, &out); err != nil {
+	if err := p.DoCheck(now, []LimitRequest{req}, Job{bucket.Once, job}, CheckID{}, -hits, r, &out); err != nil {
 		t.Fatal(err)
 	}
 	return out

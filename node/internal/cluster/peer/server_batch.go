@@ -87,6 +87,7 @@ func (s *Server) decide(x *scratch, entries []byte, count int, batchID uint64) {
 		}
 		entries, _ = frame.ReadEntry(entries, &x.entry, &x.limits)
 		retried, at := x.entry.ID.Batch != 0, len(x.out)
+		x.entry.IsFirstAttempt = !retried
 		if retried {
 			if x.out = s.appendEarlierResult(x.out, &x.entry); len(x.out) > at {
 				continue

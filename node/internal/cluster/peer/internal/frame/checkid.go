@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 
 	"github.com/zeebo/xxh3"
-
-	"github.com/stint-limiter/stint/bucket/table"
 )
 
 // A CheckID identifies a check through all its retries and relays. It names the batch in which the
@@ -17,11 +15,11 @@ type CheckID struct {
 }
 
 // Hash returns the ID as the table records it with a job. It is 0 for no ID.
-func (id CheckID) Hash() table.CheckID {
+func (id CheckID) Hash() uint64 {
 	if id.Batch == 0 {
 		return 0
 	}
-	return table.CheckID(max((id.Batch*0x9e3779b97f4a7c15+uint64(id.Index))*0xbf58476d1ce4e5b9, 1))
+	return max((id.Batch*0x9e3779b97f4a7c15+uint64(id.Index))*0xbf58476d1ce4e5b9, 1)
 }
 
 // ExplicitID is set in the Index of an ID that even the first attempt has carried. A check for a

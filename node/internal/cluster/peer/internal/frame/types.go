@@ -70,6 +70,8 @@ type Entry struct {
 	Request
 	// TimeLeft is the time until the sender's deadline when it built the batch, in whole milliseconds.
 	TimeLeft time.Duration
+	// IsFirstAttempt is set by the server if the entry came without an ID.
+	IsFirstAttempt bool
 	// Sender is the name of the member that has sent the batch. The server sets it.
 	Sender []byte
 }
