@@ -4,6 +4,7 @@ package operator
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -78,4 +79,19 @@ func TestReplayHasTheFindingsOfALog(t *testing.T) {
 	line := `192.0.2.1 - - [22/Nov/2026:09:14:00 +0000] "POST /api/login HTTP/1.1" 401 2 "-" "curl"` + "\n"
 	kit.Expect(t, kit.ExitOK, "finding: login has never applied: no request matched POST /login, but POST /api/login had 20 requests.",
 		"policy", "replay", kit.TempFile(t, "shop.yaml", misspelledPolicy), kit.TempFile(t, "access.log", strings.Repeat(line, 20)))
+}
+
+func TestRulesNameADeadNode(t *testing.T) {
+	t.Parallel()
+	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", misspelledPolicy))
+	c.Nodes[1].Kill()
+	kit.Within(t, time.Minute, func() error {
+		view, err := c.Nodes[0].View(t.Context())
+		isDead := slices.Contains(view.Members, struct{ Name, State string }{"n1", "dead"})
+		return kit.Unless(isDead, "the members are %v (%v), want n1 dead", view.Members, err)
+	})
+	const want = "nodes not included (no response): n1\n"
+	if text, _ := kit.Stint(t, "rules", "--admin", c.Nodes[0].Admin()); !strings.Contains(text, want) {
+		t.Errorf("stint rules lacks %q:\n%s", want, text)
+	}
 }

@@ -52,6 +52,11 @@ func (s *Reporter) Rules(ctx context.Context) adminapi.Rules {
 			reports[name] = responses[i]
 		}
 	}
+	for _, m := range s.Node.Stats().Missing {
+		if !slices.Contains(others, m.Name) { // gossip has declared it dead, so it was not asked
+			rules.Missing = append(rules.Missing, m.Name)
+		}
+	}
 	for _, p := range s.Policies.All() {
 		rules.Policies = append(rules.Policies, rulesOf(p, reports))
 	}
