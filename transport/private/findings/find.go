@@ -129,5 +129,6 @@ func (s *search) findSharedAddress() {
 		fmt.Sprintf("ip has always been %s, in %s. The policy trusts that address as a proxy, so all its clients share one limit.",
 			proxies.Values[0].Text, requests(proxies.Amount)),
 		"Make the proxy send the client's address in a header of client_ip.headers, such as X-Forwarded-For. "+
-			"If it is a client, remove it from client_ip.trusted_proxies.")
+			"A gateway behind that proxy must pass the address on: in nginx, with set_real_ip_from. "+
+			"If the address is a client's, remove it from client_ip.trusted_proxies.")
 }

@@ -37,7 +37,7 @@ func (t *trial) checkDenial() {
 	switch {
 	case !hasStatus && o.status == t.first.status && t.first.denial() == nil:
 		t.say(failed, fmt.Sprintf("a denial has no effect: the client gets %d, as for an allowed request", o.status),
-			"Make your gateway stop a denied request. Look for a dry run, an error page that fails open, or satisfy any.")
+			"Make your gateway stop a denied request. Look for a dry run, an error page that fails open or lacks the token, or satisfy any.")
 	case !hasStatus:
 		t.say(failed, fmt.Sprintf("a denial reaches the client as %d instead of %d", o.status, denial.Status),
 			"Make your gateway pass on Stint's response. In nginx, that needs deny_status=403 and error_page 403 = @limited.")
