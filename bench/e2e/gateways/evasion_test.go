@@ -220,3 +220,18 @@ func tunnels(t *testing.T, g *gateway) {
 		}
 	}
 }
+
+func evasionByMethod(t *testing.T, g *gateway) {
+	if g.sendsDescriptors {
+		return // the imported configuration has no such rule
+	}
+	c := g.spentClient(t, request{method: http.MethodDelete, target: "/orders"})
+	for _, name := range []string{"X-HTTP-Method-Override", "X-HTTP-Method", "X-Method-Override"} {
+		if got := c.send(request{target: "/orders", headers: []string{name + ": DELETE"}}); got.passed() {
+			t.Errorf("a POST with %s evades the limit of DELETE: %v", name, got)
+		}
+	}
+	if got := c.send(request{target: "/orders"}); !got.passed() {
+		t.Errorf("a plain POST: %v, want it allowed", got)
+	}
+}

@@ -35,6 +35,7 @@ var scenarios = []struct {
 	{"own access control", ownAccessControl},
 	{"evasion by address", evasionByAddress},
 	{"evasion by key", evasionByKey},
+	{"evasion by method", evasionByMethod},
 	{"rule for one host", ruleForOneHost},
 	{"redirect", redirect},
 	{"WebSocket", webSocket},
