@@ -124,6 +124,8 @@ type Answer struct {
 	Node string `json:"node,omitempty"`
 	// Holders names, for each check, the node that decides it without a forward. "" means any node.
 	Holders []string `json:"holders,omitempty"`
+	// AutoIDs says that a check had an automatic ID, and that the node has a budget for those.
+	AutoIDs bool `json:"auto_ids,omitempty"`
 }
 
 // A Decision is the result of one check.
@@ -136,6 +138,9 @@ type Decision struct {
 	RetryMS   int64  `json:"retry_ms,omitempty"`
 	Via       string `json:"via,omitempty"`
 	Never     bool   `json:"never,omitempty"` // retrying cannot succeed
+
+	// Unrecorded says that the usage lacks an allowed check with an automatic ID.
+	Unrecorded bool `json:"unrecorded,omitempty"`
 
 	Repeat  bool   `json:"repeat,omitempty"`  // the id was counted before
 	Settled *bool  `json:"settled,omitempty"` // false: nothing was reserved under the id
