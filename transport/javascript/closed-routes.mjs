@@ -16,6 +16,8 @@ export class ClosedRoutes {
   #reportedAt = new Map()
   /** @type {Map<string, RegExp>} the routes that have wildcards */
   #patterns = new Map()
+  /** @type {Set<string>} routes that match a pattern without its rule, as an exempt /health does /{slug}; the oldest first */
+  #exceptions = new Set()
 
   /**
    * @param {Incoming} incoming
@@ -30,7 +32,11 @@ export class ClosedRoutes {
       if (isNew && this.#patterns.size < MAX_PATTERNS) this.#patterns.set(route, expressionOf(route))
     }
     const now = performance.now()
-    for (const route of this.#routesOf(incoming)) {
+    if (failsClosed) this.#exceptions.delete(routeOf(incoming))
+    const routes = this.#routesOf(incoming)
+    if (!failsClosed && routes.length > 1) this.#exceptions.add(routes[0])
+    if (this.#exceptions.size > MAX_ROUTES) this.#exceptions.delete(this.#exceptions.keys().next().value ?? "")
+    for (const route of routes) {
       if (failsClosed) {
         this.#reportedAt.delete(route)
         this.#reportedAt.set(route, now)
@@ -49,6 +55,7 @@ export class ClosedRoutes {
   /** @param {Incoming} incoming */
   #routesOf(incoming) {
     const routes = [routeOf(incoming)]
+    if (this.#exceptions.has(routes[0])) return routes
     for (const [route, expression] of this.#patterns) if (expression.test(routes[0])) routes.push(route)
     return routes
   }
@@ -67,10 +74,10 @@ function expressionOf(route) {
 }
 
 /**
- * Many routers take /Login/ for /login, so another spelling must not open a route.
+ * Many routers take /Login/ for /login and HEAD for GET, so another spelling must not open a route.
  * @param {Pick<Incoming, "method" | "path">} incoming
  */
 function routeOf({ method, path }) {
   const segments = path.split("?", 1)[0].slice(0, MAX_ROUTE_LENGTH).toLowerCase().split("/")
-  return `${method} ${segments.filter(Boolean).join("/")}`
+  return `${method === "HEAD" ? "GET" : method} ${segments.filter(Boolean).join("/")}`
 }

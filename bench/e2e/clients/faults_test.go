@@ -62,6 +62,7 @@ const (
 const faultPolicy = `name: api
 attributes: { user: { application: true } }
 key: [user]
+exempt: [/reset/help.do/]
 rules:
   all:   { limits: 5/1h, outcomes: 200 }
   login: { match: /login/, limits: 1000/1h, failure_mode: deny }
@@ -245,13 +246,18 @@ func TestMiddlewareFollowsTheFailureModeOfEachRoute(t *testing.T) {
 				return limiter{l.runtime, l.kind, l.address + path}.status(t, b.addrs[0]+"?timeout=60", l.String()+onError, "on_error="+onError)
 			}
 			statusAt("/reset/1.do")
+			statusAt("/reset/help.do")
 			statusAt("/items/1")
 			b.locked(func() { b.hasOutage, b.callsLeft = true, 0 })
 			if got := statuses(); got != want {
 				t.Errorf("%s with on_error %s: in an outage, a page and a login got %v, want %v", l, onError, got, want)
 			}
+			reset := limiter{l.runtime, l.kind, l.address + "/reset/3.do"}
+			if got := reset.statusOf(t, "HEAD", b.addrs[0]+"?timeout=60", l.String()+onError, "on_error="+onError); got != want[1] {
+				t.Errorf("%s with on_error %s: in an outage, HEAD got %d, want %d as for GET", l, onError, got, want[1])
+			}
 			for path, want := range map[string]int{
-				"/LOGIN": want[1], "/login/": want[1], "/logins": want[0],
+				"/LOGIN": want[1], "/login/": want[1], "/logins": want[0], "/reset/help.do": want[0],
 				"/reset/2.do": want[1], "/reset/undo": want[0], "/reset/2/3.do": want[0], "/reset/2.do/help": want[0], "/items/2": want[0],
 			} {
 				if got := statusAt(path); got != want {

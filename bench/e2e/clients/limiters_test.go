@@ -27,8 +27,12 @@ func (l limiter) String() string { return l.runtime + " " + l.kind }
 
 // status sends a request for a key. The application creates the limiter once for each stintURL.
 func (l limiter) status(t *testing.T, stintURL, key, moreQuery string) int {
+	return l.statusOf(t, http.MethodGet, stintURL, key, moreQuery)
+}
+
+func (l limiter) statusOf(t *testing.T, method, stintURL, key, moreQuery string) int {
 	query := url.Values{"kind": {l.kind}, "url": {stintURL}, "key": {key}}
-	request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+l.address+"/?"+query.Encode()+"&"+moreQuery, nil)
+	request, _ := http.NewRequestWithContext(t.Context(), method, "http://"+l.address+"/?"+query.Encode()+"&"+moreQuery, nil)
 	request.Close = true
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {

@@ -31,6 +31,8 @@ class ClosedRoutes {
   #reportedAt = /* @__PURE__ */ new Map();
   /** @type {Map<string, RegExp>} the routes that have wildcards */
   #patterns = /* @__PURE__ */ new Map();
+  /** @type {Set<string>} routes that match a pattern without its rule, as an exempt /health does /{slug}; the oldest first */
+  #exceptions = /* @__PURE__ */ new Set();
   /**
    * @param {Incoming} incoming
    * @param {boolean} failsClosed
@@ -44,7 +46,11 @@ class ClosedRoutes {
       if (isNew && this.#patterns.size < MAX_PATTERNS) this.#patterns.set(route, expressionOf(route));
     }
     const now = performance.now();
-    for (const route of this.#routesOf(incoming)) {
+    if (failsClosed) this.#exceptions.delete(routeOf(incoming));
+    const routes = this.#routesOf(incoming);
+    if (!failsClosed && routes.length > 1) this.#exceptions.add(routes[0]);
+    if (this.#exceptions.size > MAX_ROUTES) this.#exceptions.delete(this.#exceptions.keys().next().value ?? "");
+    for (const route of routes) {
       if (failsClosed) {
         this.#reportedAt.delete(route);
         this.#reportedAt.set(route, now);
@@ -61,6 +67,7 @@ class ClosedRoutes {
   /** @param {Incoming} incoming */
   #routesOf(incoming) {
     const routes = [routeOf(incoming)];
+    if (this.#exceptions.has(routes[0])) return routes;
     for (const [route, expression] of this.#patterns) if (expression.test(routes[0])) routes.push(route);
     return routes;
   }
@@ -76,6 +83,6 @@ function expressionOf(route) {
 }
 function routeOf({ method, path }) {
   const segments = path.split("?", 1)[0].slice(0, MAX_ROUTE_LENGTH).toLowerCase().split("/");
-  return `${method} ${segments.filter(Boolean).join("/")}`;
+  return `${method === "HEAD" ? "GET" : method} ${segments.filter(Boolean).join("/")}`;
 }
 module.exports = { ...module.exports };

@@ -25,6 +25,8 @@ class ClosedRoutes:
     def __init__(self) -> None:
         self._reported_at: OrderedDict[str, float] = OrderedDict()  # the oldest first
         self._patterns: dict[str, re.Pattern[str]] = {}  # the routes that have wildcards
+        # The routes that match a pattern without its rule, as an exempt /health does /{slug}. The oldest is first.
+        self._exceptions: OrderedDict[str, None] = OrderedDict()
 
     def learn(self, request: Mapping[str, Any], fails_closed: bool, pattern: str) -> None:
         if not fails_closed and not self._reported_at:
@@ -34,7 +36,14 @@ class ClosedRoutes:
             if route not in self._patterns and len(self._patterns) < _MAX_PATTERNS:
                 self._patterns[route] = re.compile("[^/]+".join(map(re.escape, re.split(r"\{[^}]*\}", route))))
         now = time.monotonic()
-        for route in self._routes_of(request):
+        if fails_closed:
+            self._exceptions.pop(_route_of(request), None)
+        routes = self._routes_of(request)
+        if not fails_closed and len(routes) > 1:
+            self._exceptions[routes[0]] = None
+            if len(self._exceptions) > _MAX_ROUTES:
+                self._exceptions.popitem(last=False)
+        for route in routes:
             with contextlib.suppress(KeyError):  # another thread has removed it
                 if fails_closed:
                     self._reported_at[route] = now
@@ -50,10 +59,13 @@ class ClosedRoutes:
 
     def _routes_of(self, request: Mapping[str, Any]) -> list[str]:
         own = _route_of(request)
+        if own in self._exceptions:
+            return [own]
         return [own, *(route for route, expression in self._patterns.copy().items() if expression.fullmatch(own))]
 
 
 def _route_of(request: Mapping[str, Any]) -> str:
-    """Many routers take /Login/ for /login, so another spelling must not open a route."""
+    """Many routers take /Login/ for /login and HEAD for GET, so another spelling must not open a route."""
     segments = request["path"].partition("?")[0][:_MAX_ROUTE_LENGTH].lower().split("/")
-    return f"{request['method']} {'/'.join(filter(None, segments))}"
+    method = "GET" if request["method"] == "HEAD" else request["method"]
+    return f"{method} {'/'.join(filter(None, segments))}"
