@@ -27,15 +27,14 @@ comma = ,
 # The Compose plugin if it is installed, else the older standalone program.
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 
-# Every target compiles as the released binary is compiled, so they can share cached packages.
+# Every target compiles as the released binary is compiled, so they can share cached packages. That binary is
+# stripped, so the compiler need not write debug information.
 export CGO_ENABLED = 0
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 # Less garbage collection in the compiler shortens the first build. The output is the same, and so are the
 # settings under which tests run.
 LESS_GC = -toolexec 'env GOGC=1000 GOMEMLIMIT=1GiB'
 BUILD = $(GO) build $(LESS_GC)
-# These targets are a newcomer's first. Their binaries are stripped, so the compiler need not write debug information.
-build run test: GOFLAGS += -gcflags=all=-dwarf=false
 
 .PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference screenshots version docs manifest kubernetes release vulncheck bench bench-all image compose clean
 .PHONY: test-simulated test-unsimulated race-simulated race-compiled race-concurrent containers ledger soak openapi installs everything

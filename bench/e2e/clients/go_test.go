@@ -48,7 +48,7 @@ func TestGoGet(t *testing.T) { // not parallel, because it compiles
 	env := []string{
 		"GOPROXY=file://" + publishModule(t) + ",file://" + dependencies,
 		"GOMODCACHE=" + t.TempDir(),
-		"GOFLAGS=-modcacherw -trimpath",
+		"GOFLAGS=-modcacherw " + os.Getenv("GOFLAGS"), // the same flags share compiled packages
 		"GOSUMDB=off",
 		"GOWORK=off",
 	}
