@@ -178,7 +178,7 @@ func TestEncode(t *testing.T) {
 func TestDecodeEveryField(t *testing.T) {
 	all := wire.Decision{Allowed: true, By: "100/1m", Limit: 100, Remaining: 7, ResetMS: 1, RetryMS: 2, Via: "lease", Never: true, Repeat: true, Settled: new(true),
 		Receipt: "beef", Rule: "r", Current: 93, Shadow: []string{"a"}, Status: 429, Headers: map[string]string{"A": "b"}, Body: "no",
-		WaitedMS: 3, Queued: new(true), Paused: new(true), Error: "why"}
+		WaitedMS: 3, Queued: new(true), Paused: new(true), Error: "why", Unrecorded: true}
 	hasEachField(t, all)
 	var body bytes.Buffer
 	words := msgpack.NewEncoder(&body)
@@ -192,6 +192,9 @@ func TestDecodeEveryField(t *testing.T) {
 	k := callOf(t, 1)
 	if _, err := readResponse(body.Bytes(), []*call{k}); err != nil || !reflect.DeepEqual(k.decisions[0], want) {
 		t.Errorf("readResponse() = %+v, %v; want %+v", k.decisions[0], err, want)
+	}
+	if k.items[0].isInUsage {
+		t.Error("an unrecorded check counts as being in the usage")
 	}
 }
 
