@@ -94,6 +94,6 @@ func (t *trial) stopIfDenialIsIgnored(r request, o *observation) {
 }
 
 func (t *trial) explainStop() {
-	t.say(unknown, "no further "+t.request.method+" is sent, because one has reached the application although Stint was to deny it",
+	t.say(unknown, "no further "+t.request.method+" is sent, because one seems to have reached the application although Stint was to deny it",
 		"Make your gateway stop denied requests, and verify again.")
 }
