@@ -6,7 +6,8 @@ import { addressKey, parseAddress, prefixOf } from "./keys.mjs"
 /** @typedef {import("./admission.mjs").Incoming} Incoming */
 /**
  * @typedef {{ trusted_proxies?: string[], trusted_hops?: number, proxy_headers?: string[], ipv6_prefix: number,
- *   keys?: string[][], reads_headers?: string[], reads_query?: boolean, fails_closed?: boolean }} Described
+ *   keys?: string[][], reads_headers?: string[], reads_query?: boolean, fails_closed?: boolean,
+ *   marks_verdicts?: boolean }} Described
  *   the field `callers` of a verdict
  */
 

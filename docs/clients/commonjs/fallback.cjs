@@ -65,8 +65,9 @@ class Fallback {
   /** @param {Verdict} verdict */
   noteCallers(verdict) {
     if (!verdict.callers) return;
-    if (verdict.callers.fails_closed && this.#allowsInOutage && this.#cluster.hasOnError) {
-      this.#cluster.warnOnce("a policy has failure_mode: deny, but the middleware allows requests while no node responds: to follow the policy, give the client no onError");
+    const { hasOnError } = this.#cluster;
+    if (verdict.callers.fails_closed && this.#allowsInOutage && (hasOnError || !verdict.callers.marks_verdicts)) {
+      this.#cluster.warnOnce(`a policy has failure_mode: deny, but the middleware allows requests while no node responds: to follow the policy, ${hasOnError ? "give the client no onError" : "upgrade the nodes"}`);
     }
     this.#callers = new import_callers.Callers(verdict.callers);
     this.#refreshAt = performance.now() + REFRESH_AFTER;

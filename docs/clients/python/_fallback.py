@@ -42,10 +42,11 @@ class Fallback:
 
     def note_callers(self, answer: Decision) -> None:
         if described := answer.pop("callers", None):
-            if described.get("fails_closed") and self._allows_in_outage and self._cluster.has_on_error:
+            has_on_error = self._cluster.has_on_error
+            if described.get("fails_closed") and self._allows_in_outage and (has_on_error or not described.get("marks_verdicts")):
                 self._cluster.warn_once(
                     "a policy has failure_mode: deny, but the middleware allows requests while no node responds: "
-                    "to follow the policy, give the client no on_error"
+                    f"to follow the policy, {'give the client no on_error' if has_on_error else 'upgrade the nodes'}"
                 )
             self._callers = Callers(described)
             self._refresh_at = time.monotonic() + _REFRESH_SECONDS

@@ -46,7 +46,8 @@ class WarningsTest(unittest.TestCase):
 
     def test_a_policy_that_fails_closed(self) -> None:
         def respond(request: dict[str, Any]) -> bytes:
-            callers = {"ipv6_prefix": 64, "fails_closed": fails_closed} if "(callers)" in request["headers"] else None
+            described = {"ipv6_prefix": 64, "fails_closed": fails_closed, "marks_verdicts": fails_closed}
+            callers = described if "(callers)" in request["headers"] else None
             return response(json.dumps({"verdicts": [{"allowed": True, "callers": callers}]}).encode())
 
         cases: list[Any] = [
@@ -56,6 +57,11 @@ class WarningsTest(unittest.TestCase):
         for fails_closed, on_error, fallback, warns in cases:
             client = stint.Client(FakeNode(self, respond).address, on_error=on_error, timeout=PATIENCE)
             self.assertEqual("failure_mode: deny" in self.warnings_of(client, {}, fallback=fallback), warns, (on_error, fallback))
+
+    def test_a_node_that_does_not_say_which_routes_fail_closed(self) -> None:
+        verdict = {"allowed": True, "callers": {"ipv6_prefix": 64, "fails_closed": True}}
+        node = FakeNode(self, lambda _: response(json.dumps({"verdicts": [verdict]}).encode()))
+        self.assertIn("upgrade the nodes", self.warnings_of(stint.Client(node.address, timeout=PATIENCE), {}))
 
     def test_a_key_prefix_does_not_apply_to_policies(self) -> None:
         cases: list[Any] = [("?key_prefix=shop", None, True), ("?key_prefix=shop", "5/1m", False), ("", None, False)]

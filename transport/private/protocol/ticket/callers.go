@@ -34,6 +34,8 @@ type Callers struct {
 
 	// FailsClosed says that a rule has failure_mode: deny.
 	FailsClosed bool `json:"fails_closed,omitempty"`
+	// MarksVerdicts says that the verdicts under those rules have FailsClosed too. Those of release 0.9.0 do not.
+	MarksVerdicts bool `json:"marks_verdicts,omitempty"`
 }
 
 // callersFor returns nil unless the request asks for them.
@@ -61,6 +63,7 @@ func callersOf(policies []*policy.Policy) *Callers {
 			chosen = own
 		}
 	}
+	c.MarksVerdicts = c.FailsClosed
 	slices.Sort(c.ReadsHeaders)
 	c.ReadsHeaders = slices.Compact(c.ReadsHeaders)
 	c.setClientIP(chosen.Identity())
