@@ -28,7 +28,7 @@ end)
 
 core.register_action("ask-stint", { "http-req" }, function(txn)
 	-- With abortonclose, HAProxy ends this action when the client leaves, but goes on with the request.
-	txn:set_var("txn.stint_aborted", true)
+	txn:set_var("txn.check_aborted", true)
 	if txn.f:req_fhdr_cnt() > max_headers or #txn.sf:req_hdrs() + #txn.sf:pathq() > max_bytes then
 		return txn:done(txn:reply{ status = 431 })
 	end
@@ -54,7 +54,7 @@ core.register_action("ask-stint", { "http-req" }, function(txn)
 	end
 	-- dst routes the check to the `listen stint` section. The host in the URL is not resolved.
 	local answer = core.httpclient():get{ url = "http://stint/v1/auth?size=" .. size, dst = "abns@stint", headers = headers }
-	txn:set_var("txn.stint_aborted", false)
+	txn:set_var("txn.check_aborted", false)
 	if answer.status == 0 or answer.headers["no-stint"] then
 		txn:set_var("txn.no_stint", true)
 	elseif answer.status < 300 then
