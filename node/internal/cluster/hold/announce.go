@@ -81,6 +81,12 @@ func (m *Machine) onHolderInfo(from Peer, info *HolderInfo) {
 		m.announceTo(i, from.Name)
 		return
 	}
+	switch {
+	case from.StartID == info.Hold.StartID && from.Name == info.Hold.Holder:
+		p.replicaEpoch = info.Hold.Epoch
+	case p.replicaEpoch == info.Hold.Epoch:
+		return // the sender may not have learned yet that the replica has moved
+	}
 	m.markOrphaned(i, info.Replica)
 	if info.Replica != "" && info.Replica != p.replica && !p.holding() {
 		p.replica = info.Replica

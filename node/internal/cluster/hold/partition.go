@@ -18,7 +18,9 @@ type partition struct {
 	// it is refused, and a claim must go above it.
 	floor   uint64
 	replica string // the holder's complete replica, as far as this node knows
-	unheld  bool   // a serving member has replied that it knows no holder
+	// replicaEpoch is the epoch of the last hold whose holder has announced its replica to this node.
+	replicaEpoch uint64
+	unheld       bool // a serving member has replied that it knows no holder
 
 	holder        // StateHeld, StateFrozen
 	replicaState  // StateReplica, StateReturning
