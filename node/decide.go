@@ -41,6 +41,8 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 	}
 	a.Code = peer.TryAgain
 	switch rt.kind {
+	case hold.RouteWait:
+		n.reportWaitingCheck(int(e.Partition), rt)
 	case hold.RouteForward:
 		// If this node has just queried the other members and its route still leads to the holder,
 		// the holder is alive and this node can relay.
@@ -59,6 +61,14 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 		if rt.fallback == nil || e.HolderSilent {
 			n.queue.checkFailed(int(e.Partition), rt.epoch)
 		}
+	}
+}
+
+// reportWaitingCheck tells the loop that a check waits for a partition that this node holds. After a stall,
+// the partition's round then goes before those for which no check waits.
+func (n *Node) reportWaitingCheck(partition int, rt *route) {
+	if rt.holderName == n.cfg.Name {
+		n.queue.checkFailed(partition, rt.epoch)
 	}
 }
 

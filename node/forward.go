@@ -153,6 +153,8 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 	case f.movedTo != nil:
 		f.sendTo(f.movedTo, toHolder)
 		f.movedTo = nil
+	case rt.kind == hold.RouteWait:
+		n.reportWaitingCheck(f.partition, rt)
 	case rt.kind == hold.RouteRelay:
 		f.sendTo(rt.fallback, toRelay)
 	case rt.kind == hold.RouteFailover:

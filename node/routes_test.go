@@ -115,3 +115,26 @@ func TestAllRoutesDecideTheSame(t *testing.T) {
 		}
 	})
 }
+
+// After a stall, a holder may need a round for hundreds of partitions. Those with a waiting check go first.
+func TestAHolderReportsAWaitingCheckToItsLoop(t *testing.T) {
+	inSimOfThree(t, func(s *sim, a, b, _ *simNode) {
+		key := s.keyHeldBy(a, "user")
+		p := s.hasher.Key([]byte(key)).Partition(ring.Partitions)
+		for _, entry := range []*simNode{a, b} {
+			a.callInLoop(forever, func(lp *loop) {
+				waiting := *lp.routes[p].Load()
+				waiting.kind = hold.RouteWait
+				lp.routes[p].Store(&waiting)
+				lp.cfg.afterStep = func(e hold.Event, _ []hold.Effect) {
+					if failed, ok := e.(hold.CheckFailed); ok && failed.Partition == p {
+						lp.updateRoute(p)
+					}
+				}
+			})
+			if d := s.request(entry, check(key, 1, limit(s.t, "9/1h")))[0]; !d.Allowed {
+				s.errorf("check at %s: %+v, want it allowed", entry.name, d)
+			}
+		}
+	})
+}

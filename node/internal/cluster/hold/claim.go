@@ -72,6 +72,8 @@ func (m *Machine) checkFailed(e CheckFailed) {
 		return
 	}
 	switch {
+	case p.needsRound: // the check must not wait for the rounds of all other partitions
+		m.startClaim(e.Partition)
 	case p.holding() || p.claim != nil:
 	case p.hold.Known() && p.hold.StartID == m.self.StartID:
 	case p.hold.Known() && e.Epoch != 0 && e.Epoch < p.hold.Epoch: // the check went to an earlier holder

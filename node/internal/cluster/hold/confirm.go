@@ -15,23 +15,18 @@ package hold
 // member that reaches it.
 
 // confirm sends a Confirm for the partitions of which this node is unsure, unless one is in flight.
-// If gossip does not list the current run of a voter, it starts a round for each partition instead.
+// Without a voter it starts rounds instead, which are won at once.
 func (m *Machine) confirm() {
 	if m.confirming != nil || m.deaf || m.now < m.confirmAt {
 		return
 	}
 	c := m.newClaim(Hold{firstEpoch, m.self.StartID, m.self.Name}, "")
 	msg := &Confirm{Round: c.round}
-	rounds := len(c.voters) == 0
-	for k := range c.voters {
-		member := m.peers.byName[c.voters[k].name]
-		rounds = rounds || member.Unlisted || !member.inGossip
-	}
 	for i := range m.index.holding.all {
 		p := &m.partitions[i]
 		switch {
 		case !p.unsure || p.needsRound:
-		case rounds:
+		case len(c.voters) == 0:
 			m.requireRound(i)
 		default:
 			msg.Holds = append(msg.Holds, ConfirmedHold{PartitionID(i), p.hold.Epoch})

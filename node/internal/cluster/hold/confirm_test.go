@@ -9,7 +9,7 @@ import (
 )
 
 // A node that is short of CPU pauses repeatedly. A pause must cost only one request to each member,
-// and no new epoch.
+// and no new epoch. That also holds while gossip does not list all members, as after a network partition.
 func TestPauseCostsOneRequestPerMember(t *testing.T) {
 	const others = 23
 	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
@@ -18,7 +18,7 @@ func TestPauseCostsOneRequestPerMember(t *testing.T) {
 	m.Step(now, hold.Tick{})
 	m.Step(now, view)
 	for i := range others {
-		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true})
+		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true, Unlisted: i%2 == 0})
 	}
 	m.Step(now, view)
 	before, _ := m.Hold(0)

@@ -43,7 +43,7 @@ type Peer struct {
 	Leaving bool // it is in no ring any more
 	Serving bool // it has started, and may hold partitions
 	// Unlisted: this run is known only from its messages, because gossip does not list it yet. The two
-	// nodes exchange pings instead of Heartbeat and Confirm, and announce all holds once a second.
+	// nodes exchange pings instead of heartbeats, and announce all holds once a second.
 	Unlisted bool
 	Zone     string
 }
@@ -69,8 +69,8 @@ type Unreachable struct {
 	StartID uint64
 }
 
-// CheckFailed reports that this node could not deliver a check to the holder. Package node repeats
-// it until the check is decided.
+// CheckFailed reports that this node could not deliver a check to the holder, or cannot decide it
+// under its own hold. Package node repeats it until the check is decided.
 type CheckFailed struct {
 	Partition int
 	// Epoch is that of the holder that was tried, directly or through a relay; 0: there was none.
