@@ -217,9 +217,8 @@ func TestCapacityIsCounted(t *testing.T) {
 							p.Refund(now, []LimitRequest{w}, 1, out.Receipt, &out)
 						}
 					}
-					// reserve counts entries for a moment before it refuses them
-					if n := p.table.Stats().Entries; n > maxEntries+2*parts {
-						t.Errorf("Stats().Entries = %d, want at most the maximum plus brief reservations", n)
+					if n := p.table.Stats().Entries; n > maxEntries {
+						t.Errorf("Stats().Entries = %d, want at most %d", n, maxEntries)
 					}
 				}
 				for _, w := range waiting {

@@ -125,13 +125,18 @@ func (t *Table) Stats() Stats {
 	}
 }
 
-// reserve reserves capacity for all of k entries or for none, and reports which.
+// reserve reserves capacity for all of k entries or for none, and reports which. A refused reservation
+// must not count even briefly, or other partitions would take the table for full.
 func (t *Table) reserve(k int) bool {
-	if t.entries.Add(int64(k)) <= t.maxEntries.Load() {
-		return true
+	for {
+		entries := t.entries.Load()
+		if entries+int64(k) > t.maxEntries.Load() {
+			return false
+		}
+		if t.entries.CompareAndSwap(entries, entries+int64(k)) {
+			return true
+		}
 	}
-	t.entries.Add(-int64(k))
-	return false
 }
 
 // release frees the capacity of k entries.
