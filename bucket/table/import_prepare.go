@@ -209,11 +209,12 @@ func (p *Partition) finishPrepared(pr *Prepared, added int) {
 	p.mayHavePauses = p.mayHavePauses || (added > 0 && pr.full && pr.hasPause()) // applyEntry notes those of changes
 	d := added - pr.reserved
 	p.preparedCount--
-	if p.preparedCount == 0 {
-		d -= p.freedWhilePrepared
-		p.freedWhilePrepared = 0
+	freed := p.freedWhilePrepared
+	if p.preparedCount > 0 {
+		freed = min(freed, max(d, 0)) // pr has used this much, and another Prepared may rely on the rest
 	}
-	p.table.entries.Add(int64(d))
+	p.freedWhilePrepared -= freed
+	p.table.entries.Add(int64(d - freed))
 }
 
 // release frees the capacity of k entries. While a Prepared is outstanding that is deferred,

@@ -154,6 +154,26 @@ func TestEntriesOfAPartitionAreBounded(t *testing.T) {
 	allowed(t, p, noon+2*hour, 1, more)
 }
 
+// An import may rely on the capacity of entries that are dropped before it is stored.
+func TestReusedCapacityCountsOnceWhileAnotherImportWaits(t *testing.T) {
+	tab := openTable(2, 2)
+	p := tab.Partition(0)
+	allowed(t, p, noon, 1, request(sliding(2, time.Minute), "a"))
+	allowed(t, p, noon, 1, request(sliding(2, time.Minute), "b"))
+	p.SetState(Closed, 1)
+	same := prepare(t, p, noon, p.Snapshot(noon, true))
+	waiting := prepare(t, p, noon, tab.Partition(1).Snapshot(noon, true))
+	p.Clear()
+	p.Replace(same)
+	if n := tab.Stats().Entries; n != 2 {
+		t.Errorf("while an import waits, Stats().Entries = %d, want 2", n)
+	}
+	waiting.Discard()
+	if n := tab.Stats().Entries; n != 2 {
+		t.Errorf("Stats().Entries = %d, want 2", n)
+	}
+}
+
 // Whatever happens, the table counts the entries that there are, and never has more than it may.
 func TestCapacityIsCounted(t *testing.T) {
 	const parts, maxEntries = 4, 60
