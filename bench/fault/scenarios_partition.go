@@ -107,7 +107,9 @@ func split(s *Harness, d time.Duration, share bool) {
 	s.awaitHolders(healed, within)
 	merged := s.Load.Now()
 	s.later(func() { s.row.Bounds.Under = max(1, s.Load.InFlight(cutting, cut)) })
-	if !share {
+	if share {
+		_ = s.expectWithin("whole limits again", healed, within, s.haveAllMembers)
+	} else {
 		s.row.Bounds.OverLimits = 1 // there are two sides
 		keys := s.Keys
 		s.later(func() {

@@ -260,26 +260,29 @@ func (s *Harness) settle() {
 // network partition, and admit less with on_split share or deny.
 func (s *Harness) awaitAllMembers() {
 	s.Step("until no member is missing")
-	try.To(s.within(proc.StartTimeout, func() error {
-		for _, n := range s.cluster.Running() {
-			metrics, err := n.Metrics(s.ctx)
-			if err != nil {
-				return err
-			}
-			// The metric has the number of reachable members and the number of all members. They
-			// are equal if none is missing.
-			values := map[float64]bool{}
-			for name, v := range metrics {
-				if strings.HasPrefix(name, "stint_split_members{") {
-					values[v] = true
-				}
-			}
-			if len(values) != 1 {
-				return fmt.Errorf("%s misses members", n.Name)
+	try.To(s.within(proc.StartTimeout, s.haveAllMembers))
+}
+
+// haveAllMembers returns an error if a node misses a member, or has not merged its counters yet.
+func (s *Harness) haveAllMembers() error {
+	for _, n := range s.cluster.Running() {
+		metrics, err := n.Metrics(s.ctx)
+		if err != nil {
+			return err
+		}
+		// The metric has the number of reachable members and the number of all members. They
+		// are equal if none is missing.
+		values := map[float64]bool{}
+		for name, v := range metrics {
+			if strings.HasPrefix(name, "stint_split_members{") {
+				values[v] = true
 			}
 		}
-		return nil
-	}))
+		if len(values) != 1 {
+			return fmt.Errorf("%s misses members", n.Name)
+		}
+	}
+	return nil
 }
 
 func seconds(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', 1, 64) + " s" }
