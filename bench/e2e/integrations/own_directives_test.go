@@ -4,8 +4,10 @@ package integrations
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
@@ -29,6 +31,12 @@ func TestNginxWithOwnDirectives(t *testing.T) {
 	const zones = `limit_req_zone $http_x_absent zone=own:1m rate=1r/m;
 		limit_req_zone $binary_remote_addr zone=inherited:1m rate=1r/m;
 		limit_req zone=inherited;`
+	failing := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		time.Sleep(20 * time.Millisecond) // outlasts the inherited time for retries
+		panic(http.ErrAbortHandler)
+	}))
+	defer failing.Close()
+	firstNodeFails := replaceOnce(t, recipe, "127.0.0.1:7070 fail_timeout=10s", failing.Listener.Addr().String()+" max_fails=0")
 	for name, c := range map[string]struct{ site, want string }{
 		"try_files":               {redirect("try_files /absent /app;"), limitedToThree},
 		"two redirects":           {redirect("try_files /absent /b; } location /b {" + checks + "try_files /absent /app;"), limitedToThree},
@@ -38,6 +46,8 @@ func TestNginxWithOwnDirectives(t *testing.T) {
 		"an allowed address":      {add(recipe, server, "satisfy any; allow 127.0.0.1; deny all;"), limitedToThree},
 		"a denied address":        {add(recipe, server, "satisfy any; deny all;"), "403: 403: 403: 403:"},
 		"an inherited limit_req":  {zones + add(recipe, root, "limit_req zone=own;"), limitedToThree},
+		"inherited tries":         {"proxy_next_upstream_tries 1;" + firstNodeFails, limitedToThree},
+		"an inherited retry time": {"proxy_next_upstream_timeout 1ms;" + firstNodeFails, limitedToThree},
 	} {
 		t.Run(name, func(t *testing.T) {
 			program := prereq.Program(t, "nginx", "/usr/sbin/nginx")
