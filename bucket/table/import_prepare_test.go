@@ -174,6 +174,25 @@ func TestReusedCapacityCountsOnceWhileAnotherImportWaits(t *testing.T) {
 	}
 }
 
+func TestFreedCapacityIsKeptForTheImportThatReliesOnIt(t *testing.T) {
+	tab := openTable(2, 2)
+	p := tab.Partition(0)
+	allowed(t, p, noon, 1, request(sliding(2, time.Minute), "a"))
+	allowed(t, p, noon, 1, request(sliding(2, time.Minute), "b"))
+	p.SetState(Closed, 1)
+	same := prepare(t, p, noon, p.Snapshot(noon, true))
+	empty := prepare(t, p, noon, tab.Partition(1).Snapshot(noon, true))
+	p.Clear()
+	empty.Discard()
+	if n := tab.Stats().Entries; n != 2 {
+		t.Errorf("while the import waits, Stats().Entries = %d, want 2", n)
+	}
+	same.Discard()
+	if n := tab.Stats().Entries; n != 0 {
+		t.Errorf("Stats().Entries = %d, want 0", n)
+	}
+}
+
 // Whatever happens, the table counts the entries that there are, and never has more than it may.
 func TestCapacityIsCounted(t *testing.T) {
 	const parts, maxEntries = 4, 60

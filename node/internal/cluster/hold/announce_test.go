@@ -15,7 +15,8 @@ func TestHoldHashIsStable(t *testing.T) {
 // A member corrects an outdated hold with the replica that it knows, which may be outdated too.
 func TestOnlyTheHolderChangesTheReplicaThatItHasAnnounced(t *testing.T) {
 	m := New(Config{Name: "a", StartID: 1, Partitions: 1, Timers: Patience(1)})
-	members := []Peer{{Name: "b", StartID: 2, Serving: true}, {Name: "c", StartID: 3, Serving: true}, {Name: "d", StartID: 4, Serving: true}}
+	// Two nodes that start at the same instant may have the same start ID.
+	members := []Peer{{Name: "b", StartID: 2, Serving: true}, {Name: "c", StartID: 2, Serving: true}, {Name: "d", StartID: 4, Serving: true}}
 	b, c := members[0], members[1]
 	m.Step(time.Hour, ViewChanged{Home: func(int) string { return "b" }, MayHold: true, Members: members})
 	for _, step := range []struct {
