@@ -154,35 +154,35 @@ func TestEntriesOfAPartitionAreBounded(t *testing.T) {
 	allowed(t, p, noon+2*hour, 1, more)
 }
 
-// An import may rely on the capacity of entries that are dropped before it is stored.
-func TestReusedCapacityCountsOnceWhileAnotherImportWaits(t *testing.T) {
-	tab := openTable(2, 2)
+// clearUnderTwoImports fills a table with two entries, prepares an import of the same entries and an empty one,
+// and drops the entries. The first import relies on their capacity.
+func clearUnderTwoImports(t *testing.T) (tab *Table, same, empty *Prepared) {
+	t.Helper()
+	tab = openTable(2, 2)
 	p := tab.Partition(0)
 	allowed(t, p, noon, 1, request(sliding(2, time.Minute), "a"))
 	allowed(t, p, noon, 1, request(sliding(2, time.Minute), "b"))
 	p.SetState(Closed, 1)
-	same := prepare(t, p, noon, p.Snapshot(noon, true))
-	waiting := prepare(t, p, noon, tab.Partition(1).Snapshot(noon, true))
+	same = prepare(t, p, noon, p.Snapshot(noon, true))
+	empty = prepare(t, p, noon, tab.Partition(1).Snapshot(noon, true))
 	p.Clear()
-	p.Replace(same)
+	return tab, same, empty
+}
+
+func TestReusedCapacityCountsOnceWhileAnotherImportWaits(t *testing.T) {
+	tab, same, empty := clearUnderTwoImports(t)
+	tab.Partition(0).Replace(same)
 	if n := tab.Stats().Entries; n != 2 {
 		t.Errorf("while an import waits, Stats().Entries = %d, want 2", n)
 	}
-	waiting.Discard()
+	empty.Discard()
 	if n := tab.Stats().Entries; n != 2 {
 		t.Errorf("Stats().Entries = %d, want 2", n)
 	}
 }
 
 func TestFreedCapacityIsKeptForTheImportThatReliesOnIt(t *testing.T) {
-	tab := openTable(2, 2)
-	p := tab.Partition(0)
-	allowed(t, p, noon, 1, request(sliding(2, time.Minute), "a"))
-	allowed(t, p, noon, 1, request(sliding(2, time.Minute), "b"))
-	p.SetState(Closed, 1)
-	same := prepare(t, p, noon, p.Snapshot(noon, true))
-	empty := prepare(t, p, noon, tab.Partition(1).Snapshot(noon, true))
-	p.Clear()
+	tab, same, empty := clearUnderTwoImports(t)
 	empty.Discard()
 	if n := tab.Stats().Entries; n != 2 {
 		t.Errorf("while the import waits, Stats().Entries = %d, want 2", n)
