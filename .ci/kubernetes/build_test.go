@@ -12,7 +12,7 @@ import (
 )
 
 // releasedCommit is the release that the tests upgrade from, and roll back to.
-const releasedCommit = "c3398d46"
+const releasedCommit = "2fbc6eb8"
 
 // The charts, as the container sees them, and the images on its nodes.
 const (

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// tooOld is 0.8.0, the latest release that has no peer protocol in common with this one.
-	tooOld = "4bc29363"
-	// intermediate is 0.9.0, which admits both.
-	intermediate = "c3398d46"
+	// tooOld is 0.9.0, the latest release that has no peer protocol in common with this one.
+	tooOld = "c3398d46"
+	// intermediate is 0.10.0, which admits both.
+	intermediate = "2fbc6eb8"
 )
 
 // One node of three gets a binary that skips a release. It stays unready and says why, the others say so
@@ -27,7 +27,7 @@ const (
 func TestANodeThatSkipsAReleaseIsRefused(t *testing.T) {
 	old, previous := binaryOf(t, tooOld), binaryOf(t, intermediate)
 	advice := map[string]string{
-		kit.Binary: "upgrade all older nodes to 0.9.0 first",
+		kit.Binary: "upgrade all older nodes to 0.10.0 first",
 		old:        "upgrade all nodes to an intermediate release first",
 	}
 	for name, x := range map[string]struct{ cluster, second, joiner string }{

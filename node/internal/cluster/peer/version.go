@@ -5,8 +5,8 @@ import "fmt"
 // Versions of the peer protocol, which covers batches, control messages and queries.
 //
 //	version  what a member understands
-//	15       everything that release 0.9.0 sends
-//	16       everything that release 0.10.0 sends: selective heartbeats and alarms
+//	16       everything that release 0.10.0 sends
+//	17       everything that release 0.11.0 sends
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -17,11 +17,11 @@ import "fmt"
 //
 // Each release needs a version of its own, even if no message has changed.
 const (
-	oldestWire = 15
-	newestWire = 16
+	oldestWire = 16
+	newestWire = 17
 
 	// oldestRelease is the oldest release that this one works with.
-	oldestRelease = "0.9.0"
+	oldestRelease = "0.10.0"
 )
 
 // WireNeighbors is the first version in which the members of a large cluster watch only their neighbors.
