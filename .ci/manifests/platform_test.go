@@ -100,7 +100,7 @@ func TestGracePeriod(t *testing.T) {
 
 // With --reuse-values, the values that a released chart lacks have no defaults.
 func TestDefaultsOfTheReleasedChartGiveTheSameObjects(t *testing.T) {
-	for _, version := range []string{"0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"} {
+	for _, version := range []string{"0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"} {
 		t.Run(version, func(t *testing.T) { testDefaultsOf(t, version) })
 	}
 }

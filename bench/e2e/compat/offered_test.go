@@ -54,7 +54,7 @@ func TestOfferedBefore(t *testing.T) {
 }
 
 // releases are the released commits, oldest first.
-var releases = []string{"4617e0e", "36f5374", "cdada140", "9ba4bdf0", "add7aed7", "3430809e", "bf2cc478", "4bc29363", "c3398d46"}
+var releases = []string{"4617e0e", "36f5374", "cdada140", "9ba4bdf0", "add7aed7", "3430809e", "bf2cc478", "4bc29363", "c3398d46", "2fbc6eb8"}
 
 // withdrawn lists what one release offered and a later release dropped.
 var withdrawn = map[string]bool{
