@@ -10,9 +10,9 @@ type Rules struct {
 	Push int64 `json:"push,omitempty"`
 	// Code has the rules that programs apply themselves.
 	Code []CodeRule `json:"code,omitempty"`
-	// Missing has the members that have not responded, and Older those whose release cannot.
+	// Missing has the members that have not responded.
 	Missing []string `json:"missing,omitempty"`
-	Older   []string `json:"older,omitempty"`
+	Older   []string `json:"older,omitempty"` // released, but no longer set
 }
 
 // PolicyRules is the report of one policy.

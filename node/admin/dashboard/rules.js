@@ -31,7 +31,6 @@ function drawRules(report) {
     rules.length > MAX_RULE_ROWS ? `Showing ${MAX_RULE_ROWS} of ${rules.length} rules.` : "",
     ...policies.flatMap(policy => policyNotes(policy, report.push)),
     leftOut(report?.missing, "no response"),
-    leftOut(report?.older, "release 0.9.0 cannot report on rules"),
   ].filter(Boolean).map(note));
 }
 

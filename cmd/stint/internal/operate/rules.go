@@ -76,7 +76,6 @@ func writeRules(r *adminapi.Rules, w io.Writer) error {
 		}
 	}
 	writeLeftOut(w, "no response", r.Missing)
-	writeLeftOut(w, "release 0.9.0 cannot report on rules", r.Older)
 	return nil
 }
 

@@ -64,7 +64,7 @@ func TestDecide(t *testing.T) {
 		"a cluster after a load test":       {newcomer(long), cluster(brief(65535)), Prevails, Pending},
 		"a cluster with a tenth of it":      {newcomer(brief(50)), cluster(brief(5)), Foreign, Pending},
 		"a cluster that has served long":    {newcomer(Service{Long, 65535}), cluster(long), Foreign, Pending},
-		"a cluster of 0.9.0":                {newcomer(long), cluster(Service{}), Foreign, Pending},
+		"one that reads its history":        {newcomer(long), cluster(Service{}), Foreign, Pending},
 		"a load test beside a cluster":      {newcomer(brief(65535)).with(later), cluster(brief(30)), Foreign, Pending},
 		"long service beside a cluster":     {newcomer(long).with(later), cluster(brief(30)), Prevails, Pending},
 		"two standalone nodes":              {newcomer(brief(50)), standalone, Belongs, Belongs},

@@ -20,7 +20,7 @@ const (
 type Tenure uint8
 
 const (
-	Unknown Tenure = iota // the node is reading its history, or runs release 0.9.0
+	Unknown Tenure = iota // the node is reading its history
 	Brief
 	Long
 )

@@ -40,16 +40,13 @@ const ownFilesTimeout = 2 * time.Second
 // OwnPolicies returns the policies of this node's own files.
 func (s *Manager) OwnPolicies() []*policy.Policy { return s.policies.Local() }
 
-// seenFiles returns overrides.Lineage.SeenFiles, or nil if a member does not tell which files it has.
+// seenFiles returns overrides.Lineage.SeenFiles. A member that does not respond adds no files.
 func (s *Manager) seenFiles(ctx context.Context, pushed string) []string {
 	ctx, cancel := context.WithTimeout(ctx, ownFilesTimeout)
 	defer cancel()
 	sums := []string{pushed, s.policies.OwnSum()}
-	responses, errs := peerjson.QueryAll[trialResponse](ctx, s.query, s.LivePeers(), peer.QueryTrial, trial{}, maxTrialValues)
-	for i, r := range responses {
-		if errs[i] == nil && r.OwnSum == "" {
-			return nil
-		}
+	responses, _ := peerjson.QueryAll[trialResponse](ctx, s.query, s.LivePeers(), peer.QueryTrial, trial{}, maxTrialValues)
+	for _, r := range responses {
 		sums = append(sums, cmp.Or(r.OwnSum, pushed))
 	}
 	slices.Sort(sums)

@@ -57,7 +57,7 @@ type trialResponse struct {
 	Rejection string `json:"no,omitempty"`
 	// Regions is Regions.Settings, or empty if the member is not joined with other regions.
 	Regions string `json:"regions,omitempty"`
-	// OwnSum identifies the member's own files. Release 0.9.0 omits it.
+	// OwnSum identifies the member's own files.
 	OwnSum string `json:"own_sum,omitempty"`
 }
 

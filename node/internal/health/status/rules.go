@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
@@ -43,14 +42,11 @@ func (s *Reporter) Rules(ctx context.Context) adminapi.Rules {
 	rules := adminapi.Rules{Policies: []adminapi.PolicyRules{}, Push: s.Policies.Running().Push}
 	reports := map[string]rulesReport{}
 	for i, name := range others {
-		switch {
-		case errors.Is(errs[i], peer.ErrRefused): // it does not know the query
-			rules.Older = append(rules.Older, name)
-		case errs[i] != nil:
+		if errs[i] != nil {
 			rules.Missing = append(rules.Missing, name)
-		default:
-			reports[name] = responses[i]
+			continue
 		}
+		reports[name] = responses[i]
 	}
 	for _, m := range s.Node.Stats().Missing {
 		if !slices.Contains(others, m.Name) { // gossip has declared it dead, so it was not asked
