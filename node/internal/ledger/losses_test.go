@@ -112,6 +112,34 @@ func (b *business) spend(hits int64) {
 	b.owed[inJanuary("ann")] += hits
 }
 
+// Only the runs and the readings in lago.db show that Stint has lost something. One job stores them, and the other needs them.
+func TestTheGuidesJobSharesItsRunsWithTheReleasedJob(t *testing.T) {
+	for name, isUpgrade := range map[string]bool{"upgrade": true, "rollback": false} {
+		t.Run(name, func(t *testing.T) {
+			x := newBiller(t, 0)
+			before, after := jobOf(t, release0100), x.script
+			if !isUpgrade {
+				before, after = after, before
+			}
+			runBusiness(t, byHeader, []*biller{x}, func(b *business) {
+				x.script = before
+				b.onDay(time.January, func() {
+					b.signUp("ann")
+					b.chat(2)
+					b.bill()
+				})
+				b.loseDisks()
+				x.script = after
+				b.soon(func() {
+					b.chat(1)
+					b.bill(hasLost)
+					b.expectJob(succeeds, "kept: 25550 hits under spend")
+				})
+			})
+		})
+	}
+}
+
 func TestTheGuidesJobSendsWhatIsNewAfterALostDisk(t *testing.T) {
 	withBilledHour(t, func(b *business) {
 		findDisks := b.copyDisks()

@@ -126,7 +126,7 @@ func (x *biller) loseResponses() {
 	})
 }
 
-const release080, release090 = "4bc29363", "c3398d46"
+const release080, release090, release0100 = "4bc29363", "c3398d46", "2fbc6eb8"
 
 // jobOf returns the path of a released commit's script.
 func jobOf(t *testing.T, commit string) string {
@@ -141,7 +141,7 @@ func jobOf(t *testing.T, commit string) string {
 
 // Each job takes over from the other, after a run that has succeeded and after one whose last response was lost.
 func TestTheGuidesJobSharesItsStateWithReleasedJobs(t *testing.T) {
-	for _, commit := range []string{release080, release090} {
+	for _, commit := range []string{release080, release090, release0100} {
 		t.Run(commit, func(t *testing.T) { takeTurnsWithJobOf(t, commit) })
 	}
 }
