@@ -209,6 +209,7 @@ var featureSets = []featureSet{
 	{"bf2cc478", (*generator).addFeaturesOf070, featuresOf070},
 	{"4bc29363", (*generator).addFeaturesOf080, featuresOf080},
 	{"c3398d46", (*generator).addFeaturesOf090, featuresOf090},
+	{"2fbc6eb8", (*generator).addFeaturesOf0100, featuresOf0100},
 }
 
 // generate returns the same scenario for the same seed and number. Only the periods of usage reports depend on now.
