@@ -36,14 +36,12 @@ type used struct{ Allowed, Denied, Hits int }
 
 func allowed(n int) used { return used{Allowed: n, Hits: n} }
 
-// releasedOutboundGuide is a page of the manuals up to 0.9.0. Its path is in two parts, because
-// TestCodeLinksToDocs looks for each whole path in today's manual.
-const releasedOutboundGuide = "docs/guides/" + "outbound.md"
-
 // A releasedManual reads the manual of a commit.
 type releasedManual struct {
 	t      *testing.T
 	commit string
+	// hasWaitingGuide is set since 0.10.0, which has moved the outbound calls there.
+	hasWaitingGuide bool
 }
 
 func (m releasedManual) code(page, language string, headings ...string) string {
@@ -57,6 +55,15 @@ func (m releasedManual) python(page string, headings ...string) string {
 
 func (m releasedManual) javaScript(page string, headings ...string) string {
 	return javaScriptStubs + withTestTimeout(m.code(page, "js", headings...), "{ timeout: 30_000 }")
+}
+
+// outboundSection returns the page and the heading of a language's example of outbound calls.
+func (m releasedManual) outboundSection(language string) (page, heading string) {
+	if m.hasWaitingGuide {
+		return outboundGuide, "### " + language
+	}
+	// The path is in two parts, because TestCodeLinksToDocs looks for each whole path in today's manual.
+	return "docs/guides/" + "outbound.md", "## " + language
 }
 
 const (
@@ -211,19 +218,20 @@ func programsOf060(m releasedManual) []program {
 		})
 	}
 
+	goPage, goHeading := m.outboundSection("Go")
 	oneCall := map[string]used{"inline": allowed(1)}
 	return append(all,
 		program{
 			name: "outbound Python", command: "python3 example.py", usage: oneCall,
-			files: with("example.py", m.python(releasedOutboundGuide, "## Python")+"ai.models.list()\n"),
+			files: with("example.py", m.python(m.outboundSection("Python"))+"ai.models.list()\n"),
 		},
 		program{
 			name: "outbound JavaScript", command: runJavaScript, usage: oneCall,
-			files: with("example.mjs", m.javaScript(releasedOutboundGuide, "## JavaScript")+"await ai.models.list()\n"),
+			files: with("example.mjs", m.javaScript(m.outboundSection("JavaScript"))+"await ai.models.list()\n"),
 		},
 		program{
 			name: "outbound Go", setup: buildGo, command: "./example", usage: map[string]used{"inline": allowed(2)},
-			files: with("main.go", m.goClient(m.code(releasedOutboundGuide, "go", "## Go")+callAPIInGo)),
+			files: with("main.go", m.goClient(m.code(goPage, "go", goHeading)+callAPIInGo)),
 		},
 	)
 }
@@ -289,6 +297,22 @@ func programsOf090(m releasedManual) []program {
 		name: "Go limit", setup: buildGo, command: "./example", files: map[string]string{"main.go": source},
 		requests: []request{{"GET /", 2, http.StatusNotFound, nil}, {"GET /health", 2, http.StatusNotFound, nil}},
 		usage:    map[string]used{"api": allowed(2), "inline": allowed(1)},
+	})
+}
+
+// programsOf0100 adds the Flask application of the first steps, which takes its nodes from STINT_URL.
+func programsOf0100(m releasedManual) []program {
+	m.hasWaitingGuide = true
+	const page = "docs/start/code.md"
+	const setURL = "import os\nos.environ['STINT_URL'] = 'stint://10.0.0.1:7070?timeout=30'\n"
+	return append(programsOf090(m), program{
+		name: "first steps", command: "python3 -m flask --app example run --port 8080",
+		files: map[string]string{
+			"example.py": setURL + m.code(page, "python", "## In Python or Go"),
+			"api.yaml":   m.code(page, "yaml", "## 3. Write a policy"),
+		},
+		requests: []request{{"GET /items", 20, http.StatusOK, nil}},
+		usage:    map[string]used{"all": allowed(20)},
 	})
 }
 

@@ -33,6 +33,7 @@ var releasedManuals = []struct {
 	{"0.7.0", "bf2cc478", programsOf070},
 	{"0.8.0", "4bc29363", programsOf080},
 	{"0.9.0", "c3398d46", programsOf090},
+	{"0.10.0", "2fbc6eb8", programsOf0100},
 }
 
 var latestManual = releasedManuals[len(releasedManuals)-1].version
@@ -53,7 +54,7 @@ func runReleasedPrograms(t *testing.T, isChosen func(version string) bool) {
 	}
 	seen := map[string]bool{}
 	for _, release := range slices.Backward(releasedManuals) {
-		for _, example := range release.programs(releasedManual{t, release.commit}) {
+		for _, example := range release.programs(releasedManual{t: t, commit: release.commit}) {
 			identity := fmt.Sprint(example.files, example.command)
 			if !seen[identity] && isChosen(release.version) { // a later manual may have the same program
 				t.Run(release.version+"/"+example.name, example.test)
