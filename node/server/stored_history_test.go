@@ -2,6 +2,8 @@ package server
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -9,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/overrides"
 )
 
-var storedHistories = []string{"4bc29363-history", "c3398d46-history"}
+var storedHistories = []string{"4bc29363-history", "c3398d46-history", "2fbc6eb8-history"}
 
 // Push N allows a user N requests, and an API key of its table N+5. The fourth push is a rollback of the third.
 func TestPushHistoriesOfReleasesOpen(t *testing.T) {
@@ -38,6 +40,33 @@ func testPushHistoryIn(t *testing.T, directory string) {
 		callStored(t, s, http.MethodPost, "http://10.0.0.1:7073/v1/policies/rollback", "{}", new(any))
 		if ofUser, ofKey := passing(s, "X-User", "8"), passing(s, "X-Api-Key", "sk-live-1"); ofUser != 1 || ofKey != 6 {
 			t.Errorf("after another rollback, %d requests of a user pass and %d of the API key, want 1 and 6", ofUser, ofKey)
+		}
+	})
+}
+
+// Since 0.10.0, a push stores which policy files the nodes had. These had none, so any file is from a later deploy.
+func TestPushesOfReleasesKnowTheFilesThatTheyReplaced(t *testing.T) {
+	for _, directory := range storedHistories[2:] {
+		c := Config{Policies: []string{filepath.Join(t.TempDir(), "api.yaml")}}
+		if err := os.WriteFile(c.Policies[0], []byte("name: api\nkey: [ip]\nrules: { all: { limits: 5/1m } }\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		withStoredNode(t, directory, c, func(t *testing.T, s *Server) {
+			if s.policies.IgnoredEdit() == "" {
+				t.Errorf("with %s, the node does not warn that the push overrules its new policy file", directory)
+			}
+		})
+	}
+}
+
+// One node took a push of 2 requests. The other never saw it, and later took a push of 4.
+func TestOverruledPushesOfReleasesOpen(t *testing.T) {
+	withDataOf(t, "2fbc6eb8-apart", func(t *testing.T, s *Server) {
+		if passed := passing(s, "X-User", "7"); passed != 4 {
+			t.Errorf("%d requests of a user pass, want the 4 of the later push", passed)
+		}
+		if got := s.manager.Table().OverruledPushes(time.Now()); len(got) != 1 || got[0].Push != 2 || got[0].Reason != "limit 2" {
+			t.Errorf("OverruledPushes() = %+v, want push 2 with the reason %q", got, "limit 2")
 		}
 	})
 }

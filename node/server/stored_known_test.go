@@ -15,13 +15,17 @@ import (
 	"github.com/stint-limiter/stint/transport/private/testing/bubble"
 )
 
+// releasesWithBackups each have the directories COMMIT-known and COMMIT-backup.
+var releasesWithBackups = []string{"c3398d46", "2fbc6eb8"}
+
 // withKnownAndRestored starts a node on the files that a stopped node has left, and another on the backup that was
 // made just before. Both must have the same.
 func withKnownAndRestored(t *testing.T, test func(t *testing.T, s *Server)) {
-	t.Run("c3398d46-known", func(t *testing.T) { withStoredNode(t, "c3398d46-known", Config{}, test) })
-	t.Run("c3398d46-backup", func(t *testing.T) {
-		withStoredNode(t, "c3398d46-backup", Config{Data: restoreStored(t, "c3398d46-backup")}, test)
-	})
+	for _, commit := range releasesWithBackups {
+		known, backup := commit+"-known", commit+"-backup"
+		t.Run(known, func(t *testing.T) { withStoredNode(t, known, Config{}, test) })
+		t.Run(backup, func(t *testing.T) { withStoredNode(t, backup, Config{Data: restoreStored(t, backup)}, test) })
+	}
 }
 
 // restoreStored returns a data directory with the content of a stored backup.
@@ -50,7 +54,13 @@ func restoreStored(t *testing.T, directory string) string {
 
 // Three keys have spent 120/30d at once. Without their paces, the hits would count until the end of a slot of 18 hours.
 func TestPacesOfReleasesOpen(t *testing.T) {
-	for directory, data := range map[string]func(*testing.T, string) string{"c3398d46-known": unpackStored, "c3398d46-backup": restoreStored} {
+	for _, commit := range releasesWithBackups {
+		t.Run(commit, func(t *testing.T) { testPacesOf(t, commit) })
+	}
+}
+
+func testPacesOf(t *testing.T, commit string) {
+	for directory, data := range map[string]func(*testing.T, string) string{commit + "-known": unpackStored, commit + "-backup": restoreStored} {
 		for later, want := range map[time.Duration]bool{-time.Hour: false, 3 * time.Hour: true} {
 			bubble.Test(t, func(t *testing.T) {
 				time.Sleep(time.Until(storedAt[directory].AddDate(0, 0, 30).Add(later)))
@@ -120,12 +130,18 @@ func TestAssumedCostsOfReleasesOpen(t *testing.T) {
 }
 
 func TestOnlyARestoredBackupOfAReleaseHasAGap(t *testing.T) {
+	for _, commit := range releasesWithBackups {
+		t.Run(commit, func(t *testing.T) { testGapOfBackupOf(t, commit) })
+	}
+}
+
+func testGapOfBackupOf(t *testing.T, commit string) {
 	for directory, c := range map[string]struct {
 		data     string
 		wantGaps int
 	}{
-		"c3398d46-known":  {unpackStored(t, "c3398d46-known"), 0},
-		"c3398d46-backup": {restoreStored(t, "c3398d46-backup"), 1},
+		commit + "-known":  {unpackStored(t, commit+"-known"), 0},
+		commit + "-backup": {restoreStored(t, commit+"-backup"), 1},
 	} {
 		withStoredNode(t, directory, Config{Data: c.data}, func(t *testing.T, s *Server) {
 			time.Sleep(10 * time.Second)

@@ -62,8 +62,10 @@ func callStored(t *testing.T, s *Server, method, url, body string, into any) {
 	}
 }
 
+var storedRosters = []string{"3430809e-roster", "bf2cc478-roster", "4bc29363-roster", "c3398d46-roster", "2fbc6eb8-roster"}
+
 func TestRostersOfReleasesOpen(t *testing.T) {
-	for _, directory := range []string{"3430809e-roster", "bf2cc478-roster", "4bc29363-roster", "c3398d46-roster"} {
+	for _, directory := range storedRosters {
 		t.Run(directory, func(t *testing.T) { testRosterIn(t, directory) })
 	}
 }
@@ -73,6 +75,7 @@ func TestClusterIDsOfReleasesOpen(t *testing.T) {
 		"bf2cc478-roster": {Cluster: 1798794867421338625, Node: 13040774757546950715},
 		"4bc29363-roster": {Cluster: 1798891755245526017, Node: 13040774757546950715},
 		"c3398d46-roster": {Cluster: 1798970661637053441, Node: 13040774757546950715},
+		"2fbc6eb8-roster": {Cluster: 1799074840158002579, Node: 13040774757546950715},
 	} {
 		if got := side.IdentityOf(roster.Peek(unpackStored(t, directory), "n0")); got != want {
 			t.Errorf("the identity in %s is %+v, want %+v", directory, got, want)
@@ -82,8 +85,8 @@ func TestClusterIDsOfReleasesOpen(t *testing.T) {
 
 func testRosterIn(t *testing.T, directory string) {
 	c := Config{Join: []string{"10.0.0.2"}, JoinWait: time.Second}
-	if directory == "c3398d46-roster" {
-		c.Join = []string{"127.0.0.1:7912"} // it is stored, and with another one the node would be a clone
+	if slices.Index(storedRosters, directory) >= slices.Index(storedRosters, "c3398d46-roster") {
+		c.Join = []string{"127.0.0.1:7912"} // it is stored since then, and with another one the node would be a clone
 	}
 	withStoredNode(t, directory, c, func(t *testing.T, s *Server) {
 		time.Sleep(10 * time.Second)
@@ -114,6 +117,7 @@ func TestTablesTicketsAndBillingPeriodsOfReleasesOpen(t *testing.T) {
 		"bf2cc478-billing": "kol2tuYAIvnGECte2Spys_H0mi0Y9ppq7sVHQAACbjA",
 		"4bc29363-billing": "4b3ROUCKsXRqwSho0AX9INey9d0Y9vKJTkhriQACbjA",
 		"c3398d46-billing": "E0HMHGzw4vqggQzUECPwHAI4YyIY9zmw5tmpXQACbjA",
+		"2fbc6eb8-billing": "w2KRheYsnfpjOT53Yi1lLcTUVh4Y95kNCGUyLAACbjA",
 	} {
 		t.Run(directory, func(t *testing.T) { testBillingIn(t, directory, ticket) })
 	}
@@ -174,7 +178,7 @@ rules: { calls: { limits: 1000/month fixed_window } }
 
 // One customer changed its subscription after three of five requests. A client let requests of the other pass uncounted.
 func TestColumnsAndNarrowGapsOfReleasesOpen(t *testing.T) {
-	for _, directory := range []string{"bf2cc478-columns", "4bc29363-columns", "c3398d46-columns"} {
+	for _, directory := range []string{"bf2cc478-columns", "4bc29363-columns", "c3398d46-columns", "2fbc6eb8-columns"} {
 		t.Run(directory, func(t *testing.T) { testColumnsIn(t, directory) })
 	}
 }

@@ -72,6 +72,12 @@ var storedReleases = []storedRelease{
 		revokedLink: "BleO1FB7YLAzLYnUfWWZlG6EM4bQrVw_R5GKRfCMwB699nPrxCKtefMKpkX_Wj4zWdgpFkteb4z0ew",
 		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
 	},
+	{ // It added the files that a push has replaced, overruled pushes, and the contents of what was set aside.
+		commit:      "2fbc6eb8",
+		validLink:   "BleO1FB7YLAHHunQ_KfZxSCQJAwgE-KPbiqIMHQdsbXj3mRCbbMI6CYSDYpMvomr2l88-_t2LUlooQ",
+		revokedLink: "BleO1FB7YLAaVnkWQ1vOMqfVBDiMLDSipjbpSa1g1wl10I3Ir-VSyQ_9bQ-BUty0b7q0FB0URHCKBQ",
+		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
+	},
 }
 
 func withDataOf(t *testing.T, commit string, test func(t *testing.T, s *Server)) {

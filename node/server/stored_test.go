@@ -38,6 +38,7 @@ var storedAt = map[string]time.Time{
 	"bf2cc478": time.Date(2027, 1, 1, 9, 32, 0, 0, time.UTC),
 	"4bc29363": time.Date(2027, 1, 2, 12, 17, 0, 0, time.UTC),
 	"c3398d46": time.Date(2027, 1, 3, 10, 2, 0, 0, time.UTC),
+	"2fbc6eb8": time.Date(2027, 1, 4, 15, 17, 0, 0, time.UTC),
 
 	"add7aed7-region":  time.Date(2026, 12, 29, 13, 7, 0, 0, time.UTC),
 	"3430809e-region":  time.Date(2026, 12, 31, 15, 43, 0, 0, time.UTC),
@@ -59,6 +60,15 @@ var storedAt = map[string]time.Time{
 	"c3398d46-history": time.Date(2027, 1, 3, 9, 55, 0, 0, time.UTC),
 	"c3398d46-known":   time.Date(2027, 1, 3, 9, 55, 0, 0, time.UTC),
 	"c3398d46-backup":  time.Date(2027, 1, 3, 9, 55, 0, 0, time.UTC),
+	"2fbc6eb8-region":  time.Date(2027, 1, 4, 15, 1, 0, 0, time.UTC),
+	"2fbc6eb8-roster":  time.Date(2027, 1, 4, 15, 1, 0, 0, time.UTC),
+	"2fbc6eb8-billing": time.Date(2027, 1, 4, 15, 2, 0, 0, time.UTC),
+	"2fbc6eb8-columns": time.Date(2027, 1, 4, 15, 2, 0, 0, time.UTC),
+	"2fbc6eb8-history": time.Date(2027, 1, 4, 15, 2, 0, 0, time.UTC),
+	"2fbc6eb8-known":   time.Date(2027, 1, 4, 15, 2, 0, 0, time.UTC),
+	"2fbc6eb8-backup":  time.Date(2027, 1, 4, 15, 2, 0, 0, time.UTC),
+	"2fbc6eb8-aside":   time.Date(2027, 1, 4, 15, 2, 0, 0, time.UTC),
+	"2fbc6eb8-apart":   time.Date(2027, 1, 4, 15, 2, 0, 0, time.UTC),
 }
 
 // openStored starts a node on the files of a format, on the day on which they were written.

@@ -9,6 +9,8 @@
 #   COMMIT-history/  a node with earlier pushes, a rollback, and temporary changes on top of permanent ones
 #   COMMIT-known/    a node with paces, the limits that checks have sent, and assumed costs
 #   COMMIT-backup/   what stint backup has saved of that node while it ran
+#   COMMIT-aside/    the directory that a node has set aside when it joined a cluster after a trial
+#   COMMIT-apart/    one of two nodes that have each taken a push while the other was away
 #
 # It prints what the tests need to know. It runs until the quarter of an hour has ended, so that the
 # usage has one.
@@ -216,6 +218,52 @@ END
   keep backup "$commit-backup"
 }
 
+# push_limit LIMIT PORT pushes a policy that allows each user so many requests.
+push_limit() {
+  cat > limit.yaml << END
+name: shop
+attributes: { user: { header: X-User } }
+rules: { users: { key: [user], limits: $1/30d } }
+END
+  port=$2 operate policy push limit.yaml --reason "limit $1" > /dev/null
+}
+
+record_aside() {
+  local other=$((port + 10)) cluster
+  serve tried "$port"
+  push_limit 3 "$port"
+  operate block user=eve --reason trial > /dev/null
+  for _ in 1 2; do request user ann; done
+  stop "$node"
+  serve production "$other" --name n1
+  cluster=$node
+  for _ in {1..20}; do port=$other spend served 100/1d; done
+  sleep 12 # until they are booked
+  serve tried "$port" --first=false --join "127.0.0.1:$((other + 2))"
+  stop "$node"
+  stop "$cluster"
+  keep tried/set-aside-* "$commit-aside"
+}
+
+record_apart() {
+  local other=$((port + 10)) second
+  local flags=(--first=false --join "127.0.0.1:$((port + 2)),127.0.0.1:$((other + 2))" --join-wait 1s)
+  serve apart0 "$port" "${flags[@]}"
+  local first=$node
+  serve apart1 "$other" --name n1 "${flags[@]}"
+  stop "$node"
+  push_limit 2 "$port"
+  stop "$first"
+  serve apart1 "$other" --name n1 "${flags[@]}"
+  second=$node
+  push_limit 4 "$other"
+  serve apart0 "$port" "${flags[@]}"
+  sleep 15 # until the overruled push is in the history
+  stop "$second"
+  stop "$node"
+  keep apart0 "$commit-apart"
+}
+
 record_counters() {
   local key limit
   while read -r key limit; do
@@ -297,6 +345,8 @@ record_billing
 record_columns
 record_history
 record_known
+record_aside
+record_apart
 record_gap --notify-private --customer-pages https://limits.example.com
 began=$(date +%s)
 record_counters
