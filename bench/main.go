@@ -64,6 +64,7 @@ func commands() []command {
 		{"members", "[--nodes N,...] [flags]", "compare a cluster's start, idle CPU, join and leave with the released build", membersCommand},
 		{"scale", "[--nodes N,...] [flags]", "measure what a larger cluster gives, beside Redis Cluster", scaleCommand},
 		{"overhead", "[--nodes N,...] [flags]", "count each node's packets by the size of the cluster, beside Redis Cluster", overheadCommand},
+		{"overload", "[--cpu M] [flags]", "flood nodes that have a CPU limit, beside Redis, and watch them recover", overloadCommand},
 		{"memory", "[--keys N] [flags]", "fill a node with keys, and report bytes per counter and stalls", memoryCommand},
 		{"fair", "[--plots DIR] [flags]", "share one limit among loud and quiet tenants, with and without fair", fairCommand},
 		{"queue", "[flags]", "measure the throughput of a concurrency limit with and without a queue", queueCommand},

@@ -30,7 +30,7 @@ func dialGRPC(p *Protocol, _ int, addr string) (func() checkConn, func() error, 
 	open := func() checkConn {
 		var response []byte
 		return &byteConn{Protocol: p, close: func() {}, exchange: func(request []byte) (int, []byte, error) {
-			ctx, cancel := context.WithTimeout(context.Background(), timeout)
+			ctx, cancel := context.WithTimeout(context.Background(), p.timeout())
 			defer cancel()
 			err := c.Invoke(ctx, p.path, request, &response)
 			return http.StatusOK, response, err

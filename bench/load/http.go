@@ -82,7 +82,7 @@ func dialHTTP(p *Protocol, _ int, addr string) (func() checkConn, func() error, 
 	}
 	head += "\r\nContent-Type: " + mediaType + "\r\nContent-Length: "
 	open := func() checkConn {
-		c := &Conn{Addr: addr, TLS: p.TLS, Wait: timeout}
+		c := &Conn{Addr: addr, TLS: p.TLS, Wait: p.timeout()}
 		var out []byte
 		return &byteConn{Protocol: p, close: c.Close, exchange: func(request []byte) (int, []byte, error) {
 			if p.path != "" { // otherwise the request already has its headers
@@ -93,6 +93,9 @@ func dialHTTP(p *Protocol, _ int, addr string) (func() checkConn, func() error, 
 			response, err := c.Exchange(request)
 			if err != nil {
 				return 0, nil, fmt.Errorf("%s: %w", addr, err)
+			}
+			if p.ProofHeader != "" && response.Header.Peek(p.ProofHeader) == nil {
+				return 0, nil, fmt.Errorf("%s: status %d without %s", addr, response.StatusCode(), p.ProofHeader)
 			}
 			return response.StatusCode(), response.Body(), nil
 		}}

@@ -2,6 +2,7 @@ package load
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -48,6 +49,10 @@ type Protocol struct {
 	TLS *tls.Config
 	// Token is sent with each POST, unless it is empty.
 	Token string
+	// GiveUpAfter makes callers behave as a gateway does: they wait this long, and never retry. 0: they wait for 5 s.
+	GiveUpAfter time.Duration
+	// ProofHeader names a header of HTTP responses without which a request was not decided. It may be empty.
+	ProofHeader string
 	// dial returns a function that opens a caller's connection to addr, and one that closes what
 	// those connections share.
 	dial func(p *Protocol, callers int, addr string) (open func() checkConn, end func() error, err error)
@@ -63,6 +68,9 @@ type Protocol struct {
 	// read fills in the replies from a response and its HTTP status.
 	read func(status int, response []byte, replies []Reply, via *ViaCounts) error
 }
+
+// timeout returns how long a caller waits for a response.
+func (p *Protocol) timeout() time.Duration { return cmp.Or(p.GiveUpAfter, timeout) }
 
 // Servers are a [Target] that speaks a protocol.
 type Servers struct {

@@ -83,10 +83,14 @@ type redisCommand struct {
 }
 
 // dial returns connections that share a pool with one socket per caller.
-func (r redisCommand) dial(_ *Protocol, callers int, addr string) (func() checkConn, func() error, error) {
-	c := redis.NewClient(&redis.Options{
-		Addr: addr, PoolSize: callers, MinIdleConns: callers, DisableIdentity: true, ReadTimeout: timeout, WriteTimeout: timeout,
-	})
+func (r redisCommand) dial(p *Protocol, callers int, addr string) (func() checkConn, func() error, error) {
+	o := &redis.Options{
+		Addr: addr, PoolSize: callers, MinIdleConns: callers, DisableIdentity: true, ReadTimeout: p.timeout(), WriteTimeout: p.timeout(),
+	}
+	if p.GiveUpAfter > 0 {
+		o.MinIdleConns, o.MaxRetries, o.DialTimeout = 0, -1, p.GiveUpAfter
+	}
+	c := redis.NewClient(o)
 	r.prepare(c)
 	return func() checkConn { return &redisConn{r, c} }, c.Close, nil
 }

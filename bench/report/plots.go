@@ -87,21 +87,35 @@ func Bars(title string, points []Point) ([]byte, error) {
 	return p.svg()
 }
 
+// Lines draws a line for each series, as SVG. The labels are whole numbers. A value of 0 is drawn too.
+func Lines(title string, points []Point) ([]byte, error) {
+	p := plot{title: title, lines: true, hidesValues: true, values: map[[2]string]float64{}}
+	for _, point := range points {
+		p.set(point.Series, point.Label, point.Value)
+	}
+	return p.svg()
+}
+
 // A plot has a value for each series and x-axis label.
 type plot struct {
 	title    string
 	lines    bool // the labels are ordered, so each series is drawn as a line
 	compares bool // the plot needs at least two series
-	series   []string
-	labels   []string
-	values   map[[2]string]float64
+	// hidesValues leaves out the number at each point, for a plot with many.
+	hidesValues bool
+	series      []string
+	labels      []string
+	values      map[[2]string]float64
 }
 
 // add adds a value, unless it is unknown (0).
 func (p *plot) add(series, label string, value float64) {
-	if value == 0 {
-		return
+	if value != 0 {
+		p.set(series, label, value)
 	}
+}
+
+func (p *plot) set(series, label string, value float64) {
 	if !slices.Contains(p.series, series) {
 		p.series = append(p.series, series)
 	}
@@ -134,7 +148,7 @@ func (p *plot) svg() ([]byte, error) {
 		charts.TitleTextOptionFunc(p.title),
 		charts.LegendOptionFunc(charts.LegendOption{SeriesNames: p.series, Offset: charts.OffsetStr{Top: "30"}}),
 		charts.XAxisLabelsOptionFunc(p.labels), charts.YAxisOptionFunc(charts.YAxisOption{Min: new(float64)}),
-		charts.SeriesShowLabel(true))
+		charts.SeriesShowLabel(!p.hidesValues))
 	if err != nil {
 		return nil, fmt.Errorf("draw %q: %w", p.title, err)
 	}

@@ -12,8 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/prometheus/procfs"
-
+	"github.com/stint-limiter/stint/bench/internal/cgroup"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 )
 
@@ -31,7 +30,7 @@ type MemoryGroup struct {
 // cgroup v2, no other test may be running processes at that time.
 func NewMemoryGroup(t *testing.T, limit int64) *MemoryGroup {
 	t.Helper()
-	own, isV2, err := ownMemoryCgroup()
+	own, isV2, err := cgroup.Own("memory")
 	if err == nil && isV2 {
 		err = enableMemoryController(t, own)
 	}
@@ -62,7 +61,7 @@ func (g *MemoryGroup) SetLimit(bytes int64) {
 		}
 	}
 	for _, s := range settings {
-		err := writeCgroup(g.dir, s.file, strconv.FormatInt(s.value, 10))
+		err := cgroup.Write(g.dir, s.file, strconv.FormatInt(s.value, 10))
 		if err != nil && !(s.optional && errors.Is(err, os.ErrNotExist)) {
 			g.t.Fatal(err)
 		}
@@ -73,38 +72,6 @@ func (g *MemoryGroup) SetLimit(bytes int64) {
 // Enter returns a shell command that moves the shell into the group, or else exits.
 func (g *MemoryGroup) Enter() string {
 	return fmt.Sprintf(`echo $$ >'%s' || exit`, filepath.Join(g.dir, "cgroup.procs"))
-}
-
-// ownMemoryCgroup returns the directory of the cgroup that accounts for this process's memory.
-func ownMemoryCgroup() (dir string, isV2 bool, err error) {
-	self, err := procfs.Self()
-	if err != nil {
-		return "", false, err
-	}
-	groups, groupsErr := self.Cgroups()
-	mounts, mountsErr := self.MountInfo()
-	if err := errors.Join(groupsErr, mountsErr); err != nil {
-		return "", false, err
-	}
-	// A machine can have both versions. The memory controller is then in v1, if v1 lists it.
-	i := slices.IndexFunc(groups, func(g procfs.Cgroup) bool { return slices.Contains(g.Controllers, "memory") })
-	if isV2 = i < 0; isV2 {
-		i = slices.IndexFunc(groups, func(g procfs.Cgroup) bool { return g.HierarchyID == 0 })
-	}
-	if i < 0 {
-		return "", false, errors.New("there is no memory controller")
-	}
-	for _, m := range mounts {
-		_, hasMemory := m.SuperOptions["memory"]
-		isHierarchy := m.FSType == "cgroup" && hasMemory
-		if isV2 {
-			isHierarchy = m.FSType == "cgroup2"
-		}
-		if below, err := filepath.Rel(m.Root, groups[i].Path); isHierarchy && err == nil && filepath.IsLocal(below) {
-			return filepath.Join(m.MountPoint, below), isV2, nil
-		}
-	}
-	return "", false, fmt.Errorf("the cgroup %s is not mounted", groups[i].Path)
 }
 
 // enableMemoryController lets the children of a v2 cgroup have memory limits until the test ends.
@@ -131,11 +98,11 @@ func enableMemoryController(t *testing.T, own string) error {
 		{leaf, "cgroup.procs", pid, own, pid},
 		{own, "cgroup.subtree_control", "+memory", own, "-memory"},
 	} {
-		if err := writeCgroup(step.dir, step.file, step.do); err != nil {
+		if err := cgroup.Write(step.dir, step.file, step.do); err != nil {
 			return err
 		}
 		t.Cleanup(func() {
-			if err := writeCgroup(step.undoDir, step.file, step.undo); err != nil {
+			if err := cgroup.Write(step.undoDir, step.file, step.undo); err != nil {
 				t.Error(err)
 			}
 		})
@@ -155,14 +122,4 @@ func newCgroup(t *testing.T, parent string) (string, error) {
 		}
 	})
 	return dir, nil
-}
-
-// writeCgroup differs from os.WriteFile in that it reports a missing file as such.
-func writeCgroup(dir, file, value string) error {
-	f, err := os.OpenFile(filepath.Join(dir, file), os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(value)
-	return errors.Join(err, f.Close())
 }
