@@ -65,6 +65,9 @@ func (c *plainConn) Waits() int64 {
 
 func (c *plainConn) Unread() bool { return !c.writing.Load() && Unread(c.Conn) }
 
+// HasGivenUp reports whether the peer has closed the connection a while ago, whatever it sent last.
+func (c *plainConn) HasGivenUp() bool { return socket.HasGivenUp(c.Conn, true) }
+
 func (c *plainConn) End() bool { return c.Conn.Close() == nil }
 
 func (c *plainConn) Read(b []byte) (int, error) {

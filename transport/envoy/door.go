@@ -93,6 +93,9 @@ func (d *Door) TokenOf(message any) string {
 
 // Check implements envoy.service.auth.v3.Authorization.
 func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckResponse, error) {
+	if err := grpcmeta.CheckCaller(ctx); err != nil {
+		return nil, err
+	}
 	c := admission.NewCall()
 	defer c.Release()
 	name, err := read(in.GetAttributes(), &c.Request)

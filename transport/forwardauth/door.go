@@ -71,8 +71,17 @@ func (d *Door) handle(ctx *fasthttp.RequestCtx, headOnly bool) error {
 	return d.decide(ctx, &o, readOriginal)
 }
 
+var gaveUp = transport.Problem{
+	Status: fasthttp.StatusServiceUnavailable, Check: -1,
+	Detail: "the connection was closed before the request was decided; nothing was spent",
+}
+
 // decide decides the client request that read extracts, and writes the response.
 func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.RequestCtx, *policy.Request) error) error {
+	if !o.headOnly && gate.HasGivenUp(ctx.Conn()) {
+		door.Refuse(ctx, &gaveUp)
+		return nil
+	}
 	c := admission.NewCall()
 	defer c.Release()
 	c.Integration = wiring.ForwardAuth

@@ -36,6 +36,7 @@ func (s *Stream) watchContact() {
 type contact struct {
 	net.Addr
 	losses atomic.Uint64 // counts the silences, and the closing of the connection
+	backlog
 }
 
 // A watchedListener returns connections that have a contact.
@@ -58,8 +59,10 @@ type watchedConn struct {
 func (c *watchedConn) LocalAddr() net.Addr { return &c.contact }
 
 func (c *watchedConn) Read(b []byte) (int, error) {
+	c.contact.beforeRead()
 	n, err := c.Conn.Read(b)
 	now := time.Now()
+	c.contact.afterRead(now.Sub(c.lastRead), n == len(b), c.hasGivenUp)
 	if now.Sub(c.lastRead) >= MaxSilence {
 		c.contact.losses.Add(1)
 	}
@@ -67,8 +70,14 @@ func (c *watchedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
+func (c *watchedConn) hasGivenUp() bool {
+	caller, ok := c.Conn.(interface{ HasGivenUp() bool }) // see budget.Listener
+	return ok && caller.HasGivenUp()
+}
+
 // Close is called by gRPC before it cancels the connection's streams.
 func (c *watchedConn) Close() error {
 	c.contact.losses.Add(1)
+	c.contact.end()
 	return c.Conn.Close()
 }

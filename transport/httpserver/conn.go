@@ -240,6 +240,16 @@ func (c *conn) IsAbandoned() bool { return c.server.draining.Load() || c.HasClie
 // HasClientLeft reports whether the client has closed the connection or sent more.
 func (c *conn) HasClientLeft() bool { return socket.HasEnded(c.accepted) }
 
+// HasGivenUp reports whether the client has waited for a response to the current request, and has then left.
+func (c *conn) HasGivenUp() bool {
+	isBusy := time.Now().UnixNano()-c.lastUsed.Load() < int64(socket.MinTimeout)
+	if isBusy || !socket.HasGivenUp(c.Conn, false) {
+		return false
+	}
+	socket.Abandoned.Add(1)
+	return true
+}
+
 // Waits implements budget.Conn. A connection may be evicted even while it serves a request.
 func (c *conn) Waits() int64 { return c.lastUsed.Load() }
 

@@ -61,7 +61,7 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 		c.skip(it, c.door.gate.FailureMode)
 		return nil
 	}
-	if it.hasAutoID && hits > 0 && c.isAbandoned() {
+	if hits > 0 && (c.hasGivenUp || (it.hasAutoID && c.isAbandoned())) {
 		c.skip(it, transport.Deny)
 		return nil
 	}

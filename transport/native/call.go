@@ -48,6 +48,7 @@ type call struct {
 
 	client        clientConn // nil if hasClientLeft is final
 	hasClientLeft bool
+	hasGivenUp    bool // the client waited, and left before the request was read
 
 	statedLimits []transport.Limit // scratch space of attributeToRule
 	bodyCopy     []byte            // scratch space of connectionDoor.Answer
@@ -107,7 +108,7 @@ func (c *call) release() {
 	c.door = nil
 	c.policies = nil
 	c.namesHolders, c.isResent, c.undecided = false, false, ""
-	c.client, c.hasClientLeft = nil, false
+	c.client, c.hasClientLeft, c.hasGivenUp = nil, false, false
 	c.now, c.lacksKeys, c.hasPause, c.hasAutoID = 0, false, false, false
 	c.wait, c.hasTurn, c.listened, c.waited = 0, false, nil, nil
 	c.items, c.texts = c.items[:0], c.texts[:0]

@@ -110,6 +110,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	c.undecided = string(ctx.Request.Header.Peek(resend.UndecidedHeader))
 	client := clientOf(ctx.Conn())
 	c.client = client
+	c.hasGivenUp = gate.HasGivenUp(client)
 	c.sender = sentrules.UnknownSender + sentrules.Sender(ctx.ConnID())
 	json := isJSON(body)
 	if err := c.parse(body, json); err != nil {
@@ -166,6 +167,7 @@ func (d connectionDoor) Answer(out, body []byte, receivedAt time.Time) (response
 	c.namesHolders, c.isResent = d.namesHolders, d.isResent
 	if d.client != nil && receivedAt.UnixNano()-d.client.Waits() >= int64(minAbandonedAge) {
 		c.client = d.client
+		c.hasGivenUp = gate.HasGivenUp(d.client)
 	}
 	own := c.out
 	defer func() {

@@ -328,7 +328,8 @@ func (c *call) readCheck(s source) error {
 		return err
 	}
 	it.hasAutoID = autoID != 0
-	if it.hasAutoID && c.isAbandoned() {
+	isPlainSpend := !it.job && check.Hits > 0 && check.Waiter == nil
+	if (it.hasAutoID && c.isAbandoned()) || (isPlainSpend && c.hasGivenUp) {
 		c.skip(&it, transport.Deny)
 		return nil
 	}

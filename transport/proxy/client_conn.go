@@ -123,6 +123,11 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 	n, err := c.read(b)
 	if c.awaitsRequest() {
+		if n > 0 && c.hasGivenUp() {
+			socket.Abandoned.Add(1)
+			_ = c.Conn.Close()
+			return 0, net.ErrClosed
+		}
 		c.head.received(b[:n])
 		if c.head.isDense(b[:n]) && !c.head.mayContinue(c) {
 			_ = c.Conn.Close()
@@ -130,6 +135,12 @@ func (c *conn) Read(b []byte) (int, error) {
 		}
 	}
 	return n, err
+}
+
+// hasGivenUp reports whether the client has left after waiting for a response to the request that is arriving.
+func (c *conn) hasGivenUp() bool {
+	isBusy := time.Now().UnixNano()-c.since.Load() < int64(socket.MinTimeout)
+	return !isBusy && socket.HasGivenUp(c.Conn, c.head.isEncrypted)
 }
 
 func (c *conn) awaitsRequest() bool {

@@ -112,6 +112,10 @@ func (c *conn) read() bool {
 		return false
 	}
 	n, _ := c.Read(c.in[len(c.in):cap(c.in)])
+	if n > 0 && time.Since(now) >= socket.MinTimeout && socket.HasGivenUp(c.Conn, false) {
+		socket.Abandoned.Add(1)
+		return false
+	}
 	c.in = c.in[:len(c.in)+n]
 	return n > 0
 }

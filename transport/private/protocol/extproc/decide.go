@@ -71,6 +71,9 @@ func (x *exchange) decideWithout(size int64, hint string) error {
 
 // decide answers the message of a part of the request with the verdict, or asks for the body.
 func (x *exchange) decide(at part, body gate.RemoteBody) error {
+	if err := grpcmeta.CheckCaller(x.stream.Context()); err != nil {
+		return err
+	}
 	g := x.door.gate
 	policies, isMissing, err := x.policies()
 	switch {

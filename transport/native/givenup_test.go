@@ -1,0 +1,36 @@
+package native
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/door/doortest"
+)
+
+// A givenUpConn is a connection whose client has waited, and has then closed it.
+type givenUpConn struct{ leftConn }
+
+func (givenUpConn) HasGivenUp() bool { return true }
+
+// What would spend hits is skipped. What ends a job or gives hits back still counts, because nobody would repeat it.
+func TestWhatIsSkippedAfterTheClientHasGivenUp(t *testing.T) {
+	const direct, byPolicy = `"key":"k","limits":["5/1h"]`, `"attributes":{"ip":"192.0.2.1"}`
+	for fields, wantSkipped := range map[string]bool{
+		direct:                  true,
+		byPolicy:                true,
+		direct + `,"id":"1"`:    false,
+		direct + `,"hits":-1`:   false,
+		byPolicy + `,"hits":-1`: false,
+	} {
+		c, isSkipped := doortest.New(), true
+		c.Answer = func(*transport.Check, *transport.Decision) { isSkipped = false }
+		d := New(Config{Checker: c, Policies: doortest.Policies(t, "name: api\nrules: { all: { key: [ip], limits: 5/1h } }")})
+		now := time.Now()
+		conn := givenUpConn{leftConn{lastUsed: now.Add(-time.Second)}}
+		connectionDoor{Door: d, client: conn, isJSON: true}.Answer(nil, []byte(`{"checks":[{`+fields+`}]}`), now)
+		if isSkipped != wantSkipped {
+			t.Errorf("%s: skipped: %v, want %v", fields, isSkipped, wantSkipped)
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package socket
+
+import (
+	"crypto/tls"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// MinTimeout is less than any timeout of a caller, and more than the resolution of the kernel's timestamps. No caller can
+// have given up a request that is read so soon after its previous one.
+const MinTimeout = 15 * time.Millisecond
+
+// Abandoned counts the requests and connections that this process has not served, because their callers had given up.
+var Abandoned atomic.Uint64
+
+// HasGivenUp reports whether the caller has waited for a response, and has then closed the connection. It does not block.
+//
+// Some callers close their sending half right after the request, and still read the response. The time between the last
+// byte and the close tells the two apart. TLS closes with a message, so there it counts if the close has waited unread.
+//
+// It returns false for an in-memory connection, and on systems other than Linux.
+func HasGivenUp(c net.Conn, isEncrypted bool) bool {
+	if secure, ok := c.(*tls.Conn); ok {
+		c, isEncrypted = secure.NetConn(), true
+	}
+	s, ok := c.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	raw, err := s.SyscallConn()
+	return err == nil && hasGivenUp(raw, isEncrypted)
+}

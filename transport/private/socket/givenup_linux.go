@@ -1,0 +1,56 @@
+package socket
+
+import (
+	"sync"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// A tcpProbe reads the state of a socket without allocating.
+type tcpProbe struct {
+	info unix.TCPInfo
+	size uint32
+	read func(fd uintptr) // the bound method readInfo
+}
+
+var tcpProbes = sync.Pool{New: func() any {
+	p := new(tcpProbe)
+	p.read = p.readInfo
+	return p
+}}
+
+// readInfo leaves info zero if the socket is not TCP.
+func (p *tcpProbe) readInfo(fd uintptr) {
+	p.info, p.size = unix.TCPInfo{}, unix.SizeofTCPInfo
+	_, _, _ = unix.RawSyscall6(unix.SYS_GETSOCKOPT, fd, unix.IPPROTO_TCP, unix.TCP_INFO,
+		uintptr(unsafe.Pointer(&p.info)), uintptr(unsafe.Pointer(&p.size)), 0)
+}
+
+func (p *tcpProbe) hasGivenUp(isEncrypted bool) bool {
+	sinceLastByte := time.Duration(p.info.Last_data_recv) * time.Millisecond
+	sinceLastSegment := time.Duration(p.info.Last_ack_recv) * time.Millisecond // the FIN acknowledges too
+	isReset, isHalfClosed := p.info.State == unix.BPF_TCP_CLOSE, p.info.State == unix.BPF_TCP_CLOSE_WAIT
+	switch {
+	case isReset, isHalfClosed && isEncrypted:
+		return sinceLastByte >= MinTimeout
+	case isHalfClosed:
+		return sinceLastByte-sinceLastSegment >= MinTimeout
+	}
+	return false
+}
+
+func hasGivenUp(raw syscall.RawConn, isEncrypted bool) bool {
+	p := tcpProbes.Get().(*tcpProbe)
+	defer tcpProbes.Put(p)
+	return raw.Control(p.read) == nil && p.hasGivenUp(isEncrypted)
+}
+
+// HasGivenUpOn is HasGivenUp for the descriptor of a connection from which nothing has been read.
+func HasGivenUpOn(fd int) bool {
+	var p tcpProbe
+	p.readInfo(uintptr(fd))
+	return p.hasGivenUp(false)
+}

@@ -1,0 +1,58 @@
+package socket
+
+import (
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestHasGivenUp(t *testing.T) {
+	wait := func() { time.Sleep(3 * MinTimeout) }
+	// cork puts the request and the close into one segment, however late this goroutine runs.
+	cork := func(c *net.TCPConn) {
+		raw, _ := c.SyscallConn()
+		raw.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1) })
+	}
+	for name, x := range map[string]struct {
+		before, after     func(*net.TCPConn) // the request
+		isEncrypted, want bool
+	}{
+		"it waits":                 {after: func(*net.TCPConn) {}},
+		"it waits, and closes":     {after: func(c *net.TCPConn) { wait(); c.Close() }, want: true},
+		"it waits, and resets":     {after: func(c *net.TCPConn) { wait(); Abort(c); c.Close() }, want: true},
+		"it pipelines":             {after: func(c *net.TCPConn) { wait(); io.WriteString(c, "more") }},
+		"it half-closes at once":   {before: cork, after: func(c *net.TCPConn) { c.CloseWrite() }},
+		"it closes with a message": {before: cork, after: func(c *net.TCPConn) { c.Close() }, isEncrypted: true, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			caller, err := net.DialTCP("tcp", nil, l.Addr().(*net.TCPAddr))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer caller.Close()
+			served, err := l.Accept()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer served.Close()
+			if x.before != nil {
+				x.before(caller)
+			}
+			io.WriteString(caller, "request")
+			x.after(caller)
+			wait()
+			if got := HasGivenUp(Direct(served), x.isEncrypted); got != x.want {
+				t.Errorf("HasGivenUp() = %v, want %v", got, x.want)
+			}
+		})
+	}
+}
