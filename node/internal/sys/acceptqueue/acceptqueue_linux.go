@@ -1,4 +1,14 @@
-// Package acceptqueue closes listeners without losing callers that have just connected.
+// Package acceptqueue decides which new connections a port serves first, and closes listeners without losing callers that
+// have just connected.
+//
+// In a flood, each further connection makes all requests wait longer. Then callers give up and reconnect, and the node
+// spends all its time on callers that have left. So a listener works in turns, which the established connections share:
+//
+//   - After a long turn it admits hardly any connection. The others wait unread, which costs nothing.
+//   - It admits the newest first, because its caller has the most time left. A caller that proves patient is admitted too.
+//   - It closes a connection unread if its caller has given up.
+//
+// With spare CPU a turn takes microseconds, and no connection waits.
 package acceptqueue
 
 import (
@@ -8,46 +18,151 @@ import (
 	"os"
 	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/stint-limiter/stint/transport/private/socket"
 )
 
-// A queueListener serves the connections that came just before it was closed. The kernel completes
-// connections by itself and queues them, and closing a socket resets those in its queue. Their
+const (
+	// maxWaiting bounds the connections that were taken from the kernel's queue. It is Linux's default length of that.
+	maxWaiting = 4096
+	// Connections wait here only while at most one in filesDivisor of the process's descriptors is in use.
+	filesDivisor = 4
+)
+
+// A queueListener takes connections from the kernel's queue, which has the oldest first.
+//
+// It also serves the connections that came just before it was closed. Closing a socket resets those in its queue. Their
 // callers are connected and have sent their requests, so they cannot know whether these were
 // counted. Therefore Close takes all connections from the queue, and Accept returns them before it
 // fails.
 type queueListener struct {
 	*net.TCPListener
+	maxFD  int // see filesDivisor
+	poller *poller
 
-	mu     sync.Mutex // protects the following fields; Close holds it until queued is filled
+	mu     sync.Mutex // protects the following fields; Close holds it until the kernel's queue is empty
 	closed bool
-	queued []net.Conn
+	queue  queue
 }
 
-// Listen returns a listener that resets no connection when it is closed.
+// Listen returns a listener that keeps its pace in a flood, and resets no connection when it is closed.
 func Listen(l net.Listener) net.Listener {
-	if tcp, ok := l.(*net.TCPListener); ok {
-		return &queueListener{TCPListener: tcp}
+	tcp, ok := l.(*net.TCPListener)
+	if !ok {
+		return l
 	}
-	return l
+	var files syscall.Rlimit
+	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) // without a limit, connections wait in the kernel
+	return &queueListener{TCPListener: tcp, maxFD: int(min(files.Cur/filesDivisor, math.MaxInt32)), poller: newPoller()}
 }
 
 func (l *queueListener) Accept() (net.Conn, error) {
-	c, err := l.TCPListener.Accept()
-	if err == nil {
-		return c, nil
+	for {
+		c, mustYield := l.takeWaiting()
+		if c != nil {
+			return c, nil
+		}
+		if mustYield {
+			l.beginTurn(l.poller.awaitTurn())
+			continue
+		}
+		c, err := l.TCPListener.Accept()
+		if err == nil && !socket.HasGivenUp(c, false) {
+			return c, nil
+		}
+		if err == nil {
+			socket.Abandoned.Add(1)
+			_ = c.Close()
+		} else if !l.hasWaiting() { // otherwise Close has just emptied the kernel's queue
+			return nil, err
+		}
 	}
+}
+
+// takeWaiting returns the next waiting connection. Without one, the turn is over or the kernel has the next.
+func (l *queueListener) takeWaiting() (c net.Conn, mustYield bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch {
-	case !l.closed:
-		return nil, err
-	case len(l.queued) == 0:
-		return nil, net.ErrClosed
+	for {
+		fd, source := l.queue.next(time.Now())
+		if source != fromQueue {
+			return nil, source == fromNextTurn
+		}
+		if closeIfAbandoned(fd) {
+			continue
+		}
+		f := os.NewFile(uintptr(fd), "")
+		c, err := net.FileConn(f)
+		f.Close() // FileConn has duplicated the descriptor
+		if err == nil {
+			return c, false
+		}
 	}
-	c, l.queued = l.queued[0], l.queued[1:]
-	return c, nil
+}
+
+func (l *queueListener) hasWaiting() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.queue.waiting) > 0
+}
+
+// beginTurn is told how long the established connections have taken.
+func (l *queueListener) beginTurn(took time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queue.beginTurn(took)
+	l.queue.dropOldest(closeIfAbandoned)
+	// To take connections from the kernel in advance costs a little more, so there must be a reason.
+	if took < socket.MinTimeout && len(l.queue.waiting) == 0 {
+		return
+	}
+	if raw, err := l.SyscallConn(); err == nil {
+		_ = raw.Control(l.takeFromKernel) // it fails after Close
+	}
+}
+
+// takeFromKernel moves connections from the kernel's queue to this one, as far as there is room. l.mu must be held.
+func (l *queueListener) takeFromKernel(listening uintptr) {
+	now := time.Now()
+	for range maxWaiting - len(l.queue.waiting) {
+		fd, err := accept(int(listening))
+		if err != nil {
+			return
+		}
+		l.queue.add(fd, now)
+		if fd >= l.maxFD { // the kernel assigns the lowest free number
+			l.queue.perTurn = maxPerTurn // nobody can prove patient in the kernel's queue
+			return
+		}
+	}
+}
+
+func closeIfAbandoned(fd int) bool {
+	if !socket.HasGivenUpOn(fd) {
+		return false
+	}
+	socket.Abandoned.Add(1)
+	_ = syscall.Close(fd)
+	return true
+}
+
+// accept takes a connection from the kernel's queue, and does not block. The descriptor is a blocking one, so that
+// os.NewFile does not register it with the poller.
+func accept(listening int) (fd int, err error) {
+	for {
+		// The peer's address is not asked for, because that allocates.
+		r, _, errno := syscall.RawSyscall6(unix.SYS_ACCEPT4, uintptr(listening), 0, 0, syscall.SOCK_CLOEXEC, 0, 0)
+		switch errno {
+		case 0:
+			return int(r), nil
+		case syscall.EINTR, syscall.ECONNABORTED:
+		default:
+			return 0, errno
+		}
+	}
 }
 
 func (l *queueListener) Close() error {
@@ -57,17 +172,14 @@ func (l *queueListener) Close() error {
 		return nil
 	}
 	l.closed = true
-	var fds []int
+	l.poller.close()
 	raw, err := l.SyscallConn()
 	if err == nil {
-		err = raw.Control(func(fd uintptr) { fds = drainQueue(int(fd)) })
-	}
-	for _, fd := range fds {
-		f := os.NewFile(uintptr(fd), "")
-		if c, err := net.FileConn(f); err == nil {
-			l.queued = append(l.queued, c)
-		}
-		f.Close() // FileConn has duplicated the descriptor
+		err = raw.Control(func(listening uintptr) {
+			for _, fd := range drainQueue(int(listening)) {
+				l.queue.add(fd, time.Now())
+			}
+		})
 	}
 	return errors.Join(err, l.TCPListener.Close())
 }
@@ -77,10 +189,7 @@ func (l *queueListener) Close() error {
 func drainQueue(listening int) (fds []int) {
 	ignoreNewConnections(listening)
 	for {
-		fd, _, err := syscall.Accept4(listening, syscall.SOCK_CLOEXEC|syscall.SOCK_NONBLOCK)
-		if errors.Is(err, syscall.EINTR) || errors.Is(err, syscall.ECONNABORTED) {
-			continue
-		}
+		fd, err := accept(listening)
 		if err != nil {
 			_ = syscall.Shutdown(listening, syscall.SHUT_RD)
 			return fds
