@@ -147,8 +147,7 @@ func (lp *loop) resumeAfterPause(e hold.WasPaused) {
 	lp.loopStats.Pauses++
 	lp.loopStats.PausedFor += e.For
 	lp.log.Warn("node stalled", "for", e.For.Round(time.Millisecond),
-		"hint", "it confirms its partitions with its peers before it decides again; if this recurs, "+
-			"give it more CPU or raise --patience on all nodes")
+		"hint", "it confirms its partitions with its peers before it decides again; if this recurs, give it more CPU")
 	lp.excuseSilence()
 	lp.leases.Drop()
 	lp.inbox.Clear()

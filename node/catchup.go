@@ -19,21 +19,31 @@ import (
 
 // A catchUpRound is a CatchUp that awaits its replies.
 type catchUpRound struct {
-	sentAt     time.Duration  // also identifies the round
-	responding uint64         // the members that responded when it was sent, including this node
-	awaited    []string       // the members that have not replied
-	epochs     map[int]uint64 // by partition: the holds that no reply has named
+	query   *control.CatchUp
+	sentAt  time.Duration  // when it was last sent
+	asked   []string       // the other members that responded when it was first sent, sorted
+	awaited []string       // the members that have not replied
+	epochs  map[int]uint64 // by partition: the holds that no reply has named
 }
 
-// catchUp starts a round, unless one is in flight. It runs while the node hears a majority again.
+// catchUp starts a round, or repeats the question to the members that are late. It runs while the node hears a majority again.
 func (lp *loop) catchUp() {
-	if lp.catchUpRound != nil && lp.lastTick-lp.catchUpRound.sentAt < lp.machine.Timers().RoundTimeout {
+	late := lp.catchUpRound
+	if late != nil && lp.lastTick-late.sentAt < lp.machine.Timers().RoundTimeout {
+		return
+	}
+	members := lp.respondingMembers()
+	slices.Sort(members)
+	if late != nil && slices.Equal(members, late.asked) { // the replies so far stay valid
+		late.sentAt = lp.lastTick
+		for _, name := range late.awaited {
+			lp.post(name, late.query)
+		}
 		return
 	}
 	lp.catchUpRound = nil
-	members := lp.respondingMembers()
-	round := &catchUpRound{sentAt: lp.lastTick, responding: uint64(1 + len(members)), awaited: members, epochs: map[int]uint64{}}
-	query := &control.CatchUp{Round: uint64(round.sentAt)}
+	query := &control.CatchUp{Round: uint64(lp.lastTick)}
+	round := &catchUpRound{query: query, sentAt: lp.lastTick, asked: members, awaited: slices.Clone(members), epochs: map[int]uint64{}}
 	for p := range lp.machine.Holding {
 		if h, _ := lp.machine.Hold(p); lp.holds(p) && !lp.rejoin.caughtUp[p].Load() {
 			round.epochs[p] = h.Epoch
@@ -76,13 +86,13 @@ func (lp *loop) replyToCatchUp(startID uint64, query *control.CatchUp) *control.
 // recordCatchUpReply ends the round with its last reply.
 func (lp *loop) recordCatchUpReply(from string, reply *control.CatchUpReply) {
 	round := lp.catchUpRound
-	if round == nil || reply.Round != uint64(round.sentAt) {
+	if round == nil || reply.Round != round.query.Round {
 		return
 	}
 	for _, id := range reply.Pending {
 		delete(round.epochs, id.Partition())
 	}
-	if reply.Responding > round.responding {
+	if reply.Responding > uint64(1+len(round.asked)) {
 		// The sender hears a member that was not asked. That member may hold a partition that this
 		// node has claimed, at a lower epoch. Against a hold from before the split its epoch would
 		// be higher, and the sender would know it.

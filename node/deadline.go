@@ -15,6 +15,14 @@ const (
 	// maxStuckTime is how long a check that does run waits for a loop that does not. Then the loop is
 	// stuck, and it is not the process that stalls.
 	maxStuckTime = 5 * time.Second
+	// failoverTimeouts is how long a failover takes, in Timers.CheckTimeout and rounded up.
+	failoverTimeouts = 3
+	// minDefaultTimeout is what is left of transport.DefaultTimeout when a busy node begins to decide.
+	minDefaultTimeout = transport.DefaultTimeout * 3 / 4
+	// retrySpacing is the time between the attempts of all waiting requests together, while nodes are short of CPU.
+	// One request waits at most maxRetryPause.
+	retrySpacing  = 500 * time.Microsecond
+	maxRetryPause = 400 * time.Millisecond
 )
 
 // A deadline is the time at which failure_mode decides the rest of a request. It is that of the
@@ -25,6 +33,8 @@ const (
 //   - A request that meets a stall, or the recovery from one, gets the recovery time in one piece. Its
 //     own timeout may be too short for that, or may have passed before the request reached Check. And
 //     a starved node achieves little between two stalls.
+//   - While members are short of CPU, a failover takes longer. A request with the default timeout or more gets that
+//     time too. One with less has a caller that would not wait.
 //
 // The cause may be elsewhere all the same. So no request waits for more than transport.MaxTimeout
 // of the time in which this node runs, unless its own timeout is longer.
@@ -59,6 +69,10 @@ func (n *Node) extend(d *deadline, now bucket.Instant) {
 	}
 	lost := max(stalls.Total-d.stalledAtFirst, 0)
 	extra := lost
+	longer := n.checkTimeout() - n.cfg.Timers.CheckTimeout
+	if longer > 0 && n.clock.At(d.requested).Sub(d.began) > minDefaultTimeout {
+		extra += min(failoverTimeouts*longer, transport.MaxTimeout)
+	}
 	recovery := min(recoveryTimeouts*n.cfg.Timers.CheckTimeout, transport.MaxTimeout)
 	d.isRecovering = stalls.StaleUntil != 0 && d.began.Sub(stalls.StaleUntil) < recovery
 	if d.isRecovering {
@@ -78,11 +92,21 @@ func (n *Node) hasPassed(d *deadline) bool {
 	return !time.Now().Before(d.at)
 }
 
-// pause waits before the next attempt.
+// isLate reports whether this node or a member has been short of CPU during a request.
+func (n *Node) isLate(d *deadline) bool { return d.isRecovering || n.timeoutFactor() > 1 }
+
+// pause waits before the next attempt. While nodes are short of CPU, the waiting requests share a budget of attempts.
+// Otherwise a thousand of them would use all the CPU that the node needs to recover.
 func (n *Node) pause(d *deadline) {
-	time.Sleep(min(retryPause, max(time.Until(d.at), 0)))
-	if n.watchdog.SinceTick() > n.cfg.Timers.MaxTickAge {
-		d.stuck += retryPause
+	wait := retryPause
+	retrying := n.retrying.Add(1)
+	if n.isLate(d) {
+		wait = min(max(wait, time.Duration(retrying)*retrySpacing), maxRetryPause)
+	}
+	time.Sleep(min(wait, max(time.Until(d.at), 0)))
+	n.retrying.Add(-1)
+	if n.watchdog.SinceTick() > n.watchdog.MaxAge() {
+		d.stuck += wait
 	}
 }
 

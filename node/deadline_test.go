@@ -161,6 +161,23 @@ func TestShortStallsExtendTheDeadline(t *testing.T) {
 	})
 }
 
+// While a member is short of CPU, a failover takes longer than a check's usual timeout. It must not fail open for that.
+func TestChecksOutlastASlowFailover(t *testing.T) {
+	withNodes(t, 3, func(t *testing.T, s *sim, a *simNode) {
+		b := s.get("b")
+		key := s.keyAt(b)
+		stop := s.starve(b, 250*time.Millisecond, 10*time.Millisecond)
+		time.Sleep(3 * time.Second)
+		stop()
+		s.settle(maxSettleTime)
+		s.crash(b, true)
+		d, took := checkBy(a, key, time.Now().Add(transport.DefaultTimeout))
+		if d.Via == transport.ViaUnavailable || took <= transport.DefaultTimeout || took > 2*time.Second {
+			t.Errorf("the check ended via %v after %v; want a decision after 1 to 2 s", d.Via, took)
+		}
+	})
+}
+
 // Nobody ever decides here, because the node knows no holder of the key's partition.
 func TestWaitsStayBounded(t *testing.T) {
 	const timeout = 200 * time.Millisecond
@@ -177,9 +194,9 @@ func TestWaitsStayBounded(t *testing.T) {
 			a.blockLoop(longStall)
 			return func() {}
 		}, longStall + time.Second, longStall + time.Second + timeout},
-		"half of the time stalled": {func(s *sim, a *simNode) func() {
-			return s.starve(a, 200*time.Millisecond, 200*time.Millisecond)
-		}, 3 * transport.MaxTimeout / 2, 2*transport.MaxTimeout + time.Second},
+		"stalled for two thirds of the time": {func(s *sim, a *simNode) func() {
+			return s.starve(a, 660*time.Millisecond, 330*time.Millisecond) // no scale tolerates that
+		}, 5 * transport.MaxTimeout / 2, 3*transport.MaxTimeout + time.Second},
 		"the loop is stuck": {func(s *sim, a *simNode) func() {
 			a.blockLoop(20 * time.Second)
 			return func() { time.Sleep(20 * time.Second) }

@@ -57,6 +57,8 @@
 //   - The node stalled, because its host was suspended or it got no CPU. Other members may have
 //     claimed its partitions, so it decides nothing until it has queried them (package watchdog).
 //     Checks wait for that, because the stall extends their deadlines (deadline.go).
+//   - The node is short of CPU, and stalls again and again. All members then lengthen their timeouts
+//     (patience.go), and the node warns (shortofcpu.go).
 //   - There is a network partition, called a split in code. The node counts the members of the
 //     roster that it reaches, and applies on_split (package side, side.go, split.go, catchup.go).
 //   - A member is lost. The majority replaces or removes it (packages side and roster).

@@ -231,8 +231,8 @@ func (n *Node) handleResponse(r *transport.Request, w *workspace, f *forwardedCh
 	case peer.Expired: // forward retries it only if a stall has extended the deadline since it was sent
 		n.handleUnanswered(c, f, d)
 	default:
-		// The client has shed it. After a stall, the long queue is this node's own doing.
-		if !w.deadline.isRecovering {
+		// The client has shed it. If a lack of CPU has caused the long queue, that must not switch the limit off.
+		if !n.isLate(&w.deadline) {
 			n.applyFailureMode(c, d)
 			f.finish()
 		}

@@ -61,7 +61,7 @@ func (lp *loop) completeHeartbeat(heartbeat *hold.Heartbeat) {
 	}
 }
 
-// postHeartbeat sends a heartbeat in the form that the member understands.
+// postHeartbeat sends a heartbeat over the direct link, and through the relay if there is one.
 func (lp *loop) postHeartbeat(l *peerLink, heartbeat *hold.Heartbeat) {
 	m, _ := lp.view.Get(l.Name)
 	if m.StartID != l.StartID { // gossip does not list this run yet
@@ -71,12 +71,9 @@ func (lp *loop) postHeartbeat(l *peerLink, heartbeat *hold.Heartbeat) {
 	plain := heartbeat
 	if heartbeat.IsSelective {
 		plain = heartbeat.Plain()
-		if !peer.Supports(m.Wire, peer.WireNeighbors) {
-			heartbeat = plain
-		}
 	}
 	l.post(heartbeat)                  // also over a failed link, to find out when it works again
-	lp.postThroughRelay(l.Name, plain) // the relay may be of the previous release
+	lp.postThroughRelay(l.Name, plain) // it says nothing about the direct link
 }
 
 // receiveHeartbeat handles a heartbeat that has come over the direct link.

@@ -82,6 +82,7 @@ type loop struct {
 
 	policyWatch   policyWatch
 	warningTimers warningTimers
+	cpu           cpuMeter
 	lostCounters  lostCounters
 	routeCache    routeCache
 
@@ -243,7 +244,7 @@ func (lp *loop) tick() {
 func (lp *loop) step(e hold.Event) {
 	pauses := lp.loopStats.Pauses
 	lp.tickIfDue()
-	if _, message := e.(*hold.Received); message && lp.loopStats.Pauses != pauses {
+	if r, isMessage := e.(*hold.Received); isMessage && lp.loopStats.Pauses != pauses && !hold.SurvivesPause(r.Message) {
 		return
 	}
 	lp.handle(lp.watchdog.Now(), e)
@@ -253,6 +254,7 @@ func (lp *loop) step(e hold.Event) {
 func (lp *loop) handle(now time.Duration, e hold.Event) {
 	effects := lp.machine.Step(now, e)
 	lp.apply(effects)
+	lp.followPatience()
 	if lp.cfg.afterStep != nil {
 		lp.cfg.afterStep(e, effects)
 	}

@@ -107,6 +107,7 @@ func (lp *loop) viewChanged(r *ring.Ring) hold.ViewChanged {
 				p.StartID = max(p.StartID, l.StartID)
 			}
 			p.Unlisted = p.StartID != m.StartID
+			p.HasFixedTimers = !peer.Supports(m.Wire, peer.WirePatience)
 			e.Members = append(e.Members, p)
 		}
 	}
@@ -153,7 +154,7 @@ func (lp *loop) updateLinks() {
 // response a refund would fail, and another check could count twice.
 func (n *Node) awaitResponses() {
 	select {
-	case <-time.After(2 * n.cfg.Timers.CheckTimeout):
+	case <-time.After(2 * n.checkTimeout()):
 	case <-n.stop:
 	}
 }

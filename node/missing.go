@@ -36,7 +36,7 @@ func (n *Node) IsSilent(member string) bool {
 		return false
 	}
 	l := n.contacts.get(member).link.Load()
-	allowed := n.cfg.Timers.AnnounceEvery
+	allowed := max(n.cfg.Timers.AnnounceEvery, maxSilentAttempts*n.checkTimeout())
 	return l == nil || (time.Since(l.client.LastHeard()) > allowed && !l.wasPresumedWithin(allowed))
 }
 

@@ -45,8 +45,11 @@ type Node struct {
 	// the node is still starting and no member can decide for it, so failure_mode applies immediately
 	cannotDecide atomic.Bool
 	roundTimeout atomic.Int64                     // Timers.RoundTimeout, extended for the round-trip time
+	scale        atomic.Uint32                    // a hold.Scale: see patience.go
+	retrying     atomic.Int64                     // requests that wait for another attempt
 	obstacles    obstacles                        // why the node is not ready
 	warnings     atomic.Pointer[[]health.Finding] // see warnings.go
+	shortage     atomic.Pointer[shortage]         // the latest one of CPU; nil: there was none
 	lost         atomic.Pointer[[]LostMember]     // see lost.go
 	disconnected atomic.Pointer[[]uint64]         // see lost.go
 	policies     policies
@@ -149,12 +152,13 @@ func New(cfg Config) (*Node, error) {
 	n.contacts.openLink = lp.openLink
 	var err error
 	n.server, err = cfg.Server(peer.ServerConfig{
-		Self:         n.self(),
-		Decider:      n,
-		HandlePacket: n.ReceiveControl,
-		Disconnected: n.PeerDisconnected,
-		Cluster:      ClusterID(lp.hashKey.Hasher),
-		Log:          cfg.Log,
+		Self:              n.self(),
+		Decider:           n,
+		HandlePacket:      n.ReceiveControl,
+		HandleStalePacket: n.receiveStaleControl,
+		Disconnected:      n.PeerDisconnected,
+		Cluster:           ClusterID(lp.hashKey.Hasher),
+		Log:               cfg.Log,
 	})
 	if err != nil {
 		return nil, err
@@ -182,7 +186,7 @@ func (lp *loop) openLink(m peer.Member, addr string) (*peerLink, error) {
 	l.client, err = lp.cfg.NewClient(peer.ClientConfig{
 		Self: lp.self(), Peer: m, Addr: addr, Cluster: ClusterID(lp.hashKey.Hasher), Log: lp.log,
 		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, ControlTimeout: t.CheckTimeout,
-		Stalled: lp.stalledBy,
+		Stalled: lp.stalledBy, TimeoutFactor: lp.timeoutFactor,
 		LateLease: func(limits []table.LimitRequest, l peer.Lease, epoch uint64) {
 			lp.returnLateLease(limits, l, lease.HoldID{Holder: m.Name, Epoch: epoch})
 		},

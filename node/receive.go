@@ -18,6 +18,7 @@ var errStalled = errors.New("this node's event loop is stalled")
 // this node is alive and will respond.
 func (n *Node) ReceiveControl(from peer.Member, packet []byte) error {
 	if !n.watchdog.IsFresh(n.watchdog.Instant()) {
+		n.receiveStaleControl(from, packet)
 		return errStalled
 	}
 	err := n.inbox.Deliver(from, packet)
@@ -27,23 +28,27 @@ func (n *Node) ReceiveControl(from peer.Member, packet []byte) error {
 	return err
 }
 
+// receiveStaleControl takes the messages that survive a pause from a packet that this node refuses.
+func (n *Node) receiveStaleControl(from peer.Member, packet []byte) {
+	_ = n.inbox.DeliverStale(from, packet) // ReceiveControl reports the error of a later packet
+}
+
 // handleControl passes all received control messages to the state machine, one at a time.
 func (lp *loop) handleControl() {
 	pauses := lp.loopStats.Pauses
 	items := lp.inbox.Take()
 	for i := range items {
 		it := &items[i]
+		// If the state machine has detected a stall, the remaining messages are stale. The holders will replicate again.
+		if lp.loopStats.Pauses != pauses && !hold.SurvivesPause(it.Message) {
+			continue
+		}
 		if i == 0 || it.From != items[i-1].From || it.StartID != items[i-1].StartID {
 			lp.recordHeard(peer.Member{Name: it.From, StartID: it.StartID})
 			lp.machine.PacketArrived(it.From, lp.watchdog.Now())
 			lp.reachability.packetArrived = true
 		}
 		lp.handleDelivery(it)
-		if lp.loopStats.Pauses != pauses {
-			// The state machine has detected a stall. The remaining messages are stale, and the
-			// holders will replicate again.
-			return
-		}
 	}
 	lp.continueReplication()
 }

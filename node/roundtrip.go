@@ -45,7 +45,9 @@ func (lp *loop) followRoundTrips() {
 	if t := &lp.cfg.Timers; t.ForRoundTrip(longest) != *t && time.Since(farthest.client.LastHeard()) > t.AnnounceEvery {
 		lp.machine.Doubt(farthest.Name)
 	}
-	lp.machine.SetRoundTrip(longest)
+	if lp.timeoutFactor() == 1 { // otherwise the measurements include the time that members wait for a CPU
+		lp.machine.SetRoundTrip(longest)
+	}
 	lp.roundTimeout.Store(int64(lp.machine.Timers().RoundTimeout))
 }
 

@@ -51,17 +51,20 @@ type sim struct {
 	noLeases  bool
 	patience  map[string]float64 // what nodes say of their timers, by name
 	// what the nodes of a large cluster share; nil: each node has its own, and work takes no time
-	large       *simLarge
-	zones       int         // how many zones there are; 0: nodes do not know theirs
-	replicas    int         // Config.Copies
-	timers      hold.Timers // Config.Timers
-	dropsClaims atomic.Bool // nodes accept packets with claims, and drop them
-	distance    simDistance
-	hot         bool     // some keys have large limits, and are asked for all the time
-	names       []string // of the hosts: first the members, then those that join later
-	first       int      // how many are members at first
-	steps       []simStep
-	background  sync.WaitGroup // goroutines that must end before the bubble may
+	large          *simLarge
+	hasCPU         bool          // nodes have a simCPU
+	cpuQuota       time.Duration // of the next nodes that start; 0: no limit
+	hasFixedTimers bool          // nodes advertise the peer protocol of release 0.10.0
+	zones          int           // how many zones there are; 0: nodes do not know theirs
+	replicas       int           // Config.Copies
+	timers         hold.Timers   // Config.Timers
+	dropsClaims    atomic.Bool   // nodes accept packets with claims, and drop them
+	distance       simDistance
+	hot            bool     // some keys have large limits, and are asked for all the time
+	names          []string // of the hosts: first the members, then those that join later
+	first          int      // how many are members at first
+	steps          []simStep
+	background     sync.WaitGroup // goroutines that must end before the bubble may
 
 	mu         sync.Mutex // protects following fields
 	up         map[string]*simNode
@@ -88,6 +91,8 @@ type simNode struct {
 	leaving atomic.Bool
 	paused  atomic.Bool
 	pauses  atomic.Int64
+	cpu     *simCPU              // nil unless sim.hasCPU
+	started atomic.Pointer[Node] // Node, for the hooks that run while it starts
 	// clocksStopped is how long its clocks have been stopped, in ns.
 	clocksStopped *atomic.Int64
 }
@@ -186,17 +191,29 @@ func (s *sim) start(name string, first bool) *simNode {
 		// other sooner
 		timing.PushPull = time.Second
 	}
+	wire := peer.WireVersions
+	if s.hasFixedTimers {
+		wire = peer.WirePatience - 1
+	}
 	nodeName := cmp.Or(s.nodeNames[name], name)
 	g, err := members.New(members.Config{Name: nodeName, Identity: side.IdentityOf(roster.Peek(s.data, nodeName)), StartID: start, PeerPort: 7071, DataPort: 7070, Seeds: seeds,
 		FormerMembers: roster.Peek(s.data, nodeName).HoldersByID(),
-		Constants:     ring.Constants(), HashKey: hashKey, Patience: s.patience[name], Wire: peer.WireVersions, Zone: s.zone(name), Log: log, Transport: transport, Timing: timing})
+		Constants:     ring.Constants(), HashKey: hashKey, Patience: s.patience[name], Wire: wire, Zone: s.zone(name), Log: log, Transport: transport, Timing: timing})
 	s.must(err)
 	x := &simNode{name: name, start: start, members: g, clocksStopped: new(atomic.Int64)}
 	began := time.Now()
 	dial := s.peers.Dialer(s.ip(name))
+	if s.hasCPU {
+		x.cpu = new(simCPU)
+		x.cpu.limit(s.cpuQuota, s.span(1, simPeriod))
+		dial, ln = x.cpu.chargeDials(dial), chargedListener{ln, x.cpu}
+	}
 	cfg := Config{
 		Name: nodeName, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Replicas: s.replicas, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
 		readClocks: func() watchdog.Reading {
+			if x.cpu != nil {
+				x.cpu.use(0)
+			}
 			passed := time.Since(began) - time.Duration(x.clocksStopped.Load())
 			return watchdog.Reading{Mono: passed, Wall: passed}
 		},
@@ -224,8 +241,12 @@ func (s *sim) start(name string, first bool) *simNode {
 	if s.large != nil {
 		cfg.afterStep, cfg.buildRing = s.large.charge(x, s.timers.Tick), s.large.buildRing
 	}
+	if x.cpu != nil {
+		cfg.afterStep = x.cpu.chargeSteps(x)
+	}
 	n, err := New(cfg)
 	s.must(err)
+	x.started.Store(n)
 	srv := n.server
 	s.inBackground(func() { srv.Serve(ln) })
 	x.Node, x.server = n, srv

@@ -137,6 +137,9 @@ type Stats struct {
 	EntriesSent               uint64        // entries in replication messages, handoffs and returns
 	Pauses                    uint64        // stalls of this node
 	PausedFor                 time.Duration // their total duration
+	// TimeoutFactor multiplies the timeouts between nodes. It is 1 unless a member is short of CPU.
+	TimeoutFactor int
+	IsShortOfCPU  bool
 
 	// RelayedControl counts the control messages that went through a third member.
 	RelayedControl RelayCounts
@@ -234,6 +237,8 @@ func (n *Node) Stats() Stats {
 	s.Control = &n.controlStats
 	s.Peers = map[string]PeerStats{}
 	s.LateAfter = n.cfg.lateAfter()
+	s.TimeoutFactor = n.timeoutFactor()
+	s.IsShortOfCPU = n.WasShortOfCPU(time.Now())
 	if n.saver != nil {
 		kept := n.saver.Stats()
 		s.Snapshot = &kept

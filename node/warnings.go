@@ -45,9 +45,15 @@ func (lp *loop) updateWarnings() {
 			list = append(list, cause.Holds(text))
 		}
 	}
-	tooFar := lp.roundTripWarning()
+	shortOfCPU := lp.cpuWarning()
+	raise(health.ShortOfCPU, shortOfCPU)
+	// A member that is short of CPU responds late, also to the measurements of the network.
+	isNetworkMeasured := shortOfCPU == "" && lp.timeoutFactor() == 1
+	tooFar := lp.roundTripWarning(isNetworkMeasured)
 	raise(health.RoundTrip, tooFar)
-	raise(health.UDP, lp.udpWarning())
+	if isNetworkMeasured {
+		raise(health.UDP, lp.udpWarning())
+	}
 	raise(health.NoHolder, lp.noHolderWarning(tooFar != ""))
 	raise(health.MissingMembers, lp.missingWarning())
 	raise(health.Link, lp.side.LinkWarning())
@@ -85,7 +91,7 @@ func (lp *loop) otherClusterWarning() string {
 	return rejection
 }
 
-func (lp *loop) roundTripWarning() string {
+func (lp *loop) roundTripWarning(isMeasured bool) string {
 	var farthest string
 	var rtt time.Duration
 	lp.contacts.eachLink(func(c *contact, l *peerLink) {
@@ -95,7 +101,7 @@ func (lp *loop) roundTripWarning() string {
 	})
 	covered := lp.cfg.Timers.MaxRoundTrip()
 	// The margin keeps the warning from flapping when the network is right at the limit.
-	tooFar := rtt > covered+covered/8
+	tooFar := isMeasured && rtt > covered+covered/8
 	if lp.warningTimers.tooFar.Observe(lp.lastTick, tooFar) < tooFarAfter {
 		return ""
 	}
@@ -138,8 +144,7 @@ func (lp *loop) noHolderWarning(tooFar bool) string {
 	if lp.warningTimers.noHolder.Observe(lp.lastTick, unheld > 0) < noHolderAfter*lp.cfg.Timers.AnnounceEvery {
 		return ""
 	}
-	remedy := "The members do not respond to each other in time: check their CPU and the firewall for the peer port, " +
-		"or raise --patience on all nodes."
+	remedy := "The members do not respond to each other in time: check their CPU and the firewall for the peer port."
 	if tooFar {
 		remedy = "The members are too far apart: raise --patience on all nodes."
 	}

@@ -24,7 +24,7 @@ type metricGroup struct {
 // metricGroups has the sections in the order of the page. Each metric must match exactly one.
 var metricGroups = []metricGroup{
 	{"Node health", []string{"info", "ready", "not_ready", "*_warning", "loop_*", "wakes_total", "stopped_*",
-		"checks_extended_total", "clock_*", "log_*", "spans_*"}},
+		"checks_extended_total", "abandoned_total", "timeout_factor", "clock_*", "log_*", "spans_*"}},
 	{"Checks and requests", []string{"checks_total", "checks_refused_total", "check_*", "http_*", "jobs_total", "job_*", "ids_*", "settlements_*", "key_pauses_total"}},
 	{"Rules and policies", []string{"rule_*", "fair_*", "waiters*", "policy_*"}},
 	{"JSON Web Tokens", []string{"jwt_*"}},

@@ -81,7 +81,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.instance }} sees partitions without a holder'
-          description: No node decides their checks, so failure_mode applies. The nodes do not respond to each other in time. Run stint health for the cause. Check their CPU and the firewall for the peer port, or raise --patience on all nodes.
+          description: No node decides their checks, so failure_mode applies. The nodes do not respond to each other in time. Run stint health for the cause. Check their CPU and the firewall for the peer port.
       - alert: StintMembersTooFar
         expr: stint_cluster_warning{cause="round-trip"} == 1
         for: 5m

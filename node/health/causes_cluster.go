@@ -6,6 +6,13 @@ import (
 
 // Faults of the network and of the members.
 var (
+	ShortOfCPU = declare(Cause{
+		Name:             "cpu",
+		Severity:         Warning,
+		Summary:          "this node is short of CPU",
+		Advice:           "Raise its CPU limit, move other work off its machine, or add nodes.",
+		IsClusterWarning: true,
+	})
 	RoundTrip = declare(Cause{
 		Name:             "round-trip",
 		Severity:         Warning,
@@ -26,7 +33,7 @@ var (
 		Name:             "no-holder",
 		Severity:         Critical,
 		Summary:          "partitions have no holder",
-		Advice:           "Check the nodes' CPU and the firewall for the peer port, or raise --patience on all nodes.",
+		Advice:           "Check the nodes' CPU and the firewall for the peer port.",
 		Alerts:           []string{"StintNoHolder"},
 		IsClusterWarning: true,
 	})
@@ -138,6 +145,6 @@ var (
 		Name:     "pause",
 		Severity: Past,
 		Summary:  "this node has stalled",
-		Advice:   "If it happens often, give the node more CPU, or raise --patience on all nodes.",
+		Advice:   "If it happens often, give the node more CPU.",
 	})
 )

@@ -106,6 +106,9 @@ func (s *Server) budgetFaults(now time.Time) (findings []health.Finding) {
 		derived = append(derived, s.doors.proc.Streams(), s.doors.proc.Uploads())
 	}
 	for _, r := range s.watch.Refusals(now, derived...) {
+		if r.Fact != "" && s.node.WasShortOfCPU(r.LastAt) { // more memory would only hold a longer queue
+			r.Text = r.Fact + " The node was short of CPU then. " + health.ShortOfCPU.Advice
+		}
 		findings = append(findings, health.Budget.Happened(r.LastAt, r.Text).Times(r.Count))
 	}
 	return findings

@@ -7,6 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/private/socket"
 )
 
 // These metrics describe the node's health and activity: checks, counters, partitions, messages,
@@ -254,6 +255,12 @@ func collectPartitions(s *node.Stats, to scrape) {
 		"Checks that got extra time because this node stalled while they waited. Otherwise they would have timed out, and failed "+
 			"open or closed.",
 		s.Extended)
+	to.metric("timeout_factor",
+		"What the timeouts between nodes are multiplied by, on top of --patience: 1, or up to 8 while a member is short of CPU.",
+		s.TimeoutFactor)
+	to.metric("abandoned_total",
+		"Requests and connections that were not served, because their callers had given up before this node read them. "+
+			"They spend nothing.", socket.Abandoned.Load())
 	to.metric("stopped_seconds_total", "Total time that this node was stalled.", s.PausedFor)
 	to.metric("split_members",
 		"Members in the cluster's roster (whole), and members that this node can reach (visible). "+

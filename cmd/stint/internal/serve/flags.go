@@ -163,8 +163,8 @@ func (f *serveFlags) failureFlags(fl *pflag.FlagSet) {
 			"because all of them are denying requests. (default: allow)",
 		parseInto(&f.OnFull, transport.ParseMode))
 	fl.Float64Var(&f.Patience, "patience", 1,
-		"`FACTOR` Multiply the timeouts between nodes by this factor, from 0.5 to 100. Raise it on hosts that stall, "+
-			"or by 1 for every 40 ms of round-trip time. "+
+		"`FACTOR` Multiply the timeouts between nodes by this factor, from 0.5 to 100. "+
+			"Use 1 for every 40 ms of round-trip time. They grow by themselves while a node is short of CPU. "+
 			"It must be the same on every node.")
 }
 

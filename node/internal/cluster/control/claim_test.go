@@ -6,9 +6,10 @@ import (
 
 var claimMessages = []testMessage{
 	{KindClaimRequest, map[string]hold.Message{
-		"ask": &hold.ClaimRequest{PartitionID: 7, Round: 12, Target: holdOf1, InFlight: true, Epoch: 301},
+		"ask":        &hold.ClaimRequest{PartitionID: 7, Round: 12, Target: holdOf1, InFlight: true, Epoch: 301},
+		"scaled ask": &hold.ClaimRequest{PartitionID: 7, Round: 12, Target: holdOf1, Epoch: 301, Scale: 2},
 	}, func(r random, p hold.PartitionID) hold.Message {
-		return &hold.ClaimRequest{PartitionID: p, Round: r.Uint64(), Target: r.hold(), InFlight: r.bool(), Epoch: r.number()}
+		return &hold.ClaimRequest{PartitionID: p, Round: r.Uint64(), Target: r.hold(), InFlight: r.bool(), Epoch: r.number(), Scale: hold.Scale(r.IntN(int(hold.MaxScale) + 1))}
 	}},
 	{KindClaimReply, map[string]hold.Message{
 		"answer": &hold.ClaimReply{PartitionID: 4092, Round: 12, Verdict: hold.VerdictPromise, Hold: holdOf1, Floor: 299, Version: versionOf1, Claimer: "node-2", Replica: "node-1"},

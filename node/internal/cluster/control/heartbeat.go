@@ -2,8 +2,7 @@ package control
 
 import "github.com/stint-limiter/stint/node/internal/cluster/hold"
 
-// The first byte of a heartbeat has its pace, and a flag that announces more fields. A member that lacks
-// peer.WireNeighbors rejects the flag.
+// The first byte of a heartbeat has its pace, and a flag that announces more fields.
 const (
 	paceBits      = 0x03
 	selectiveFlag = 0x10

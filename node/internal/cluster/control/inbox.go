@@ -66,6 +66,16 @@ func NewInbox(partitions int, stats *Stats) *Inbox {
 // runs on the caller's goroutine, and keeps no reference to the packet. The error wraps
 // ErrUnreadable or ErrInboxFull.
 func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
+	return in.deliver(from, packet, false)
+}
+
+// DeliverStale is like Deliver for a packet that may have waited through a pause. It queues only the messages that
+// survive one.
+func (in *Inbox) DeliverStale(from peer.Member, packet []byte) error {
+	return in.deliver(from, packet, true)
+}
+
+func (in *Inbox) deliver(from peer.Member, packet []byte, isStale bool) error {
 	arrived := deliveryPool.Get().(*[2][]Delivery)
 	defer func() {
 		arrived[0], arrived[1] = reuse(arrived[0]), reuse(arrived[1])
@@ -74,6 +84,9 @@ func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
 	var charged [2]int64 // by stream
 	var t kindCounts
 	err := readPacket(packet, in.partitions, func(kind Kind, m hold.Message, fields int) error {
+		if isStale && !hold.SurvivesPause(m) {
+			return nil
+		}
 		stream, size := StreamOf(m), int64(itemSize+fields)
 		charged[stream] += size
 		if in.bytes[stream].Add(size) > maxInboxBytes {
@@ -150,16 +163,20 @@ func (in *Inbox) Take() []Delivery {
 	return in.taken
 }
 
-// Clear drops all queued messages. A node that was paused calls it, because they are stale.
+// Clear drops the queued messages, except those that survive a pause. A node that was paused calls it.
 func (in *Inbox) Clear() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for _, all := range []*[2][]Delivery{&in.streams, &in.arrived} {
 		for stream, messages := range all {
-			for _, d := range messages {
-				in.bytes[stream].Add(-d.size)
-			}
 			all[stream] = nil
+			for _, d := range messages {
+				if hold.SurvivesPause(d.Message) {
+					all[stream] = append(all[stream], d)
+				} else {
+					in.bytes[stream].Add(-d.size)
+				}
+			}
 		}
 	}
 }

@@ -45,6 +45,8 @@ const (
 	KindWake
 	KindRoster
 	KindAlarm
+	KindPatienceRequest
+	KindPatienceGrant
 
 	// KindCount is one more than the highest kind: the length of an array by kind.
 	KindCount
@@ -112,7 +114,7 @@ func (k Kind) String() string {
 func (k Kind) onlyLatest() bool {
 	switch k {
 	case KindHolderInfo, KindHolderQuery, KindReplicaBatch, KindHeartbeat, KindPing, KindConfirm, KindConfirmed,
-		KindCatchUp, KindCatchUpReply, KindRoster, KindAlarm:
+		KindCatchUp, KindCatchUpReply, KindRoster, KindAlarm, KindPatienceRequest, KindPatienceGrant:
 		return true
 	}
 	return false

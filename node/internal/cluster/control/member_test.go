@@ -31,6 +31,16 @@ var memberMessages = []testMessage{
 	}, func(random, hold.PartitionID) hold.Message {
 		return &hold.Alarm{}
 	}},
+	{KindPatienceRequest, map[string]hold.Message{
+		"patience": &hold.PatienceRequest{Scale: 2, SentAt: 300},
+	}, func(r random, _ hold.PartitionID) hold.Message {
+		return &hold.PatienceRequest{Scale: 1 + hold.Scale(r.IntN(int(hold.MaxScale))), SentAt: r.duration()}
+	}},
+	{KindPatienceGrant, map[string]hold.Message{
+		"patient": &hold.PatienceGrant{Scale: 3, RequestedAt: 300},
+	}, func(r random, _ hold.PartitionID) hold.Message {
+		return &hold.PatienceGrant{Scale: 1 + hold.Scale(r.IntN(int(hold.MaxScale))), RequestedAt: r.duration()}
+	}},
 	{KindConfirm, map[string]hold.Message{
 		"confirm": &hold.Confirm{Round: 12, Holds: []hold.ConfirmedHold{{PartitionID: 7, Epoch: 300}, {PartitionID: 4092, Epoch: 3}}},
 	}, func(r random, p hold.PartitionID) hold.Message {

@@ -81,7 +81,7 @@ var codecs = [KindCount]codec{
 		f.partition(&x.PartitionID)
 		f.fixed(&x.Round)
 		f.hold(&x.Target)
-		f.flag(&x.InFlight)
+		claimFlags(f, x)
 		f.number(&x.Epoch)
 	}),
 	KindClaimReply: newCodec("answer", func(f *visitor, x *hold.ClaimReply) {
@@ -128,6 +128,16 @@ var codecs = [KindCount]codec{
 	KindConfirmed: newCodec("confirmed", func(f *visitor, x *hold.Confirmed) {
 		f.fixed(&x.Round)
 		partitionList(f, &x.Disputed, 2, f.partition)
+	}),
+
+	// A member that is short of CPU asks the others to wait longer.
+	KindPatienceRequest: newCodec("patience", func(f *visitor, x *hold.PatienceRequest) {
+		code(f, &x.Scale, 1, hold.MaxScale)
+		f.duration(&x.SentAt)
+	}),
+	KindPatienceGrant: newCodec("patient", func(f *visitor, x *hold.PatienceGrant) {
+		code(f, &x.Scale, 1, hold.MaxScale)
+		f.duration(&x.RequestedAt)
 	}),
 
 	// Who holds what.
@@ -219,6 +229,20 @@ var codecs = [KindCount]codec{
 
 	// A message that goes through a third member.
 	KindRelayed: newCodec("relayed", relayedFields),
+}
+
+// claimFlags visits the byte that has InFlight in its lowest bit, and Scale above it. A member that lacks
+// peer.WirePatience rejects a scale other than 0.
+func claimFlags(f *visitor, x *hold.ClaimRequest) {
+	const inFlight = 1
+	flags := byte(x.Scale) << 1
+	if x.InFlight {
+		flags |= inFlight
+	}
+	f.bits(&flags, byte(hold.MaxScale)<<1|inFlight)
+	if f.mode == reading {
+		x.InFlight, x.Scale = flags&inFlight != 0, hold.Scale(flags>>1)
+	}
 }
 
 // EntriesIn returns the entries of a Handoff or Return. It returns nil if there are none, and for

@@ -181,15 +181,24 @@ func reuse[T any](s []T) []T {
 	return s[:0]
 }
 
-// Clear drops all queued messages.
+// Clear drops the queued messages, except those that survive a pause.
 func (o *Outbox) Clear() {
+	var kept []hold.Message
 	for i := range o.streams {
 		l := &o.streams[i]
 		l.mu.Lock()
+		for _, waiting := range l.waiting {
+			if hold.SurvivesPause(waiting.m) {
+				kept = append(kept, waiting.m)
+			}
+		}
 		l.waiting = nil
 		l.bytes = 0
 		l.relayed = 0
 		l.latest = nil
 		l.mu.Unlock()
+	}
+	for _, m := range kept {
+		o.Put(m)
 	}
 }

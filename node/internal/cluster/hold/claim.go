@@ -14,8 +14,12 @@ type claim struct {
 	round  uint64 // number of the round
 	target Hold   // the hold that this node would replace
 	epoch  uint64 // that this node offers; the replies may call for a higher one
+	scale  Scale  // of this node's timeouts when the round began
 	sentAt time.Duration
 	voters []voter
+
+	repeatedAt time.Duration // see repeatIfDue; 0: never
+	confirm    *Confirm      // the question, if the round is a Confirm
 }
 
 // A voter is a member that was polled in a round.
@@ -42,7 +46,7 @@ func (c *claim) voter(name string) *voter {
 // newClaim returns a round that starts now, with its voters.
 func (m *Machine) newClaim(target Hold, replica string) *claim {
 	m.lastNumber++
-	c := &claim{round: m.lastNumber, target: target, sentAt: m.now}
+	c := &claim{round: m.lastNumber, target: target, scale: m.patience.scale, sentAt: m.now}
 	if m.ruleEnabled(RuleAskFirst) {
 		for _, name := range m.votersFor(target, replica) {
 			c.voters = append(c.voters, voter{name: name})
@@ -77,8 +81,25 @@ func (m *Machine) checkFailed(e CheckFailed) {
 	case p.holding() || p.claim != nil:
 	case p.hold.Known() && p.hold.StartID == m.self.StartID:
 	case p.hold.Known() && e.Epoch != 0 && e.Epoch < p.hold.Epoch: // the check went to an earlier holder
+	case m.isOnlySlow(p.hold):
+		m.askSlowHolder(e.Partition)
 	default:
 		m.startClaim(e.Partition)
+	}
+}
+
+// isOnlySlow reports whether members are short of CPU, and a holder still accepts this node's packets.
+func (m *Machine) isOnlySlow(h Hold) bool {
+	return m.patience.scale > 0 && m.hears(h.Holder, h.StartID) && m.acceptsPackets(m.peers.byName[h.Holder])
+}
+
+// askSlowHolder starts at most one round at a time against a holder that is only slow. One for each of its partitions
+// would make it slower still.
+func (m *Machine) askSlowHolder(i int) {
+	holder := m.peers.byName[m.partitions[i].hold.Holder]
+	if m.now >= holder.nextRoundAt {
+		holder.nextRoundAt = m.now + m.timers.RoundTimeout
+		m.startClaim(i)
 	}
 }
 
@@ -124,7 +145,9 @@ func (m *Machine) startClaim(i int) {
 func (m *Machine) requestClaim(i int, name string) {
 	p := &m.partitions[i]
 	c := p.claim
-	m.send(name, &ClaimRequest{PartitionID: PartitionID(i), Round: c.round, Target: c.target, InFlight: p.handoff != nil, Epoch: c.epoch})
+	m.send(name, &ClaimRequest{
+		PartitionID: PartitionID(i), Round: c.round, Target: c.target, InFlight: p.handoff != nil, Epoch: c.epoch, Scale: c.scale,
+	})
 }
 
 func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
@@ -150,7 +173,7 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 		return
 	}
 	v.reply, v.roundTrip = reply, m.now-c.sentAt
-	early := v.roundTrip < m.timers.RoundTimeout/2 // there is still time for another request
+	early := v.roundTrip < m.timersOf(c).RoundTimeout/2 // there is still time for another request
 	if early && reply.Verdict == VerdictBusy && reply.Claimer != "" && reply.Claimer != from.Name && !v.resent {
 		// The other claimer may yield to this node. The voter is then free to promise in this same
 		// round.
@@ -183,6 +206,9 @@ func (m *Machine) runClaimTimers(i int) {
 	if m.timedOut(c) {
 		m.endRound(i)
 		return
+	}
+	if p.unsure && p.handoff == nil {
+		m.repeatIfDue(c, func(voter string) { m.requestClaim(i, voter) })
 	}
 	m.endRoundIfSettled(i)
 }
@@ -224,7 +250,7 @@ func (m *Machine) summarizeReplies(c *claim) (found Hold, fromHolder bool, relay
 		case VerdictReach:
 			relay = cmp.Or(relay, v.name)
 		case VerdictBusy:
-			busy = true
+			busy = busy || !m.isOutdated(c, v.reply)
 		}
 	}
 	return found, fromHolder, relay, busy
@@ -266,7 +292,7 @@ func (m *Machine) endRound(i int) {
 				m.giveWayTo(p, v.reply.Claimer)
 			}
 		}
-	case m.now-c.sentAt > m.timers.MaxClaimAge:
+	case m.now-c.sentAt > m.timersOf(c).MaxClaimAge:
 		m.retryClaim(i, m.jitter(m.timers.ClaimRetry/2))
 	default:
 		m.winRound(i)

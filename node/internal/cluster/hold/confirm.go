@@ -35,7 +35,7 @@ func (m *Machine) confirm() {
 	if len(msg.Holds) == 0 {
 		return
 	}
-	m.confirming = c
+	c.confirm, m.confirming = msg, c
 	for _, v := range c.voters {
 		m.send(v.name, msg)
 	}
@@ -93,10 +93,11 @@ func (m *Machine) endConfirmIfSettled() {
 		return
 	}
 	if m.awaitsReplies(c) && !m.timedOut(c) {
+		m.repeatIfDue(c, func(voter string) { m.send(voter, c.confirm) })
 		return
 	}
 	m.confirming = nil
-	if m.now-c.sentAt > m.timers.MaxClaimAge || !m.mayWinDespiteSilence(nil, c) {
+	if m.now-c.sentAt > m.timersOf(c).MaxClaimAge || !m.mayWinDespiteSilence(nil, c) {
 		m.confirmAt = m.now + m.jitter(m.timers.ClaimRetry)
 		return
 	}

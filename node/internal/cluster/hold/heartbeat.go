@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A node sends the members that it watches (watch.go) a heartbeat once per Timers.CheckTimeout
+// A node sends the members that it watches (watch.go) a heartbeat once per Timers.Heartbeat
 // (liveness.go has the reasons). Idle members exchange nothing else, so the heartbeat also carries
 // checksums to compare, and announces the sender's pace:
 //
@@ -59,7 +59,7 @@ const (
 	// slowAnnouncements is how many heartbeats announce PaceSlow before the interval grows, in case
 	// one is lost.
 	slowAnnouncements = 3
-	// maxBusyFor is Heartbeat.BusyFor of a busy member, in Timers.CheckTimeout. A hop uses up at most two, and
+	// maxBusyFor is Heartbeat.BusyFor of a busy member, in Timers.Heartbeat. A hop uses up at most two, and
 	// the members that take turns (doubtInTurn) are shortcuts across the circle.
 	maxBusyFor = 50
 )
@@ -77,13 +77,13 @@ type pacer struct {
 // interval returns the time between two heartbeats at the announced pace.
 func (p *pacer) interval(t *Timers) time.Duration {
 	if p.pace == PaceSlow {
-		return slowFactor * t.CheckTimeout
+		return slowFactor * t.Heartbeat
 	}
-	return t.CheckTimeout
+	return t.Heartbeat
 }
 
 func (p *pacer) stayFast(now, d time.Duration, t *Timers) {
-	p.fastUntil = max(p.fastUntil, now+min(d, maxBusyFor*t.CheckTimeout))
+	p.fastUntil = max(p.fastUntil, now+min(d, maxBusyFor*t.Heartbeat))
 }
 
 // due reports whether a heartbeat is due, and if so schedules the next one.
@@ -91,7 +91,7 @@ func (p *pacer) due(now time.Duration, t *Timers) bool {
 	if now+t.Tick/2 < p.nextAt {
 		return false
 	}
-	interval := t.CheckTimeout
+	interval := t.Heartbeat
 	if p.pace == PaceSlow && now-p.since > slowAnnouncements*interval {
 		interval *= slowFactor
 	}
@@ -138,7 +138,7 @@ func (m *Machine) choosePace(idle bool) {
 	switch {
 	case !idle || m.leaving || m.deaf:
 		m.pacer.set(m.now, PaceBusy)
-		m.pacer.stayFast(m.now, maxBusyFor*m.timers.CheckTimeout, &m.timers)
+		m.pacer.stayFast(m.now, maxBusyFor*m.timers.Heartbeat, &m.timers)
 	case m.isLarge() && m.now < m.pacer.fastUntil, slices.ContainsFunc(m.peers.names, m.needsFastPace):
 		m.pacer.set(m.now, PaceIdle)
 	default:
@@ -157,11 +157,11 @@ func (m *Machine) slack(member *peer) time.Duration {
 	isSlow := member.pace == PaceSlow
 	if m.isLarge() && member.isSelective {
 		// Its last heartbeat may be old, and its replies come at this node's pace.
-		isCurrent := m.now-member.heartbeatAt < overdueAfter*slowFactor*m.timers.CheckTimeout
+		isCurrent := m.now-member.heartbeatAt < overdueAfter*slowFactor*m.timers.Heartbeat
 		isSlow = (isSlow && isCurrent) || m.HeartbeatSlack() > 0
 	}
 	if isSlow {
-		return (slowFactor - 1) * m.timers.CheckTimeout
+		return (slowFactor - 1) * m.timers.Heartbeat
 	}
 	return 0
 }
@@ -176,7 +176,7 @@ func (m *Machine) SlackEndsSoon() bool {
 // a packet, because this node's heartbeats are slow.
 func (m *Machine) HeartbeatSlack() time.Duration {
 	if m.pacer.wasSlowWithin(m.now, acceptingFor*m.timers.CheckTimeout) {
-		return (slowFactor - 1) * m.timers.CheckTimeout
+		return (slowFactor - 1) * m.timers.Heartbeat
 	}
 	return 0
 }

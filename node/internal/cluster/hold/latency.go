@@ -47,13 +47,23 @@ func (t Timers) ForRoundTrip(rtt time.Duration) Timers {
 // SetRoundTrip tells the machine the round-trip time to the farthest member.
 func (m *Machine) SetRoundTrip(rtt time.Duration) {
 	if m.ruleEnabled(RuleMeasureRoundTrip) {
-		m.roundTrip = min(rtt, 2*m.cfg.Timers.CheckTimeout)
-		m.timers = m.cfg.Timers.ForRoundTrip(rtt)
+		m.setTimers(rtt)
 	}
 }
 
-// Timers returns the timers in use: those of the Config, extended for the round-trip time.
+func (m *Machine) setTimers(rtt time.Duration) {
+	m.roundTrip = min(rtt, 2*m.cfg.Timers.CheckTimeout)
+	for s := range m.timersAt {
+		m.timersAt[s] = m.cfg.Timers.Scaled(Scale(s)).ForRoundTrip(m.roundTrip)
+	}
+	m.setScale(m.patience.scale)
+}
+
+// Timers returns the timers in use: those of the Config, scaled for slow members and extended for the round-trip time.
 func (m *Machine) Timers() Timers { return m.timers }
+
+// timersOf returns the timers of a round. They stay those of its start, because the voters' promises do.
+func (m *Machine) timersOf(c *claim) *Timers { return &m.timersAt[c.scale] }
 
 // bulkFactor returns the factor by which the limits on bulk work in flight are raised.
 func (m *Machine) bulkFactor() int {
@@ -69,15 +79,16 @@ func (m *Machine) usualReplicationLag() time.Duration {
 // probeDeadline returns when a member that was sent a request at requestedAt counts as silent.
 // Heartbeats are probes too: if the member has missed one, its time runs from when that one was
 // due.
-func (m *Machine) probeDeadline(name string, requestedAt time.Duration) time.Duration {
+func (m *Machine) probeDeadline(name string, requestedAt time.Duration, s Scale) time.Duration {
+	t := &m.timersAt[s]
 	if member := m.peers.byName[name]; member != nil && m.ruleEnabled(RuleMeasureRoundTrip) {
 		if last := m.lastContact(member); last != 0 {
-			heartbeatDue := last + m.timers.CheckTimeout + max(m.slack(member), m.HeartbeatSlack())
+			heartbeatDue := last + t.CheckTimeout + max(m.slack(member), m.HeartbeatSlack())
 			// A member that was presumed to be in contact has only been sent heartbeats since then.
-			requestedAt = min(requestedAt, max(heartbeatDue, member.watchedSince+m.timers.CheckTimeout))
+			requestedAt = min(requestedAt, max(heartbeatDue, member.watchedSince+t.CheckTimeout))
 		}
 	}
-	return requestedAt + m.timers.ProbeTimeout
+	return requestedAt + t.ProbeTimeout
 }
 
 // timedOut reports whether a round or a Confirm has waited long enough. The extra time for latency
@@ -85,10 +96,10 @@ func (m *Machine) probeDeadline(name string, requestedAt time.Duration) time.Dur
 // all of it.
 func (m *Machine) timedOut(c *claim) bool {
 	age := m.now - c.sentAt
-	if age >= m.timers.RoundTimeout {
+	if age >= m.timersOf(c).RoundTimeout {
 		return true
 	}
-	if age < m.cfg.Timers.RoundTimeout {
+	if age < m.cfg.Timers.RoundTimeout<<c.scale {
 		return false
 	}
 	for k := range c.voters {
@@ -103,7 +114,7 @@ func (m *Machine) timedOut(c *claim) bool {
 		if member := m.peers.byName[v.name]; member != nil && m.lastContact(member) > c.sentAt {
 			return false
 		}
-		if m.now < m.probeDeadline(v.name, c.sentAt) {
+		if m.now < m.probeDeadline(v.name, c.sentAt, c.scale) {
 			return false
 		}
 	}

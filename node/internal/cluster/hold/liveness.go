@@ -15,7 +15,7 @@ import (
 // starting member has claimed nothing. In a round, the silence of the last holder always counts,
 // and that of other voters only if nobody replied at all.
 //
-// Every member sends a heartbeat once per Timers.CheckTimeout. That is less than
+// Every member sends a heartbeat once per Timers.Heartbeat. That is less than
 // Timers.RoundTimeout, so each round includes one. An idle cluster sends them less often, and
 // tolerates a longer silence (heartbeat.go). In a large cluster only some members get them, and the
 // silence of the others proves nothing (watch.go).
@@ -33,7 +33,7 @@ const (
 func (m *Machine) deafHolderStopsAfter() time.Duration {
 	t := &m.timers
 	after := deafAfter*t.CheckTimeout + t.MaxTickAge + t.Tick + m.roundTrip/2
-	slack := (slowFactor - 1) * t.CheckTimeout
+	slack := (slowFactor - 1) * t.Heartbeat
 	if m.pacer.wasSlowWithin(m.now, after+2*slack) {
 		after += slack
 	}
@@ -98,6 +98,8 @@ func (m *Machine) acceptsPackets(member *peer) bool {
 }
 
 func (m *Machine) isDeaf() bool {
+	// The members wait for a deaf holder only as long as they have granted.
+	unit := m.cfg.Timers.CheckTimeout << m.patience.tolerance
 	accepted := false
 	for _, name := range m.peers.names {
 		member := m.peers.byName[name]
@@ -108,12 +110,15 @@ func (m *Machine) isDeaf() bool {
 		// as any other. During a pause this node could not hear anybody. And a member with slow
 		// heartbeats speeds up once it learns that this node is busy.
 		heardAt := max(member.packetArrivedAt, member.arrivedBeforeClose, m.lastPauseAt)
-		timeout := deafAfter * m.timers.CheckTimeout
+		timeout := deafAfter * unit
 		mayBeSlow := m.pacer.pace == PaceSlow || m.now-max(heardAt, m.pacer.slowEndedAt) < timeout
 		if m.now-heardAt < timeout+m.slack(member) && mayBeSlow {
 			return false
 		}
-		accepted = accepted || m.acceptsPackets(member)
+		// A slow member accepts packets less often. Its last one must then have come well into the silence.
+		isRecent := m.now-member.packetAcceptedAt < acceptingFor*unit+m.HeartbeatSlack()
+		isInSilence := member.packetAcceptedAt > heardAt+acceptingFor*unit+m.slack(member)
+		accepted = accepted || (m.acceptsPackets(member) && (isRecent || isInSilence))
 	}
 	return accepted
 }
@@ -128,6 +133,8 @@ func (m *Machine) checkDeaf() {
 	if deaf {
 		m.deafSince = m.now
 		m.becomeUnsure()
+	} else {
+		m.needPatience(m.patience.scale) // if members are slow, their heartbeats may only have been late
 	}
 	for i := range m.everyPartition {
 		m.markRouteChanged(i)
@@ -161,7 +168,7 @@ func (m *Machine) mayWinDespiteSilence(p *partition, c *claim) bool {
 	if !m.ruleEnabled(RulePresence) {
 		return true
 	}
-	if m.mayBeHeld(p, c) {
+	if m.mayBeHeld(p, c) || m.wasTooShort(c) {
 		return false
 	}
 	m.recordUnreached(c)
@@ -169,6 +176,8 @@ func (m *Machine) mayWinDespiteSilence(p *partition, c *claim) bool {
 	m.forEachRequiredVoter(c, func(member *peer) {
 		switch {
 		case member.packetAcceptedAt > c.sentAt:
+			may = false
+		case m.mayIgnoreUs(member) && !c.voter(member.Name).silent:
 			may = false
 		case m.heardInRound(member, c):
 			may = may && m.now-member.unreachedSince >= m.deafHolderStopsAfter()
@@ -205,10 +214,11 @@ func (m *Machine) mayBeHeld(p *partition, c *claim) bool {
 // still be running. The round then lasts its full time, to see whether the voter is heard again.
 func (m *Machine) mayStillReply(c *claim) bool {
 	heard := false
-	if m.ruleEnabled(RulePresence) && m.now-c.sentAt < m.timers.RoundTimeout {
+	if m.ruleEnabled(RulePresence) && m.now-c.sentAt < m.timersOf(c).RoundTimeout {
 		m.forEachRequiredVoter(c, func(member *peer) {
 			recent := acceptingFor*m.timers.CheckTimeout + m.slack(member)
-			heard = heard || (member.packetArrivedAt > 0 && m.now-member.packetArrivedAt < recent)
+			heardAt := max(member.packetArrivedAt, m.lastPauseAt) // during a pause this node could not hear it
+			heard = heard || (member.packetArrivedAt > 0 && m.now-heardAt < recent)
 		})
 	}
 	return heard

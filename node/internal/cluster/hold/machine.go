@@ -28,8 +28,9 @@ type Config struct {
 // Its clock is the time passed to Step, counted from any fixed moment.
 type Machine struct {
 	cfg       Config
-	timers    Timers        // cfg.Timers, extended for roundTrip
-	roundTrip time.Duration // to the farthest member: see latency.go
+	timersAt  [MaxScale + 1]Timers // cfg.Timers at each Scale, extended for roundTrip
+	timers    Timers               // those at patience.scale
+	roundTrip time.Duration        // to the farthest member: see latency.go
 	self      Peer
 	rand      *rand.Rand
 
@@ -40,6 +41,7 @@ type Machine struct {
 	timersNeeded  partitionSet // partitions that runTimers visits, until needsTimers is false
 	peers         peerTable
 	pacer         pacer
+	patience      patience
 	roundLimiter  roundLimiter
 	returnLimiter returnLimiter
 
@@ -102,9 +104,8 @@ func New(cfg Config) *Machine {
 		cfg.Rand = rand.New(rand.NewPCG(cfg.StartID, uint64(len(cfg.Name))))
 	}
 	cfg.Replicas = max(cfg.Replicas, 1)
-	return &Machine{
+	m := &Machine{
 		cfg:           cfg,
-		timers:        cfg.Timers,
 		self:          Peer{Name: cfg.Name, StartID: cfg.StartID},
 		rand:          cfg.Rand,
 		partitions:    make([]partition, cfg.Partitions),
@@ -118,6 +119,8 @@ func New(cfg Config) *Machine {
 		home:          func(int) string { return "" },
 		successors:    func(int) [2]string { return [2]string{} },
 	}
+	m.setTimers(0)
+	return m
 }
 
 // Step handles one event at the time now, and returns the effects to execute, in order. They are
@@ -138,10 +141,11 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	if !m.started {
 		m.started, m.lastTick = true, m.now
 	}
-	if late := m.now - m.lastTick; late > m.timers.MaxTickAge && !m.hasQuit && m.ruleEnabled(RuleAskAfterPause) {
+	if late := m.now - m.lastTick; late > m.MaxTickAge() && !m.hasQuit && m.ruleEnabled(RuleAskAfterPause) {
+		m.observeTickAge(late)
 		m.paused(late)
 		m.lastTick = m.now
-		if _, message := e.(*Received); message {
+		if r, isMessage := e.(*Received); isMessage && !SurvivesPause(r.Message) {
 			e = nil // it may have been buffered during the pause, like the rest of its connection
 		}
 	}
@@ -150,7 +154,9 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	}
 	switch e := e.(type) {
 	case Tick:
+		m.observeTickAge(m.now - m.lastTick)
 		m.lastTick = m.now
+		m.adaptPatience()
 		m.checkDeaf()
 		m.choosePace(e.Idle)
 		m.watchCircle()
@@ -211,8 +217,8 @@ func (m *Machine) send(to string, msg Message) {
 	}
 }
 
-// onMessage dispatches a message to its handler. A starting node only replies to claims, probes and
-// Confirms, and refuses replicas and handoffs.
+// onMessage dispatches a message to its handler. A starting node only replies to claims, probes,
+// Confirms and requests for patience, and refuses replicas and handoffs.
 func (m *Machine) onMessage(e *Received) {
 	if !m.admitSender(e) {
 		return
@@ -226,7 +232,7 @@ func (m *Machine) onMessage(e *Received) {
 	}
 	if !m.mayHold {
 		switch msg := e.Message.(type) {
-		case *ClaimRequest, *ClaimReply, *Probe, *ReplicaBatch, *Heartbeat, *Alarm, *Confirm:
+		case *ClaimRequest, *ClaimReply, *Probe, *ReplicaBatch, *Heartbeat, *Alarm, *Confirm, *PatienceRequest, *PatienceGrant:
 		case *Handoff:
 			m.refuseHandoff(from, msg, StoreSuperseded)
 			return
@@ -249,6 +255,10 @@ func (m *Machine) onMessage(e *Received) {
 		m.onHeartbeat(from, msg, e.Relayed)
 	case *Alarm:
 		m.doubtAll()
+	case *PatienceRequest:
+		m.onPatienceRequest(from, msg)
+	case *PatienceGrant:
+		m.onPatienceGrant(from, msg)
 	case *Confirm:
 		m.onConfirm(from, msg)
 	case *Confirmed:

@@ -34,6 +34,7 @@ type ClaimRequest struct {
 	// not treat it as installed.
 	InFlight bool
 	Epoch    uint64 // that the claimer wants to hold the partition under
+	Scale    Scale  // of the round's timeouts; the voter's probe and promise follow it
 }
 
 // Confirm is sent by a member that was paused. It asks whether any of these partitions was claimed

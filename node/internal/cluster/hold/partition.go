@@ -119,7 +119,7 @@ func (m *Machine) runTimersOf(i int) {
 	if p.claim != nil {
 		m.runClaimTimers(i)
 	}
-	if p.promise.probe != 0 && m.now >= m.probeDeadline(p.promise.request.Target.Holder, p.promise.madeAt) {
+	if p.promise.probe != 0 && m.now >= m.probeDeadline(p.promise.request.Target.Holder, p.promise.madeAt, p.promise.request.Scale) {
 		m.probeTimedOut(i)
 	}
 	if p.handoff != nil && p.claim == nil {

@@ -33,8 +33,19 @@ type peer struct {
 	// The member's table was full. Until fullUntil it gets only replicas that prepare a handoff.
 	fullUntil time.Duration
 
+	nextRoundAt time.Duration // see askSlowHolder
+
 	watch
+	grants
 	sender batchSender
+}
+
+// meetRun is for a member that is new or has restarted. It has granted nothing yet.
+func (m *Machine) meetRun(member *peer) {
+	member.pace = PaceBusy
+	member.watch = watch{}
+	member.grants = grants{}
+	m.patience.tolerance = 0
 }
 
 // heardRecentlyTicks is how long after its last message a member that gossip does not list is still
@@ -59,6 +70,9 @@ func (m *Machine) avoid(member *peer, d time.Duration) {
 func (m *Machine) viewChanged(e ViewChanged) {
 	wasStarting := !m.mayHold
 	first := wasStarting && e.MayHold
+	if first {
+		m.patience.servingSince = m.now
+	}
 	if !e.IsRepeat {
 		m.setHomes(e.Home)
 	}
@@ -73,7 +87,7 @@ func (m *Machine) viewChanged(e ViewChanged) {
 		m.otherZones = m.otherZones || seen.Zone != e.Zone
 		member := m.peers.getOrAdd(seen.Name)
 		if seen.StartID > member.StartID {
-			member.pace, member.watch = PaceBusy, watch{}
+			m.meetRun(member)
 		}
 		if seen.StartID >= member.StartID {
 			// A Handoff may have reported the leave before gossip does.
@@ -131,7 +145,7 @@ func (m *Machine) heardFrom(name string, start uint64) bool {
 		member.Peer = Peer{Name: name, StartID: start, Serving: member.Serving, Unlisted: true}
 		member.fullUntil = 0
 		member.relay = ""
-		member.pace, member.watch = PaceBusy, watch{}
+		m.meetRun(member)
 		m.markRoutesChangedTo(name)
 	}
 	if !m.heardRecently(member) {

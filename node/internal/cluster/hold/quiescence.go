@@ -26,7 +26,7 @@ func isRoutine(e Event) bool {
 		return true
 	case *Received:
 		switch msg := e.Message.(type) {
-		case *Heartbeat, *Alarm:
+		case *Heartbeat, *Alarm, *PatienceRequest, *PatienceGrant:
 			return true
 		case *HolderInfo: // if it has news, a route changes
 			return true

@@ -48,7 +48,7 @@ func (m *Machine) startBackgroundClaim(i int) {
 
 // adjustRoundLimit feeds the outcome of a round that is ending into the limiter.
 func (m *Machine) adjustRoundLimit(c *claim) {
-	if m.now-c.sentAt >= m.timers.RoundTimeout && m.hasSlowVoter(c) {
+	if m.now-c.sentAt >= m.timersOf(c).RoundTimeout && m.hasSlowVoter(c) {
 		m.roundLimiter.backOff()
 		if !c.target.Known() {
 			m.delayNextWave()
@@ -64,11 +64,17 @@ func (m *Machine) hasSlowVoter(c *claim) bool {
 	for k := range c.voters {
 		v := &c.voters[k]
 		awaited := v.reply == nil && !v.silent && v.name != c.target.Holder
-		if awaited && m.hears(v.name, m.peers.startIDOf(v.name)) && m.reaches(m.peers.byName[v.name]) {
+		member := m.peers.byName[v.name]
+		if awaited && member != nil && (m.hears(v.name, member.StartID) || m.hasJustClosed(member)) && m.reaches(member) {
 			return true
 		}
 	}
 	return false
+}
+
+// hasJustClosed reports whether a member has closed its connections a moment ago. A slow one does so after a timeout.
+func (m *Machine) hasJustClosed(member *peer) bool {
+	return member.arrivedBeforeClose != 0 && m.now-member.arrivedBeforeClose < deafAfter*m.timers.CheckTimeout
 }
 
 // reaches reports whether the link to a member works. It allows more time than acceptsPackets, because

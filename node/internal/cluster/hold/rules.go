@@ -34,6 +34,10 @@ const (
 	RuleAwaitSecondReplica
 	RuleReachIsNoPromise // a voter that reaches the holder promises nothing in that round
 	RuleVoterHearsHolder // a probe without a reply is no reason to promise while the holder is in contact
+	RulePatience         // timeouts adapt to a shortage of CPU: see patience.go
+	RuleAwaitGrants      // a node tolerates longer stalls only when the members have agreed
+	// a node that has just started or resumed waits for members that may be tolerant without its grant
+	RulePatientAfterAbsence
 )
 
 // ruleEnabled reports whether a rule is on. Only tests turn rules off.

@@ -40,6 +40,9 @@ var ruleNames = []struct {
 	{"await second replica", hold.RuleAwaitSecondReplica},
 	{"reach is no promise", hold.RuleReachIsNoPromise},
 	{"voter hears holder", hold.RuleVoterHearsHolder},
+	{"patience", hold.RulePatience},
+	{"await grants", hold.RuleAwaitGrants},
+	{"patient after absence", hold.RulePatientAfterAbsence},
 }
 
 // ruleWitnesses lists the rules whose absence a class of fault schedules reveals: the class, and

@@ -54,7 +54,7 @@ func TestScenarios(t *testing.T) {
 }
 
 // droppable are the messages that a scenario can drop, by the lower-case name of their type.
-var droppable = []string{"claimreply", "handoff", "handoffreply", "holderinfo", "probe", "replicabatch"}
+var droppable = []string{"claimreply", "handoff", "handoffreply", "patiencerequest", "holderinfo", "probe", "replicabatch"}
 
 func ruleNamed(t *testing.T, name string) hold.Rules {
 	for _, r := range ruleNames {
@@ -215,6 +215,9 @@ func scenarioCommand(t *testing.T, line int, words []string) func(p *play) {
 	case "pause":
 		d := time.Duration(num(2)) * ms
 		return func(p *play) { p.pause(a, d) }
+	case "throttle":
+		d := time.Duration(num(2)) * ms
+		return func(p *play) { p.throttleEvenly(a, p.now+d) }
 	case "cut":
 		if arg(2) == ">" {
 			to := arg(3)

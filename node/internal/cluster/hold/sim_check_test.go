@@ -135,7 +135,7 @@ func (n *node) finishCheck(c *check, v verdict) {
 }
 
 // tickIsFresh reports whether the last tick is recent enough to decide.
-func (n *node) tickIsFresh() bool { return n.w.now-n.lastTick <= n.w.timers.MaxTickAge }
+func (n *node) tickIsFresh() bool { return n.w.now-n.lastTick <= n.machine.MaxTickAge() }
 
 // try sends a check where its route leads.
 func (n *node) try(c *check) {

@@ -165,14 +165,23 @@ var classes = []class{
 
 // whileIdle looks into classes, so it cannot be in its initialization.
 func init() {
-	classes = append(classes, class{"idle", true, false, 1600 * ms, (*simulation).whileIdle})
+	classes = append(classes,
+		class{"idle", true, false, 1600 * ms, (*simulation).whileIdle},
+		class{"throttled", true, true, 0, func(w *simulation, at time.Duration) { w.throttleSome(at, 0) }},
+		class{"throttled_mix", true, false, 0, (*simulation).whileThrottled},
+		class{"throttled_old", true, false, 0, (*simulation).whileThrottled}, // see planAt
+	)
+}
+
+func classNamed(name string) class {
+	return classes[slices.IndexFunc(classes, func(c class) bool { return c.name == name })]
 }
 
 // whileIdle injects the faults of another class while heartbeats are slow, or are speeding up again.
 func (w *simulation) whileIdle(at time.Duration) {
 	name := pick(w, "crash", "crash_rst", "restart", "pause1", "suspend", "link", "oneway", "closed", "split", "join_kill")
 	w.idleFor = pick(w, 100*ms, 700*ms, 2*time.Second, time.Hour)
-	classes[slices.IndexFunc(classes, func(c class) bool { return c.name == name })].plan(w, at)
+	classNamed(name).plan(w, at)
 	w.refuses, w.unlisted = false, false
 }
 
@@ -246,6 +255,9 @@ func planAt(d distance, c sizedClass, seed uint64, off hold.Rules) *simulation {
 	w.replicas = 1
 	if c.name == "atonce" || seed%3 == 1 {
 		w.replicas = 2
+	}
+	if c.name == "throttled_old" {
+		w.fixedTimers = w.some(w.names)
 	}
 	w.setDistance(d)
 	w.begin()

@@ -39,12 +39,12 @@ func (w *simulation) setDistance(d distance) {
 
 // sendControl is send for a machine's message. A stream has one packet in flight, so the message
 // first waits for up to a round trip.
-func (t *network) sendControl(from *node, to string, start uint64, deliver func(d *node), gone func()) {
+func (t *network) sendControl(from *node, to string, start uint64, survives bool, deliver func(d *node), gone func()) {
 	if t.w.distance.rtt == 0 {
-		t.send(from, to, start, deliver, gone)
+		t.sendPacket(from, to, start, survives, deliver, gone)
 		return
 	}
-	from.after(t.w.between(0, 2*t.maxDelay), func() { t.send(from, to, start, deliver, gone) })
+	from.after(t.w.between(0, 2*t.maxDelay), func() { t.sendPacket(from, to, start, survives, deliver, gone) })
 }
 
 // scaled multiplies a time by the patience.

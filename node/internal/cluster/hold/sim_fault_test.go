@@ -142,7 +142,7 @@ func (w *simulation) pause(name string, d time.Duration) {
 		return
 	}
 	w.fault("pause %s%d for %v", name, n.start, d)
-	if d > w.timers.MaxTickAge-w.timers.Tick {
+	if d > n.machine.MaxTickAge()-w.timers.Tick {
 		w.excuse(n, false)
 	}
 	n.paused, n.pausedAt = true, w.now

@@ -31,14 +31,20 @@ func (n *node) send(to string, a *forwardRequest, done func(*reply)) {
 		}
 	}
 	if w.net.acceptsConnection(n, to, fail) {
-		w.net.send(n, to, a.to.start, func(d *node) {
+		// A peer server that was paused asks for the request again. With long timeouts, the sender is still waiting then.
+		isResent := n.machine.Scale() > 0
+		w.net.sendPacket(n, to, a.to.start, isResent, func(d *node) {
+			if isResent && n.requests[a.id] != a {
+				return
+			}
 			d.meetStart(n.name, n.start)
 			d.onRequest(a, n.name, n.start)
 		}, fail)
 	}
-	n.after(w.timers.CheckTimeout+w.distance.rtt, func() {
-		if w.distance.rtt > 0 && n.repliedAt[a.to] > sent+w.distance.rtt+w.timers.CheckTimeout/10 {
-			n.after(w.timers.CheckTimeout, fail) // like a peer client, it waits longer for a member that is heard
+	timeout := n.machine.Timers().CheckTimeout
+	n.after(timeout+w.distance.rtt, func() {
+		if w.distance.rtt > 0 && n.repliedAt[a.to] > sent+w.distance.rtt+timeout/10 {
+			n.after(timeout, fail) // like a peer client, it waits longer for a member that is heard
 		} else {
 			fail()
 		}

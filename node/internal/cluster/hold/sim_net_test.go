@@ -39,6 +39,11 @@ func (t *network) acceptsConnection(from *node, to string, gone func()) bool {
 // send delivers a message to one start of a member. It calls gone if the sender learns that this
 // start has ended.
 func (t *network) send(from *node, to string, start uint64, deliver func(d *node), gone func()) {
+	t.sendPacket(from, to, start, false, deliver, gone)
+}
+
+// sendPacket is send for a message that may survive a pause of its receiver.
+func (t *network) sendPacket(from *node, to string, start uint64, survives bool, deliver func(d *node), gone func()) {
 	w := t.w
 	if to == from.name || start == 0 {
 		return
@@ -46,17 +51,17 @@ func (t *network) send(from *node, to string, start uint64, deliver func(d *node
 	d := w.nodes[to]
 	if !t.up(from.name, to) {
 		if w.chance(t.keep) {
-			t.kept = append(t.kept, func() { t.transmit(from, d, start, deliver, gone) })
+			t.kept = append(t.kept, func() { t.transmit(from, d, start, survives, deliver, gone) })
 		}
 		return
 	}
 	if w.chance(t.loss) {
 		return
 	}
-	t.transmit(from, d, start, deliver, gone)
+	t.transmit(from, d, start, survives, deliver, gone)
 }
 
-func (t *network) transmit(from, d *node, start uint64, deliver func(d *node), gone func()) {
+func (t *network) transmit(from, d *node, start uint64, survives bool, deliver func(d *node), gone func()) {
 	w := t.w
 	if d == nil || !d.alive || d.start != start {
 		if back := d != nil && d.alive; ((back && w.restartsNoticed) || (!back && w.refuses)) && d != nil && t.up(d.name, from.name) {
@@ -78,7 +83,11 @@ func (t *network) transmit(from, d *node, start uint64, deliver func(d *node), g
 			delay += resendTrips * w.distance.rtt
 		}
 		w.after(delay, func() {
-			if d.alive && t.up(from.name, d.name) {
+			switch {
+			case !d.alive || !t.up(from.name, d.name):
+			case survives:
+				d.do("", func() { deliver(d) })
+			default:
 				d.doOn(from.name, conn, func() { deliver(d) })
 			}
 		})
@@ -153,12 +162,17 @@ func (n *node) post(to string, m hold.Message) {
 	if w.net.dropped[link{n.name, to}][strings.ToLower(kind)] {
 		return
 	}
+	if slices.Contains(w.fixedTimers, to) {
+		if m = asRelease(m); m == nil {
+			return
+		}
+	}
 	start := n.pipes[to]
 	refused := func() { n.step(hold.Unreachable{Name: to, StartID: start}) }
 	if !w.net.acceptsConnection(n, to, refused) {
 		return
 	}
-	w.net.sendControl(n, to, start, func(d *node) {
+	w.net.sendControl(n, to, start, hold.SurvivesPause(m), func(d *node) {
 		d.meetStart(n.name, n.start)
 		// When the sender learns that the message was accepted, it knows that the member is there.
 		w.net.send(d, n.name, n.start, func(*node) {
@@ -197,7 +211,7 @@ func (n *node) packetFrom(from string) {
 // so that scenarios keep their timing.
 func (n *node) ping() {
 	w := n.w
-	n.after(w.timers.CheckTimeout, n.ping)
+	n.after(w.timers.Heartbeat, n.ping)
 	alive := n.machine.NextHeartbeat(w.now + n.clockOffset)
 	if alive == nil {
 		return
@@ -212,7 +226,12 @@ func (n *node) ping() {
 			continue
 		}
 		late := w.net.minDelay + w.net.slow[link{n.name, to}]
-		w.after(late, func() {
+		var arrive func()
+		arrive = func() {
+			if d.alive && d.paused && d.machine.MaxTickAge() > w.timers.MaxTickAge { // it reads it after a stall that it tolerates
+				d.doOn(n.name, d.connections[n.name], arrive)
+				return
+			}
 			if !d.alive || d.paused || !d.tickIsFresh() {
 				return // a paused node accepts nothing
 			}
@@ -223,7 +242,8 @@ func (n *node) ping() {
 			if w.net.up(to, n.name) {
 				w.after(w.net.minDelay, func() { n.do("", func() { n.machine.PacketAccepted(to, w.now+n.clockOffset) }) })
 			}
-		})
+		}
+		w.after(late, arrive)
 	}
 }
 

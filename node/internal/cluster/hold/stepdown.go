@@ -60,7 +60,7 @@ func (m *Machine) restored(e Restored) {
 	}
 }
 
-// paused handles the end of a stall longer than Timers.MaxTickAge. A starting node has no hold that
+// paused handles the end of a stall longer than MaxTickAge. A starting node has no hold that
 // another member could have claimed, and receives no handoff, so it keeps its connections.
 func (m *Machine) paused(late time.Duration) {
 	m.lastPauseAt = m.now
@@ -90,6 +90,9 @@ func (m *Machine) becomeUnsure() {
 	for i := range affected.all {
 		p := &m.partitions[i]
 		if p.claim != nil {
+			if m.patience.scale > 0 {
+				m.endClaim(i) // the promises would block others for seconds
+			}
 			p.claim = nil
 			m.roundLimiter.backOff() // handling the replies may have caused the pause
 			m.markRouteChanged(i)

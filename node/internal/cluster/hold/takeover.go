@@ -60,7 +60,7 @@ func (m *Machine) winRound(i int) {
 			RoundTrip: best.roundTrip, StaleReplicas: replicas,
 		})
 		p.claim, p.floor = nil, max(p.floor, epoch)
-		p.promise = promise{claimer: Peer{Name: best.name, StartID: m.peers.startIDOf(best.name)}, epoch: epoch, until: m.now + m.timers.PromiseTime}
+		p.promise = promise{claimer: Peer{Name: best.name, StartID: m.peers.startIDOf(best.name)}, epoch: epoch, until: m.now + m.timersAt[max(c.scale, m.patience.scale)].PromiseTime}
 		return
 	}
 	m.startHolding(i, epoch, replicas)
@@ -144,13 +144,13 @@ func (m *Machine) onNominate(from Peer, msg *Nominate) {
 	i := msg.Partition()
 	p := &m.partitions[i]
 	promised := p.promise
-	if promised.claimer.StartID != from.StartID || promised.epoch != msg.PromisedEpoch ||
+	if promised.request == nil || promised.claimer.StartID != from.StartID || promised.epoch != msg.PromisedEpoch ||
 		msg.Target.less(p.hold) || msg.Epoch < p.floor {
 		return
 	}
 	inTransit := max(msg.RoundTrip-(promised.repliedAt-promised.madeAt), 0)
 	hasEntries := p.state == StateReplica || p.state == StateReturning
-	if m.now-promised.madeAt+inTransit > m.timers.MaxClaimAge || !hasEntries || p.claim != nil {
+	if m.now-promised.madeAt+inTransit > m.timersAt[promised.request.Scale].MaxClaimAge || !hasEntries || p.claim != nil {
 		return
 	}
 	p.promise = promise{}

@@ -16,7 +16,8 @@ type Timers struct {
 	Tick       time.Duration // [20 ms] between two ticks
 	MaxTickAge time.Duration // [80 ms] a node with an older tick was paused, and must confirm its holds
 
-	CheckTimeout time.Duration // [100 ms] a check waits this long for the holder; also the heartbeat interval
+	Heartbeat    time.Duration // [100 ms] between two heartbeats
+	CheckTimeout time.Duration // [100 ms] a check waits this long for the holder
 	CircuitOpen  time.Duration // [300 ms] after a failure, a member gets no checks for this long
 	// [1 s] checks use a relay for this long before the direct route is tried again
 	RelayTime time.Duration
@@ -41,19 +42,30 @@ type Timers struct {
 	LeaseReturnTime time.Duration // [125 ms] the unused hits of an expired lease are returned within this time
 }
 
-// Patience returns the timers scaled by a factor. Use more than 1 for machines that stall for
-// longer than 80 ms, or that are more than 40 ms apart. Every failover takes longer by the same
-// factor.
+// Patience returns the timers scaled by a factor. Use more than 1 for machines that are more than
+// 40 ms apart. Every failover takes longer by the same factor.
 func Patience(factor float64) Timers {
 	ms := func(n float64) time.Duration { return time.Duration(n * factor * float64(time.Millisecond)) }
 	return Timers{
 		Tick: ms(20), MaxTickAge: ms(80),
-		CheckTimeout: ms(100), CircuitOpen: ms(300), RelayTime: ms(1000),
+		Heartbeat: ms(100), CheckTimeout: ms(100), CircuitOpen: ms(300), RelayTime: ms(1000),
 		ProbeTimeout: ms(100), RoundTimeout: ms(130), MaxClaimAge: ms(200),
 		PromiseTime: ms(300), ClaimRetry: ms(60), TrustHolder: ms(300),
 		HandoffTimeout: ms(130), HandoffResend: ms(40), RefusedPause: ms(1000), RebalanceEvery: ms(100),
 		ReplicateEvery: ms(50), AckTimeout: ms(100), AnnounceEvery: ms(1000), LeaseReturnTime: ms(125),
 	}
+}
+
+// Scaled returns the timers of a node that waits for slow members: see patience.go.
+func (t Timers) Scaled(s Scale) Timers {
+	for _, timeout := range []*time.Duration{
+		&t.MaxTickAge, &t.CheckTimeout, &t.RelayTime,
+		&t.ProbeTimeout, &t.RoundTimeout, &t.MaxClaimAge, &t.PromiseTime, &t.ClaimRetry, &t.TrustHolder,
+		&t.HandoffTimeout, &t.HandoffResend, &t.AckTimeout, &t.LeaseReturnTime,
+	} {
+		*timeout <<= s
+	}
+	return t
 }
 
 // roundTrip is the allowance for the network and the scheduler in each inequality, at Patience(1).
@@ -73,6 +85,7 @@ func (t Timers) Check() error {
 	}{
 		{1, t.Tick, "Tick is positive"},
 		{2 * t.Tick, t.MaxTickAge, "2 × Tick ≤ MaxTickAge: one late tick is no pause"},
+		{t.Heartbeat + rt, t.RoundTimeout, "Heartbeat + round trip ≤ RoundTimeout: each round includes a heartbeat"},
 		{t.MaxTickAge + rt, t.ProbeTimeout, "MaxTickAge + round trip ≤ ProbeTimeout: a stalled holder detects its stall before its peers declare it dead"},
 		{t.ProbeTimeout + 2*rt, t.RoundTimeout, "ProbeTimeout + 2 round trips ≤ RoundTimeout: a voter can probe and reply within the round"},
 		{t.RoundTimeout, t.MaxClaimAge, "RoundTimeout ≤ MaxClaimAge: a round that took its full time can still be won"},

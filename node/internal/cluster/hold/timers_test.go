@@ -18,6 +18,7 @@ func TestCheckNamesWhatIsBroken(t *testing.T) {
 	}{
 		{"Tick is positive", func(t *Timers) *time.Duration { return &t.Tick }, 1, -1},
 		{"2 × Tick ≤ MaxTickAge", func(t *Timers) *time.Duration { return &t.MaxTickAge }, 40 * ms, -1},
+		{"Heartbeat + round trip ≤ RoundTimeout", func(t *Timers) *time.Duration { return &t.Heartbeat }, 115 * ms, 1},
 		{"MaxTickAge + round trip ≤ ProbeTimeout", func(t *Timers) *time.Duration { return &t.ProbeTimeout }, 95 * ms, -1},
 		{"ProbeTimeout + 2 round trips ≤ RoundTimeout", func(t *Timers) *time.Duration { return &t.ProbeTimeout }, 100 * ms, 1},
 		{"RoundTimeout ≤ MaxClaimAge", func(t *Timers) *time.Duration { return &t.MaxClaimAge }, 130 * ms, -1},
@@ -49,6 +50,11 @@ func TestPatienceKeepsTheInequalities(t *testing.T) {
 			if err := Patience(f).Check(); err != nil {
 				t.Fatalf("patience %v: %v", f, err)
 			}
+		}
+	}
+	for scale := range MaxScale + 1 {
+		if err := Patience(1).Scaled(scale).Check(); err != nil {
+			t.Errorf("scale %d: %v", scale, err)
 		}
 	}
 	if t1, t3 := Patience(1), Patience(3); t3.CheckTimeout != 3*t1.CheckTimeout || t3.AnnounceEvery != 3*t1.AnnounceEvery {

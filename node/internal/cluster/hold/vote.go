@@ -71,7 +71,7 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 	// Promise the partition to the claimer. But first find out whether this node reaches the target.
 	p.promise = promise{
 		claimer: from, request: req, epoch: req.Epoch, floorBefore: floor,
-		madeAt: m.now, repliedAt: m.now, until: m.now + m.timers.PromiseTime,
+		madeAt: m.now, repliedAt: m.now, until: m.now + m.timersAt[max(req.Scale, m.patience.scale)].PromiseTime,
 	}
 	p.floor = max(p.floor, req.Epoch)
 	targetIsInvolved := ownHold || target.Holder == from.Name || target.Holder == m.self.Name
@@ -79,7 +79,7 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 		reply(VerdictPromise, "")
 		return
 	}
-	if m.now >= m.probeDeadline(target.Holder, m.now) {
+	if m.now >= m.probeDeadline(target.Holder, m.now, max(req.Scale, m.patience.scale)) {
 		reply(VerdictPromise, "") // the target has already missed its heartbeats
 		return
 	}
@@ -137,7 +137,12 @@ func (m *Machine) probeTimedOut(i int) {
 	inContact := target != nil && target.StartID == q.request.Target.StartID &&
 		(max(target.packetArrivedAt, target.packetAcceptedAt) > q.madeAt || m.hearsForClaimer(q.request.Target)) &&
 		m.now-target.packetAcceptedAt < m.deafHolderStopsAfter()
-	if inContact && m.ruleEnabled(RuleVoterHearsHolder) {
+	// A claimer that has not got the target's request for patience must wait as long as this node would.
+	mayBeSlow := q.request.Scale < m.patience.scale && m.now < m.probeDeadline(q.request.Target.Holder, q.madeAt, m.patience.scale)
+	if mayBeSlow {
+		m.Doubt(q.request.Target.Holder) // its silence counts only while it is watched
+	}
+	if mayBeSlow || (inContact && m.ruleEnabled(RuleVoterHearsHolder)) {
 		m.endProbe(i, VerdictBusy, "")
 		return
 	}
@@ -151,7 +156,7 @@ func (m *Machine) hearsForClaimer(target Hold) bool {
 	if !m.isLarge() || member == nil || member.StartID != target.StartID {
 		return false
 	}
-	return member.packetArrivedAt != 0 && m.now-member.packetArrivedAt < m.cfg.Timers.RoundTimeout+m.slack(member)
+	return member.packetArrivedAt != 0 && m.now-member.packetArrivedAt < m.cfg.Timers.RoundTimeout<<m.patience.scale+m.slack(member)
 }
 
 // onProbe tells a voter whether this node still decides. If it does not, it also refuses any later

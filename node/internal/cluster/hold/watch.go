@@ -218,7 +218,7 @@ func (m *Machine) watchesUs(member *peer) bool {
 func (m *Machine) onDirectHeartbeat(member *peer, msg *Heartbeat) {
 	member.pace, member.heartbeatAt = msg.Pace, m.now
 	member.isSelective = msg.IsSelective
-	m.pacer.stayFast(m.now, msg.BusyFor-m.timers.CheckTimeout, &m.timers)
+	m.pacer.stayFast(m.now, msg.BusyFor-m.timers.Heartbeat, &m.timers)
 	if !msg.WantsReply {
 		return
 	}

@@ -14,7 +14,7 @@ type neighborhood struct {
 	m      *hold.Machine
 	now    time.Duration
 	view   hold.ViewChanged
-	old    string // this member is of release 0.9.0
+	old    string // this member sees a small cluster
 	silent string // this member sends and accepts nothing
 
 	heartbeats, alarms map[string]int // that each member has got in the last wait
@@ -116,7 +116,7 @@ func TestWhoGetsEveryHeartbeat(t *testing.T) {
 	}
 	old := newNeighborhood(24, "").nonNeighbor()
 	if got := newNeighborhood(24, old).watched(); len(got) != 4 || !slices.Contains(got, old) {
-		t.Errorf("it watches %v, want its keepers and %s of the previous release", got, old)
+		t.Errorf("it watches %v, want its keepers and %s, which sees a small cluster", got, old)
 	}
 }
 

@@ -30,6 +30,9 @@ type ClientConfig struct {
 	MaxQueue int
 	// BatchTimeout and CircuitOpen default to the constants of these names.
 	BatchTimeout, CircuitOpen time.Duration
+	// TimeoutFactor returns what BatchTimeout and ControlTimeout are multiplied by, because members are short of CPU.
+	// It is called for each request, so it must be cheap. It may be nil.
+	TimeoutFactor func() int
 	// Stalled returns for how long this node has not run, from its start until now. That time does not
 	// count against the deadlines of checks. It is called for each batch, so it must be cheap. It may
 	// be nil.
@@ -247,6 +250,14 @@ func (c *Client) NodeStalled() {
 
 // now returns the nanoseconds since the client was created.
 func (c *Client) now() int64 { return int64(time.Since(c.created)) }
+
+// timeoutFactor returns 1 unless members are short of CPU.
+func (c *Client) timeoutFactor() time.Duration {
+	if c.cfg.TimeoutFactor == nil {
+		return 1
+	}
+	return time.Duration(c.cfg.TimeoutFactor())
+}
 
 // stalled returns the nanoseconds for which this node had not run at a time by now().
 func (c *Client) stalled(at int64) int64 {

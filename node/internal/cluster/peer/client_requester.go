@@ -17,15 +17,15 @@ import (
 // a time, and gives each a sequence number. Only one goroutine at a time may use it, except for
 // conn.interrupt.
 type requester struct {
-	client      *Client
-	stream      uint8         // the stream's number on the wire
-	timeout     time.Duration // for one request, excluding the network delay
-	measuresRTT bool          // the member responds immediately, so requests are samples of the round-trip time
-	domain      seal.Domain   // of the requests
-	template    template
-	conn        connSlot
-	sequence    uint64 // of the latest request; only increases
-	nonce       []byte // of the latest request; authenticates its response
+	client       *Client
+	stream       uint8         // the stream's number on the wire
+	usualTimeout time.Duration // see timeout
+	measuresRTT  bool          // the member responds immediately, so requests are samples of the round-trip time
+	domain       seal.Domain   // of the requests
+	template     template
+	conn         connSlot
+	sequence     uint64 // of the latest request; only increases
+	nonce        []byte // of the latest request; authenticates its response
 }
 
 // A template is the constant start of each request of a stream: the HTTP head, space for the nonce,
@@ -62,12 +62,12 @@ func (c *Client) newRequester(
 		Name:          []byte(c.cfg.Self.Name),
 	}
 	return requester{
-		client:   c,
-		stream:   stream,
-		timeout:  timeout,
-		domain:   d,
-		template: template{bytes: appendHeader(head, &h), frameAt: len(head)},
-		sequence: streamsCreated.Add(1) << sequenceBits,
+		client:       c,
+		stream:       stream,
+		usualTimeout: timeout,
+		domain:       d,
+		template:     template{bytes: appendHeader(head, &h), frameAt: len(head)},
+		sequence:     streamsCreated.Add(1) << sequenceBits,
 	}
 }
 
@@ -79,9 +79,12 @@ func (r *requester) finish(request []byte) []byte {
 	return request
 }
 
+// timeout returns the time for one request, excluding the network delay.
+func (r *requester) timeout() time.Duration { return r.usualTimeout * r.client.timeoutFactor() }
+
 // timeLimit returns how long the next request may take.
 func (r *requester) timeLimit() time.Duration {
-	return r.timeout + r.client.networkDelay(r.conn.current != nil)
+	return r.timeout() + r.client.networkDelay(r.conn.current != nil)
 }
 
 // A reply is the outcome of a request and its hedged attempts.
@@ -171,7 +174,7 @@ func (r *requester) closeSparesAfter(err error) {
 func (r *requester) resendAfter(size int) time.Duration {
 	c := r.client
 	pause := time.Duration(c.rtt.resendAfter.Load())
-	if pause == 0 {
+	if pause == 0 || c.timeoutFactor() > 1 { // a member that is short of CPU is late although no packet was lost
 		return 0
 	}
 	if r.domain == seal.ControlRequest {

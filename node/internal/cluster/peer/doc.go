@@ -87,6 +87,8 @@
 // server keeps the connections and responds with StatusAgain. A member that is still waiting then
 // sends the same bytes again.
 //
+// While members are short of CPU, timeouts are longer and no request is hedged: see ClientConfig.TimeoutFactor.
+//
 // The time of a stall does not count against the deadlines of checks: see ClientConfig.Stalled.
 //
 // # Why not net/http

@@ -33,6 +33,9 @@ type ServerConfig struct {
 	// that the packet is lost, and the sender receives its text. If HandlePacket is nil, all
 	// packets are rejected.
 	HandlePacket func(from Member, packet []byte) error
+	// HandleStalePacket is shown an urgent packet that may have waited through a stall of this node. The sender is asked
+	// to send it again. It may be nil.
+	HandleStalePacket func(from Member, packet []byte)
 	// Disconnected is called when a member closes its last control connection, as an exiting
 	// process does. finished reports a clean close, as opposed to a reset such as a firewall sends.
 	// It must not block, and may be nil.

@@ -26,6 +26,9 @@ func (s *Server) serveControl(x *scratch, c *serverConn, payload []byte, stale b
 			st, text = frame.StatusRefused, err.Error()
 		}
 	}
+	if st == frame.StatusAgain && ControlStream(h.Stream) == ControlUrgent && s.cfg.HandleStalePacket != nil {
+		s.cfg.HandleStalePacket(Member{string(h.Name), h.SenderStart}, packet)
+	}
 	if st != frame.StatusOK {
 		s.stats.ControlRefused.Add(1)
 	} else if c.from.Name == "" {

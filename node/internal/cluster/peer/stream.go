@@ -95,10 +95,10 @@ func newStream(c *Client, id uint8) *stream {
 	if id == frame.RelayStream {
 		// The holder's latency says nothing about the relaying member's capacity, so this stream is
 		// not paced.
-		s.timeout *= 2
+		s.usualTimeout *= 2
 		s.governor.maxEntries = frame.MaxEntries
 	} else {
-		s.governor = newGovernor(int64(s.timeout))
+		s.governor = newGovernor(int64(s.usualTimeout))
 		s.measuresRTT = true
 	}
 	s.senderID = frame.SenderID([]byte(c.cfg.Self.Name), c.cfg.Self.StartID)
@@ -212,6 +212,7 @@ func (s *stream) endBatch(took int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if took > 0 {
+		s.governor.setTimeout(int64(s.timeout()))
 		s.governor.observe(took, len(s.batch.entries), s.sent < len(s.flight), s.done > 0)
 	}
 	s.done = s.sent

@@ -65,6 +65,13 @@ func newGovernor(timeout int64) governor {
 	return governor{targetTime: timeout / targetShare, maxEntries: firstBatch, maxChecks: firstBatch, shortest: math.MaxInt64}
 }
 
+// setTimeout follows a change of the timeout of a batch. A disabled governor stays so.
+func (g *governor) setTimeout(timeout int64) {
+	if g.targetTime != 0 {
+		g.targetTime = timeout / targetShare
+	}
+}
+
 // observe updates the estimates with a batch that completed or timed out. full means that more
 // checks were waiting. cut means that an earlier batch took the start of the same flight.
 func (g *governor) observe(took int64, entries int, full, cut bool) {

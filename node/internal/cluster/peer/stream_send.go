@@ -93,7 +93,7 @@ func (s *stream) retry(last reply) ([]byte, Code, error) {
 		case errors.As(err, new(httpmsg.StatusError)):
 			c.openCircuit(err)
 			return nil, code, err
-		case c.stalls.Load() != stalls, c.stalled(c.now())-stalled > int64(s.timeout/2):
+		case c.stalls.Load() != stalls, c.stalled(c.now())-stalled > int64(s.timeout()/2):
 			// After a stall, a timeout or a failed dial says nothing about the member. The stream may
 			// run before the node's loop has called NodeStalled.
 			if code == Unsent || !s.resendAfterStall(try) {
@@ -123,7 +123,7 @@ func (s *stream) retry(last reply) ([]byte, Code, error) {
 		//  3. Only then does n0 turn to the member that will claim the partition. A check has waited
 		//     for two timeouts and a round of claiming.
 		late := socket.IsTimeout(err)
-		heardSince := c.lastHeard.Load() > now+int64(s.timeout/10+c.networkDelay(true))
+		heardSince := c.lastHeard.Load() > now+int64(s.timeout()/10+c.networkDelay(true))
 		blame := !late || (s.stream != frame.RelayStream && !heardSince)
 		stillResponds := late && s.stream != frame.RelayStream && heardSince
 		now = c.now()

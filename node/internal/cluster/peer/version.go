@@ -6,7 +6,7 @@ import "fmt"
 //
 //	version  what a member understands
 //	16       everything that release 0.10.0 sends
-//	17       everything that release 0.11.0 sends
+//	17       everything that release 0.11.0 sends: requests for patience, and claims with a scale
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -24,8 +24,8 @@ const (
 	oldestRelease = "0.10.0"
 )
 
-// WireNeighbors is the first version in which the members of a large cluster watch only their neighbors.
-const WireNeighbors = 16
+// WirePatience is the first version in which timeouts adapt to a shortage of CPU.
+const WirePatience = 17
 
 // WireVersions encodes the versions that this build supports. The low five bits are the newest
 // version, and the high three bits the number of older ones.

@@ -159,3 +159,6 @@ func (m *Machine) Effects(yield func(Effect) bool) {
 		}
 	}
 }
+
+// SetMaxSilence replaces Config.MaxSilence.
+func (m *Machine) SetMaxSilence(d time.Duration) { m.cfg.MaxSilence = d }

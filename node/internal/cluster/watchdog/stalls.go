@@ -39,7 +39,7 @@ func (w *Watchdog) StallsAt(now bucket.Instant) Stalls {
 	}
 	age := now.Sub(max(last, ended.endedAt))
 	s.Total += w.lostTime(age)
-	if age > w.maxAge || !isValid {
+	if age > w.MaxAge() || !isValid {
 		s.StaleUntil = now
 	}
 	return s
@@ -59,7 +59,7 @@ func (w *Watchdog) recordStall(m Reading) {
 		return
 	}
 	age := m.Mono - time.Duration(w.tickMono.Load())
-	wasStale := max(age, m.Wall-time.Duration(w.tickWall.Load())) > w.maxAge
+	wasStale := max(age, m.Wall-time.Duration(w.tickWall.Load())) > w.MaxAge()
 	lost := w.lostTime(age)
 	if lost == 0 && !wasStale {
 		return

@@ -28,7 +28,8 @@ type Watchdog struct {
 	clock      *transport.Clock
 	interval   time.Duration // between two ticks
 	hasNoPeers func() bool
-	maxAge     time.Duration  // a tick that is older is not fresh
+	minLeap    time.Duration  // a longer forward jump of the wall clock is a suspension
+	maxAge     atomic.Int64   // a tick that is older is not fresh: see SetMaxAge
 	start      time.Time      // when the node started
 	Read       func() Reading // reads both clocks
 
@@ -71,26 +72,34 @@ func New(c Config) *Watchdog {
 			return Reading{t.Sub(start), time.Duration(t.UnixNano() - start.UnixNano())}
 		}
 	}
-	w := &Watchdog{clock: c.Clock, interval: c.Interval, maxAge: c.MaxAge, hasNoPeers: c.HasNoPeers, start: start, Read: read}
+	w := &Watchdog{clock: c.Clock, interval: c.Interval, minLeap: c.MaxAge, hasNoPeers: c.HasNoPeers, start: start, Read: read}
 	w.stalls.Store(new(stallRecord))
+	w.SetMaxAge(c.MaxAge)
 	return w
 }
+
+// SetMaxAge replaces Config.MaxAge. Only the loop calls it.
+func (w *Watchdog) SetMaxAge(age time.Duration) { w.maxAge.Store(int64(age)) }
+
+// MaxAge returns the age up to which a tick is fresh.
+func (w *Watchdog) MaxAge() time.Duration { return time.Duration(w.maxAge.Load()) }
 
 // Now returns the loop's time since the start, including suspensions, but not the stalls without
 // peers. Only the loop calls it.
 func (w *Watchdog) Now() time.Duration {
 	m := w.Read()
 	ahead := m.Wall - m.Mono
-	if leap := ahead - w.wallAhead; leap > w.maxAge {
+	if leap := ahead - w.wallAhead; leap > w.minLeap {
 		w.suspended += leap
 	}
 	w.wallAhead = ahead
 	now := m.Mono + w.suspended - w.skipped
-	if age := now - w.tickedAt; age > w.maxAge && w.hasNoPeers() {
+	maxAge := w.MaxAge()
+	if age := now - w.tickedAt; age > maxAge && w.hasNoPeers() {
 		// The time stops at the oldest age that is no stall, because Now may have returned that already.
-		w.skipped += age - w.maxAge
-		w.untold += age - w.maxAge
-		return w.tickedAt + w.maxAge
+		w.skipped += age - maxAge
+		w.untold += age - maxAge
+		return w.tickedAt + maxAge
 	}
 	return now
 }
@@ -131,7 +140,7 @@ func (w *Watchdog) instantAt(m Reading) bucket.Instant { return w.clock.At(w.sta
 // the last tick, it invalidates that tick, so no check is decided until the next one.
 func (w *Watchdog) Instant() bucket.Instant {
 	m := w.Read()
-	if last := w.tick.Load(); last != 0 && int64(m.Wall)-w.tickWall.Load() > int64(w.maxAge) {
+	if last := w.tick.Load(); last != 0 && int64(m.Wall)-w.tickWall.Load() > w.maxAge.Load() {
 		w.tick.CompareAndSwap(last, 0)
 	}
 	return w.instantAt(m)
@@ -148,5 +157,5 @@ func (w *Watchdog) SinceTick() time.Duration {
 
 // IsFresh reports whether the node may decide at now, which must come from Instant.
 func (w *Watchdog) IsFresh(now bucket.Instant) bool {
-	return int64(now)-w.tick.Load() <= int64(w.maxAge/time.Microsecond) || w.hasNoPeers()
+	return int64(now)-w.tick.Load() <= w.MaxAge().Microseconds() || w.hasNoPeers()
 }

@@ -86,13 +86,17 @@ func (c *Cluster) disagreements() (findings []health.Finding) {
 // strain finds a lack of CPU, bandwidth or memory.
 func (c *Cluster) strain() (findings []health.Finding) {
 	s := c.Stats
-	for _, m := range s.Slow {
+	slow, lag := s.Slow, s.ReplicationLag
+	if s.IsShortOfCPU { // that explains both, and has its own cause
+		slow, lag = nil, 0
+	}
+	for _, m := range slow {
 		text := fmt.Sprintf("%s is slow: %s of its responses took more than %s, which delays the checks that it decides.",
 			m.Member, m.Percent(), textlist.Roughly(s.LateAfter))
 		findings = append(findings, health.SlowMember.Advises(text).Of(m.Member).Times(m.Late))
 	}
-	if s.ReplicationLag > maxReplicationLag {
-		text := "Replication is " + textlist.Roughly(s.ReplicationLag) + " behind, so a crash of this node would lose more hits than usual."
+	if lag > maxReplicationLag {
+		text := "Replication is " + textlist.Roughly(lag) + " behind, so a crash of this node would lose more hits than usual."
 		findings = append(findings, health.ReplicationLag.Advises(text))
 	}
 	if s.FillAfterLeave > 1 {

@@ -15,6 +15,7 @@ type Refusal struct {
 	Count  uint64
 	LastAt time.Time
 	Text   string // what happened, and which setting raises the budget
+	Fact   string // only what happened; "" for the counter table
 }
 
 // Refusals returns the budgets that have refused something. derived are further budgets, whose size
@@ -36,9 +37,9 @@ func (w *Watch) Refusals(now time.Time, derived ...*budget.Share) (all []Refusal
 		if s.Share == Messages {
 			size = fmt.Sprintf("%d MiB", last.Size>>20)
 		}
-		text := fmt.Sprintf("The %s port has refused %s, the last %v ago, because its budget for %s (%s) was full. %s",
-			s.Port, countOfClients(s), max(ago.Round(time.Second), time.Second), s.Share, size, w.remedy(s, last.Cause))
-		all = append(all, Refusal{Count: s.Refused, LastAt: last.At, Text: text})
+		fact := fmt.Sprintf("The %s port has refused %s, the last %v ago, because its budget for %s (%s) was full.",
+			s.Port, countOfClients(s), max(ago.Round(time.Second), time.Second), s.Share, size)
+		all = append(all, Refusal{Count: s.Refused, LastAt: last.At, Text: fact + " " + w.remedy(s, last.Cause), Fact: fact})
 	}
 	if capacity, lent, isFull := w.lender.fullByLoan(); isFull {
 		text := fmt.Sprintf("The counter table is full at %d counters, because the ports have borrowed %d MiB of its memory. "+

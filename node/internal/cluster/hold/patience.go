@@ -1,0 +1,253 @@
+package hold
+
+import (
+	"slices"
+	"time"
+)
+
+// A node that is short of CPU stalls again and again. It asks all members to wait longer for it, and tolerates
+// longer stalls once they have agreed:
+//
+//	late ticks ──▶ need ──PatienceRequest──▶ each member scales its timeouts ──PatienceGrant──▶ tolerance
+//
+// Needs and grants expire, so nothing has to be revoked. "A slow node" in README.md has the rules, and why they keep
+// one holder at a time.
+
+// A Scale doubles the timeouts so many times. The intervals of ticks, heartbeats and replication do not change.
+type Scale uint8
+
+// MaxScale makes timeouts eight times as long.
+const MaxScale Scale = 3
+
+// Factor returns what the timeouts are multiplied by.
+func (s Scale) Factor() int { return 1 << s }
+
+// A PatienceRequest asks the receiver to scale its timeouts for grantTime.
+type PatienceRequest struct {
+	noPartition
+	Scale  Scale
+	SentAt time.Duration // by the sender's clock
+}
+
+// A PatienceGrant is the reply to a PatienceRequest, whose fields it repeats.
+type PatienceGrant struct {
+	noPartition
+	Scale       Scale
+	RequestedAt time.Duration
+}
+
+// SurvivesPause reports whether a message must be delivered although it was buffered during a pause. Nodes that stall
+// in turn would otherwise never agree to tolerate that. These messages are safe after any delay.
+func SurvivesPause(msg Message) bool {
+	switch msg.(type) {
+	case *PatienceRequest, *PatienceGrant:
+		return true
+	}
+	return false
+}
+
+// These are multiples of Timers.AnnounceEvery.
+const (
+	// lateTickGap is the longest time between two late ticks of one series.
+	lateTickGap = 1
+	// needTime is how long a late tick makes this node ask for patience. It renews its grants as often.
+	needTime = 3
+	// toleranceTime is how long after a request its sender may rely on the grant.
+	toleranceTime = 8
+	// grantTime is how long after a request its receiver stays patient. The extra time covers a stall that begins just
+	// before the tolerance ends.
+	grantTime = toleranceTime + 1
+)
+
+const (
+	// minLateTicks is the length of a series of late ticks that shows a shortage of CPU. One stall is an accident.
+	minLateTicks = 3
+	// stallsPerExchange is how many stalls an exchange may meet: the sender's and the receiver's.
+	stallsPerExchange = 2
+)
+
+// scaleExpiries has, for each Scale, the time until which it applies.
+type scaleExpiries [MaxScale + 1]time.Duration
+
+func (e *scaleExpiries) extend(s Scale, until time.Duration) { e[s] = max(e[s], until) }
+
+// at returns the highest Scale that applies at a time.
+func (e *scaleExpiries) at(now time.Duration) Scale {
+	s := MaxScale
+	for s > 0 && e[s] <= now {
+		s--
+	}
+	return s
+}
+
+// patience is this node's side of the protocol. tolerance is never above scale.
+type patience struct {
+	scale     Scale // of the timeouts with which this node waits for others
+	tolerance Scale // of the stalls and the deafness through which it goes on deciding
+
+	needed  scaleExpiries // what this node asks for
+	granted scaleExpiries // what it has granted to any member
+
+	lateTicks  int           // the length of the current series
+	lateTickAt time.Duration // the end of its last stall
+
+	// Until these times, the members may have become tolerant without this node. 0: never.
+	servingSince time.Duration
+	resumedAt    time.Duration // the end of the last pause that no scale tolerates
+}
+
+// grants is what one run of a member has granted to this node. A time of 0 means never.
+type grants struct {
+	granted         scaleExpiries
+	requested       Scale // in the last request
+	requestedAt     time.Duration
+	unansweredSince time.Duration // of the first request that has no reply yet
+}
+
+// Scale returns the scale of the timeouts with which this node waits for other members.
+func (m *Machine) Scale() Scale { return m.patience.scale }
+
+// MaxTickAge returns the age of the last tick up to which this node may decide.
+func (m *Machine) MaxTickAge() time.Duration { return m.timersAt[m.patience.tolerance].MaxTickAge }
+
+// observeTickAge finds out from the age of the last tick whether this node is short of CPU.
+func (m *Machine) observeTickAge(age time.Duration) {
+	p := &m.patience
+	if age <= m.cfg.Timers.MaxTickAge/2 {
+		return
+	}
+	if age > m.timersAt[MaxScale].MaxTickAge {
+		p.resumedAt = m.now
+	}
+	if m.now-age-p.lateTickAt > lateTickGap*m.timers.AnnounceEvery {
+		p.lateTicks = 0
+	}
+	p.lateTicks++
+	p.lateTickAt = m.now
+	if p.lateTicks < minLateTicks {
+		return
+	}
+	s := Scale(1)
+	for s < MaxScale && m.timersAt[s].MaxTickAge < stallsPerExchange*age {
+		s++
+	}
+	m.needPatience(s)
+}
+
+func (m *Machine) needPatience(s Scale) {
+	m.patience.needed.extend(min(s, MaxScale), m.now+needTime*m.timers.AnnounceEvery)
+}
+
+// mayAdapt reports whether all members can scale their timeouts.
+func (m *Machine) mayAdapt() bool {
+	return m.ruleEnabled(RulePatience) && !slices.ContainsFunc(m.peers.names, func(name string) bool {
+		return m.peers.byName[name].HasFixedTimers
+	})
+}
+
+// adaptPatience runs on each tick. It requests what this node needs, and follows the grants.
+func (m *Machine) adaptPatience() {
+	p := &m.patience
+	need := p.needed.at(m.now)
+	if need == 0 && p.scale == 0 {
+		return
+	}
+	if !m.mayAdapt() {
+		p.granted, p.tolerance = scaleExpiries{}, 0
+		m.setScale(0)
+		return
+	}
+	m.setScale(max(need, p.granted.at(m.now)))
+	p.tolerance = need
+	for _, name := range m.peers.names {
+		member := m.peers.byName[name]
+		if need > 0 && m.isRequestDue(member, need) {
+			m.requestPatience(member, need)
+		}
+		if !m.isOutOfContact(member) && m.ruleEnabled(RuleAwaitGrants) {
+			p.tolerance = min(p.tolerance, member.granted.at(m.now))
+		}
+	}
+}
+
+func (m *Machine) setScale(s Scale) {
+	m.patience.scale, m.timers = s, m.timersAt[s]
+}
+
+func (m *Machine) isRequestDue(member *peer, need Scale) bool {
+	interval := needTime * m.timers.AnnounceEvery
+	if member.unansweredSince != 0 && !m.isOutOfContact(member) {
+		interval = m.timers.CheckTimeout
+	}
+	return need > member.requested || m.now-member.requestedAt >= interval
+}
+
+func (m *Machine) requestPatience(member *peer, s Scale) {
+	member.requested, member.requestedAt = s, m.now
+	if member.unansweredSince == 0 {
+		member.unansweredSince = m.now
+	}
+	m.send(member.Name, &PatienceRequest{Scale: s, SentAt: m.now})
+}
+
+// isOutOfContact reports whether a member has ignored this node's requests for so long that it is dead, cut off or in a
+// long pause. This node's own stalls are no excuse, because they may never end.
+func (m *Machine) isOutOfContact(member *peer) bool {
+	last := max(member.unansweredSince, member.heardAt, member.packetArrivedAt, member.packetAcceptedAt, m.patience.resumedAt)
+	return member.unansweredSince != 0 && m.now-last >= 2*m.timersAt[MaxScale].CheckTimeout
+}
+
+func (m *Machine) onPatienceRequest(from Peer, msg *PatienceRequest) {
+	if !m.mayAdapt() {
+		return
+	}
+	m.patience.granted.extend(msg.Scale, m.now+grantTime*m.timers.AnnounceEvery)
+	m.setScale(max(m.patience.scale, msg.Scale))
+	m.send(from.Name, &PatienceGrant{Scale: msg.Scale, RequestedAt: msg.SentAt})
+}
+
+func (m *Machine) onPatienceGrant(from Peer, msg *PatienceGrant) {
+	member := m.peers.byName[from.Name]
+	member.granted.extend(msg.Scale, min(msg.RequestedAt, m.now)+toleranceTime*m.timers.AnnounceEvery)
+	if msg.Scale >= member.requested {
+		member.unansweredSince = 0
+	}
+}
+
+// mayIgnoreUs reports whether a member may be tolerant without this node's grant, because this node was away. If so, it
+// is heard before its longest stall is over.
+func (m *Machine) mayIgnoreUs(member *peer) bool {
+	awayUntil := m.patience.resumedAt
+	if member.heardAt == 0 { // otherwise it knows this run
+		awayUntil = max(awayUntil, m.patience.servingSince)
+	}
+	isRecent := awayUntil != 0 && m.now-awayUntil < m.timersAt[MaxScale].ProbeTimeout
+	return isRecent && m.mayAdapt() && m.ruleEnabled(RulePatientAfterAbsence)
+}
+
+// repeatIfDue asks the voters of a paused holder again. One that was paused too has dropped the request, and checks must not
+// wait for the end of a long round.
+func (m *Machine) repeatIfDue(c *claim, ask func(voter string)) {
+	if c.scale == 0 || m.now-max(c.sentAt, c.repeatedAt) < m.timersAt[0].RoundTimeout {
+		return
+	}
+	c.repeatedAt = m.now
+	for _, v := range c.voters {
+		if v.reply == nil && !v.silent {
+			ask(v.name)
+		}
+	}
+}
+
+// isOutdated reports whether a VerdictBusy in a paused holder's round stems from a long promise that no longer matters,
+// because its claimer has since promised the partition to this node. The voter then counts as silent.
+func (m *Machine) isOutdated(c *claim, busy *ClaimReply) bool {
+	rival := c.voter(busy.Claimer)
+	hasYielded := rival != nil && rival.reply != nil && rival.reply.Verdict == VerdictPromise
+	return hasYielded && c.scale > 0 && c.target.StartID == m.self.StartID
+}
+
+// wasTooShort reports whether a voter has not replied to a round that began before this node's latest grant.
+func (m *Machine) wasTooShort(c *claim) bool {
+	return c.scale < m.patience.scale && slices.ContainsFunc(c.voters, func(v voter) bool { return v.reply == nil && !v.silent })
+}
