@@ -9,8 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// In a cluster of 12, a node of this build watches only its neighbors. One of release 0.9.0 expects a heartbeat
-// from every member.
+// In a cluster of 12, a node watches only its neighbors, and those may run the other release.
 func TestUpgradeOfALargeCluster(t *testing.T) {
 	old := binaryOf(t, proc.Released)
 	for _, name := range []string{"upgrade", "rollback"} {
