@@ -9,7 +9,8 @@
 // # The path of a check
 //
 // A door (an integration under transport) receives a request, applies the policy, and calls
-// Node.Check. The node hashes the key to a partition, and reads the partition's route:
+// Node.Check. docs/internals/tour.md has the way there. The node hashes the key to a partition, and
+// reads the partition's route:
 //
 //	door → policy → Node.Check → this node holds the partition? → table.Partition.Take ────────→ decision → door
 //	                              ├ no, but the lease cache can decide ────────────────────────────┤
