@@ -95,7 +95,7 @@ func TestHealthSaysWhy(t *testing.T) {
 	if out, code := health(); code != kit.ExitFailed || out != "stint: not ready: "+reasons {
 		t.Errorf("health: exit %d: %s; want a failure with the reasons", code, out)
 	}
-	readyAt.Store(4)
+	readyAt.Store(15) // the first two seconds are quiet
 	if out, code := health("--wait", "30s"); code != kit.ExitOK || out != "waiting: "+reasons+"ready\n" {
 		t.Errorf("health --wait: exit %d: %s; want the reasons, then ready", code, out)
 	}

@@ -24,6 +24,9 @@ const (
 	settledPoll = time.Second
 )
 
+// quietWait is how long --wait prints nothing. A node that has just been started is usually ready by then.
+const quietWait = 2 * time.Second
+
 func newHealth() *cobra.Command {
 	var live, settled bool
 	var wait time.Duration
@@ -91,16 +94,17 @@ Exit status:
 }
 
 // waitForHealth polls at least once, until the check passes or the time is up. It returns the last
-// error, and prints each new one while it waits.
+// error. After quietWait, it prints each new one.
 func waitForHealth(once func(timeout time.Duration) error, wait, poll time.Duration, progress io.Writer) error {
-	deadline := time.Now().Add(wait)
+	began := time.Now()
+	deadline := began.Add(wait)
 	shown := ""
 	for {
 		err := once(max(time.Until(deadline), time.Second))
 		if err == nil || time.Until(deadline) < poll {
 			return err
 		}
-		if err.Error() != shown {
+		if time.Since(began) >= quietWait && err.Error() != shown {
 			shown = err.Error()
 			fmt.Fprintln(progress, "waiting:", shown)
 		}
