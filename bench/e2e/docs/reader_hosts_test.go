@@ -27,8 +27,8 @@ func (r *reader) runOnHosts(commands string) {
 	if !startsService {
 		t.Fatalf("the commands for each host are\n%s\nwant them to end by starting the service", commands)
 	}
-	if r.startAPI != "" {
-		r.run(r.startAPI) // the example stands for the reader's own API
+	if strings.Contains(commands, "COMMAND=proxy") {
+		r.run(r.startAPI) // the example stands for the reader's own API on each host
 	}
 	hosts := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
 	group := kit.NewGroup(t)

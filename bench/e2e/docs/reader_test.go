@@ -58,6 +58,7 @@ func newReader(t *testing.T) *reader {
 //
 //   - sh: run each line, which must succeed. The preceding paragraph may say to do so on each host.
 //   - console: run each line that starts with "$ ", and compare its output with the lines below it.
+//     There, "…" stands for any text.
 //   - any other: write it to the file that the preceding paragraph names.
 func (r *reader) follow(path string) {
 	t := r.t
@@ -81,7 +82,9 @@ func (r *reader) follow(path string) {
 			for _, example := range strings.Split("\n"+text, "\n$ ")[1:] {
 				command, want, _ := strings.Cut(example, "\n")
 				want = strings.TrimSpace(want)
-				if got := r.run(command); got != want {
+				got := r.run(command)
+				printed.WriteString(got + "\n")
+				if !regexp.MustCompile("^(?s)" + strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*") + "$").MatchString(got) {
 					t.Fatalf("%s\nprinted:\n%s\nthe page shows:\n%s", command, got, want)
 				}
 				compared++
