@@ -32,12 +32,15 @@ func TestDashboard(t *testing.T) {
 	for _, want := range []string{
 		"2 nodes", "n0", "n1 (self)", "user=busy", "shop/search", "0 of 2", // the table
 		"&lt;img src=x", "&lt;b&gt;why&lt;/b&gt;",
-		"denied for another", // from explain, for the key in the link
+		"denied for another", " minutes</span>", // from explain, for the key in the link
 		"No partitions are moving.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not say %q", want)
 		}
+	}
+	if strings.Contains(text, "took over") {
+		t.Error("the page of a healthy cluster lists the partitions that moved at its start")
 	}
 	if strings.Contains(text, "<img src=x") || strings.Contains(text, "<title>run") {
 		t.Error("a key is rendered as markup, want text")

@@ -11,6 +11,12 @@ const formatRate = n => n >= 100 ? formatCount(n) : n.toFixed(1);
 const formatPercent = share => share > 0 && share < 0.01 ? "under 1%" : Math.round(100 * share) + "%";
 const plural = (n, one, many = one + "s") => `${formatCount(n)} ${n === 1 ? one : many}`;
 
+// formatDuration rounds up, in the largest unit of which there are at least two.
+function formatDuration(ms) {
+  const [length, name] = [[DAY, "days"], [HOUR, "hours"], [MINUTE, "minutes"]].find(([unit]) => ms >= 2 * unit) ?? [SECOND, "s"];
+  return `${Math.ceil(ms / length)} ${name}`;
+}
+
 // The API has the rule "inline" where there is none.
 function ruleName({ policy, rule }) {
   if (rule === "inline") return policy ? `${policy}/(none)` : "(direct)";

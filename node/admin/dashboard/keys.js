@@ -3,6 +3,7 @@
 
 const MAX_KEY_ROWS = 20;
 const MIN_GROUP_SIZE = 3;
+const MAX_OFFENDERS_SHOWN = 5;
 const ORDER_HELD_FOR = 10 * SECOND;
 
 let shownKeys = [];
@@ -30,6 +31,8 @@ function keyCell(row) {
   let since = row.since_ms ? `, ${row.would_deny ? "over its limit" : "denied"} since ${formatTime(row.since_ms)}` : "";
   if (since && !row.would_deny && !row.denied_per_s) since = ", denied in the last minute";
   if (row.isRule) return el("div", { className: "member" }, el("small", {}, ruleName(row) + since));
+  const offenders = offendersOf(row).length;
+  if (offenders) since = `, ${formatCount(offenders)} of them limited`;
   const details = el("small", {}, ruleName(row) + since);
   const folded = row.members ? plural(row.members.length, "address", "addresses") : row.rules.length > 1 && plural(row.rules.length, "rule");
   if (folded) {
@@ -90,12 +93,22 @@ function isListInUse() {
   return Date.now() - keysUsedAt < ORDER_HELD_FOR || (!selection.isCollapsed && $("top").contains(selection.anchorNode));
 }
 
+// offendersOf returns the limited addresses of a network, the most denied first. It returns none if
+// most are limited, because the network as a whole is then the offender.
+function offendersOf({ members = [] }) {
+  const limited = members.filter(member => member.denied || member.denied_per_s || member.would_deny);
+  return 2 * limited.length > members.length ? [] : limited.sort((a, b) => compareValues(tightness(a), tightness(b)));
+}
+
+const asMember = row => withUnfolded({ ...row, isMember: true });
+
 // withUnfolded returns a row, and below it the addresses or the rules that the operator has unfolded.
+// A network shows its offenders even while it is folded.
 function withUnfolded(row) {
-  if (!unfolded.has(row.key)) return [row];
+  if (!unfolded.has(row.key)) return [row, ...offendersOf(row).slice(0, MAX_OFFENDERS_SHOWN).flatMap(asMember)];
   if (!row.members) return [row, ...row.rules.toSorted((a, b) => compareValues(ruleName(a), ruleName(b))).map(rule => ({ ...rule, isRule: true }))];
   const members = row.members.toSorted((a, b) => compareValues(a.key, b.key));
-  return [row, ...members.flatMap(member => withUnfolded({ ...member, isMember: true }))];
+  return [row, ...members.flatMap(asMember)];
 }
 
 function drawKeys(snapshot) {

@@ -41,7 +41,7 @@ function regionStateCell(region) {
 }
 
 function formatLag(ms) {
-  return ms < 1000 ? `${ms} ms` : `${Math.round(ms / 1000).toLocaleString()} s`;
+  return ms < SECOND ? `${ms} ms` : formatDuration(ms);
 }
 
 function clusterSummary(cluster, hasProblems) {
@@ -103,7 +103,7 @@ function drawNodes(cluster, conditions) {
 
 function drawMoves(reporting, silent) {
   const moving = reporting.filter(node => node.coming);
-  const moves = (moving.length ? moving : reporting).map(node => node.move).filter(Boolean);
+  const moves = moving.map(node => node.move).filter(Boolean);
   let summary = silent.length ? "No node reports moving partitions." : "No partitions are moving.";
   if (moving.length) summary = "Partitions are moving.";
   const details = moves.slice(0, MAX_MOVES);

@@ -29,7 +29,7 @@ function verdictCell(limit) {
   const reason = limit.cut_back ? `, above its fair share of ${formatCount(limit.share)}` : "";
   const denied = limit.new_value ? "new values denied" : "denied";
   const state = limit.paused ? "paused" : denied;
-  return span("denied", `${limit.locked_out ? "locked out" : state} for another ${Math.ceil(limit.retry_ms / SECOND)} s${reason}`);
+  return span("denied", `${limit.locked_out ? "locked out" : state} for another ${formatDuration(limit.retry_ms)}${reason}`);
 }
 
 function showResult(text, className) {
