@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/stint-limiter/stint/node/health"
 )
@@ -36,14 +37,17 @@ func describeCause(c *health.Cause) string {
 	return commandInAdvice.ReplaceAllString(links(inCell(text)), "`$0`")
 }
 
+func shortDuration(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", " h", "m0s", " min", "s", " s").Replace(d.String())
+}
+
 func timingOf(c *health.Cause) string {
-	short := strings.NewReplacer("h0m0s", " h", "m0s", " min", "s", " s")
 	var parts []string
 	if c.After > 0 {
-		parts = append(parts, "after "+short.Replace(c.After.String()))
+		parts = append(parts, "after "+shortDuration(c.After))
 	}
 	if c.ClearsAfter > 0 {
-		parts = append(parts, "stays "+short.Replace(c.ClearsAfter.String()))
+		parts = append(parts, "stays "+shortDuration(c.ClearsAfter))
 	}
 	return strings.Join(parts, ", ")
 }

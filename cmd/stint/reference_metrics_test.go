@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v4"
 
@@ -139,6 +140,8 @@ func alertsTable(t *testing.T) string {
 		Groups []struct {
 			Rules []struct {
 				Alert       string
+				For         time.Duration
+				Labels      struct{ Severity string }
 				Annotations struct{ Summary, Description string }
 			}
 		}
@@ -166,11 +169,18 @@ func alertsTable(t *testing.T) string {
 		summary := labels.Replace(rule.Annotations.Summary)
 		advice := links(inCell(labels.Replace(rule.Annotations.Description)))
 		advice = code.ReplaceAllString(advice, "`$0`")
-		row := fmt.Sprintf("| `%s` | %s%s. | %s |", rule.Alert, strings.ToUpper(summary[:1]), summary[1:], advice)
+		if severity := rule.Labels.Severity; severity != "page" && severity != "ticket" {
+			t.Errorf("%s has the severity %q, want page or ticket, which the guide's route knows", rule.Alert, severity)
+		}
+		delay := "none"
+		if rule.For > 0 {
+			delay = shortDuration(rule.For)
+		}
+		row := fmt.Sprintf("| `%s` | %s | %s | %s%s. | %s |", rule.Alert, rule.Labels.Severity, delay, strings.ToUpper(summary[:1]), summary[1:], advice)
 		if strings.Contains(row, "{{") {
 			t.Errorf("the row of %s is %q, want words in place of each label", rule.Alert, row)
 		}
 		rows = append(rows, row)
 	}
-	return manualTable("alert | meaning | effect and remedy", rows)
+	return manualTable("alert | severity | delay | meaning | effect and remedy", rows)
 }

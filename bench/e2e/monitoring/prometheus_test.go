@@ -101,7 +101,6 @@ type prometheusAt string
 // prometheusFor starts a Prometheus that scrapes the nodes at this interval and evaluates the rules.
 func prometheusFor(t *testing.T, rules string, every time.Duration, token string, nodes ...*proc.Node) prometheusAt {
 	t.Helper()
-	binary := prereq.Program(t, "prometheus")
 	var targets []string
 	for _, n := range nodes {
 		targets = append(targets, n.Admin())
@@ -117,6 +116,12 @@ scrape_configs:
     authorization: { credentials: '%[4]s' }
     static_configs: [{ targets: ['%[5]s'] }]
 `, every, kit.TempFile(t, "rules.yaml", rules), scheme, token, strings.Join(targets, "', '"))
+	return startPrometheus(t, config)
+}
+
+func startPrometheus(t *testing.T, config string) prometheusAt {
+	t.Helper()
+	binary := prereq.Program(t, "prometheus")
 	addr := kit.Loopback(kit.FreePorts(t, 1)[0])
 	if _, err := kit.NewGroup(t).Start(proc.Spec{Name: "prometheus", Path: binary, Args: []string{
 		"--config.file=" + kit.TempFile(t, "prometheus.yml", config), "--storage.tsdb.path=" + t.TempDir(), "--web.listen-address=" + addr}}); err != nil {
