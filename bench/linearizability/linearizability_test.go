@@ -147,7 +147,7 @@ type timedDenial struct {
 
 func linearizable(t *testing.T, history []porcupine.Operation) {
 	t.Helper()
-	result, info := porcupine.CheckOperationsVerbose(counterModel, history, time.Minute)
+	result, info := porcupine.CheckOperationsVerbose(counterModel, history, 0) // 0: no timeout
 	if result == porcupine.Ok {
 		return
 	}
@@ -199,7 +199,7 @@ func startThree(t *testing.T) []*server.Server {
 	var nodes []*server.Server
 	for i, port := range ports {
 		// The high patience prevents a failover on a busy machine.
-		s, err := server.Start(server.Config{Name: fmt.Sprint("n", i), Port: port, Join: join, First: i == 0, Patience: 5})
+		s, err := server.Start(server.Config{Name: fmt.Sprint("n", i), Port: port, Join: join, First: i == 0, Patience: 20, LeaveTimeout: 100 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}

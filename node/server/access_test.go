@@ -126,10 +126,7 @@ func TestRemovedTokenStopsWorking(t *testing.T) {
 	s := start(t, Config{Name: "a", Port: freeBasePort(t), TokenFile: path})
 	defer s.Close()
 	connect := func(token string) (*client.Client, func() error) {
-		c, err := client.New(client.Config{Addrs: []string{s.Addr()}, Token: token})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := patientClient(t, s, client.Config{Token: token})
 		return c, func() error {
 			_, err := c.Allow(context.Background(), "k", "1000/1h")
 			return err

@@ -25,10 +25,7 @@ rules:
 // start, and has delivered its records at the end.
 func (x *site) withNewClient(t *testing.T, send func(*client.Client)) {
 	t.Helper()
-	remote, err := client.New(client.Config{Addrs: []string{hostPort(DefaultBind, x.s.c.Port)}, Timeout: 10 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
+	remote := patientClient(t, x.s, client.Config{})
 	defer remote.Close()
 	x.api = middleware.New(remote, doortest.Policy(t, "name: api\n"+clientRules))(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	send(remote)

@@ -90,13 +90,9 @@ func TestARequestIsRecordedOnce(t *testing.T) {
 		for _, way := range []string{"node", "wrapped node", "copied for the node", "client", "wrapped client"} {
 			t.Run(c.name+"/"+way, func(t *testing.T) {
 				t.Parallel()
-				port := freeBasePort(t)
-				s := start(t, Config{Name: "a", Port: port, Log: quiet})
+				s := start(t, Config{Name: "a", Port: freeBasePort(t), Log: quiet})
 				defer s.Close()
-				remote, err := client.New(client.Config{Addrs: []string{hostPort(DefaultBind, port)}, Timeout: time.Minute, Attempt: time.Minute, DeniedCache: -1})
-				if err != nil {
-					t.Fatal(err)
-				}
+				remote := patientClient(t, s, client.Config{DeniedCache: -1})
 				serveThrough(t, map[string]transport.Checker{
 					"node": s, "wrapped node": fake.Func(s.Check), "copied for the node": copying(s, ""),
 					"client": remote, "wrapped client": fake.Func(remote.Check),

@@ -72,6 +72,19 @@ func allowed(t *testing.T, s *Server, key, limit string) bool {
 	return d.Allowed
 }
 
+// patientClient connects to a node until the test ends. With the default timeouts, the client would fail open
+// when the machine is busy for a second, and a request too many would pass.
+func patientClient(t *testing.T, s *Server, c client.Config) *client.Client {
+	t.Helper()
+	c.Addrs, c.Timeout, c.Attempt = []string{s.Addr()}, time.Minute, time.Minute
+	remote, err := client.New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { remote.Close() })
+	return remote
+}
+
 // freeBasePort returns a base port whose following ports are unused too. It is below the ephemeral
 // range, so no outgoing connection takes it before the node listens.
 func freeBasePort(t testing.TB) int {
@@ -107,11 +120,7 @@ func TestClusterInOneProgram(t *testing.T) {
 			t.Errorf("hit %d: allowed %v via %v, want %v", i+1, d.Allowed, d.Via, want)
 		}
 	}
-	c, err := client.New(client.Config{Addrs: []string{nodes[1].Addr()}, Timeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := patientClient(t, nodes[1], client.Config{})
 	if d, err := c.Allow(t.Context(), "account:42", "3/1h"); err != nil || d.Allowed {
 		t.Errorf("client.Allow() = %+v, %v; want a denial", d, err)
 	}

@@ -25,11 +25,7 @@ rules:
 
 // overAClient makes the site's API use the Go middleware on a client.
 func (x *site) overAClient(t *testing.T) {
-	remote, err := client.New(client.Config{Addrs: []string{hostPort(DefaultBind, x.s.c.Port)}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { remote.Close() })
+	remote := patientClient(t, x.s, client.Config{})
 	own, problems := policy.Load(time.Now(), x.s.c.Policies...)
 	if problems.Err() {
 		t.Fatal(problems)

@@ -196,11 +196,7 @@ func TestAMiddlewareOverAClientEnforcesEveryBlock(t *testing.T) {
 	x := newSite(t, byCustomer, customerRows)
 	x.order("PUT /v1/blocks", `{"key":"sk_one"}`, "200 ")
 	x.order("PUT /v1/blocks", `{"key":"198.51.100.0/24"}`, "200 ")
-	remote, err := client.New(client.Config{Addrs: []string{hostPort(DefaultBind, x.s.c.Port)}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer remote.Close()
+	remote := patientClient(t, x.s, client.Config{})
 	own, problems := policy.Load(time.Now(), x.s.c.Policies...)
 	if problems.Err() {
 		t.Fatal(problems)

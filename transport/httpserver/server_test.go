@@ -251,19 +251,23 @@ func TestLogHasNoSecrets(t *testing.T) {
 // A client that does not finish its request is disconnected after ReadTimeout. The deadline is set
 // once per request, so trickling bytes does not extend it.
 func TestSlow(t *testing.T) {
-	_, l := started(t, Config{ReadTimeout: 30 * time.Millisecond})
-	for _, part := range []string{
-		"POST /v1/che",
-		"POST /v1/check HTTP/1.1\r\nHost: x\r\nX: y",
-		"POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{",
-		"POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{",
-	} {
-		r, body := sendRaw(t, l, part)
-		problem(t, r, body, 408, "timed out reading the request")
-		if !r.Close {
-			t.Errorf("%q: the connection stays open", part)
+	sockettest.Simulate(t, func(t *testing.T) {
+		_, addr := serving(t, Config{ReadTimeout: 30 * time.Millisecond})
+		for _, part := range []string{
+			"POST /v1/che",
+			"POST /v1/check HTTP/1.1\r\nHost: x\r\nX: y",
+			"POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{",
+			"POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{",
+		} {
+			c, in := dial(t, addr)
+			io.WriteString(c, part)
+			r, body := read(t, in)
+			problem(t, r, body, 408, "timed out reading the request")
+			if !r.Close {
+				t.Errorf("%q: the connection stays open", part)
+			}
 		}
-	}
+	})
 }
 
 // Without memory, large bodies are refused and small ones pass. Clients that promise large bodies

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"encoding/json"
+	"github.com/stint-limiter/stint/transport/private/testing/sockettest"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -76,21 +77,23 @@ func TestHeadersIncludeTheirOwnCost(t *testing.T) {
 
 // A stream that is drained for its tokens has no client, but must still end before the proxy does.
 func TestShutdownEndsDrainedStreams(t *testing.T) {
-	backend := serveBackend(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "text/event-stream")
-		w.(http.Flusher).Flush()
-		<-r.Context().Done()
-	}))
-	log := make(lineChannel, 1)
-	s := start(t, Config{Backends: []string{backend.URL}, AccessLog: log},
-		"rules: { r: { limits: 900/1h, cost: { answer: { expr: response.tokens.total } } } }")
-	conn, reader := s.raw(t, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-	reader.ReadString('\n')
-	conn.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	s.Shutdown(ctx)
-	if len(log) != 1 {
-		t.Error("the stream has no line in the access log after Shutdown")
-	}
+	sockettest.Simulate(t, func(t *testing.T) {
+		backend := serveBackend(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "text/event-stream")
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+		}))
+		log := make(lineChannel, 1)
+		s := start(t, Config{Backends: []string{backend.URL}, AccessLog: log},
+			"rules: { r: { limits: 900/1h, cost: { answer: { expr: response.tokens.total } } } }")
+		conn, reader := s.raw(t, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+		reader.ReadString('\n')
+		conn.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		s.Shutdown(ctx)
+		if len(log) != 1 {
+			t.Error("the stream has no line in the access log after Shutdown")
+		}
+	})
 }

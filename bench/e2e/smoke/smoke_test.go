@@ -4,15 +4,15 @@ package smoke
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
 // Three nodes enforce one limit exactly, and keep its counter while a node restarts.
 func TestThreeNodesEnforceOneLimit(t *testing.T) {
-	cluster := kit.StartCluster(t, 3, "--drain", "0", "--policy", kit.TempFile(t, "api.yaml", `
+	cluster := kit.StartCluster(t, 3, "--drain", "0", "--patience", "10", "--policy", kit.TempFile(t, "api.yaml", `
 name: api
 key: [ip]
 rules:
@@ -28,7 +28,7 @@ rules:
 	}
 
 	restarted := cluster.Nodes[0]
-	if err := restarted.Stop(proc.StopTimeout); err != nil {
+	if err := restarted.Stop(time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	if err := cluster.Restart(restarted); err != nil {
@@ -41,6 +41,6 @@ rules:
 		}
 	}
 
-	kit.Expect(t, kit.ExitOK, "allowed", "check", "--addr", cluster.Nodes[1].Checks(), "account:42", "1/1h")
-	kit.Expect(t, kit.ExitDenied, "denied", "check", "--addr", cluster.Nodes[2].Checks(), "account:42", "1/1h")
+	kit.Expect(t, kit.ExitOK, "allowed", "check", "--timeout", "10s", "--addr", cluster.Nodes[1].Checks(), "account:42", "1/1h")
+	kit.Expect(t, kit.ExitDenied, "denied", "check", "--timeout", "10s", "--addr", cluster.Nodes[2].Checks(), "account:42", "1/1h")
 }
