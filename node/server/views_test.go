@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/client"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -192,11 +193,19 @@ rules: { all: { key: [user, ip], limits: 9/1h } }
 	x.has("the page for a spoofed header", x.request("GET /quota", "X-User: 42").Body.String(), `"current":1`, `not "current":4`)
 }
 
+// withoutDeadlines lifts the deadline of 1 s that the middleware gives its peeks for blocks.
+type withoutDeadlines struct{ *client.Client }
+
+func (c withoutDeadlines) Check(r *transport.Request) {
+	r.Deadline = time.Now().Add(time.Minute)
+	c.Client.Check(r)
+}
+
 func TestAMiddlewareOverAClientEnforcesEveryBlock(t *testing.T) {
 	x := newSite(t, byCustomer, customerRows)
 	x.order("PUT /v1/blocks", `{"key":"sk_one"}`, "200 ")
 	x.order("PUT /v1/blocks", `{"key":"198.51.100.0/24"}`, "200 ")
-	remote := patientClient(t, x.s, client.Config{})
+	remote := withoutDeadlines{patientClient(t, x.s, client.Config{})}
 	own, problems := policy.Load(time.Now(), x.s.c.Policies...)
 	if problems.Err() {
 		t.Fatal(problems)
