@@ -8,4 +8,6 @@
 //	go test ./transport/internal/stableapi -record
 //
 // The list has only names. bench/e2e/compat compares types and signatures with those of each release.
+// released_test.go is a program of the first release. In package transport, it would make the tests
+// compile all integrations a second time.
 package stableapi
