@@ -13,13 +13,14 @@ PACKAGES = ./... ./bench/...
 SIMULATED = ./node ./node/internal/conformance ./node/internal/ledger
 FEW = -tags fewpartitions
 UNSIMULATED = $(filter-out $(shell $(GO) list $(SIMULATED)),$(shell $(GO) list $(PACKAGES)))
+SKIP_LARGER = -skip '^($(shell grep ^Test .ci/larger-tests | paste -sd '|' -))$$'
 # The packages whose code or tests start a goroutine. CI runs the race detector on these and the simulations.
 STARTS_GOROUTINES = $(shell git grep -lE '^[[:space:]]*go [a-z]|\.Go[^[:alnum:]]' -- '*.go' | sed -E 's|^|%/stint/|; s|/[^/]+$$||')
 CONCURRENT = $(filter $(sort $(STARTS_GOROUTINES)),$(UNSIMULATED))
 # go test runs one package for each core. With few cores, those that wait would leave them idle.
 OVERLAP = $(if $(filter 1 2 3,$(shell getconf _NPROCESSORS_ONLN)),-p 4)
 # The slow targets that CI runs come last, because they are the least likely to fail.
-RELEASE_CHECKS = lint docs test release installs conformance ledger sim faults hostile fuzz openapi long gubernator manifest soak \
+RELEASE_CHECKS = lint docs test-all release installs conformance ledger sim faults hostile fuzz openapi long gubernator manifest soak \
 	race e2e containers kubernetes
 # $(call size,USUAL,DEEP) is the default size of a long suite. DEEP=1 selects the second.
 size = $(if $(DEEP),$(2),$(1))
@@ -37,7 +38,7 @@ LESS_GC = -toolexec 'env GOGC=1000 GOMEMLIMIT=1GiB'
 BUILD = $(GO) build $(LESS_GC)
 
 .PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference screenshots version docs manifest kubernetes release vulncheck bench bench-all image compose clean
-.PHONY: test-simulated test-unsimulated race-simulated race-compiled race-concurrent containers ledger soak openapi installs everything
+.PHONY: test-all test-smoke test-simulated test-unsimulated race-simulated race-compiled race-concurrent containers ledger soak openapi installs everything
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t12
@@ -50,21 +51,27 @@ run: build ## start three nodes on loopback, show that they share a limit, and k
 	@bin/demo -stint bin/stint
 
 # The simulations only compute, and many other tests mostly wait, so the two halves run at the same time.
-test: ## unit tests, models and simulations, then a smoke test of three real nodes
-	@$(MAKE) --no-print-directory -j2 test-simulated test-unsimulated
-	$(GO) test -vet=off -count=1 -tags e2e ./bench/e2e/smoke
+test: ## unit tests, models and the quicker simulations, and a smoke test of three real nodes
+	@$(MAKE) --no-print-directory -j2 test-simulated test-unsimulated test-smoke
+
+test-all: ## make test, with the larger simulations that .ci/larger-tests lists
+	@$(MAKE) --no-print-directory test SKIP_LARGER=
+
+test-smoke:
+	$(GO) test $(LESS_GC) -vet=off -count=1 -tags e2e ./bench/e2e/smoke
 
 # make lint runs vet. Here it would first analyze every dependency, which is slow with an empty cache.
 # In simulated time, goroutines mostly wake each other. That takes a quarter less CPU on one processor than on two.
 test-simulated:
-	$(GO) test $(LESS_GC) -vet=off $(FEW) -cpu 1 -timeout 20m $(SIMULATED)
+	@$(GO) test $(LESS_GC) -vet=off $(SKIP_LARGER) $(FEW) -cpu 1 -timeout 20m $(SIMULATED)
 
 test-unsimulated:
-	@$(GO) test $(LESS_GC) -vet=off $(OVERLAP) -timeout 20m $(UNSIMULATED)
+	@$(GO) test $(LESS_GC) -vet=off $(SKIP_LARGER) $(OVERLAP) -timeout 20m $(UNSIMULATED)
 
 e2e: ## end-to-end tests with real processes
 	$(GO) test $(LESS_GC) -vet=off -count=1 -tags e2e -p 1 -timeout 30m ./bench/...
 	$(GO) test -vet=off -count=1 -tags e2e,fewpartitions -run TestTheGuides ./node/internal/ledger
+	$(GO) test -vet=off -count=1 -tags e2e -run TestConfigurationsOfThePage ./transport/envoy
 
 containers: ## the deployment tests, including those that run the image, the Compose files and the chart in Docker or Podman
 	@.ci/engine true

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package envoy
 
 import (
@@ -19,7 +21,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
-// Envoy's own types validate the configurations in the manual.
+// Envoy's own types validate the configurations in the manual. They are slow to compile, hence the build tag.
 func TestConfigurationsOfThePage(t *testing.T) {
 	page, err := os.ReadFile("../../docs/guides/envoy.md")
 	if err != nil {
