@@ -71,9 +71,9 @@
 //     that, the oldest are compacted into one (generation_compact.go).
 //   - A release, a settlement, a refund or a reset applies once, in any order of merges (end_merge.go).
 //     A handoff or a restart does not change its result. A reset spares later hits (end_timeline.go).
-//   - A full export plus all later changes decides checks as the original does without its paces.
-//     A pace lets the hits of a sliding window expire before their slot. Replication omits it, and a merge of new hits drops it.
-//     A planned move keeps that of a denying entry (export_paces.go).
+//   - A full export plus all later changes decides checks as the original does without its spacings.
+//     A spacing lets the hits of a sliding window expire before their slot. Replication omits it, and a merge of new hits drops it.
+//     A planned move keeps that of a denying entry (export_spacings.go).
 //   - Replication never shortens the time for which a hit counts. It may extend a slot by 3/256 of its
 //     length, or an exact timestamp by one unit.
 //   - PrepareInto reserves capacity, so the table never exceeds its bound.
@@ -105,7 +105,7 @@
 //     1/9 beyond. A caller that stays within 90% of its limit is therefore never denied. If COUNT is
 //     raised on a live counter, the old slots also count until it expires. The other algorithms are
 //     exact.
-//   - A steady caller at 98% of a sliding window is never denied, if its counter has had a pace for a window.
+//   - A steady caller at 98% of a sliding window is never denied, if its counter has had a spacing for a window.
 //     Package slotring has the conditions and the proof.
 //   - A settlement leaves a token bucket as if the job had reserved only its cost. With more than 256
 //     spends during a job, all settlements together may return 1/32 of the burst too little. A failover or

@@ -48,7 +48,7 @@ func compareRecords(a, b Record) int {
 
 func (c *GenerationExport) sort() { slices.SortFunc(c.Records, compareRecords) }
 
-// Entries returns how many of the records become entries of a table. Histories and paces do not.
+// Entries returns how many of the records become entries of a table. Histories and spacings do not.
 func (export *Export) Entries() int {
 	n := 0
 	for _, c := range export.Generations {
@@ -101,13 +101,13 @@ func (p *Partition) ExportAll(now bucket.Instant, shortWindows bool) *Export {
 }
 
 // Snapshot is ExportAll without the reset of change tracking, for a reader that is not a replica. It
-// includes the histories of token buckets and the paces of denying entries.
+// includes the histories of token buckets and the spacings of denying entries.
 func (p *Partition) Snapshot(now bucket.Instant, shortWindows bool) *Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	export := p.export(new(Export), clamp(now), true, shortWindows, false)
 	p.exportHistories(export, clamp(now), shortWindows)
-	p.exportPaces(export)
+	p.exportSpacings(export)
 	return export
 }
 
@@ -115,7 +115,7 @@ func (p *Partition) Snapshot(now bucket.Instant, shortWindows bool) *Export {
 // includes those that have expired since, so that the replica drops them too.
 //
 // If shortWindows is true, it also exports all entries of windows below MinReplicatedWindow, the
-// histories of token buckets and the paces of denying entries, as the end of a handoff requires.
+// histories of token buckets and the spacings of denying entries, as the end of a handoff requires.
 //
 // After a merge it exports everything, and sets Export.Full.
 func (p *Partition) ExportChanges(now bucket.Instant, shortWindows bool) *Export {
@@ -124,10 +124,10 @@ func (p *Partition) ExportChanges(now bucket.Instant, shortWindows bool) *Export
 	if !shortWindows {
 		return p.changesLocked(new(Export), clamp(now), false)
 	}
-	p.markPacesChanged()
+	p.markSpacingsChanged()
 	export := p.changesLocked(new(Export), clamp(now), true)
 	p.exportHistories(export, clamp(now), true)
-	p.exportPaces(export)
+	p.exportSpacings(export)
 	return export
 }
 

@@ -145,10 +145,10 @@ func (p *pair) sendChanges() {
 	p.deliver(c)
 }
 
-// compare verifies that the replica decides as the holder does without its paces, from now until everything has expired.
+// compare verifies that the replica decides as the holder does without its spacings, from now until everything has expired.
 func (p *pair) compare() {
 	p.t.Helper()
-	p.holder.forgetPaces()
+	p.holder.forgetSpacings()
 	for _, k := range []string{"0", "1", "2", "3"} {
 		for _, l := range lawRequests {
 			w := request(l.Limit, k)

@@ -77,7 +77,7 @@ func (p *Partition) Apply(pr *Prepared) {
 
 // applyEntry stores one entry, or removes it if it has expired at now. It returns how many entries
 // it added. If newer is false, the changes have the partition's Seq. It then only adds what
-// the previous export omitted: the entries of short windows, and paces.
+// the previous export omitted: the entries of short windows, and spacings.
 func (p *Partition) applyEntry(gen *generation, e *entry, now bucket.Instant, newer bool) int {
 	p.mayHavePauses = p.mayHavePauses || auxKindOf(e) == auxPause
 	existing, expired := gen.find(e.ID, e.Family()), now >= e.Expiry()
@@ -85,7 +85,7 @@ func (p *Partition) applyEntry(gen *generation, e *entry, now bucket.Instant, ne
 	case existing == nil && !expired:
 		*p.insertIn(gen, e.ID, e.Kind()) = *e
 		return 1
-	case existing == nil, !newer && !e.IsPaced():
+	case existing == nil, !newer && !e.IsSpaced():
 	case expired:
 		gen.removeEntry(existing)
 		p.release(1)
@@ -160,7 +160,7 @@ func (p *Partition) merge(pr *Prepared, hasCommonPast bool) {
 	hasChanged := len(taken) > 0 || removed || len(overlap.replaced) > 0
 	if hasChanged {
 		p.forgetHistories()
-		p.forgetPaces() // the other side may have refunded hits of ours by taking its own from the same slot
+		p.forgetSpacings() // the other side may have refunded hits of ours by taking its own from the same slot
 	}
 	ends.finish(taken)
 	if !hasChanged {
@@ -173,11 +173,11 @@ func (p *Partition) merge(pr *Prepared, hasCommonPast bool) {
 	p.clearEvictHint()
 }
 
-// forgetPaces makes the hits of all sliding windows count until their slots expire.
-func (gs *generationSet) forgetPaces() {
+// forgetSpacings makes the hits of all sliding windows count until their slots expire.
+func (gs *generationSet) forgetSpacings() {
 	for gen := range gs.generations {
 		for i := range gen.size() {
-			gen.at(i).ForgetPace()
+			gen.at(i).ForgetSpacing()
 		}
 	}
 }

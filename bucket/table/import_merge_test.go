@@ -165,7 +165,7 @@ func TestManyHandoffsKeepThePhase(t *testing.T) {
 			q.SetGeneration(s.name)
 			p, shift = q, next
 		}
-		s.p.forgetPaces()
+		s.p.forgetSpacings()
 		for _, w := range lawRequests {
 			if w.Limit.Algorithm == bucket.FixedWindow {
 				continue // the entry is kept until this clock's boundary

@@ -132,11 +132,11 @@ func (c *GenerationExport) appendEntries(list []entry, layers *[]entry, now buck
 			return nil, fmt.Errorf("record %d of generation %v: %w", i, c.Name, ErrBadRecord)
 		}
 		switch {
-		case r.ID.Entry == paceEntry: // importPace reads it
+		case r.ID.Entry == spacingEntry: // importSpacing reads it
 		case auxKindOf(&e) == auxLayer:
 			*layers = append(*layers, e)
 		case !whole || now < e.Expiry():
-			c.importPace(&e, r, now)
+			c.importSpacing(&e, r, now)
 			list = append(list, e)
 		}
 	}

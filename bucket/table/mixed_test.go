@@ -87,15 +87,15 @@ func TestReplicaOfMixedChecks(t *testing.T) {
 			changes.AddChanges(x.holder)
 			x.deliver(changes)
 			x.holder.table.Expire(x.now, 1)
-			unpaced := clone(x.holder)
-			unpaced.forgetPaces()
+			unspaced := clone(x.holder)
+			unspaced.forgetSpacings()
 			for _, l := range some {
 				w := scoped(l, "k")
 				w.Calendar = l.CalendarAt(x.now)
 				// A replica may count a hit a little longer, so it lies between the holder's count and
-				// the one of a moment before, without the pace.
+				// the one of a moment before, without the spacing.
 				holder, copied := take(t, x.holder, x.now, 0, w), take(t, x.replica, x.now, 0, w)
-				before := take(t, unpaced, x.now-second/50, 0, w)
+				before := take(t, unspaced, x.now-second/50, 0, w)
 				if copied.Current < holder.Current || copied.Current > max(before.Current, holder.Current)+1 || copied.LockedOut != holder.LockedOut {
 					t.Fatalf("seed %d, %v, step %d: the holder says %+v, and the replica %+v", seed, l, step, holder, copied)
 				}

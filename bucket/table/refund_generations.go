@@ -143,7 +143,7 @@ func (p *Partition) takeBackSliding(now bucket.Instant, req *LimitRequest, o ori
 			if x.e.DropExpired(now) {
 				p.recordChange(x.e)
 			}
-			x.e.ForgetPace()
+			x.e.ForgetSpacing()
 		}
 		width := x.e.Resolution()
 		var buf [40]counter.TimedHits
@@ -246,7 +246,7 @@ func (p *Partition) putBack(now, at bucket.Instant, req *LimitRequest, hits uint
 	switch {
 	case x.e.Family() == counter.SlidingFamily && now < at+x.e.Span():
 		x.e.Spend(at, &req.Limit, req.Calendar, hits)
-		x.e.ForgetPace() // as everything else in a merge
+		x.e.ForgetSpacing() // as everything else in a merge
 	case !slices.ContainsFunc(parts, hadBegun):
 		return
 	case x.e.Kind() == counter.Fixed:

@@ -122,14 +122,14 @@ func TestCountMayChange(t *testing.T) {
 	}
 }
 
-// A caller that keeps to 90 % of a sliding limit is never denied, even if its counter keeps losing its pace.
+// A caller that keeps to 90 % of a sliding limit is never denied, even if its counter keeps losing its spacing.
 func TestPacedCallerIsNeverDenied(t *testing.T) {
 	for _, count := range []uint32{1, 7, 10, 11, 100, 255, 256, 5000, 65535, 65536, 80000} {
 		p, w := openPartition(10), request(sliding(count, time.Minute), "k")
 		step := (minute*10/9 + bucket.Instant(count) - 1) / bucket.Instant(count)
 		for i := range min(3*bucket.Instant(count), 120000) {
 			allowed(t, p, noon+i*step, 1, w)
-			p.own.find(w.ID, counter.SlidingFamily).ForgetPace()
+			p.own.find(w.ID, counter.SlidingFamily).ForgetSpacing()
 		}
 	}
 }

@@ -52,14 +52,14 @@ func restoreStored(t *testing.T, directory string) string {
 	}
 }
 
-// Three keys have spent 120/30d at once. Without their paces, the hits would count until the end of a slot of 18 hours.
-func TestPacesOfReleasesOpen(t *testing.T) {
+// Three keys have spent 120/30d at once. Without their spacings, the hits would count until the end of a slot of 18 hours.
+func TestSpacingsOfReleasesOpen(t *testing.T) {
 	for _, commit := range releasesWithBackups {
-		t.Run(commit, func(t *testing.T) { testPacesOf(t, commit) })
+		t.Run(commit, func(t *testing.T) { testSpacingsOf(t, commit) })
 	}
 }
 
-func testPacesOf(t *testing.T, commit string) {
+func testSpacingsOf(t *testing.T, commit string) {
 	for directory, data := range map[string]func(*testing.T, string) string{commit + "-known": unpackStored, commit + "-backup": restoreStored} {
 		for later, want := range map[time.Duration]bool{-time.Hour: false, 3 * time.Hour: true} {
 			bubble.Test(t, func(t *testing.T) {

@@ -66,7 +66,7 @@ var storedReleases = []storedRelease{
 		revokedLink: "BleO1FB7YLAZB9z3CGwJmrm_JIbgjIW4RWJV6HmLMfQWcUCpSIsxurcCN2kJz3YREYcvLPYzk9VeUA",
 		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
 	},
-	{ // It added paces, the limits that checks have sent, assumed costs and backups.
+	{ // It added spacings, the limits that checks have sent, assumed costs and backups.
 		commit:      "c3398d46",
 		validLink:   "BleO1FB7YLASkOa-0mm95DGR70prjl0zdVWZmLrQRv43MU5vh0ZeC_tYIlnW1DRNXxb-wi_fW-u1gg",
 		revokedLink: "BleO1FB7YLAzLYnUfWWZlG6EM4bQrVw_R5GKRfCMwB699nPrxCKtefMKpkX_Wj4zWdgpFkteb4z0ew",

@@ -12,7 +12,7 @@ import (
 // Compared with the two separate entries, the compacted one has these properties:
 //   - No hit expires sooner.
 //   - A hit in a sliding window counts for at most one slot longer, of the compacted entry's kind. Up
-//     to ten hits stay exact. Before that, both entries lose their pace.
+//     to ten hits stay exact. Before that, both entries lose their spacing.
 //   - Two overlapping fixed windows become one, with the later end. Their ends differ only by the
 //     clock skew of the holders. If they do not overlap, the earlier one has ended.
 //   - A token bucket is exact, except for what the older entry refilled until the newer one was
@@ -24,8 +24,8 @@ func (e *Entry) Compact(o *Entry, all Sum) {
 	case Token:
 		e.compactToken(o, all)
 	default:
-		e.ForgetPace()
-		e.compactSliding(o.withoutPace())
+		e.ForgetSpacing()
+		e.compactSliding(o.withoutSpacing())
 	}
 }
 

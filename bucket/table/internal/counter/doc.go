@@ -13,7 +13,7 @@
 // The rest of the API serves one purpose each:
 //
 //	View, TakeSlots           the same for a sliding window, with less work    slots.go, slots_take.go
-//	ForgetPace, DropExpired   hits that expire before their slot               slots_pace.go
+//	ForgetSpacing, DropExpired   hits that expire before their slot               slots_spacing.go
 //	Hits                      when the hits of a sliding window were spent     sliding.go
 //	Fixed*, Extra, Original   fixed windows, and the auxiliary entries         fixed.go, original.go
 //	                          that package table lays out like them

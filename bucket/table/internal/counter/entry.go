@@ -23,7 +23,7 @@ type Entry struct {
 	//   - 7 bits param: its meaning depends on the kind
 	//   - 1 bit changed: the entry differs from its last export
 	//   - 1 bit denying: the limit is used up, so the entry must not be evicted
-	//   - 3 bits kind; slots with a pace have theirs in param (slots_pace.go)
+	//   - 3 bits kind; slots with a spacing have theirs in param (slots_spacing.go)
 	header uint64
 	// data is what was spent. Each kind has its own layout.
 	data [5]uint64
@@ -91,7 +91,7 @@ func New(id ID, k Kind) Entry { return Entry{ID: id, header: uint64(k)} }
 func (e *Entry) Kind() Kind {
 	k := Kind(e.header & kindMask)
 	if k == Exact {
-		k += Kind(e.param() >> pacedKindShift)
+		k += Kind(e.param() >> spacedKindShift)
 	}
 	return k
 }
@@ -252,7 +252,7 @@ func (e *Entry) SpendEarlier(now, at bucket.Instant, limit *bucket.Limit, calend
 	case bucket.SlidingWindow:
 		e.DropExpired(now)
 		e.slidingSpendEarlier(now, at, limit, hits)
-		e.ForgetPace() // the instant may be accurate only to a slot
+		e.ForgetSpacing() // the instant may be accurate only to a slot
 	case bucket.TokenBucket:
 		// Before the bucket was last full, it has lost refill that these hits would have used.
 		spare := uint64(max(e.NotFullSince()-at, 0))

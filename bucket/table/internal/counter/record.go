@@ -49,7 +49,7 @@ func (e *Entry) ExpiredRecord() Record { return Record{ID: e.ID, Header: uint64(
 
 // Record exports a window as of now. For a token bucket, use Sum.TokenRecord.
 func (e *Entry) Record(now bucket.Instant) Record {
-	e = e.withoutPace()
+	e = e.withoutSpacing()
 	r := Record{ID: e.ID, Data: e.data}
 	param := uint64(0)
 	switch k := e.Kind(); k {

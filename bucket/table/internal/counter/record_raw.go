@@ -13,10 +13,10 @@ func (e *Entry) RawRecord(r *Record, now bucket.Instant) bool {
 	if !e.HasSlots() || now >= e.Expiry() || e.Expiry()-e.Span() > now {
 		return false
 	}
-	pace, phase := e.pace()
+	spacing, phase := e.spacing()
 	r.ID = e.ID
 	r.Header = uint64(e.Expiry()-now)<<expiryShift | phase<<recordParamShift | e.header&denyingMask | uint64(e.Kind())
-	slotring.New(e.Kind().slotSize(), uint64(e.Span()), phase).Counts(pace, &e.data, &r.Data)
+	slotring.New(e.Kind().slotSize(), uint64(e.Span()), phase).Counts(spacing, &e.data, &r.Data)
 	return true
 }
 

@@ -77,7 +77,7 @@ func (e *Entry) slidingSpendEarlier(now, at bucket.Instant, limit *bucket.Limit,
 	if now >= e.Expiry() {
 		return // they are older than hits that have expired
 	}
-	e.ForgetPace()
+	e.ForgetSpacing()
 	var buf [40]TimedHits
 	all := append(e.Hits(now, &buf), TimedHits{At: at, Count: hits})
 	switch total := saturating.Add(e.Used(now, 0), hits); {
@@ -95,7 +95,7 @@ func (e *Entry) slidingSpendEarlier(now, at bucket.Instant, limit *bucket.Limit,
 }
 
 // convert changes a sliding entry to kind k, or to a coarser one if its counts require that. param
-// is the new phase. The entry must have no pace.
+// is the new phase. The entry must have no spacing.
 //
 // An entry is converted when COUNT was raised while it was live, and when generations are
 // compacted. Its kind only becomes coarser until it expires. Every hit moves to the slot of the

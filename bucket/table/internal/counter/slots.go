@@ -14,7 +14,7 @@ import (
 // over-admission, and at most one slot more. Slots of window/n would be too short: a hit at the end
 // of a slot would expire after n−1 slots, and up to twice COUNT could be allowed. No hit counts
 // after the entry has expired, so Retry never exceeds the window. Evenly spaced hits expire sooner than their
-// slot (slots_pace.go).
+// slot (slots_spacing.go).
 //
 // param/128 is the phase: the fraction of a slot by which all slots are shifted. It is 0 in a new
 // entry. An imported entry keeps the phase that it had on the other node, rounded up. So k
@@ -28,7 +28,7 @@ func (k Kind) slotSize() slotring.Size { return slotring.Size(k - Slots1) }
 func (e *Entry) HasSlots() bool { return Slots1 <= e.Kind() && e.Kind() <= Slots4 }
 
 func (e *Entry) layout() slotring.Layout {
-	_, phase := e.pace()
+	_, phase := e.spacing()
 	return slotring.New(e.Kind().slotSize(), uint64(e.Span()), phase)
 }
 
@@ -36,10 +36,10 @@ func (e *Entry) layout() slotring.Layout {
 // computes it once, and uses it to count, to spend and to compute waits.
 type View struct {
 	layout    slotring.Layout
-	pace      slotring.Pace
+	spacing   slotring.Spacing
 	counts    [5]uint64
 	total     uint64 // the sum of the counts
-	expired   uint64 // how many hits of the oldest slot have expired by their pace; the counts include them
+	expired   uint64 // how many hits of the oldest slot have expired by their spacing; the counts include them
 	current   uint64 // the number of the slot that the instant is in
 	inCurrent uint64 // the count of that slot
 	Valid     bool   // false: the view was not made, or the entry has changed since
@@ -48,16 +48,16 @@ type View struct {
 // View fills in v for an entry that has slots. If now is before the last hit, the current slot is that of the last hit.
 func (e *Entry) View(v *View, now bucket.Instant) { e.viewAhead(v, now, now) }
 
-// viewAhead is View with the current slot of `at`, which is not before now. Hits expire by their pace only
+// viewAhead is View with the current slot of `at`, which is not before now. Hits expire by their spacing only
 // up to now: during a lease, the last hit and `at` are in the future.
 func (e *Entry) viewAhead(v *View, now, at bucket.Instant) {
 	span := e.Span()
-	pace, phase := e.pace()
+	spacing, phase := e.spacing()
 	g := slotring.New(e.Kind().slotSize(), uint64(span), phase)
 	last := e.Expiry() - span
-	v.layout, v.pace, v.Valid = g, pace, true
+	v.layout, v.spacing, v.Valid = g, spacing, true
 	v.current = g.Slot(max(at, last))
-	g.Counts(pace, &e.data, &v.counts)
+	g.Counts(spacing, &e.data, &v.counts)
 	v.inCurrent, v.expired = 0, 0
 	switch {
 	case last >= g.Start(v.current):
@@ -69,7 +69,7 @@ func (e *Entry) viewAhead(v *View, now, at bucket.Instant) {
 	}
 	v.total = g.Sum(&v.counts)
 	if v.total > v.inCurrent { // otherwise the oldest slot may hold hits of an earlier round
-		v.expired = g.Expired(pace, &e.data, v.oldest(), now)
+		v.expired = g.Expired(spacing, &e.data, v.oldest(), now)
 	}
 }
 
@@ -96,7 +96,7 @@ func (e *Entry) WaitInView(v *View, need uint64) bucket.Instant {
 	if !ok {
 		return e.Expiry()
 	}
-	return min(v.layout.HitLeavesAt(v.pace, &e.data, s, k), e.Expiry())
+	return min(v.layout.HitLeavesAt(v.spacing, &e.data, s, k), e.Expiry())
 }
 
 func (e *Entry) slotsUsed(now bucket.Instant) uint64 {
@@ -122,7 +122,7 @@ func (e *Entry) CountAttempts(now bucket.Instant, n uint64) {
 	if now >= e.Expiry() {
 		e.Clear(Attempts)
 	}
-	e.slotsSpend(now, 0, n) // without a COUNT, it gets no pace
+	e.slotsSpend(now, 0, n) // without a COUNT, it gets no spacing
 }
 
 // SpendInView spends hits as of an instant in the current slot, and keeps the entry's view up to date. count is
@@ -133,12 +133,12 @@ func (e *Entry) SpendInView(v *View, at bucket.Instant, count uint32, hits uint6
 	e.SetExpiry(at + span)
 	beginsSlot := v.inCurrent == 0
 	if beginsSlot {
-		v.layout.SetCounts(v.pace, &e.data, &v.counts)
+		v.layout.SetCounts(v.spacing, &e.data, &v.counts)
 	}
 	n := saturating.Add(v.inCurrent, hits)
-	overflows := v.pace.IsSet() && !v.pace.Fits(n)
-	if overflows || (beginsSlot && !v.layout.Suits(v.pace, uint64(span), uint64(count), &v.counts, n)) {
-		e.adjustPace(v, count, n)
+	overflows := v.spacing.IsSet() && !v.spacing.Fits(n)
+	if overflows || (beginsSlot && !v.layout.Suits(v.spacing, uint64(span), uint64(count), &v.counts, n)) {
+		e.adjustSpacing(v, count, n)
 	}
 	for n > v.layout.MaxHits() && !v.layout.IsWidest() {
 		// The slot overflows: COUNT was raised on the live entry, or generations were compacted.
@@ -147,7 +147,7 @@ func (e *Entry) SpendInView(v *View, at bucket.Instant, count uint32, hits uint6
 		n = saturating.Add(v.inCurrent, hits)
 	}
 	added := min(n, v.layout.MaxHits()) - v.inCurrent
-	v.layout.Add(v.pace, &e.data, &v.counts, v.current, added, at)
+	v.layout.Add(v.spacing, &e.data, &v.counts, v.current, added, at)
 	v.total += added
 	v.inCurrent += added
 }
@@ -165,7 +165,7 @@ func (e *Entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 			e.dropExpired(&v)
 		}
 		d := min(g.Hits(&v.counts, s), hits)
-		g.Remove(v.pace, &e.data, &v.counts, s, d)
+		g.Remove(v.spacing, &e.data, &v.counts, s, d)
 		hits -= d
 	}
 	if isKnown(at) {
@@ -181,7 +181,7 @@ func (e *Entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 		take(s)
 	}
 	var left [5]uint64
-	g.Counts(v.pace, &e.data, &left)
+	g.Counts(v.spacing, &e.data, &left)
 	for s := end; s > end-g.SlotCount(); s-- {
 		if g.Hits(&left, s) > 0 {
 			// The hits that are left were spent before their slot ended.

@@ -1,11 +1,11 @@
 // Package slotring stores the hits of a sliding window as a ring of counters, packed into five words.
 // Each counter, called a slot, covers an equal interval of time.
 //
-// # Pace
+// # Spacing
 //
 // A count alone says that its hits were spent before the slot ended. They must then all count until one window
 // after that end, which denies a caller that is steady and close to its limit. But such a caller has few hits in each
-// slot, so the high bits of the counts are free. With a [Pace], they give every hit a deadline:
+// slot, so the high bits of the counts are free. With a [Spacing], they give every hit a deadline:
 //
 //	deadline(k) = start of the slot + min(lag + k·gap, width)        k = 0 … count−1
 //
@@ -30,14 +30,14 @@
 //     used sooner, no k-th oldest hit is later for it.
 //   - [Layout.Remove] takes any n hits. What is now the k-th oldest was at most the (k+n)-th before, so the lag
 //     grows by n gaps. If that ends a burst, the gap only delays deadlines.
-//   - [Layout.ChangePace] to a longer gap or to fewer bits of lead only delays deadlines. For a shorter gap, it
+//   - [Layout.ChangeSpacing] to a longer gap or to fewer bits of lead only delays deadlines. For a shorter gap, it
 //     raises each lag so that the last deadline stays, which delays the others.
-//   - [Layout.ImportPace] keeps each lag and the gap, in slots that begin no earlier.
-//   - Without its pace, a slot has all deadlines at its end.
+//   - [Layout.ImportSpacing] keeps each lag and the gap, in slots that begin no earlier.
+//   - Without its spacing, a slot has all deadlines at its end.
 //
 // A lag is always rounded up, and a sum of two rounded products gets an extra microsecond. If j deadlines are a
 // window old, so are the j oldest hits. The ring therefore counts at least the hits that are in the window. And
-// since no deadline is after the end of its slot, it counts at most what it would without a pace.
+// since no deadline is after the end of its slot, it counts at most what it would without a spacing.
 //
 // # A steady caller is not denied
 //

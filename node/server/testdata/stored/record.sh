@@ -7,7 +7,7 @@
 #   COMMIT-billing/  a node with a table from a URL, a changed billing day and a running request
 #   COMMIT-columns/  a node with a changed column, and a gap of one customer
 #   COMMIT-history/  a node with earlier pushes, a rollback, and temporary changes on top of permanent ones
-#   COMMIT-known/    a node with paces, the limits that checks have sent, and assumed costs
+#   COMMIT-known/    a node with spacings, the limits that checks have sent, and assumed costs
 #   COMMIT-backup/   what stint backup has saved of that node while it ran
 #   COMMIT-aside/    the directory that a node has set aside when it joined a cluster after a trial
 #   COMMIT-apart/    one of two nodes that have each taken a push while the other was away
@@ -207,7 +207,7 @@ END
   spend rate:bob 4/2d '"hits":4'
   for i in 1 2 3; do
     spend "paced-$i" 120/30d '"hits":120'
-    spend "paced-$i" 120/30d # only a counter that denies stores its pace
+    spend "paced-$i" 120/30d # only a counter that denies stores its spacing
   done
   operate block customer=eve --reason fraud > /dev/null
   sleep 12 # until they are booked

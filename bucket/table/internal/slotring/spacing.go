@@ -6,9 +6,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A Pace lets the hits of a slot expire one by one. The package comment explains it, and proves it safe.
-// The zero value is no pace: a slot has only its count, and its hits expire together.
-type Pace struct {
+// A Spacing lets the hits of a slot expire one by one. The package comment explains it, and proves it safe.
+// The zero value is no spacing: a slot has only its count, and its hits expire together.
+type Spacing struct {
 	// Gap is the time between the deadlines of two hits of a slot, in 1/1024 µs.
 	Gap uint64
 	// CountBits is how many of the low bits of a slot are its count. Its lead is above them.
@@ -23,12 +23,12 @@ const (
 )
 
 // IsSet reports whether the slots have leads.
-func (p Pace) IsSet() bool { return p.CountBits != 0 }
+func (p Spacing) IsSet() bool { return p.CountBits != 0 }
 
 // Fits reports whether a slot can count n hits beside its lead.
-func (p Pace) Fits(n uint64) bool { return n>>(p.CountBits&63) == 0 }
+func (p Spacing) Fits(n uint64) bool { return n>>(p.CountBits&63) == 0 }
 
-func (p Pace) count(slot uint64) uint64 { return slot & (1<<(p.CountBits&63) - 1) }
+func (p Spacing) count(slot uint64) uint64 { return slot & (1<<(p.CountBits&63) - 1) }
 
 // gaps returns the length of n gaps in µs, rounded down. It saturates above the width of any slot.
 func gaps(n, gap uint64) uint64 {
@@ -40,29 +40,29 @@ func gaps(n, gap uint64) uint64 {
 }
 
 // gapOf returns the gap of a slot that has n hits, at least one. That of a burst is 0.
-func (g Layout) gapOf(p Pace, n uint64) uint64 {
+func (g Layout) gapOf(p Spacing, n uint64) uint64 {
 	if isBurst := gaps(n-1, p.Gap) > g.Width+g.Width/4; isBurst {
 		return 0
 	}
 	return p.Gap
 }
 
-// PaceFor returns the pace for a limit of count hits in span µs, under which a slot can hold n hits and any
-// of these counts. It returns no pace if that leaves no bit for a lead, or if count is 0.
-func (g Layout) PaceFor(span, count uint64, counts *[5]uint64, n uint64) Pace {
+// SpacingFor returns the spacing for a limit of count hits in span µs, under which a slot can hold n hits and any
+// of these counts. It returns no spacing if that leaves no bit for a lead, or if count is 0.
+func (g Layout) SpacingFor(span, count uint64, counts *[5]uint64, n uint64) Spacing {
 	usable := int(g.usableBits())
 	countBits := max(bits.Len64(g.bitsOfAll(counts)|n), usable-maxLeadBits, 1)
 	if countBits >= usable || count == 0 {
-		return Pace{}
+		return Spacing{}
 	}
-	return Pace{Gap: decodeGap(encodeGap(max(span<<gapShift/count, 1))), CountBits: uint64(countBits)}
+	return Spacing{Gap: decodeGap(encodeGap(max(span<<gapShift/count, 1))), CountBits: uint64(countBits)}
 }
 
-// Suits reports whether p is as precise as the result of PaceFor, without its division.
-func (g Layout) Suits(p Pace, span, count uint64, counts *[5]uint64, n uint64) bool {
+// Suits reports whether p is as precise as the result of SpacingFor, without its division.
+func (g Layout) Suits(p Spacing, span, count uint64, counts *[5]uint64, n uint64) bool {
 	window := span << gapShift
-	overflow, paced := bits.Mul64(p.Gap, count)
-	if overflow != 0 || paced > window || paced+count <= window-window>>gapFractionBits || !p.Fits(n) {
+	overflow, spaced := bits.Mul64(p.Gap, count)
+	if overflow != 0 || spaced > window || spaced+count <= window-window>>gapFractionBits || !p.Fits(n) {
 		return false
 	}
 	all := counts[0] | counts[1] | counts[2] | counts[3] | counts[4] | n
@@ -73,14 +73,14 @@ func (g Layout) Suits(p Pace, span, count uint64, counts *[5]uint64, n uint64) b
 
 // lag returns the time from the start of a slot to the deadline of its first hit, in µs. It is at most Width.
 // p must be set.
-func (g Layout) lag(p Pace, slot uint64) uint64 {
+func (g Layout) lag(p Spacing, slot uint64) uint64 {
 	leadBits := (g.usableBits() - p.CountBits) & 63
 	lead := slot >> (p.CountBits & 63) & (1<<leadBits - 1)
 	return g.Width - lead*g.Width>>leadBits
 }
 
 // with returns the slot with the count n and a lag, which it rounds up. p must be set.
-func (g Layout) with(p Pace, slot, n, lag uint64) uint64 {
+func (g Layout) with(p Spacing, slot, n, lag uint64) uint64 {
 	usable := g.usableBits() & 63
 	leadBits := (usable - p.CountBits) & 63
 	lead := min((g.Width-min(lag, g.Width))<<leadBits/g.Width, 1<<leadBits-1)
@@ -89,26 +89,26 @@ func (g Layout) with(p Pace, slot, n, lag uint64) uint64 {
 
 // Add adds n hits to slot s, and to its copy in counts. The sum must fit. `at` is in that slot, and none of its
 // hits, old or new, is later.
-func (g Layout) Add(p Pace, m, counts *[5]uint64, s, n uint64, at bucket.Instant) {
+func (g Layout) Add(p Spacing, m, counts *[5]uint64, s, n uint64, at bucket.Instant) {
 	w, shift := g.position(s)
 	slot := m[w] >> shift & g.MaxHits()
 	counts[w] += n << shift
 	changed := slot + n
 	if p.IsSet() {
 		before := p.count(slot)
-		offset, spacing := uint64(at-g.Start(s)), gaps(before, g.gapOf(p, before+n))
-		if before == 0 || offset > g.lag(p, slot)+spacing {
-			changed = g.with(p, slot, before+n, offset-spacing)
+		offset, spread := uint64(at-g.Start(s)), gaps(before, g.gapOf(p, before+n))
+		if before == 0 || offset > g.lag(p, slot)+spread {
+			changed = g.with(p, slot, before+n, offset-spread)
 		}
 	}
 	m[w] ^= (slot ^ changed) << shift
 }
 
 // Remove removes n of the hits of slot s, and of its copy in counts. The others keep the latest deadlines.
-func (g Layout) Remove(p Pace, m, counts *[5]uint64, s, n uint64) {
+func (g Layout) Remove(p Spacing, m, counts *[5]uint64, s, n uint64) {
 	slot, before := g.Hits(m, s), g.Hits(counts, s)
 	g.SetHits(counts, s, before-n)
-	if n == 0 || g.gapOf(p, before) == 0 { // a burst, or no pace
+	if n == 0 || g.gapOf(p, before) == 0 { // a burst, or no spacing
 		g.SetHits(m, s, slot-n)
 		return
 	}
@@ -116,10 +116,10 @@ func (g Layout) Remove(p Pace, m, counts *[5]uint64, s, n uint64) {
 }
 
 // Expired returns how many hits of slot s have expired at now, which is before LeavesAt(s).
-func (g Layout) Expired(p Pace, m *[5]uint64, s uint64, now bucket.Instant) uint64 {
+func (g Layout) Expired(p Spacing, m *[5]uint64, s uint64, now bucket.Instant) uint64 {
 	slot := g.Hits(m, s)
 	n := p.count(slot)
-	if n == 0 { // or there is no pace
+	if n == 0 { // or there is no spacing
 		return 0
 	}
 	first, gap := g.LeavesAt(s-1)+bucket.Instant(g.lag(p, slot)), g.gapOf(p, n)
@@ -133,7 +133,7 @@ func (g Layout) Expired(p Pace, m *[5]uint64, s uint64, now bucket.Instant) uint
 }
 
 // HitLeavesAt returns the instant at which hit k of slot s no longer counts. The first hit is number 0.
-func (g Layout) HitLeavesAt(p Pace, m *[5]uint64, s, k uint64) bucket.Instant {
+func (g Layout) HitLeavesAt(p Spacing, m *[5]uint64, s, k uint64) bucket.Instant {
 	if !p.IsSet() {
 		return g.LeavesAt(s)
 	}
@@ -145,9 +145,9 @@ func (g Layout) HitLeavesAt(p Pace, m *[5]uint64, s, k uint64) bucket.Instant {
 	return g.LeavesAt(s-1) + bucket.Instant(deadline)
 }
 
-// ChangePace converts the slots to another pace, under which their counts fit. No deadline becomes earlier.
-// If the new pace is set, the spare bits get its gap and the phase.
-func (g Layout) ChangePace(from, to Pace, m *[5]uint64, phase uint64) {
+// ChangeSpacing converts the slots to another spacing, under which their counts fit. No deadline becomes earlier.
+// If the new spacing is set, the spare bits get its gap and the phase.
+func (g Layout) ChangeSpacing(from, to Spacing, m *[5]uint64, phase uint64) {
 	var counts [5]uint64
 	g.Counts(from, m, &counts)
 	if !to.IsSet() {

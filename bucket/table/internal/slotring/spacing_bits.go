@@ -2,7 +2,7 @@ package slotring
 
 import "math/bits"
 
-// Under a pace, a slot has three fields. From the most significant bit:
+// Under a spacing, a slot has three fields. From the most significant bit:
 //
 //	size       spare  lead and count
 //	OneByte    1      7
@@ -44,14 +44,16 @@ func (g Layout) usableBits() uint64 { return usableBitsOfSlot[g.lanesLog&3] }
 // lowBits returns the mask of the n low bits of every slot in a word.
 func (g Layout) lowBits(n uint64) uint64 { return lowestBitOfSlots[g.lanesLog&3] * (1<<(n&63) - 1) }
 
-func (g Layout) countMask(p Pace) uint64 {
+func (g Layout) countMask(p Spacing) uint64 {
 	if !p.IsSet() {
 		return ^uint64(0)
 	}
 	return g.lowBits(p.CountBits)
 }
 
-func (g Layout) leadMask(p Pace) uint64 { return g.lowBits(g.usableBits()) &^ g.lowBits(p.CountBits) }
+func (g Layout) leadMask(p Spacing) uint64 {
+	return g.lowBits(g.usableBits()) &^ g.lowBits(p.CountBits)
+}
 
 // bitsOfAll returns the bits that are set in any count.
 func (g Layout) bitsOfAll(counts *[5]uint64) uint64 {
@@ -62,21 +64,21 @@ func (g Layout) bitsOfAll(counts *[5]uint64) uint64 {
 	return all & g.MaxHits()
 }
 
-// Counts copies only the counts of the slots. The methods that take no Pace need such a ring.
-func (g Layout) Counts(p Pace, m, counts *[5]uint64) {
+// Counts copies only the counts of the slots. The methods that take no Spacing need such a ring.
+func (g Layout) Counts(p Spacing, m, counts *[5]uint64) {
 	mask := g.countMask(p)
 	counts[0], counts[1], counts[2], counts[3], counts[4] = m[0]&mask, m[1]&mask, m[2]&mask, m[3]&mask, m[4]&mask
 }
 
 // SetCounts stores counts in which slots were emptied. The lead of an empty slot means nothing, so it stays.
-func (g Layout) SetCounts(p Pace, m, counts *[5]uint64) {
+func (g Layout) SetCounts(p Spacing, m, counts *[5]uint64) {
 	mask := g.countMask(p)
 	for i := range m {
 		m[i] = m[i]&^mask | counts[i]
 	}
 }
 
-// ReadSpare returns the gap and the phase of slots that have a pace.
+// ReadSpare returns the gap and the phase of slots that have a spacing.
 func ReadSpare(size Size, m *[5]uint64) (gap, phase uint64) {
 	var x uint64 // has ten bits at the top of each half
 	if size == FourBytes {

@@ -12,7 +12,7 @@ func TestDeadlinesOfThePackageExample(t *testing.T) {
 	const span, second = 1800e6, 1e6
 	g := New(TwoBytes, span, 0)
 	var m [5]uint64
-	p, s := g.PaceFor(span, 900, &m, 3), g.Slot(0)
+	p, s := g.SpacingFor(span, 900, &m, 3), g.Slot(0)
 	for _, at := range []bucket.Instant{1 * second, 3.5 * second, 5 * second} {
 		g.Add(p, &m, new([5]uint64), s, 1, g.Start(s)+at)
 	}
@@ -23,7 +23,7 @@ func TestDeadlinesOfThePackageExample(t *testing.T) {
 	}
 }
 
-func TestPaceForUsesTheFewestBits(t *testing.T) {
+func TestSpacingForUsesTheFewestBits(t *testing.T) {
 	for _, c := range []struct {
 		size       Size
 		hits, want uint64
@@ -36,14 +36,14 @@ func TestPaceForUsesTheFewestBits(t *testing.T) {
 		for s := range g.SlotCount() {
 			var m [5]uint64
 			g.SetHits(&m, s, c.hits)
-			if got := g.PaceFor(60e6, 100, &m, 0).CountBits; got != c.want {
+			if got := g.SpacingFor(60e6, 100, &m, 0).CountBits; got != c.want {
 				t.Errorf("size %d, %d hits in slot %d: CountBits = %d, want %d", c.size, c.hits, s, got, c.want)
 			}
 		}
 	}
 }
 
-func TestAPaceSuitsOnlyItsCountAndItsFullestSlot(t *testing.T) {
+func TestASpacingSuitsOnlyItsCountAndItsFullestSlot(t *testing.T) {
 	g := New(TwoBytes, 60e6, 0)
 	ringOf := func(hits uint64) *[5]uint64 {
 		var m [5]uint64
@@ -62,9 +62,9 @@ func TestAPaceSuitsOnlyItsCountAndItsFullestSlot(t *testing.T) {
 		{madeFor: 50, count: 910, inRing: 50, inCurrent: 1},
 		{madeFor: 50, count: 890, inRing: 50, inCurrent: 1},
 	} {
-		p := g.PaceFor(60e6, 900, ringOf(c.madeFor), 1)
+		p := g.SpacingFor(60e6, 900, ringOf(c.madeFor), 1)
 		if got := g.Suits(p, 60e6, c.count, ringOf(c.inRing), c.inCurrent); got != c.want {
-			t.Errorf("%+v: Suits() = %v for a pace of 900/1m", c, got)
+			t.Errorf("%+v: Suits() = %v for a spacing of 900/1m", c, got)
 		}
 	}
 }
@@ -86,11 +86,11 @@ func TestChangesDelayTheLastHitNoMoreThanNeeded(t *testing.T) {
 		{name: "a gap that keeps it a burst", hits: 200, newCount: 2000},
 	} {
 		var m, counts [5]uint64
-		from, to := g.PaceFor(span, 1900, &counts, c.hits), g.PaceFor(span, c.newCount, &counts, c.hits)
+		from, to := g.SpacingFor(span, 1900, &counts, c.hits), g.SpacingFor(span, c.newCount, &counts, c.hits)
 		g.Add(from, &m, &counts, s, c.hits, g.Start(s)+second)
 		before := g.HitLeavesAt(from, &m, s, c.hits-1)
 		g.Remove(from, &m, &counts, s, c.refund)
-		g.ChangePace(from, to, &m, 0)
+		g.ChangeSpacing(from, to, &m, 0)
 		if got := g.HitLeavesAt(to, &m, s, c.hits-c.refund-1) - before; max(got-c.want, c.want-got) > second/10 {
 			t.Errorf("%s delays the last hit by %d µs, want about %d", c.name, got, c.want)
 		}
@@ -106,7 +106,7 @@ func TestEveryHitMeetsItsDeadline(t *testing.T) {
 		g := New(size, span, phase)
 		s := g.Slot(0) + r.Uint64N(100)
 		var m, counts [5]uint64
-		var p Pace
+		var p Spacing
 		var hits []bucket.Instant
 		now := g.Start(s)
 		for range 20 {
@@ -114,11 +114,11 @@ func TestEveryHitMeetsItsDeadline(t *testing.T) {
 			switch {
 			case !p.Fits(before+uint64(n)) || r.IntN(8) == 0:
 				count := 1 + r.Uint64N([]uint64{500, 5000, 1 << 32}[r.IntN(3)])
-				to := g.PaceFor(span, count, &counts, (before+3)<<r.IntN(2))
+				to := g.SpacingFor(span, count, &counts, (before+3)<<r.IntN(2))
 				if exact := max(span<<gapShift/count, 1); to.IsSet() && (to.Gap > exact || to.Gap < exact-exact/128) {
-					t.Fatalf("PaceFor(%d µs, %d).Gap = %d, want up to 1/128 below %d", span, count, to.Gap, exact)
+					t.Fatalf("SpacingFor(%d µs, %d).Gap = %d, want up to 1/128 below %d", span, count, to.Gap, exact)
 				}
-				g.ChangePace(p, to, &m, phase)
+				g.ChangeSpacing(p, to, &m, phase)
 				p = to
 			case n <= len(hits) && r.IntN(4) == 0:
 				i := r.IntN(len(hits) - n + 1)
@@ -154,7 +154,7 @@ func TestEveryHitMeetsItsDeadline(t *testing.T) {
 func TestManyLongGapsDoNotOverflow(t *testing.T) {
 	g := New(FourBytes, uint64(bucket.MaxWindow.Micros()), 0)
 	var m [5]uint64
-	p, s := Pace{Gap: 1 << 54, CountBits: 20}, g.Slot(0)
+	p, s := Spacing{Gap: 1 << 54, CountBits: 20}, g.Slot(0)
 	g.Add(p, &m, new([5]uint64), s, 1025, g.Start(s))
 	if first, second := g.HitLeavesAt(p, &m, s, 0), g.HitLeavesAt(p, &m, s, 1); first != second {
 		t.Errorf("the first hits leave at %d and %d, want a burst that leaves at once", first, second)

@@ -75,7 +75,7 @@ func TestAPlannedMoveKeepsTheWait(t *testing.T) {
 	}
 }
 
-func TestOnlyADenyingEntryExportsItsPace(t *testing.T) {
+func TestOnlyADenyingEntryExportsItsSpacing(t *testing.T) {
 	c := newLoggedCaller(t, 100, time.Minute)
 	c.follow(steadyPattern, 0.5)
 	if n := c.p.Snapshot(c.now, true).Len(); n != 1 {
@@ -92,7 +92,7 @@ func TestOnlyADenyingEntryExportsItsPace(t *testing.T) {
 	for _, r := range export.Generations[0].Records {
 		var e entry
 		if r.ID != c.req.ID && (!importRecord(&e, &r, c.now) || auxKindOf(&e) != auxLayer || e.Extra(layerPart)&isLayer != 0) {
-			t.Errorf("release 0.8.0 would not ignore the pace %+v", r)
+			t.Errorf("release 0.8.0 would not ignore the spacing %+v", r)
 		}
 	}
 
@@ -100,25 +100,25 @@ func TestOnlyADenyingEntryExportsItsPace(t *testing.T) {
 	other.SetGeneration(GenerationName{2, 2})
 	other.MergeUnrelated(prepare(t, other, c.now, export))
 	if n := other.Snapshot(c.now, true).Len(); n != 1 {
-		t.Errorf("a snapshot after a merge has %d records, want the counter without its pace", n)
+		t.Errorf("a snapshot after a merge has %d records, want the counter without its spacing", n)
 	}
 }
 
-func TestAFloodOfDeniedCallersExportsFewPaces(t *testing.T) {
+func TestAFloodOfDeniedCallersExportsFewSpacings(t *testing.T) {
 	p := openPartition(1000)
-	for i := range 3 * maxPaces {
+	for i := range 3 * maxSpacings {
 		allowed(t, p, noon, 20, request(sliding(20, time.Minute), strconv.Itoa(i)))
 	}
-	if export := p.Snapshot(noon, true); export.Entries() != 3*maxPaces || export.Len() != 4*maxPaces {
-		t.Errorf("a snapshot has %d entries in %d records, want %d in %d", export.Entries(), export.Len(), 3*maxPaces, 4*maxPaces)
+	if export := p.Snapshot(noon, true); export.Entries() != 3*maxSpacings || export.Len() != 4*maxSpacings {
+		t.Errorf("a snapshot has %d entries in %d records, want %d in %d", export.Entries(), export.Len(), 3*maxSpacings, 4*maxSpacings)
 	}
 }
 
 // A change of algorithm can leave two entries under one ID.
-func TestAPaceChangesNoOtherEntryOfItsID(t *testing.T) {
-	p, paced := openPartition(10), request(sliding(100_000, time.Minute), "k")
-	fixed := LimitRequest{ID: paced.ID, Limit: withAlgorithm(sliding(5, time.Minute), bucket.FirstHitWindow, 0)}
-	allowed(t, p, noon, 100_000, paced)
+func TestASpacingChangesNoOtherEntryOfItsID(t *testing.T) {
+	p, spaced := openPartition(10), request(sliding(100_000, time.Minute), "k")
+	fixed := LimitRequest{ID: spaced.ID, Limit: withAlgorithm(sliding(5, time.Minute), bucket.FirstHitWindow, 0)}
+	allowed(t, p, noon, 100_000, spaced)
 	allowed(t, p, noon, 5, fixed)
 	next := moved(t, p, noon, 0, false)
 	want := p.own.find(fixed.ID, counter.FixedFamily).Record(noon)
