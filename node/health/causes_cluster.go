@@ -7,11 +7,10 @@ import (
 // Faults of the network and of the members.
 var (
 	ShortOfCPU = declare(Cause{
-		Name:             "cpu",
-		Severity:         Warning,
-		Summary:          "this node is short of CPU",
-		Advice:           "Raise its CPU limit, move other work off its machine, or add nodes.",
-		IsClusterWarning: true,
+		Name:     "cpu",
+		Severity: Warning,
+		Summary:  "this node is short of CPU",
+		Advice:   "Raise its CPU limit, move other work off its machine, or add nodes.",
 	})
 	RoundTrip = declare(Cause{
 		Name:             "round-trip",

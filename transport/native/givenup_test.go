@@ -34,3 +34,13 @@ func TestWhatIsSkippedAfterTheClientHasGivenUp(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFastParserSkipsAfterTheClientHasGivenUp(t *testing.T) {
+	c := doortest.New()
+	c.Answer = func(*transport.Check, *transport.Decision) { t.Error("the check was decided, want it skipped") }
+	now := time.Now()
+	door := connectionDoor{Door: New(Config{Checker: c}), client: givenUpConn{leftConn{lastUsed: now.Add(-time.Second)}}}
+	if _, status := door.Answer(nil, []byte("\x81\xa6checks\x91\x82\xa3key\xa1k\xa6limits\x91\xa45/1h"), now); status == 0 {
+		t.Error("the request was declined, want a response")
+	}
+}

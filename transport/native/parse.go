@@ -194,7 +194,7 @@ func (c *call) readChecks(s source) error {
 		if len(c.items) == transport.MaxChecks {
 			return errTooMany
 		}
-		if quick != nil && c.readCheckFast(quick) {
+		if quick != nil && !c.hasGivenUp && c.readCheckFast(quick) {
 			continue
 		}
 		c.checkIndex = len(c.items)
