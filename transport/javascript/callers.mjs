@@ -1,13 +1,13 @@
 // Tells the callers of the nodes' policy apart while no node can be asked.
 
-import { addressKey, parseAddress, prefixOf } from "./keys.mjs"
+import { addressKey, isInNetwork, parseAddress, parseNetwork } from "./keys.mjs"
 
 /** @typedef {import("./stint.mjs").Attributes} Attributes */
 /** @typedef {import("./admission.mjs").Incoming} Incoming */
 /**
  * @typedef {{ trusted_proxies?: string[], trusted_hops?: number, proxy_headers?: string[], ipv6_prefix: number,
  *   keys?: string[][], reads_headers?: string[], reads_query?: boolean, fails_closed?: boolean,
- *   marks_verdicts?: boolean }} Described
+ *   closed?: import("./closed-routes.mjs").ClosedPolicy[], closed_version?: string }} Described
  *   the field `callers` of a verdict
  */
 
@@ -27,10 +27,7 @@ export class Callers {
   /** @param {Described} described */
   constructor(described = ASSUMED) {
     this.#described = described
-    this.#trusted = (described.trusted_proxies ?? []).map((text) => {
-      const [address, length] = text.split("/")
-      return { ...parseAddress(address), length: Number(length) }
-    })
+    this.#trusted = (described.trusted_proxies ?? []).map(parseNetwork)
   }
 
   /**
@@ -40,7 +37,7 @@ export class Callers {
    * @param {string | undefined} by
    */
   key(incoming, attributes, by) {
-    const ip = addressKey(String(attributes.ip ?? this.#address(incoming)), this.#described.ipv6_prefix)
+    const ip = addressKey(String(attributes.ip ?? this.address(incoming)), this.#described.ipv6_prefix)
     const valueOf = (/** @type {string} */ name) => (name === "ip" ? ip : String(attributes[name] ?? ""))
     const keys = by ? [[by]] : this.#described.keys ?? []
     const names = keys.find((parts) => parts.every(valueOf)) ?? ["ip"]
@@ -62,11 +59,16 @@ export class Callers {
     return JSON.stringify([this.key(incoming, attributes, "ip"), method, target, supplied, sent])
   }
 
+  /** @param {Incoming} incoming */
+  trustsPeer({ peer }) {
+    return this.#trusts(parseAddress(peer || "127.0.0.1"), 1)
+  }
+
   /**
    * Reads the proxies' list from the right, as a node does. A client can forge what stands left of its own address.
    * @param {Incoming} incoming
    */
-  #address({ peer, headers }) {
+  address({ peer, headers }) {
     let client = peer || "127.0.0.1" // the peer of a Unix socket is local
     if (!this.#trusts(parseAddress(client), 1)) return client
     const lists = (this.#described.proxy_headers ?? []).map((name) => forwardedAddresses(headers, name))
@@ -86,7 +88,7 @@ export class Callers {
   #trusts(address, hop) {
     if (this.#described.trusted_hops) return hop <= this.#described.trusted_hops
     if (!address) return false
-    return this.#trusted.some(({ bits, value, length }) => bits === address.bits && prefixOf(address, length) === value)
+    return this.#trusted.some((network) => isInNetwork(address, network))
   }
 }
 

@@ -1,83 +1,85 @@
-// Remembers the routes whose rules have failure_mode: deny, so that middleware can deny them while no node responds.
+// Says whether a request fails closed, from what a node has said about its policies. One file of examples tests all clients.
+
+import { Conditions } from "./conditions.mjs"
+import { matches, targetsOf } from "./targets.mjs"
 
 /** @typedef {import("./admission.mjs").Incoming} Incoming */
-
-const MAX_ROUTES = 4096
-const MAX_PATTERNS = 256 // each request is compared with all
-const MAX_ROUTE_LENGTH = 512
-const REOPEN_AFTER = 60_000
+/** @typedef {import("./stint.mjs").Attributes} Attributes */
+/** @typedef {{ match?: import("./targets.mjs").Pattern[], when?: import("./conditions.mjs").Condition[] }} Selection */
+/** @typedef {Selection & { otherwise?: boolean, exempt?: Selection[], keys?: string[][], by_default?: boolean }} Rule */
+/**
+ * @typedef {{ rules: Rule[], attributes: Record<string, import("./conditions.mjs").Attribute>, exempt?: Selection[],
+ *   claims?: Selection[], otherwise_exempt?: Selection[], ignore_case?: boolean, method_override?: boolean,
+ *   omitted?: string[] }} ClosedPolicy
+ */
 
 /**
- * A route is a method and a path, which may be a pattern such as /reset/{token}. A rule may apply to only some callers of a
- * route. So a route reopens only when a node has not reported such a rule for a minute.
+ * @param {ClosedPolicy[]} policies the field `closed` of `callers`
+ * @param {Incoming} incoming
+ * @param {Attributes} supplied
+ * @param {import("./callers.mjs").Callers} callers
+ * @param {boolean} hasFallback
  */
-export class ClosedRoutes {
-  /** @type {Map<string, number>} the oldest first */
-  #reportedAt = new Map()
-  /** @type {Map<string, RegExp>} the routes that have wildcards */
-  #patterns = new Map()
-  /** @type {Set<string>} routes that match a pattern without its rule, as an exempt /health does /{slug}; the oldest first */
-  #exceptions = new Set()
+export function failsClosed(policies, incoming, supplied, callers, hasFallback) {
+  const request = withSuppliedRoute(incoming, supplied)
+  return policies.some((policy) => {
+    const match = new Match(policy, request, new Conditions(policy.attributes, request, supplied, callers))
+    return !match.isCovered(policy.exempt) && policy.rules.some((rule) => !(hasFallback && rule.by_default) && match.applies(rule))
+  })
+}
+
+/**
+ * The application's attributes can replace the method, the path and the host.
+ * @param {Incoming} incoming
+ * @param {Attributes} supplied
+ * @returns {Incoming}
+ */
+function withSuppliedRoute(incoming, { method, path, host }) {
+  return {
+    ...incoming,
+    method: method ? String(method) : incoming.method,
+    path: path ? Buffer.from(String(path)).toString("latin1") : incoming.path,
+    headers: host ? { ...incoming.headers, ":authority": String(host) } : incoming.headers,
+  }
+}
+
+/** One request under one policy. A rule applies if any reading of the request matches, and an exemption if all do. */
+class Match {
+  #policy
+  #targets
+  #conditions
 
   /**
-   * @param {Incoming} incoming
-   * @param {boolean} failsClosed
-   * @param {string} [pattern] the path of the policy's pattern
+   * @param {ClosedPolicy} policy
+   * @param {Incoming} request
+   * @param {Conditions} conditions
    */
-  learn(incoming, failsClosed, pattern) {
-    if (!failsClosed && this.#reportedAt.size === 0) return
-    if (pattern?.includes("{")) {
-      const route = routeOf({ method: incoming.method, path: pattern })
-      const isNew = !this.#patterns.has(route)
-      if (isNew && this.#patterns.size < MAX_PATTERNS) this.#patterns.set(route, expressionOf(route))
-    }
-    const now = performance.now()
-    if (failsClosed) this.#exceptions.delete(routeOf(incoming))
-    const routes = this.#routesOf(incoming)
-    if (!failsClosed && routes.length > 1) this.#exceptions.add(routes[0])
-    if (this.#exceptions.size > MAX_ROUTES) this.#exceptions.delete(this.#exceptions.keys().next().value ?? "")
-    for (const route of routes) {
-      if (failsClosed) {
-        this.#reportedAt.delete(route)
-        this.#reportedAt.set(route, now)
-      } else if (now - (this.#reportedAt.get(route) ?? now) >= REOPEN_AFTER) {
-        this.#forget(route)
-      }
-    }
-    while (this.#reportedAt.size > MAX_ROUTES) this.#forget(this.#reportedAt.keys().next().value ?? "")
+  constructor(policy, request, conditions) {
+    this.#policy = policy
+    this.#targets = targetsOf(request, Boolean(policy.method_override))
+    this.#conditions = conditions
   }
 
-  /** @param {Incoming} incoming */
-  has(incoming) {
-    return this.#routesOf(incoming).some((route) => this.#reportedAt.has(route))
+  /** @param {Rule} rule */
+  applies(rule) {
+    if (rule.otherwise && (this.isCovered(this.#policy.claims) || this.isCovered(this.#policy.otherwise_exempt))) return false
+    return this.#targets.some((target) => this.#hasRoute(rule, target)) &&
+      this.#conditions.mayHold(rule.when) &&
+      (rule.keys ?? [[]]).some((key) => key.every((name) => this.#conditions.mayHave(name))) &&
+      !this.isCovered(rule.exempt)
   }
 
-  /** @param {Incoming} incoming */
-  #routesOf(incoming) {
-    const routes = [routeOf(incoming)]
-    if (this.#exceptions.has(routes[0])) return routes
-    for (const [route, expression] of this.#patterns) if (expression.test(routes[0])) routes.push(route)
-    return routes
+  /** @param {Selection[]} selections */
+  isCovered(selections = []) {
+    const certain = selections.filter(({ when }) => this.#conditions.mustHold(when))
+    return this.#targets.every((target) => certain.some((selection) => this.#hasRoute(selection, target)))
   }
 
-  /** @param {string} route */
-  #forget(route) {
-    this.#reportedAt.delete(route)
-    this.#patterns.delete(route)
+  /**
+   * @param {Selection} selection
+   * @param {import("./targets.mjs").Target} target
+   */
+  #hasRoute({ match }, target) {
+    return !match || match.some((pattern) => matches(pattern, target, Boolean(this.#policy.ignore_case)))
   }
-}
-
-/** @param {string} route has at most one wildcard in each segment */
-function expressionOf(route) {
-  const literals = route.split(/\{[^}]*\}/).map((text) => text.replace(/\W/g, "\\$&"))
-  return new RegExp(`^${literals.join("[^/]+")}$`)
-}
-
-/**
- * Many routers take /Login/ for /login and HEAD for GET, so another spelling must not open a route.
- * @param {Pick<Incoming, "method" | "path">} incoming
- */
-function routeOf({ method, path }) {
-  const segments = path.split("?", 1)[0].slice(0, MAX_ROUTE_LENGTH).toLowerCase().split("/")
-  return `${method === "HEAD" ? "GET" : method} ${segments.filter(Boolean).join("/")}`
 }

@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto"
 import { Callers } from "./callers.mjs"
-import { ClosedRoutes } from "./closed-routes.mjs"
+import { failsClosed } from "./closed-routes.mjs"
 import { ratesOf } from "./limits.mjs"
 
 /** @typedef {import("./ticket.mjs").Cluster} Cluster */
@@ -19,7 +19,9 @@ export class Fallback {
   #allowsInOutage
   #name = randomUUID() // each middleware has its own counters
   #callers = new Callers()
-  #closedRoutes = new ClosedRoutes()
+  /** @type {import("./closed-routes.mjs").ClosedPolicy[]} */
+  #closed = []
+  #closedVersion = ""
   #refreshAt = 0
 
   /**
@@ -44,20 +46,43 @@ export class Fallback {
    * @returns {Record<string, string>}
    */
   asking() {
-    return this.#allowsInOutage && performance.now() >= this.#refreshAt ? { [ASKS_FOR_CALLERS]: "1" } : {}
+    const isDue = this.#allowsInOutage && performance.now() >= this.#refreshAt
+    return isDue ? { [ASKS_FOR_CALLERS]: `closed:${this.#closedVersion}` } : {}
   }
 
   /** @param {Verdict} verdict */
   noteCallers(verdict) {
     if (!verdict.callers) return
-    const { hasOnError } = this.#cluster
-    if (verdict.callers.fails_closed && this.#allowsInOutage && (hasOnError || !verdict.callers.marks_verdicts)) {
-      this.#cluster.warnOnce("a policy has failure_mode: deny, but the middleware allows requests while no node responds: " +
-        `to follow the policy, ${hasOnError ? "give the client no onError" : "upgrade the nodes"}`)
-    }
+    this.#noteClosed(verdict.callers)
     this.#callers = new Callers(verdict.callers)
     this.#refreshAt = performance.now() + REFRESH_AFTER
     delete verdict.callers
+  }
+
+  /** @param {import("./callers.mjs").Described} described */
+  #noteClosed({ closed, closed_version: version, fails_closed: hasDenyingRule }) {
+    if (closed && version) {
+      this.#closed = closed
+      this.#closedVersion = version
+      for (const name of closed.flatMap((policy) => policy.omitted ?? [])) {
+        this.#warnOpen(`the rule ${name}`, "give it a match, because middleware cannot evaluate its expression")
+      }
+    } else if (!version && hasDenyingRule) { // a node of 0.10.0; what a newer one has said may still hold
+      this.#warnOpen("a policy", "upgrade the nodes")
+    } else if (!version) {
+      this.#closed = []
+      this.#closedVersion = ""
+    }
+    if (hasDenyingRule && this.#cluster.hasOnError) this.#warnOpen("a policy", "give the client no onError")
+  }
+
+  /**
+   * @param {string} subject
+   * @param {string} remedy
+   */
+  #warnOpen(subject, remedy) {
+    this.#cluster.warnOnce(`${subject} has failure_mode: deny, but the middleware allows requests while no node responds: ` +
+      `to follow the policy, ${remedy}`)
   }
 
   /**
@@ -69,9 +94,8 @@ export class Fallback {
    * @returns {Verdict}
    */
   complete(incoming, attributes, verdict, hasReadBody) {
-    if (!verdict.error) {
-      this.#closedRoutes.learn(incoming, Boolean(verdict.fails_closed), verdict.route)
-    } else if (verdict.via === "unavailable" && !this.#cluster.hasOnError && this.#closedRoutes.has(incoming)) {
+    const followsPolicy = verdict.error && verdict.via === "unavailable" && !this.#cluster.hasOnError
+    if (followsPolicy && failsClosed(this.#closed, incoming, attributes, this.#callers, this.#limits.length > 0)) {
       return Object.assign(verdict, { allowed: false })
     }
     if (!this.#isActive) return verdict

@@ -29,12 +29,26 @@ export function parseAddress(text) {
   return IPV4_PREFIXES.includes(value >> 32n) ? { bits: 32, value: value & 0xffffffffn } : { bits: 128, value }
 }
 
+/** @param {string} text such as 10.0.0.0/8 */
+export function parseNetwork(text) {
+  const [address, length] = text.split("/")
+  return { ...parseAddress(address), length: Number(length) }
+}
+
+/**
+ * @param {Address} address
+ * @param {ReturnType<typeof parseNetwork>} network
+ */
+export function isInNetwork(address, { bits, value, length }) {
+  return bits === address.bits && prefixOf(address, length) === value
+}
+
 /**
  * Returns the value of an address with only its first bits.
  * @param {Address} address
  * @param {number} length
  */
-export function prefixOf({ bits, value }, length) {
+function prefixOf({ bits, value }, length) {
   const rest = BigInt(bits - length)
   return (value >> rest) << rest
 }

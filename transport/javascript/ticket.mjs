@@ -6,8 +6,7 @@ import { headerObject } from "./headers.mjs"
  * @typedef {import("./stint.mjs").Decision & {
  *   send_body?: number, queued?: boolean, unsupported?: boolean, warnings?: string[], request_headers?: Record<string, string>,
  *   ticket?: string, owner?: unknown, renew_ms?: number, report_start?: boolean, report_body?: boolean, drain?: boolean,
- *   state?: string, slot_lost?: boolean, fails_closed?: boolean, route?: string,
- *   callers?: import("./callers.mjs").Described }} Verdict
+ *   state?: string, slot_lost?: boolean, callers?: import("./callers.mjs").Described }} Verdict
  *   an answer of /v1/begin, /v1/wait or /v1/end
  */
 

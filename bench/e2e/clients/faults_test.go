@@ -62,12 +62,8 @@ const (
 const faultPolicy = `name: api
 attributes: { user: { application: true } }
 key: [user]
-exempt: [/reset/help.do/]
 rules:
-  all:   { limits: 5/1h, outcomes: 200 }
-  login: { match: /login/, limits: 1000/1h, failure_mode: deny }
-  reset: { match: "/reset/{token}.do", limits: 1000/1h, failure_mode: deny }
-  item:  { match: "/items/{id}", limits: 1000/1h }
+  all: { limits: 5/1h, outcomes: 200 }
 `
 
 // With the tag long, TestFaultsInOtherLayouts adds the rest.
@@ -220,50 +216,4 @@ func (v *faultVisit) fromTheStart() {
 		})
 	}
 	running.Wait()
-}
-
-func TestMiddlewareFollowsTheFailureModeOfEachRoute(t *testing.T) {
-	t.Parallel()
-	p := newLimiterProject(t)
-	node := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "api.yaml", faultPolicy)).Nodes[0]
-	for _, l := range slices.Concat(
-		p.start("Node.js", "node limited.mjs", "policy"),
-		p.start("Python", "venv/bin/python3 limited.py", "policy", "ASGI"),
-	) {
-		for onError, want := range map[string][2]int{"unset": {200, 503}, "allow": {200, 200}, "deny": {503, 503}} {
-			b := newBalancer(t, node.Checks(), 1, nil)
-			login := limiter{l.runtime, l.kind, l.address + "/login"}
-			statuses := func() (got [2]int) {
-				for i, route := range []limiter{l, login} {
-					got[i] = route.status(t, b.addrs[0]+"?timeout=60", l.String()+onError, "on_error="+onError)
-				}
-				return got
-			}
-			if got := statuses(); got != [2]int{200, 200} {
-				t.Errorf("%s with on_error %s: a page and a login got %v, want both to pass", l, onError, got)
-			}
-			statusAt := func(path string) int {
-				return limiter{l.runtime, l.kind, l.address + path}.status(t, b.addrs[0]+"?timeout=60", l.String()+onError, "on_error="+onError)
-			}
-			statusAt("/reset/1.do")
-			statusAt("/reset/help.do")
-			statusAt("/items/1")
-			b.locked(func() { b.hasOutage, b.callsLeft = true, 0 })
-			if got := statuses(); got != want {
-				t.Errorf("%s with on_error %s: in an outage, a page and a login got %v, want %v", l, onError, got, want)
-			}
-			reset := limiter{l.runtime, l.kind, l.address + "/reset/3.do"}
-			if got := reset.statusOf(t, "HEAD", b.addrs[0]+"?timeout=60", l.String()+onError, "on_error="+onError); got != want[1] {
-				t.Errorf("%s with on_error %s: in an outage, HEAD got %d, want %d as for GET", l, onError, got, want[1])
-			}
-			for path, want := range map[string]int{
-				"/LOGIN": want[1], "/login/": want[1], "/logins": want[0], "/reset/help.do": want[0],
-				"/reset/2.do": want[1], "/reset/undo": want[0], "/reset/2/3.do": want[0], "/reset/2.do/help": want[0], "/items/2": want[0],
-			} {
-				if got := statusAt(path); got != want {
-					t.Errorf("%s with on_error %s: in an outage, %s/ got %d, want %d", l, onError, path, got, want)
-				}
-			}
-		}
-	}
 }

@@ -37,10 +37,7 @@ class Callers {
   /** @param {Described} described */
   constructor(described = ASSUMED) {
     this.#described = described;
-    this.#trusted = (described.trusted_proxies ?? []).map((text) => {
-      const [address, length] = text.split("/");
-      return { ...(0, import_keys.parseAddress)(address), length: Number(length) };
-    });
+    this.#trusted = (described.trusted_proxies ?? []).map(import_keys.parseNetwork);
   }
   /**
    * Returns the first of the policy's keys that the application supplies, or else the client's address.
@@ -49,7 +46,7 @@ class Callers {
    * @param {string | undefined} by
    */
   key(incoming, attributes, by) {
-    const ip = (0, import_keys.addressKey)(String(attributes.ip ?? this.#address(incoming)), this.#described.ipv6_prefix);
+    const ip = (0, import_keys.addressKey)(String(attributes.ip ?? this.address(incoming)), this.#described.ipv6_prefix);
     const valueOf = (name) => name === "ip" ? ip : String(attributes[name] ?? "");
     const keys = by ? [[by]] : this.#described.keys ?? [];
     const names = keys.find((parts) => parts.every(valueOf)) ?? ["ip"];
@@ -69,11 +66,15 @@ class Callers {
     const sent = [":authority", ...names].map((name) => [name, headers[name]]);
     return JSON.stringify([this.key(incoming, attributes, "ip"), method, target, supplied, sent]);
   }
+  /** @param {Incoming} incoming */
+  trustsPeer({ peer }) {
+    return this.#trusts((0, import_keys.parseAddress)(peer || "127.0.0.1"), 1);
+  }
   /**
    * Reads the proxies' list from the right, as a node does. A client can forge what stands left of its own address.
    * @param {Incoming} incoming
    */
-  #address({ peer, headers }) {
+  address({ peer, headers }) {
     let client = peer || "127.0.0.1";
     if (!this.#trusts((0, import_keys.parseAddress)(client), 1)) return client;
     const lists = (this.#described.proxy_headers ?? []).map((name) => forwardedAddresses(headers, name));
@@ -92,7 +93,7 @@ class Callers {
   #trusts(address, hop) {
     if (this.#described.trusted_hops) return hop <= this.#described.trusted_hops;
     if (!address) return false;
-    return this.#trusted.some(({ bits, value, length }) => bits === address.bits && (0, import_keys.prefixOf)(address, length) === value);
+    return this.#trusted.some((network) => (0, import_keys.isInNetwork)(address, network));
   }
 }
 function forwardedAddresses(headers, name) {

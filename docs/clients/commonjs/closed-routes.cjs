@@ -19,70 +19,56 @@ var __copyProps = (to, from, except, desc) => {
 var __toCommonJS = (mod) => __copyProps(__defProp({}, "__esModule", { value: true }), mod);
 var stdin_exports = {};
 __export(stdin_exports, {
-  ClosedRoutes: () => ClosedRoutes
+  failsClosed: () => failsClosed
 });
 module.exports = __toCommonJS(stdin_exports);
-const MAX_ROUTES = 4096;
-const MAX_PATTERNS = 256;
-const MAX_ROUTE_LENGTH = 512;
-const REOPEN_AFTER = 6e4;
-class ClosedRoutes {
-  /** @type {Map<string, number>} the oldest first */
-  #reportedAt = /* @__PURE__ */ new Map();
-  /** @type {Map<string, RegExp>} the routes that have wildcards */
-  #patterns = /* @__PURE__ */ new Map();
-  /** @type {Set<string>} routes that match a pattern without its rule, as an exempt /health does /{slug}; the oldest first */
-  #exceptions = /* @__PURE__ */ new Set();
+var import_conditions = require("./conditions.cjs");
+var import_targets = require("./targets.cjs");
+function failsClosed(policies, incoming, supplied, callers, hasFallback) {
+  const request = withSuppliedRoute(incoming, supplied);
+  return policies.some((policy) => {
+    const match = new Match(policy, request, new import_conditions.Conditions(policy.attributes, request, supplied, callers));
+    return !match.isCovered(policy.exempt) && policy.rules.some((rule) => !(hasFallback && rule.by_default) && match.applies(rule));
+  });
+}
+function withSuppliedRoute(incoming, { method, path, host }) {
+  return {
+    ...incoming,
+    method: method ? String(method) : incoming.method,
+    path: path ? Buffer.from(String(path)).toString("latin1") : incoming.path,
+    headers: host ? { ...incoming.headers, ":authority": String(host) } : incoming.headers
+  };
+}
+class Match {
+  #policy;
+  #targets;
+  #conditions;
   /**
-   * @param {Incoming} incoming
-   * @param {boolean} failsClosed
-   * @param {string} [pattern] the path of the policy's pattern
+   * @param {ClosedPolicy} policy
+   * @param {Incoming} request
+   * @param {Conditions} conditions
    */
-  learn(incoming, failsClosed, pattern) {
-    if (!failsClosed && this.#reportedAt.size === 0) return;
-    if (pattern?.includes("{")) {
-      const route = routeOf({ method: incoming.method, path: pattern });
-      const isNew = !this.#patterns.has(route);
-      if (isNew && this.#patterns.size < MAX_PATTERNS) this.#patterns.set(route, expressionOf(route));
-    }
-    const now = performance.now();
-    if (failsClosed) this.#exceptions.delete(routeOf(incoming));
-    const routes = this.#routesOf(incoming);
-    if (!failsClosed && routes.length > 1) this.#exceptions.add(routes[0]);
-    if (this.#exceptions.size > MAX_ROUTES) this.#exceptions.delete(this.#exceptions.keys().next().value ?? "");
-    for (const route of routes) {
-      if (failsClosed) {
-        this.#reportedAt.delete(route);
-        this.#reportedAt.set(route, now);
-      } else if (now - (this.#reportedAt.get(route) ?? now) >= REOPEN_AFTER) {
-        this.#forget(route);
-      }
-    }
-    while (this.#reportedAt.size > MAX_ROUTES) this.#forget(this.#reportedAt.keys().next().value ?? "");
+  constructor(policy, request, conditions) {
+    this.#policy = policy;
+    this.#targets = (0, import_targets.targetsOf)(request, Boolean(policy.method_override));
+    this.#conditions = conditions;
   }
-  /** @param {Incoming} incoming */
-  has(incoming) {
-    return this.#routesOf(incoming).some((route) => this.#reportedAt.has(route));
+  /** @param {Rule} rule */
+  applies(rule) {
+    if (rule.otherwise && (this.isCovered(this.#policy.claims) || this.isCovered(this.#policy.otherwise_exempt))) return false;
+    return this.#targets.some((target) => this.#hasRoute(rule, target)) && this.#conditions.mayHold(rule.when) && (rule.keys ?? [[]]).some((key) => key.every((name) => this.#conditions.mayHave(name))) && !this.isCovered(rule.exempt);
   }
-  /** @param {Incoming} incoming */
-  #routesOf(incoming) {
-    const routes = [routeOf(incoming)];
-    if (this.#exceptions.has(routes[0])) return routes;
-    for (const [route, expression] of this.#patterns) if (expression.test(routes[0])) routes.push(route);
-    return routes;
+  /** @param {Selection[]} selections */
+  isCovered(selections = []) {
+    const certain = selections.filter(({ when }) => this.#conditions.mustHold(when));
+    return this.#targets.every((target) => certain.some((selection) => this.#hasRoute(selection, target)));
   }
-  /** @param {string} route */
-  #forget(route) {
-    this.#reportedAt.delete(route);
-    this.#patterns.delete(route);
+  /**
+   * @param {Selection} selection
+   * @param {import("./targets.cjs").Target} target
+   */
+  #hasRoute({ match }, target) {
+    return !match || match.some((pattern) => (0, import_targets.matches)(pattern, target, Boolean(this.#policy.ignore_case)));
   }
-}
-function expressionOf(route) {
-  const literals = route.split(/\{[^}]*\}/).map((text) => text.replace(/\W/g, "\\$&"));
-  return new RegExp(`^${literals.join("[^/]+")}$`);
-}
-function routeOf({ method, path }) {
-  const segments = path.split("?", 1)[0].slice(0, MAX_ROUTE_LENGTH).toLowerCase().split("/");
-  return `${method === "HEAD" ? "GET" : method} ${segments.filter(Boolean).join("/")}`;
 }
 module.exports = { ...module.exports };

@@ -20,9 +20,10 @@ var __toCommonJS = (mod) => __copyProps(__defProp({}, "__esModule", { value: tru
 var stdin_exports = {};
 __export(stdin_exports, {
   addressKey: () => addressKey,
+  isInNetwork: () => isInNetwork,
   isPrivate: () => isPrivate,
   parseAddress: () => parseAddress,
-  prefixOf: () => prefixOf,
+  parseNetwork: () => parseNetwork,
   sha256: () => sha256,
   valueKey: () => valueKey
 });
@@ -44,6 +45,13 @@ function parseAddress(text) {
   const groups = [...head, ...Array(8 - head.length - tail.length).fill("0"), ...tail];
   const value = BigInt(`0x${groups.map((group) => group.padStart(4, "0")).join("")}`);
   return IPV4_PREFIXES.includes(value >> 32n) ? { bits: 32, value: value & 0xffffffffn } : { bits: 128, value };
+}
+function parseNetwork(text) {
+  const [address, length] = text.split("/");
+  return { ...parseAddress(address), length: Number(length) };
+}
+function isInNetwork(address, { bits, value, length }) {
+  return bits === address.bits && prefixOf(address, length) === value;
 }
 function prefixOf({ bits, value }, length) {
   const rest = BigInt(bits - length);

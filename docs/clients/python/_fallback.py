@@ -10,7 +10,7 @@ from typing import Any
 
 from stint import Decision
 from stint._callers import Callers
-from stint._closed_routes import ClosedRoutes
+from stint._closed_routes import fails_closed
 from stint import _Cluster
 from stint._limits import rates_of
 
@@ -29,7 +29,7 @@ class Fallback:
         self._is_active = bool(self._limits) or cluster.is_local
         self._allows_in_outage = self._is_active or cluster.fail_open
         self._callers = Callers()
-        self._closed_routes = ClosedRoutes()
+        self._closed: tuple[str, Sequence[Mapping[str, Any]]] = ("", ())  # the fields closed_version and closed
         self._refresh_at = 0.0
         if by and by != "ip" and not (self._limits and has_attributes):
             raise ValueError(f"fallback_by needs a fallback, and an attributes function that returns {by!r}")
@@ -38,24 +38,39 @@ class Fallback:
         """Returns a request for /v1/begin that also asks a node to describe the policy, if that is due."""
         if not self._allows_in_outage or time.monotonic() < self._refresh_at:
             return request
-        return {**request, "headers": {**request["headers"], _ASKS_FOR_CALLERS: "1"}}
+        return {**request, "headers": {**request["headers"], _ASKS_FOR_CALLERS: f"closed:{self._closed[0]}"}}
 
     def note_callers(self, answer: Decision) -> None:
         if described := answer.pop("callers", None):
-            has_on_error = self._cluster.has_on_error
-            if described.get("fails_closed") and self._allows_in_outage and (has_on_error or not described.get("marks_verdicts")):
-                self._cluster.warn_once(
-                    "a policy has failure_mode: deny, but the middleware allows requests while no node responds: "
-                    f"to follow the policy, {'give the client no on_error' if has_on_error else 'upgrade the nodes'}"
-                )
+            self._note_closed(described)
             self._callers = Callers(described)
             self._refresh_at = time.monotonic() + _REFRESH_SECONDS
 
+    def _note_closed(self, described: Mapping[str, Any]) -> None:
+        if "closed" in described:
+            self._closed = described["closed_version"], described["closed"]
+            for name in (name for policy in described["closed"] for name in policy.get("omitted", ())):
+                self._warn_open(f"the rule {name}", "give it a match, because middleware cannot evaluate its expression")
+        elif "closed_version" not in described:  # a node of 0.10.0; what a newer one has said may still hold
+            if described.get("fails_closed"):
+                self._warn_open("a policy", "upgrade the nodes")
+            else:
+                self._closed = "", ()
+        if described.get("fails_closed") and self._cluster.has_on_error:
+            self._warn_open("a policy", "give the client no on_error")
+
+    def _warn_open(self, subject: str, remedy: str) -> None:
+        self._cluster.warn_once(
+            f"{subject} has failure_mode: deny, but the middleware allows requests while no node responds: "
+            f"to follow the policy, {remedy}"
+        )
+
     def complete(self, request: Mapping[str, Any], verdict: Decision, has_read_body: bool) -> Decision:
         """Learns from a node's verdict on a request for /v1/begin, or replaces the failure mode's."""
-        if not verdict["error"]:
-            self._closed_routes.learn(request, verdict.pop("fails_closed", False), verdict.pop("route", ""))
-        elif verdict._unanswered and not self._cluster.has_on_error and self._closed_routes.has(request):
+        for name in ("fails_closed", "route"):  # they are for the middleware of 0.10.0
+            verdict.pop(name, None)
+        follows_policy = verdict._unanswered and not self._cluster.has_on_error
+        if follows_policy and fails_closed(self._closed[1], request, self._callers, bool(self._limits)):
             verdict["allowed"] = False
             return verdict
         if not self._is_active:

@@ -29,7 +29,7 @@ class Callers:
     def key(self, request: Mapping[str, Any], by: str | None) -> str:
         """Returns the first of the policy's keys that the application supplies, or else the client's address."""
         attributes = request.get("attributes", {})
-        values = {**attributes, "ip": address_key(attributes.get("ip") or self._address(request), self._described["ipv6_prefix"])}
+        values = {**attributes, "ip": address_key(attributes.get("ip") or self.address(request), self._described["ipv6_prefix"])}
         for names in [[by]] if by else self._described.get("keys", ()):
             if all(values.get(name) for name in names):
                 return ascii([(name, values[name]) for name in names])
@@ -47,7 +47,10 @@ class Callers:
         sent = [(name, headers.get(name)) for name in sorted(names)]
         return ascii([self.key(request, "ip"), request["method"], target, supplied, sent])
 
-    def _address(self, request: Mapping[str, Any]) -> str:
+    def trusts_peer(self, request: Mapping[str, Any]) -> bool:
+        return self._trusts(parse_address(request["peer"] or "127.0.0.1"), hop=1)
+
+    def address(self, request: Mapping[str, Any]) -> str:
         """Reads the proxies' list from the right, as a node does. A client can forge what stands left of its own address."""
         peer: str = request["peer"] or "127.0.0.1"  # the peer of a Unix socket is local
         client = parse_address(peer)

@@ -1,71 +1,61 @@
-"""Remembers the routes whose rules have failure_mode: deny, so that middleware can deny them while no node responds."""
+"""Says whether a request fails closed, from what a node has said about its policies. One file of examples tests all clients."""
 
 from __future__ import annotations
 
-import contextlib
-import re
-import time
-from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
-_MAX_ROUTES = 4096
-_MAX_PATTERNS = 256  # each request is compared with all
-_MAX_ROUTE_LENGTH = 512
-_REOPEN_SECONDS = 60
+from stint._callers import Callers
+from stint._conditions import Conditions
+from stint._targets import Target, matches, targets_of
+
+_Selection = Mapping[str, Any]  # a rule or an exemption
 
 
-class ClosedRoutes:
-    """A route is a method and a path, which may be a pattern such as /reset/{token}.
-
-    A rule may apply to only some callers of a route. So a route reopens only after a minute without such a rule.
-    Threads can share it. Its methods take a request for /v1/begin.
-    """
-
-    def __init__(self) -> None:
-        self._reported_at: OrderedDict[str, float] = OrderedDict()  # the oldest first
-        self._patterns: dict[str, re.Pattern[str]] = {}  # the routes that have wildcards
-        # The routes that match a pattern without its rule, as an exempt /health does /{slug}. The oldest is first.
-        self._exceptions: OrderedDict[str, None] = OrderedDict()
-
-    def learn(self, request: Mapping[str, Any], fails_closed: bool, pattern: str) -> None:
-        if not fails_closed and not self._reported_at:
-            return
-        if "{" in pattern:
-            route = _route_of({"method": request["method"], "path": pattern})
-            if route not in self._patterns and len(self._patterns) < _MAX_PATTERNS:
-                self._patterns[route] = re.compile("[^/]+".join(map(re.escape, re.split(r"\{[^}]*\}", route))))
-        now = time.monotonic()
-        if fails_closed:
-            self._exceptions.pop(_route_of(request), None)
-        routes = self._routes_of(request)
-        if not fails_closed and len(routes) > 1:
-            self._exceptions[routes[0]] = None
-            if len(self._exceptions) > _MAX_ROUTES:
-                self._exceptions.popitem(last=False)
-        for route in routes:
-            with contextlib.suppress(KeyError):  # another thread has removed it
-                if fails_closed:
-                    self._reported_at[route] = now
-                    self._reported_at.move_to_end(route)
-                    if len(self._reported_at) > _MAX_ROUTES:
-                        self._patterns.pop(self._reported_at.popitem(last=False)[0], None)
-                elif now - self._reported_at.get(route, now) >= _REOPEN_SECONDS:
-                    del self._reported_at[route]
-                    self._patterns.pop(route, None)
-
-    def has(self, request: Mapping[str, Any]) -> bool:
-        return any(route in self._reported_at for route in self._routes_of(request))
-
-    def _routes_of(self, request: Mapping[str, Any]) -> list[str]:
-        own = _route_of(request)
-        if own in self._exceptions:
-            return [own]
-        return [own, *(route for route, expression in self._patterns.copy().items() if expression.fullmatch(own))]
+def fails_closed(policies: Sequence[Mapping[str, Any]], request: Mapping[str, Any], callers: Callers, has_fallback: bool) -> bool:
+    """Takes the field `closed` of `callers`, and a request for /v1/begin."""
+    request = _with_supplied_route(request)
+    return any(_Match(policy, request, callers).fails_closed(has_fallback) for policy in policies)
 
 
-def _route_of(request: Mapping[str, Any]) -> str:
-    """Many routers take /Login/ for /login and HEAD for GET, so another spelling must not open a route."""
-    segments = request["path"].partition("?")[0][:_MAX_ROUTE_LENGTH].lower().split("/")
-    method = "GET" if request["method"] == "HEAD" else request["method"]
-    return f"{method} {'/'.join(filter(None, segments))}"
+def _with_supplied_route(request: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The application's attributes can replace the method, the path and the host."""
+    supplied, replaced = request.get("attributes", {}), dict(request)
+    if supplied.get("method"):
+        replaced["method"] = supplied["method"]
+    if supplied.get("path"):
+        replaced.update(path=supplied["path"], path_alias=None)
+    if supplied.get("host"):
+        replaced["headers"] = {**request["headers"], "host": supplied["host"]}
+    return replaced
+
+
+class _Match:
+    """One request under one policy. A rule applies if any reading of the request matches, and an exemption if all do."""
+
+    def __init__(self, policy: Mapping[str, Any], request: Mapping[str, Any], callers: Callers) -> None:
+        self._policy = policy
+        self._targets = targets_of(request, policy)
+        self._conditions = Conditions(policy["attributes"], request, callers)
+
+    def fails_closed(self, has_fallback: bool) -> bool:
+        rules = (rule for rule in self._policy["rules"] if not (has_fallback and rule.get("by_default")))
+        return not self._is_covered(self._policy.get("exempt", ())) and any(map(self._applies, rules))
+
+    def _applies(self, rule: _Selection) -> bool:
+        if rule.get("otherwise") and any(self._is_covered(self._policy.get(name, ())) for name in ("claims", "otherwise_exempt")):
+            return False
+        return (
+            any(self._has_route(rule, target) for target in self._targets)
+            and self._conditions.may_hold(rule.get("when", ()))
+            and any(all(map(self._conditions.may_have, key)) for key in rule.get("keys", [()]))
+            and not self._is_covered(rule.get("exempt", ()))
+        )
+
+    def _is_covered(self, selections: Sequence[_Selection]) -> bool:
+        certain = [selection for selection in selections if self._conditions.must_hold(selection.get("when", ()))]
+        return all(any(self._has_route(selection, target) for selection in certain) for target in self._targets)
+
+    def _has_route(self, selection: _Selection, target: Target) -> bool:
+        ignores_case = bool(self._policy.get("ignore_case"))
+        return "match" not in selection or any(matches(pattern, target, ignores_case) for pattern in selection["match"])

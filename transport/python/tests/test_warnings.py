@@ -46,7 +46,7 @@ class WarningsTest(unittest.TestCase):
 
     def test_a_policy_that_fails_closed(self) -> None:
         def respond(request: dict[str, Any]) -> bytes:
-            described = {"ipv6_prefix": 64, "fails_closed": fails_closed, "marks_verdicts": fails_closed}
+            described = {"ipv6_prefix": 64, "fails_closed": fails_closed, "closed_version": "1", "closed": []}
             callers = described if "(callers)" in request["headers"] else None
             return response(json.dumps({"verdicts": [{"allowed": True, "callers": callers}]}).encode())
 
@@ -59,9 +59,14 @@ class WarningsTest(unittest.TestCase):
             self.assertEqual("failure_mode: deny" in self.warnings_of(client, {}, fallback=fallback), warns, (on_error, fallback))
 
     def test_a_node_that_does_not_say_which_routes_fail_closed(self) -> None:
-        verdict = {"allowed": True, "callers": {"ipv6_prefix": 64, "fails_closed": True}}
+        verdict = {"allowed": True, "callers": {"ipv6_prefix": 64, "fails_closed": True, "marks_verdicts": True}}
         node = FakeNode(self, lambda _: response(json.dumps({"verdicts": [verdict]}).encode()))
         self.assertIn("upgrade the nodes", self.warnings_of(stint.Client(node.address, timeout=PATIENCE), {}))
+
+    def test_a_rule_that_only_a_node_can_match(self) -> None:
+        described = {"ipv6_prefix": 64, "closed_version": "1", "closed": [{"rules": [], "attributes": {}, "omitted": ["pdf"]}]}
+        node = FakeNode(self, lambda _: response(json.dumps({"verdicts": [{"allowed": True, "callers": described}]}).encode()))
+        self.assertIn("the rule pdf has failure_mode: deny", self.warnings_of(stint.Client(node.address, timeout=PATIENCE), {}))
 
     def test_a_key_prefix_does_not_apply_to_policies(self) -> None:
         cases: list[Any] = [("?key_prefix=shop", None, True), ("?key_prefix=shop", "5/1m", False), ("", None, False)]

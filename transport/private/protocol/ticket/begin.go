@@ -245,11 +245,7 @@ func (d *Door) conclude(b *beginning) Verdict {
 		return Verdict{SendBody: d.gate.MaxBody}
 	}
 	v := verdictOf(c)
-	failsClosed := slices.ContainsFunc(c.Round().Checks, func(k transport.Check) bool { return k.Unavailable == transport.Deny })
-	route := ""
-	if failsClosed {
-		route = c.Pattern()
-	}
+	failsClosed, route := c.ClosedRoute()
 	if c.Allowed {
 		v.RequestHeaders = b.requestHeaders()
 	}

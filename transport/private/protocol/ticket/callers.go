@@ -2,7 +2,9 @@ package ticket
 
 import (
 	"fmt"
+	"hash/maphash"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/stint-limiter/stint/transport"
@@ -14,6 +16,9 @@ import (
 
 // callersEntry, among the headers of a request, asks for Verdict.Callers. Released clients send it there.
 const callersEntry = "(callers)"
+
+// closedPrefix, at the start of that entry's value, also asks for Callers.Closed. The last ClosedVersion follows it.
+const closedPrefix = "closed:"
 
 // Callers says how the policies tell callers apart, so that middleware can do the same in an outage. The names of
 // headers are in lower case.
@@ -32,23 +37,67 @@ type Callers struct {
 	ReadsHeaders []string `json:"reads_headers"`
 	ReadsQuery   bool     `json:"reads_query,omitempty"`
 
+	// Closed has the policies under which some requests fail closed. It is nil if the middleware has ClosedVersion.
+	Closed        []*engine.ClosedRoutes `json:"closed,omitzero"`
+	ClosedVersion string                 `json:"closed_version,omitempty"`
+
 	// FailsClosed says that a rule has failure_mode: deny.
 	FailsClosed bool `json:"fails_closed,omitempty"`
 	// MarksVerdicts says that the verdicts under those rules have FailsClosed too. Those of release 0.9.0 do not.
 	MarksVerdicts bool `json:"marks_verdicts,omitempty"`
 }
 
-// callersFor returns nil unless the request asks for them.
-func (d *Door) callersFor(r *Request) *Callers {
-	if r.Headers[callersEntry] == nil {
-		return nil
+// withCallers answers the requests that ask for Callers. It copies the verdicts, which are kept for a resent call.
+func (d *Door) withCallers(requests []Request, verdicts []Verdict) []Verdict {
+	isCopied := false
+	for i := range requests {
+		r := &requests[i]
+		if r.Headers[callersEntry] == nil {
+			continue
+		}
+		policies, err := d.policiesFor(r)
+		if err != nil {
+			continue
+		}
+		if !isCopied {
+			verdicts, isCopied = slices.Clone(verdicts), true
+		}
+		v := &verdicts[i]
+		v.Callers = callersOf(policies)
+		if known, asks := strings.CutPrefix(r.Headers.first(callersEntry), closedPrefix); asks {
+			v.Callers.describeClosed(policies, d.gate.FailureMode, known)
+		} else if slices.ContainsFunc(policies, closesOneHost) {
+			v.Warnings = append(slices.Clip(v.Warnings), oneHostWarning)
+		}
 	}
-	policies, err := d.policiesFor(r)
-	if err != nil {
-		return nil
-	}
-	return callersOf(policies)
+	return verdicts
 }
+
+const oneHostWarning = "a rule for one host has failure_mode: deny, but the middleware allows its requests while no node responds: " +
+	"to follow the policy, upgrade the package"
+
+func closesOneHost(p *policy.Policy) bool { return (*engine.Policy)(p).ClosesOneHost() }
+
+// describeClosed leaves Closed out if the middleware knows its version, because it grows with the policies.
+func (c *Callers) describeClosed(policies []*policy.Policy, byDefault transport.Mode, known string) {
+	var version maphash.Hash
+	version.SetSeed(closedSeed)
+	for _, p := range policies {
+		(*engine.Policy)(p).HashClosedRoutes(&version, byDefault)
+	}
+	c.ClosedVersion = strconv.FormatUint(version.Sum64(), 36)
+	if c.ClosedVersion == known {
+		return
+	}
+	c.Closed = []*engine.ClosedRoutes{}
+	for _, p := range policies {
+		if closed := (*engine.Policy)(p).ClosedRoutes(byDefault); closed != nil {
+			c.Closed = append(c.Closed, closed)
+		}
+	}
+}
+
+var closedSeed = maphash.MakeSeed()
 
 func callersOf(policies []*policy.Policy) *Callers {
 	c := &Callers{ReadsHeaders: []string{"host"}} // patterns can have it

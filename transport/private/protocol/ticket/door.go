@@ -165,7 +165,7 @@ func (d *Door) handleBegin(ctx *fasthttp.RequestCtx) {
 	default:
 		verdicts = d.beginAndRemember(ctx, b, id)
 	}
-	respond(ctx, "verdicts", verdicts)
+	respond(ctx, "verdicts", d.withCallers(b.items, verdicts))
 }
 
 // beginAndRemember decides the first attempt of a call.
@@ -189,7 +189,6 @@ func (d *Door) beginAll(ctx *fasthttp.RequestCtx, b *batch[Request], earlier []V
 				return
 			}
 			verdicts[i] = d.begin(&b.items[i], from, b.timeout)
-			verdicts[i].Callers = d.callersFor(&b.items[i])
 		})
 	}
 	d.takeBackIfLeft(ctx, verdicts, b.timeout)

@@ -147,9 +147,10 @@ type Verdict struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Callers is set if the request has the entry "(callers)" among its headers.
 	Callers *Callers `json:"callers,omitempty"`
-	// FailsClosed says that a rule of the request has failure_mode: deny, for middleware to remember.
+	// FailsClosed and Route are for the middleware of 0.10.0, which learns from them what Callers.Closed says.
+	// FailsClosed says that a rule of the request has failure_mode: deny, on any host.
 	FailsClosed bool `json:"fails_closed,omitempty"`
-	// Route is set with FailsClosed if a pattern has matched the whole path. It is that pattern's path, such as /reset/{token}.
+	// Route is set with FailsClosed if that rule's pattern has matched the whole path. It is its path, such as /reset/{token}.
 	Route string `json:"route,omitempty"`
 
 	// These fields are those of a decision at /v1/check.

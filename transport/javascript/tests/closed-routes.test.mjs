@@ -1,0 +1,54 @@
+// Which requests policy middleware denies while no node responds.
+
+import assert from "node:assert/strict"
+import { readFileSync } from "node:fs"
+import http from "node:http"
+import { createRequire } from "node:module"
+import { test } from "node:test"
+import express from "express"
+import { Client } from "stint-limiter"
+import { rateLimit } from "stint-limiter/express"
+import { PATIENCE, fakeNode, listen } from "./support.mjs"
+
+test("requests match as at a node", () => {
+  const requireInternal = createRequire(createRequire(import.meta.url).resolve("stint-limiter/express"))
+  const { failsClosed } = requireInternal("./closed-routes.cjs")
+  const { Callers } = requireInternal("./callers.cjs")
+  const { requests, examples } = JSON.parse(readFileSync("closed_routes.json", "utf8"))
+  const mistakes = []
+  for (const { policy, callers, closed, requests: name } of examples) {
+    for (const [at, request] of requests[name].entries()) {
+      if (request.path_alias) continue // no framework here has a root path
+      const isClosed = failsClosed(callers.closed, request, request.attributes ?? {}, new Callers(callers), false)
+      if (isClosed !== (closed[at] === "1")) mistakes.push({ policy, request, isClosed })
+    }
+  }
+  assert.deepEqual(mistakes, [])
+})
+
+const closingAll = (rule = {}) => ({ closed_version: "1", closed: [{ rules: [rule], attributes: {} }] })
+
+/**
+ * A node sends each description in turn, and then fails.
+ * @param {object[]} descriptions
+ */
+async function statusInOutage(descriptions, options = {}) {
+  const verdicts = descriptions.map((described) => ({ allowed: true, callers: { ipv6_prefix: 64, ...described } }))
+  const limit = rateLimit(new Client(await fakeNode(() => verdicts.shift()), { timeout: PATIENCE }), options)
+  const url = `http://${await listen(http.createServer(express().use(limit, (_, res) => res.end())))}`
+  while (verdicts.length > 0) await fetch(url)
+  return (await fetch(url)).status
+}
+
+test("the latest description applies", async () => {
+  assert.equal(await statusInOutage([closingAll(), { closed_version: "1" }]), 503)
+  assert.equal(await statusInOutage([closingAll(), { closed_version: "2", closed: [] }]), 200)
+  assert.equal(await statusInOutage([closingAll(), { fails_closed: true }]), 503) // from a node of 0.10.0
+  assert.equal(await statusInOutage([closingAll(), {}]), 200)
+})
+
+test("a fallback replaces only the default of the node", async () => {
+  assert.equal(await statusInOutage([closingAll({ by_default: true })]), 503)
+  assert.equal(await statusInOutage([closingAll({ by_default: true })], { fallback: "5/1m" }), 200)
+  assert.equal(await statusInOutage([closingAll()], { fallback: "5/1m" }), 503)
+})

@@ -1,0 +1,56 @@
+"""Which requests policy middleware denies while no node responds."""
+
+from __future__ import annotations
+
+import json
+import pathlib
+import time
+import unittest
+from typing import Any
+from unittest import mock
+
+import stint
+from stint._callers import Callers
+from stint._closed_routes import fails_closed
+from stint.wsgi import RateLimitMiddleware
+from support import PATIENCE, FakeNode, response
+from test_middleware import call_wsgi, wsgi_app
+
+
+def closing_all(**rule: Any) -> dict[str, Any]:
+    return {"closed_version": "1", "closed": [{"rules": [rule], "attributes": {}}]}
+
+
+class ClosedRoutesTest(unittest.TestCase):
+    def test_requests_match_as_at_a_node(self) -> None:
+        file = json.loads(pathlib.Path("closed_routes.json").read_text())
+        for example in file["examples"]:
+            for request, digit in zip(file["requests"][example["requests"]], example["closed"]):
+                with self.subTest(policy=example["policy"], request=request):
+                    is_closed = fails_closed(example["callers"]["closed"], request, Callers(example["callers"]), False)
+                    self.assertEqual(is_closed, digit == "1")
+
+    def status_in_outage(self, *descriptions: dict[str, Any], **options: Any) -> str:
+        """A node sends each description in turn, and then fails."""
+        verdicts = [{"allowed": True, "callers": {"ipv6_prefix": 64, **described}} for described in descriptions]
+        node = FakeNode(self, lambda _: response(json.dumps({"verdicts": [verdicts.pop(0)]}).encode()) if verdicts else b"")
+        app = RateLimitMiddleware(wsgi_app, stint.Client(node.address, timeout=PATIENCE), **options)
+        start = time.monotonic()
+        for n in range(len(descriptions)):
+            with mock.patch("time.monotonic", return_value=start + 2 * n):
+                call_wsgi(app)
+        status: str = call_wsgi(app)[0]
+        return status[:3]
+
+    def test_the_latest_description_applies(self) -> None:
+        later: list[Any] = [
+            ({"closed_version": "1"}, "503"), ({"closed_version": "2", "closed": []}, "200"),
+            ({"fails_closed": True}, "503"), ({}, "200"),  # from a node of 0.10.0
+        ]
+        for described, status in later:
+            self.assertEqual(self.status_in_outage(closing_all(), described), status, described)
+
+    def test_a_fallback_replaces_only_the_default_of_the_node(self) -> None:
+        self.assertEqual(self.status_in_outage(closing_all(by_default=True)), "503")
+        self.assertEqual(self.status_in_outage(closing_all(by_default=True), fallback="5/1m"), "200")
+        self.assertEqual(self.status_in_outage(closing_all(), fallback="5/1m"), "503")
