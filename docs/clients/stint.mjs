@@ -130,6 +130,9 @@ class Failure extends Error {
   }
 }
 
+/** No connection could be opened. */
+class Unreachable extends Failure {}
+
 /** A kept connection has failed. That says little about the node, because a load balancer may have dropped it. */
 class StaleConnection extends Failure {}
 
@@ -387,6 +390,10 @@ class Batch {
   #answers = []
   #lacksRoute = false
   #hasTimedOut = false // in its latest failure
+  #lacksAddress = false // a name is not resolved yet
+  #isRefused = false // its latest attempt got no connection
+  #hasResponse = false
+  #timeLeft = 0
   #retried = false
   #hasMetStale = false // a kept connection has failed, so further attempts open new ones
   /** @type {Node[]} */
@@ -428,28 +435,47 @@ class Batch {
       this.#answers = this.#cluster.memory.decideAll(this.#items)
       return
     }
-    let left = this.#cluster.timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
-    const lookup = this.#cluster.dns.follow(this.#cluster.timeout)
-    if (lookup) {
-      const began = performance.now()
-      await lookup
-      left -= Math.min(performance.now() - began, left / 2)
+    const { dns, timeout } = this.#cluster
+    const began = performance.now()
+    this.#timeLeft = timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
+    dns.refresh()
+    for (let version = -1; version !== dns.version; ) {
+      version = dns.version
+      await this.#tryNodes()
+      if (dns.names.size === 0 || this.#hasResponse || this.pending.length === 0 || this.#timeLeft < 1) return
+      if (version === dns.version && (this.#lacksAddress || this.#isRefused)) {
+        dns.lookUp(began)
+        this.#timeLeft -= await dns.awaitChange(version, this.#timeLeft, 2 * timeout)
+      }
     }
+  }
+
+  #lookupError() {
+    const [node] = this.#cluster.nodes
+    if (node.why || node.hasAddress()) return node.why
+    const error = `${node.address} failed: its name was not resolved in time`
+    this.#cluster.warnOnce(error)
+    return error
+  }
+
+  async #tryNodes() {
     const { first } = this.#options
     const holder = this.#route === ROUTES.check && !first ? this.#cluster.holders.find(this.#items) : undefined
     const all = this.#cluster.order(first ?? holder)
     const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now())
     this.#lacksRoute = nodes.length < all.length
-    this.#untried = [...nodes]
+    this.#untried = nodes.filter((node) => node.hasAddress())
+    this.#lacksAddress = this.#untried.length < nodes.length
     for (let node = this.#untried.shift(); node; node = this.#untried.shift()) {
-      const isLast = this.#untried.length === 0
+      if (!node.hasAddress()) continue // it has left its name meanwhile
+      const isLast = this.#untried.length === 0 && !this.#lacksAddress
       const share = isLast ? 1 : node.failures ? 0.25 : 0.75 // leave time for failover
-      if (this.pending.length === 0 || left * share < 1) break
+      if (this.pending.length === 0 || this.#timeLeft * share < 1) break
       const onLate = node === holder && nodes.length > 1 ? () => this.#promptFailover(nodes[1]) : undefined
-      const clock = { timeout: left * share, spent: 0, onLate }
+      const clock = { timeout: this.#timeLeft * share, spent: 0, onLate }
       if (this.#hasMetStale) node.closeIdle()
       await this.#attempt(node, clock)
-      left -= Math.min(clock.spent, clock.timeout)
+      this.#timeLeft -= Math.min(clock.spent, clock.timeout)
     }
   }
 
@@ -499,6 +525,7 @@ class Batch {
    */
   #recordAnswers(node, answers) {
     node.recover()
+    this.#hasResponse = true
     this.pending = this.pending.filter((n, at) => {
       const answer = new Decision(answers[at])
       if (this.#route === ROUTES.begin && answer.error) { // nothing was spent
@@ -524,6 +551,7 @@ class Batch {
   #recordFailure(node, failure) {
     this.#error = `${node.address} failed: ${failure.message}`
     this.#hasTimedOut = failure.hasTimedOut
+    this.#isRefused = failure instanceof Unreachable
     if (failure.kind === "unsupported") {
       node.lacksTicketsUntil = performance.now() + NO_ROUTE_FOR
       this.#lacksRoute = true
@@ -576,7 +604,8 @@ class Batch {
       const headers = { "Retry-After": "1", "Content-Type": "text/plain" }
       return new Decision({ error: this.#error, status: 503, headers, body: "try again later\n" })
     }
-    return Object.assign(this.#cluster.undecided(this.#error, this.#hasTimedOut), this.#lacksRoute && { unsupported: true })
+    const undecided = this.#cluster.undecided(this.#error || this.#lookupError(), this.#hasTimedOut)
+    return Object.assign(undecided, this.#lacksRoute && { unsupported: true })
   }
 }
 
@@ -587,67 +616,106 @@ const inNextTurn = nodeTimers.setImmediate
 const startTimer = nodeTimers.setTimeout
 const stopTimer = nodeTimers.clearTimeout
 
+// A timeout counts this many timers, each of which takes a turn of the event loop.
+const TICKS = 20
+
 // -------------------------------------------------------------------------------------------------------------------------------
-// dns.mjs: Replaces each listed DNS name by the nodes at its addresses.
+// dns.mjs: Follows the addresses of each listed DNS name.
 
 const MAX_NODES = 255 // a position must fit into a byte
 const LOOKUP_PAUSE = 5000
 const URGENT_LOOKUP_PAUSE = 1000 // while a node fails, because its replacement may have another address
-const LOOKUP_VALID_FOR = 30_000 // after that, an address may belong to something else
+
+/** @typedef {{ nodes: Node[], startedAt: number, isRunning: boolean }} Name the nodes that stand for one, and its latest lookup */
 
 /**
- * A name with several addresses stands for the list of them. Calls start the lookups, and wait only if there is no valid one.
+ * A client connects to the addresses that it last resolved. Calls start the lookups, and one that fails changes nothing.
  *
- * A name with one address in each family stays one node, which is connected to by that name. A lookup that fails changes nothing.
+ * A name with several addresses stands for a node at each. One with a single address in each family stays one node.
  */
 class DNSNames {
-  /** @type {Map<Node, Node[]>} the nodes that stand for a name */
-  #found = new Map()
-  #startedAt = -Infinity // of the latest lookup
-  #isRunning = false
-  /** @type {Promise<unknown> | undefined} */
-  #awaited
+  version = 0 // rises when an address changes
+  /** @type {Map<Node, Name>} by the listed node */
+  names = new Map()
+  /** @type {Set<() => void>} they run after each lookup */
+  #listeners = new Set()
   #listed
 
   /** @param {Node[]} listed */
   constructor(listed) {
     this.#listed = listed
     this.nodes = listed
-    this.names = listed.filter((node) => node.dnsName)
+    for (const node of listed) if (node.dnsName) this.names.set(node, { nodes: [node], startedAt: -Infinity, isRunning: false })
     /** @type {(Node | undefined)[]} Each node keeps its index, so there may be gaps. */
     this.positions = listed.slice(0, MAX_NODES)
   }
 
-  /**
-   * Starts a lookup if one is due. If the call must wait for it, returns a promise, which takes at most half of the timeout.
-   * @param {number} timeout
-   */
-  follow(timeout) {
-    if (this.names.length === 0 || this.#isRunning) return this.#awaited
-    const age = performance.now() - this.#startedAt
-    const pause = this.nodes.some((node) => node.failures > 0) ? URGENT_LOOKUP_PAUSE : LOOKUP_PAUSE
-    if (age < pause) return undefined
-    const lookup = this.#lookUp()
-    if (age === Infinity || (this.#found.size > 0 && age >= LOOKUP_VALID_FOR)) {
-      this.#awaited = new Promise((resolve) => {
-        const end = () => {
-          stopTimer(timer)
-          resolve((this.#awaited = undefined))
-        }
-        const timer = startTimer(end, Math.min(timeout / 2, LOOKUP_VALID_FOR))
-        lookup.then(end)
-      })
-    }
-    return this.#awaited
+  /** Starts the lookups that are due. */
+  refresh() {
+    if (this.names.size === 0) return
+    this.lookUp(performance.now() - (this.nodes.some((node) => node.failures > 0) ? URGENT_LOOKUP_PAUSE : LOOKUP_PAUSE))
   }
 
-  /** It never rejects. */
-  async #lookUp() {
-    this.#isRunning = true
-    this.#startedAt = performance.now()
-    await Promise.all(this.names.map(async (listed) => this.#update(listed, await addressesOf(listed.dnsName).catch(() => []))))
-    const nodes = this.#listed.flatMap((listed) => this.#found.get(listed) ?? listed)
+  /**
+   * Starts a lookup of each name, unless one runs or has started since then.
+   * @param {number} unlessSince
+   */
+  lookUp(unlessSince) {
+    for (const [listed, name] of this.names) if (!name.isRunning && name.startedAt < unlessSince) this.#resolve(listed, name)
+  }
+
+  /**
+   * Waits until the version is another, or no lookup runs. Returns the time spent, counted as a connection does.
+   * @param {number} version
+   * @param {number} time
+   * @param {number} maxAge an older lookup holds up no further calls
+   * @returns {Promise<number>}
+   */
+  awaitChange(version, time, maxAge) {
+    const since = performance.now() - maxAge
+    const isOver = () => this.version !== version || ![...this.names.values()].some((n) => n.isRunning && n.startedAt > since)
+    return new Promise((resolve) => {
+      let ticks = 0
+      const endIfOver = () => {
+        if (ticks < TICKS && !isOver()) return
+        stopTimer(timer)
+        this.#listeners.delete(endIfOver)
+        resolve((time * ticks) / TICKS)
+      }
+      const timer = startTimer(() => {
+        ticks++
+        timer.refresh()
+        endIfOver()
+      }, time / TICKS)
+      this.#listeners.add(endIfOver)
+      endIfOver()
+    })
+  }
+
+  /**
+   * It never rejects.
+   * @param {Node} listed
+   * @param {Name} name
+   */
+  async #resolve(listed, name) {
+    name.isRunning = true
+    name.startedAt = performance.now()
+    const families = await addressesOf(listed.dnsName).catch((error) => {
+      if (!name.nodes[0].hasAddress()) listed.fail(`${listed.address} failed: ${error?.message}`)
+      return []
+    })
+    if (families.length > 0 && update(listed, name, families)) {
+      this.#replaceNodes()
+      this.version++
+    }
+    name.isRunning = false
+    for (const listener of this.#listeners) listener()
+  }
+
+  #replaceNodes() {
+    const nodes = this.#listed.flatMap((listed) => this.names.get(listed)?.nodes ?? listed)
     for (const gone of this.nodes.filter((node) => !nodes.includes(node))) {
+      gone.moveTo([])
       gone.closeIdle()
       this.positions = this.positions.map((node) => (node === gone ? undefined : node))
     }
@@ -656,22 +724,28 @@ class DNSNames {
       if (vacant < MAX_NODES) this.positions[vacant] = added
     }
     this.nodes = nodes
-    this.#isRunning = false
   }
+}
 
-  /**
-   * Keeps the nodes whose addresses stay, and their order.
-   * @param {Node} listed
-   * @param {string[][]} families
-   */
-  #update(listed, families) {
-    const ips = families.flat()
-    const before = this.#found.get(listed)
-    if (ips.length === 0 || (ips.length === families.length && !before)) return
-    const kept = (before ?? []).filter((node) => ips.includes(node.ip))
-    const added = ips.filter((ip) => !kept.some((node) => node.ip === ip))
-    this.#found.set(listed, [...kept, ...added.map((ip) => listed.at(ip))])
+/**
+ * Returns whether an address has changed. The nodes that stay keep their order.
+ * @param {Node} listed
+ * @param {Name} name
+ * @param {string[][]} families
+ */
+function update(listed, name, families) {
+  const ips = families.flat()
+  const before = name.nodes.flatMap((node) => node.ips)
+  if (before.length === ips.length && before.every((ip) => ips.includes(ip))) return false
+  if (name.nodes[0] === listed && ips.length === families.length) {
+    listed.moveTo(ips)
+    listed.recover() // its failures were those of other addresses
+    return true
   }
+  const kept = name.nodes.filter((node) => node !== listed && ips.includes(node.ips[0]))
+  const added = ips.filter((ip) => !kept.some((node) => node.ips[0] === ip))
+  name.nodes = [...kept, ...added.map((ip) => listed.at(ip))]
+  return true
 }
 
 /**
@@ -1699,7 +1773,7 @@ class Cluster {
     this.holders = new Holders(this.dns)
     /** @type {Record<string, string>} */
     this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
-    if (nodes.length > 1 || this.dns.names.length > 0) this.headers["Stint-Holders"] = "true"
+    if (nodes.length > 1 || this.dns.names.size > 0) this.headers["Stint-Holders"] = "true"
     this.timeout = timeout
     this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
     this.hasOnError = onError !== undefined // it then takes precedence over a policy's failure_mode
@@ -1923,6 +1997,7 @@ class Cluster {
     node.isProbed = true
     const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR
     while (node.failures > 0 && isAwaited() && this.nodes.includes(node)) {
+      this.dns.refresh()
       if (await this.peek(node, PROBE)) {
         node.recover()
       } else {
@@ -2255,7 +2330,6 @@ function malformed(reason) {
 
 const IDLE_FOR = 60_000 // an idle connection is closed after this time
 const IDLE_MARGIN = 1000 // and this long before the time that its server has announced
-const TICKS = 20 // of a timeout; each is a turn of the event loop
 const LATE_TICKS = 5
 const IS_NODE = !process.versions.bun && !process.versions.deno // those mishandle onread, and may lack resetAndDestroy
 
@@ -2281,6 +2355,8 @@ const readBuffer = Buffer.allocUnsafe(64 << 10)
 
 /** The connections to one node. The client bounds how many are in use. */
 class Pool {
+  /** @type {string[]} What to connect to if it has a dnsName. TLS and the Host header keep the name. */
+  ips = []
   /** @type {Connection[]} */
   #idle = []
   /** @type {{ headers?: Record<string, string>, lines: string }} Most requests have the same object of headers. */
@@ -2291,14 +2367,13 @@ class Pool {
   /**
    * @param {URL} url
    * @param {import("node:https").AgentOptions} [tls]
-   * @param {string} [ip] to connect to; TLS and the Host header keep the URL's host
    */
-  constructor(url, tls, ip) {
+  constructor(url, tls) {
     const host = url.hostname.replace(/^\[|\]$/g, "")
     this.isTLS = url.protocol === "https:"
     const port = Number(url.port || (this.isTLS ? 443 : 80))
     const autoSelectFamily = true // Node.js 18 would try only the first address, such as ::1 for localhost
-    this.#options = { host: ip || host, port, servername: net.isIP(host) ? undefined : host, autoSelectFamily, ...tls }
+    this.#options = { host, port, servername: net.isIP(host) ? undefined : host, autoSelectFamily, ...tls }
     const isRedirected = ["host", "path", "socket", "lookup"].some((option) => option in (tls ?? {}))
     /** Is empty for an IP address, and if the options decide where connections go. */
     this.dnsName = net.isIP(host) || isRedirected ? "" : host
@@ -2323,9 +2398,29 @@ class Pool {
   post(path, body, headers, clock) {
     if (headers !== this.#latest.headers) this.#latest = { headers, lines: this.#ownLines + linesOf(headers) }
     const head = `POST ${path} HTTP/1.1\r\n${this.#latest.lines}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n`
-    const connection = this.#idle.pop() ?? new Connection(this.isTLS, this.#options, this.#idle)
+    const connection = this.#idle.pop() ?? this.#connect()
     return connection.exchange(typeof body === "string" ? head + body : Buffer.concat([Buffer.from(head), body]), clock)
   }
+
+  #connect() {
+    const { ips } = this
+    if (this.dnsName && ips.length === 0) throw new Unreachable("the name has no address", "unsent")
+    /** @type {net.TcpNetConnectOpts} */
+    const options = { ...this.#options }
+    if (ips.length === 1) options.host = ips[0]
+    if (ips.length > 1) options.lookup = lookupOf(ips)
+    return new Connection(this.isTLS, options, this.#idle, () => this.ips !== ips)
+  }
+}
+
+/**
+ * Returns a lookup that finds these addresses, among which a socket then chooses.
+ * @param {string[]} ips
+ * @returns {net.LookupFunction}
+ */
+function lookupOf(ips) {
+  const all = ips.map((address) => ({ address, family: net.isIP(address) }))
+  return (_, options, done) => inNextTurn(() => (options.all ? done(null, all) : done(null, all[0].address, all[0].family)))
 }
 
 /** @param {Connection[]} idle */
@@ -2356,6 +2451,7 @@ class Connection {
   #timer
   #timerDelay = 0
   #idle
+  #hasMoved
   #socket
   /** @type {net.Socket | undefined} below #socket or the same, if it can be reset */
   #tcp
@@ -2364,13 +2460,15 @@ class Connection {
    * @param {boolean} isTLS
    * @param {net.TcpNetConnectOpts} options
    * @param {Connection[]} idle
+   * @param {() => boolean} hasMoved whether a lookup has replaced the addresses in the options
    */
-  constructor(isTLS, options, idle) {
+  constructor(isTLS, options, idle, hasMoved) {
     const callback = (/** @type {number} */ size) => {
       this.#receive(readBuffer.toString("latin1", 0, size))
       return true
     }
     this.#idle = idle
+    this.#hasMoved = hasMoved
     // To try a name's next address, a socket replaces its handle, and TLS would not follow.
     const keepsHandle = !isTLS || net.isIP(options.host ?? "") !== 0
     if (IS_NODE && keepsHandle && !("socket" in options) && !("path" in options)) {
@@ -2453,13 +2551,15 @@ class Connection {
     const ticks = ++this.#inFlight.ticks
     clock.spent += clock.timeout / TICKS
     if (ticks === TICKS) return this.#fail("request timed out", true)
+    if (!this.#isConnected && this.#hasMoved()) return this.#fail("its address has changed")
     if (ticks === LATE_TICKS) clock.onLate?.()
     this.#tickIn(clock.timeout / TICKS)
   }
 
   /** @param {string} message */
   #fail(message, hasTimedOut = false) {
-    const Kind = this.#isKept ? StaleConnection : Failure
+    const FirstFailure = this.#isConnected ? Failure : Unreachable
+    const Kind = this.#isKept ? StaleConnection : FirstFailure
     if (this.#inFlight && this.#isKept) closeAll(this.#idle) // most are older, so they have probably met the same fate
     this.#inFlight?.reject(new Kind(message, this.#isConnected ? "unknown" : "unsent", hasTimedOut))
     this.#inFlight = undefined
@@ -2601,9 +2701,9 @@ class Node {
   constructor(address, tls, ip = "") {
     this.#fullAddress = address
     this.#tls = tls
-    this.#pool = new Pool(nodeURL(address), tls, ip)
+    this.#pool = new Pool(nodeURL(address), tls)
     this.dnsName = this.#pool.dnsName
-    this.ip = ip
+    if (ip) this.moveTo([ip])
     this.isTLS = this.#pool.isTLS
     /** For messages, so it has no credentials. */
     this.address = address.replace(/[^/]*@/, "") + (ip && ` at ${ip}`)
@@ -2615,6 +2715,20 @@ class Node {
    */
   at(ip) {
     return new Node(this.#fullAddress, this.#tls, ip)
+  }
+
+  /** The addresses of its DNS name. There are none until that is resolved, and once the node has left it. */
+  get ips() {
+    return this.#pool.ips
+  }
+
+  /** @param {string[]} ips */
+  moveTo(ips) {
+    this.#pool.ips = ips
+  }
+
+  hasAddress() {
+    return !this.dnsName || this.ips.length > 0
   }
 
   /** @param {number} now */

@@ -513,6 +513,10 @@ class _NothingSpent(OSError):
     """A failure after which the node has certainly not counted the checks."""
 
 
+class _Unreachable(_NothingSpent):
+    """No connection could be opened."""
+
+
 class _Busy(_NothingSpent):
     """The node is healthy, but has no memory for a call of this size."""
 
@@ -610,6 +614,11 @@ class _Batch(_Request):
         self._lacks_route = False
         self._omits_auto_ids = False  # in its latest attempt
         self._has_timed_out = False  # in its latest failure
+        self._began = time.monotonic()
+        self._dns_version = 0  # of the nodes that it has tried
+        self._lacks_address = False  # a name is not resolved yet
+        self._is_refused = False  # its latest attempt got no connection
+        self._has_response = False
 
     @property
     def decisions(self) -> list[Decision]:
@@ -619,31 +628,62 @@ class _Batch(_Request):
         if self.is_busy and self.route is _BEGIN:  # otherwise large requests could switch the limits off
             headers = {"Retry-After": "1", "Content-Type": "text/plain"}
             return Decision(allowed=False, error=self._error, status=503, headers=headers, body="try again later\n")
-        decision = self.cluster.undecided(self._error, self._has_timed_out)
+        decision = self.cluster.undecided(self._error or self._lookup_error(), self._has_timed_out)
         if self._lacks_route:
             decision["unsupported"] = True
         return decision
+
+    def _lookup_error(self) -> str:
+        node = self.cluster.nodes[0]
+        if not node.last_error and not node.ips:
+            error = f"{node.address} failed: its name was not resolved in time"
+            self.cluster.warn_once(error)
+            return error
+        return node.last_error
 
     def attempts(self) -> Iterator[tuple[_Node, float]]:
         """Yields a node and its seconds for as long as items are pending and time remains."""
         if self.cluster.memory:
             self._answers = dict(enumerate(self.cluster.memory.decide_all(self.items)))
             return
+        self._dns_version = self.cluster.dns.version
         nodes = self.cluster.order(self._first)
+        self._lacks_address = not all(node.ips for node in nodes)
         if self.route is _BEGIN:
             with_route = [node for node in nodes if node.lacks_tickets_until <= time.monotonic()]
             self._lacks_route = len(with_route) < len(nodes)
             nodes = with_route
-        self._untried = nodes
+        self._untried = [node for node in nodes if node.ips]
         while self._untried and self.pending:
             node = self._untried.pop(0)
+            if not node.ips:  # it has left its name meanwhile
+                continue
             seconds = self.time_left
-            if self._untried:
+            if self._untried or self._lacks_address:
                 seconds *= 0.25 if node.failures else 0.75  # leave time for failover
             if seconds < 0.001:
                 return
             self._omits_auto_ids = node.omits_auto_ids_until > time.monotonic()
             yield node, seconds
+
+    def start_lookup(self) -> bool:
+        """Call it after the attempts. Reports whether other addresses could help, and then makes sure that they are looked up."""
+        dns = self.cluster.dns
+        if not dns.names or self._has_response or not self.pending or self.time_left < 0.001:
+            return False
+        if self.has_new_addresses():
+            return True
+        if self._lacks_address or self._is_refused:
+            dns.look_up(unless_since=self._began)
+        return self._lacks_address or self._is_refused
+
+    def awaits_lookup(self) -> bool:
+        """A lookup that has taken twice the timeout holds up no further calls."""
+        is_running = self.cluster.dns.is_running(within=2 * self.cluster.timeout)
+        return is_running and self.time_left >= 0.001 and not self.has_new_addresses()
+
+    def has_new_addresses(self) -> bool:
+        return self.cluster.dns.version != self._dns_version
 
     def encode(self, seconds: float) -> bytes:
         """Returns the body of an attempt."""
@@ -658,6 +698,7 @@ class _Batch(_Request):
 
     def record_response(self, node: _Node, response: _Response) -> None:
         answers, name, holders, has_budget = response.answers(self.route, len(self.pending))
+        self._has_response = True
         if not has_budget and self._has_sent_auto_id():
             node.omits_auto_ids_until = time.monotonic() + _OMIT_AUTO_IDS_SECONDS
         if name:
@@ -692,6 +733,7 @@ class _Batch(_Request):
     def record_failure(self, node: _Node, error: Exception) -> None:
         cause = error.cause if isinstance(error, _StaleConnection) else error
         self._has_timed_out = isinstance(cause, (socket.timeout, TimeoutError))
+        self._is_refused = isinstance(error, _Unreachable)
         if isinstance(error, _Unsupported):
             node.lacks_tickets_until = time.monotonic() + _NO_ROUTE_SECONDS
             self._lacks_route = True
@@ -747,7 +789,10 @@ class _Node:
 
     def __init__(self, address: str, ip: str = "") -> None:
         self.host, self.port, self.https = _split_address(address)
-        self.connect_to = ip or self.host  # TLS and the Host header always have the host
+        # What to connect to, in order. TLS and the Host header always have the host. It is empty until a name is resolved,
+        # and once the node has left its name.
+        self.ips: tuple[str, ...] = (ip or self.host,) if ip or _is_ip_address(self.host) else ()
+        self.is_resolving = False  # a lookup runs, so the addresses may be about to change
         self.address = re.sub(r"[^/]*@|[?#].*", "", address)  # for messages, so it has no credentials
         if ip:
             self.address += f" at {ip}"
@@ -791,65 +836,133 @@ def _split_address(address: str) -> tuple[str, int, bool]:
     raise ValueError("invalid node address: use HOST:PORT, or https://HOST:PORT for TLS")
 
 
+def _is_ip_address(host: str) -> bool:
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return True
+
+
 # --------------------------------------------------------------------------------------------------------------------------------
-# dns.py: Replaces each listed DNS name by the nodes at its addresses. It does no I/O.
+# dns.py: Follows the addresses of each listed DNS name.
 
 _MAX_NODES = 255  # a position must fit into a byte
 _LOOKUP_PAUSE = 5
 _URGENT_LOOKUP_PAUSE = 1  # while a node fails, because its replacement may have another address
-_LOOKUP_VALID_SECONDS = 30  # after that, an address may belong to something else
+_LOOKUP_LOST_SECONDS = 30  # a lookup that takes longer is replaced
+
+
+class _Name:
+    """A listed name and its latest lookup."""
+
+    def __init__(self, listed: _Node) -> None:
+        self.listed = listed
+        self.nodes = [listed]  # those that stand for it
+        self.started = -math.inf
+        self.running_in = 0  # the ID of a process, because a fork does not take the thread along
+
+    def is_running(self, within: float) -> bool:
+        return self.running_in == os.getpid() and time.monotonic() < self.started + within
+
+    def set_running(self, is_running: bool) -> None:
+        self.running_in = os.getpid() if is_running else 0
+        for node in self.nodes:
+            node.is_resolving = is_running
 
 
 class _DNSNames:
-    """A name with several addresses stands for the list of them. Calls start the lookups, and wait only if there is no valid one.
+    """A client connects to the addresses that it last resolved. A lookup that fails changes nothing.
 
-    A name with one address in each family stays one node, and is connected to by name. A lookup that fails changes nothing.
+    A name with several addresses stands for a node at each. One with a single address in each family stays one node.
+    Calls start the lookups. Those run in threads, also for the asyncio client, whose event loop may end first.
     """
 
     def __init__(self, nodes: list[_Node]) -> None:
-        self.names = [node for node in nodes if not _is_ip_address(node.host)]
+        self.names = {node: _Name(node) for node in nodes if not node.ips}
         # The nodes by position, from 1. Threads read it, so it is replaced and never changed.
         self.positions: dict[int, _Node] = dict(enumerate(nodes[:_MAX_NODES], 1))
-        self.ended = threading.Event()  # of the latest lookup
+        self.version = 0  # rises when an address changes
         self._nodes = nodes  # the client's list, which a lookup changes in place
         self._listed = list(nodes)
-        self._found: dict[_Node, list[_Node]] = {}  # the nodes that stand for a name
-        self._started = -math.inf  # the latest lookup
-        self._awaited_until = -math.inf
+        self._listeners: set[Callable[[], object]] = set()
+        self._lock, self._pid = threading.Lock(), os.getpid()
 
-    def take_lookup(self, timeout: float) -> bool:
-        """Reports whether to resolve the names now."""
-        now = time.monotonic()
-        age = now - self._started
-        if 0 <= age < _URGENT_LOOKUP_PAUSE:
+    def refresh(self) -> None:
+        """Starts the lookups that are due."""
+        if self.names:
+            pause = _URGENT_LOOKUP_PAUSE if any(node.failures for node in self._nodes) else _LOOKUP_PAUSE
+            self.look_up(time.monotonic() - pause)
+
+    def look_up(self, unless_since: float) -> None:
+        """Starts a lookup of each name, unless one runs or has started since then."""
+        def is_due(name: _Name) -> bool:
+            return not unless_since <= name.started <= time.monotonic() and not name.is_running(_LOOKUP_LOST_SECONDS)
+
+        for name in filter(is_due, self.names.values()):
+            if self._pid != os.getpid():  # a thread of the parent may have held the lock
+                self._lock, self._pid = threading.Lock(), os.getpid()
+            with self._lock:
+                if not is_due(name):
+                    continue
+                name.started = time.monotonic()
+                name.set_running(True)
+            try:
+                threading.Thread(target=self._resolve, args=(name,), name="stint-dns", daemon=True).start()
+            except RuntimeError:  # the interpreter is shutting down
+                self._resolve(name)
+
+    def is_running(self, within: float) -> bool:
+        """Reports whether a lookup runs that is at most so many seconds old."""
+        return any(name.is_running(within) for name in self.names.values())
+
+    @contextlib.contextmanager
+    def listening(self, on_lookup: Callable[[], object]) -> Iterator[None]:
+        """Calls a function after each lookup, from its thread."""
+        self._listeners.add(on_lookup)
+        try:
+            yield
+        finally:
+            self._listeners.discard(on_lookup)
+
+    def _resolve(self, name: _Name) -> None:
+        result: Sequence[tuple[Any, ...]] = ()
+        try:
+            result = socket.getaddrinfo(name.listed.host, name.listed.port, 0, socket.SOCK_STREAM)
+        except Exception as error:  # tools that block the network raise errors of their own
+            if not name.nodes[0].ips:
+                name.listed.fail(error)
+        with self._lock:
+            if result and self._update(name, *_spread(result)):
+                self._replace_nodes()
+                self.version += 1
+            name.set_running(False)
+        for listener in self._listeners.copy():
+            with contextlib.suppress(RuntimeError):  # its event loop is closed
+                listener()
+
+    def _update(self, name: _Name, ips: list[str], has_several: bool) -> bool:
+        """Returns whether an address has changed. The nodes that stay keep their order."""
+        listed, before = name.listed, name.nodes
+        if {ip for node in before for ip in node.ips} == set(ips):
             return False
-        if 0 <= age < _LOOKUP_VALID_SECONDS:  # after that, even one that never ends is replaced, as after a fork
-            if not self.ended.is_set() or (age < _LOOKUP_PAUSE and not any(node.failures for node in self._nodes)):
-                return False
-        elif self._found or age == math.inf:
-            self._awaited_until = now + timeout / 2
-        self.ended.clear()
-        self._started = now
+        if before == [listed] and not has_several:
+            listed.ips = tuple(ips)
+            listed.recover()  # its failures were those of other addresses
+            return True
+        kept = {node.ips[0]: node for node in before if node is not listed and node.ips[0] in ips}
+        name.nodes = [*kept.values(), *(listed.at(ip) for ip in ips if ip not in kept)]
+        for gone in set(before).difference(name.nodes):
+            gone.ips = ()
         return True
 
-    def seconds_to_wait(self) -> float:
-        """Returns how long a call should wait for the lookup that runs."""
-        return 0.0 if self.ended.is_set() else max(self._awaited_until - time.monotonic(), 0.0)
-
-    def record_lookup(self, results: Mapping[_Node, Sequence[tuple[Any, ...]]]) -> None:
-        """Takes what getaddrinfo has returned for each name. The nodes that stay keep their order and their positions."""
-        for listed, result in results.items():
-            ips, has_several = _spread(result)
-            if ips and (has_several or listed in self._found):
-                kept = {node.connect_to: node for node in self._found.get(listed, ()) if node.connect_to in ips}
-                self._found[listed] = [*kept.values(), *(listed.at(ip) for ip in ips if ip not in kept)]
-        nodes = [node for listed in self._listed for node in self._found.get(listed, [listed])]
+    def _replace_nodes(self) -> None:
+        """The nodes that stay keep their positions."""
+        nodes = [node for listed in self._listed for node in (self.names[listed].nodes if listed in self.names else [listed])]
         positions = {at: node for at, node in self.positions.items() if node in nodes}
         vacant = [at for at in range(1, _MAX_NODES + 1) if at not in positions]
         positions.update(zip(vacant, [node for node in nodes if node not in self._nodes]))
         self._nodes[:], self.positions = nodes, positions
-        self._awaited_until = -math.inf
-        self.ended.set()
 
 
 def _spread(result: Sequence[tuple[Any, ...]]) -> tuple[list[str], bool]:
@@ -859,14 +972,6 @@ def _spread(result: Sequence[tuple[Any, ...]]) -> tuple[list[str], bool]:
         by_family.setdefault(family, set()).add(address[0])
     ips = [ip for family in by_family.values() for ip in random.sample(list(family), len(family))]
     return ips, len(ips) > len(by_family)
-
-
-def _is_ip_address(host: str) -> bool:
-    try:
-        ipaddress.ip_address(host)
-    except ValueError:
-        return False
-    return True
 
 
 # --------------------------------------------------------------------------------------------------------------------------------
@@ -1602,7 +1707,7 @@ class _Pool:
         """It does not use http.client, which tools such as VCR.py replace with classes that have no socket."""
         try:
             with contextlib.ExitStack() as on_failure:
-                sock = on_failure.enter_context(socket.create_connection((self.node.connect_to, self.node.port), seconds))
+                sock = on_failure.enter_context(self._open(seconds))
                 with contextlib.suppress(OSError):  # some sandboxes lack it
                     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 if self.node.https:
@@ -1610,8 +1715,28 @@ class _Pool:
                     sock = tls.wrap_socket(sock, server_hostname=self.node.host)
                 on_failure.pop_all()
         except OSError as error:
-            raise _NothingSpent(str(error)) from error
+            raise _Unreachable(str(error)) from error
         return sock
+
+    def _open(self, seconds: float) -> socket.socket:
+        """Divides the time among the node's addresses.
+
+        A lookup cannot interrupt a connect to an address that is gone. So while one runs, each address gets two shorter tries.
+        """
+        deadline = time.monotonic() + seconds
+        tries = (2 if self.node.is_resolving else 1) * self.node.ips
+        failure = OSError("the name has no address")
+        for n, ip in enumerate(tries):
+            if ip not in self.node.ips:
+                continue
+            try:
+                sock = socket.create_connection((ip, self.node.port), _seconds_until(deadline) / (len(tries) - n))
+            except OSError as error:
+                failure = error
+                continue
+            sock.settimeout(max(_seconds_until(deadline), seconds / 2))  # for TLS; this thread may have been the slow one
+            return sock
+        raise failure
 
     def close_idle(self) -> None:
         with contextlib.suppress(IndexError):  # another thread may take the last one
@@ -1621,6 +1746,10 @@ class _Pool:
     def __del__(self) -> None:
         for connection, _, _ in self.idle:
             connection.close()
+
+
+def _seconds_until(deadline: float) -> float:
+    return max(deadline - time.monotonic(), 0.001)  # with 0, a socket would not block
 
 
 def _discard_unsent(sock: socket.socket) -> None:
@@ -2190,6 +2319,7 @@ class Client:
         self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances, tls)
         self._tls = tls
         self._pools = {node: _Pool(node, tls) for node in self._cluster.nodes}
+        self._dns_version = 0  # of the pools
         self._probes: dict[_Node, threading.Thread] = {}
         self._polls: dict[_Node, threading.Thread] = {}
         self._starting_poll = threading.Lock()
@@ -2292,11 +2422,13 @@ class Client:
         return batch.decisions[0]
 
     def _send(self, batch: _Batch) -> None:
-        if self._cluster.dns.names:
-            self._follow_names(batch)
-        for node, seconds in batch.attempts():
-            on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
-            self._attempt(batch, node, seconds, on_late)
+        self._follow_names()
+        while True:
+            for node, seconds in batch.attempts():
+                on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
+                self._attempt(batch, node, seconds, on_late)
+            if not batch.start_lookup() or not self._await_addresses(batch):
+                break
         if self._cluster.holders.take_identification() and len(self._cluster.nodes) > 1:
             for node in self._cluster.nodes:
                 self._start_peek(_Peek(self._cluster), node)
@@ -2306,24 +2438,22 @@ class Client:
                 with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
                     probe.start()
 
-    def _follow_names(self, batch: _Batch) -> None:
-        dns = self._cluster.dns
-        if dns.take_lookup(self._cluster.timeout):
-            try:
-                threading.Thread(target=self._look_up, name="stint-dns", daemon=True).start()
-            except RuntimeError:  # the interpreter is shutting down
-                dns.record_lookup({})
-        if seconds := dns.seconds_to_wait():
-            began = time.monotonic()
-            dns.ended.wait(seconds)
-            batch.time_left -= min(time.monotonic() - began, seconds)
+    def _await_addresses(self, batch: _Batch) -> bool:
+        ended = threading.Event()
+        with self._cluster.dns.listening(ended.set):
+            while batch.awaits_lookup():
+                began = time.monotonic()
+                ended.wait(batch.time_left)
+                ended.clear()
+                batch.time_left -= time.monotonic() - began
+        return batch.has_new_addresses()
 
-    def _look_up(self) -> None:
-        results = {}
-        for node in self._cluster.dns.names:
-            with contextlib.suppress(Exception):  # tools that block the network raise errors of their own
-                results[node] = socket.getaddrinfo(node.host, node.port, 0, socket.SOCK_STREAM)
-        self._cluster.dns.record_lookup(results)
+    def _follow_names(self) -> None:
+        dns = self._cluster.dns
+        dns.refresh()
+        if self._dns_version == dns.version:
+            return
+        self._dns_version = dns.version
         for gone in set(self._pools).difference(self._cluster.nodes):
             self._pools.pop(gone, None)
             self._probes.pop(gone, None)
@@ -2345,6 +2475,7 @@ class Client:
     def _probe(self, node: _Node) -> None:
         """Finds out when a node responds again, so that no caller has to."""
         while self._cluster.needs_probe(node):
+            self._follow_names()
             self._attempt(_Probe(self._cluster), node, self._cluster.timeout)
             if node.failures:
                 time.sleep(_PROBE_PAUSE)

@@ -2,22 +2,26 @@ package client
 
 import (
 	"context"
+	"errors"
+	"math"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/stint-limiter/stint/transport/internal/sleep"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/private/socket"
 )
 
-// A listed DNS name with several addresses stands for the list of them. The client resolves it before its first
-// request, and then in the background. Each address is a node like a listed one, except that TLS and the Host header
-// have the name.
+// The client connects to the addresses that it last resolved, and refreshes them in the background from its first
+// request on. A lookup that fails changes nothing. A call waits for one only if no node has an address, or all have
+// just refused.
 //
-// A name with one address in each family stays one node, to which the client connects by that name. A lookup that
-// fails changes nothing.
+// A name with several addresses stands for a node at each. One with a single address in each family stays one node.
+// TLS and the Host header always have the name.
 
 const (
 	lookupInterval = 5 * time.Second
@@ -25,22 +29,55 @@ const (
 	urgentLookupInterval = time.Second
 )
 
+var errUnresolved = errors.New("its name is not resolved yet")
+
 type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
 // A resolver keeps Client.nodes in step with the listed names.
 type resolver struct {
 	c      *Client
 	lookup lookupFunc
-	start  sync.Once
-	ready  chan struct{} // closed after the first lookup of each name
+	start  func()
+	listed []*node // as in Config.Addrs
+	names  map[*node]*listedName
 
-	// Only the goroutine of follow uses these.
-	listed []*node           // as in Config.Addrs
-	found  map[*node][]*node // the nodes that stand for a listed one
+	// awaitedUntil is when calls stop waiting for the lookups that were asked for, in client time.
+	awaitedUntil atomic.Int64
+	// lookupEnded is closed and replaced after each lookup.
+	lookupEnded atomic.Pointer[chan struct{}]
+	mu          sync.Mutex // lets one lookup at a time change the nodes
 }
 
+// A listedName has a goroutine, so that a slow lookup holds up no other name.
+type listedName struct {
+	listed *node
+	nodes  []*node       // those that stand for it; resolver.mu protects it
+	due    chan struct{} // starts the next lookup early
+	// Calls have asked for so many lookups, and a finished lookup has begun after so many of those requests.
+	asked, answered atomic.Int64
+}
+
+// newResolver marks the nodes that have a name as down until that is resolved.
 func newResolver(c *Client, lookup lookupFunc) *resolver {
-	return &resolver{c: c, lookup: lookup, ready: make(chan struct{}), listed: c.nodes(), found: map[*node][]*node{}}
+	r := &resolver{c: c, lookup: lookup, listed: c.nodes(), names: map[*node]*listedName{}}
+	for _, n := range r.listed {
+		if n.dnsName() != "" {
+			r.names[n] = &listedName{listed: n, nodes: []*node{n}, due: make(chan struct{}, 1)}
+			r.names[n].asked.Store(1)
+			n.moveTo(nil)
+			n.state.Store(down)
+			n.why = errUnresolved
+		}
+	}
+	r.awaitedUntil.Store(math.MaxInt64)
+	r.lookupEnded.Store(new(make(chan struct{})))
+	r.start = sync.OnceFunc(func() {
+		r.beginWait()
+		for _, name := range r.names {
+			c.goUntilClose(func() { r.follow(name) })
+		}
+	})
+	return r
 }
 
 // dnsName returns a listed node's host, or "" if that is an IP address.
@@ -52,46 +89,125 @@ func (n *node) dnsName() string {
 	return host
 }
 
-// awaitNames waits for the first lookup. If that takes longer than patience, the client connects by name meanwhile.
-func (c *Client) awaitNames(patience time.Duration) {
-	r := c.resolver
+// beginWait lets calls wait for twice the timeout. A lookup that takes longer holds up no further calls.
+func (r *resolver) beginWait() {
+	r.awaitedUntil.Store(r.c.now() + 2*int64(max(r.c.cfg.Timeout, transport.DefaultTimeout)))
+}
+
+// noteOutage starts the lookups at once, because the last node has failed. Calls wait for them, unless it was silent.
+func (r *resolver) noteOutage(why error) {
 	if r == nil {
 		return
 	}
-	select {
-	case <-r.ready:
-		return
-	default:
+	isAwaited := !socket.IsTimeout(why)
+	if isAwaited {
+		r.beginWait()
 	}
-	r.start.Do(func() { c.goUntilClose(r.follow) })
-	select {
-	case <-r.ready:
-	case <-time.After(patience):
-	case <-c.ctx.Done():
-	}
-}
-
-func (r *resolver) follow() {
-	r.resolve()
-	close(r.ready)
-	isNotUp := func(n *node) bool { return n.state.Load() != up }
-	for last := time.Now(); sleep.For(r.c.ctx, urgentLookupInterval) == nil; {
-		if time.Since(last) >= lookupInterval || slices.ContainsFunc(r.c.nodes(), isNotUp) {
-			r.resolve()
-			last = time.Now()
+	for _, name := range r.names {
+		if isAwaited {
+			name.asked.Add(1)
+		}
+		select {
+		case name.due <- struct{}{}:
+		default:
 		}
 	}
 }
 
-func (r *resolver) resolve() {
+// isAwaited reports whether a call without a node should wait for a lookup.
+func (r *resolver) isAwaited(now int64) bool {
+	if r == nil || now >= r.awaitedUntil.Load() {
+		return false
+	}
+	for _, name := range r.names {
+		if name.answered.Load() < name.asked.Load() {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitAddresses waits while all nodes are down and a lookup is awaited. It reports whether there is a node to try.
+func (c *Client) awaitAddresses(deadline int64) bool {
+	r := c.resolver
+	if r == nil {
+		return false
+	}
+	r.start()
+	for {
+		lookupEnded := *r.lookupEnded.Load()
+		isAwaited := r.isAwaited(c.now()) // first, because a lookup changes the nodes before it counts as answered
+		if hasNode := c.bestState() != down; hasNode || !isAwaited {
+			return hasNode
+		}
+		select {
+		case <-lookupEnded:
+		case <-time.After(time.Duration(deadline - c.now())):
+			return false
+		case <-c.ctx.Done():
+			return false
+		}
+	}
+}
+
+func (r *resolver) follow(name *listedName) {
+	for r.c.ctx.Err() == nil {
+		asked := name.asked.Load()
+		ips, err := r.lookup(r.c.ctx, "ip", name.listed.dnsName())
+		if len(ips) > 0 {
+			r.update(name, ips)
+		} else if err != nil && r.c.ctx.Err() == nil {
+			name.listed.noteFailedLookup(err)
+		}
+		name.answered.Store(asked)
+		close(*r.lookupEnded.Swap(new(make(chan struct{}))))
+		r.pause(name)
+	}
+}
+
+func (r *resolver) pause(name *listedName) {
+	isNotUp := func(n *node) bool { return n.state.Load() != up }
+	for range lookupInterval / urgentLookupInterval {
+		select {
+		case <-name.due:
+			return
+		case <-r.c.ctx.Done():
+			return
+		case <-time.After(urgentLookupInterval):
+		}
+		if slices.ContainsFunc(r.c.nodes(), isNotUp) {
+			return
+		}
+	}
+}
+
+// update keeps the nodes whose addresses stay, and their order.
+func (r *resolver) update(name *listedName, ips []netip.Addr) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ips, hasSeveral := spread(ips)
+	if name.nodes[0] == name.listed && !hasSeveral {
+		name.listed.follow(ips)
+		return
+	}
+	var found []*node
+	for _, n := range name.nodes {
+		if n == name.listed {
+			continue
+		}
+		if at := slices.Index(ips, n.resolved.Load().ips[0]); at >= 0 {
+			ips = slices.Delete(ips, at, at+1)
+			found = append(found, n)
+		}
+	}
+	for _, ip := range ips {
+		found = append(found, name.listed.at(ip))
+	}
+	name.nodes = found
 	var all []*node
 	for _, listed := range r.listed {
-		if name := listed.dnsName(); name != "" {
-			ips, _ := r.lookup(r.c.ctx, "ip", name)
-			r.update(listed, ips)
-		}
-		if found := r.found[listed]; found != nil {
-			all = append(all, found...)
+		if other := r.names[listed]; other != nil {
+			all = append(all, other.nodes...)
 		} else {
 			all = append(all, listed)
 		}
@@ -99,23 +215,35 @@ func (r *resolver) resolve() {
 	r.c.setNodes(all)
 }
 
-// update keeps the nodes whose addresses stay, and their order.
-func (r *resolver) update(listed *node, ips []netip.Addr) {
-	ips, hasSeveral := spread(ips)
-	if len(ips) == 0 || (!hasSeveral && r.found[listed] == nil) {
+// follow gives a listed node the addresses of its name. If they are new, its failures no longer count.
+func (n *node) follow(ips []netip.Addr) {
+	before := n.resolved.Load().ips
+	if len(before) == len(ips) && !slices.ContainsFunc(ips, func(ip netip.Addr) bool { return !slices.Contains(before, ip) }) {
 		return
 	}
-	var found []*node
-	for _, n := range r.found[listed] {
-		if at := slices.Index(ips, n.ip); at >= 0 {
-			ips = slices.Delete(ips, at, at+1)
-			found = append(found, n)
-		}
+	n.moveTo(ips)
+	n.c.healthMu.Lock()
+	if n.why == errUnresolved { // nothing has failed, so there is nothing to log
+		n.why = nil
+		n.c.changeState(n, up)
 	}
-	for _, ip := range ips {
-		found = append(found, listed.at(ip))
+	n.c.healthMu.Unlock()
+	n.setState(up, nil)
+}
+
+// noteFailedLookup reports the error of a listed name that has never been resolved.
+func (n *node) noteFailedLookup(err error) {
+	if n.hasAddress() || n.isRetired.Load() {
+		return
 	}
-	r.found[listed] = found
+	n.c.healthMu.Lock()
+	isFirst := n.why == errUnresolved
+	n.why = err
+	n.c.noNodeErr.Store(nil)
+	n.c.healthMu.Unlock()
+	if isFirst {
+		n.c.cfg.Log.Warn("stint node failed; skipping it until it recovers", "addr", n.addr, "err", err)
+	}
 }
 
 // spread returns distinct addresses in a random order, and whether one family has several. The family that the
@@ -137,9 +265,7 @@ func spread(ips []netip.Addr) (all []netip.Addr, hasSeveral bool) {
 // at returns the node at one address of a listed name.
 func (n *node) at(ip netip.Addr) *node {
 	found := newNode(n.c, n.addr)
-	_, port, _ := net.SplitHostPort(n.hostPort)
-	found.ip = ip
-	found.dialAddr = net.JoinHostPort(ip.String(), port)
+	found.moveTo([]netip.Addr{ip})
 	found.addr += " at " + ip.String()
 	return found
 }
@@ -186,6 +312,7 @@ func (c *Client) setNodes(nodes []*node) {
 func (n *node) retire() {
 	n.isRetired.Store(true)
 	n.state.Store(down)
+	n.moveTo(nil)
 	n.spareConn.Swap(nil).close()
 	n.wakeProbe() // lets the probe goroutine exit
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -17,14 +19,16 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/transport/door/doortest"
+	"github.com/stint-limiter/stint/transport/internal/sleep"
 	"github.com/stint-limiter/stint/transport/middleware"
 )
 
 // A namedCluster has a client that lists only the name n0, which connects to the first node.
 type namedCluster struct {
 	*heldCluster
-	ips atomic.Value // of the name, with spaces between them
-	log strings.Builder
+	ips        atomic.Value // of the name, with spaces between them
+	lookupTime atomic.Int64 // a time.Duration
+	log        strings.Builder
 }
 
 const allIPs = "10.0.0.0 10.0.0.1 10.0.0.2"
@@ -42,9 +46,11 @@ func withName(t *testing.T, ips string, test func(h *namedCluster)) {
 		h.c.cfg.Log = slog.New(slog.NewTextHandler(&h.log, nil))
 		h.c.routes = new(routes)
 		h.c.resolver = newResolver(h.c, func(ctx context.Context, _, _ string) (all []netip.Addr, err error) {
-			if h.ips.Load() == "hangs" {
-				<-ctx.Done()
-				return nil, ctx.Err()
+			if err := sleep.For(ctx, time.Duration(h.lookupTime.Load())); err != nil {
+				return nil, err
+			}
+			if h.ips.Load() == "" {
+				return nil, errors.New("no such host")
 			}
 			for ip := range strings.FieldsSeq(h.ips.Load().(string)) {
 				all = append(all, netip.MustParseAddr(ip))
@@ -65,7 +71,7 @@ func (h *namedCluster) expectNodes(want ...string) {
 	h.t.Helper()
 	var got []string
 	for _, n := range h.c.nodes() {
-		got = append(got, n.dialAddr)
+		got = append(got, fmt.Sprint(n.resolved.Load().ips))
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
 		h.t.Errorf("the nodes are %q, want %q", got, want)
@@ -75,7 +81,7 @@ func (h *namedCluster) expectNodes(want ...string) {
 func TestANameIsFollowed(t *testing.T) {
 	withName(t, "10.0.0.0", func(h *namedCluster) {
 		h.expect([]int{0}, hitOn("1"))
-		h.expectNodes("n0:1")
+		h.expectNodes("[10.0.0.0]")
 		h.resolveTo("10.0.0.1 10.0.0.2")
 		for i := range 2 * identifyAfterChecks { // half of them are forwarded
 			h.receiver(hitOn(fmt.Sprint(1+i%2, "-", i)))
@@ -86,9 +92,9 @@ func TestANameIsFollowed(t *testing.T) {
 		h.resolveTo("10.0.0.2")
 		h.expect([]int{2, 2}, hitOn("1"))
 		h.resolveTo("")
-		h.expectNodes("10.0.0.2:1")
+		h.expectNodes("[10.0.0.2]")
 		h.resolveTo("10.0.0.0 10.0.0.1")
-		h.expectNodes("10.0.0.0:1", "10.0.0.1:1")
+		h.expectNodes("[10.0.0.0]", "[10.0.0.1]")
 		if streams := len(h.c.allStreams()); streams != 2 || h.log.Len() > 0 {
 			h.t.Errorf("two addresses have had %d streams, and the log is %q; want 2 and nothing", streams, &h.log)
 		}
@@ -97,8 +103,8 @@ func TestANameIsFollowed(t *testing.T) {
 
 func TestTheFamiliesOfAName(t *testing.T) {
 	for ips, want := range map[string][]string{
-		"::1 127.0.0.1 ::1":     {"n0:1"},
-		"::1 10.0.0.1 10.0.0.2": {"10.0.0.1:1", "10.0.0.2:1", "[::1]:1"},
+		"::1 10.0.0.0 ::1":      {"[::1 10.0.0.0]"},
+		"::1 10.0.0.1 10.0.0.2": {"[10.0.0.1]", "[10.0.0.2]", "[::1]"},
 	} {
 		withName(t, ips, func(h *namedCluster) {
 			h.receiver(hitOn("1"))
@@ -176,8 +182,90 @@ func TestAReplacedNodeIsFoundAndForgotten(t *testing.T) {
 	})
 }
 
-func TestALookupThatHangsLeavesTheName(t *testing.T) {
-	withName(t, "hangs", func(h *namedCluster) { h.expect([]int{0}, hitOn("1")) })
+// took returns the time of a check, which must be decided or not.
+func (h *namedCluster) took(wantsDecision bool) time.Duration {
+	h.t.Helper()
+	began := time.Now()
+	if _, err := h.c.Do(h.t.Context(), hitOn("1")); (err == nil) != wantsDecision {
+		h.t.Errorf("Do = %v, want a decision: %v", err, wantsDecision)
+	}
+	return time.Since(began)
+}
+
+func TestTheFirstCheckWaitsForOneLookup(t *testing.T) {
+	for _, ips := range []string{"10.0.0.0", allIPs} {
+		withName(t, ips, func(h *namedCluster) {
+			lookupTime := h.c.cfg.Timeout * 9 / 10
+			h.lookupTime.Store(int64(lookupTime))
+			if took := h.took(true); took != lookupTime {
+				h.t.Errorf("the first check took %v, want the lookup's %v", took, lookupTime)
+			}
+		})
+	}
+}
+
+func TestChecksDoNotWaitForSilentDNS(t *testing.T) {
+	withName(t, "10.0.0.0", func(h *namedCluster) {
+		h.took(true)
+		h.lookupTime.Store(int64(time.Hour))
+		time.Sleep(2 * defaultMaxIdle)
+		if took := h.took(true); took != 0 {
+			h.t.Errorf("a check on a new connection took %v, want no time", took)
+		}
+	})
+}
+
+func TestChecksStopWaitingForAName(t *testing.T) {
+	withName(t, "10.0.0.0", func(h *namedCluster) {
+		h.lookupTime.Store(int64(time.Hour))
+		got := []time.Duration{h.took(false), h.took(false), h.took(false)}
+		if timeout := h.c.cfg.Timeout; !slices.Equal(got, []time.Duration{timeout, timeout, 0}) {
+			h.t.Errorf("three checks took %v, want two timeouts of %v and then no time", got, timeout)
+		}
+		time.Sleep(time.Hour)
+		h.took(true)
+	})
+}
+
+func TestANameThatAppearsLater(t *testing.T) {
+	withName(t, "", func(h *namedCluster) {
+		if _, err := h.c.Do(h.t.Context(), hitOn("1")); !errors.Is(err, ErrNoNode) || !strings.Contains(err.Error(), "no such host") {
+			h.t.Errorf("Do = %v, want ErrNoNode with the lookup's error", err)
+		}
+		h.resolveTo("10.0.0.0")
+		h.took(true)
+	})
+}
+
+func TestChecksThatAllAddressesRefuseWaitForALookup(t *testing.T) {
+	for _, ips := range []string{"10.0.0.0", "10.0.0.0 10.0.0.1"} {
+		withName(t, ips, func(h *namedCluster) {
+			h.took(true)
+			h.ips.Store("10.0.0.2")
+			h.lookupTime.Store(int64(50 * time.Millisecond))
+			for _, addr := range heldAddrs[:2] {
+				h.nodes[addr].set(func(f *fakeNode) { f.refuse = true })
+			}
+			h.cut()
+			var burst sync.WaitGroup
+			for range 100 {
+				burst.Go(func() { h.took(true) })
+				time.Sleep(time.Millisecond)
+			}
+			burst.Wait()
+		})
+	}
+}
+
+func TestADialEndsWhenItsAddressIsGone(t *testing.T) {
+	withName(t, "10.0.0.0", func(h *namedCluster) {
+		h.took(true)
+		h.nodes["n0:1"].set(func(f *fakeNode) { f.silent = true })
+		h.cut()
+		h.ips.Store("10.0.0.1")
+		time.Sleep(lookupInterval - time.Millisecond)
+		h.took(true)
+	})
 }
 
 func TestAResentCheckCountsOnce(t *testing.T) {

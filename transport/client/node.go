@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -30,9 +29,9 @@ type node struct {
 	holdersHead []byte
 
 	hostPort string
-	dialAddr string     // hostPort, unless the node was found behind that name
-	ip       netip.Addr // zero for a listed node; see dns.go
-	secure   bool       // use TLS
+	secure   bool // use TLS
+	// resolved is nil if hostPort is dialed as it is: it has an IP address, or Config.Dial is set. See dns.go.
+	resolved atomic.Pointer[resolvedAddrs]
 
 	state atomic.Int32 // up, leaving, unable or down; changes only under Client.healthMu
 	// isRetired means that a lookup has taken it out of Client.nodes. It is then down for ever.
@@ -82,7 +81,6 @@ func newNode(c *Client, addr string) *node {
 		c:           c,
 		addr:        addr,
 		hostPort:    hostPort,
-		dialAddr:    hostPort,
 		secure:      secure,
 		head:        newHead(wire.Path, wire.TypeMsgpack, hostPort, c.cfg.Token),
 		holdersHead: newHead(wire.Path, wire.TypeMsgpack, hostPort, c.cfg.Token, wire.HoldersHeader+": true\r\n"),
@@ -193,6 +191,7 @@ func (c *Client) changeState(n *node, state int32) {
 	}
 	if now == down && before != down {
 		c.allDownAt.Store(c.now())
+		c.resolver.noteOutage(n.why)
 	}
 	n.state.Store(state)
 	c.noNodeErr.Store(nil)
@@ -230,7 +229,7 @@ func (c *Client) hasSeveralNodes() bool { return len(c.nodes()) > 1 }
 func (c *Client) nodeToRetry(home, avoid *node, since int64) *node {
 	since = min(since, c.allDownAt.Load())
 	for n := range c.nodesFrom(home) {
-		if n != avoid && n.state.Load() == down && n.failedAt.Load() < since {
+		if n != avoid && n.state.Load() == down && n.failedAt.Load() < since && n.hasAddress() {
 			return n
 		}
 	}
@@ -239,7 +238,11 @@ func (c *Client) nodeToRetry(home, avoid *node, since int64) *node {
 
 // hasCandidateNode reports whether any node is worth trying.
 func (c *Client) hasCandidateNode(now int64) bool {
-	return c.bestState() != down || c.nodeToRetry(nil, nil, now) != nil
+	if c.bestState() != down {
+		return true
+	}
+	// The last term is for a lookup that has ended meanwhile.
+	return c.resolver.isAwaited(now) || c.nodeToRetry(nil, nil, now) != nil || c.bestState() != down
 }
 
 // undecidedError returns the error for a check that the node could not decide.

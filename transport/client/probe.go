@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -41,7 +42,9 @@ func (n *node) probe() {
 		if c.ctx.Err() != nil {
 			return
 		}
-		n.setState(state, why)
+		if !errors.Is(why, errMoved) {
+			n.setState(state, why)
+		}
 		if n.stopIfUp() {
 			return
 		}

@@ -51,7 +51,7 @@ func (r *recordRoute) startTest() *chan struct{} {
 	}
 	r.c.goUntilClose(func() {
 		defer finish()
-		r.c.awaitNames(routeTestWait)
+		r.c.awaitAddresses(r.c.now() + int64(r.c.cfg.Timeout))
 		isRefused := false
 		for _, n := range r.c.nodes() {
 			session := recordSession{id: r.c.newID(), node: n, sequence: 1}

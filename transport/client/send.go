@@ -62,7 +62,7 @@ func (l *stream) connect(n *node, now int64, patience time.Duration) *nodeConn {
 		var err error
 		ln, err = c.dial(n, c.startedAt.Add(time.Duration(now)+patience))
 		if err != nil {
-			if c.ctx.Err() == nil {
+			if c.ctx.Err() == nil && !errors.Is(err, errMoved) {
 				n.setState(down, err)
 			}
 			return nil

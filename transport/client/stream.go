@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/stint-limiter/stint/transport"
 )
@@ -143,7 +142,11 @@ func (l *stream) takeRequest() bool {
 // terminates because each iteration completes calls, rules out a node, or marks calls as retried.
 func (l *stream) sendUntilComplete() {
 	l.startedAt = l.c.now()
-	l.c.awaitNames(time.Duration(l.inFlight[0].deadline-l.startedAt) / 2)
+	lookups := 0 // that it may wait for: one of each name
+	if r := l.c.resolver; r != nil {
+		r.start()
+		lookups = len(r.names)
+	}
 	l.assignAutoIDs(l.startedAt)
 	l.avoid = nil
 	l.hasMetStale, l.replacesUndecided = false, false
@@ -159,6 +162,10 @@ func (l *stream) sendUntilComplete() {
 			break
 		}
 		n := l.pickNode()
+		if n == nil && lookups > 0 && len(l.undecidedBy) == 0 && l.c.awaitAddresses(l.latestDeadline()) {
+			lookups--
+			continue
+		}
 		if n == nil {
 			l.failAll(l.c.noNode())
 			break
@@ -197,6 +204,13 @@ func (l *stream) pickNode() *node {
 		return nil
 	}
 	return c.nodeToRetry(l.preferred(), l.avoid, l.startedAt)
+}
+
+func (l *stream) latestDeadline() (latest int64) {
+	for _, k := range l.inFlight {
+		latest = max(latest, k.deadline)
+	}
+	return latest
 }
 
 // dropExpired drops the calls that were abandoned or whose deadline has passed.

@@ -23,7 +23,7 @@ func (cfg *Config) setTLSDefaults() {
 // connect opens a connection to a node, with TLS if its address says so.
 func (n *node) connect(ctx context.Context) (net.Conn, error) {
 	cfg := &n.c.cfg
-	conn, err := cfg.Dial(ctx, n.dialAddr)
+	conn, err := n.dial(ctx)
 	if err != nil || !n.secure {
 		return conn, err
 	}

@@ -48,7 +48,7 @@ func (w witness) Report(marker string, s *wiring.Sighting) {
 func (w witness) send(m wiring.Message) (reply wiring.Reply) {
 	body, _ := json.Marshal(m) // it cannot fail for these types
 	deadline := time.Now().Add(transport.DefaultTimeout)
-	w.c.awaitNames(transport.DefaultTimeout / 2)
+	w.c.awaitAddresses(w.c.now() + int64(transport.DefaultTimeout/2))
 	for _, n := range w.c.nodes() {
 		if n.state.Load() == down {
 			continue

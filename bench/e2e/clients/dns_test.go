@@ -54,11 +54,20 @@ func (p *limiterProject) newNamedVisit(t *testing.T, l limiter, scheme string, n
 
 func (v *namedVisit) resolveTo(ips ...string) {
 	localdns.Set(v.name, ips...)
-	hostsFile := filepath.Join(v.dir, v.name)
-	if err := os.WriteFile(hostsFile+".new", []byte(strings.Join(ips, " ")), 0o644); err != nil {
+	v.replaceFile(v.name, strings.Join(ips, " "))
+}
+
+func (v *namedVisit) delayLookups(delay time.Duration) {
+	localdns.SetDelay(v.name, delay)
+	v.replaceFile(v.name+".delay", fmt.Sprint(delay.Seconds()))
+}
+
+func (v *namedVisit) replaceFile(name, text string) {
+	path := filepath.Join(v.dir, name)
+	if err := os.WriteFile(path+".new", []byte(text), 0o644); err != nil {
 		v.t.Fatal(err)
 	}
-	if err := os.Rename(hostsFile+".new", hostsFile); err != nil {
+	if err := os.Rename(path+".new", path); err != nil {
 		v.t.Fatal(err)
 	}
 }

@@ -6,11 +6,16 @@ import (
 	"context"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/miekg/dns"
 )
 
-var addresses sync.Map // from a name with its final dot to []string
+// These have names with their final dot.
+var (
+	addresses sync.Map // []string
+	delays    sync.Map // time.Duration
+)
 
 // Install replaces the default resolver, so call it before the first lookup. From then on, only the names
 // of Set and of the hosts file resolve.
@@ -18,12 +23,20 @@ func Install() {
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		client, server := net.Pipe()
 		go respond(&dns.Conn{Conn: server})
-		return client, nil
+		return patientConn{client}, nil
 	}}
 }
 
+// A patientConn ignores the resolver's timeout of a few seconds, which a delay may exceed.
+type patientConn struct{ net.Conn }
+
+func (patientConn) SetDeadline(time.Time) error { return nil }
+
 // Set replaces the IPv4 addresses of a name.
 func Set(name string, ips ...string) { addresses.Store(dns.CanonicalName(name), ips) }
+
+// SetDelay makes each lookup of a name take so long.
+func SetDelay(name string, delay time.Duration) { delays.Store(dns.CanonicalName(name), delay) }
 
 func respond(conn *dns.Conn) {
 	defer conn.Close()
@@ -32,6 +45,9 @@ func respond(conn *dns.Conn) {
 		return
 	}
 	question := query.Question[0]
+	if delay, isSet := delays.Load(dns.CanonicalName(question.Name)); isSet {
+		time.Sleep(delay.(time.Duration))
+	}
 	reply := new(dns.Msg).SetReply(query)
 	reply.Authoritative = true
 	if ips, isKnown := addresses.Load(dns.CanonicalName(question.Name)); !isKnown {

@@ -124,6 +124,8 @@ class Failure extends Error {
     this.hasTimedOut = hasTimedOut;
   }
 }
+class Unreachable extends Failure {
+}
 class StaleConnection extends Failure {
 }
 const MAX_PAUSE = 36e5;
@@ -281,6 +283,12 @@ class Batch {
   #lacksRoute = false;
   #hasTimedOut = false;
   // in its latest failure
+  #lacksAddress = false;
+  // a name is not resolved yet
+  #isRefused = false;
+  // its latest attempt got no connection
+  #hasResponse = false;
+  #timeLeft = 0;
   #retried = false;
   #hasMetStale = false;
   // a kept connection has failed, so further attempts open new ones
@@ -318,28 +326,45 @@ class Batch {
       this.#answers = this.#cluster.memory.decideAll(this.#items);
       return;
     }
-    let left = this.#cluster.timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS;
-    const lookup = this.#cluster.dns.follow(this.#cluster.timeout);
-    if (lookup) {
-      const began = performance.now();
-      await lookup;
-      left -= Math.min(performance.now() - began, left / 2);
+    const { dns, timeout } = this.#cluster;
+    const began = performance.now();
+    this.#timeLeft = timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS;
+    dns.refresh();
+    for (let version = -1; version !== dns.version; ) {
+      version = dns.version;
+      await this.#tryNodes();
+      if (dns.names.size === 0 || this.#hasResponse || this.pending.length === 0 || this.#timeLeft < 1) return;
+      if (version === dns.version && (this.#lacksAddress || this.#isRefused)) {
+        dns.lookUp(began);
+        this.#timeLeft -= await dns.awaitChange(version, this.#timeLeft, 2 * timeout);
+      }
     }
+  }
+  #lookupError() {
+    const [node] = this.#cluster.nodes;
+    if (node.why || node.hasAddress()) return node.why;
+    const error = `${node.address} failed: its name was not resolved in time`;
+    this.#cluster.warnOnce(error);
+    return error;
+  }
+  async #tryNodes() {
     const { first } = this.#options;
     const holder = this.#route === ROUTES.check && !first ? this.#cluster.holders.find(this.#items) : void 0;
     const all = this.#cluster.order(first ?? holder);
     const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now());
     this.#lacksRoute = nodes.length < all.length;
-    this.#untried = [...nodes];
+    this.#untried = nodes.filter((node) => node.hasAddress());
+    this.#lacksAddress = this.#untried.length < nodes.length;
     for (let node = this.#untried.shift(); node; node = this.#untried.shift()) {
-      const isLast = this.#untried.length === 0;
+      if (!node.hasAddress()) continue;
+      const isLast = this.#untried.length === 0 && !this.#lacksAddress;
       const share = isLast ? 1 : node.failures ? 0.25 : 0.75;
-      if (this.pending.length === 0 || left * share < 1) break;
+      if (this.pending.length === 0 || this.#timeLeft * share < 1) break;
       const onLate = node === holder && nodes.length > 1 ? () => this.#promptFailover(nodes[1]) : void 0;
-      const clock = { timeout: left * share, spent: 0, onLate };
+      const clock = { timeout: this.#timeLeft * share, spent: 0, onLate };
       if (this.#hasMetStale) node.closeIdle();
       await this.#attempt(node, clock);
-      left -= Math.min(clock.spent, clock.timeout);
+      this.#timeLeft -= Math.min(clock.spent, clock.timeout);
     }
   }
   /**
@@ -386,6 +411,7 @@ class Batch {
    */
   #recordAnswers(node, answers) {
     node.recover();
+    this.#hasResponse = true;
     this.pending = this.pending.filter((n, at) => {
       const answer = new Decision(answers[at]);
       if (this.#route === ROUTES.begin && answer.error) {
@@ -409,6 +435,7 @@ class Batch {
   #recordFailure(node, failure) {
     this.#error = `${node.address} failed: ${failure.message}`;
     this.#hasTimedOut = failure.hasTimedOut;
+    this.#isRefused = failure instanceof Unreachable;
     if (failure.kind === "unsupported") {
       node.lacksTicketsUntil = performance.now() + NO_ROUTE_FOR;
       this.#lacksRoute = true;
@@ -456,61 +483,94 @@ class Batch {
       const headers = { "Retry-After": "1", "Content-Type": "text/plain" };
       return new Decision({ error: this.#error, status: 503, headers, body: "try again later\n" });
     }
-    return Object.assign(this.#cluster.undecided(this.#error, this.#hasTimedOut), this.#lacksRoute && { unsupported: true });
+    const undecided = this.#cluster.undecided(this.#error || this.#lookupError(), this.#hasTimedOut);
+    return Object.assign(undecided, this.#lacksRoute && { unsupported: true });
   }
 }
 const inNextTurn = import_node_timers.default.setImmediate;
 const startTimer = import_node_timers.default.setTimeout;
 const stopTimer = import_node_timers.default.clearTimeout;
+const TICKS = 20;
 const MAX_NODES = 255;
 const LOOKUP_PAUSE = 5e3;
 const URGENT_LOOKUP_PAUSE = 1e3;
-const LOOKUP_VALID_FOR = 3e4;
 class DNSNames {
-  /** @type {Map<Node, Node[]>} the nodes that stand for a name */
-  #found = /* @__PURE__ */ new Map();
-  #startedAt = -Infinity;
-  // of the latest lookup
-  #isRunning = false;
-  /** @type {Promise<unknown> | undefined} */
-  #awaited;
+  version = 0;
+  // rises when an address changes
+  /** @type {Map<Node, Name>} by the listed node */
+  names = /* @__PURE__ */ new Map();
+  /** @type {Set<() => void>} they run after each lookup */
+  #listeners = /* @__PURE__ */ new Set();
   #listed;
   /** @param {Node[]} listed */
   constructor(listed) {
     this.#listed = listed;
     this.nodes = listed;
-    this.names = listed.filter((node) => node.dnsName);
+    for (const node of listed) if (node.dnsName) this.names.set(node, { nodes: [node], startedAt: -Infinity, isRunning: false });
     this.positions = listed.slice(0, MAX_NODES);
   }
-  /**
-   * Starts a lookup if one is due. If the call must wait for it, returns a promise, which takes at most half of the timeout.
-   * @param {number} timeout
-   */
-  follow(timeout) {
-    if (this.names.length === 0 || this.#isRunning) return this.#awaited;
-    const age = performance.now() - this.#startedAt;
-    const pause = this.nodes.some((node) => node.failures > 0) ? URGENT_LOOKUP_PAUSE : LOOKUP_PAUSE;
-    if (age < pause) return void 0;
-    const lookup = this.#lookUp();
-    if (age === Infinity || this.#found.size > 0 && age >= LOOKUP_VALID_FOR) {
-      this.#awaited = new Promise((resolve) => {
-        const end = () => {
-          stopTimer(timer);
-          resolve(this.#awaited = void 0);
-        };
-        const timer = startTimer(end, Math.min(timeout / 2, LOOKUP_VALID_FOR));
-        lookup.then(end);
-      });
-    }
-    return this.#awaited;
+  /** Starts the lookups that are due. */
+  refresh() {
+    if (this.names.size === 0) return;
+    this.lookUp(performance.now() - (this.nodes.some((node) => node.failures > 0) ? URGENT_LOOKUP_PAUSE : LOOKUP_PAUSE));
   }
-  /** It never rejects. */
-  async #lookUp() {
-    this.#isRunning = true;
-    this.#startedAt = performance.now();
-    await Promise.all(this.names.map(async (listed) => this.#update(listed, await addressesOf(listed.dnsName).catch(() => []))));
-    const nodes = this.#listed.flatMap((listed) => this.#found.get(listed) ?? listed);
+  /**
+   * Starts a lookup of each name, unless one runs or has started since then.
+   * @param {number} unlessSince
+   */
+  lookUp(unlessSince) {
+    for (const [listed, name] of this.names) if (!name.isRunning && name.startedAt < unlessSince) this.#resolve(listed, name);
+  }
+  /**
+   * Waits until the version is another, or no lookup runs. Returns the time spent, counted as a connection does.
+   * @param {number} version
+   * @param {number} time
+   * @param {number} maxAge an older lookup holds up no further calls
+   * @returns {Promise<number>}
+   */
+  awaitChange(version, time, maxAge) {
+    const since = performance.now() - maxAge;
+    const isOver = () => this.version !== version || ![...this.names.values()].some((n) => n.isRunning && n.startedAt > since);
+    return new Promise((resolve) => {
+      let ticks = 0;
+      const endIfOver = () => {
+        if (ticks < TICKS && !isOver()) return;
+        stopTimer(timer);
+        this.#listeners.delete(endIfOver);
+        resolve(time * ticks / TICKS);
+      };
+      const timer = startTimer(() => {
+        ticks++;
+        timer.refresh();
+        endIfOver();
+      }, time / TICKS);
+      this.#listeners.add(endIfOver);
+      endIfOver();
+    });
+  }
+  /**
+   * It never rejects.
+   * @param {Node} listed
+   * @param {Name} name
+   */
+  async #resolve(listed, name) {
+    name.isRunning = true;
+    name.startedAt = performance.now();
+    const families = await addressesOf(listed.dnsName).catch((error) => {
+      if (!name.nodes[0].hasAddress()) listed.fail(`${listed.address} failed: ${error?.message}`);
+      return [];
+    });
+    if (families.length > 0 && update(listed, name, families)) {
+      this.#replaceNodes();
+      this.version++;
+    }
+    name.isRunning = false;
+    for (const listener of this.#listeners) listener();
+  }
+  #replaceNodes() {
+    const nodes = this.#listed.flatMap((listed) => this.names.get(listed)?.nodes ?? listed);
     for (const gone of this.nodes.filter((node) => !nodes.includes(node))) {
+      gone.moveTo([]);
       gone.closeIdle();
       this.positions = this.positions.map((node) => node === gone ? void 0 : node);
     }
@@ -519,21 +579,21 @@ class DNSNames {
       if (vacant < MAX_NODES) this.positions[vacant] = added;
     }
     this.nodes = nodes;
-    this.#isRunning = false;
   }
-  /**
-   * Keeps the nodes whose addresses stay, and their order.
-   * @param {Node} listed
-   * @param {string[][]} families
-   */
-  #update(listed, families) {
-    const ips = families.flat();
-    const before = this.#found.get(listed);
-    if (ips.length === 0 || ips.length === families.length && !before) return;
-    const kept = (before ?? []).filter((node) => ips.includes(node.ip));
-    const added = ips.filter((ip) => !kept.some((node) => node.ip === ip));
-    this.#found.set(listed, [...kept, ...added.map((ip) => listed.at(ip))]);
+}
+function update(listed, name, families) {
+  const ips = families.flat();
+  const before = name.nodes.flatMap((node) => node.ips);
+  if (before.length === ips.length && before.every((ip) => ips.includes(ip))) return false;
+  if (name.nodes[0] === listed && ips.length === families.length) {
+    listed.moveTo(ips);
+    listed.recover();
+    return true;
   }
+  const kept = name.nodes.filter((node) => node !== listed && ips.includes(node.ips[0]));
+  const added = ips.filter((ip) => !kept.some((node) => node.ips[0] === ip));
+  name.nodes = [...kept, ...added.map((ip) => listed.at(ip))];
+  return true;
 }
 async function addressesOf(name) {
   const all = await new Promise((resolve, reject) => {
@@ -1344,7 +1404,7 @@ class Cluster {
     this.dns = new DNSNames(nodes);
     this.holders = new Holders(this.dns);
     this.headers = { "Content-Type": "application/json", ...token && { "Stint-Token": token } };
-    if (nodes.length > 1 || this.dns.names.length > 0) this.headers["Stint-Holders"] = "true";
+    if (nodes.length > 1 || this.dns.names.size > 0) this.headers["Stint-Holders"] = "true";
     this.timeout = timeout;
     this.failsOpen = onError !== "deny";
     this.hasOnError = onError !== void 0;
@@ -1553,6 +1613,7 @@ class Cluster {
     node.isProbed = true;
     const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR;
     while (node.failures > 0 && isAwaited() && this.nodes.includes(node)) {
+      this.dns.refresh();
       if (await this.peek(node, PROBE)) {
         node.recover();
       } else {
@@ -1807,11 +1868,12 @@ function malformed(reason) {
 }
 const IDLE_FOR = 6e4;
 const IDLE_MARGIN = 1e3;
-const TICKS = 20;
 const LATE_TICKS = 5;
 const IS_NODE = !process.versions.bun && !process.versions.deno;
 const readBuffer = Buffer.allocUnsafe(64 << 10);
 class Pool {
+  /** @type {string[]} What to connect to if it has a dnsName. TLS and the Host header keep the name. */
+  ips = [];
   /** @type {Connection[]} */
   #idle = [];
   /** @type {{ headers?: Record<string, string>, lines: string }} Most requests have the same object of headers. */
@@ -1821,14 +1883,13 @@ class Pool {
   /**
    * @param {URL} url
    * @param {import("node:https").AgentOptions} [tls]
-   * @param {string} [ip] to connect to; TLS and the Host header keep the URL's host
    */
-  constructor(url, tls, ip) {
+  constructor(url, tls) {
     const host = url.hostname.replace(/^\[|\]$/g, "");
     this.isTLS = url.protocol === "https:";
     const port = Number(url.port || (this.isTLS ? 443 : 80));
     const autoSelectFamily = true;
-    this.#options = { host: ip || host, port, servername: import_node_net.default.isIP(host) ? void 0 : host, autoSelectFamily, ...tls };
+    this.#options = { host, port, servername: import_node_net.default.isIP(host) ? void 0 : host, autoSelectFamily, ...tls };
     const isRedirected = ["host", "path", "socket", "lookup"].some((option) => option in (tls ?? {}));
     this.dnsName = import_node_net.default.isIP(host) || isRedirected ? "" : host;
     this.#ownLines = `Host: ${url.host}\r
@@ -1855,9 +1916,21 @@ class Pool {
 ${this.#latest.lines}Content-Length: ${Buffer.byteLength(body)}\r
 \r
 `;
-    const connection = this.#idle.pop() ?? new Connection(this.isTLS, this.#options, this.#idle);
+    const connection = this.#idle.pop() ?? this.#connect();
     return connection.exchange(typeof body === "string" ? head + body : Buffer.concat([Buffer.from(head), body]), clock);
   }
+  #connect() {
+    const { ips } = this;
+    if (this.dnsName && ips.length === 0) throw new Unreachable("the name has no address", "unsent");
+    const options = { ...this.#options };
+    if (ips.length === 1) options.host = ips[0];
+    if (ips.length > 1) options.lookup = lookupOf(ips);
+    return new Connection(this.isTLS, options, this.#idle, () => this.ips !== ips);
+  }
+}
+function lookupOf(ips) {
+  const all = ips.map((address) => ({ address, family: import_node_net.default.isIP(address) }));
+  return (_, options, done) => inNextTurn(() => options.all ? done(null, all) : done(null, all[0].address, all[0].family));
 }
 function closeAll(idle) {
   for (const connection of idle.splice(0)) connection.close();
@@ -1886,6 +1959,7 @@ class Connection {
   #timer;
   #timerDelay = 0;
   #idle;
+  #hasMoved;
   #socket;
   /** @type {net.Socket | undefined} below #socket or the same, if it can be reset */
   #tcp;
@@ -1893,13 +1967,15 @@ class Connection {
    * @param {boolean} isTLS
    * @param {net.TcpNetConnectOpts} options
    * @param {Connection[]} idle
+   * @param {() => boolean} hasMoved whether a lookup has replaced the addresses in the options
    */
-  constructor(isTLS, options, idle) {
+  constructor(isTLS, options, idle, hasMoved) {
     const callback = (size) => {
       this.#receive(readBuffer.toString("latin1", 0, size));
       return true;
     };
     this.#idle = idle;
+    this.#hasMoved = hasMoved;
     const keepsHandle = !isTLS || import_node_net.default.isIP(options.host ?? "") !== 0;
     if (IS_NODE && keepsHandle && !("socket" in options) && !("path" in options)) {
       this.#tcp = import_node_net.default.connect(isTLS ? options : { ...options, onread: { buffer: readBuffer, callback } });
@@ -1978,12 +2054,14 @@ class Connection {
     const ticks = ++this.#inFlight.ticks;
     clock.spent += clock.timeout / TICKS;
     if (ticks === TICKS) return this.#fail("request timed out", true);
+    if (!this.#isConnected && this.#hasMoved()) return this.#fail("its address has changed");
     if (ticks === LATE_TICKS) clock.onLate?.();
     this.#tickIn(clock.timeout / TICKS);
   }
   /** @param {string} message */
   #fail(message, hasTimedOut = false) {
-    const Kind = this.#isKept ? StaleConnection : Failure;
+    const FirstFailure = this.#isConnected ? Failure : Unreachable;
+    const Kind = this.#isKept ? StaleConnection : FirstFailure;
     if (this.#inFlight && this.#isKept) closeAll(this.#idle);
     this.#inFlight?.reject(new Kind(message, this.#isConnected ? "unknown" : "unsent", hasTimedOut));
     this.#inFlight = void 0;
@@ -2083,9 +2161,9 @@ class Node {
   constructor(address, tls, ip = "") {
     this.#fullAddress = address;
     this.#tls = tls;
-    this.#pool = new Pool(nodeURL(address), tls, ip);
+    this.#pool = new Pool(nodeURL(address), tls);
     this.dnsName = this.#pool.dnsName;
-    this.ip = ip;
+    if (ip) this.moveTo([ip]);
     this.isTLS = this.#pool.isTLS;
     this.address = address.replace(/[^/]*@/, "") + (ip && ` at ${ip}`);
   }
@@ -2095,6 +2173,17 @@ class Node {
    */
   at(ip) {
     return new Node(this.#fullAddress, this.#tls, ip);
+  }
+  /** The addresses of its DNS name. There are none until that is resolved, and once the node has left it. */
+  get ips() {
+    return this.#pool.ips;
+  }
+  /** @param {string[]} ips */
+  moveTo(ips) {
+    this.#pool.ips = ips;
+  }
+  hasAddress() {
+    return !this.dnsName || this.ips.length > 0;
   }
   /** @param {number} now */
   isHealthy(now) {

@@ -237,6 +237,14 @@ export type SendOptions = {
     first?: unknown;
 };
 /**
+ * the nodes that stand for one, and its latest lookup
+ */
+export type Name = {
+    nodes: Node[];
+    startedAt: number;
+    isRunning: boolean;
+};
+/**
  * The part of a limit that one process enforces. The clients for Go and Python do the same.
  *
  * Every window slides, which never admits more, and needs no calendar. Exceeding a share does not prove that the limit
@@ -345,6 +353,74 @@ export type Target = {
     timeout?: number | undefined;
     keyPrefix?: string | undefined;
 };
+/** One node. After a failure it is tried last. Once a probe has failed too, it is down, and no call waits for it. */
+declare class Node {
+    /**
+     * @param {string} address
+     * @param {import("node:https").AgentOptions} [tls]
+     * @param {string} [ip]
+     */
+    constructor(address: string, tls?: import("node:https").AgentOptions, ip?: string);
+    name: string;
+    failures: number;
+    why: string;
+    isProbed: boolean;
+    downUntil: number;
+    drainingUntil: number;
+    lacksTicketsUntil: number;
+    omitsAutoIDsUntil: number;
+    listenedUntil: number;
+    isPolled: boolean;
+    dnsName: string;
+    isTLS: boolean;
+    /** For messages, so it has no credentials. */
+    address: string;
+    /**
+     * @param {string} ip one of the addresses of its DNS name
+     * @returns {Node}
+     */
+    at(ip: string): Node;
+    /** The addresses of its DNS name. There are none until that is resolved, and once the node has left it. */
+    get ips(): string[];
+    /** @param {string[]} ips */
+    moveTo(ips: string[]): void;
+    hasAddress(): boolean;
+    /** @param {number} now */
+    isHealthy(now: number): boolean;
+    closeIdle(): void;
+    /**
+     * Returns the answers to `count` items, and the names of their holders. Throws Invalid or Failure.
+     * @param {Route} route
+     * @param {number} count
+     * @param {string | Buffer} body
+     * @param {Record<string, string>} headers
+     * @param {Clock} clock
+     * @returns {Promise<{ answers: Fields[], holders: unknown }>}
+     */
+    ask(route: Route, count: number, body: string | Buffer, headers: Record<string, string>, clock: Clock): Promise<{
+        answers: Fields[];
+        holders: unknown;
+    }>;
+    /**
+     * Returns the IDs of a listener's turns that were woken, or none after a failure.
+     * @param {string} listener
+     * @param {Record<string, string>} headers
+     * @param {number} timeout
+     * @returns {Promise<Set<string>>}
+     */
+    poll(listener: string, headers: Record<string, string>, timeout: number): Promise<Set<string>>;
+    /**
+     * Reports outages, and returns false if they should be sent again.
+     * @param {string} body
+     * @param {Record<string, string>} headers
+     * @param {Clock} clock
+     */
+    report(body: string, headers: Record<string, string>, clock: Clock): Promise<boolean>;
+    /** @param {string} why */
+    fail(why: string): void;
+    recover(): void;
+    #private;
+}
 /** Parses one response. Its methods throw a SyntaxError if that is malformed, incomplete or too large. */
 declare class ResponseParser {
     /**

@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto"
 import { Decision } from "./decision.mjs"
-import { Failure, StaleConnection } from "./errors.mjs"
+import { Failure, StaleConnection, Unreachable } from "./errors.mjs"
 import { withoutAutoID } from "./item.mjs"
 import { ROUTES } from "./routes.mjs"
 import { Wait } from "./wait.mjs"
@@ -26,6 +26,10 @@ export class Batch {
   #answers = []
   #lacksRoute = false
   #hasTimedOut = false // in its latest failure
+  #lacksAddress = false // a name is not resolved yet
+  #isRefused = false // its latest attempt got no connection
+  #hasResponse = false
+  #timeLeft = 0
   #retried = false
   #hasMetStale = false // a kept connection has failed, so further attempts open new ones
   /** @type {Node[]} */
@@ -67,28 +71,47 @@ export class Batch {
       this.#answers = this.#cluster.memory.decideAll(this.#items)
       return
     }
-    let left = this.#cluster.timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
-    const lookup = this.#cluster.dns.follow(this.#cluster.timeout)
-    if (lookup) {
-      const began = performance.now()
-      await lookup
-      left -= Math.min(performance.now() - began, left / 2)
+    const { dns, timeout } = this.#cluster
+    const began = performance.now()
+    this.#timeLeft = timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
+    dns.refresh()
+    for (let version = -1; version !== dns.version; ) {
+      version = dns.version
+      await this.#tryNodes()
+      if (dns.names.size === 0 || this.#hasResponse || this.pending.length === 0 || this.#timeLeft < 1) return
+      if (version === dns.version && (this.#lacksAddress || this.#isRefused)) {
+        dns.lookUp(began)
+        this.#timeLeft -= await dns.awaitChange(version, this.#timeLeft, 2 * timeout)
+      }
     }
+  }
+
+  #lookupError() {
+    const [node] = this.#cluster.nodes
+    if (node.why || node.hasAddress()) return node.why
+    const error = `${node.address} failed: its name was not resolved in time`
+    this.#cluster.warnOnce(error)
+    return error
+  }
+
+  async #tryNodes() {
     const { first } = this.#options
     const holder = this.#route === ROUTES.check && !first ? this.#cluster.holders.find(this.#items) : undefined
     const all = this.#cluster.order(first ?? holder)
     const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now())
     this.#lacksRoute = nodes.length < all.length
-    this.#untried = [...nodes]
+    this.#untried = nodes.filter((node) => node.hasAddress())
+    this.#lacksAddress = this.#untried.length < nodes.length
     for (let node = this.#untried.shift(); node; node = this.#untried.shift()) {
-      const isLast = this.#untried.length === 0
+      if (!node.hasAddress()) continue // it has left its name meanwhile
+      const isLast = this.#untried.length === 0 && !this.#lacksAddress
       const share = isLast ? 1 : node.failures ? 0.25 : 0.75 // leave time for failover
-      if (this.pending.length === 0 || left * share < 1) break
+      if (this.pending.length === 0 || this.#timeLeft * share < 1) break
       const onLate = node === holder && nodes.length > 1 ? () => this.#promptFailover(nodes[1]) : undefined
-      const clock = { timeout: left * share, spent: 0, onLate }
+      const clock = { timeout: this.#timeLeft * share, spent: 0, onLate }
       if (this.#hasMetStale) node.closeIdle()
       await this.#attempt(node, clock)
-      left -= Math.min(clock.spent, clock.timeout)
+      this.#timeLeft -= Math.min(clock.spent, clock.timeout)
     }
   }
 
@@ -138,6 +161,7 @@ export class Batch {
    */
   #recordAnswers(node, answers) {
     node.recover()
+    this.#hasResponse = true
     this.pending = this.pending.filter((n, at) => {
       const answer = new Decision(answers[at])
       if (this.#route === ROUTES.begin && answer.error) { // nothing was spent
@@ -163,6 +187,7 @@ export class Batch {
   #recordFailure(node, failure) {
     this.#error = `${node.address} failed: ${failure.message}`
     this.#hasTimedOut = failure.hasTimedOut
+    this.#isRefused = failure instanceof Unreachable
     if (failure.kind === "unsupported") {
       node.lacksTicketsUntil = performance.now() + NO_ROUTE_FOR
       this.#lacksRoute = true
@@ -215,6 +240,7 @@ export class Batch {
       const headers = { "Retry-After": "1", "Content-Type": "text/plain" }
       return new Decision({ error: this.#error, status: 503, headers, body: "try again later\n" })
     }
-    return Object.assign(this.#cluster.undecided(this.#error, this.#hasTimedOut), this.#lacksRoute && { unsupported: true })
+    const undecided = this.#cluster.undecided(this.#error || this.#lookupError(), this.#hasTimedOut)
+    return Object.assign(undecided, this.#lacksRoute && { unsupported: true })
   }
 }

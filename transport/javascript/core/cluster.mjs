@@ -67,7 +67,7 @@ export class Cluster {
     this.holders = new Holders(this.dns)
     /** @type {Record<string, string>} */
     this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
-    if (nodes.length > 1 || this.dns.names.length > 0) this.headers["Stint-Holders"] = "true"
+    if (nodes.length > 1 || this.dns.names.size > 0) this.headers["Stint-Holders"] = "true"
     this.timeout = timeout
     this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
     this.hasOnError = onError !== undefined // it then takes precedence over a policy's failure_mode
@@ -291,6 +291,7 @@ export class Cluster {
     node.isProbed = true
     const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR
     while (node.failures > 0 && isAwaited() && this.nodes.includes(node)) {
+      this.dns.refresh()
       if (await this.peek(node, PROBE)) {
         node.recover()
       } else {

@@ -1,68 +1,104 @@
-// Replaces each listed DNS name by the nodes at its addresses.
+// Follows the addresses of each listed DNS name.
 
 import nodeDNS from "node:dns"
-import { startTimer, stopTimer } from "./timers.mjs"
+import { TICKS, startTimer, stopTimer } from "./timers.mjs"
 
 /** @import { Node } from "./node.mjs" */
 
 const MAX_NODES = 255 // a position must fit into a byte
 const LOOKUP_PAUSE = 5000
 const URGENT_LOOKUP_PAUSE = 1000 // while a node fails, because its replacement may have another address
-const LOOKUP_VALID_FOR = 30_000 // after that, an address may belong to something else
+
+/** @typedef {{ nodes: Node[], startedAt: number, isRunning: boolean }} Name the nodes that stand for one, and its latest lookup */
 
 /**
- * A name with several addresses stands for the list of them. Calls start the lookups, and wait only if there is no valid one.
+ * A client connects to the addresses that it last resolved. Calls start the lookups, and one that fails changes nothing.
  *
- * A name with one address in each family stays one node, which is connected to by that name. A lookup that fails changes nothing.
+ * A name with several addresses stands for a node at each. One with a single address in each family stays one node.
  */
 export class DNSNames {
-  /** @type {Map<Node, Node[]>} the nodes that stand for a name */
-  #found = new Map()
-  #startedAt = -Infinity // of the latest lookup
-  #isRunning = false
-  /** @type {Promise<unknown> | undefined} */
-  #awaited
+  version = 0 // rises when an address changes
+  /** @type {Map<Node, Name>} by the listed node */
+  names = new Map()
+  /** @type {Set<() => void>} they run after each lookup */
+  #listeners = new Set()
   #listed
 
   /** @param {Node[]} listed */
   constructor(listed) {
     this.#listed = listed
     this.nodes = listed
-    this.names = listed.filter((node) => node.dnsName)
+    for (const node of listed) if (node.dnsName) this.names.set(node, { nodes: [node], startedAt: -Infinity, isRunning: false })
     /** @type {(Node | undefined)[]} Each node keeps its index, so there may be gaps. */
     this.positions = listed.slice(0, MAX_NODES)
   }
 
-  /**
-   * Starts a lookup if one is due. If the call must wait for it, returns a promise, which takes at most half of the timeout.
-   * @param {number} timeout
-   */
-  follow(timeout) {
-    if (this.names.length === 0 || this.#isRunning) return this.#awaited
-    const age = performance.now() - this.#startedAt
-    const pause = this.nodes.some((node) => node.failures > 0) ? URGENT_LOOKUP_PAUSE : LOOKUP_PAUSE
-    if (age < pause) return undefined
-    const lookup = this.#lookUp()
-    if (age === Infinity || (this.#found.size > 0 && age >= LOOKUP_VALID_FOR)) {
-      this.#awaited = new Promise((resolve) => {
-        const end = () => {
-          stopTimer(timer)
-          resolve((this.#awaited = undefined))
-        }
-        const timer = startTimer(end, Math.min(timeout / 2, LOOKUP_VALID_FOR))
-        lookup.then(end)
-      })
-    }
-    return this.#awaited
+  /** Starts the lookups that are due. */
+  refresh() {
+    if (this.names.size === 0) return
+    this.lookUp(performance.now() - (this.nodes.some((node) => node.failures > 0) ? URGENT_LOOKUP_PAUSE : LOOKUP_PAUSE))
   }
 
-  /** It never rejects. */
-  async #lookUp() {
-    this.#isRunning = true
-    this.#startedAt = performance.now()
-    await Promise.all(this.names.map(async (listed) => this.#update(listed, await addressesOf(listed.dnsName).catch(() => []))))
-    const nodes = this.#listed.flatMap((listed) => this.#found.get(listed) ?? listed)
+  /**
+   * Starts a lookup of each name, unless one runs or has started since then.
+   * @param {number} unlessSince
+   */
+  lookUp(unlessSince) {
+    for (const [listed, name] of this.names) if (!name.isRunning && name.startedAt < unlessSince) this.#resolve(listed, name)
+  }
+
+  /**
+   * Waits until the version is another, or no lookup runs. Returns the time spent, counted as a connection does.
+   * @param {number} version
+   * @param {number} time
+   * @param {number} maxAge an older lookup holds up no further calls
+   * @returns {Promise<number>}
+   */
+  awaitChange(version, time, maxAge) {
+    const since = performance.now() - maxAge
+    const isOver = () => this.version !== version || ![...this.names.values()].some((n) => n.isRunning && n.startedAt > since)
+    return new Promise((resolve) => {
+      let ticks = 0
+      const endIfOver = () => {
+        if (ticks < TICKS && !isOver()) return
+        stopTimer(timer)
+        this.#listeners.delete(endIfOver)
+        resolve((time * ticks) / TICKS)
+      }
+      const timer = startTimer(() => {
+        ticks++
+        timer.refresh()
+        endIfOver()
+      }, time / TICKS)
+      this.#listeners.add(endIfOver)
+      endIfOver()
+    })
+  }
+
+  /**
+   * It never rejects.
+   * @param {Node} listed
+   * @param {Name} name
+   */
+  async #resolve(listed, name) {
+    name.isRunning = true
+    name.startedAt = performance.now()
+    const families = await addressesOf(listed.dnsName).catch((error) => {
+      if (!name.nodes[0].hasAddress()) listed.fail(`${listed.address} failed: ${error?.message}`)
+      return []
+    })
+    if (families.length > 0 && update(listed, name, families)) {
+      this.#replaceNodes()
+      this.version++
+    }
+    name.isRunning = false
+    for (const listener of this.#listeners) listener()
+  }
+
+  #replaceNodes() {
+    const nodes = this.#listed.flatMap((listed) => this.names.get(listed)?.nodes ?? listed)
     for (const gone of this.nodes.filter((node) => !nodes.includes(node))) {
+      gone.moveTo([])
       gone.closeIdle()
       this.positions = this.positions.map((node) => (node === gone ? undefined : node))
     }
@@ -71,22 +107,28 @@ export class DNSNames {
       if (vacant < MAX_NODES) this.positions[vacant] = added
     }
     this.nodes = nodes
-    this.#isRunning = false
   }
+}
 
-  /**
-   * Keeps the nodes whose addresses stay, and their order.
-   * @param {Node} listed
-   * @param {string[][]} families
-   */
-  #update(listed, families) {
-    const ips = families.flat()
-    const before = this.#found.get(listed)
-    if (ips.length === 0 || (ips.length === families.length && !before)) return
-    const kept = (before ?? []).filter((node) => ips.includes(node.ip))
-    const added = ips.filter((ip) => !kept.some((node) => node.ip === ip))
-    this.#found.set(listed, [...kept, ...added.map((ip) => listed.at(ip))])
+/**
+ * Returns whether an address has changed. The nodes that stay keep their order.
+ * @param {Node} listed
+ * @param {Name} name
+ * @param {string[][]} families
+ */
+function update(listed, name, families) {
+  const ips = families.flat()
+  const before = name.nodes.flatMap((node) => node.ips)
+  if (before.length === ips.length && before.every((ip) => ips.includes(ip))) return false
+  if (name.nodes[0] === listed && ips.length === families.length) {
+    listed.moveTo(ips)
+    listed.recover() // its failures were those of other addresses
+    return true
   }
+  const kept = name.nodes.filter((node) => node !== listed && ips.includes(node.ips[0]))
+  const added = ips.filter((ip) => !kept.some((node) => node.ips[0] === ip))
+  name.nodes = [...kept, ...added.map((ip) => listed.at(ip))]
+  return true
 }
 
 /**

@@ -17,5 +17,8 @@ export class Failure extends Error {
   }
 }
 
+/** No connection could be opened. */
+export class Unreachable extends Failure {}
+
 /** A kept connection has failed. That says little about the node, because a load balancer may have dropped it. */
 export class StaleConnection extends Failure {}

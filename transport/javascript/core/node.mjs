@@ -38,9 +38,9 @@ export class Node {
   constructor(address, tls, ip = "") {
     this.#fullAddress = address
     this.#tls = tls
-    this.#pool = new Pool(nodeURL(address), tls, ip)
+    this.#pool = new Pool(nodeURL(address), tls)
     this.dnsName = this.#pool.dnsName
-    this.ip = ip
+    if (ip) this.moveTo([ip])
     this.isTLS = this.#pool.isTLS
     /** For messages, so it has no credentials. */
     this.address = address.replace(/[^/]*@/, "") + (ip && ` at ${ip}`)
@@ -52,6 +52,20 @@ export class Node {
    */
   at(ip) {
     return new Node(this.#fullAddress, this.#tls, ip)
+  }
+
+  /** The addresses of its DNS name. There are none until that is resolved, and once the node has left it. */
+  get ips() {
+    return this.#pool.ips
+  }
+
+  /** @param {string[]} ips */
+  moveTo(ips) {
+    this.#pool.ips = ips
+  }
+
+  hasAddress() {
+    return !this.dnsName || this.ips.length > 0
   }
 
   /** @param {number} now */

@@ -3,15 +3,14 @@
 import { validateHeaderName, validateHeaderValue } from "node:http"
 import net from "node:net"
 import nodeTLS from "node:tls"
-import { Failure, StaleConnection } from "./errors.mjs"
+import { Failure, StaleConnection, Unreachable } from "./errors.mjs"
 import { ResponseParser } from "./response-parser.mjs"
-import { startTimer, stopTimer } from "./timers.mjs"
+import { TICKS, inNextTurn, startTimer, stopTimer } from "./timers.mjs"
 
 /** @import { NodeResponse } from "./response-parser.mjs" */
 
 const IDLE_FOR = 60_000 // an idle connection is closed after this time
 const IDLE_MARGIN = 1000 // and this long before the time that its server has announced
-const TICKS = 20 // of a timeout; each is a turn of the event loop
 const LATE_TICKS = 5
 const IS_NODE = !process.versions.bun && !process.versions.deno // those mishandle onread, and may lack resetAndDestroy
 
@@ -37,6 +36,8 @@ const readBuffer = Buffer.allocUnsafe(64 << 10)
 
 /** The connections to one node. The client bounds how many are in use. */
 export class Pool {
+  /** @type {string[]} What to connect to if it has a dnsName. TLS and the Host header keep the name. */
+  ips = []
   /** @type {Connection[]} */
   #idle = []
   /** @type {{ headers?: Record<string, string>, lines: string }} Most requests have the same object of headers. */
@@ -47,14 +48,13 @@ export class Pool {
   /**
    * @param {URL} url
    * @param {import("node:https").AgentOptions} [tls]
-   * @param {string} [ip] to connect to; TLS and the Host header keep the URL's host
    */
-  constructor(url, tls, ip) {
+  constructor(url, tls) {
     const host = url.hostname.replace(/^\[|\]$/g, "")
     this.isTLS = url.protocol === "https:"
     const port = Number(url.port || (this.isTLS ? 443 : 80))
     const autoSelectFamily = true // Node.js 18 would try only the first address, such as ::1 for localhost
-    this.#options = { host: ip || host, port, servername: net.isIP(host) ? undefined : host, autoSelectFamily, ...tls }
+    this.#options = { host, port, servername: net.isIP(host) ? undefined : host, autoSelectFamily, ...tls }
     const isRedirected = ["host", "path", "socket", "lookup"].some((option) => option in (tls ?? {}))
     /** Is empty for an IP address, and if the options decide where connections go. */
     this.dnsName = net.isIP(host) || isRedirected ? "" : host
@@ -79,9 +79,29 @@ export class Pool {
   post(path, body, headers, clock) {
     if (headers !== this.#latest.headers) this.#latest = { headers, lines: this.#ownLines + linesOf(headers) }
     const head = `POST ${path} HTTP/1.1\r\n${this.#latest.lines}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n`
-    const connection = this.#idle.pop() ?? new Connection(this.isTLS, this.#options, this.#idle)
+    const connection = this.#idle.pop() ?? this.#connect()
     return connection.exchange(typeof body === "string" ? head + body : Buffer.concat([Buffer.from(head), body]), clock)
   }
+
+  #connect() {
+    const { ips } = this
+    if (this.dnsName && ips.length === 0) throw new Unreachable("the name has no address", "unsent")
+    /** @type {net.TcpNetConnectOpts} */
+    const options = { ...this.#options }
+    if (ips.length === 1) options.host = ips[0]
+    if (ips.length > 1) options.lookup = lookupOf(ips)
+    return new Connection(this.isTLS, options, this.#idle, () => this.ips !== ips)
+  }
+}
+
+/**
+ * Returns a lookup that finds these addresses, among which a socket then chooses.
+ * @param {string[]} ips
+ * @returns {net.LookupFunction}
+ */
+function lookupOf(ips) {
+  const all = ips.map((address) => ({ address, family: net.isIP(address) }))
+  return (_, options, done) => inNextTurn(() => (options.all ? done(null, all) : done(null, all[0].address, all[0].family)))
 }
 
 /** @param {Connection[]} idle */
@@ -112,6 +132,7 @@ class Connection {
   #timer
   #timerDelay = 0
   #idle
+  #hasMoved
   #socket
   /** @type {net.Socket | undefined} below #socket or the same, if it can be reset */
   #tcp
@@ -120,13 +141,15 @@ class Connection {
    * @param {boolean} isTLS
    * @param {net.TcpNetConnectOpts} options
    * @param {Connection[]} idle
+   * @param {() => boolean} hasMoved whether a lookup has replaced the addresses in the options
    */
-  constructor(isTLS, options, idle) {
+  constructor(isTLS, options, idle, hasMoved) {
     const callback = (/** @type {number} */ size) => {
       this.#receive(readBuffer.toString("latin1", 0, size))
       return true
     }
     this.#idle = idle
+    this.#hasMoved = hasMoved
     // To try a name's next address, a socket replaces its handle, and TLS would not follow.
     const keepsHandle = !isTLS || net.isIP(options.host ?? "") !== 0
     if (IS_NODE && keepsHandle && !("socket" in options) && !("path" in options)) {
@@ -209,13 +232,15 @@ class Connection {
     const ticks = ++this.#inFlight.ticks
     clock.spent += clock.timeout / TICKS
     if (ticks === TICKS) return this.#fail("request timed out", true)
+    if (!this.#isConnected && this.#hasMoved()) return this.#fail("its address has changed")
     if (ticks === LATE_TICKS) clock.onLate?.()
     this.#tickIn(clock.timeout / TICKS)
   }
 
   /** @param {string} message */
   #fail(message, hasTimedOut = false) {
-    const Kind = this.#isKept ? StaleConnection : Failure
+    const FirstFailure = this.#isConnected ? Failure : Unreachable
+    const Kind = this.#isKept ? StaleConnection : FirstFailure
     if (this.#inFlight && this.#isKept) closeAll(this.#idle) // most are older, so they have probably met the same fate
     this.#inFlight?.reject(new Kind(message, this.#isConnected ? "unknown" : "unsent", hasTimedOut))
     this.#inFlight = undefined

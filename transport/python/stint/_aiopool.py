@@ -13,7 +13,7 @@ from stint._core.node import _Node
 from stint._core.parser import _ResponseParser
 from stint._core.pool import _IDLE_SECONDS, _LATE_SHARE, _READ_BYTES, _discard_unsent
 from stint._core.request import _Request, _RequestWriter
-from stint._core.response import _NothingSpent, _Response, _StaleConnection
+from stint._core.response import _NothingSpent, _Response, _StaleConnection, _Unreachable
 
 _T = TypeVar("_T")
 
@@ -31,8 +31,12 @@ class Stopwatch:
         self.seconds = 0.0
         self._on_late = on_late
 
-    async def limit(self, result: asyncio.Future[_T], seconds: float) -> _T:
-        """Fails a future with TimeoutError if it takes too long. Unlike asyncio.wait_for, it never swallows a cancellation."""
+    async def limit(self, result: asyncio.Future[_T], seconds: float, is_futile: Callable[[], bool] = lambda: False) -> _T:
+        """Fails a future with TimeoutError if it takes too long, or `is_futile` says so at a tick.
+
+        Unlike asyncio.wait_for, it never swallows a cancellation.
+        """
+        self._is_futile = is_futile
         tick = seconds / self._TICKS
         self._start_tick(result, tick, 1)
         try:
@@ -48,7 +52,7 @@ class Stopwatch:
     def _end_tick(self, result: asyncio.Future[Any], tick: float, number: int) -> None:
         if result.done():
             return
-        if number == self._TICKS:
+        if number == self._TICKS or self._is_futile():
             result.set_exception(TimeoutError("timed out"))
             return
         self.seconds += tick
@@ -72,11 +76,9 @@ class Pool:
         if request.has_met_stale:
             self.close()
         reused = self._reuse()
-        connection = reused or _Connection()
+        connection = reused or await self._connect(seconds, stopwatch)
+        seconds = max(seconds - stopwatch.seconds, seconds / 2)
         try:
-            if not reused:
-                await self._connect(connection, seconds, stopwatch)
-                seconds = max(seconds - stopwatch.seconds, seconds / 2)
             response = await stopwatch.limit(connection.exchange(self._writer.encode(request, seconds)), seconds)
             if reused:
                 response.raise_if_idle_timeout()
@@ -107,11 +109,25 @@ class Pool:
             connection.close()
         return None
 
-    async def _connect(self, connection: _Connection, seconds: float, stopwatch: Stopwatch) -> None:
+    async def _connect(self, seconds: float, stopwatch: Stopwatch) -> _Connection:
+        """Divides the time among the node's addresses."""
+        ips = self._node.ips
+        failure = OSError("the name has no address")
+        for n, ip in enumerate(ips):
+            try:
+                return await self._connect_to(ip, (seconds - stopwatch.seconds) / (len(ips) - n), stopwatch)
+            except OSError as error:
+                failure = error
+                if isinstance(error, ssl.SSLError):  # the next address would hide it
+                    break
+        raise _Unreachable(str(failure)) from failure
+
+    async def _connect_to(self, ip: str, seconds: float, stopwatch: Stopwatch) -> _Connection:
         loop = asyncio.get_running_loop()
+        connection = _Connection()
         node = self._node
         connecting = loop.create_task(loop.create_connection(
-            lambda: connection, node.connect_to, node.port, ssl=self._tls, server_hostname=node.host if self._tls else None
+            lambda: connection, ip, node.port, ssl=self._tls, server_hostname=node.host if self._tls else None
         ))
         ended: asyncio.Future[None] = loop.create_future()  # a stopwatch cannot fail a task
 
@@ -123,12 +139,13 @@ class Pool:
 
         connecting.add_done_callback(note_end)
         try:
-            await stopwatch.limit(ended, seconds)
+            await stopwatch.limit(ended, seconds, lambda: ip not in node.ips)
             connecting.result()
-        except OSError as error:
-            raise _NothingSpent(str(error)) from error
-        finally:
+        except BaseException:
             connecting.cancel()
+            connection.reset()
+            raise
+        return connection
 
 
 class _Connection(asyncio.BufferedProtocol):

@@ -5,10 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-import socket
 import ssl
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from typing import NamedTuple
 
 from stint import Decision
@@ -61,13 +60,13 @@ class Sender:
         self.loop = asyncio.get_running_loop()
         self._cluster = cluster
         self._tls = tls
-        self._pools = {node: Pool(node, tls) for node in cluster.nodes}
+        self._pools: dict[_Node, Pool] = {}
         self._lanes: dict[tuple[_Route, _Node | None, bool], _Lane] = {}
         self._workers: set[asyncio.Task[None]] = set()
         self._probes: dict[_Node, asyncio.Task[None]] = {}
         self._polls: dict[_Node, asyncio.Task[None]] = {}
-        self._errands: set[asyncio.Task[None]] = set()  # peeks and lookups
-        self._lookup: asyncio.Task[None] | None = None  # the latest
+        self._peeks: set[asyncio.Task[None]] = set()
+        self._dns_version = cluster.dns.version  # of the pools
         self._whole_batches = asyncio.Semaphore(MAX_IN_FLIGHT)
 
     def submit(
@@ -116,7 +115,7 @@ class Sender:
         """Finishes the calls that are queued."""
         while self._workers:
             await asyncio.wait(self._workers)
-        background = [*self._probes.values(), *self._polls.values(), *self._errands]
+        background = [*self._probes.values(), *self._polls.values(), *self._peeks]
         for task in background:
             task.cancel()
         await asyncio.gather(*background, return_exceptions=True)
@@ -174,11 +173,13 @@ class Sender:
                 await self._deliver(lane, [calls[n] for n in half])
 
     async def _send(self, batch: _Batch) -> None:
-        if self._cluster.dns.names:
-            await self._follow_names(batch)
-        for node, seconds in batch.attempts():
-            on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
-            await self._attempt(batch, node, seconds, on_late)
+        self._follow_names()
+        while True:
+            for node, seconds in batch.attempts():
+                on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
+                await self._attempt(batch, node, seconds, on_late)
+            if not batch.start_lookup() or not await self._await_addresses(batch):
+                break
         if self._cluster.holders.take_identification() and len(self._cluster.nodes) > 1:
             for node in self._cluster.nodes:
                 self._start_peek(_Peek(self._cluster), node)
@@ -187,32 +188,30 @@ class Sender:
                 self._probes[node] = self.loop.create_task(self._probe(node))
 
     def _start_peek(self, peek: _Peek, node: _Node) -> None:
-        self._start_errand(self._attempt(peek, node, peek.time_left))
+        task = self.loop.create_task(self._attempt(peek, node, peek.time_left))
+        self._peeks.add(task)
+        task.add_done_callback(self._peeks.discard)
 
-    def _start_errand(self, errand: Coroutine[object, object, None]) -> asyncio.Task[None]:
-        task = self.loop.create_task(errand)
-        self._errands.add(task)
-        task.add_done_callback(self._errands.discard)
-        return task
+    async def _await_addresses(self, batch: _Batch) -> bool:
+        ended: asyncio.Future[None] = self.loop.create_future()
 
-    async def _follow_names(self, batch: _Batch) -> None:
+        def note_lookup() -> None:
+            if not ended.done() and not batch.awaits_lookup():
+                ended.set_result(None)
+
+        stopwatch = Stopwatch()
+        with self._cluster.dns.listening(lambda: self.loop.call_soon_threadsafe(note_lookup)), contextlib.suppress(TimeoutError):
+            note_lookup()
+            await stopwatch.limit(ended, batch.time_left)
+        batch.time_left -= stopwatch.seconds
+        return batch.has_new_addresses()
+
+    def _follow_names(self) -> None:
         dns = self._cluster.dns
-        if dns.take_lookup(self._cluster.timeout):
-            self._lookup = self._start_errand(self._look_up())
-        if self._lookup and (seconds := dns.seconds_to_wait()):
-            began = self.loop.time()
-            await asyncio.wait([self._lookup], timeout=seconds)
-            batch.time_left -= min(self.loop.time() - began, seconds)
-
-    async def _look_up(self) -> None:
-        results = {}
-        try:
-            for node in self._cluster.dns.names:
-                with contextlib.suppress(Exception):  # not only OSError: the loop's executor may be shut down
-                    results[node] = await self.loop.getaddrinfo(node.host, node.port, type=socket.SOCK_STREAM)
-        finally:  # a later event loop may use the client
-            self._cluster.dns.record_lookup(results)
-        self._forget(set(self._pools).difference(self._cluster.nodes))
+        dns.refresh()
+        if self._dns_version != dns.version:
+            self._dns_version = dns.version
+            self._forget(set(self._pools).difference(self._cluster.nodes))
 
     def _forget(self, gone: set[_Node]) -> None:
         for node in gone:
@@ -233,6 +232,7 @@ class Sender:
     async def _probe(self, node: _Node) -> None:
         """Finds out when a node responds again, so that no caller has to."""
         while self._cluster.needs_probe(node):
+            self._cluster.dns.refresh()
             await self._attempt(_Probe(self._cluster), node, self._cluster.timeout)
             if node.failures:
                 await asyncio.sleep(_PROBE_PAUSE)

@@ -13,7 +13,7 @@ from stint._core.decision import Decision
 from stint._core.holders import _holder_slots
 from stint._core.item import _Item
 from stint._core.request import _Request
-from stint._core.response import _Busy, _NothingSpent, _StaleConnection, _Unsupported
+from stint._core.response import _Busy, _NothingSpent, _StaleConnection, _Unreachable, _Unsupported
 from stint._core.routes import _BEGIN, _CHECK
 
 if TYPE_CHECKING:
@@ -61,6 +61,11 @@ class _Batch(_Request):
         self._lacks_route = False
         self._omits_auto_ids = False  # in its latest attempt
         self._has_timed_out = False  # in its latest failure
+        self._began = time.monotonic()
+        self._dns_version = 0  # of the nodes that it has tried
+        self._lacks_address = False  # a name is not resolved yet
+        self._is_refused = False  # its latest attempt got no connection
+        self._has_response = False
 
     @property
     def decisions(self) -> list[Decision]:
@@ -70,31 +75,62 @@ class _Batch(_Request):
         if self.is_busy and self.route is _BEGIN:  # otherwise large requests could switch the limits off
             headers = {"Retry-After": "1", "Content-Type": "text/plain"}
             return Decision(allowed=False, error=self._error, status=503, headers=headers, body="try again later\n")
-        decision = self.cluster.undecided(self._error, self._has_timed_out)
+        decision = self.cluster.undecided(self._error or self._lookup_error(), self._has_timed_out)
         if self._lacks_route:
             decision["unsupported"] = True
         return decision
+
+    def _lookup_error(self) -> str:
+        node = self.cluster.nodes[0]
+        if not node.last_error and not node.ips:
+            error = f"{node.address} failed: its name was not resolved in time"
+            self.cluster.warn_once(error)
+            return error
+        return node.last_error
 
     def attempts(self) -> Iterator[tuple[_Node, float]]:
         """Yields a node and its seconds for as long as items are pending and time remains."""
         if self.cluster.memory:
             self._answers = dict(enumerate(self.cluster.memory.decide_all(self.items)))
             return
+        self._dns_version = self.cluster.dns.version
         nodes = self.cluster.order(self._first)
+        self._lacks_address = not all(node.ips for node in nodes)
         if self.route is _BEGIN:
             with_route = [node for node in nodes if node.lacks_tickets_until <= time.monotonic()]
             self._lacks_route = len(with_route) < len(nodes)
             nodes = with_route
-        self._untried = nodes
+        self._untried = [node for node in nodes if node.ips]
         while self._untried and self.pending:
             node = self._untried.pop(0)
+            if not node.ips:  # it has left its name meanwhile
+                continue
             seconds = self.time_left
-            if self._untried:
+            if self._untried or self._lacks_address:
                 seconds *= 0.25 if node.failures else 0.75  # leave time for failover
             if seconds < 0.001:
                 return
             self._omits_auto_ids = node.omits_auto_ids_until > time.monotonic()
             yield node, seconds
+
+    def start_lookup(self) -> bool:
+        """Call it after the attempts. Reports whether other addresses could help, and then makes sure that they are looked up."""
+        dns = self.cluster.dns
+        if not dns.names or self._has_response or not self.pending or self.time_left < 0.001:
+            return False
+        if self.has_new_addresses():
+            return True
+        if self._lacks_address or self._is_refused:
+            dns.look_up(unless_since=self._began)
+        return self._lacks_address or self._is_refused
+
+    def awaits_lookup(self) -> bool:
+        """A lookup that has taken twice the timeout holds up no further calls."""
+        is_running = self.cluster.dns.is_running(within=2 * self.cluster.timeout)
+        return is_running and self.time_left >= 0.001 and not self.has_new_addresses()
+
+    def has_new_addresses(self) -> bool:
+        return self.cluster.dns.version != self._dns_version
 
     def encode(self, seconds: float) -> bytes:
         """Returns the body of an attempt."""
@@ -109,6 +145,7 @@ class _Batch(_Request):
 
     def record_response(self, node: _Node, response: _Response) -> None:
         answers, name, holders, has_budget = response.answers(self.route, len(self.pending))
+        self._has_response = True
         if not has_budget and self._has_sent_auto_id():
             node.omits_auto_ids_until = time.monotonic() + _OMIT_AUTO_IDS_SECONDS
         if name:
@@ -143,6 +180,7 @@ class _Batch(_Request):
     def record_failure(self, node: _Node, error: Exception) -> None:
         cause = error.cause if isinstance(error, _StaleConnection) else error
         self._has_timed_out = isinstance(cause, (socket.timeout, TimeoutError))
+        self._is_refused = isinstance(error, _Unreachable)
         if isinstance(error, _Unsupported):
             node.lacks_tickets_until = time.monotonic() + _NO_ROUTE_SECONDS
             self._lacks_route = True

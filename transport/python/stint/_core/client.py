@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import socket
 import threading
 import time
 import uuid
@@ -56,6 +55,7 @@ class Client:
         self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context, instances, tls)
         self._tls = tls
         self._pools = {node: _Pool(node, tls) for node in self._cluster.nodes}
+        self._dns_version = 0  # of the pools
         self._probes: dict[_Node, threading.Thread] = {}
         self._polls: dict[_Node, threading.Thread] = {}
         self._starting_poll = threading.Lock()
@@ -158,11 +158,13 @@ class Client:
         return batch.decisions[0]
 
     def _send(self, batch: _Batch) -> None:
-        if self._cluster.dns.names:
-            self._follow_names(batch)
-        for node, seconds in batch.attempts():
-            on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
-            self._attempt(batch, node, seconds, on_late)
+        self._follow_names()
+        while True:
+            for node, seconds in batch.attempts():
+                on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
+                self._attempt(batch, node, seconds, on_late)
+            if not batch.start_lookup() or not self._await_addresses(batch):
+                break
         if self._cluster.holders.take_identification() and len(self._cluster.nodes) > 1:
             for node in self._cluster.nodes:
                 self._start_peek(_Peek(self._cluster), node)
@@ -172,24 +174,22 @@ class Client:
                 with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
                     probe.start()
 
-    def _follow_names(self, batch: _Batch) -> None:
-        dns = self._cluster.dns
-        if dns.take_lookup(self._cluster.timeout):
-            try:
-                threading.Thread(target=self._look_up, name="stint-dns", daemon=True).start()
-            except RuntimeError:  # the interpreter is shutting down
-                dns.record_lookup({})
-        if seconds := dns.seconds_to_wait():
-            began = time.monotonic()
-            dns.ended.wait(seconds)
-            batch.time_left -= min(time.monotonic() - began, seconds)
+    def _await_addresses(self, batch: _Batch) -> bool:
+        ended = threading.Event()
+        with self._cluster.dns.listening(ended.set):
+            while batch.awaits_lookup():
+                began = time.monotonic()
+                ended.wait(batch.time_left)
+                ended.clear()
+                batch.time_left -= time.monotonic() - began
+        return batch.has_new_addresses()
 
-    def _look_up(self) -> None:
-        results = {}
-        for node in self._cluster.dns.names:
-            with contextlib.suppress(Exception):  # tools that block the network raise errors of their own
-                results[node] = socket.getaddrinfo(node.host, node.port, 0, socket.SOCK_STREAM)
-        self._cluster.dns.record_lookup(results)
+    def _follow_names(self) -> None:
+        dns = self._cluster.dns
+        dns.refresh()
+        if self._dns_version == dns.version:
+            return
+        self._dns_version = dns.version
         for gone in set(self._pools).difference(self._cluster.nodes):
             self._pools.pop(gone, None)
             self._probes.pop(gone, None)
@@ -211,6 +211,7 @@ class Client:
     def _probe(self, node: _Node) -> None:
         """Finds out when a node responds again, so that no caller has to."""
         while self._cluster.needs_probe(node):
+            self._follow_names()
             self._attempt(_Probe(self._cluster), node, self._cluster.timeout)
             if node.failures:
                 time.sleep(_PROBE_PAUSE)

@@ -1,13 +1,15 @@
-"""Replaces each listed DNS name by the nodes at its addresses. It does no I/O."""
+"""Follows the addresses of each listed DNS name."""
 
 from __future__ import annotations
 
-import ipaddress
+import contextlib
 import math
+import os
 import random
+import socket
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from stint._core.node import _Node
@@ -15,59 +17,119 @@ from stint._core.node import _Node
 _MAX_NODES = 255  # a position must fit into a byte
 _LOOKUP_PAUSE = 5
 _URGENT_LOOKUP_PAUSE = 1  # while a node fails, because its replacement may have another address
-_LOOKUP_VALID_SECONDS = 30  # after that, an address may belong to something else
+_LOOKUP_LOST_SECONDS = 30  # a lookup that takes longer is replaced
+
+
+class _Name:
+    """A listed name and its latest lookup."""
+
+    def __init__(self, listed: _Node) -> None:
+        self.listed = listed
+        self.nodes = [listed]  # those that stand for it
+        self.started = -math.inf
+        self.running_in = 0  # the ID of a process, because a fork does not take the thread along
+
+    def is_running(self, within: float) -> bool:
+        return self.running_in == os.getpid() and time.monotonic() < self.started + within
+
+    def set_running(self, is_running: bool) -> None:
+        self.running_in = os.getpid() if is_running else 0
+        for node in self.nodes:
+            node.is_resolving = is_running
 
 
 class _DNSNames:
-    """A name with several addresses stands for the list of them. Calls start the lookups, and wait only if there is no valid one.
+    """A client connects to the addresses that it last resolved. A lookup that fails changes nothing.
 
-    A name with one address in each family stays one node, and is connected to by name. A lookup that fails changes nothing.
+    A name with several addresses stands for a node at each. One with a single address in each family stays one node.
+    Calls start the lookups. Those run in threads, also for the asyncio client, whose event loop may end first.
     """
 
     def __init__(self, nodes: list[_Node]) -> None:
-        self.names = [node for node in nodes if not _is_ip_address(node.host)]
+        self.names = {node: _Name(node) for node in nodes if not node.ips}
         # The nodes by position, from 1. Threads read it, so it is replaced and never changed.
         self.positions: dict[int, _Node] = dict(enumerate(nodes[:_MAX_NODES], 1))
-        self.ended = threading.Event()  # of the latest lookup
+        self.version = 0  # rises when an address changes
         self._nodes = nodes  # the client's list, which a lookup changes in place
         self._listed = list(nodes)
-        self._found: dict[_Node, list[_Node]] = {}  # the nodes that stand for a name
-        self._started = -math.inf  # the latest lookup
-        self._awaited_until = -math.inf
+        self._listeners: set[Callable[[], object]] = set()
+        self._lock, self._pid = threading.Lock(), os.getpid()
 
-    def take_lookup(self, timeout: float) -> bool:
-        """Reports whether to resolve the names now."""
-        now = time.monotonic()
-        age = now - self._started
-        if 0 <= age < _URGENT_LOOKUP_PAUSE:
+    def refresh(self) -> None:
+        """Starts the lookups that are due."""
+        if self.names:
+            pause = _URGENT_LOOKUP_PAUSE if any(node.failures for node in self._nodes) else _LOOKUP_PAUSE
+            self.look_up(time.monotonic() - pause)
+
+    def look_up(self, unless_since: float) -> None:
+        """Starts a lookup of each name, unless one runs or has started since then."""
+        def is_due(name: _Name) -> bool:
+            return not unless_since <= name.started <= time.monotonic() and not name.is_running(_LOOKUP_LOST_SECONDS)
+
+        for name in filter(is_due, self.names.values()):
+            if self._pid != os.getpid():  # a thread of the parent may have held the lock
+                self._lock, self._pid = threading.Lock(), os.getpid()
+            with self._lock:
+                if not is_due(name):
+                    continue
+                name.started = time.monotonic()
+                name.set_running(True)
+            try:
+                threading.Thread(target=self._resolve, args=(name,), name="stint-dns", daemon=True).start()
+            except RuntimeError:  # the interpreter is shutting down
+                self._resolve(name)
+
+    def is_running(self, within: float) -> bool:
+        """Reports whether a lookup runs that is at most so many seconds old."""
+        return any(name.is_running(within) for name in self.names.values())
+
+    @contextlib.contextmanager
+    def listening(self, on_lookup: Callable[[], object]) -> Iterator[None]:
+        """Calls a function after each lookup, from its thread."""
+        self._listeners.add(on_lookup)
+        try:
+            yield
+        finally:
+            self._listeners.discard(on_lookup)
+
+    def _resolve(self, name: _Name) -> None:
+        result: Sequence[tuple[Any, ...]] = ()
+        try:
+            result = socket.getaddrinfo(name.listed.host, name.listed.port, 0, socket.SOCK_STREAM)
+        except Exception as error:  # tools that block the network raise errors of their own
+            if not name.nodes[0].ips:
+                name.listed.fail(error)
+        with self._lock:
+            if result and self._update(name, *_spread(result)):
+                self._replace_nodes()
+                self.version += 1
+            name.set_running(False)
+        for listener in self._listeners.copy():
+            with contextlib.suppress(RuntimeError):  # its event loop is closed
+                listener()
+
+    def _update(self, name: _Name, ips: list[str], has_several: bool) -> bool:
+        """Returns whether an address has changed. The nodes that stay keep their order."""
+        listed, before = name.listed, name.nodes
+        if {ip for node in before for ip in node.ips} == set(ips):
             return False
-        if 0 <= age < _LOOKUP_VALID_SECONDS:  # after that, even one that never ends is replaced, as after a fork
-            if not self.ended.is_set() or (age < _LOOKUP_PAUSE and not any(node.failures for node in self._nodes)):
-                return False
-        elif self._found or age == math.inf:
-            self._awaited_until = now + timeout / 2
-        self.ended.clear()
-        self._started = now
+        if before == [listed] and not has_several:
+            listed.ips = tuple(ips)
+            listed.recover()  # its failures were those of other addresses
+            return True
+        kept = {node.ips[0]: node for node in before if node is not listed and node.ips[0] in ips}
+        name.nodes = [*kept.values(), *(listed.at(ip) for ip in ips if ip not in kept)]
+        for gone in set(before).difference(name.nodes):
+            gone.ips = ()
         return True
 
-    def seconds_to_wait(self) -> float:
-        """Returns how long a call should wait for the lookup that runs."""
-        return 0.0 if self.ended.is_set() else max(self._awaited_until - time.monotonic(), 0.0)
-
-    def record_lookup(self, results: Mapping[_Node, Sequence[tuple[Any, ...]]]) -> None:
-        """Takes what getaddrinfo has returned for each name. The nodes that stay keep their order and their positions."""
-        for listed, result in results.items():
-            ips, has_several = _spread(result)
-            if ips and (has_several or listed in self._found):
-                kept = {node.connect_to: node for node in self._found.get(listed, ()) if node.connect_to in ips}
-                self._found[listed] = [*kept.values(), *(listed.at(ip) for ip in ips if ip not in kept)]
-        nodes = [node for listed in self._listed for node in self._found.get(listed, [listed])]
+    def _replace_nodes(self) -> None:
+        """The nodes that stay keep their positions."""
+        nodes = [node for listed in self._listed for node in (self.names[listed].nodes if listed in self.names else [listed])]
         positions = {at: node for at, node in self.positions.items() if node in nodes}
         vacant = [at for at in range(1, _MAX_NODES + 1) if at not in positions]
         positions.update(zip(vacant, [node for node in nodes if node not in self._nodes]))
         self._nodes[:], self.positions = nodes, positions
-        self._awaited_until = -math.inf
-        self.ended.set()
 
 
 def _spread(result: Sequence[tuple[Any, ...]]) -> tuple[list[str], bool]:
@@ -77,11 +139,3 @@ def _spread(result: Sequence[tuple[Any, ...]]) -> tuple[list[str], bool]:
         by_family.setdefault(family, set()).add(address[0])
     ips = [ip for family in by_family.values() for ip in random.sample(list(family), len(family))]
     return ips, len(ips) > len(by_family)
-
-
-def _is_ip_address(host: str) -> bool:
-    try:
-        ipaddress.ip_address(host)
-    except ValueError:
-        return False
-    return True

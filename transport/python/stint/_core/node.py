@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import ipaddress
 import re
 import time
 from urllib.parse import urlsplit
@@ -18,7 +19,10 @@ class _Node:
 
     def __init__(self, address: str, ip: str = "") -> None:
         self.host, self.port, self.https = _split_address(address)
-        self.connect_to = ip or self.host  # TLS and the Host header always have the host
+        # What to connect to, in order. TLS and the Host header always have the host. It is empty until a name is resolved,
+        # and once the node has left its name.
+        self.ips: tuple[str, ...] = (ip or self.host,) if ip or _is_ip_address(self.host) else ()
+        self.is_resolving = False  # a lookup runs, so the addresses may be about to change
         self.address = re.sub(r"[^/]*@|[?#].*", "", address)  # for messages, so it has no credentials
         if ip:
             self.address += f" at {ip}"
@@ -60,3 +64,11 @@ def _split_address(address: str) -> tuple[str, int, bool]:
         if url.scheme in ("http", "https") and url.hostname and url.port:
             return url.hostname, url.port, url.scheme == "https"
     raise ValueError("invalid node address: use HOST:PORT, or https://HOST:PORT for TLS")
+
+
+def _is_ip_address(host: str) -> bool:
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return True

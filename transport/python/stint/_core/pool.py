@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from stint._core.parser import _ResponseParser
 from stint._core.request import _Request, _RequestWriter
-from stint._core.response import _NothingSpent, _Response, _StaleConnection
+from stint._core.response import _Response, _StaleConnection, _Unreachable
 
 if TYPE_CHECKING:
     from stint._core.node import _Node
@@ -78,7 +78,7 @@ class _Pool:
         """It does not use http.client, which tools such as VCR.py replace with classes that have no socket."""
         try:
             with contextlib.ExitStack() as on_failure:
-                sock = on_failure.enter_context(socket.create_connection((self.node.connect_to, self.node.port), seconds))
+                sock = on_failure.enter_context(self._open(seconds))
                 with contextlib.suppress(OSError):  # some sandboxes lack it
                     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 if self.node.https:
@@ -86,8 +86,28 @@ class _Pool:
                     sock = tls.wrap_socket(sock, server_hostname=self.node.host)
                 on_failure.pop_all()
         except OSError as error:
-            raise _NothingSpent(str(error)) from error
+            raise _Unreachable(str(error)) from error
         return sock
+
+    def _open(self, seconds: float) -> socket.socket:
+        """Divides the time among the node's addresses.
+
+        A lookup cannot interrupt a connect to an address that is gone. So while one runs, each address gets two shorter tries.
+        """
+        deadline = time.monotonic() + seconds
+        tries = (2 if self.node.is_resolving else 1) * self.node.ips
+        failure = OSError("the name has no address")
+        for n, ip in enumerate(tries):
+            if ip not in self.node.ips:
+                continue
+            try:
+                sock = socket.create_connection((ip, self.node.port), _seconds_until(deadline) / (len(tries) - n))
+            except OSError as error:
+                failure = error
+                continue
+            sock.settimeout(max(_seconds_until(deadline), seconds / 2))  # for TLS; this thread may have been the slow one
+            return sock
+        raise failure
 
     def close_idle(self) -> None:
         with contextlib.suppress(IndexError):  # another thread may take the last one
@@ -97,6 +117,10 @@ class _Pool:
     def __del__(self) -> None:
         for connection, _, _ in self.idle:
             connection.close()
+
+
+def _seconds_until(deadline: float) -> float:
+    return max(deadline - time.monotonic(), 0.001)  # with 0, a socket would not block
 
 
 def _discard_unsent(sock: socket.socket) -> None:

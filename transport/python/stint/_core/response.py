@@ -19,6 +19,10 @@ class _NothingSpent(OSError):
     """A failure after which the node has certainly not counted the checks."""
 
 
+class _Unreachable(_NothingSpent):
+    """No connection could be opened."""
+
+
 class _Busy(_NothingSpent):
     """The node is healthy, but has no memory for a call of this size."""
 

@@ -1,6 +1,5 @@
 // Serves a limiter of 5/1h for each kind and URL in a request's query. It responds with 500 or 503 if no node has decided.
 
-import dns from "node:dns"
 import { readFileSync } from "node:fs"
 import { createRequire } from "node:module"
 import process from "node:process"
@@ -9,20 +8,13 @@ import express from "express"
 import { Client } from "stint-limiter"
 import { rateLimit } from "stint-limiter/express"
 import { StintStore } from "stint-limiter/express-rate-limit"
+import "./pods-dns.mjs"
 
 const require = createRequire(import.meta.url)
 const keyOf = (req) => req.query.key
 const withStore = (client) => ({
   store: new StintStore(client, { prefix: "store" }), windowMs: 3_600_000, keyGenerator: keyOf, skipFailedRequests: true,
 })
-
-// The test writes the addresses of such a name into a file.
-const { lookup } = dns
-dns.lookup = (name, options, done) => {
-  if (!name.endsWith(".pods.test")) return lookup(name, options, done)
-  const all = readFileSync(name, "utf8").split(" ").map((address) => ({ address, family: 4 }))
-  setImmediate(() => (options.all ? done(null, all) : done(null, all[0].address, 4)))
-}
 
 // Denials end from a callback that all requests share, so without their async context.
 const denied = []

@@ -4,8 +4,6 @@ import asyncio
 import functools
 import logging
 import os
-import pathlib
-import socket
 import ssl
 import threading
 import time
@@ -15,6 +13,7 @@ import flask
 import flask_limiter
 import limits.aio.strategies
 import limits.storage
+import pods_dns
 import stint
 import stint.aio
 import stint.asgi
@@ -23,15 +22,7 @@ from stint.wsgi import RateLimitMiddleware
 from werkzeug import Request, Response, run_simple
 
 TLS = ssl.create_default_context(cafile=os.environ["TLS_CA"])
-
-
-def getaddrinfo(host, *args, original=socket.getaddrinfo, **kwargs):
-    """The test writes the addresses of its names into files."""
-    hosts = pathlib.Path(host).read_text().split() if str(host).endswith(".pods.test") else [host]
-    return [entry for one in hosts for entry in original(one, *args, **kwargs)]
-
-
-socket.getaddrinfo = getaddrinfo
+pods_dns.install()
 
 
 @Request.application
@@ -107,6 +98,11 @@ def async_client(url, **options):
     return on_event_loop(check)
 
 
+def loop_per_call(url, **options):
+    client = stint.aio.Client(url, **options)
+    return Request.application(lambda request: response_to(asyncio.run(client.allow(request.args["key"], "5/1h"))))
+
+
 def blocking_storage(url, tls, **_):
     app = flask.Flask(__name__)
     app.get("/")(lambda: respond)
@@ -127,6 +123,7 @@ def async_storage(url, tls, **_):
 KINDS = {
     "client": blocking_client,
     "asyncio": async_client,
+    "asyncio.run": loop_per_call,
     "attributes": by_attributes,
     "limits": wsgi_middleware(limits="5/1h", name="limits", key=key_of),
     "policy": wsgi_middleware(attributes=lambda environ: {"user": key_of(environ)}),
