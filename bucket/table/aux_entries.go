@@ -219,6 +219,11 @@ func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, evs
 		return
 	}
 	p.table.release(reserved - 1)
+	if wantsExpendableRecord(job, reqs) {
+		p.setExpendable(true)
+		p.writeJobRecord(now, job.ID, jobExpendable)
+		return
+	}
 	p.writeJobRecord(now, job.ID, jobCounted)
 }
 

@@ -17,9 +17,11 @@ type jobRecord struct{ *entry }
 type jobState uint64
 
 const (
-	jobCounted jobState = 1       // the job has spent something
-	jobEnded   jobState = 1 << 16 // a settlement arrived and found nothing to settle
-	jobSettled jobState = 1 << 32 // the cost of the job is known
+	jobCounted jobState = 1 // the job has spent something
+	// jobExpendable is jobCounted in a record that may be dropped (evict_expendable.go). It lies above a jobTag.
+	jobExpendable jobState = 1 << 13
+	jobEnded      jobState = 1 << 16 // a settlement arrived and found nothing to settle
+	jobSettled    jobState = 1 << 32 // the cost of the job is known
 )
 
 // A jobTag stands for the check that wrote a job record (DoCheck). 0 is none. It shares the value with the state, and

@@ -13,7 +13,7 @@ import (
 // attempts, else an end record, else the first to expire among those that are not denying. A denying
 // entry is never evicted. So a flood of new keys can reset a caller that is within its limit
 // (Stats.Evicted), but never admits one that was denied. The job records of a busy key go before all
-// of those (evict_crowded.go).
+// of those (evict_crowded.go), and those of automatic IDs first of all (evict_expendable.go).
 //
 // The search starts in the partition of the new entry and continues through the others. It uses
 // TryLock on those, because two checks that search each other's partitions would otherwise
@@ -73,7 +73,7 @@ func (p *Partition) reserveEvicting(now bucket.Instant, reqs []LimitRequest, k i
 		if p.table.reserve(k) {
 			return true
 		}
-		if p.table.evictFromCrowded(now, p) {
+		if p.table.freeCapacity(k, p) || p.table.evictFromCrowded(now, p) {
 			continue
 		}
 		if n, _ := p.evict(now, reqs); n == 0 && p.table.evictElsewhere(now, p) == 0 {
@@ -266,7 +266,7 @@ func (v *eviction) isRequested(e *entry) bool {
 func (p *Partition) EvictFor(now bucket.Instant, k int, first func(partition int) bool) (dropped int) {
 	now = clamp(now)
 	t := p.table
-	if t.nothingToEvict(now) {
+	if t.freeCapacity(k, nil) || t.nothingToEvict(now) {
 		return 0
 	}
 	missing := func() bool { return t.entries.Load()+int64(k) > t.maxEntries.Load() }

@@ -24,6 +24,7 @@ func (p *Partition) expire(now bucket.Instant) int {
 
 func (p *Partition) expireLocked(now bucket.Instant) int {
 	dropped := 0
+	p.setExpendable(false) // expireIn lists it again
 	for gen := range p.generations {
 		dropped += p.expireIn(gen, now)
 	}
@@ -40,13 +41,18 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 
 // expireIn keeps expired entries whose last change has not been replicated yet.
 func (p *Partition) expireIn(gen *generation, now bucket.Instant) int {
+	hasExpendable := false
 	dropped := gen.removeIf(func(e *entry) bool {
 		if isSpare(e) && p.isObsolete(now, gen, e) {
 			e.Expire(now)
 			p.recordChange(e)
 		}
+		hasExpendable = hasExpendable || isExpendable(e)
 		return p.expired(e, now) && !p.hasUnsentChange(e, now)
 	})
+	if hasExpendable {
+		p.setExpendable(true)
+	}
 	p.shrink(&gen.entryTable, 1)
 	return dropped
 }
@@ -71,6 +77,7 @@ func (t *Table) MaxEntries() int { return int(t.maxEntries.Load()) }
 // dropped.
 func (t *Table) Trim(now bucket.Instant, n int) (dropped int) {
 	now = clamp(now)
+	t.freeCapacity(0, nil)
 	for range min(n, len(t.partitions)) {
 		entries, capacity := t.entries.Load(), t.maxEntries.Load()
 		if entries <= capacity {

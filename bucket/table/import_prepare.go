@@ -207,6 +207,9 @@ func (pr *Prepared) markUsed(p *Partition) bool {
 // under pr's reservation.
 func (p *Partition) finishPrepared(pr *Prepared, added int) {
 	p.mayHavePauses = p.mayHavePauses || (added > 0 && pr.full && pr.hasPause()) // applyEntry notes those of changes
+	if pr.hasExpendable() {
+		p.setExpendable(true)
+	}
 	d := added - pr.reserved
 	p.preparedCount--
 	freed := p.freedWhilePrepared
@@ -258,6 +261,13 @@ func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) 
 		pr.reserved, _ = p.capacityFor(pr)
 		if pr.reserved == 0 || t.reserve(pr.reserved) {
 			return true
+		}
+		if pr.hasExpendable() {
+			pr.skipExpendable()
+			continue
+		}
+		if t.freeCapacity(pr.reserved, p) {
+			continue
 		}
 		if !whatFits {
 			return false

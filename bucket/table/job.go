@@ -131,6 +131,9 @@ func (p *Partition) spendOnce(now bucket.Instant, reqs []LimitRequest, job Job, 
 			return
 		}
 	}
+	if hits > 0 && wantsExpendableRecord(job, reqs) && !p.table.freeCapacity(len(reqs)+1, p) {
+		job = Job{}
+	}
 	if hits >= 0 {
 		p.decide(now, reqs, job, uint64(hits), out, p.evaluations(len(reqs)))
 		return

@@ -32,7 +32,8 @@ type Table struct {
 	historyLayers atomic.Int64 // the capacity of all histories; see maxHistoryLayers
 	peerLead      atomic.Int64 // in µs; see ObservePeerClock
 
-	changed []atomic.Uint64 // a bit for each partition: see TakeChanged
+	changed    []atomic.Uint64 // a bit for each partition: see TakeChanged
+	expendable []atomic.Uint64 // likewise: see freeCapacity
 
 	// expireCursor counts the partitions that Expire has visited, so the next call resumes there.
 	expireCursor atomic.Uint64
@@ -70,6 +71,7 @@ func NewTable(c Config) *Table {
 	}
 	t := &Table{partitions: make([]Partition, max(1, c.Partitions)), wakeRemote: c.WakeRemote}
 	t.changed = make([]atomic.Uint64, (len(t.partitions)+63)/64)
+	t.expendable = make([]atomic.Uint64, len(t.changed))
 	t.SetMaxEntries(c.MaxEntries)
 	for i := range t.partitions {
 		t.partitions[i].table = t

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/work"
 	"github.com/stint-limiter/stint/transport/private/resend"
@@ -36,7 +37,7 @@ func (c *call) countOnce(checks []transport.Check, id bucket.JobID) {
 		// A distinct value counts once anyway, and with an ID only the same job could refund it.
 		mayCountTwice := k.Op == bucket.Ask && k.Hits > 0 && k.Value == 0
 		if mayCountTwice && (c.isResent || resend.BudgetOf(&c.door.budgetField).Take(k.Key, c.receivedAt)) {
-			k.Op, k.Job = bucket.Once, work.DeriveJob(id, i)
+			k.Op, k.Job, k.Refundable = bucket.Once, work.DeriveJob(id, i), table.ExpendableRecord
 		}
 	}
 }

@@ -13,7 +13,7 @@ const (
 	MaxPerKeyAndSecond = 16
 )
 
-// A Budget chooses the automatic IDs that a node uses. A check with an ID goes to its holder, and takes an entry of
+// A Budget chooses the automatic IDs that a node uses. A check with an ID goes to its holder, and takes a free entry of
 // the table for a minute. So the budget leaves a hot key to its leases, and bounds those entries. For example, of 5,000
 // checks that one key gets in a second, 16 keep their IDs.
 //
