@@ -10,7 +10,7 @@ import (
 )
 
 // Fast path for parsing. Nearly all MessagePack checks are a map of key, limits and optionally
-// hits, in their short encodings. This file parses those without an interface call per value, and
+// hits and an automatic ID, in their short encodings. This file parses those without an interface call per value, and
 // leaves everything else, valid or not, to parse.go. It therefore rejects nothing and has no rules
 // of its own. FuzzQuick compares the two parsers. It cuts BenchmarkCheck/msgpack/100 from 10 µs to
 // 5 µs.
@@ -21,12 +21,12 @@ const maxMemo = 64
 // readCheckFast reads the next check. If it cannot, it returns false and consumes nothing.
 func (c *call) readCheckFast(s *msgpackSource) bool {
 	b := s.B
-	if len(b) == 0 || b[0] < 0x82 || b[0] > 0x83 { // a map of two or three
+	if len(b) == 0 || b[0] < 0x82 || b[0] > 0x84 { // a map of two to four
 		return false
 	}
 	fields := b[0] - 0x80
 	b = b[1:]
-	var key []byte
+	var key, id []byte
 	var limits []transport.Limit
 	hits, counted := int64(1), false
 	for ; fields > 0; fields-- {
@@ -53,17 +53,26 @@ func (c *call) readCheckFast(s *msgpackSource) bool {
 				return false
 			}
 			b = wide.B
+		case id == nil && len(b) > 3 && string(b[:3]) == "\xa2id":
+			id, b = readStringFast(b[3:])
+			if !isAutomatic(id) || !utf8.Valid(id) || transport.ValidID(id) != nil {
+				return false
+			}
 		default:
 			return false
 		}
 	}
-	if key == nil || limits == nil {
+	if key == nil || limits == nil || (id != nil && (hits <= 0 || c.isAbandoned())) {
 		return false
 	}
 	s.B = b
-	c.items = append(c.items, item{first: len(c.round.Checks), n: 1})
+	c.items = append(c.items, item{first: len(c.round.Checks), n: 1, hasAutoID: id != nil})
 	c.round.Checks = append(c.round.Checks, transport.Check{Key: key, Limits: limits, Hits: hits})
 	c.attributeToRule(&c.round.Checks[len(c.round.Checks)-1], &statedRule{})
+	if id != nil {
+		c.hasAutoID = true
+		c.countOnce(c.round.Checks[len(c.round.Checks)-1:], bucket.NewJobID(id))
+	}
 	return true
 }
 

@@ -29,6 +29,7 @@ type parseResult struct {
 func readWhole(d *Door, body []byte, quick bool) parseResult {
 	c := d.acquire(time.Now())
 	defer c.release()
+	c.isResent = true // otherwise the budget for IDs could run out between two calls
 	c.policies = d.gate.Policies()
 	c.mp.reset(bytes.Clone(body))
 	var s source = &c.mp
@@ -81,6 +82,11 @@ var quickSeeds = []struct {
 	quick bool
 }{
 	{plainQuick, true},
+	{"\x84\xa3key\xa1k\xa6limits\x91\xa42/1m\xa4hits\x02\xa2id\xa7(auto)1", true},
+	{"\x83\xa2id\xa7(auto)1\xa3key\xa1k\xa6limits\x91\xa42/1m", true},
+	{"\x84\xa3key\xa1k\xa6limits\x91\xa42/1m\xa4hits\xff\xa2id\xa7(auto)1", false},
+	{"\x83\xa3key\xa1k\xa6limits\x91\xa42/1m\xa2id\xa7(auto)\xff", false},
+	{"\x83\xa3key\xa1k\xa6limits\x91\xa42/1m\xa2id\xa3job", false},
 	{"\x82\xa3key\xa1k\xa6limits\x91\xa42/1m", true},
 	{"\x82\xa6limits\x91\xa42/1m\xa3key\xa1k", true},
 	{"\x83\xa4hits\x01\xa6limits\x92\xa42/1m\xa43/1h\xa3key\xa1k", true},
