@@ -143,7 +143,7 @@ const MAX_PAUSE = 3_600_000
 const MAX_CHECK_ATTRIBUTES = 64 // that a node accepts
 
 /** @typedef {string | number | bigint | boolean | { toString(): string }} Value anything that is sent as text */
-/** @typedef {Record<string, Value | null | undefined>} Attributes */
+/** @typedef {Record<string, any>} Attributes each is a Value, null or undefined; only `any` also admits an interface */
 
 /**
  * @typedef {object} CheckFields the optional fields of a check by key
@@ -626,7 +626,7 @@ const MAX_NODES = 255 // a position must fit into a byte
 const LOOKUP_PAUSE = 5000
 const URGENT_LOOKUP_PAUSE = 1000 // while a node fails, because its replacement may have another address
 
-/** @typedef {{ nodes: Node[], startedAt: number, isRunning: boolean }} Name the nodes that stand for one, and its latest lookup */
+/** @typedef {{ nodes: Node[], startedAt: number, isRunning: boolean }} Name its nodes, and its latest lookup */
 
 /**
  * A client connects to the addresses that it last resolved. Calls start the lookups, and one that fails changes nothing.
@@ -2591,11 +2591,13 @@ class Connection {
 
 const ADDRESS_STARTS = new Map([["stint", ""], ["http", ""], ["stints", "https://"], ["https", "https://"], ["memory", ""]])
 const HOST_AND_PORT = /^(?:\[[^\]]+\]|[^\s:#[\]]+):(\d{1,5})$/
+const ONLY_HOST = /^(?:\[[^\]]+\]|[\w.-]+)$/
+const DEFAULT_PORT = 7070 // only with our own schemes, because http:// implies another
 const NO_NODE = "list at least one node, such as 10.0.0.1:7070"
 
 /**
  * Throws a TypeError. One table of cases tests all clients.
- * @param {string | string[] | undefined} given
+ * @param {string | readonly string[] | undefined} given
  * @returns {Target}
  */
 function targetOf(given) {
@@ -2639,6 +2641,7 @@ function parseURL(url) {
     return { addresses: [], isMemory: true, ...options }
   }
   const hosts = location.split(",").map((host) => host.trim().replace(`${scheme}://`, "")).filter(Boolean)
+    .map((host) => (/^stints?$/i.test(parts[1] ?? "") && ONLY_HOST.test(host) ? `${host}:${DEFAULT_PORT}` : host))
   if (hosts.length === 0) throw badURL(NO_NODE)
   for (const [at, host] of hosts.entries()) {
     if (host.includes("/")) throw badURL("it has one scheme and no path")
@@ -2827,8 +2830,8 @@ export class Client {
   #settling = 0 // the number of settlements being retried
 
   /**
-   * @param {string | string[] | undefined} addresses a URL such as stint://10.0.0.1:7070,10.0.0.2:7070 or memory://, or a list
-   *   of HOST:PORT and https://HOST:PORT. It throws for undefined, as from a missing environment variable.
+   * @param {string | readonly string[] | undefined} addresses a URL such as stint://10.0.0.1:7070,10.0.0.2:7070 or memory://,
+   *   or a list of HOST:PORT and https://HOST:PORT. It throws for undefined, as from a missing environment variable.
    * @param {object} options they take precedence over those in the URL
    * @param {string} [options.token] the token to send, if the nodes require one
    * @param {number} [options.timeout] the total time for a request in milliseconds, including failover; by default, 1000
@@ -2860,7 +2863,7 @@ export class Client {
   /**
    * Spends hits under all limits or none. Other options are sent as fields of the check.
    * @param {Value} key
-   * @param {string | string[]} limits
+   * @param {string | readonly string[]} limits
    * @param {CheckFields & Waiting} options
    */
   allow(key, limits, { wait, signal, ...more } = {}) {
@@ -2880,7 +2883,7 @@ export class Client {
    * Starts a job by reserving hits, or a slot under a limit such as "20 concurrent max=5m".
    * Throws Denied if the limits do not allow it within `wait` ms. Other options are sent as fields of the check.
    * @param {Value} key
-   * @param {string | string[]} limits
+   * @param {string | readonly string[]} limits
    * @param {Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting} options
    */
   async acquire(key, limits, { hits, wait, signal, id = randomUUID(), ...more } = {}) {

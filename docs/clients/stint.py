@@ -64,8 +64,19 @@ _ZERO_FIELDS: dict[str, Any] = dict(
 class Decision(dict[str, Any]):
     """The result of one check: a dict with the API's response fields. It is truthy if the check is allowed.
 
-    Every field is present. If no limit applied, for example because no node responded, the numbers are 0.
+    Every field is present, and can also be read as an attribute. If no limit applied, for example because no node
+    responded, the numbers are 0.
     """
+
+    allowed: bool
+    limit: int
+    remaining: int
+    reset_ms: int
+    retry_ms: int
+    by: str
+    rule: str
+    via: str
+    error: str
 
     _node: _Node | None = None  # the node that issued its ticket, or gave it a place in a queue
     _unanswered: Literal["", "failure", "timeout"] = ""  # why no node has the check in its usage
@@ -73,6 +84,12 @@ class Decision(dict[str, Any]):
     def __init__(self, fields: Mapping[str, Any] | Iterable[tuple[str, Any]] = (), **more: Any) -> None:
         super().__init__(_ZERO_FIELDS, shadow=[], headers={})
         self.update(fields, **more)
+
+    if not TYPE_CHECKING:  # a type checker would accept any misspelled name
+        def __getattr__(self, name: str) -> Any:
+            if name not in self:
+                raise AttributeError(f"a decision has no field {name!r}")
+            return self[name]
 
     def __bool__(self) -> bool:
         return bool(self["allowed"])
@@ -1922,6 +1939,8 @@ class _OutageReport(_Request):
 
 _ADDRESS_STARTS = {"stint": "", "http": "", "stints": "https://", "https": "https://", "memory": ""}
 _HOST_AND_PORT = re.compile(r"(?:\[[^\]]+\]|[^\s:#\[\]]+):([0-9]{1,5})")
+_ONLY_HOST = re.compile(r"\[[^\]]+\]|[A-Za-z0-9_.-]+")
+_DEFAULT_PORT = 7070  # only with our own schemes, because http:// implies another
 _NO_NODE = "list at least one node, such as 10.0.0.1:7070"
 
 
@@ -1970,13 +1989,16 @@ def _parse_url(url: str) -> _Target:
     token = unquote(credentials.removeprefix(":"))  # a URL for Redis has the colon
     if not re.fullmatch(r"[ -~]*", token):
         raise _bad_url("its token must be printable ASCII")
-    return target._replace(addresses=_addresses_in(scheme, location), token=token)
+    has_default_port = url.lower().startswith(("stint://", "stints://"))
+    return target._replace(addresses=_addresses_in(scheme, location, has_default_port), token=token)
 
 
-def _addresses_in(scheme: str, location: str) -> tuple[str, ...]:
+def _addresses_in(scheme: str, location: str, has_default_port: bool) -> tuple[str, ...]:
     hosts = [host.strip().removeprefix(f"{scheme}://") for host in location.split(",") if host.strip()]
     if not hosts:
         raise _bad_url(_NO_NODE)
+    if has_default_port:
+        hosts = [f"{host}:{_DEFAULT_PORT}" if _ONLY_HOST.fullmatch(host) else host for host in hosts]
     for number, host in enumerate(hosts, 1):
         if "/" in host:
             raise _bad_url("it has one scheme and no path")

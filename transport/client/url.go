@@ -27,9 +27,13 @@ var (
 	// urlParts matches any text. Package url knows no list of hosts, and its errors quote the URL.
 	urlParts       = regexp.MustCompile(`(?s)^(?:([^:/]*)://)?(?:([^?]*)@)?([^?]*?)/?(?:\?(.*))?$`)
 	hostAndPort    = regexp.MustCompile(`^(?:\[[^\]]+\]|[^\s:#\[\]]+):(\d{1,5})$`)
+	onlyHost       = regexp.MustCompile(`^(?:\[[^\]]+\]|[\w.-]+)$`)
 	validKeyPrefix = regexp.MustCompile(`^[\w.:/-]{0,32}$`)
 	escapedByte    = regexp.MustCompile(`%[[:xdigit:]]{2}`)
 )
+
+// defaultPort applies only with our own schemes, because http:// implies another.
+const defaultPort = "7070"
 
 // applyURL fills the fields that the URL has, unless they are set.
 func (cfg *Config) applyURL() (target, error) {
@@ -76,7 +80,8 @@ func parseURL(text string) (t target, err error) {
 	if !isHeaderSafe(t.token) {
 		return t, errors.New("its token must be printable ASCII")
 	}
-	t.addrs, err = addressesIn(scheme, location)
+	hasDefaultPort := parts[1] != "" && strings.HasPrefix(scheme, "stint")
+	t.addrs, err = addressesIn(scheme, location, hasDefaultPort)
 	return t, err
 }
 
@@ -106,9 +111,12 @@ func (t *target) readQuery(query string) error {
 	return nil
 }
 
-func addressesIn(scheme, location string) (addrs []string, err error) {
+func addressesIn(scheme, location string, hasDefaultPort bool) (addrs []string, err error) {
 	for i, host := range strings.Split(location, ",") {
 		host = strings.TrimPrefix(strings.TrimSpace(host), scheme+"://")
+		if hasDefaultPort && onlyHost.MatchString(host) {
+			host += ":" + defaultPort
+		}
 		switch addr := addressStarts[scheme] + host; {
 		case host == "" || slices.Contains(addrs, addr):
 		case strings.Contains(host, "/"):

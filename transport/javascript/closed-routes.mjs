@@ -24,7 +24,8 @@ export function failsClosed(policies, incoming, supplied, callers, hasFallback) 
   const request = withSuppliedRoute(incoming, supplied)
   return policies.some((policy) => {
     const match = new Match(policy, request, new Conditions(policy.attributes, request, supplied, callers))
-    return !match.isCovered(policy.exempt) && policy.rules.some((rule) => !(hasFallback && rule.by_default) && match.applies(rule))
+    const rules = policy.rules.filter((rule) => !(hasFallback && rule.by_default))
+    return !match.isCovered(policy.exempt) && rules.some((rule) => match.applies(rule))
   })
 }
 

@@ -48,7 +48,8 @@ export class Conditions {
 
   /** @param {Condition} condition */
   #outcomes(condition) {
-    return this.#values(condition.attribute)?.map((value) => hasValue(condition, value) !== Boolean(condition.not)) ?? [true, false]
+    const values = this.#values(condition.attribute)
+    return values?.map((value) => hasValue(condition, value) !== Boolean(condition.not)) ?? [true, false]
   }
 
   /**

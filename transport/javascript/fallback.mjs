@@ -26,7 +26,7 @@ export class Fallback {
 
   /**
    * @param {Cluster} cluster
-   * @param {string | string[] | undefined} limits
+   * @param {string | readonly string[] | undefined} limits
    * @param {string | undefined} by
    * @param {boolean} hasAttributes
    */

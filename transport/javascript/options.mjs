@@ -6,7 +6,7 @@
 /**
  * @template R the framework's request
  * @typedef {object} Options
- * @property {string | string[]} [limits] one or more rates, such as "5/1m"; without it, the nodes' policies apply
+ * @property {string | readonly string[]} [limits] one or more rates, such as "5/1m"; without it, the nodes' policies apply
  * @property {(request: R) => MaybeValue | Promise<MaybeValue>} [key] returns who is counted under `limits`; by default, and
  *   for undefined, the client's address
  * @property {string} [name] limits with the same name count together; by default, each route counts alone
@@ -15,7 +15,7 @@
  * @property {string} [policy] the name of the policy to apply; by default, all of them
  * @property {(request: R) => MaybeAttributes | Promise<MaybeAttributes>} [attributes] supplies the policy with what only the
  *   application knows, such as the user
- * @property {string | string[]} [fallback] the limits that replace the policy while no node can decide
+ * @property {string | readonly string[]} [fallback] the limits that replace the policy while no node can decide
  * @property {string} [fallbackBy] the attribute by which they count; by default, the policy's key or the client's address
  */
 
@@ -23,6 +23,20 @@ const OF_LIMITS = ["limits", "key", "name", "skip"]
 const OF_POLICY = ["policy", "attributes", "fallback", "fallbackBy"]
 const EXAMPLE = 'as in rateLimit(client, { limits: "5/1m" })'
 const APPLIES_POLICIES = "It applies only the nodes' policies."
+
+/**
+ * Takes `limit` for `limits`, unless other options show that it may be a part of the program's whole configuration.
+ * @template {object} O
+ * @param {O} options
+ * @returns {O}
+ */
+export function withoutMisspelling(options) {
+  const { limit, ...others } = Object(options)
+  const isRate = [limit].flat().every((text) => typeof text === "string" && text.includes("/"))
+  if (!isRate || !Object.keys(others).every((name) => name !== "limits" && OF_LIMITS.includes(name))) return options
+  process.emitWarning(`rateLimit takes limit for limits: rename it, ${EXAMPLE}`, "Stint")
+  return { ...others, limits: limit }
+}
 
 /**
  * Says whether the middleware applies `limits` instead of the nodes' policies.

@@ -77,3 +77,31 @@ func TestJavaScriptGuideApplications(t *testing.T) {
 	}
 	expect("three handshakes of ann and one of bob", sockets, "101", "101", "429", "101")
 }
+
+// applicationTypes declares what the guide's examples leave to the application.
+const applicationTypes = `import "fastify"
+import "hono"
+type User = { id: string }
+declare global {
+  function ask(question: string): Promise<{ tokens: number }>
+  function runExport(options: { signal: AbortSignal }): Promise<void>
+  function checkPassword(login: unknown): Promise<User | undefined>
+  function findUser(authorization: string | undefined): Promise<User | undefined>
+  namespace Express {
+    interface Request { session: { userId?: string, regenerate(done: (error: unknown) => void): void } }
+  }
+}
+declare module "fastify" { interface FastifyRequest { user: User | null | undefined } }
+declare module "hono" { interface ContextVariableMap { user: User | undefined } }
+`
+
+// expectGuideToCompile checks the guide's whole programs as strict TypeScript.
+func (p *project) expectGuideToCompile() {
+	p.write("guide/application.d.mts", applicationTypes)
+	p.write("guide/session.d.ts", `declare module "express-session" { export default function (options: object): import("express").RequestHandler }`)
+	p.write("guide/client.mts", examples(p.t, javaScriptGuide, "js", "## The client", "## Jobs"))
+	for _, heading := range []string{"Limit a route", "Express middleware", "Fastify", "Hono", "WebSockets"} {
+		p.write("guide/"+strings.Fields(heading)[0]+".mts", examples(p.t, javaScriptGuide, "js", "## "+heading))
+	}
+	p.run(checkTypes + "--types node guide/*")
+}

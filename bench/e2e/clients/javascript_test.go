@@ -123,6 +123,8 @@ func TestJavaScriptPackage(t *testing.T) {
 	installJavaScript(p, installFromGit(t))
 	runJavaScriptExample(p, javaScriptExample(t, "## The client", "## Jobs"))
 
+	p.expectGuideToCompile()
+
 	p.copyFiles("transport/javascript/tests", "transport/client/testdata/*.json")
 	p.addCertificates()
 	runJavaScriptTests(p, "*.test.mjs")

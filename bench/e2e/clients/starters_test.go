@@ -52,11 +52,13 @@ func expectLogins(t *testing.T, success int, realIP string, urls ...string) {
 func TestNestJSRecipe(t *testing.T) {
 	// Without --no-observe, the application would send telemetry.
 	const generator = "@nestjs/cli@latest new app --skip-git --skip-install --skip-skills --package-manager npm --no-observe"
-	p := newStarter(t, generator, "@nestjs/platform-fastify")
+	p := newStarter(t, generator, "@nestjs/platform-fastify @nestjs/config")
 	_, section, _ := strings.Cut(manual.Page(t, javaScriptGuide), "\n### NestJS\n")
 	blocks := manual.CodeBlocks(section, "ts")
 	p.write("src/login.ts", strings.Replace(blocks[1], `("login")`, `({ path: "login", version: ["1", "2"] })`, 1))
 	p.run(`sed -i -e '1i import { LoginController } from "./login.js"' -e 's/controllers: \[/&LoginController, /' src/app.module.ts`)
+	p.run(`sed -i -e '1i import { ConfigModule } from "@nestjs/config"' -e 's/imports: \[/&ConfigModule.forRoot(), /' src/app.module.ts`)
+	p.run(`echo "STINT_URL=$STINT_URL" >.env`)
 	for platform, adapter := range map[string]string{"express": "ExpressAdapter", "fastify": "FastifyAdapter"} {
 		addr := kit.Loopback(kit.FreePorts(t, 1)[0])
 		p.write("src/limit.ts", strings.Replace(blocks[0], "stint-limiter/express", "stint-limiter/"+platform, 1))
@@ -66,7 +68,7 @@ import { AppModule } from "./app.module.js"
 const app = await NestFactory.create(AppModule, new `+adapter+`())
 await app.setGlobalPrefix("api").enableVersioning().listen(`+kit.PortOf(addr)+`, "127.0.0.1")`)
 		p.run("npm run build")
-		p.serve(addr, "node dist/main")
+		p.serve(addr, "env -u STINT_URL node dist/main")
 		api := "http://" + addr + "/api"
 		expectLogins(t, http.StatusCreated, "", api+"/v1/login", api+"/v2/login")
 		for _, path := range []string{"/v1/LOGIN", "/v2/login/"} {

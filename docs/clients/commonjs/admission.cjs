@@ -46,6 +46,7 @@ class Admission {
    */
   constructor(client, options, framework) {
     if (typeof client?.check !== "function") throw new TypeError("rateLimit needs a client: use rateLimit(new Client([\u2026]))");
+    options = (0, import_options.withoutMisspelling)(options);
     (0, import_options.validateOptions)(options);
     const { policy, attributes, fallback, fallbackBy } = options;
     this.#client = client;

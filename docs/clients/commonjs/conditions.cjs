@@ -56,7 +56,8 @@ class Conditions {
   }
   /** @param {Condition} condition */
   #outcomes(condition) {
-    return this.#values(condition.attribute)?.map((value) => hasValue(condition, value) !== Boolean(condition.not)) ?? [true, false];
+    const values = this.#values(condition.attribute);
+    return values?.map((value) => hasValue(condition, value) !== Boolean(condition.not)) ?? [true, false];
   }
   /**
    * Returns the values that a node could find, or nothing if only a node can tell.

@@ -43,7 +43,7 @@ class Fallback {
   #refreshAt = 0;
   /**
    * @param {Cluster} cluster
-   * @param {string | string[] | undefined} limits
+   * @param {string | readonly string[] | undefined} limits
    * @param {string | undefined} by
    * @param {boolean} hasAttributes
    */

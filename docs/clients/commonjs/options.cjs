@@ -20,13 +20,21 @@ var __toCommonJS = (mod) => __copyProps(__defProp({}, "__esModule", { value: tru
 var stdin_exports = {};
 __export(stdin_exports, {
   usesLimits: () => usesLimits,
-  validateOptions: () => validateOptions
+  validateOptions: () => validateOptions,
+  withoutMisspelling: () => withoutMisspelling
 });
 module.exports = __toCommonJS(stdin_exports);
 const OF_LIMITS = ["limits", "key", "name", "skip"];
 const OF_POLICY = ["policy", "attributes", "fallback", "fallbackBy"];
 const EXAMPLE = 'as in rateLimit(client, { limits: "5/1m" })';
 const APPLIES_POLICIES = "It applies only the nodes' policies.";
+function withoutMisspelling(options) {
+  const { limit, ...others } = Object(options);
+  const isRate = [limit].flat().every((text) => typeof text === "string" && text.includes("/"));
+  if (!isRate || !Object.keys(others).every((name) => name !== "limits" && OF_LIMITS.includes(name))) return options;
+  process.emitWarning(`rateLimit takes limit for limits: rename it, ${EXAMPLE}`, "Stint");
+  return { ...others, limits: limit };
+}
 function usesLimits(options) {
   if (OF_POLICY.some((name) => options[name])) return false;
   if (options.limits !== void 0) return true;

@@ -1,6 +1,13 @@
 // Generated from transport/javascript/options.mjs by `.ci/clients/javascript/generate`. Do not edit.
 /// <reference types="node" />
 /**
+ * Takes `limit` for `limits`, unless other options show that it may be a part of the program's whole configuration.
+ * @template {object} O
+ * @param {O} options
+ * @returns {O}
+ */
+export function withoutMisspelling<O extends object>(options: O): O;
+/**
  * Says whether the middleware applies `limits` instead of the nodes' policies.
  * @param {Record<string, any>} options
  */
@@ -17,7 +24,7 @@ export type Options<R> = {
     /**
      * one or more rates, such as "5/1m"; without it, the nodes' policies apply
      */
-    limits?: string | string[] | undefined;
+    limits?: string | readonly string[] | undefined;
     /**
      * returns who is counted under `limits`; by default, and
      * for undefined, the client's address
@@ -44,7 +51,7 @@ export type Options<R> = {
     /**
      * the limits that replace the policy while no node can decide
      */
-    fallback?: string | string[] | undefined;
+    fallback?: string | readonly string[] | undefined;
     /**
      * the attribute by which they count; by default, the policy's key or the client's address
      */

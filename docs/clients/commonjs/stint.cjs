@@ -2077,6 +2077,8 @@ class Connection {
 }
 const ADDRESS_STARTS = /* @__PURE__ */ new Map([["stint", ""], ["http", ""], ["stints", "https://"], ["https", "https://"], ["memory", ""]]);
 const HOST_AND_PORT = /^(?:\[[^\]]+\]|[^\s:#[\]]+):(\d{1,5})$/;
+const ONLY_HOST = /^(?:\[[^\]]+\]|[\w.-]+)$/;
+const DEFAULT_PORT = 7070;
 const NO_NODE = "list at least one node, such as 10.0.0.1:7070";
 function targetOf(given) {
   if (!given || given.length === 0) throw new TypeError(`the URL or list of addresses is empty: ${NO_NODE}`);
@@ -2106,7 +2108,7 @@ function parseURL(url) {
     if (location || credentials) throw badURL("memory:// takes no address");
     return { addresses: [], isMemory: true, ...options };
   }
-  const hosts = location.split(",").map((host) => host.trim().replace(`${scheme}://`, "")).filter(Boolean);
+  const hosts = location.split(",").map((host) => host.trim().replace(`${scheme}://`, "")).filter(Boolean).map((host) => /^stints?$/i.test(parts[1] ?? "") && ONLY_HOST.test(host) ? `${host}:${DEFAULT_PORT}` : host);
   if (hosts.length === 0) throw badURL(NO_NODE);
   for (const [at, host] of hosts.entries()) {
     if (host.includes("/")) throw badURL("it has one scheme and no path");
@@ -2274,8 +2276,8 @@ class Client {
   #settling = 0;
   // the number of settlements being retried
   /**
-   * @param {string | string[] | undefined} addresses a URL such as stint://10.0.0.1:7070,10.0.0.2:7070 or memory://, or a list
-   *   of HOST:PORT and https://HOST:PORT. It throws for undefined, as from a missing environment variable.
+   * @param {string | readonly string[] | undefined} addresses a URL such as stint://10.0.0.1:7070,10.0.0.2:7070 or memory://,
+   *   or a list of HOST:PORT and https://HOST:PORT. It throws for undefined, as from a missing environment variable.
    * @param {object} options they take precedence over those in the URL
    * @param {string} [options.token] the token to send, if the nodes require one
    * @param {number} [options.timeout] the total time for a request in milliseconds, including failover; by default, 1000
@@ -2306,7 +2308,7 @@ class Client {
   /**
    * Spends hits under all limits or none. Other options are sent as fields of the check.
    * @param {Value} key
-   * @param {string | string[]} limits
+   * @param {string | readonly string[]} limits
    * @param {CheckFields & Waiting} options
    */
   allow(key, limits, { wait, signal, ...more } = {}) {
@@ -2324,7 +2326,7 @@ class Client {
    * Starts a job by reserving hits, or a slot under a limit such as "20 concurrent max=5m".
    * Throws Denied if the limits do not allow it within `wait` ms. Other options are sent as fields of the check.
    * @param {Value} key
-   * @param {string | string[]} limits
+   * @param {string | readonly string[]} limits
    * @param {Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting} options
    */
   async acquire(key, limits, { hits, wait, signal, id = (0, import_node_crypto.randomUUID)(), ...more } = {}) {

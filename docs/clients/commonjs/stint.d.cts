@@ -74,8 +74,8 @@ export class Job {
 /** Sends checks to the nodes of one cluster. Concurrent checks share requests, and a denial is cached for up to a second. */
 export class Client {
     /**
-     * @param {string | string[] | undefined} addresses a URL such as stint://10.0.0.1:7070,10.0.0.2:7070 or memory://, or a list
-     *   of HOST:PORT and https://HOST:PORT. It throws for undefined, as from a missing environment variable.
+     * @param {string | readonly string[] | undefined} addresses a URL such as stint://10.0.0.1:7070,10.0.0.2:7070 or memory://,
+     *   or a list of HOST:PORT and https://HOST:PORT. It throws for undefined, as from a missing environment variable.
      * @param {object} options they take precedence over those in the URL
      * @param {string} [options.token] the token to send, if the nodes require one
      * @param {number} [options.timeout] the total time for a request in milliseconds, including failover; by default, 1000
@@ -85,7 +85,7 @@ export class Client {
      * @param {import("node:https").AgentOptions} [options.tls] TLS options, such as { ca } if Node.js does not trust the nodes' CA
      * @param {(headers: Record<string, string>) => unknown} [options.traceContext] writes the current trace's headers
      */
-    constructor(addresses: string | string[] | undefined, { token, timeout, onError, instances, tls, traceContext, ...unused }?: {
+    constructor(addresses: string | readonly string[] | undefined, { token, timeout, onError, instances, tls, traceContext, ...unused }?: {
         token?: string | undefined;
         timeout?: number | undefined;
         onError?: "allow" | "deny" | "local" | undefined;
@@ -96,10 +96,10 @@ export class Client {
     /**
      * Spends hits under all limits or none. Other options are sent as fields of the check.
      * @param {Value} key
-     * @param {string | string[]} limits
+     * @param {string | readonly string[]} limits
      * @param {CheckFields & Waiting} options
      */
-    allow(key: Value, limits: string | string[], { wait, signal, ...more }?: CheckFields & Waiting): Promise<Decision>;
+    allow(key: Value, limits: string | readonly string[], { wait, signal, ...more }?: CheckFields & Waiting): Promise<Decision>;
     /**
      * Checks a request against the nodes' policy, given its method, path, host, ip and other attributes.
      * @param {Attributes} attributes
@@ -114,10 +114,10 @@ export class Client {
      * Starts a job by reserving hits, or a slot under a limit such as "20 concurrent max=5m".
      * Throws Denied if the limits do not allow it within `wait` ms. Other options are sent as fields of the check.
      * @param {Value} key
-     * @param {string | string[]} limits
+     * @param {string | readonly string[]} limits
      * @param {Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting} options
      */
-    acquire(key: Value, limits: string | string[], { hits, wait, signal, id, ...more }?: Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting): Promise<Job>;
+    acquire(key: Value, limits: string | readonly string[], { hits, wait, signal, id, ...more }?: Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting): Promise<Job>;
     /**
      * Makes the whole cluster deny a key for up to an hour, and spends nothing. The latest deadline wins. Returns whether
      * the key is paused. If that has failed, a warning says why.
@@ -153,7 +153,10 @@ export class Client {
 export type Value = string | number | bigint | boolean | {
     toString(): string;
 };
-export type Attributes = Record<string, Value | null | undefined>;
+/**
+ * each is a Value, null or undefined; only `any` also admits an interface
+ */
+export type Attributes = Record<string, any>;
 /**
  * the optional fields of a check by key
  */
@@ -237,7 +240,7 @@ export type SendOptions = {
     first?: unknown;
 };
 /**
- * the nodes that stand for one, and its latest lookup
+ * its nodes, and its latest lookup
  */
 export type Name = {
     nodes: Node[];

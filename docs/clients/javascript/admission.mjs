@@ -5,7 +5,7 @@ import { SuppliedAttributes, nameOfObject, valuesOf } from "./attributes.mjs"
 import { Fallback } from "./fallback.mjs"
 import { headerObject } from "./headers.mjs"
 import { Limits } from "./limits.mjs"
-import { usesLimits, validateOptions } from "./options.mjs"
+import { usesLimits, validateOptions, withoutMisspelling } from "./options.mjs"
 import { Ticket } from "./ticket.mjs"
 
 /** @typedef {import("../stint.mjs").Attributes} Attributes */
@@ -58,6 +58,7 @@ export class Admission {
    */
   constructor(client, options, framework) {
     if (typeof client?.check !== "function") throw new TypeError("rateLimit needs a client: use rateLimit(new Client([…]))")
+    options = withoutMisspelling(options)
     validateOptions(options)
     const { policy, attributes, fallback, fallbackBy } = options
     this.#client = client

@@ -5,7 +5,7 @@
  *   { ip?: string | undefined, originalUrl: string, get(name: string): string | undefined } &
  *   { [field in "body" | "params" | "query" | "path" | "hostname" | "cookies" | "session" | "user"]?: any }} Request
  */
-/** @typedef {import("node:http").ServerResponse & { locals: Record<string, unknown> }} Response */
+/** @typedef {import("node:http").ServerResponse & { locals: Record<string, any> }} Response */
 /** @typedef {import("../stint.mjs").Attributes} Attributes */
 /**
  * Returns Express middleware that applies `limits` to each request, or else the nodes' policies. Later handlers find
@@ -22,6 +22,6 @@ export type Request = import("node:http").IncomingMessage & {
     get(name: string): string | undefined;
 } & { [field in "body" | "params" | "query" | "path" | "hostname" | "cookies" | "session" | "user"]?: any; };
 export type Response = import("node:http").ServerResponse & {
-    locals: Record<string, unknown>;
+    locals: Record<string, any>;
 };
 export type Attributes = import("../stint.mjs").Attributes;

@@ -13,7 +13,7 @@ import { incomingRequest } from "./request.mjs"
  *   { ip?: string | undefined, originalUrl: string, get(name: string): string | undefined } &
  *   { [field in "body" | "params" | "query" | "path" | "hostname" | "cookies" | "session" | "user"]?: any }} Request
  */
-/** @typedef {import("node:http").ServerResponse & { locals: Record<string, unknown> }} Response */
+/** @typedef {import("node:http").ServerResponse & { locals: Record<string, any> }} Response */
 /** @typedef {import("../stint.mjs").Attributes} Attributes */
 
 /**

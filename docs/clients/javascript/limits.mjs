@@ -175,7 +175,7 @@ function keepTightestHeaders(trail, verdict) {
  * Throws a TypeError unless middleware can enforce the limits without seeing the response.
  * @param {Cluster} cluster
  * @param {string} option
- * @param {string | string[] | undefined} limits
+ * @param {string | readonly string[] | undefined} limits
  */
 export function ratesOf(cluster, option, limits) {
   const texts = [limits ?? []].flat()

@@ -12,11 +12,11 @@
  * tenant, are sent as fields of the check.
  * @param {Pick<import("../stint.mjs").Client, "allow" | "pause">} client
  * @param {import("../stint.mjs").Value} key
- * @param {string | string[]} limits
+ * @param {string | readonly string[]} limits
  * @param {Pacing & Pick<import("../stint.mjs").CheckFields, "hits" | "tenant" | "weight">} options
  * @returns {typeof fetch}
  */
-export function pacedFetch(client: Pick<import("../stint.mjs").Client, "allow" | "pause">, key: import("../stint.mjs").Value, limits: string | string[], { wait, attempts, fetch: send, ...more }?: Pacing & Pick<import("../stint.mjs").CheckFields, "hits" | "tenant" | "weight">): typeof fetch;
+export function pacedFetch(client: Pick<import("../stint.mjs").Client, "allow" | "pause">, key: import("../stint.mjs").Value, limits: string | readonly string[], { wait, attempts, fetch: send, ...more }?: Pacing & Pick<import("../stint.mjs").CheckFields, "hits" | "tenant" | "weight">): typeof fetch;
 export type Pacing = {
     /**
      * the longest wait for a turn or for the API's Retry-After, in milliseconds

@@ -22,7 +22,7 @@ const MAX_TIMER = 2 ** 31 - 1 // a longer one fires at once
  * tenant, are sent as fields of the check.
  * @param {Pick<import("../stint.mjs").Client, "allow" | "pause">} client
  * @param {import("../stint.mjs").Value} key
- * @param {string | string[]} limits
+ * @param {string | readonly string[]} limits
  * @param {Pacing & Pick<import("../stint.mjs").CheckFields, "hits" | "tenant" | "weight">} options
  * @returns {typeof fetch}
  */

@@ -4,7 +4,7 @@ export const MAX_PAUSE = 3_600_000
 export const MAX_CHECK_ATTRIBUTES = 64 // that a node accepts
 
 /** @typedef {string | number | bigint | boolean | { toString(): string }} Value anything that is sent as text */
-/** @typedef {Record<string, Value | null | undefined>} Attributes */
+/** @typedef {Record<string, any>} Attributes each is a Value, null or undefined; only `any` also admits an interface */
 
 /**
  * @typedef {object} CheckFields the optional fields of a check by key

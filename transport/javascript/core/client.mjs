@@ -27,8 +27,8 @@ export class Client {
   #settling = 0 // the number of settlements being retried
 
   /**
-   * @param {string | string[] | undefined} addresses a URL such as stint://10.0.0.1:7070,10.0.0.2:7070 or memory://, or a list
-   *   of HOST:PORT and https://HOST:PORT. It throws for undefined, as from a missing environment variable.
+   * @param {string | readonly string[] | undefined} addresses a URL such as stint://10.0.0.1:7070,10.0.0.2:7070 or memory://,
+   *   or a list of HOST:PORT and https://HOST:PORT. It throws for undefined, as from a missing environment variable.
    * @param {object} options they take precedence over those in the URL
    * @param {string} [options.token] the token to send, if the nodes require one
    * @param {number} [options.timeout] the total time for a request in milliseconds, including failover; by default, 1000
@@ -60,7 +60,7 @@ export class Client {
   /**
    * Spends hits under all limits or none. Other options are sent as fields of the check.
    * @param {Value} key
-   * @param {string | string[]} limits
+   * @param {string | readonly string[]} limits
    * @param {CheckFields & Waiting} options
    */
   allow(key, limits, { wait, signal, ...more } = {}) {
@@ -80,7 +80,7 @@ export class Client {
    * Starts a job by reserving hits, or a slot under a limit such as "20 concurrent max=5m".
    * Throws Denied if the limits do not allow it within `wait` ms. Other options are sent as fields of the check.
    * @param {Value} key
-   * @param {string | string[]} limits
+   * @param {string | readonly string[]} limits
    * @param {Pick<CheckFields, "hits" | "id" | "value" | "tenant" | "weight"> & Waiting} options
    */
   async acquire(key, limits, { hits, wait, signal, id = randomUUID(), ...more } = {}) {

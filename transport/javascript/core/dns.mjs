@@ -9,7 +9,7 @@ const MAX_NODES = 255 // a position must fit into a byte
 const LOOKUP_PAUSE = 5000
 const URGENT_LOOKUP_PAUSE = 1000 // while a node fails, because its replacement may have another address
 
-/** @typedef {{ nodes: Node[], startedAt: number, isRunning: boolean }} Name the nodes that stand for one, and its latest lookup */
+/** @typedef {{ nodes: Node[], startedAt: number, isRunning: boolean }} Name its nodes, and its latest lookup */
 
 /**
  * A client connects to the addresses that it last resolved. Calls start the lookups, and one that fails changes nothing.

@@ -12,11 +12,13 @@
 
 const ADDRESS_STARTS = new Map([["stint", ""], ["http", ""], ["stints", "https://"], ["https", "https://"], ["memory", ""]])
 const HOST_AND_PORT = /^(?:\[[^\]]+\]|[^\s:#[\]]+):(\d{1,5})$/
+const ONLY_HOST = /^(?:\[[^\]]+\]|[\w.-]+)$/
+const DEFAULT_PORT = 7070 // only with our own schemes, because http:// implies another
 const NO_NODE = "list at least one node, such as 10.0.0.1:7070"
 
 /**
  * Throws a TypeError. One table of cases tests all clients.
- * @param {string | string[] | undefined} given
+ * @param {string | readonly string[] | undefined} given
  * @returns {Target}
  */
 export function targetOf(given) {
@@ -60,6 +62,7 @@ function parseURL(url) {
     return { addresses: [], isMemory: true, ...options }
   }
   const hosts = location.split(",").map((host) => host.trim().replace(`${scheme}://`, "")).filter(Boolean)
+    .map((host) => (/^stints?$/i.test(parts[1] ?? "") && ONLY_HOST.test(host) ? `${host}:${DEFAULT_PORT}` : host))
   if (hosts.length === 0) throw badURL(NO_NODE)
   for (const [at, host] of hosts.entries()) {
     if (host.includes("/")) throw badURL("it has one scheme and no path")

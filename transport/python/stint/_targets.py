@@ -11,6 +11,7 @@ from urllib.parse import parse_qsl, unquote
 _Reading = Literal["standard", "lenient", "unresolved"]
 Pattern = Mapping[str, Any]
 
+_READINGS: tuple[_Reading, ...] = ("standard", "lenient", "unresolved")
 _AMBIGUOUS_PATH = re.compile(r"[;#\\]|%(2f|5c|0a)", re.I)
 _SEPARATORS = re.compile(r"\\|%2f|%5c", re.I)
 _ABSOLUTE = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:(?://([^/]*))?(/.*)?", re.S)
@@ -43,8 +44,7 @@ def targets_of(request: Mapping[str, Any], policy: Mapping[str, Any]) -> list[Ta
     uri = "/" if request["path"] == "*" else request["path"].partition("?")[0]
     is_host_ambiguous = _is_ambiguous(host_header)
     readings: list[tuple[str, _Path | None, _Path | None]] = []
-    reading: _Reading
-    for reading in ("standard", "lenient", "unresolved"):
+    for reading in _READINGS:
         has_dot_dot = any(path and path.has_dot_dot for _, path, _ in readings)
         differs = {"standard": True, "lenient": bool(_AMBIGUOUS_PATH.search(uri)), "unresolved": has_dot_dot}[reading]
         if differs or is_host_ambiguous:

@@ -17,6 +17,10 @@ from support import NODE, PATIENCE
 
 
 class MemoryTest(unittest.TestCase):
+    def test_the_fields_of_a_decision_are_attributes(self) -> None:
+        decision = stint.Client("memory://").allow("a", "5/1m")
+        self.assertEqual((decision.allowed, decision.remaining, hasattr(decision, "denied")), (True, 4, False))
+
     def test_a_steady_caller_gets_its_limit(self) -> None:
         client, denied = stint.Client("memory://"), 0
         for n in range(500):

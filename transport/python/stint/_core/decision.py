@@ -22,8 +22,19 @@ _ZERO_FIELDS: dict[str, Any] = dict(
 class Decision(dict[str, Any]):
     """The result of one check: a dict with the API's response fields. It is truthy if the check is allowed.
 
-    Every field is present. If no limit applied, for example because no node responded, the numbers are 0.
+    Every field is present, and can also be read as an attribute. If no limit applied, for example because no node
+    responded, the numbers are 0.
     """
+
+    allowed: bool
+    limit: int
+    remaining: int
+    reset_ms: int
+    retry_ms: int
+    by: str
+    rule: str
+    via: str
+    error: str
 
     _node: _Node | None = None  # the node that issued its ticket, or gave it a place in a queue
     _unanswered: Literal["", "failure", "timeout"] = ""  # why no node has the check in its usage
@@ -31,6 +42,12 @@ class Decision(dict[str, Any]):
     def __init__(self, fields: Mapping[str, Any] | Iterable[tuple[str, Any]] = (), **more: Any) -> None:
         super().__init__(_ZERO_FIELDS, shadow=[], headers={})
         self.update(fields, **more)
+
+    if not TYPE_CHECKING:  # a type checker would accept any misspelled name
+        def __getattr__(self, name: str) -> Any:
+            if name not in self:
+                raise AttributeError(f"a decision has no field {name!r}")
+            return self[name]
 
     def __bool__(self) -> bool:
         return bool(self["allowed"])

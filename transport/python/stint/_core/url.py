@@ -11,6 +11,8 @@ from urllib.parse import parse_qsl, unquote
 
 _ADDRESS_STARTS = {"stint": "", "http": "", "stints": "https://", "https": "https://", "memory": ""}
 _HOST_AND_PORT = re.compile(r"(?:\[[^\]]+\]|[^\s:#\[\]]+):([0-9]{1,5})")
+_ONLY_HOST = re.compile(r"\[[^\]]+\]|[A-Za-z0-9_.-]+")
+_DEFAULT_PORT = 7070  # only with our own schemes, because http:// implies another
 _NO_NODE = "list at least one node, such as 10.0.0.1:7070"
 
 
@@ -59,13 +61,16 @@ def _parse_url(url: str) -> _Target:
     token = unquote(credentials.removeprefix(":"))  # a URL for Redis has the colon
     if not re.fullmatch(r"[ -~]*", token):
         raise _bad_url("its token must be printable ASCII")
-    return target._replace(addresses=_addresses_in(scheme, location), token=token)
+    has_default_port = url.lower().startswith(("stint://", "stints://"))
+    return target._replace(addresses=_addresses_in(scheme, location, has_default_port), token=token)
 
 
-def _addresses_in(scheme: str, location: str) -> tuple[str, ...]:
+def _addresses_in(scheme: str, location: str, has_default_port: bool) -> tuple[str, ...]:
     hosts = [host.strip().removeprefix(f"{scheme}://") for host in location.split(",") if host.strip()]
     if not hosts:
         raise _bad_url(_NO_NODE)
+    if has_default_port:
+        hosts = [f"{host}:{_DEFAULT_PORT}" if _ONLY_HOST.fullmatch(host) else host for host in hosts]
     for number, host in enumerate(hosts, 1):
         if "/" in host:
             raise _bad_url("it has one scheme and no path")
