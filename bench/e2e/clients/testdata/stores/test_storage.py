@@ -234,7 +234,7 @@ class StorageTest(unittest.TestCase):
             (ValueError, "366", lambda: storage.get(limits.parse("1 per 2 years").key_for())),
             (ValueError, "183 days", lambda: STRATEGIES["sliding-window-counter"](storage).hit(limits.parse("1/year"))),
             (ConfigurationError, "at least one node", lambda: storage_from_string("stint://")),
-            (ConfigurationError, "HOST:PORT", lambda: storage_from_string("stint://localhost")),
+            (ConfigurationError, "HOST:PORT", lambda: storage_from_string("stint://localhost:port")),
             (ConfigurationError, "no path", lambda: storage_from_string(f"stint://{NODES[0]}/0")),
             (ConfigurationError, "only key_prefix", lambda: storage_from_string(URI + "&prefix=a")),
             (ConfigurationError, "positive", lambda: storage_from_string(URI, timeout=0)),
