@@ -85,7 +85,8 @@ limiter = stint.aio.Client(os.environ["URL"], on_error="deny", tls=ssl.create_de
 print(bool(asyncio.run(limiter.allow(os.environ["URL"], "5/1h"))))'`,
 }
 
-func (p *limiterProject) runDNSFaults(limiters []limiter, nodes []string) {
+func (p *limiterProject) runDNSFaults(limiters []limiter) {
+	nodes := slices.Repeat([]string{p.node.Checks()}, len(podIPs))
 	var running sync.WaitGroup // they mostly wait, so more run at once than t.Parallel would let
 	run := func(name string, l limiter, addresses int, scenario func(*namedVisit)) {
 		running.Go(func() {
@@ -118,9 +119,13 @@ func (p *limiterProject) runDNSFaults(limiters []limiter, nodes []string) {
 	running.Wait()
 }
 
+// With the tag long, TestFaultsOfDNSForEveryKind adds the kinds that are built on these.
 func TestFaultsOfDNS(t *testing.T) {
 	t.Parallel()
 	p := newLimiterProject(t)
-	node := p.node.Checks()
-	p.runDNSFaults(p.startEveryKind(), []string{node, node, node})
+	p.runDNSFaults(slices.Concat(
+		p.startGo("client"),
+		p.start("Node.js", "node limited.mjs", "client"),
+		p.start("Python", "venv/bin/python3 limited.py", "client", "asyncio", "policy"),
+	))
 }

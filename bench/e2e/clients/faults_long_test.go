@@ -13,3 +13,8 @@ func TestFaultsInOtherLayouts(t *testing.T) {
 		}
 	}
 }
+
+func TestFaultsOfDNSForEveryKind(t *testing.T) {
+	p := newLimiterProject(t)
+	p.runDNSFaults(p.startEveryKind())
+}
