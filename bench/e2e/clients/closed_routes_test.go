@@ -61,7 +61,9 @@ func TestMiddlewareIsToldWhichRoutesFailClosed(t *testing.T) {
 		p.start("Node.js", "node limited.mjs", "policy"),
 		p.start("Python", "venv/bin/python3 limited.py", "policy", "ASGI"),
 	)
-	policyWith := func(t *testing.T, mode string) string { return kit.TempFile(t, "api.yaml", fmt.Sprintf(closingPolicy, mode)) }
+	policyWith := func(t *testing.T, mode string) string {
+		return kit.TempFile(t, "api.yaml", fmt.Sprintf(closingPolicy, mode))
+	}
 	node := kit.StartCluster(t, 1, "--policy", policyWith(t, "deny")).Nodes[0]
 	open := []string{"", "/healthz", "/admin/help", "/org/repo", "/logins"}
 	closed := []string{"/login", "//login", "/admin/users", "/files/1", "/healthz/../login"}
