@@ -1,3 +1,5 @@
+//go:build !386
+
 package socket
 
 import (
@@ -5,13 +7,17 @@ import (
 	"syscall"
 	"time"
 	"unsafe"
+)
 
-	"golang.org/x/sys/unix"
+// States of a TCP connection, from Linux's tcp_states.h. The Go client imports this package, and must not need x/sys.
+const (
+	stateClose     = 7
+	stateCloseWait = 8
 )
 
 // A tcpProbe reads the state of a socket without allocating.
 type tcpProbe struct {
-	info unix.TCPInfo
+	info syscall.TCPInfo
 	size uint32
 	read func(fd uintptr) // the bound method readInfo
 }
@@ -24,15 +30,15 @@ var tcpProbes = sync.Pool{New: func() any {
 
 // readInfo leaves info zero if the socket is not TCP.
 func (p *tcpProbe) readInfo(fd uintptr) {
-	p.info, p.size = unix.TCPInfo{}, unix.SizeofTCPInfo
-	_, _, _ = unix.RawSyscall6(unix.SYS_GETSOCKOPT, fd, unix.IPPROTO_TCP, unix.TCP_INFO,
+	p.info, p.size = syscall.TCPInfo{}, syscall.SizeofTCPInfo
+	_, _, _ = syscall.RawSyscall6(syscall.SYS_GETSOCKOPT, fd, syscall.IPPROTO_TCP, syscall.TCP_INFO,
 		uintptr(unsafe.Pointer(&p.info)), uintptr(unsafe.Pointer(&p.size)), 0)
 }
 
 func (p *tcpProbe) hasGivenUp(isEncrypted bool) bool {
 	sinceLastByte := time.Duration(p.info.Last_data_recv) * time.Millisecond
 	sinceLastSegment := time.Duration(p.info.Last_ack_recv) * time.Millisecond // the FIN acknowledges too
-	isReset, isHalfClosed := p.info.State == unix.BPF_TCP_CLOSE, p.info.State == unix.BPF_TCP_CLOSE_WAIT
+	isReset, isHalfClosed := p.info.State == stateClose, p.info.State == stateCloseWait
 	switch {
 	case isReset, isHalfClosed && isEncrypted:
 		return sinceLastByte >= MinTimeout

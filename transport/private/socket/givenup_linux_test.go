@@ -1,12 +1,13 @@
+//go:build !386
+
 package socket
 
 import (
 	"io"
 	"net"
+	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 func TestHasGivenUp(t *testing.T) {
@@ -14,7 +15,7 @@ func TestHasGivenUp(t *testing.T) {
 	// cork puts the request and the close into one segment, however late this goroutine runs.
 	cork := func(c *net.TCPConn) {
 		raw, _ := c.SyscallConn()
-		raw.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1) })
+		raw.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_CORK, 1) })
 	}
 	for name, x := range map[string]struct {
 		before, after     func(*net.TCPConn) // the request
