@@ -78,6 +78,11 @@ func wantNoFinding(t *testing.T, where string, p *Policy, traffic []exchange) {
 	if !slices.ContainsFunc(w.report().Rules, func(r findings.Rule) bool { return r.Requests > 0 }) {
 		t.Errorf("%s: no rule of policy %s has applied; add requests that fit it to otherTraffic", where, p.Name)
 	}
+	for _, status := range []int{0, http.StatusNotFound} {
+		if w.scan(status); w.findings() != "" {
+			t.Errorf("%s: after a scanner with status %d, policy %s has the findings\n%s", where, status, p.Name, w.findings())
+		}
+	}
 }
 
 // otherTraffic has steps for the policies that have neither tests nor a table of requests, by their names.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -165,9 +166,8 @@ func TestFindings(t *testing.T) {
 		{plans(fromHeader, "por"), []string{"GET / | X-Plan: pro | from 192.0.2.1"}, "plan was never por, but had a similar value in 20 requests"},
 		{plans(fromHeader, "por"), []string{"GET / | X-Plan: pro | 19x"}, none},
 		{plans(fromHeader, "pro"), []string{"GET / | X-Plan: free", "GET / | X-Plan: trial", "GET /"}, none},
-		{plans(fromHeader, "pro"), []string{"GET / | X-Plan: Pro", "GET / | X-Plan: pro | 1x"}, none},
+		{plans(fromHeader, "pro"), []string{"GET / | X-Plan: Pro", "GET / | X-Plan: pro | 3x"}, none},
 		{plans(fromHeader, "[pro, pro_plus]"), []string{"GET / | X-Plan: pro_plus"}, none},
-		{plans(fromHeader, "pro"), []string{"GET / | X-Plan: Pro", "GET / | 1x | X-Plan: " + strings.Repeat("x", 100)}, none}, // not all values are known
 		{plans(fromHeader, "tier2"), []string{"GET / | X-Plan: tier1"}, none},
 		{plans("{ query: model }", "small"), []string{"GET /?model=small-fast"}, none},
 		{plans(fromHeader, "pro"), []string{"GET / | X-Plan: pro_trial", "GET / | X-Plan: promo"}, none},
@@ -197,7 +197,7 @@ func TestFindings(t *testing.T) {
 		{keyFrom("{ json: email }"), []string{`POST / | Content-Type: application/x-www-form-urlencoded | body email=a`}, "had the form field email"},
 		{keyFrom("{ form: email }"), []string{`POST / | Content-Type: application/x-www-form-urlencoded | body username=a`}, "had the form field username"},
 		{keyFrom("{ json: email }"), []string{`POST / | body {"note": "email", "text": "\"email\": a"}`}, none},
-		{keyFrom("{ header: Api-Key, secret: true }"), []string{"GET / | X-Api-Key: k", "GET / | Api-Key: k | 1x"}, none},
+		{keyFrom("{ header: Api-Key, secret: true }"), []string{"GET / | X-Api-Key: k", "GET / | Api-Key: k | 3x"}, none},
 		{keyFrom("{ header: X-Api-Key, secret: true }"), []string{"GET / | Idempotency-Key: k | Cookie: a=b"}, none},
 		{keyFrom("{ header: X-Client-Id }"), []string{"GET / | X-Request-Id: 7 | Authorization: Bearer k"}, none},
 		{keyFrom("{ header: X-Agent }"), []string{"GET / | User-Agent: curl"}, none},
@@ -228,11 +228,11 @@ func TestFindings(t *testing.T) {
 		{routes("POST /logn"), []string{"POST /login"}, "but POST /login had"},
 		{routes("POST /login"), []string{"POST /login.php"}, "but POST /login.php had"},
 		{routes("GET /login"), []string{"POST /login"}, "but POST /login had"},
-		{routes("[POST /login, POST /singup]"), []string{"POST /login", "POST /signup"}, "The pattern POST /singup of own has never matched"},
+		{routes("[POST /login, POST /singup]"), []string{"POST /login", "POST /signup"}, "The pattern POST /singup of own has never matched a route of your API"},
 		{routes("api.example.com/items"), []string{"GET http://backend:8080/items"}, "but GET backend/items had"},
 		{routes("api.exmaple.com/"), []string{"GET http://api.example.com/items"}, "but GET api.example.com/… had"},
 		{exempting("GET /health"), []string{"GET /healthz"}, "The exemption GET /health has never matched"},
-		{routes("POST /login"), []string{"POST /api/login", "POST /login | 1x"}, none},
+		{routes("POST /login"), []string{"POST /api/login", "POST /login | 3x"}, none},
 		{routes("POST /login"), []string{"POST /api/login | status 404", "POST /api/login | status 0"}, none},
 		{routes("POST /login"), []string{"POST /api/login | status 404", "POST /api/login"}, "POST /api/login had 20 requests"},
 		{routes("POST /login"), []string{"GET /scan | status 404", "POST /api/login | status 0"}, "POST /api/login had 20 requests"},
@@ -251,7 +251,7 @@ func TestFindings(t *testing.T) {
 		{routes("admin.example.com/login", "www: { match: www.example.com/, limits: 5/1m }"), []string{"POST http://www.example.com/login"}, none},
 
 		{failures, []string{"POST /login | status 400", "POST /login | 60x"}, "its outcomes are 401 and 403, but 20 requests got 400."},
-		{failures, []string{"POST /login | status 400", "POST /login | status 401 | 1x"}, none},
+		{failures, []string{"POST /login | status 400", "POST /login | status 401 | 3x"}, none},
 		{failures, []string{"POST /login", "POST /login | status 502", "POST /login | status 429"}, none},
 		{anyFailure, []string{"POST /login | status 403"}, "got 403"},
 		{anyFailure, []string{"POST /orders | status 400", "GET /items | 60x"}, none},
@@ -273,7 +273,7 @@ func TestFindings(t *testing.T) {
 
 		{proxied, behind("127.0.0.1"), "ip has always been 127.0.0.1, in 28 requests."},
 		{proxied, behind("127.0.0.1")[:3], none},
-		{proxied, behind("10.0.0.1", "GET / | from 10.0.0.1 | X-Forwarded-For: 192.0.2.1 | 1x"), none},
+		{proxied, behind("10.0.0.1", "GET / | from 10.0.0.1 | X-Forwarded-For: 192.0.2.1 | 4x"), none},
 		{proxied, behind("10.0.0.1 | X-Forwarded-For: 10.0.0.7"), none},
 		{proxied, behind("10.0.0.1", "GET / | from 10.0.0.2"), none},
 		{proxied, behind("192.0.2.1"), none},
@@ -285,6 +285,23 @@ func TestFindings(t *testing.T) {
 		if got := w.findings(); !strings.Contains(got, c.want) || (got == "") != (c.want == none) || strings.Contains(got, "\n") {
 			t.Errorf("%s\nafter %q has the findings\n%s\nwant only %q", c.policy, c.traffic, got, c.want)
 		}
+		before := w.subjects()
+		if w.scan(http.StatusNotFound); w.subjects() != before {
+			t.Errorf("%s\nafter %q and a scanner has the findings\n%s\nwant those about %q", c.policy, c.traffic, w.findings(), before)
+		}
+	}
+}
+
+const keycloak = `{"realm_access":{"roles":["offline_access","pro"]},"resource_access":{"account":{"roles":["view-profile"]}}}`
+
+func TestTheItemsOfAListAreValues(t *testing.T) {
+	w := watch(t, mustParseWithKeys(t, "name: p\njwt: { issuer: id, audience: api, jwks_file: jwks.json }\n"+plans("{ claim: realm_access.roles }", "por")))
+	w.send("GET / | " + bearerWith(t, keycloak))
+	w.send("GET / | 10x | " + bearerWith(t, `{"realm_access":{"roles":["offline_access"]}}`))
+	w.send("GET / | 10x")
+	const want = "paid has never applied: plan was offline_access (75%), pro (50%) or absent (25%), and never por."
+	if got := w.findings(); got != want {
+		t.Errorf("the findings are %q, want %q", got, want)
 	}
 }
 
@@ -302,6 +319,10 @@ func TestFindingsOfTokens(t *testing.T) {
 			"plan has never been present: it comes from the claim plan, but 20 requests had the claim https://example.com/plan."},
 		{"org.plan", []string{with(`{"org":{"plan":null,"name":"acme"}}`), with(`{"sub":"ann"}`)}, ""},
 
+		{"realm_access.role", []string{with(keycloak)},
+			"plan has never been present: it comes from the claim realm_access.role, but 20 requests had the claim realm_access.roles."},
+		{"realm_access.roles", []string{with(keycloak)}, ""},
+
 		{"plan", []string{with(`{"aud":"shop"}`)}, "No claim has ever been present: 20 requests had a token, but its aud is not an audience of the policy."},
 		{"plan", []string{forged}, "No claim has ever been present: 20 requests had a token, but its signature does not match."},
 		{"plan", []string{with(`{"aud":"shop"}`), with(`{"sub":"ann"}`) + " | 1x"}, ""},
@@ -318,12 +339,67 @@ func TestFindingsOfTokens(t *testing.T) {
 	}
 }
 
-func TestARareValueOutsideTheSampleIsNotMisspelled(t *testing.T) {
-	w := watchRules(t, plans("{ header: X-Plan }", "pro"))
-	w.send("GET / | X-Plan: pro_monthly")
-	w.send("GET / | X-Plan: pro | status 404 | 1x") // it is counted, but not sampled
-	if got := w.findings(); got != "" {
-		t.Errorf("the findings are %q, want none, because the rule has applied", got)
+// Each request comes from another address. Apart from those of the rare customers, which are 1 in 2,000, they suggest a mistake.
+func TestWhatIsRareOnABusyAPIStillWorks(t *testing.T) {
+	for _, c := range []struct{ policy, common, rare string }{
+		{plans("{ header: X-Plan }", "pro"), "X-Plan: pro_monthly", "X-Plan: pro"},
+		{keyFrom("{ header: X-Api-Key, secret: true }"), "Authorization: Bearer k", "X-Api-Key: k"},
+	} {
+		w := watchRules(t, c.policy)
+		var plan Plan
+		common, rare := newRequest(t, "GET /", c.common), newRequest(t, "GET /", c.rare)
+		for i := range 20_000 {
+			r := common
+			if i%2000 == 1999 {
+				r = rare
+			} else if i == 1000 && w.findings() == "" {
+				t.Errorf("%s has no finding with only %s", c.policy, c.common)
+			}
+			r.Peer = netip.AddrFrom4([4]byte{198, 51, byte(i >> 8), byte(i)})
+			_ = w.Plan(r, t0, &plan)
+			plan.own().Count(0)
+		}
+		if got := w.findings(); got != "" {
+			t.Errorf("%s has the findings %q, want none, because some callers send %s", c.policy, got, c.rare)
+		}
+	}
+}
+
+func TestRequestsUnderNoRuleAreCounted(t *testing.T) {
+	w := watchRules(t, `exempt: GET /healthz
+attributes: { plan: { header: X-Plan } }
+key: [ip]
+rules: { free: { when: { plan: free }, limits: 9/1m }, pro: { when: { plan: pro }, limits: unlimited } }`)
+	for _, traffic := range []string{"GET / | X-Plan: free | 4x", "GET / | X-Plan: pro | 2x", "GET / | X-Plan: team | 3x", "GET /healthz | 1x"} {
+		w.send(traffic)
+	}
+	if r := w.report(); r.Requests != 10 || r.Exempt != 1 || r.NoRule != 3 {
+		t.Errorf("%d requests, %d exempt and %d under no rule; want 10, 1 and 3", r.Requests, r.Exempt, r.NoRule)
+	}
+}
+
+func TestAReloadKeepsTheCountsOfTheSamePolicy(t *testing.T) {
+	const rules = `exempt: GET /
+attributes: { id: { bearer: Authorization } }
+rules: { all: { key: [id, ip], limits: 9/1m }, login: { match: POST /login, key: [ip], limits: 1/1m } }`
+	for edited, want := range map[string]struct{ requests, findings int }{
+		rules:                   {40, 3},
+		"# a comment\n" + rules: {40, 3},
+		strings.Replace(rules, "9/1m", "8/1m", 1): {20, 0},
+	} {
+		w := watchRules(t, rules)
+		sendHalf := func() {
+			w.send("POST /api/login | Authorization: Token k | 10x")
+			w.send("GET /items | 10x")
+		}
+		sendHalf()
+		reloaded := mustParse(t, "name: p\nclient_ip: { trusted_proxies: [] }\n"+edited)
+		reloaded.own().Watch(testDay.Add(time.Hour), w.own())
+		w.Policy = reloaded
+		sendHalf()
+		if r := w.report(); int(r.Requests) != want.requests || len(r.Findings) != want.findings {
+			t.Errorf("%s\nhas %d requests and the findings %q, want %+v", edited, r.Requests, w.findings(), want)
+		}
 	}
 }
 
@@ -338,11 +414,11 @@ rules:
 		w.send(traffic)
 	}
 	report := w.report()
-	got := fmt.Sprintln(report.Requests, report.Exempt)
+	got := fmt.Sprintln(report.Requests, report.Exempt, report.NoRule)
 	for _, r := range report.Rules {
 		got += fmt.Sprintln(r.Rule, r.AppliesTo, r.Limits, r.Requests, r.CountedBy)
 	}
-	const want = `13 3
+	const want = `13 3 0
 all every request [9/1m] 8 [{user 0.75} {ip 0.25}]
 reset POST /reset [1/1m] 2 [{(no key) 0.5} {(unreadable) 0.5}]
 staff plan is staff [unlimited] 2 [{(unlimited) 1}]
@@ -360,6 +436,7 @@ func TestAQuietRouteOfABusyAPIIsSampledWhole(t *testing.T) {
 		r := busy
 		if i%1000 == 999 {
 			r = quiet
+			r.Peer = netip.AddrFrom4([4]byte{198, 51, 100, byte(i / 1000)})
 		}
 		_ = w.Plan(r, t0, &plan)
 		plan.own().Count(0)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -30,13 +31,23 @@ func TestRulesOfTheWholeCluster(t *testing.T) {
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", misspelledPolicy))
 	at := "--admin=" + c.Nodes[1].Admin()
 	kit.Expect(t, kit.ExitOK, "shop, on 2 nodes: 0 requests", "rules", "--strict", at)
+	kit.Expect(t, kit.ExitOK, "No evidence yet", "rules", "--strict", at)
+	kit.Expect(t, kit.ExitFailed, "policy shop has had 0 requests", "rules", "--min-requests=1", at)
 	const markup = `<img src=x>`
 	for i := range 20 {
 		kit.CheckPolicy(t, c.Nodes[i%2], 1, fmt.Sprint("user=", i%2), "plan=pro", "method=POST", "path=/api/login")
 		kit.CheckPolicy(t, c.Nodes[i%2], 1, fmt.Sprint("ip=192.0.2.", i), "plan="+markup, "method=GET", "path=/exports")
 	}
 	findings := []string{"pro (50%), and never por.", "no request matched POST /login, but POST /api/login had 20 requests."}
+	kit.Expect(t, kit.ExitOK, "40 requests", "rules", "--min-requests=40", at)
 
+	// A reload that changes nothing keeps the counts.
+	if err := syscall.Kill(c.Nodes[0].PID(), syscall.SIGHUP); err != nil {
+		t.Fatal(err)
+	}
+	kit.Within(t, 10*time.Second, func() error {
+		return kit.Unless(strings.Contains(c.Nodes[0].Tail(20), "local policies are active"), "the node has not reloaded")
+	})
 	text, code := kit.Stint(t, "rules", "--strict", at)
 	for _, want := range append(findings, "free plan is not por 6/1h 40 8 ip 50%, user 50%", "export POST /exports 5/1h 0 0") {
 		if !strings.Contains(strings.Join(strings.Fields(text), " "), want) || code != kit.ExitFailed || strings.Count(text, "finding:") != 2 {
@@ -46,7 +57,7 @@ func TestRulesOfTheWholeCluster(t *testing.T) {
 	kit.Expect(t, kit.ExitOK, `"kind":"pattern","subject":"login"`, "rules", "--json", at)
 
 	page := show("http://" + c.Nodes[0].Admin() + "/")
-	for _, want := range append(findings, "shop/export", "ip 50%, user 50%", "on 2 nodes: 40 requests", "&lt;img src=x&gt;") {
+	for _, want := range append(findings, "shop/export", "ip 50%, user 50%", "on 2 nodes: 40 requests", "&lt;img src=x&gt;", "2 findings about rules. 2 nodes") {
 		if !strings.Contains(page, want) || strings.Contains(page, markup) {
 			t.Errorf("the dashboard does not say %q, or has a caller's markup", want)
 		}
@@ -54,6 +65,16 @@ func TestRulesOfTheWholeCluster(t *testing.T) {
 
 	kit.Expect(t, kit.ExitOK, "push 1", "policy", "push", kit.TempFile(t, "shop.yaml", strings.ReplaceAll(misspelledPolicy, " por ", " pro ")), at)
 	kit.Expect(t, kit.ExitOK, "shop, from push 1, on 2 nodes: 0 requests", "rules", "--strict", at)
+}
+
+func TestRulesShowTheShareUnderNoRule(t *testing.T) {
+	t.Parallel()
+	policy := strings.Replace(misspelledPolicy, "{ not: por }", "free", 1)
+	n := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "shop.yaml", policy)).Nodes[0]
+	for _, plan := range []string{"free", "por", "team"} {
+		kit.CheckPolicy(t, n, 1, "user=7", "plan="+plan, "method=GET", "path=/items")
+	}
+	kit.Expect(t, kit.ExitOK, "UTC, 33% under no rule", "rules", "--admin", n.Admin())
 }
 
 func TestRulesListLimitsInCode(t *testing.T) {

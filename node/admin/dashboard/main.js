@@ -59,7 +59,7 @@ function redraw() {
   drawRecords(records);
   drawPushes();
   drawShadowForm(top);
-  if (!isStale()) $("status").textContent = clusterSummary(cluster, problems.length > 0);
+  if (!isStale()) $("status").textContent = clusterSummary(cluster, problems.length > 0, countFindings(snapshot.rules));
   $("updated").textContent = `Updated ${formatTime(rates.now)} ${timeZoneName()}`;
 }
 

@@ -44,12 +44,13 @@ function formatLag(ms) {
   return ms < SECOND ? `${ms} ms` : formatDuration(ms);
 }
 
-function clusterSummary(cluster, hasProblems) {
+function clusterSummary(cluster, hasProblems, findings) {
   const count = state => cluster.members.filter(member => member.state === state).length;
   const push = cluster.members.find(member => member.self)?.policies?.push;
   const parts = [plural(count("alive"), "node")];
   if (cluster.regions) parts.push(`region ${cluster.regions.self}`);
   if (push) parts.push(`policy push ${push}`);
+  if (findings) return `${plural(findings, "finding")} about rules. ${parts.join(", ")}`;
   return (hasProblems ? "" : "Healthy. ") + parts.join(", ");
 }
 

@@ -34,11 +34,14 @@ function drawRules(report) {
   ].filter(Boolean).map(note));
 }
 
+const countFindings = report => (report?.policies ?? []).reduce((sum, { findings }) => sum + findings.length, 0);
+
 function policyNotes(p, push) {
   const exempt = p.exempt ? `, ${formatPercent(p.exempt / p.requests)} exempt` : "";
+  const noRule = p.no_rule ? `, ${p.no_rule_incomplete ? "at least " : ""}${formatPercent(p.no_rule / p.requests)} under no rule` : "";
   const routes = p.other_routes.map(({ route, requests }) => `${route} (${formatCount(requests)})`).join(", ");
   return [
-    `${p.policy}${push ? `, from push ${push}` : ""}, on ${plural(p.nodes, "node")}: ${plural(p.requests, "request")} since ${formatTime(p.since_ms)}${exempt}.`,
+    `${p.policy}${push ? `, from push ${push}` : ""}, on ${plural(p.nodes, "node")}: ${plural(p.requests, "request")} since ${formatTime(p.since_ms)}${exempt}${noRule}.`,
     ...p.attributes.map(({ attribute, values }) => `Values of ${attribute}: ${formatShares(values)}.`),
     routes && `Routes that no pattern names: ${routes}.`,
     leftOut(p.differing, `another version of ${p.policy}`),

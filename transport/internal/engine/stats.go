@@ -20,7 +20,11 @@ type ruleCounters struct {
 func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *response.Answer) {
 	p.reportSender(plan, a.Allowed)
 	if a.By != nil && !a.Allowed {
-		p.byName[a.By.Rule].Counters.Denied.Add(1)
+		rule := p.byName[a.By.Rule]
+		rule.Counters.Denied.Add(1)
+		if watched := p.watchOf(rule); watched != nil {
+			watched.denied.Add(1)
+		}
 	}
 	for i := range decisions[:min(len(decisions), len(plan.Checks))] {
 		if plan.Checks[i].Tenant != nil && decisions[i].Share.CutBack {
@@ -36,6 +40,9 @@ func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *response.A
 		switch t := &p.byName[rule].Counters; {
 		case shadowed:
 			t.WouldDeny.Add(1)
+			if watched := p.watchOf(p.byName[rule]); watched != nil {
+				watched.wouldDeny.Add(1)
+			}
 		case a.Allowed:
 			t.Allowed.Add(1)
 		}

@@ -1,8 +1,8 @@
 package engine
 
 import (
+	"reflect"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -21,94 +21,135 @@ import (
 type watch struct {
 	since   time.Time
 	outline findings.Outline
+	// names has those of all attributes, and then of all tables.
+	names []string
 
 	patterns   []watchedPattern
 	vocabulary pattern.Vocabulary
 	attributes []watchedAttribute
 	tables     []watchedTable
-	exemptions map[*callers.Exemption]*findings.Exemption // those of the outline
-	rules      []watchedRule                              // by Rule.Index
+	exemptions map[int]*findings.Exemption // those of the outline, by their index in Policy.allExempt
+	rules      []watchedRule               // by Rule.Index
 
 	// publicWords and isWholePathSecret say what a route may show.
 	publicWords       pattern.Words
 	isWholePathSecret bool
 
 	// These are the proofs of evidence.Proxies, evidence.Hosts and evidence.RejectedTokens.
-	hasClient, hasHost, hasValidToken proof
+	hasClient, hasHost, hasValidToken evidence.Proof
 
-	picker           evidence.Picker
-	collector        evidence.Collector
-	requests, exempt atomic.Uint64
-}
-
-// A proof says that something has worked at least once. After that, requests only read it.
-type proof struct{ atomic.Bool }
-
-func (p *proof) setIf(hasWorked bool) {
-	if hasWorked && !p.Load() {
-		p.Store(true)
-	}
+	picker                             evidence.Picker
+	collector                          evidence.Collector
+	requests, exempt, noRule, unserved atomic.Uint64
 }
 
 type watchedPattern struct {
 	pattern.Neighborhood
-	hasMatched proof
+	hasMatched evidence.Proof
 }
 
 type watchedAttribute struct {
 	index       int
 	search      *callers.Search // may be nil
 	showsValues bool
-	wasPresent  proof
+	isVerified  bool // see findings.Attribute
+	wasPresent  evidence.Proof
+	// extraPicks counts the requests that were sampled only because they had the attribute.
+	extraPicks atomic.Uint32
 }
 
 type watchedTable struct {
 	index  int
-	hadRow proof
+	hadRow evidence.Proof
 }
 
 type watchedRule struct {
 	byKey                             []atomic.Uint64 // by Rule.Alternatives
 	withoutKey, unreadable, unlimited atomic.Uint64
-	hasCountedStatus                  proof
+	denied, wouldDeny                 atomic.Uint64 // unlike Rule.Counters, these outlast a reload
+	hasCountedStatus                  evidence.Proof
 }
 
-// Watch makes the policy count its requests from now on, unless it does already.
-func (p *Policy) Watch(now time.Time) {
-	if p.watch.Load() == nil {
-		p.watch.CompareAndSwap(nil, p.newWatch(now))
+// Watch makes the policy count its requests from now on, unless it does already. If one of the policies that it replaces
+// is the same, it goes on with the counts of that.
+func (p *Policy) Watch(now time.Time, replaced ...*Policy) {
+	if p.watch.Load() != nil {
+		return
 	}
+	w := p.newWatch(now)
+	for _, old := range replaced {
+		if kept := old.watch.Load(); kept != nil && kept.hasLayoutOf(w) && old.Digest() == p.Digest() {
+			w = kept
+		}
+	}
+	p.watch.CompareAndSwap(nil, w)
+}
+
+// hasLayoutOf reports whether two watches have everything at the same index. A digest ignores the order in the file.
+func (w *watch) hasLayoutOf(other *watch) bool {
+	return reflect.DeepEqual(w.outline, other.outline) && reflect.DeepEqual(w.exemptions, other.exemptions) && slices.Equal(w.names, other.names)
 }
 
 // Count adds the plan's request to the counts of its policy, if that is watched. status is that of the application's
 // response, or 0 if there is none or the integration does not see it.
 func (plan *Plan) Count(status int) {
 	if w := plan.policy.watch.Load(); w != nil {
-		w.count(plan, status)
+		w.countRequest([]*Plan{plan}, status)
 	}
 }
 
-func (w *watch) count(plan *Plan, status int) {
-	w.countRules(plan, status)
-	if plan.stream != nil { // a message is no request
-		return
+// CountDescriptors is like Plan.Count, for a request of Envoy that has a plan for each descriptor.
+func (p *Policy) CountDescriptors(plans []*Plan) {
+	if w := p.watch.Load(); w != nil && len(plans) > 0 {
+		w.countRequest(plans, 0)
+	}
+}
+
+func (w *watch) countRequest(plans []*Plan, status int) {
+	hasRule, isExempt := false, false
+	for _, plan := range plans {
+		w.countRules(plan, status)
+		if plan.stream != nil { // a message is no request
+			return
+		}
+		w.addEvidence(plan, status)
+		hasRule = hasRule || len(plan.applied)+len(plan.withoutKey)+len(plan.unlimited) > 0
+		isExempt = isExempt || (plan.exemptBy != nil && plan.exemptBy.Rule == "")
 	}
 	w.requests.Add(1)
-	if by := plan.exemptBy; by != nil && by.Rule == "" {
+	switch {
+	case hasRule:
+	case isExempt:
 		w.exempt.Add(1)
+	default:
+		w.noRule.Add(1)
 	}
+	if evidence.IsUnserved(status) {
+		w.unserved.Add(1)
+	}
+}
+
+func (w *watch) addEvidence(plan *Plan, status int) {
 	l := &plan.lookup
 	for i := range w.attributes {
 		a := &w.attributes[i]
-		a.wasPresent.setIf(l.Values[a.index].State == request.Present)
+		a.wasPresent.SettleIf(a.isVerified && l.Values[a.index].State == request.Present)
 	}
 	for i := range w.tables {
-		w.tables[i].hadRow.setIf(l.TablesWithRow.Has(w.tables[i].index))
+		w.tables[i].hadRow.SettleIf(l.TablesWithRow.Has(w.tables[i].index))
 	}
-	w.hasValidToken.setIf(l.TokenSoFar() == jwt.Valid)
+	w.hasValidToken.SettleIf(l.TokenSoFar() == jwt.Valid)
 	if plan.sample.Weight > 0 {
 		w.addSample(plan, status)
 	}
+}
+
+// watchOf returns nil unless the rule's requests are counted.
+func (p *Policy) watchOf(rule *Rule) *watchedRule {
+	if w := p.watch.Load(); w != nil && p.hasRule(rule) {
+		return &w.rules[rule.Index]
+	}
+	return nil
 }
 
 func (w *watch) countRules(plan *Plan, status int) {
@@ -120,11 +161,8 @@ func (w *watch) countRules(plan *Plan, status int) {
 		}
 		last = c.rule
 		w.rules[last.Index].counterOf(c).Add(1)
-		if status != 0 && len(last.Outcomes.Statuses) > 0 {
-			w.rules[last.Index].hasCountedStatus.setIf(last.Outcomes.Count(status))
-			if s := &plan.sample; s.Weight > 0 {
-				s.add(evidence.Statuses, last.Name, strconv.AppendInt(s.scratch[:0], int64(status), 10))
-			}
+		if plan.sample.Weight > 0 && status != 0 && len(last.Outcomes.Statuses) > 0 {
+			plan.sample.noteStatus(last, &w.rules[last.Index], status)
 		}
 	}
 	for _, rule := range plan.withoutKey {
@@ -153,7 +191,7 @@ func (w *watch) addSample(plan *Plan, status int) {
 	s := &plan.sample
 	defer s.reset()
 	for _, p := range s.proofs {
-		p.setIf(true)
+		p.Add(&s.Notes, status)
 	}
 	w.collector.Add(&s.Notes, status)
 }
@@ -165,37 +203,30 @@ func (p *Policy) Evidence() (*findings.Outline, *evidence.Counts) {
 }
 
 func (w *watch) counts(p *Policy) *evidence.Counts {
-	c := &evidence.Counts{Since: w.since.UnixMilli(), Exempt: w.exempt.Load(), Rules: map[string]evidence.Rule{}, Tallies: w.collector.Tallies()}
+	c := &evidence.Counts{Since: w.since.UnixMilli(), Rules: map[string]evidence.Rule{}, Tallies: w.collector.Tallies()}
+	c.Exempt, c.NoRule, c.Unserved = w.exempt.Load(), new(w.noRule.Load()), w.unserved.Load()
 	c.Requests = w.requests.Load() // after its parts, so that it is not less
-	prove := func(p *proof, kind evidence.Kind, name string) {
-		if p.Load() {
-			c.Proven = append(c.Proven, evidence.Subject{Kind: kind, Name: name})
-		}
-	}
 	for i, rule := range p.rules {
 		c.Rules[rule.Name] = w.rules[i].counts(p, rule)
-		prove(&w.rules[i].hasCountedStatus, evidence.Statuses, rule.Name)
-		if len(rule.Patterns) == 1 && c.Rules[rule.Name].Requests() > 0 { // the sample may have missed it
-			c.Proven = append(c.Proven, evidence.Subject{Kind: evidence.NearRoutes, Name: rule.Patterns[0].Text})
-		}
+		c.AddProof(evidence.Statuses, rule.Name, &w.rules[i].hasCountedStatus)
 	}
 	for i := range w.patterns {
-		prove(&w.patterns[i].hasMatched, evidence.NearRoutes, w.patterns[i].Text)
+		c.AddProof(evidence.NearRoutes, w.patterns[i].Text, &w.patterns[i].hasMatched)
 	}
 	for i := range w.attributes {
-		prove(&w.attributes[i].wasPresent, evidence.Lookalikes, p.identity.Attributes[w.attributes[i].index].Name)
+		c.AddProof(evidence.Lookalikes, p.identity.Attributes[w.attributes[i].index].Name, &w.attributes[i].wasPresent)
 	}
 	for i := range w.tables {
-		prove(&w.tables[i].hadRow, evidence.Misses, p.identity.Tables[w.tables[i].index].Name)
+		c.AddProof(evidence.Misses, p.identity.Tables[w.tables[i].index].Name, &w.tables[i].hadRow)
 	}
-	prove(&w.hasClient, evidence.Proxies, "")
-	prove(&w.hasHost, evidence.Hosts, "")
-	prove(&w.hasValidToken, evidence.RejectedTokens, "")
+	c.AddProof(evidence.Proxies, "", &w.hasClient)
+	c.AddProof(evidence.Hosts, "", &w.hasHost)
+	c.AddProof(evidence.RejectedTokens, "", &w.hasValidToken)
 	return c
 }
 
 func (r *watchedRule) counts(p *Policy, rule *Rule) evidence.Rule {
-	c := evidence.Rule{By: map[string]uint64{}, Denied: rule.Counters.Denied.Load(), WouldDeny: rule.Counters.WouldDeny.Load()}
+	c := evidence.Rule{By: map[string]uint64{}, Denied: r.denied.Load(), WouldDeny: r.wouldDeny.Load()}
 	add := func(key string, counter *atomic.Uint64) {
 		if n := counter.Load(); n > 0 {
 			c.By[key] += n
@@ -219,8 +250,8 @@ func (r *watchedRule) counts(p *Policy, rule *Rule) evidence.Rule {
 func (plan *Plan) findingsOf() []findings.Finding {
 	p, own := plan.policy, plan.policy.newWatch(time.Time{})
 	plan.takeSample(own, 1)
-	own.count(plan, 0)
-	own.hasHost.setIf(true) // whoever sends one request has chosen its host
+	own.countRequest([]*Plan{plan}, 0)
+	own.hasHost.SettleIf(true) // whoever sends one request has chosen its host
 	counts := own.counts(p)
 	if w := p.watch.Load(); w != nil {
 		counts = evidence.Merge(counts, w.counts(p).AsBackground())

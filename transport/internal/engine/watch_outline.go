@@ -21,6 +21,12 @@ func (p *Policy) newWatch(now time.Time) *watch {
 		w.rules[i].byKey = make([]atomic.Uint64, len(rule.Alternatives))
 		w.outline.Rules = append(w.outline.Rules, p.outlineOf(rule))
 	}
+	for i := range p.identity.Attributes {
+		w.names = append(w.names, p.identity.Attributes[i].Name)
+	}
+	for i := range p.identity.Tables {
+		w.names = append(w.names, p.identity.Tables[i].Name)
+	}
 	w.publicWords, w.isWholePathSecret = p.publicWords(), p.identity.HasSecretOfWholePath()
 	p.watchPatterns(w)
 	p.watchAttributes(w)
@@ -103,7 +109,7 @@ func (p *Policy) watchPatterns(w *watch) {
 			if one := &patterns[i]; !isKnown[one.Text] {
 				isKnown[one.Text] = true
 				distinct = append(distinct, one)
-				w.outline.Patterns = append(w.outline.Patterns, findings.Pattern{Text: one.Text, Root: one.Root(), Rule: rule})
+				w.outline.Patterns = append(w.outline.Patterns, findings.Pattern{Text: one.Text, Root: one.Root(), Leaf: one.Leaf(), Rule: rule})
 			}
 		}
 	}
@@ -129,13 +135,20 @@ func (p *Policy) watchAttributes(w *watch) {
 		if a.Computed || a.IsNetwork() || (!identifies && !a.Compared) {
 			continue
 		}
-		o := findings.Attribute{Name: a.Name, Sources: a.SourcesText()}
+		o := findings.Attribute{Name: a.Name, Sources: a.SourcesText(), IsVerified: yamlfile.Every(a.Sources, isVerified)}
 		if !p.identity.RevealsSecret(i) {
 			o.Conditions = p.conditionsOn(i)
 		}
 		w.outline.Attributes = append(w.outline.Attributes, o)
-		w.attributes = append(w.attributes, watchedAttribute{index: i, search: p.identity.NewSearch(i, identifies), showsValues: len(o.Conditions) > 0})
+		w.attributes = append(w.attributes, watchedAttribute{
+			index: i, search: p.identity.NewSearch(i, identifies), showsValues: len(o.Conditions) > 0, isVerified: o.IsVerified,
+		})
 	}
+}
+
+// isVerified reports whether the values of a source are out of a stranger's reach.
+func isVerified(s *request.Source) bool {
+	return s.Kind == request.FromClaim || s.Kind == request.FromCertificate || s.Kind == request.FromTable || s.Kind == request.FromApplication
 }
 
 func (p *Policy) isKeyOfTable(attribute int) bool {
@@ -193,7 +206,7 @@ func (p *Policy) selectsLimitsBy(attribute int) bool {
 }
 
 func (p *Policy) watchExemptions(w *watch) {
-	w.exemptions = map[*callers.Exemption]*findings.Exemption{}
+	w.exemptions = map[int]*findings.Exemption{}
 	for i := range p.allExempt {
 		e := &p.allExempt[i]
 		var o findings.Exemption
@@ -208,7 +221,7 @@ func (p *Policy) watchExemptions(w *watch) {
 		default:
 			continue
 		}
-		w.exemptions[e] = &o
+		w.exemptions[i] = &o
 		w.outline.Exemptions = append(w.outline.Exemptions, o)
 	}
 }

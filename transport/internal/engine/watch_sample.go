@@ -2,6 +2,7 @@ package engine
 
 import (
 	"hash/crc32"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -19,13 +20,20 @@ import (
 // A sample is kept from Plan, which has the request, until Count.
 type sample struct {
 	evidence.Notes
-	proofs  []*proof // those that the request gives
+	proofs  []*evidence.Proof // those that the request gives
 	scratch []byte
 }
 
 func (s *sample) reset() {
 	s.Reset()
 	s.proofs = s.proofs[:0]
+}
+
+// prove lets the request count once for a proof.
+func (s *sample) prove(p *evidence.Proof) {
+	if !p.IsSettled() && !slices.Contains(s.proofs, p) {
+		s.proofs = append(s.proofs, p)
+	}
 }
 
 // add takes a value that was appended to scratch.
@@ -39,15 +47,40 @@ func (plan *Plan) pickSample() {
 	if w == nil {
 		return
 	}
-	if weight := w.picker.Pick(l.Now, w.vocabulary.Classify(&l.Targets[0])); weight > 0 {
+	if plan.takesExtraPick(w) {
+		plan.takeSample(w, 1)
+	} else if weight := w.picker.Pick(l.Now, w.vocabulary.Classify(&l.Targets[0])); weight > 0 {
 		plan.takeSample(w, weight)
 	}
+}
+
+// maxExtraPicks bounds watchedAttribute.extraPicks, because one client alone never settles a proof.
+const maxExtraPicks = 1000
+
+// takesExtraPick reports whether the request has an attribute that is not proven. The sample of a busy node could miss a
+// rare one.
+func (plan *Plan) takesExtraPick(w *watch) bool {
+	for i := range w.attributes {
+		if a := &w.attributes[i]; plan.helpsToProve(a) && a.extraPicks.Load() < maxExtraPicks {
+			a.extraPicks.Add(1)
+			return true
+		}
+	}
+	return false
+}
+
+func (plan *Plan) helpsToProve(a *watchedAttribute) bool {
+	return a.search != nil && !a.wasPresent.IsSettled() && plan.lookup.Values[a.index].State == request.Present
 }
 
 func (plan *Plan) takeSample(w *watch, weight uint32) {
 	s := &plan.sample
 	address, isProxy := plan.clientAddress()
 	s.Weight, s.Caller = weight, plan.hashOfCaller(address)
+	s.Origin = s.Caller
+	if address.IsValid() && !isProxy {
+		s.Origin = s.hashOfAddress(address)
+	}
 	if plan.lookup.Targets[0].HasPath() {
 		plan.noteRoute(w)
 	}
@@ -55,15 +88,16 @@ func (plan *Plan) takeSample(w *watch, weight uint32) {
 		plan.noteExemption(w, address)
 		return
 	}
+	s.Add(evidence.Traffic, "", nil)
 	plan.noteAttributes(w)
 	isByAddress := func(c contribution) bool { return slices.ContainsFunc(c.by.Parts, plan.policy.IsNetwork) }
 	switch {
-	case w.hasClient.Load() || !slices.ContainsFunc(plan.applied, isByAddress):
+	case w.hasClient.IsSettled() || !slices.ContainsFunc(plan.applied, isByAddress):
 	case isProxy:
 		s.add(evidence.Proxies, "", address.AppendTo(s.scratch[:0]))
 		plan.noteAgent("")
 	default:
-		s.proofs = append(s.proofs, &w.hasClient)
+		s.prove(&w.hasClient)
 	}
 }
 
@@ -107,8 +141,20 @@ func (plan *Plan) hashOfCaller(address netip.Addr) uint32 {
 			return crc32.ChecksumIEEE(s.scratch)
 		}
 	}
+	return s.hashOfAddress(address)
+}
+
+func (s *sample) hashOfAddress(address netip.Addr) uint32 {
 	s.scratch = address.AppendTo(s.scratch[:0])
 	return crc32.ChecksumIEEE(s.scratch)
+}
+
+// noteStatus notes the response to a request under a rule with outcomes.
+func (s *sample) noteStatus(rule *Rule, watched *watchedRule, status int) {
+	if rule.Outcomes.Count(status) {
+		watched.hasCountedStatus.Add(&s.Notes, http.StatusOK) // a 404 proves a rule that counts it
+	}
+	s.add(evidence.Statuses, rule.Name, strconv.AppendInt(s.scratch[:0], int64(status), 10))
 }
 
 func (plan *Plan) noteAttributes(w *watch) {
@@ -116,29 +162,51 @@ func (plan *Plan) noteAttributes(w *watch) {
 	for i := range w.attributes {
 		a := &w.attributes[i]
 		name := l.Attributes[a.index].Name
-		if value, ok := l.ValueSoFar(a.index); ok && a.showsValues {
-			s.Add(evidence.Values, name, value)
+		if a.showsValues {
+			plan.noteValues(a.index)
 		}
-		if a.search != nil && l.Values[a.index].State == request.Absent && !a.wasPresent.Load() {
+		if plan.helpsToProve(a) {
+			s.prove(&a.wasPresent)
+		}
+		if a.search != nil && l.Values[a.index].State == request.Absent && !a.wasPresent.IsSettled() {
 			if text, found := l.AppendLookalike(s.scratch[:0], a.search); found {
 				s.add(evidence.Lookalikes, name, text)
 			}
 		}
 	}
-	if result := l.TokenSoFar(); result.SuggestsMisconfiguration() && !w.hasValidToken.Load() {
+	if result := l.TokenSoFar(); result.SuggestsMisconfiguration() && !w.hasValidToken.IsSettled() {
 		s.add(evidence.RejectedTokens, "", append(s.scratch[:0], result.Reason()...))
 	}
 	for i := range w.tables {
-		if t := &w.tables[i]; l.TablesWithoutRow.Has(t.index) && !t.hadRow.Load() {
+		if t := &w.tables[i]; l.TablesWithoutRow.Has(t.index) && !t.hadRow.IsSettled() {
 			s.Add(evidence.Misses, l.Tables[t.index].Name, nil)
 		}
 	}
 }
 
-// noteRoute notes the patterns that match, and the route if some never have.
+// maxItems bounds the items of a list that are noted.
+const maxItems = 64
+
+// noteValues notes what conditions compare: the value of an attribute, or each of its items.
+func (plan *Plan) noteValues(attribute int) {
+	l, s := &plan.lookup, &plan.sample
+	name := l.Attributes[attribute].Name
+	items := l.ItemsSoFar(attribute)
+	if value, ok := l.ValueSoFar(attribute); ok && len(items) == 0 {
+		s.Add(evidence.Values, name, value)
+	}
+	for i, item := range items[:min(len(items), maxItems)] {
+		s.add(evidence.Values, name, append(s.scratch[:0], item...))
+		if i > 0 {
+			s.Add(evidence.FurtherItems, name, nil)
+		}
+	}
+}
+
+// noteRoute notes the patterns that match, and the route if some are not proven.
 func (plan *Plan) noteRoute(w *watch) {
 	l, s := &plan.lookup, &plan.sample
-	isUnproven := func(i int) bool { return !w.patterns[i].hasMatched.Load() }
+	isUnproven := func(i int) bool { return !w.patterns[i].hasMatched.IsSettled() }
 	hasUnproven := false
 	for i := 0; i < len(w.patterns) && !hasUnproven; i++ {
 		hasUnproven = isUnproven(i)
@@ -173,10 +241,10 @@ func (plan *Plan) noteMatches(w *watch) (isNamed bool) {
 		p := &w.patterns[i]
 		for k := range l.Targets {
 			if p.NamesHostOf(&l.Targets[k]) {
-				s.proofs = append(s.proofs, &w.hasHost)
+				s.prove(&w.hasHost)
 			}
 			if p.Match(&l.Targets[k], l.IgnoreCase) {
-				s.proofs = append(s.proofs, &p.hasMatched)
+				s.prove(&p.hasMatched)
 				isNamed = isNamed || p.NamesRoute() || p.NamesPartOfAPI()
 			}
 		}
@@ -190,7 +258,12 @@ func (plan *Plan) addGuessedRoute(w *watch, kind evidence.Kind, name string) {
 }
 
 func (plan *Plan) noteExemption(w *watch, address netip.Addr) {
-	e := w.exemptions[plan.exemptBy]
+	var e *findings.Exemption
+	for i := range plan.policy.allExempt {
+		if &plan.policy.allExempt[i] == plan.exemptBy {
+			e = w.exemptions[i]
+		}
+	}
 	if e == nil {
 		return
 	}

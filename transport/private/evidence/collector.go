@@ -13,6 +13,8 @@ type Notes struct {
 	Weight uint32
 	// Caller is a hash of who has sent the request. It is the same on all nodes.
 	Caller uint32
+	// Origin is a hash of the client's address, which a stranger cannot vary at will. It is Caller if that is not known.
+	Origin uint32
 
 	list []note
 	text []byte
@@ -82,22 +84,17 @@ func (c *Collector) Add(n *Notes, status int) {
 		case one.Kind.isRefutedBy(status):
 			t.wasRefuted = true
 		case status == 0 && t.wasRefuted: // a scanner goes on once a limit denies it
-		case !isUnserved(status):
-			t.count(n.text[one.from:one.to], Amount{Sampled: 1, Requests: uint64(n.Weight)}, Senders{First: n.Caller})
+		case !IsUnserved(status):
+			t.count(n.text[one.from:one.to], amountOf(n, status), Senders{First: n.Caller})
 		}
 	}
-}
-
-// isUnserved reports whether a status is that of a scanner's request, which says nothing about the API.
-func isUnserved(status int) bool {
-	return status == http.StatusNotFound || status == http.StatusMethodNotAllowed
 }
 
 // isRefutedBy reports whether a status shows that the policy was right to miss a request.
 func (k Kind) isRefutedBy(status int) bool {
 	switch k {
-	case NearRoutes, LongerRoutes, ShorterRoutes, OtherHosts:
-		return isUnserved(status)
+	case NearRoutes, LongerRoutes, ShorterRoutes, OtherHosts, Traffic:
+		return IsUnserved(status)
 	case Misses, RejectedTokens:
 		return status == http.StatusUnauthorized || status == http.StatusForbidden
 	}

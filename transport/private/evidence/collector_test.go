@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -31,7 +32,7 @@ func TestAFrequentValueSurvivesAFloodOfOthers(t *testing.T) {
 	if len(all.Tallies) != maxTallies || len(plans.Values) != maxValues || len(all.TallyOf(Values, "0").Values) != 0 {
 		t.Errorf("%d tallies, and %d values of the plan; want %d and %d, and no long value", len(all.Tallies), len(plans.Values), maxTallies, maxValues)
 	}
-	if top, want := plans.Values[0], (Amount{Sampled: 250, Requests: 500}); top.Text != "pro" || top.Amount != want || plans.IsComplete() {
+	if top, want := plans.Values[0], (Amount{Sampled: 250, Requests: 500}); top.Text != "pro" || top.Sampled != want.Sampled || top.Requests != want.Requests || plans.IsComplete() {
 		t.Errorf("the first value is %+v, and IsComplete() = %t; want pro with %+v, and false", top, plans.IsComplete(), want)
 	}
 }
@@ -48,7 +49,7 @@ func TestMergeAddsUpNodes(t *testing.T) {
 	second.Proven = []Subject{{Misses, "customers"}}
 
 	sum := Merge(first, second)
-	if r := sum.Rules["r"]; sum.Since != 5 || sum.Requests != 7 || sum.Exempt != 2 || r.Requests() != 5 || r.Denied != 2 || r.WouldDeny != 4 || !sum.IsProven(Misses, "customers") {
+	if r := sum.Rules["r"]; sum.Since != 5 || sum.Requests != 7 || sum.Exempt != 2 || r.Requests() != 5 || r.Denied != 2 || r.WouldDeny != 4 || !slices.Equal(sum.Proven, second.Proven) {
 		t.Errorf("Merge() = %+v, want the earlier start, the sums and the proof", sum)
 	}
 	plans := sum.TallyOf(Values, "plan")
@@ -85,5 +86,45 @@ func TestIsSpelledAlike(t *testing.T) {
 		if IsSpelledAlike(a, b) != want || IsSpelledAlike(b, a) != want {
 			t.Errorf("IsSpelledAlike(%q, %q) = %t, want %t in both orders", a, b, !want, want)
 		}
+	}
+}
+
+func TestOriginsTellOneSenderFromSeveral(t *testing.T) {
+	for origins, want := range map[string]Origins{
+		"aaaaa": {Lead: 5, Leader: 'a'},
+		"baaaa": {Mixed: 2, Lead: 3, Leader: 'a'},
+		"aabaa": {Mixed: 2, Lead: 3, Leader: 'a'},
+		"abcde": {Mixed: 4, Lead: 1, Leader: 'e'},
+	} {
+		var sum Amount
+		for _, origin := range origins {
+			sum.add(amountOf(&Notes{Weight: 1, Origin: uint32(origin)}, 0))
+		}
+		if sum.Origins != want {
+			t.Errorf("requests from %s have %+v, want %+v", origins, sum.Origins, want)
+		}
+	}
+}
+
+func TestMergeSettlesProofs(t *testing.T) {
+	// node has had five requests from an origin.
+	node := func(origin uint32) *Counts {
+		var proof Proof
+		for range 5 {
+			proof.Add(&Notes{Weight: 1, Origin: origin}, 0)
+		}
+		c := &Counts{Requests: 5, NoRule: new(uint64(1))}
+		c.AddProof(Hosts, "", &proof)
+		return c
+	}
+	if worked, isSettled := Merge(node(1), node(1)).ProofOf(Hosts, ""); isSettled || worked.Lead != 10 {
+		t.Errorf("one origin at two nodes gives %+v, settled: %t; want a lead of 10, and false", worked, isSettled)
+	}
+	if _, isSettled := Merge(node(1), node(2)).ProofOf(Hosts, ""); !isSettled {
+		t.Error("two origins at two nodes do not settle a proof")
+	}
+	sum := Merge(node(1), &Counts{Requests: 1, Proven: []Subject{{Kind: Hosts}}}) // as from release 0.10.0
+	if _, isSettled := sum.ProofOf(Hosts, ""); !isSettled || !sum.LacksNoRule || *sum.NoRule != 1 {
+		t.Errorf("with an older node, Merge() = %+v; want its proof settled, and NoRule incomplete", sum)
 	}
 }

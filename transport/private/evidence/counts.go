@@ -13,13 +13,22 @@ import (
 // Counts is what one or more nodes have seen under one version of a policy.
 type Counts struct {
 	// Since is when the first of them began to count, in Unix milliseconds.
-	Since    int64           `json:"since_ms"`
-	Requests uint64          `json:"requests"`
-	Exempt   uint64          `json:"exempt"`
+	Since    int64  `json:"since_ms"`
+	Requests uint64 `json:"requests"`
+	Exempt   uint64 `json:"exempt"`
+	// NoRule were under no rule, and not exempt. It is nil from release 0.10.0.
+	NoRule *uint64 `json:"no_rule,omitempty"`
+	// Unserved have got 404 or 405.
+	Unserved uint64          `json:"unserved,omitempty"`
 	Rules    map[string]Rule `json:"rules"`
 	// Proven has the subjects that have worked at least once, such as a table that has had a row.
-	Proven  []Subject `json:"proven"`
-	Tallies []Tally   `json:"tallies"`
+	Proven []Subject `json:"proven"`
+	// Tentative has those of Proven whose proof is not settled.
+	Tentative []Tentative `json:"tentative,omitempty"`
+	Tallies   []Tally     `json:"tallies"`
+
+	// LacksNoRule is set by Merge if NoRule does not cover all of Requests.
+	LacksNoRule bool `json:"-"`
 }
 
 // A Rule has the exact counts of one rule.
@@ -57,8 +66,10 @@ type Kind string
 
 // The kinds that are named after an attribute.
 const (
-	// Values has the values that conditions have compared. An absent one is "".
+	// Values has the values that conditions have compared. An absent one is "". Each item of a list is a value.
 	Values Kind = "values"
+	// FurtherItems counts the items after the first of each list, without values.
+	FurtherItems Kind = "further_items"
 	// Lookalikes has the similar headers and fields of requests that lacked it. The proof is a request that had it.
 	Lookalikes Kind = "lookalikes"
 )
@@ -90,6 +101,8 @@ const (
 
 // The kinds without a name.
 const (
+	// Traffic has all requests that are not exempt, without values.
+	Traffic Kind = "traffic"
 	// Proxies has the trusted proxies that were counted as clients. The proof is any other address.
 	Proxies Kind = "proxies"
 	// RejectedTokens has the reasons why well-formed JWTs were invalid. The proof is a valid one.
@@ -101,11 +114,6 @@ const (
 	// Hosts has only a proof: a request for a host that a pattern names.
 	Hosts Kind = "hosts"
 )
-
-// IsProven reports whether a subject has worked at least once.
-func (c *Counts) IsProven(kind Kind, name string) bool {
-	return slices.Contains(c.Proven, Subject{kind, name})
-}
 
 // TallyOf returns the tally of a subject, which is empty if there is none.
 func (c *Counts) TallyOf(kind Kind, name string) *Tally {
@@ -132,16 +140,21 @@ func (c *Counts) AsBackground() *Counts {
 
 // Merge adds up the counts of one or more nodes. The values of each tally are sorted, the most frequent first.
 func Merge(all ...*Counts) *Counts {
-	sum := &Counts{Since: all[0].Since, Rules: map[string]Rule{}}
+	sum := &Counts{Since: all[0].Since, Rules: map[string]Rule{}, NoRule: new(uint64)}
 	tallies := map[Subject]*Tally{}
 	for _, c := range all {
 		sum.Since = min(sum.Since, c.Since)
 		sum.Requests += c.Requests
 		sum.Exempt += c.Exempt
+		sum.Unserved += c.Unserved
+		if c.NoRule != nil {
+			*sum.NoRule += *c.NoRule
+		} else if c.Requests > 0 {
+			sum.LacksNoRule = true
+		}
 		for name, r := range c.Rules {
 			sum.Rules[name] = sum.Rules[name].plus(r)
 		}
-		sum.Proven = append(sum.Proven, c.Proven...)
 		for i := range c.Tallies {
 			t := &c.Tallies[i]
 			if tallies[t.Subject] == nil {
@@ -150,8 +163,7 @@ func Merge(all ...*Counts) *Counts {
 			tallies[t.Subject].merge(t)
 		}
 	}
-	slices.SortFunc(sum.Proven, Subject.compare)
-	sum.Proven = slices.Compact(sum.Proven)
+	sum.mergeProofs(all)
 	for _, s := range slices.SortedFunc(maps.Keys(tallies), Subject.compare) {
 		sum.Tallies = append(sum.Tallies, *tallies[s])
 	}

@@ -13,18 +13,6 @@ type Tally struct {
 	Values []Value `json:"values"`
 }
 
-// An Amount is a number of requests.
-type Amount struct {
-	// Sampled were seen for certain. Requests is the estimate of all that they stand for.
-	Sampled  uint64 `json:"sampled"`
-	Requests uint64 `json:"requests"`
-}
-
-func (a *Amount) add(other Amount) {
-	a.Sampled += other.Sampled
-	a.Requests += other.Requests
-}
-
 // A Value is one text in a tally.
 type Value struct {
 	Text string `json:"text"`

@@ -13,32 +13,54 @@ import (
 // findMisspelledValues finds a value that the policy names, and that requests have only in another spelling. Without
 // that spelling, its callers may just not have come yet.
 func (s *search) findMisspelledValues(a *Attribute) {
-	values := s.TallyOf(evidence.Values, a.Name)
-	if !values.IsComplete() {
-		return
-	}
 	isNamed := func(v evidence.Value) bool {
 		return slices.ContainsFunc(a.Conditions, func(c Condition) bool { return c.Value == v.Text })
 	}
-	unnamed := slices.DeleteFunc(s.frequent(evidence.Values, a.Name), isNamed)
+	unnamed := slices.DeleteFunc(s.credibleFor(a, evidence.Values), isNamed)
 	var done []string
 	for _, c := range a.Conditions {
-		if values.Find(c.Value) != nil || s.hasAppliedFor(a, c.Value) || slices.Contains(done, c.Value) {
+		if slices.Contains(done, c.Value) {
 			continue
 		}
 		done = append(done, c.Value)
-		if at := slices.IndexFunc(unnamed, func(v evidence.Value) bool { return a.mayMean(c.Value, v.Text) }); at >= 0 {
+		at := slices.IndexFunc(unnamed, func(v evidence.Value) bool { return a.mayMean(c.Value, v.Text) })
+		if at >= 0 && !s.mayBeInUse(a, c.Value, unnamed[at].Amount) {
 			s.addMisspelledValue(a, c.Value, &unnamed[at])
 		}
 	}
 }
 
-// hasAppliedFor reports whether a rule for just this value has applied. The sample of a busy node may lack its requests.
-func (s *search) hasAppliedFor(a *Attribute, value string) bool {
-	return slices.ContainsFunc(a.Conditions, func(c Condition) bool {
-		hasOtherValue := slices.ContainsFunc(a.Conditions, func(other Condition) bool { return other.Rule == c.Rule && other.Value != value })
-		return !c.IsNegated && !hasOtherValue && s.Rules[c.Rule].Requests() > 0
-	})
+// mayBeInUse reports whether the requests with a value may outweigh those with a similar one.
+func (s *search) mayBeInUse(a *Attribute, value string, similar evidence.Amount) bool {
+	values := s.TallyOf(evidence.Values, a.Name)
+	if own := values.Find(value); own != nil && (a.IsVerified || outweighs(own.Amount, similar)) {
+		return true
+	}
+	if values.IsComplete() && values.Requests == values.Sampled {
+		return false
+	}
+	// The tally may lack the value's requests, but the count of a rule is exact.
+	applied, hasRule := s.appliedFor(a, value)
+	if !hasRule {
+		return !values.IsComplete()
+	}
+	return applied >= evidence.Settling || (applied > 0 && a.IsVerified) || outweighs(evidence.Amount{Requests: applied}, similar)
+}
+
+// appliedFor returns the requests of the rules that are for just this value, and whether there is such a rule.
+func (s *search) appliedFor(a *Attribute, value string) (applied uint64, hasRule bool) {
+	for _, c := range a.Conditions {
+		if a.isOnlyFor(c, value) {
+			applied, hasRule = applied+s.Rules[c.Rule].Requests(), true
+		}
+	}
+	return applied, hasRule
+}
+
+// isOnlyFor reports whether a condition is that of a rule which applies to no other value.
+func (a *Attribute) isOnlyFor(c Condition, value string) bool {
+	hasOtherValue := slices.ContainsFunc(a.Conditions, func(other Condition) bool { return other.Rule == c.Rule && other.Value != value })
+	return c.Rule != "" && !c.IsNegated && !hasOtherValue
 }
 
 // variantSuffix makes a variant of the same thing: a billing period as in pro_monthly, or a release as in
@@ -60,24 +82,28 @@ func (a *Attribute) mayMean(wanted, seen string) bool {
 }
 
 func (s *search) addMisspelledValue(a *Attribute, wanted string, seen *evidence.Value) {
-	subject, lead := a.Name, "A condition never finds its value"
+	never := neverUnless(s.TallyOf(evidence.Values, a.Name).Find(wanted) != nil)
+	subject, lead := a.Name, "A condition "+never+" finds its value"
 	for _, c := range a.Conditions {
 		if c.Value == wanted && !c.IsNegated && s.hasNeverApplied(c.Rule) {
 			subject, lead = c.Rule, c.Rule+" has never applied"
 			break
 		}
+		if a.isOnlyFor(c, wanted) {
+			subject = c.Rule
+		}
 	}
 	if !seen.AreSeveral {
 		s.add(OfCondition, subject,
-			fmt.Sprintf("%s: %s was never %s, but had a similar value in %s.", lead, a.Name, quoted(wanted), requests(seen.Amount)),
+			fmt.Sprintf("%s: %s was %s %s, but had a similar value in %s.", lead, a.Name, never, quoted(wanted), requests(seen.Amount)),
 			"Check the spelling in the policy. The value is not shown, because only one caller has sent it.")
 		return
 	}
 	var texts []string
-	for _, share := range sharesOfValues(s.TallyOf(evidence.Values, a.Name)) {
+	for _, share := range sharesOfValues(s.Counts, a.Name) {
 		texts = append(texts, fmt.Sprintf("%s (%s)", cmp.Or(share.Text, "absent"), Percent(share.Share)))
 	}
 	s.add(OfCondition, subject,
-		fmt.Sprintf("%s: %s was %s, and never %s.", lead, a.Name, list(texts, "or"), quoted(wanted)),
+		fmt.Sprintf("%s: %s was %s, and %s %s.", lead, a.Name, list(texts, "or"), never, quoted(wanted)),
 		fmt.Sprintf("If you meant %s, correct the policy.", quoted(seen.Text)))
 }

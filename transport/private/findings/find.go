@@ -46,9 +46,7 @@ func Find(o *Outline, c *evidence.Counts, enough uint64) []Finding {
 	for _, t := range o.Tables {
 		s.findFutileTable(t)
 	}
-	for _, p := range o.Patterns {
-		s.findMissedRoute(p)
-	}
+	s.findMissedRoutes()
 	for i := range o.Rules {
 		s.findOtherStatus(&o.Rules[i])
 	}
@@ -70,29 +68,25 @@ func (s *search) add(kind Kind, subject, text, fix string) {
 	s.found = append(s.found, Finding{Kind: kind, Subject: subject, Text: text, Fix: fix})
 }
 
-// frequent returns the values of a subject that enough requests have had.
-func (s *search) frequent(kind evidence.Kind, name string) []evidence.Value {
-	return slices.DeleteFunc(slices.Clone(s.TallyOf(kind, name).Values), func(v evidence.Value) bool { return v.Sampled < s.enough })
-}
-
 func (s *search) hasNeverApplied(rule string) bool {
 	return rule != "" && s.Rules[rule].Requests() == 0
 }
 
 func (s *search) findAbsentAttribute(a *Attribute) {
-	seen := s.frequent(evidence.Lookalikes, a.Name)
-	if len(seen) == 0 || s.IsProven(evidence.Lookalikes, a.Name) {
+	seen := s.credibleFor(a, evidence.Lookalikes)
+	if len(seen) == 0 || s.works(evidence.Lookalikes, a.Name, seen[0].Amount) {
 		return
 	}
 	s.add(OfAttribute, a.Name,
-		fmt.Sprintf("%s has never been present: it comes from %s, but %s had %s.", a.Name, a.Sources, requests(seen[0].Amount), seen[0].Text),
+		fmt.Sprintf("%s has %s been present: it comes from %s, but %s had %s.",
+			a.Name, s.never(evidence.Lookalikes, a.Name), a.Sources, requests(seen[0].Amount), seen[0].Text),
 		"If that is what you meant, correct the attribute's source.")
 }
 
 // findRejectedTokens gives one finding for all attributes that read a claim.
 func (s *search) findRejectedTokens() {
-	reasons := s.frequent(evidence.RejectedTokens, "")
-	if len(reasons) == 0 || s.IsProven(evidence.RejectedTokens, "") {
+	reasons := s.credible(evidence.RejectedTokens, "")
+	if len(reasons) == 0 || s.works(evidence.RejectedTokens, "", reasons[0].Amount) {
 		return
 	}
 	s.add(OfAttribute, "jwt",
@@ -104,7 +98,7 @@ func (s *search) findRejectedTokens() {
 func (s *search) findFutileTable(t Table) {
 	misses := s.TallyOf(evidence.Misses, t.Name)
 	areSeveral := slices.ContainsFunc(misses.Values, func(v evidence.Value) bool { return v.AreSeveral })
-	if misses.Sampled < s.enough || !areSeveral || s.IsProven(evidence.Misses, t.Name) {
+	if !s.isCredible(misses.Amount) || !areSeveral || s.works(evidence.Misses, t.Name, misses.Amount) {
 		return
 	}
 	s.add(OfTable, t.Name,
@@ -122,12 +116,16 @@ func (s *search) hasSeveralClients(name string) bool {
 
 func (s *search) findSharedAddress() {
 	proxies := s.TallyOf(evidence.Proxies, "")
-	if proxies.Sampled < s.enough || len(proxies.Values) != 1 || !s.hasSeveralClients("") || s.IsProven(evidence.Proxies, "") {
+	if proxies.Sampled < s.enough || len(proxies.Values) != 1 || !s.hasSeveralClients("") || s.works(evidence.Proxies, "", proxies.Amount) {
 		return
 	}
+	always := "always"
+	if others, _ := s.ProofOf(evidence.Proxies, ""); others.Sampled > 0 {
+		always = "nearly always"
+	}
 	s.add(OfAddress, "ip",
-		fmt.Sprintf("ip has always been %s, in %s. The policy trusts that address as a proxy, so all its clients share one limit.",
-			proxies.Values[0].Text, requests(proxies.Amount)),
+		fmt.Sprintf("ip has %s been %s, in %s. The policy trusts that address as a proxy, so all its clients share one limit.",
+			always, proxies.Values[0].Text, requests(proxies.Amount)),
 		"Make the proxy send the client's address in a header of client_ip.headers, such as X-Forwarded-For. "+
 			"A gateway behind that proxy must pass the address on: in nginx, with set_real_ip_from. "+
 			"If the address is a client's, remove it from client_ip.trusted_proxies.")

@@ -13,11 +13,11 @@ var unrelatedStatuses = []string{"404", "405", "408", "429", "499"}
 
 // findOtherStatus finds a rule that waits for one status, while the application sends another of the same class.
 func (s *search) findOtherStatus(r *RuleOutline) {
-	if s.IsProven(evidence.Statuses, r.Name) {
-		return
-	}
 	all := s.TallyOf(evidence.Statuses, r.Name)
-	for _, status := range s.frequent(evidence.Statuses, r.Name) {
+	for _, status := range s.credible(evidence.Statuses, r.Name) {
+		if s.works(evidence.Statuses, r.Name, status.Amount) {
+			return
+		}
 		isOfClass := func(listed string) bool {
 			return status.Text != "" && listed[0] == status.Text[0] && listed[0] != '5' && !slices.Contains(unrelatedStatuses, listed)
 		}
@@ -25,8 +25,8 @@ func (s *search) findOtherStatus(r *RuleOutline) {
 		isTypical := r.IsForRoutes || share(status.Requests, all.Requests) > most
 		if isTypical && slices.ContainsFunc(r.Outcomes, isOfClass) && !slices.Contains(unrelatedStatuses, status.Text) {
 			s.add(OfOutcomes, r.Name,
-				fmt.Sprintf("%s has never counted a response: its outcomes are %s, but %s got %s.",
-					r.Name, list(r.Outcomes, "and"), requests(status.Amount), status.Text),
+				fmt.Sprintf("%s has %s counted a response: its outcomes are %s, but %s got %s.",
+					r.Name, s.never(evidence.Statuses, r.Name), list(r.Outcomes, "and"), requests(status.Amount), status.Text),
 				fmt.Sprintf("If those should count, add %s to its outcomes.", status.Text))
 			return
 		}

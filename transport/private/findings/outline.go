@@ -2,7 +2,7 @@
 // dashboard, policy replay and stint verify all call [Find].
 //
 // A finding needs evidence: requests that the policy has probably meant, and missed. That a rule has never applied is
-// none, because it may just be quiet.
+// none, because it may just be quiet. weight.go says whose requests count.
 package findings
 
 // An Outline is what this package needs to know of a policy. Its texts have no secrets.
@@ -32,6 +32,8 @@ type Pattern struct {
 	Text string
 	// Root is its first segment, such as /api.
 	Root string
+	// Leaf is its last word. Patterns with the same one may be spellings of one route.
+	Leaf string
 	// Rule is the first rule that has it, or "" if only exemptions do.
 	Rule string
 }
@@ -41,6 +43,8 @@ type Attribute struct {
 	Name string
 	// Sources says where it is read, such as "the header X-Plan".
 	Sources string
+	// IsVerified means that no stranger can choose its value, because that comes from a token, a table or the application.
+	IsVerified bool
 	// Conditions is empty for a secret attribute.
 	Conditions []Condition
 }

@@ -16,7 +16,11 @@ type Report struct {
 	Requests uint64 `json:"requests"`
 	// Exempt is the part of Requests that the policy's `exempt` has taken.
 	Exempt uint64 `json:"exempt"`
-	Rules  []Rule `json:"rules"`
+	// NoRule is the part that is not exempt, and to which no rule has applied. LacksNoRule means that it leaves out the
+	// requests of nodes with release 0.10.0.
+	NoRule      uint64 `json:"no_rule"`
+	LacksNoRule bool   `json:"no_rule_incomplete,omitempty"`
+	Rules       []Rule `json:"rules"`
 	// Attributes has those whose values conditions compare.
 	Attributes []Compared `json:"attributes"`
 	// OtherRoutes has the busiest routes that no pattern names, while some pattern has never matched.
@@ -63,7 +67,7 @@ const (
 // NewReport returns the report of a policy. c comes from evidence.Merge.
 func NewReport(o *Outline, c *evidence.Counts) Report {
 	report := Report{
-		Policy: o.Name, Since: c.Since, Requests: c.Requests, Exempt: c.Exempt,
+		Policy: o.Name, Since: c.Since, Requests: c.Requests, Exempt: c.Exempt, NoRule: *c.NoRule, LacksNoRule: c.LacksNoRule,
 		Rules: []Rule{}, Attributes: []Compared{}, OtherRoutes: otherRoutes(o, c), Findings: Find(o, c, Enough),
 	}
 	for _, r := range o.Rules {
@@ -75,7 +79,7 @@ func NewReport(o *Outline, c *evidence.Counts) Report {
 	}
 	for _, a := range o.Attributes {
 		if values := c.TallyOf(evidence.Values, a.Name); values.Sampled > 0 {
-			report.Attributes = append(report.Attributes, Compared{a.Name, sharesOfValues(values)})
+			report.Attributes = append(report.Attributes, Compared{a.Name, sharesOfValues(c, a.Name)})
 		}
 	}
 	return report
@@ -90,17 +94,21 @@ func sharesOfKeys(r evidence.Rule) []Share {
 	return shares
 }
 
-// sharesOfValues shows values only if they are few. Many would be those of users, such as their names.
-func sharesOfValues(t *evidence.Tally) (shares []Share) {
+// sharesOfValues shows values only if they are few, or common. Many would be those of users, such as their names. The
+// shares are of requests, so those of a list's items add up to more than 1.
+func sharesOfValues(c *evidence.Counts, attribute string) (shares []Share) {
+	t := c.TallyOf(evidence.Values, attribute)
+	all := t.Requests - min(c.TallyOf(evidence.FurtherItems, attribute).Requests, t.Requests)
 	hidden, areFew := t.Requests, t.IsComplete()
 	for _, v := range t.Values {
-		if v.Text == "" || (areFew && v.AreSeveral && len(shares) < maxListed) {
-			shares = append(shares, Share{quoted(v.Text), share(v.Requests, t.Requests)})
+		isCommon := v.Mixed >= evidence.Settling && share(v.Requests, all) >= someShare
+		if v.Text == "" || ((areFew || isCommon) && v.AreSeveral && len(shares) < maxListed) {
+			shares = append(shares, Share{quoted(v.Text), share(v.Requests, all)})
 			hidden -= v.Requests
 		}
 	}
 	if hidden > 0 {
-		shares = append(shares, Share{others, share(hidden, t.Requests)})
+		shares = append(shares, Share{others, share(hidden, all)})
 	}
 	return shares
 }
@@ -108,7 +116,11 @@ func sharesOfValues(t *evidence.Tally) (shares []Share) {
 // otherRoutes is for a pattern that is too far from its route for a finding, as /signin is from /login.
 func otherRoutes(o *Outline, c *evidence.Counts) []Route {
 	routes := []Route{}
-	if !slices.ContainsFunc(o.Patterns, func(p Pattern) bool { return p.Rule != "" && !c.IsProven(evidence.NearRoutes, p.Text) }) {
+	isUnproven := func(p Pattern) bool {
+		worked, isSettled := c.ProofOf(evidence.NearRoutes, p.Text)
+		return p.Rule != "" && !isSettled && withoutScans(worked).Requests == 0
+	}
+	if !slices.ContainsFunc(o.Patterns, isUnproven) {
 		return routes
 	}
 	for _, v := range c.TallyOf(evidence.OtherRoutes, "").Values {

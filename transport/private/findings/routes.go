@@ -10,34 +10,65 @@ import (
 
 // This file finds patterns that match too little, and exemptions that take too much.
 
-func (s *search) findMissedRoute(p Pattern) {
-	if s.IsProven(evidence.NearRoutes, p.Text) {
-		return
+// findMissedRoutes judges the spellings of a route together, such as /login, /login.{format} and /index.php/login. Most
+// applications serve only one of them, so the others are no mistake.
+func (s *search) findMissedRoutes() {
+	var reported []Pattern
+	for _, p := range s.outline.Patterns {
+		isSpelling := func(other Pattern) bool { return other.Rule == p.Rule && other.Leaf == p.Leaf }
+		route, isMissed := s.missedRoute(p)
+		works := func(other Pattern) bool {
+			return isSpelling(other) && s.works(evidence.NearRoutes, other.Text, route.Amount)
+		}
+		if isMissed && !slices.ContainsFunc(reported, isSpelling) && !slices.ContainsFunc(s.outline.Patterns, works) {
+			s.addMissedRoute(p, route)
+			reported = append(reported, p)
+		}
 	}
-	routes := s.frequent(evidence.NearRoutes, p.Text)
-	for _, route := range s.frequent(evidence.LongerRoutes, p.Text) {
+}
+
+// missedRoute returns the route for which a pattern was most likely written, if it does not match that.
+func (s *search) missedRoute(p Pattern) (route evidence.Value, ok bool) {
+	near := func(kind evidence.Kind) []evidence.Value { return s.valuesThat(s.isCredibleRoute, kind, p.Text) }
+	routes := near(evidence.NearRoutes)
+	for _, route := range near(evidence.LongerRoutes) {
 		if s.isBelowMountPoint(route) {
 			routes = append(routes, route)
 		}
 	}
-	if s.TallyOf(evidence.Roots, "").Find(p.Root) == nil { // otherwise the API has both /api/search and /search
-		routes = append(routes, s.frequent(evidence.ShorterRoutes, p.Text)...)
+	for _, route := range near(evidence.ShorterRoutes) {
+		root := s.TallyOf(evidence.Roots, "").Find(p.Root)
+		if root == nil || !outweighs(withoutScans(root.Amount), route.Amount) { // otherwise the API has both /api/search and /search
+			routes = append(routes, route)
+		}
 	}
-	if !s.IsProven(evidence.Hosts, "") { // otherwise the policy tells hosts apart
-		routes = append(routes, s.frequent(evidence.OtherHosts, p.Text)...)
+	for _, route := range near(evidence.OtherHosts) {
+		if !s.works(evidence.Hosts, "", route.Amount) { // otherwise the policy tells hosts apart
+			routes = append(routes, route)
+		}
 	}
 	if len(routes) == 0 {
-		return
+		return evidence.Value{}, false
 	}
-	subject, text, fix := p.Text, "The exemption "+p.Text+" has never matched", "If that route is meant, correct the exemption."
+	return routes[0], true
+}
+
+func (s *search) addMissedRoute(p Pattern, route evidence.Value) {
+	matched := "has never matched a route of your API"
+	if worked, _ := s.ProofOf(evidence.NearRoutes, p.Text); worked.Mixed == 0 && worked.Sampled > 0 {
+		matched = "has matched only " + requests(worked) + " of one caller"
+	} else if worked.Sampled > 0 {
+		matched = "has matched only " + requests(worked)
+	}
+	subject, text, fix := p.Text, "The exemption "+p.Text+" "+matched, "If that route is meant, correct the exemption."
 	if p.Rule != "" {
-		subject, text = p.Rule, fmt.Sprintf("The pattern %s of %s has never matched", p.Text, p.Rule)
+		subject, text = p.Rule, fmt.Sprintf("The pattern %s of %s %s", p.Text, p.Rule, matched)
 		fix = "If that route is meant, correct the rule's match."
 	}
 	if s.hasNeverApplied(p.Rule) {
 		text = fmt.Sprintf("%s has never applied: no request matched %s", p.Rule, p.Text)
 	}
-	s.add(OfPattern, subject, fmt.Sprintf("%s, but %s had %s.", text, routes[0].Text, requests(routes[0].Amount)), fix)
+	s.add(OfPattern, subject, fmt.Sprintf("%s, but %s had %s.", text, route.Text, requests(route.Amount)), fix)
 }
 
 // rootOf returns /api for GET /api/items.
@@ -52,7 +83,16 @@ func rootOf(route string) string {
 func (s *search) isBelowMountPoint(route evidence.Value) bool {
 	roots := s.TallyOf(evidence.Roots, "")
 	own := roots.Find(rootOf(route.Text))
-	return own != nil && own.Requests > route.Requests && share(own.Requests, roots.Requests) >= nearlyAll
+	if own == nil || own.Requests <= route.Requests {
+		return false
+	}
+	all := own.Requests
+	for _, other := range roots.Values {
+		if other.Text != own.Text {
+			all += withoutScans(other.Amount).Requests
+		}
+	}
+	return share(own.Requests, all) >= nearlyAll
 }
 
 // These are shares of all requests.
@@ -63,7 +103,7 @@ const (
 
 func (s *search) findWideExemption(e Exemption) {
 	routes := s.TallyOf(evidence.ExemptRoutes, e.Text)
-	taken := share(routes.Requests, s.Requests)
+	taken := share(routes.Requests, s.Requests-s.Unserved)
 	belowRoot := routes.Sampled
 	for _, route := range routes.Values {
 		if strings.HasSuffix(route.Text, " /") {
@@ -76,7 +116,7 @@ func (s *search) findWideExemption(e Exemption) {
 	text := fmt.Sprintf("The exemption %s takes %s of all requests, on %s.", e.Text, Percent(taken), s.describeRoutes(routes))
 	addresses := s.TallyOf(evidence.ExemptAddresses, e.Text).Values
 	switch {
-	case e.Reach == AllPaths, e.Reach == UsualPrefix && taken > most:
+	case e.Reach == AllPaths, e.Reach == UsualPrefix && taken > most && s.isCredibleRoute(routes.Amount):
 		s.add(OfExemption, e.Text, text, fmt.Sprintf("A final slash matches every path below it. For that one path, write %s{$}. "+
 			"If all are meant, write %[1]s{rest...}.", e.Text))
 	case e.Reach == Network && taken >= nearlyAll && len(addresses) == 1 && s.hasSeveralClients(e.Text):

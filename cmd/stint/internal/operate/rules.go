@@ -18,6 +18,7 @@ import (
 
 func newRules() *cobra.Command {
 	var isStrict bool
+	var minRequests uint64
 	cmd := &cobra.Command{
 		Use:   "rules",
 		Short: "Show what each rule does to real traffic",
@@ -25,12 +26,12 @@ func newRules() *cobra.Command {
 have counted them. Limits in code are listed too.
 
 Below the table, report the parts of the policy that do not fit the traffic, such as a
-misspelled plan or a path that lacks a prefix. A finding needs 20 requests as evidence.
-A rule that is merely quiet gets none.`,
+misspelled plan or a path that lacks a prefix. A finding needs 20 requests as evidence,
+and one stranger's are none. A rule that is merely quiet gets no finding.`,
 		Example: `  stint rules
 
   # End a deploy, after its smoke test
-  stint rules --strict`,
+  stint rules --strict --min-requests 20`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var rules adminapi.Rules
@@ -43,16 +44,47 @@ A rule that is merely quiet gets none.`,
 			} else {
 				err = writeRules(&rules, cmd.OutOrStdout())
 			}
-			if err == nil && isStrict && rules.Findings() > 0 {
+			if err != nil {
+				return err
+			}
+			if err := checkEvidence(&rules, minRequests); err != nil {
+				return exit.Failed.With(err)
+			}
+			if isStrict && rules.Findings() > 0 {
 				return exit.Failed.With(nil)
 			}
-			return err
+			return nil
 		},
 	}
 	nodeapi.AdminFlags(cmd)
 	cmd.Flags().BoolVar(&isStrict, "strict", false, "Exit with 1 if there is a finding.")
+	cmd.Flags().Uint64Var(&minRequests, "min-requests", 0, "`N` Exit with 1 if a policy has had fewer requests on the nodes that are included.")
 	nodeapi.JSONFlag(cmd, "")
 	return cmd
+}
+
+// checkEvidence returns an error if a policy has had too few requests. Without a policy, those of limits in code count.
+func checkEvidence(r *adminapi.Rules, minRequests uint64) error {
+	check := func(subject string, requests uint64) error {
+		if requests >= minRequests {
+			return nil
+		}
+		return fmt.Errorf("%s had %s on the included nodes, and --min-requests is %d; send your smoke test first",
+			subject, show.Plural(requests, "request"), minRequests)
+	}
+	for i := range r.Policies {
+		if err := check("policy "+r.Policies[i].Policy+" has", r.Policies[i].Requests); err != nil {
+			return err
+		}
+	}
+	if len(r.Policies) > 0 {
+		return nil
+	}
+	var inCode int64
+	for _, c := range r.Code {
+		inCode += c.Requests
+	}
+	return check("limits in code have", uint64(inCode))
 }
 
 func writeRules(r *adminapi.Rules, w io.Writer) error {
@@ -80,9 +112,11 @@ func writeRules(r *adminapi.Rules, w io.Writer) error {
 }
 
 func writePolicyRules(p *adminapi.PolicyRules, push int64, w io.Writer) error {
-	fmt.Fprintf(w, "%s%s, on %s: %s request%s since %s%s\n\n", p.Policy, show.If(push > 0, fmt.Sprint(", from push ", push)),
+	percent := func(requests uint64) string { return findings.Percent(float64(requests) / float64(max(p.Requests, 1))) }
+	fmt.Fprintf(w, "%s%s, on %s: %s request%s since %s%s%s\n\n", p.Policy, show.If(push > 0, fmt.Sprint(", from push ", push)),
 		show.Plural(uint64(p.Nodes), "node"), findings.Number(p.Requests), show.If(p.Requests != 1, "s"), show.Timestamp(p.Since),
-		show.If(p.Exempt > 0, ", "+findings.Percent(float64(p.Exempt)/float64(max(p.Requests, 1)))+" exempt"))
+		show.If(p.Exempt > 0, ", "+percent(p.Exempt)+" exempt"),
+		show.If(p.NoRule > 0, ", "+show.If(p.LacksNoRule, "at least ")+percent(p.NoRule)+" under no rule"))
 	t := show.NewTable("RULE", "APPLIES TO", "LIMITS", "REQUESTS", "DENIED", "COUNTED BY")
 	for _, r := range p.Rules {
 		denied := findings.Number(r.Denied) + show.If(r.WouldDeny > 0, " (would deny "+findings.Number(r.WouldDeny)+")")
@@ -103,6 +137,9 @@ func writePolicyRules(p *adminapi.PolicyRules, push int64, w io.Writer) error {
 		fmt.Fprintf(w, "Routes that no pattern names: %s\n", show.Visible(strings.Join(routes, ", ")))
 	}
 	show.Findings(w, p.Findings)
+	if p.Requests < findings.Enough {
+		fmt.Fprintf(w, "\nNo evidence yet: a finding needs %d requests.\n", findings.Enough)
+	}
 	writeLeftOut(w, "another version of "+p.Policy, p.Differing)
 	return nil
 }

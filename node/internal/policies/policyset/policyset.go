@@ -200,8 +200,12 @@ func (s *Set) apply() {
 // use activates policies. push is their number, or 0 for the local files.
 func (s *Set) use(policies []*policy.Policy, push int64) {
 	s.attachSampler(policies)
+	var replaced []*policy.Policy
+	if s.active.Load() != nil {
+		replaced = s.All()
+	}
 	for _, p := range policies {
-		inspect.Watch(p, time.Now())
+		inspect.Watch(p, time.Now(), replaced)
 	}
 	s.fetchKeys(policies, push > 0)
 	if s.tables != nil {

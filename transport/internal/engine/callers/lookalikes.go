@@ -14,7 +14,7 @@ import (
 
 // This file finds the header or the field that an absent attribute was probably meant to read.
 
-// A Search looks for the lookalikes of one attribute.
+// A Search looks for the lookalikes of one attribute. It also serves a later load of the same policy.
 type Search struct {
 	attribute *Attribute
 	// names are those of its sources, without the path to a JSON field or a claim.
@@ -147,11 +147,24 @@ func (l *Lookup) findName(s *Search, kind request.SourceKind) (best []byte) {
 		case !s.resembles(kind, name) || l.isReadByOther(s.attribute, kind, name):
 		case kind != request.FromHeader && s.names[0] == string(name): // it is in another place
 			return name
+		case s.isPathMisspelled(kind, name):
+			return name
 		case bytes.Compare(name, best) > 0:
 			best = name
 		}
 	}
 	return best
+}
+
+// isPathMisspelled reports whether the whole path of a JSON field or a claim is nearly that of a source. For
+// realm_access.role, that holds for realm_access.roles, and not for resource_access.account.roles.
+func (s *Search) isPathMisspelled(kind request.SourceKind, path []byte) bool {
+	for i := range s.attribute.Sources {
+		if own := &s.attribute.Sources[i]; own.Kind == kind && bytes.ContainsRune(path, '.') && evidence.IsSpelledAlike(own.Name, path) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Search) resembles(kind request.SourceKind, name []byte) bool {
@@ -184,7 +197,7 @@ func (l *Lookup) isReadByOther(own *Attribute, kind request.SourceKind, name []b
 	for i := range l.Attributes {
 		a := &l.Attributes[i]
 		isGiven := kind == request.FromApplication && a.Name == string(name)
-		if a != own && (isGiven || (!l.dependsOnAttribute(a, own) && readsName(a.LeafSources, kind, name))) {
+		if a.Name != own.Name && (isGiven || (!l.dependsOnAttribute(a, own) && readsName(a.LeafSources, kind, name))) {
 			return true
 		}
 	}
@@ -197,7 +210,7 @@ func (p *Config) dependsOnAttribute(a, input *Attribute) bool {
 	for i := range a.Sources {
 		for k := range a.Sources[i].Of {
 			if of := &a.Sources[i].Of[k]; of.Kind == request.FromAttribute {
-				if other := &p.Attributes[of.Attribute]; other == input || p.dependsOnAttribute(other, input) {
+				if other := &p.Attributes[of.Attribute]; other.Name == input.Name || p.dependsOnAttribute(other, input) {
 					return true
 				}
 			}
@@ -267,6 +280,14 @@ func (l *Lookup) ValueSoFar(attribute int) (text []byte, ok bool) {
 		return nil, !v.IsUnclear()
 	}
 	return nil, false
+}
+
+// ItemsSoFar is like ValueSoFar, for a claim with a list. It returns nil for any other value.
+func (l *Lookup) ItemsSoFar(attribute int) []string {
+	if l.Values[attribute].State != request.Present {
+		return nil
+	}
+	return l.listItems(attribute)
 }
 
 // TokenSoFar returns the verdict on the request's token, or jwt.None if nothing has needed it. End leaves it set.

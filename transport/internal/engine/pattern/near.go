@@ -60,6 +60,20 @@ func (p *Pattern) Root() string {
 	return "/" + p.Segments[0].Text
 }
 
+// Leaf returns the last word of the path: login for /index.php/login, /login.{format} and /login/{step}. It may be "".
+func (p *Pattern) Leaf() string {
+	for _, s := range slices.Backward(p.Segments) {
+		word := s.Text
+		if s.Wild {
+			word = s.Before
+		}
+		if name, _, _ := strings.Cut(word, "."); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 // A Neighborhood finds the routes that are near one pattern.
 type Neighborhood struct {
 	*Pattern

@@ -9,8 +9,15 @@ import (
 	"github.com/stint-limiter/stint/transport/private/findings"
 )
 
-// Watch makes a policy count what its rules do, unless it does already.
-func Watch(p *policy.Policy, now time.Time) { (*engine.Policy)(p).Watch(now) }
+// Watch makes a policy count what its rules do, unless it does already. It keeps the counts of a replaced policy that is
+// the same.
+func Watch(p *policy.Policy, now time.Time, replaced []*policy.Policy) {
+	var own []*engine.Policy
+	for _, old := range replaced {
+		own = append(own, (*engine.Policy)(old))
+	}
+	(*engine.Policy)(p).Watch(now, own...)
+}
 
 // Evidence returns the outline of a watched policy, and what its requests have shown in this process.
 func Evidence(p *policy.Policy) (*findings.Outline, *evidence.Counts) {
