@@ -5,6 +5,7 @@ A tally is the usage of one hour, customer, rule and subscription. Each run send
 numbered event. The ID of an event follows from the tally and that number, so Lago can be asked what it already has.
 Hits whose amount Stint has assumed have a tally of their own, which is held back until an operator decides.
 If Stint loses hits that the job has read, the job keeps them, so that a loss never passes for a refund.
+It concludes nothing from a gap that may close.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ HOUR = 3600
 DAY = 24 * HOUR
 LOOK_BACK = 3 * HOUR  # a client reports an outage only after it has ended
 RETENTION = 62 * DAY  # of Stint's hours, with a margin
+MINUTE_RETENTION = 2 * DAY - 2 * HOUR  # of Stint's minutes, with a margin
 PEAK_MEMORY = 7 * DAY  # of the busiest hour of each rule
 INVOICE_MINUTE = 10 * 60  # Lago makes its invoices at ten past each hour
 INVOICE_MARGIN = 2 * 60  # for a slow request, and for clocks that differ
@@ -56,6 +58,7 @@ HELD_CAUSES = {
     "body_unseen": "the request's body decides the cost or the rule, but the integration does not see it; use one that does",
     "price_unknown": "there was no price for {subject}; check the table of prices",
     "cost_unreadable": "a value that decides the cost or the rule could not be read from the request",
+    "charge_denied": "Envoy may not have served these denied requests; for a cost in advance, write them off and set the rule's cost",
 }
 UNCOUNTED_CAUSES = {
     "response_cut": "Stint has cut them, so they were free; raise --leave-timeout above the longest response",
@@ -400,13 +403,15 @@ class Loss:
     name: str  # changes if usage of that time goes or returns
     begins: int
     ends: int
+    node: str  # or REGION/*
+    may_close: bool = False
 
 
 def loss_since(hour: int, gap: Json) -> Loss:
     """Names a gap by what stays the same while a node is down. Its end and its estimated size grow."""
     begins, size = max(seconds(gap["from"]), hour), gap.get("size", {})
     requests = None if size.get("estimate") else size.get("requests")
-    return Loss(json.dumps([gap["node"], begins, requests]), begins, seconds(gap["to"]))
+    return Loss(json.dumps([gap["node"], begins, requests]), begins, seconds(gap["to"]), gap["node"], bool(gap.get("may_close")))
 
 
 @dataclasses.dataclass
@@ -418,6 +423,18 @@ class Reading:
     had: list[int] = dataclasses.field(default_factory=Split().amounts.copy)  # including lost
     lost: list[int] = dataclasses.field(default_factory=Split().amounts.copy)  # what was read once, and Stint now lacks
     is_inherited: bool = False  # Lago has events that no reading accounts for, as after a loss of the state
+
+
+@dataclasses.dataclass
+class Checkpoint:
+    """Has the last Reading before a gap that may close. The later ones are provisional: they may lack a refund."""
+
+    reading: Reading
+    away: list[str] = dataclasses.field(default_factory=list)  # the nodes of those gaps
+    has_doubt: bool = False  # it is named only if the gap lasts
+
+    def was_away(self, node: str) -> bool:
+        return any(node == away or (away.endswith("/*") and node.startswith(away[:-1])) for away in self.away)
 
 
 class State:
@@ -439,6 +456,8 @@ class State:
             CREATE TABLE IF NOT EXISTS splits (account, hour, subscription, exact, unreported, assumed,
                 released_unreported, released_assumed, closed_unreported, PRIMARY KEY (account, hour, subscription));
             CREATE TABLE IF NOT EXISTS readings (account, hour, subscription, reading, PRIMARY KEY (account, hour, subscription));
+            CREATE TABLE IF NOT EXISTS checkpoints (account, hour, subscription, checkpoint,
+                PRIMARY KEY (account, hour, subscription));
             CREATE TABLE IF NOT EXISTS runs (id PRIMARY KEY, begins, ends, is_forgotten);
             CREATE TABLE IF NOT EXISTS posted (id PRIMARY KEY, hits);
             CREATE TABLE IF NOT EXISTS unused_ids (id PRIMARY KEY);
@@ -488,6 +507,20 @@ class State:
     def put_reading(self, blank: Tally, reading: Reading) -> None:
         self.db.execute("REPLACE INTO readings VALUES (?, ?, ?, ?)", [*blank.place, json.dumps(vars(reading))])
 
+    def checkpoint(self, blank: Tally) -> Checkpoint | None:
+        found = self.db.execute(f"SELECT checkpoint FROM checkpoints WHERE {self.AT_PLACE}", blank.place).fetchone()
+        if not found:
+            return None
+        fields = json.loads(found[0])
+        return Checkpoint(Reading(**fields.pop("reading")), **fields)
+
+    def put_checkpoint(self, blank: Tally, checkpoint: Checkpoint) -> None:
+        text = json.dumps(dataclasses.asdict(checkpoint))
+        self.db.execute("REPLACE INTO checkpoints VALUES (?, ?, ?, ?)", [*blank.place, text])
+
+    def drop_checkpoint(self, blank: Tally) -> None:
+        self.db.execute(f"DELETE FROM checkpoints WHERE {self.AT_PLACE}", blank.place)
+
     def forgotten_runs(self, report: Json) -> list[Loss]:
         """Stores the runs of a report, and returns those of its time that only earlier reports had."""
         if "runs" not in report:  # the node runs 0.9.0
@@ -496,7 +529,7 @@ class State:
         self.db.executemany("REPLACE INTO runs VALUES (?, ?, ?, 0)", [(name, *times) for name, times in runs.items()])
         times = [seconds(report["to"]), seconds(report["from"])]
         known = self.db.execute("SELECT id, begins, ends FROM runs WHERE begins < ? AND ends > ?", times)
-        return [Loss(*run) for run in known if run[0] not in runs]
+        return [Loss(name, begins, ends, name.rpartition("@")[0]) for name, begins, ends in known if name not in runs]
 
     def set_forgotten(self, run: Loss) -> bool:
         """Reports whether that is news."""
@@ -508,6 +541,9 @@ class State:
     def has_posted(self, event_id: str, hits: int) -> bool:
         """Reports whether an event is that of a run which has not seen Lago's response."""
         return bool(self.db.execute("SELECT 1 FROM posted WHERE id = ? AND hits = ?", [event_id, hits]).fetchone())
+
+    def is_posted(self, event_id: str) -> bool:
+        return bool(self.db.execute("SELECT 1 FROM posted WHERE id = ?", [event_id]).fetchone())
 
     def put(self, tally: Tally) -> None:
         values = dataclasses.astuple(tally)
@@ -528,7 +564,7 @@ class State:
         self.db.execute("DELETE FROM unused_ids")
         self.db.execute("DELETE FROM posted")
         self.db.execute("DELETE FROM runs WHERE ends < ?", [self.mark("read_from")])
-        for table in "splits", "readings":
+        for table in "splits", "readings", "checkpoints":
             self.db.execute(f"DELETE FROM {table} WHERE hour < ?", [self.mark("read_from")])
         self.db.execute("DELETE FROM customer_hits WHERE hour < ?", [self.mark("read_from") - PEAK_MEMORY])
         for table in Tally.TABLE, HeldTally.TABLE:
@@ -606,6 +642,8 @@ class Job:
             self.start = self.options.since
         self.read()
         self.report_anonymous_hits()
+        if self.was_interrupted:
+            self.recover_posted()
         exact, held = self.unsent(Tally), self.unsent(HeldTally)
         for key in sorted({*self.options.bill_held, *self.options.write_off_key} - {tally.key for tally in [*exact, *held]}):
             self.statement.complain(f"nothing is open for {json.dumps(key)}: give the key as this job prints it")
@@ -621,6 +659,14 @@ class Job:
             self.state.db.commit()
         self.state.drop_settled()
         self.state.commit_mark("is_confirmed", True)
+
+    def recover_posted(self) -> None:
+        """Asks for the last run's events whose hits have been refunded since. Their tallies look settled."""
+        kinds: list[type[Tally]] = [Tally, HeldTally]
+        for kind in kinds:
+            for tally in self.state.tallies(kind, "due = sent + written_off"):
+                if self.state.is_posted(tally.next_id()):
+                    self.recover(tally)
 
     def unsent(self, kind: type[AnyTally]) -> list[AnyTally]:
         return [tally for tally in self.state.tallies(kind, "due != sent + written_off") if tally.rule not in self.options.skip]
@@ -673,7 +719,7 @@ class Job:
     def report_forgotten_runs(self) -> None:
         runs = [run for run in self.forgotten if self.state.set_forgotten(run)]
         if runs:
-            nodes = ", ".join(sorted({json.dumps(run.name.rpartition("@")[0]) for run in runs}))
+            nodes = ", ".join(sorted({json.dumps(run.node) for run in runs}))
             begins, ends = iso(min(run.begins for run in runs)), iso(max(run.ends for run in runs))
             text = f"Stint has lost the usage of {nodes} since {begins}, as after a lost disk or a restore"
             self.statement.complain(f"check by hand: {text}; what was used until {ends} stays invoiced")
@@ -706,7 +752,8 @@ class Job:
         forgotten = self.state.forgotten_runs(report)
         self.forgotten += forgotten
         self.history_begins = seconds(report["begins"]) if "begins" in report else self.history_begins
-        gaps = [gap for gap in (report.get("gaps") or []) + (report.get("accepted_gaps") or []) if gap.get("node")]
+        accepted = [{**gap, "may_close": False} for gap in report.get("accepted_gaps") or []]
+        gaps = [gap for gap in (report.get("gaps") or []) + accepted if gap.get("node")]
         for account, row, period in rows_of(report):
             begins, ends = seconds(period["from"]), seconds(period["to"])
             if begins != max(hour_of(begins), self.starts.get(account, self.start)):
@@ -742,19 +789,45 @@ class Job:
         """Returns what was read, with the hits that an earlier run has read and Stint has lost since."""
         reading, losses = self.state.reading(blank), self.losses.get(blank.hour, [])
         before = dataclasses.replace(reading)
+        if losses and not reading.until and any(self.state.subscriptions(blank)):  # the job of an earlier release has read it
+            reading.is_inherited = True
+        away = {loss.node for loss in losses if loss.may_close}
+        checkpoint = self.state.checkpoint(blank)
+        if away:
+            checkpoint = checkpoint or Checkpoint(reading)
+            self.state.put_checkpoint(blank, dataclasses.replace(checkpoint, away=sorted({*checkpoint.away, *away})))
+        elif checkpoint:
+            reading = self.reading_after_gap(blank, checkpoint, reading)
         names = sorted(loss.name for loss in losses)
         is_hit = any(loss.name not in reading.losses and loss.begins < reading.until for loss in losses)
         if is_hit or (any(reading.lost) and names != reading.losses):
             self.measure_loss(blank, read, reading, is_hit)
-        if losses and not reading.until and any(self.state.subscriptions(blank)):  # the job of an earlier release has read it
-            reading.is_inherited = True
         reading.until, reading.losses = blank.used_at + 1, names
         reading.had = [hits + lost for hits, lost in zip(read.amounts, reading.lost)]
         if reading != before:
             self.state.put_reading(blank, reading)
-        text = f"hits under {blank.rule} {self.window} that Stint has lost since they were read"
-        self.statement.add("kept", sum(reading.lost), text)
+        if not away:
+            text = f"hits under {blank.rule} {self.window} that Stint has lost since they were read"
+            self.statement.add("kept", sum(reading.lost), text)
         return Split(*reading.had)
+
+    def reading_after_gap(self, blank: Tally, checkpoint: Checkpoint, provisional: Reading) -> Reading:
+        """Returns the reading to go on with, once no gap of its hour may close any more.
+
+        Say that 105 hits were read, and 40 are refunded in a region that then restarts. A run in that time keeps all 105.
+        Compared with its reading, 40 would be lost for good. Compared with the checkpoint, they are a refund.
+        """
+        self.state.drop_checkpoint(blank)
+        earlier = checkpoint.reading
+        lasting = [loss for loss in self.losses.get(blank.hour, []) if loss.name not in earlier.losses]
+        # Only the provisional reading has what the other nodes have counted meanwhile.
+        if all(checkpoint.was_away(loss.node) for loss in lasting):
+            has_minutes = time.time() - earlier.until < MINUTE_RETENTION or not earlier.until
+            if not lasting or has_minutes:
+                return earlier
+        if checkpoint.has_doubt:
+            self.name_doubt(blank)
+        return provisional
 
     def measure_loss(self, blank: Tally, read: Split, reading: Reading, is_hit: bool) -> None:
         """Sets reading.lost, by reading the same time again. A later refund is dated later, so it is no part of that.
@@ -786,6 +859,9 @@ class Job:
         return splits_of(rows[blank.account]).get(blank.subscription, Split()) if blank.account in rows else Split()
 
     def name_doubt(self, tally: Tally) -> None:
+        if checkpoint := self.state.checkpoint(tally):
+            self.state.put_checkpoint(tally, dataclasses.replace(checkpoint, has_doubt=True))
+            return
         text = f"Stint may have lost usage of {tally.describe()} in the hour from {iso(tally.hour)}"
         self.statement.complain(f"check by hand: {text}; nothing is taken back, but new hits may have passed for the lost ones")
 
@@ -978,6 +1054,9 @@ class Job:
         reading = self.state.reading(tallies[0])
         if not reading.is_inherited:
             return
+        if checkpoint := self.state.checkpoint(tallies[0]):  # so that it is judged again after the gap
+            checkpoint.reading.is_inherited = True
+            self.state.put_checkpoint(tallies[0], checkpoint)
         is_doubtful = tallies[0].place in self.sent_in_loss
         for tally in tallies:
             if tally.closed > max(tally.due, 0):

@@ -126,6 +126,27 @@ func (x *biller) loseResponses() {
 	})
 }
 
+func TestTheGuidesJobRefundsWhatAnInterruptedRunHasSent(t *testing.T) {
+	x := newBiller(t, 0)
+	runBusiness(t, byHeader, []*biller{x}, func(b *business) {
+		head, _, _ := strings.Cut(b.policy, "\nrules:")
+		b.policy = head + "\nrules: { pro: { key: [customer], limits: 9000/1h } }"
+		b.onDay(time.January, func() {
+			b.signUp("ann")
+			for range 2 { // as the first event of its tally, and as a later one
+				b.spend(10)
+				x.loseResponses()
+				b.bill("Lago has not taken")
+				x.gateway.Store(nil)
+				b.spend(-10)
+				b.bill()
+				b.spend(95)
+				b.bill()
+			}
+		})
+	})
+}
+
 const release080, release090, release0100 = "4bc29363", "c3398d46", "2fbc6eb8"
 
 // jobOf returns the path of a released commit's script.
