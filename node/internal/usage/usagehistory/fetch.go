@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -53,11 +54,13 @@ type fetching struct {
 	interval interval
 	keys     part
 	totals   map[int64]*usage.Total // by the start of their period; protected by reporter.mu
+	// diskErrors has the nodes whose responses lack a part, with the reason. It is protected by reporter.mu.
+	diskErrors map[string]string
 }
 
 // fetch adds up one part of the keys of an interval, for each of its periods.
 func (g *reporter) fetch(ctx context.Context, in interval, keys part) (map[int64]*usage.Total, error) {
-	f := &fetching{g, in, keys, map[int64]*usage.Total{}}
+	f := &fetching{g, in, keys, map[int64]*usage.Total{}, map[string]string{}}
 	failures := map[string]error{}
 	var all sync.WaitGroup
 	for name, source := range g.nodes {
@@ -72,6 +75,13 @@ func (g *reporter) fetch(ctx context.Context, in interval, keys part) (map[int64
 	all.Wait()
 	if err := ctx.Err(); errors.Is(err, context.Canceled) {
 		return nil, err
+	}
+	if g.replaceStopped(ctx, f.newlyFailed(failures), in.spans) {
+		return g.fetch(ctx, in, keys)
+	}
+	for name, why := range f.diskErrors {
+		g.result.Failed[name] = why
+		g.isSharedKnown = false
 	}
 	var tooMany error
 	for name, err := range failures {
@@ -93,6 +103,36 @@ func (g *reporter) fetch(ctx context.Context, in interval, keys part) (map[int64
 		return nil, tooMany
 	}
 	return f.totals, g.Sink.Progress()
+}
+
+// newlyFailed returns the nodes that have not delivered their part for the first time.
+func (f *fetching) newlyFailed(failures map[string]error) (names []string) {
+	for name := range f.nodes {
+		isSilent := failures[name] != nil && !errors.Is(failures[name], errTooManyKeys)
+		if isSilent || (f.diskErrors[name] != "" && f.result.Failed[name] == "") {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// replaceStopped plans the rest of the report without some nodes, and reports true, if replicas have all that those were
+// to deliver. A node that stops is a member for some time after it has handed over its history and closed its file.
+func (g *reporter) replaceStopped(ctx context.Context, failed []string, spans []Span) bool {
+	if len(failed) == 0 {
+		return false
+	}
+	others := maps.Clone(g.nodes)
+	maps.DeleteFunc(others, func(name string, _ Source) bool { return slices.Contains(failed, name) })
+	next, silent := makePlan(ctx, others, time.Unix(g.plan.from, 0), time.Unix(g.plan.to-1, 0))
+	if len(silent) > 0 || !next.replaces(g.plan, failed, slices.Concat(g.spans, spans), g.now) {
+		return false
+	}
+	for _, name := range failed {
+		g.absent[name] = noResponse
+	}
+	g.plan, g.nodes, g.isSharedKnown = next, others, false
+	return true
 }
 
 func (f *fetching) queryNode(ctx context.Context, name string, source Source) error {
@@ -177,8 +217,7 @@ func (f *fetching) merge(name string, a *Response, s Span) error {
 		r.InMemory = append(r.InMemory, name)
 	}
 	if a.Failed != "" {
-		r.Failed[name] = a.Failed
-		f.isSharedKnown = false
+		f.diskErrors[name] = a.Failed
 	}
 	return nil
 }

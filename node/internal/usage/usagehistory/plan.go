@@ -83,6 +83,27 @@ func (p *plan) chooseSources() {
 	}
 }
 
+// replaces reports whether a plan without some nodes has all usage of an earlier plan, and the same gaps.
+func (p *plan) replaces(earlier *plan, without []string, spans []Span, now time.Time) bool {
+	for id := range earlier.runs {
+		if p.runs[id] == nil {
+			return false
+		}
+	}
+	for id, source := range earlier.sources {
+		if !slices.Contains(without, source) {
+			continue
+		}
+		held, wanted := p.catalogs[p.sources[id]].holdingOf(id), earlier.catalogs[source].holdingOf(id)
+		// The blocks of a legacy run do not say how many slices they have.
+		if sumOf(held.Slices) < sumOf(wanted.Slices) || len(held.Slices) < len(wanted.Slices) {
+			return false
+		}
+	}
+	isSame := func(a, b Gap) bool { return a.Node == b.Node && a.Reason == b.Reason && a.From.Equal(b.From) }
+	return slices.EqualFunc(join(p.gaps(spans, now)), join(earlier.gaps(spans, now)), isSame)
+}
+
 func (h horizons) isBefore(other horizons) bool {
 	return cmp.Or(cmp.Compare(h[Hour], other[Hour]), cmp.Compare(h[quarter], other[quarter]), cmp.Compare(h[Minute], other[Minute])) < 0
 }
