@@ -79,13 +79,17 @@ func (c *call) collectChecks() {
 	c.all.RespondAs(c.plans[:len(c.requests)])
 }
 
-// decide reports whether the call is allowed. It spends the hits of all descriptors, or else only
-// the charges.
-func (c *call) decide() (allowed bool) {
-	allowed, c.inUse = c.gate.DecideWithCharges(&c.round, func(check int) bool {
+// decide spends the hits of all descriptors, or else only the charges.
+func (c *call) decide(requests *admitted) admission.ChargedCall {
+	followsResponse := c.followsResponse(requests)
+	result := c.gate.DecideWithCharges(&c.round, followsResponse, func(check int) bool {
 		next, _ := slices.BinarySearch(c.first, check+1)
 		return c.isCharge(next - 1)
 	})
+	if result.IsAllowed && !followsResponse {
+		c.noteAdmitted(requests)
+	}
+	c.inUse = result.IsRollingBack
 	c.gate.RecordLatency(&c.round)
-	return allowed
+	return result
 }

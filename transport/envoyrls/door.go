@@ -40,7 +40,8 @@ type Door struct {
 	// before serving. It must be safe for concurrent use, and must not keep or modify the limit.
 	OnOwnLimit func(*transport.Limit)
 
-	gate *gate.Gate
+	gate     *gate.Gate
+	admitted admitted
 }
 
 // New returns a Door. It panics if c.Checker is nil.
@@ -140,8 +141,10 @@ func (c *call) handle(in *rls.RateLimitRequest, d *Door) (*rls.RateLimitResponse
 		g.Sample(plan, &c.requests[i], wiring.RateLimitFilter)
 	}
 	c.collectChecks()
-	denied := !c.decide()
-	return c.buildResponse(p, denied, g.Clock.Now()), nil
+	result := c.decide(&d.admitted)
+	out := c.buildResponse(p, !result.IsAllowed, g.Clock.Now())
+	c.tally((*engine.Policy)(p), result.IsServed)
+	return out, nil
 }
 
 // reportOwnLimits reports the planned limits that descriptors have sent, and no override has replaced.

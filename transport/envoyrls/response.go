@@ -31,7 +31,7 @@ type descriptorStatus struct {
 	reset durationpb.Duration
 }
 
-// buildResponse builds the response from the decisions, and updates the counters.
+// buildResponse builds the response from the decisions, and counts it.
 func (c *call) buildResponse(p *policy.Policy, denied bool, now bucket.Instant) *rls.RateLimitResponse {
 	out := new(response)
 	out.Statuses = out.statuses[:0]
@@ -47,14 +47,6 @@ func (c *call) buildResponse(p *policy.Policy, denied bool, now bucket.Instant) 
 	}
 	a := &c.policy
 	(*engine.Policy)(p).Render(&c.all, decisions, now, a)
-	if slices.Max(c.hits) > 0 { // not only a peek
-		(*engine.Policy)(p).Tally(&c.all, decisions, a)
-	}
-	for i := range c.requests {
-		if c.hits[i] > 0 {
-			c.plans[i].Count(0)
-		}
-	}
 	out.OverallCode = rls.RateLimitResponse_OK
 	if denied {
 		out.OverallCode = rls.RateLimitResponse_OVER_LIMIT

@@ -36,9 +36,12 @@ const (
 	CountUnclear Cause = "count_unclear"
 	// ResponseCut means that Stint has ended the response before its cost, which makes it free.
 	ResponseCut Cause = "response_cut"
+	// ChargeDenied means that Envoy's ratelimit filter has sent the cost in a call that was denied. It is due only if Envoy
+	// has sent it after the response.
+	ChargeDenied Cause = "charge_denied"
 )
 
-// Causes lists all causes.
+// Causes lists the causes that the record of a client can have.
 var Causes = [...]Cause{ResponseUnseen, PriceUnknown, CostUnreadable, CountUnclear, ResponseCut, StatusUnseen, BodyUnseen}
 
 // RuleSeparator occurs in no rule's name.

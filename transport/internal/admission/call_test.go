@@ -194,23 +194,33 @@ func TestRounds(t *testing.T) {
 		r.expectRecords("batch: 2 0", "counters: 2")
 	})
 	inRig(t, "charges overdraw", rules, func(r *rig) {
+		const followsResponse = false
 		decide := func(path string, charge int) []bool {
 			var round admission.Round
 			r.add(&round, path, 1)
-			isAllowed, isBusy := r.DecideWithCharges(&round, func(i int) bool { return i == charge })
-			return []bool{isAllowed, isBusy}
+			result := r.DecideWithCharges(&round, followsResponse, func(i int) bool { return i == charge })
+			return []bool{result.IsAllowed, result.IsRollingBack}
 		}
 		r.expect("no limit", decide("/c", -1), []bool{true, false})
 		r.expect("the first", decide("/b", -1), []bool{true, false})
 		r.expectRecords("admitted 0:", "cost: free=1", "admitted 0: 1 1")
 		r.expect("a denied charge", decide("/b", 1), []bool{false, false})
 		r.expect("an allowed charge", decide("/b", 0), []bool{false, false})
-		r.expectRecords("denied 0: 1 1", "fragment: 1", "denied 0: 1 1", "cost: 1")
+		r.expectRecords("denied 0: 1 1", "fragment: 1", "denied 0: 1 1", "fragment: 1")
 		r.delay = 600 * time.Millisecond
 		r.expect("a late refund", decide("/b", -1), []bool{false, true})
 		time.Sleep(time.Second)
 		r.expectServed("/a", "200 0")
 		r.expect("the overdrawn counter", r.begin("/b", as("bob")).Decision.Current, uint64(2))
+	})
+	inRig(t, "charges after the response are one allowed request", rules, func(r *rig) {
+		for _, want := range [][]string{{"admitted 0: 1 1"}, {"admitted 0: 1", "cost: 1"}} {
+			var round admission.Round
+			r.add(&round, "/b", 1)
+			const followsResponse = true
+			r.expect("is served", r.DecideWithCharges(&round, followsResponse, func(int) bool { return true }).IsServed, true)
+			r.expectRecords(want...)
+		}
 	})
 	inRig(t, "checks wait one after another", "r: { limits: 1/1s token_bucket }", func(r *rig) {
 		var round admission.Round

@@ -10,8 +10,9 @@ import (
 // overdrafts are the charges of a round that a limit has denied. They are sent again with bucket.Charge,
 // which spends their hits beyond the limit.
 type overdrafts struct {
-	request transport.Request
-	// denials has the first decision of each check in request. They belong to the round, whose caller
+	// record has their checks. It gets its decisions when they are sent.
+	record lifetime.Record
+	// denials has the first decision of each check. They belong to the round, whose caller
 	// responds with them.
 	denials []*transport.Decision
 }
@@ -23,11 +24,12 @@ func mayOverdraw(charge *transport.Check, decision *transport.Decision) bool {
 }
 
 // add collects a denied charge.
-func (o *overdrafts) add(charge *transport.Check, denial *transport.Decision) {
+func (o *overdrafts) add(charge *transport.Check, denial *transport.Decision, assumed lifetime.Assumption) {
 	again := *charge
 	again.Op = bucket.Charge
 	again.Each = false
-	o.request.Checks = append(o.request.Checks, again)
+	o.record.Assumptions.Set(len(o.record.Checks), assumed)
+	o.record.Checks = append(o.record.Checks, again)
 	o.denials = append(o.denials, denial)
 	denial.Remaining = 0 // the overdraft takes what is left
 }
@@ -39,17 +41,17 @@ func (o *overdrafts) send(d *Driver, of *Round) {
 	if o.isEmpty() {
 		return
 	}
-	r, booking := &o.request, of.bookingAt(d)
-	r.Deadline = transport.GiveBackBy(of.Deadline)
+	r, booking := &transport.Request{Checks: o.record.Checks, Deadline: transport.GiveBackBy(of.Deadline)}, of.bookingAt(d)
 	booking.Ends().Check(r)
-	booking.Record(&lifetime.Record{Scope: lifetime.Fragment, Checks: r.Checks, Decisions: r.Decisions})
+	o.record.Checks, o.record.Decisions = r.Checks, r.Decisions
+	booking.Record(&o.record)
 }
 
 // extendDenials makes each denial say when its overdrawn limit has hits again. If a denial said to retry
 // in 20 s, and after the overdraft the next hit is free in 45 s, it now says 45 s. Call it after send.
 func (o *overdrafts) extendDenials() {
 	for i, denial := range o.denials {
-		overdrawn := &o.request.Decisions[i]
+		overdrawn := &o.record.Decisions[i]
 		if isDecided := overdrawn.By >= 0; isDecided {
 			denial.Reset = max(denial.Reset, overdrawn.Reset)
 			denial.Retry = max(denial.Retry, overdrawn.Reset)
