@@ -132,6 +132,10 @@ func (r *Reservation) setCost(a *Response, body Body) {
 	}
 	mayBeUndelivered := body.IsBuffered && body.Interrupted && body.Sent > 0 && r.Meter != nil && r.Meter.CountsSize()
 	r.IsEstimate = mayBeUndelivered || (a.IsUnfollowed && r.dependsOnEnd())
+	isSuccess := a.Status/100 == 2 && !a.isUnknown() && !body.Interrupted
+	if isSuccess && r.Meter != nil && !r.Meter.CountsTokens() {
+		r.noteLack(r.Meter.Lacks())
+	}
 	lacksUsage, isCut := false, false
 	if !reported {
 		switch r.chargeIfUnreported(a) {
@@ -144,7 +148,6 @@ func (r *Reservation) setCost(a *Response, body Body) {
 		case chargeReserved:
 			r.Cost = max(r.Cost, estimate)
 			r.IsEstimate = !r.Meter.LacksOnlyPrice()
-			isSuccess := a.Status/100 == 2 && !a.isUnknown() && !body.Interrupted
 			lacksUsage = r.IsEstimate && isSuccess && r.Meter.CountsTokens()
 		}
 		if r.IsEstimate {
@@ -176,6 +179,19 @@ func (r *Reservation) setCost(a *Response, body Body) {
 	}
 	if isWholeEstimate {
 		r.IsEstimate, r.Reported = true, 0
+	}
+}
+
+// noteLack takes the result of Meter.Lacks for a successful response.
+func (r *Reservation) noteLack(lack string) {
+	for _, stats := range r.Stats {
+		switch {
+		case stats.HasFoundCost.Load():
+		case lack == "":
+			stats.HasFoundCost.Store(true)
+		default:
+			stats.Lacking.add(Doubt{Kind: "lack", Reason: "lacks " + lack})
+		}
 	}
 }
 

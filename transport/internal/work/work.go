@@ -82,6 +82,8 @@ type Meter interface {
 	CountsUpload() bool
 	// Shortfall says why a meter that CountsTokens has no reported cost.
 	Shortfall() Doubt
+	// Lacks names what the response should have had, such as "the header X-Cost", if Measure has not found that.
+	Lacks() string
 	Write(part []byte)
 	// Measure returns the cost. Unless the response has reported all of it, that is a lower bound.
 	Measure(status int, header func(name string) []string, body Body) (hits int64, reported bool)
@@ -129,6 +131,10 @@ type Stats struct {
 	UnknownUsage Doubts
 	// AssumedCosts has the responses with any Meter.Assumptions. It also counts those with an assumed price.
 	AssumedCosts Doubts
+	// Lacking has the other successful and complete responses without their cost. An API may leave that out on some
+	// routes, so they show a mistake only until HasFoundCost.
+	Lacking      Doubts
+	HasFoundCost atomic.Bool
 }
 
 // Add adds a reservation. w may be nil, and the result is not.

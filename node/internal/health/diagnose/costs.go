@@ -12,6 +12,9 @@ import (
 	"github.com/stint-limiter/stint/transport/private/policy/inspect"
 )
 
+// minLacking is how many responses must lack their cost for a warning. A few may be those of a free route.
+const minLacking = 10
+
 // Costs has a finding for each kind of assumption or estimate that a rule has made about a successful response.
 func Costs(policies []*policy.Policy, now time.Time) (findings []health.Finding) {
 	for _, p := range policies {
@@ -20,6 +23,14 @@ func Costs(policies []*policy.Policy, now time.Time) (findings []health.Finding)
 				text := fmt.Sprintf("Rule %s/%s has assumed a part of the cost of some responses (%d so far). "+
 					"The last one %s. Check the rule's cost.answer and its prices.", p.Name, u.Rule, kind.Responses, kind.Last.Reason)
 				findings = append(findings, health.AIUsage.Happened(kind.LastAt, text))
+			}
+			for _, kind := range u.Lacking.Kinds {
+				if kind.Responses >= minLacking {
+					text := fmt.Sprintf("Rule %s/%s has found its cost in no successful response (%d so far), so they have cost its "+
+						"default. Each %s. Check the name in cost.answer, and exempt routes that report no cost.",
+						p.Name, u.Rule, kind.Responses, kind.Last.Reason)
+					findings = append(findings, health.AIUsage.Happened(kind.LastAt, text))
+				}
 			}
 			for _, kind := range u.Kinds {
 				age := now.Sub(kind.LastAt).Round(time.Second)

@@ -65,3 +65,39 @@ rules:
 		t.Errorf("after 25 hours, the ongoing faults are %q, want none", late)
 	}
 }
+
+func TestACostThatNoResponseHasIsAWarning(t *testing.T) {
+	for cost, want := range map[string]string{
+		"{ default: 1, answer: { header: X-Tokens-Used } }":                              "a number in the header X-Tokens-Used",
+		"{ default: 0, answer: { header: X-Tokens-Used } }":                              "a number in the header X-Tokens-Used",
+		"{ default: 1, answer: { json: points } }":                                       "a number in the field points",
+		`{ default: 1, answer: { expr: 'int(response.headers["x-tokens-used"]) * 2' } }`: "a value that the rule's cost reads",
+	} {
+		p, problems := policy.Parse("p.yaml", []byte("name: api\nrules: { chat: { key: [ip], limits: 1000/1h, cost: "+cost+" } }"))
+		if problems.Err() {
+			t.Fatal(problems)
+		}
+		limit := middleware.New(fake.Allowing(1000), p)
+		// warnings sends responses, which have their cost in a header and in a field.
+		warnings := func(responses, status int, header, field string) string {
+			for range responses {
+				limit(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+					w.Header().Set("Content-Type", "application/json")
+					w.Header().Set(header, "500")
+					w.WriteHeader(status)
+					fmt.Fprintf(w, `{%q:500}`, field)
+				})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil))
+			}
+			return strings.Join(ongoing(time.Now(), Costs([]*policy.Policy{p}, time.Now())), "\n")
+		}
+		if got := warnings(50, 404, "X-Other", "other") + warnings(9, 200, "X-Token-Usage", "cost"); got != "" {
+			t.Errorf("%s warns %q after a scanner and 9 responses, want nothing", cost, got)
+		}
+		if got := warnings(1, 200, "X-Token-Usage", "cost"); !strings.Contains(got, "(10 so far)") || !strings.Contains(got, want) {
+			t.Errorf("%s warns %q after 10 responses, want %q", cost, got, want)
+		}
+		if got := warnings(1, 200, "X-Tokens-Used", "points") + warnings(50, 200, "X-Other", "other"); got != "" {
+			t.Errorf("%s warns %q although a response has had the cost, want nothing", cost, got)
+		}
+	}
+}

@@ -32,6 +32,9 @@ type Reader struct {
 	// variesWithCounts says that the last evaluation depended on a count that the response lacks.
 	variesWithCounts bool
 
+	// lacksValue says that the last Measure has not found the header or the fields that the cost reads.
+	lacksValue bool
+
 	// onlyReported keeps an evaluation from estimating the tokens that the response lacks.
 	onlyReported bool
 }
@@ -130,7 +133,23 @@ func (a *Reader) CountsUpload() bool { return a.cost.isSizeDeclared || a.cost.aw
 // Measure is Hits, with what the integration has seen of the bodies. It implements work.Meter.
 func (a *Reader) Measure(status int, header func(name string) []string, body work.Body) (hits int64, reported bool) {
 	a.body = body
-	return a.Hits(status, header)
+	hits, reported = a.Hits(status, header)
+	isFree := a.cost.isFreeIfAbsent && !body.IsUnanswered && len(header(a.cost.Header)) == 0
+	a.lacksValue = isFree || (!reported && a.ReadsResponse() && !a.LacksOnlyPrice())
+	return hits, reported
+}
+
+// Lacks implements work.Meter.
+func (a *Reader) Lacks() string {
+	switch {
+	case !a.lacksValue:
+		return ""
+	case a.cost.Header != "":
+		return "a number in the header " + a.cost.Header
+	case len(a.cost.Fields) > 0:
+		return "a number in the field " + strings.Join(a.cost.Fields, " or ")
+	}
+	return "a value that the rule's cost reads"
 }
 
 // Hits returns the cost of the request. If the response has not reported all of it, reported is

@@ -12,6 +12,8 @@ type UnknownUsage struct {
 	work.DoubtStats
 	// Assumed has the responses whose counts were reported, and charged on an assumption.
 	Assumed work.DoubtStats
+	// Lacking has the successful responses of a rule that has never found its cost in one, and does not count tokens.
+	Lacking work.DoubtStats
 }
 
 // UnknownUsageOf returns the counts of the rules that have reserved a cost, since the policy was loaded.
@@ -19,7 +21,11 @@ func UnknownUsageOf(p *policy.Policy) (all []UnknownUsage) {
 	for _, r := range (*engine.Policy)(p).Rules() {
 		stats := &r.Counters.Work
 		if unknown := stats.UnknownUsage.Stats(); unknown.Responses > 0 || stats.Reserved.Load() > 0 {
-			all = append(all, UnknownUsage{r.Name, unknown, stats.AssumedCosts.Stats()})
+			usage := UnknownUsage{Rule: r.Name, DoubtStats: unknown, Assumed: stats.AssumedCosts.Stats()}
+			if !stats.HasFoundCost.Load() {
+				usage.Lacking = stats.Lacking.Stats()
+			}
+			all = append(all, usage)
 		}
 	}
 	return all
