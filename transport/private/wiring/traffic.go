@@ -21,6 +21,9 @@ const (
 	minClients = 3
 	// minAnonymous is the number of checks without any client's address. Fewer would be somebody who tries curl.
 	minAnonymous = 20
+	// One address among others that count as themselves must stand for minHidden requests, and for one in hiddenShare.
+	minHidden   = 20
+	hiddenShare = 10
 )
 
 // Traffic finds the mistakes that ordinary requests show. The zero Traffic is ready, and safe for concurrent use.
@@ -39,8 +42,11 @@ type Entrance struct {
 }
 
 type evidence struct {
-	// counted has the addresses by which requests were counted. It has at most one more than maxProxies.
-	counted      map[netip.Addr]*countedAddress
+	// counted has the addresses by which requests were counted. It has at most one more than maxProxies, and as many
+	// again that hide clients.
+	counted map[netip.Addr]*countedAddress
+	// requests is how many were counted by any address.
+	requests     int
 	noResponse   map[string]Mistake // by rule
 	countedTwice time.Time
 	// unreadable is the last of unreadableCount requests whose address could not be read, each within memory of the next.
@@ -53,6 +59,9 @@ type countedAddress struct {
 	clients   []netip.Addr // up to minClients, for which it has stood
 	anonymous int          // its checks to /v1/auth that named no client
 	header    string       // has named the last client
+	// hidden counts the requests in which it has stood for a client, of those since evidence.requests was requestsBefore.
+	hidden, requestsBefore int
+	lastHiddenAt           time.Time
 }
 
 // A Kind is a kind of Mistake.
@@ -77,6 +86,8 @@ type Mistake struct {
 	// Address and Header are for SharedAddress and UnreadableAddress. Header is "" if none names the clients.
 	Address netip.Addr
 	Header  string
+	// IsPartial means that other clients count as themselves. It is for SharedAddress.
+	IsPartial bool
 	// Rule and Settings are for NoResponse.
 	Rule     string
 	Settings []string
@@ -111,24 +122,26 @@ func (t *Traffic) NoteAddress(at Entrance, a *Address, now time.Time) {
 		e.unreadableCount++
 		return
 	}
+	e.requests++
+	isGateway := at.Integration == ForwardAuth && a.Counted == a.Peer
+	client, isHidden := a.Hidden()
+	isHidden = isHidden && (isGateway || IsInternal(a.Counted)) // on the Internet, anybody can claim to be a proxy
+
 	all := e.counted
 	if all[a.Counted] == nil {
-		if len(all) > maxProxies {
+		if len(all) > 2*maxProxies || (len(all) > maxProxies && !isHidden) {
 			return
 		}
-		all[a.Counted] = new(countedAddress)
+		all[a.Counted] = &countedAddress{requestsBefore: e.requests - 1}
 	}
 	c := all[a.Counted]
 	c.lastAt = now
-
-	isGateway := at.Integration == ForwardAuth && a.Counted == a.Peer
-	client, isHidden := a.Hidden()
 	switch {
 	case isGateway && len(a.Forwarded) == 0:
 		c.anonymous++
-	case !isHidden:
-	case isGateway || IsInternal(a.Counted): // on the Internet, anybody can claim to be a proxy
-		c.header = client.Header
+	case isHidden:
+		c.hidden++
+		c.header, c.lastHiddenAt = client.Header, now
 		if len(c.clients) < minClients && !slices.Contains(c.clients, client.Address) {
 			c.clients = append(c.clients, client.Address)
 		}
@@ -160,6 +173,8 @@ func (t *Traffic) Mistakes(active []uint64, now time.Time) (mistakes []Mistake) 
 		maps.DeleteFunc(e.counted, func(_ netip.Addr, c *countedAddress) bool { return now.Sub(c.lastAt) > memory })
 		if shared, ok := e.sharedAddress(at); ok {
 			mistakes = append(mistakes, shared)
+		} else if shared, ok := e.partlySharedAddress(at); ok {
+			mistakes = append(mistakes, shared)
 		}
 		if e.unreadableCount >= minClients {
 			mistakes = append(mistakes, e.unreadable)
@@ -174,8 +189,7 @@ func (t *Traffic) Mistakes(active []uint64, now time.Time) (mistakes []Mistake) 
 	return mistakes
 }
 
-// sharedAddress finds a mistake only if every counted address stands for others. One client that counts as itself shows
-// that the setup can tell clients apart. So a neighbor's forged headers raise nothing, and a repair shows at once.
+// sharedAddress finds a mistake if every counted address stands for others. That takes only a few requests.
 func (e *evidence) sharedAddress(at Entrance) (m Mistake, ok bool) {
 	for address, c := range e.counted {
 		if len(c.clients) == 0 && c.anonymous == 0 {
@@ -187,4 +201,16 @@ func (e *evidence) sharedAddress(at Entrance) (m Mistake, ok bool) {
 		}
 	}
 	return m, ok && len(e.counted) <= maxProxies
+}
+
+// partlySharedAddress finds a proxy whose clients share its address while others count as themselves, as behind a second
+// load balancer. It takes a share of all requests, so that a neighbor who tries some headers raises nothing.
+func (e *evidence) partlySharedAddress(at Entrance) (m Mistake, ok bool) {
+	for address, c := range e.counted {
+		isProxy := len(c.clients) >= minClients && c.hidden >= minHidden && c.hidden*hiddenShare >= e.requests-c.requestsBefore
+		if isProxy && c.lastHiddenAt.After(m.LastAt) {
+			m, ok = Mistake{Kind: SharedAddress, Entrance: at, LastAt: c.lastHiddenAt, Address: address, Header: c.header, IsPartial: true}, true
+		}
+	}
+	return m, ok
 }

@@ -26,6 +26,22 @@ func TestSharedAddress(t *testing.T) {
 	for i := range 40 {
 		forgers = append(forgers, forThreeClients(fmt.Sprint("10.0.0.", i))...)
 	}
+	// mixed has the requests of 40 clients of a trusted balancer, and then in turn those of more and of an untrusted one.
+	mixed := func(untrusted string, trustedPerThree int) (requests []*Address) {
+		viaTrusted := func(n int) {
+			for i := range n {
+				a := from("10.0.0.1", fmt.Sprint("198.51.100.", i))
+				a.Counted = a.Forwarded[0].Address
+				requests = append(requests, a)
+			}
+		}
+		viaTrusted(40)
+		for range 10 {
+			viaTrusted(trustedPerThree)
+			requests = append(requests, forThreeClients(untrusted)...)
+		}
+		return requests
+	}
 	for _, c := range []struct {
 		name     string
 		at       Integration
@@ -36,7 +52,12 @@ func TestSharedAddress(t *testing.T) {
 		{"an untrusted gateway with a public address", ForwardAuth, forThreeClients("203.0.113.1"), true},
 		{"a gateway that names no client", ForwardAuth, slices.Repeat([]*Address{from("10.0.0.1")}, 20), true},
 		{"two untrusted balancers and their health checks", Proxy, slices.Concat(forThreeClients("10.0.0.1"), forThreeClients("100.64.0.2"), []*Address{from("10.0.0.1")}), true},
+		{"one of two balancers is untrusted", Proxy, mixed("10.0.0.2", 3), true},
+		{"one of two gateways is untrusted", ForwardAuth, mixed("203.0.113.1", 3), true},
+		{"an untrusted balancer and a scanner", Proxy, append(slices.Repeat(forThreeClients("10.0.0.1"), 7), from("203.0.113.66")), true},
 
+		{"a stranger who forges beside a balancer", Proxy, mixed("203.0.113.1", 3), false},
+		{"a neighbor who forges a small share", Proxy, mixed("10.0.0.2", 40), false},
 		{"a few calls with curl", ForwardAuth, slices.Repeat([]*Address{from("127.0.0.1")}, 19), false},
 		{"a client on the gateway's host", ForwardAuth, slices.Repeat([]*Address{from("127.0.0.1", "127.0.0.1")}, 50), false},
 		{"a single direct client", Proxy, slices.Repeat([]*Address{from("10.0.0.1")}, 50), false},

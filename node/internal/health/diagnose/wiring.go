@@ -28,6 +28,10 @@ func describeMistake(m *wiring.Mistake) (*health.Cause, string) {
 	switch m.Kind {
 	case wiring.SharedAddress:
 		text := fmt.Sprintf("At %s, policy %s counts all clients as the gateway at %s, so they share its limits. ", m.Integration, m.Policy, m.Address)
+		if m.IsPartial {
+			text = fmt.Sprintf("At %s, policy %s counts the clients of the gateway at %s as that address, so they share its limits. ",
+				m.Integration, m.Policy, m.Address)
+		}
 		if m.Header == "" {
 			return health.SharedAddress, text + "The gateway does not report their addresses."
 		}
