@@ -290,3 +290,17 @@ func TestALeaseExpiresNoHit(t *testing.T) {
 		allowed(t, p, now+second/10, 1, req)
 	}
 }
+
+func TestASteadyCallerWithACostNeedsRoomForOneRequest(t *testing.T) {
+	for _, count := range []int{10, 100, 250, 1000} {
+		for cost := 2; cost <= 8; cost++ {
+			c := newLoggedCaller(t, count, time.Minute)
+			gap := float64(time.Minute.Microseconds()) * float64(cost) / (0.98 * float64(count-cost))
+			for i := range 10 * count / cost {
+				if out := take(t, c.p, c.now+bucket.Instant(float64(i)*gap), uint32(cost), c.req); !out.Allowed {
+					t.Fatalf("under %v, request %d of %d hits is denied: %+v", c.req.Limit, i, cost, out)
+				}
+			}
+		}
+	}
+}

@@ -13,13 +13,21 @@ func cutField(s string) (field, rest string, ok bool) {
 	case '"':
 		return cutQuoted(s[1:])
 	case '[':
-		end = ']'
-		s = s[1:]
+		if !startsWithEndpoint(s) {
+			end, s = ']', s[1:]
+		}
 	}
 	if i := strings.IndexByte(s, end); i >= 0 {
 		return s[:i], s[i+1:], true
 	}
 	return s, "", end == ' '
+}
+
+// startsWithEndpoint reports whether a text begins with an IPv6 address and its port, such as [2001:db8::1]:443.
+func startsWithEndpoint(s string) bool {
+	word, _, _ := strings.Cut(s, " ")
+	_, port, hasPort := strings.Cut(word, "]:")
+	return hasPort && port != "" && strings.Trim(port, "0123456789") == ""
 }
 
 // cutQuoted cuts the text before the closing quote, and unescapes it.

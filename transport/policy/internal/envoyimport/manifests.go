@@ -84,8 +84,9 @@ func (s *search) file(f yamlfile.File) {
 			s.inside(last, last.root, part)
 		} else if isConfiguration(last.root) || !s.inside(last, last.root, part) {
 			if key, path := findDescriptors(last.root); key != nil && isPartOfValues(last.root, path) {
-				last.Errorf(key, "or import the ConfigMap in the output of helm template",
-					"the limits are a part of this file: pass only %s, in a file with the two keys domain and descriptors", yamlfile.Printable(path))
+				// The key may be that of an inner list, so its path would be a wrong advice.
+				last.Errorf(key, "or copy the outermost list of descriptors into a file with the two keys domain and descriptors",
+					"the limits are a part of this file: import the ConfigMap in the output of helm template")
 				return
 			}
 			s.found = append(s.found, last) // if it is none, reading it says what is wrong
