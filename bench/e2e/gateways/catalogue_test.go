@@ -102,7 +102,7 @@ func correctSetups() []wiring {
 		{name: "Flask", front: flask.with(withPolicy)},
 		{name: "FastAPI", front: fastAPI.with(withPolicy)},
 		{name: "Django", front: django.with(withPolicy)},
-		{name: "limits in code", front: express.with(inCode), unknown: "checked"},
+		{name: "limits in code", front: express.with(inCode), isAlone: true, skips: "checked"},
 
 		{name: "nginx trusting private addresses", front: via("nginx"), policy: trustingPrivate},
 		{name: "Envoy trusting private addresses", front: via(envoyGRPC), policy: trustingPrivate, notes: "headers"},
@@ -235,6 +235,8 @@ func otherMistakes() []wiring {
 		{name: "nginx shows no response", front: via("nginx"), policy: byOutcome, fails: "response", warns: "no-response"},
 		{name: "Envoy shows no response", front: via(envoyGRPC), policy: byOutcome, fails: "response", warns: "no-response"},
 		{name: "nginx forwards h2c", front: via("nginx", "Upgrade    $websocket_upgrade", "Upgrade $http_upgrade"), fails: "tunnel"},
+		{name: "HAProxy does not check WebSockets", fails: "tunnel",
+			front: adding("HAProxy", haproxyCheck, "http-request allow if { hdr(Upgrade) -i websocket }")},
 		{name: "Caddy forwards h2c", front: via("Caddy", "request_header @tunnel -Upgrade", ""), fails: "tunnel"},
 		{name: "Traefik forwards h2c", front: via("Traefik", traefikChain, "[stint]"), fails: "tunnel"},
 	}

@@ -31,6 +31,7 @@ type wiring struct {
 	fails   string // the checks that fail, in alphabetical order
 	notes   string // the checks with a note
 	unknown string // the checks of which the command must say that it cannot tell
+	skips   string // the checks that it skips
 	warns   string // the cause that health must name after ordinary requests; "": none if nothing fails
 }
 
@@ -134,6 +135,9 @@ func (w wiring) expectFindings(t *testing.T, address string, node *proc.Node) {
 	}
 	if got := having("unknown"); w.fails == "" && got != w.unknown {
 		t.Errorf("the unknown checks are %q, want %q", got, w.unknown)
+	}
+	if got := having("skipped"); w.fails == "" && got != w.skips {
+		t.Errorf("the skipped checks are %q, want %q", got, w.skips)
 	}
 	if got, want := cmd.ProcessState.ExitCode(), min(len(checks["fail"]), kit.ExitFailed); got != want {
 		t.Errorf("the exit code is %d, want %d", got, want)

@@ -131,7 +131,11 @@ func (t *trial) explainUnchecked() {
 		t.say(unknown, "cannot tell whether it is checked, because Envoy's ratelimit filter does not say which request a call is for",
 			`Add { key: stint-trace, value: "id=%REQ(traceparent):55%" } to its initial_metadata.`)
 	case isBlind(wiring.AttributeChecks), isBlind(wiring.DirectChecks) && (len(expected) == 0 || hasLimitHeaders(o.header)):
-		t.say(unknown, "cannot tell whether it is checked. Checks have arrived meanwhile, but limits in code do not say which request they are for",
+		result := skipped
+		if len(expected) > 0 && !hasLimitHeaders(o.header) { // nothing suggests that the checks are for this request
+			result = unknown
+		}
+		t.say(result, "cannot tell whether it is checked. Checks have arrived meanwhile, but limits in code do not say which request they are for",
 			"Run stint top to see their keys. If middleware applies a policy, a proxy has removed the marker. "+keepMarker)
 	case o.status == http.StatusTooManyRequests:
 		t.explainOverload(o)
@@ -219,8 +223,20 @@ func (t *trial) checkArrival(sent *wiring.View, arrived view) {
 	for _, rule := range arrived.Rules {
 		isCounted := slices.ContainsFunc(t.first.counts(), func(c count) bool { return c.policy == arrived.Policy && c.Rule == rule.Name })
 		if rule.Lacks != "" && !isCounted {
-			t.say(unknown, fmt.Sprintf("the rule %s matches, but does not count this request: %s", rule.Name, rule.Lacks),
+			t.say(t.resultOfAbsentKey(arrived), fmt.Sprintf("the rule %s matches, but does not count this request: %s", rule.Name, rule.Lacks),
 				"Send that value with -H or -d. If your gateway or application supplies it, check that it does so before Stint is asked.")
 		}
 	}
+}
+
+// resultOfAbsentKey judges a rule whose key the request lacks. Policies have rules for keys that only some clients send. It
+// is suspect only if no other rule limits the request, or if the setup should have derived the key from its credentials.
+func (t *trial) resultOfAbsentKey(arrived view) status {
+	isLimited := slices.ContainsFunc(t.first.counts(), func(c count) bool { return !c.IsShadow })
+	isMissing := func(h wiring.Header) bool { return h.IsOfGateway && !h.IsPresent }
+	lacksSupply := len(arrived.Unsupplied) > 0 || slices.ContainsFunc(arrived.Headers, isMissing)
+	if !isLimited || (lacksSupply && t.request.mayHaveCredentials()) {
+		return unknown
+	}
+	return skipped
 }

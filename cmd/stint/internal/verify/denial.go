@@ -80,6 +80,18 @@ func (t *trial) checkTunnel() {
 	}
 }
 
+// checkUpgrade finds a gateway that skips the check for WebSockets. The request lacks the rest of a handshake, so most
+// applications serve it as an ordinary one.
+func (t *trial) checkUpgrade() {
+	upgrade := t.request.withHeader("Upgrade", "websocket").withHeader("Connection", "Upgrade")
+	upgrade.mayBeDropped = true
+	o := t.tryEvasion(upgrade, func(o *observation) bool { return !o.isChecked() })
+	if o != nil && o.looksLike(&t.first.response) && o.mediaType() == t.first.mediaType() {
+		t.say(failed, "a request with Upgrade: websocket is served, but not checked",
+			"Check upgrades like other requests. Any client can send that header.")
+	}
+}
+
 // stopIfDenialIsIgnored ends the requests that may change something, once a denied one seems to have reached the
 // application. Its status may differ from the first, as that of a repeated order does.
 func (t *trial) stopIfDenialIsIgnored(r request, o *observation) {

@@ -44,9 +44,11 @@ const (
 	noted status = "note"
 	// unknown is for what the command could not see.
 	unknown status = "unknown"
+	// skipped is for what this request cannot show in a correct setup either.
+	skipped status = "skipped"
 )
 
-var labels = map[status]string{passed: "ok", failed: "FAIL", noted: "note", unknown: "?"}
+var labels = map[status]string{passed: "ok", failed: "FAIL", noted: "note", unknown: "?", skipped: "skip"}
 
 func (r *result) write(w io.Writer) {
 	fmt.Fprintf(w, "  %-4s  %s\n", labels[r.Status], show.Visible(r.Text))

@@ -27,6 +27,8 @@ type request struct {
 	forgedHost string
 	// forgesAddress means that a header names a false client.
 	forgesAddress bool
+	// mayBeDropped means that a correct server may close the connection without a response.
+	mayBeDropped bool
 }
 
 // requestsOf parses the command line.
@@ -85,6 +87,16 @@ func parseRequest(arg string) (request, error) {
 func (r request) shownURL() string { return r.scheme + "://" + r.host + r.path }
 
 func (r request) isSafe() bool { return r.method == http.MethodGet || r.method == http.MethodHead }
+
+// mayHaveCredentials reports whether the user has given a header that can identify a caller.
+func (r request) mayHaveCredentials() bool {
+	for name := range r.header {
+		if name != "Host" && name != "Content-Type" && name != "Accept" {
+			return true
+		}
+	}
+	return false
+}
 
 func (r request) hostHeader() string { return cmp.Or(r.header.Get("Host"), r.host) }
 

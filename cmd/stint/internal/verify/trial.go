@@ -76,6 +76,7 @@ func (t *trial) run() error {
 	t.do("spellings", t.checkSpellings)
 	t.do("override", t.checkMethodOverride)
 	t.do("tunnel", t.checkTunnel)
+	t.do("tunnel", t.checkUpgrade)
 	if t.stoppedMethods[t.request.method] {
 		t.do("denial", t.explainStop)
 	}
@@ -148,6 +149,7 @@ func (t *trial) send(r request, order wiring.Order) (o *observation) {
 		t.explainMissing(o)
 	case errors.Is(o.err, io.EOF) && !o.isChecked() && (r.forgedHost != "" || r.path != t.request.path): // as by nginx's return 444
 		return o
+	case o.err != nil && r.mayBeDropped:
 	case o.err != nil:
 		t.say(unknown, fmt.Sprintf("cannot tell, because a variation of the request got no response: %v", o.err), "Run the command again.")
 	case !o.isChecked() && o.refusal() == "" && !o.looksLike(&t.first.response) && isOverload(o.status):

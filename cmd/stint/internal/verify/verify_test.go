@@ -155,6 +155,7 @@ type gateway struct {
 	ignoresCase    bool // for the application
 	caches         bool
 	skipsBodies    bool
+	skipsUpgrades  bool
 	dropsQuery     bool
 	ignoresDenials bool
 	// hasSecondAddress puts a balancer that the policy does not trust in front of every other request.
@@ -170,7 +171,8 @@ func (g gateway) before(t *testing.T, s *site, next http.Handler) http.Handler {
 			w.WriteHeader(http.StatusTooManyRequests)
 			return
 		}
-		if _, isCached := cache.LoadOrStore(r.RequestURI, true); (isCached && g.caches) || (g.skipsBodies && r.ContentLength > 0) {
+		isSkipped := (g.skipsBodies && r.ContentLength > 0) || (g.skipsUpgrades && r.Header.Get("Upgrade") == "websocket")
+		if _, isCached := cache.LoadOrStore(r.RequestURI, true); (isCached && g.caches) || isSkipped {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -210,6 +212,16 @@ func onlyHost(host string, next http.Handler) http.Handler {
 			panic(http.ErrAbortHandler)
 		}
 		next.ServeHTTP(w, r)
+	})
+}
+
+func onUpgrade(upgrade, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Upgrade") == "websocket" {
+			upgrade.ServeHTTP(w, r)
+		} else {
+			next.ServeHTTP(w, r)
+		}
 	})
 }
 
@@ -271,9 +283,12 @@ func TestVerify(t *testing.T) {
 		{name: "a condition on the agent", url: behind(gateway{passes: "User-Agent"}) + "/people", want: "headers=unknown"},
 		{name: "unknown hosts are dropped", url: serve(t, onlyHost("api.example.com", embedded(application))) + "/items", header: "Host: api.example.com"},
 		{name: "a limit in code behind", url: serve(t, embedded(middleware.Limit(s.Server, "inner", "3/1h")(application))) + "/items"},
+		{name: "an absent key", url: "POST http://" + s.proxy + "/reset", data: "{}", want: "rules=skipped"},
+		{name: "WebSockets are refused", url: serve(t, onUpgrade(answering(426), embedded(application))) + "/items"},
+		{name: "WebSockets are dropped", url: serve(t, onUpgrade(onlyHost("", nil), embedded(application))) + "/items"},
 		{name: "exempt", url: behind(gateway{}) + "/healthz", want: "checked=note"},
 		{name: "exempt and unchecked", url: serve(t, application) + "/healthz", want: "checked=note"},
-		{name: "a limit in code", url: serve(t, middleware.Limit(s.Server, "api", "5/1m")(application)) + "/items", want: "checked=unknown"},
+		{name: "a limit in code", url: serve(t, middleware.Limit(s.Server, "api", "5/1m")(application)) + "/items", want: "checked=skipped"},
 		{name: "any token works", url: serve(t, embedded(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))), want: "headers=note"},
 		{name: "a wrong PIN", url: "POST " + serve(t, embedded(servingOnly("/pin", 401))) + "/pin", says: "401, which the rule failures counts"},
 		{name: "a file", url: serve(t, answering(200, "Last-Modified", "Mon, 01 Jan 2024 00:00:00 GMT")) + "/logo.png", want: "checked=note"},
@@ -311,8 +326,10 @@ func TestVerify(t *testing.T) {
 		{name: "403", url: behind(gateway{denialStatus: 403}) + "/items", want: "denial=fail", says: "403 instead of 429"},
 		{name: "a dry run", url: behind(gateway{denialStatus: 200}) + "/items", want: "denial=fail", says: "no effect"},
 		{name: "no Retry-After", url: behind(gateway{dropsRetry: true}) + "/items", want: "denial=fail", says: "without Retry-After"},
+		{name: "WebSockets pass", url: behind(gateway{skipsUpgrades: true}) + "/items", want: "tunnel=fail", says: "Upgrade: websocket"},
+		{name: "WebSockets pass a login", url: "POST " + behind(gateway{skipsUpgrades: true}) + "/login", want: "tunnel=fail"},
 		{name: "a cache", url: behind(gateway{caches: true}) + "/items", want: "cache=fail"},
-		{name: "no body", url: "POST " + behind(gateway{}) + "/reset", want: "rules=unknown body=fail"},
+		{name: "no body", url: "POST " + behind(gateway{}) + "/reset", want: "rules=skipped body=fail"},
 		{name: "no response", url: "POST " + behind(gateway{}) + "/pin", want: "response=fail"},
 	} {
 		requests, err := requestsOf([]string{c.url}, []string{cmp.Or(c.header, "Accept: */*")}, c.data)
