@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -130,7 +131,9 @@ func TestAPlannedStopHidesNoUsage(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
-		go q.nodes[2].close()
+		var stopping sync.WaitGroup
+		defer stopping.Wait() // a second close would block on a mutex, and so stop the clock
+		stopping.Go(func() { q.nodes[2].close() })
 		for since := time.Now(); time.Since(since) < 5*time.Second; time.Sleep(50 * time.Millisecond) {
 			var report adminapi.History
 			q.askAdmin(q.nodes[0], http.MethodGet, "/v1/usage?since=1h", nil, &report)
