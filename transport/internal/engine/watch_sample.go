@@ -225,7 +225,7 @@ func (plan *Plan) noteRoute(w *watch) {
 	}
 	plan.addGuessedRoute(w, evidence.OtherRoutes, "")
 	for i := range w.patterns {
-		if !isUnproven(i) {
+		if !isUnproven(i) || slices.Contains(s.proofs, &w.patterns[i].hasMatched) {
 			continue
 		}
 		if route, kind := w.patterns[i].AppendNear(s.scratch[:0], t, w.publicWords); kind != "" {

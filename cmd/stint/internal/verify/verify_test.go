@@ -64,6 +64,7 @@ rules:
   people: { match: /people, when: { agent: { not: Pingdom } }, limits: 2/1h }
   orders: { match: DELETE /orders, key: [ip], limits: 2/1h }
   trial: { match: /search, shadow: true, limits: 1/1h }
+  prefixed: { match: /v1/, key: [ip], limits: 2/1h }
   teams: { match: /team, key: [team, ip], limits: 2/1h }
 `
 
@@ -286,6 +287,7 @@ func TestVerify(t *testing.T) {
 		{name: "an absent key", url: "POST http://" + s.proxy + "/reset", data: "{}", want: "rules=skipped"},
 		{name: "WebSockets are refused", url: serve(t, onUpgrade(answering(426), embedded(application))) + "/items"},
 		{name: "WebSockets are dropped", url: serve(t, onUpgrade(onlyHost("", nil), embedded(application))) + "/items"},
+		{name: "a rule for a prefix", url: serve(t, embedded(servingOnly("/v1/items", 200))) + "/v1/items", header: "Authorization: Bearer valid", want: "headers=note"},
 		{name: "exempt", url: behind(gateway{}) + "/healthz", want: "checked=note"},
 		{name: "exempt and unchecked", url: serve(t, application) + "/healthz", want: "checked=note"},
 		{name: "a limit in code", url: serve(t, middleware.Limit(s.Server, "api", "5/1m")(application)) + "/items", want: "checked=skipped"},
@@ -387,7 +389,7 @@ func TestVerifyClaimsOnlyWhatItHasShown(t *testing.T) {
 		says string
 	}{
 		{"a correct setup", options{isStrict: true}, []string{correct + "/items"}, exit.OK, "/items (status 200)\n"},
-		{"an unserved URL", options{}, []string{correct + "/typo"}, exit.OK, "Found 0 mistakes. Made 1 note. Did not try 11 rules.\n"},
+		{"an unserved URL", options{}, []string{correct + "/typo"}, exit.OK, "Found 0 mistakes. Made 1 note. Did not try 12 rules.\n"},
 		{"an unserved URL, strictly", options{isStrict: true}, []string{correct + "/typo"}, exit.Failed, "/typo (status 404)\n"},
 		{"an API that is down", options{}, []string{down}, exit.Unavailable, "502 Bad Gateway"},
 		{"an API that is down, strictly", options{isStrict: true}, []string{down}, exit.Unavailable, "Could not tell in 1 case."},
