@@ -58,7 +58,7 @@ HELD_CAUSES = {
     "body_unseen": "the request's body decides the cost or the rule, but the integration does not see it; use one that does",
     "price_unknown": "there was no price for {subject}; check the table of prices",
     "cost_unreadable": "a value that decides the cost or the rule could not be read from the request",
-    "charge_denied": "Envoy may not have served these denied requests; for a cost in advance, write them off and set the rule's cost",
+    "charge_denied": "Envoy may have refused these requests; if it sends a cost in advance, write them off",
 }
 UNCOUNTED_CAUSES = {
     "response_cut": "Stint has cut them, so they were free; raise --leave-timeout above the longest response",

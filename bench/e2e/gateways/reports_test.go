@@ -25,7 +25,7 @@ rules:
   plain:    { when: { way: plain }, key: [ip], limits: 3/1h }
   fixed:    { when: { way: fixed }, key: [ip], limits: 12/1h, cost: 5 }
   declared: { when: { way: declared }, key: [ip], limits: 12/1h, cost: { query: hits } }
-  reported: { when: { way: reported }, key: [ip], limits: 30/1h, cost: { default: 1, answer: { header: Content-Length } } }
+  reported: { when: { way: reported }, key: [ip], limits: 40/1h, cost: { default: 1, answer: { header: Content-Length } } }
 
   one:       { descriptor: generic_key=one, limits: 3/1h }
   advance:   { descriptor: generic_key=advance, limits: 12/1h }
@@ -93,9 +93,11 @@ func TestReportsHaveWhatWasServed(t *testing.T) {
 		for _, name := range []string{envoyGRPC, envoyHTTP, "Caddy", "HAProxy", "Traefik", "Kong", "APISIX"} {
 			integrations = append(integrations, integration{name, via(name), waysInAdvance})
 		}
-		for _, f := range []framework{fastify, flask, django, fastAPI} {
+		for _, f := range []framework{fastify, flask, fastAPI} {
 			integrations = append(integrations, integration{f.name, f.with(withPolicy), allWays})
 		}
+		// Its responses get their Content-Length only after the middleware.
+		integrations = append(integrations, integration{django.name, django.with(withPolicy), waysInAdvance})
 	}
 	for _, c := range integrations {
 		t.Run(c.name, func(t *testing.T) {

@@ -17,16 +17,17 @@ import (
 func TestStartersUnderAScanner(t *testing.T) {
 	t.Parallel()
 	shop := serveLocally(t, http.HandlerFunc(lenientShop))
+	// The shop's clients are on loopback, which `private` includes.
+	onLoopback := strings.NewReplacer("[private]", "[127.0.0.1]").Replace
 	var policies []string
 	for _, s := range kit.Sample(mainStarters[:5], 3) {
-		// The shop's clients are on loopback, which `private` includes.
-		policies = append(policies, strings.ReplaceAll(s.policy(t), "[private]", "[127.0.0.1]"))
+		policies = append(policies, onLoopback(s.policy(t)))
 	}
 	quota := regexp.MustCompile("(?s)(name: quota\n.*?)```").FindStringSubmatch(manual.Page(t, "docs/guides/plans.md"))[1]
 	for name, front := range map[string]hop{"stint proxy": nil, "nginx": via("nginx"), envoyGRPC: via(envoyGRPC), "Express": express.with(withPolicy)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := startProxy(t, quota, shop)
+			g := startProxy(t, onLoopback(quota), shop)
 			if front != nil {
 				g.address = front(t, backplane{nodes: g.nodes}, shop)
 			}

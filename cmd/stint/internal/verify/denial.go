@@ -80,10 +80,12 @@ func (t *trial) checkTunnel() {
 	}
 }
 
-// checkUpgrade finds a gateway that skips the check for WebSockets. The request lacks the rest of a handshake, so most
-// applications serve it as an ordinary one.
+// checkUpgrade finds a gateway that skips the check for WebSockets. An application without any serves such a request as
+// an ordinary one.
 func (t *trial) checkUpgrade() {
 	upgrade := t.request.withHeader("Upgrade", "websocket").withHeader("Connection", "Upgrade")
+	// HAProxy refuses a handshake without a key.
+	upgrade = upgrade.withHeader("Sec-WebSocket-Version", "13").withHeader("Sec-WebSocket-Key", "c3RpbnQtdmVyaWZ5LWtleQ==")
 	upgrade.mayBeDropped = true
 	o := t.tryEvasion(upgrade, func(o *observation) bool { return !o.isChecked() })
 	if o != nil && o.looksLike(&t.first.response) && o.mediaType() == t.first.mediaType() {
