@@ -185,6 +185,6 @@ func TestAnOverdraftOfEnvoyIsNoRequestOfItsOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	checkUsage(t, s, map[string]usage.Counts{"tokens": {Allowed: 1, Denied: 1, Hits: 13}})
+	checkUsage(t, s, map[string]usage.Counts{"tokens": {Allowed: 1, Denied: 1, Hits: 13, Estimated: 9}}) // Envoy may have refused it
 	checkRequests(t, s, usage.Requests{Allowed: 1, Denied: 1})
 }
