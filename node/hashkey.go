@@ -2,7 +2,9 @@ package node
 
 import (
 	"slices"
+	"time"
 
+	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
@@ -38,8 +40,12 @@ func (lp *loop) changeHashKey(k hashkey.Choice) {
 	if lp.saver != nil {
 		lp.saver.SetCluster(lp.snapshotCluster())
 	}
+	entries := lp.table.Stats().Entries
+	if hasUsedSecretKey := lp.Phase() != Starting || entries > 0; hasUsedSecretKey && k.IsExposed() {
+		lp.lostCounters.lostSecretKeyAt = time.Now()
+	}
 	// The log attribute "lines" is the released name for the number of entries.
-	switch entries := lp.table.Stats().Entries; {
+	switch {
 	case entries == 0:
 	case lp.Phase() == Starting:
 		lp.log.Warn("snapshot discarded: the cluster uses a different hash key", "lines", entries)
@@ -51,6 +57,15 @@ func (lp *loop) changeHashKey(k hashkey.Choice) {
 	}
 	lp.step(hold.HashKeyChanged{})
 	lp.leases.Drop()
+}
+
+func (lp *loop) publicHashKeyWarning() string {
+	if !lp.hashKey.IsExposed() || time.Since(lp.lostCounters.lostSecretKeyAt) > health.PublicHashKey.ClearsAfter {
+		return ""
+	}
+	return "This node has merged with one that was first started without a secret, and has adopted its public hash key. " +
+		"Callers that choose their own keys can force the eviction of other keys' counters. " + health.PublicHashKey.Advice +
+		" This warning ends after a day."
 }
 
 // confirmHashKey tells gossip that this node and another one decide under one key, which then never

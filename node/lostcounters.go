@@ -24,6 +24,8 @@ type lostCounters struct {
 	// dropped says in a sentence which counters this node has had, and could not use. It may be "".
 	dropped   string
 	droppedAt time.Time
+	// lostSecretKeyAt is when the node has replaced a hash key that was in use by the public one, or zero.
+	lostSecretKeyAt time.Time
 }
 
 type emptyClaim struct {

@@ -59,6 +59,7 @@ func (lp *loop) updateWarnings() {
 	raise(health.Link, lp.side.LinkWarning())
 	raise(health.OtherCluster, lp.otherClusterWarning())
 	raise(health.LostCounters, lp.lostCountersWarning())
+	raise(health.PublicHashKey, lp.publicHashKeyWarning())
 	if lp.cfg.UnreadFiles != nil {
 		raise(health.UnreadFiles, lp.cfg.UnreadFiles(lp.hasLeft))
 	}

@@ -29,6 +29,13 @@ var (
 		Summary:  "data from outside the cluster was set aside",
 		Advice:   "Apply or discard it, as the warning says.",
 	})
+	PublicHashKey = declare(Cause{
+		Name:        "public-hash-key",
+		Severity:    Warning,
+		Summary:     "the cluster has given up its secret hash key for the public one",
+		Advice:      "If callers choose their own keys, stop all nodes and start them with --hash-key-file. That restarts all counters at zero.",
+		ClearsAfter: 24 * time.Hour,
+	})
 	Overlap = declare(Cause{
 		Name:     "overlap",
 		Severity: Warning,

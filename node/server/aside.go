@@ -25,11 +25,8 @@ func (s *Server) planAside(verdict *members.SetAsideError) datadir.Aside {
 		Origin:        verdict.Cluster,
 	}
 	var parts []string
-	for _, r := range s.manager.Table().Rules(time.Now()) {
-		parts = append(parts, describeRule(&r))
-	}
-	if len(parts) > 0 {
-		parts = []string{textlist.Join(parts, maxRulesNamed, ", ")}
+	if rules := s.manager.Table().Rules(time.Now()); len(rules) > 0 {
+		parts = append(parts, describeRules(rules))
 	}
 	if verdict.IsForeign && s.manager.HasChanges() {
 		parts = append(parts, "any blocks")
@@ -61,12 +58,17 @@ func (s *Server) keepYieldedBlocks() {
 
 const maxRulesNamed = 5
 
-// describeRule names no caller, because health needs no token.
-func describeRule(r *overrides.Record) string {
-	if r.Kind == overrides.Override {
-		return "an override to " + command.Describe(r)
+// describeRules names no caller, because health needs no token.
+func describeRules(rules []overrides.Record) string {
+	var parts []string
+	for _, r := range rules {
+		text := command.Describe(&r)
+		if r.Kind == overrides.Override {
+			text = "an override to " + text
+		}
+		parts = append(parts, text)
 	}
-	return command.Describe(r)
+	return textlist.Join(parts, maxRulesNamed, ", ")
 }
 
 // applyAside adds files that were set aside to the cluster's data.
@@ -85,31 +87,32 @@ func (s *Server) applyAside(files datadir.ToApply) error {
 	return s.manager.SaveNow()
 }
 
-// reportOverruledFor is how long health names the overrides that this node has overruled.
-const reportOverruledFor = 24 * time.Hour
-
 // prevail implements members.Config.Prevail.
-func (s *Server) prevail() {
-	s.prevailedAt.Store(new(time.Now()))
-	s.manager.Table().Prevail(time.Now())
+func (s *Server) prevail() { s.manager.Table().Prevail(time.Now()) }
+
+// setOverruledAside saves the rules of the other side that this node has overruled. It requires Config.Data.
+func (s *Server) setOverruledAside() error {
+	s.overruled.Lock()
+	defer s.overruled.Unlock()
+	table := s.manager.Table()
+	rules := table.Overruled()
+	if len(rules) == s.overruled.saved {
+		return nil
+	}
+	save := func(path string) error { return table.SaveOverruled(path, time.Now()) }
+	err := s.dataDir.SetAsideOverruled(time.Unix(0, int64(s.startID)), "what was set on the others: "+describeRules(rules), save)
+	if err == nil {
+		s.overruled.saved = len(rules)
+	}
+	return err
 }
 
-// overruledFaults reports the changes that the other side of a merge has made, and that do not apply.
+// overruledFaults reports the pushes that a merge has moved into the history.
 func (s *Server) overruledFaults(now time.Time) (findings []health.Finding) {
 	for _, p := range s.manager.Table().OverruledPushes(now) {
 		text := fmt.Sprintf("Push %d was made on nodes that have since merged with others, whose policies apply. "+
 			"To apply it, run: stint policy rollback %[1]d. Otherwise this warning ends after a day.", p.Push)
 		findings = append(findings, health.SetAside.Holds(text).Of(fmt.Sprint("push ", p.Push)))
 	}
-	at, overruled := s.prevailedAt.Load(), s.manager.Table().Overruled()
-	if at == nil || len(overruled) == 0 || now.Sub(*at) > reportOverruledFor {
-		return findings
-	}
-	var parts []string
-	for _, r := range overruled {
-		parts = append(parts, describeRule(&r))
-	}
-	text := fmt.Sprintf("This node has joined nodes that had hardly served, and has removed what was set there: %s. "+
-		"Its log has the callers. To apply a change, make it again. This warning ends after a day.", textlist.Join(parts, maxRulesNamed, ", "))
-	return append(findings, health.SetAside.Holds(text).Of("overrides"))
+	return findings
 }

@@ -53,6 +53,9 @@ func (s *Server) rememberFiles(ctx context.Context) {
 	s.tasks.Go(func() {
 		defer close(done)
 		s.recordPlace()
+		if s.c.Data != "" {
+			_ = s.setOverruledAside() // the log has them too
+		}
 		s.dataDir.Remember()
 	})
 	select {

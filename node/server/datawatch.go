@@ -27,6 +27,7 @@ type dataReport struct {
 	replacedSnapshot string   // datadir.DescribeReplacedSnapshot
 	// applyFailure is why the files that an operator has last asked for could not be applied, or nil.
 	applyFailure error
+	asideFailure error // of setOverruledAside
 }
 
 // inspectData makes the first report. The operator's state must be loaded.
@@ -54,16 +55,13 @@ func (s *Server) watchData() {
 	s.tasks.Every(dataPoll, func() {
 		s.recordPlace()
 		report := *s.dataReport.Load()
-		wasAsked := false
 		if s.node.Ready() {
-			var err error
-			if wasAsked, err = datadir.Apply(s.c.Data, s.applyAside); wasAsked {
+			if wasAsked, err := datadir.Apply(s.c.Data, s.applyAside); wasAsked {
 				report.applyFailure = err
 			}
 		}
-		if wasAsked || len(report.aside) > 0 {
-			report.aside = datadir.DescribeAside(s.c.Data)
-		}
+		report.asideFailure = s.setOverruledAside()
+		report.aside = datadir.DescribeAside(s.c.Data)
 		report.replacedSnapshot = datadir.DescribeReplacedSnapshot(s.c.Data, s.c.Name)
 		report.overlapping = s.takeOverStopped()
 		s.dataReport.Store(&report)
@@ -125,6 +123,10 @@ func (s *Server) dataFaults(time.Time) (findings []health.Finding) {
 			text += " The last attempt to apply it has failed: " + oneLine(report.applyFailure)
 		}
 		findings = append(findings, health.SetAside.Holds(text))
+	}
+	if report.asideFailure != nil {
+		text := "This node has overruled pushes or overrides of the nodes that it has joined, and cannot set them aside: " + oneLine(report.asideFailure) + "."
+		findings = append(findings, health.Disk.Advises(text).Of("overruled"))
 	}
 	for name, why := range report.overlapping {
 		text := fmt.Sprintf("%s has the same --data, and this node cannot take over its files: %s. Until then, its hits are missing from limits and usage reports.",

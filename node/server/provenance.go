@@ -120,7 +120,7 @@ func (s *Server) gossipData(isStandalone bool) {
 	var edits editsWatch
 	for firstUse := time.Now(); ; {
 		self := s.members.Provenance()
-		hasEdits := !self.IsEstablished && edits.hasAny(s.manager.Table())
+		hasEdits := edits.hasAny(s.manager.Table())
 		s.members.NoteData(s.service(), hasEdits)
 		isMeantToBeAlone := isStandalone && time.Since(began) > recallTime
 		if s.c.Data != "" && self.IsServing && (hasEdits || isMeantToBeAlone) {

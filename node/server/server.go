@@ -101,8 +101,10 @@ type Server struct {
 
 	dataDir    datadir.Dir
 	dataReport atomic.Pointer[dataReport]
-	// prevailedAt is nil unless this node's data has overruled that of the nodes that it has joined.
-	prevailedAt atomic.Pointer[time.Time]
+	overruled  struct {
+		sync.Mutex
+		saved int // how many records setOverruledAside has saved
+	}
 	// mergedSnapshots names the nodes whose takeover has failed after their counters were added. Only watchData uses it.
 	mergedSnapshots []string
 }

@@ -30,6 +30,13 @@ type rollout struct {
 	// tried is the host on which the operator has tried things out, or 0.
 	tried       rune
 	hasFirewall bool
+	// makesRules says that the operator sets an override on each host with real traffic, and pushes on the first.
+	makesRules bool
+	// ruled has the owners whose rules must apply in the end, and pushed the one whose push must.
+	ruled  []string
+	pushed string
+	// mayLoseCounters says that the side with real traffic may be set aside, and have another hash key.
+	mayLoseCounters bool
 }
 
 // some returns at least one of the hosts, in random order.
@@ -57,7 +64,55 @@ func (r *rollout) sendTraffic(hosts string) {
 		if r.nodes[host].node.Ready() {
 			r.serve(host, "host"+string(host))
 			r.served += string(host)
+			if r.makesRules {
+				r.makeRules(host, "host"+string(host))
+			}
 		}
+	}
+}
+
+// makeRules makes changes that the operator wants to keep.
+func (r *rollout) makeRules(host rune, owner string) {
+	r.override(host, owner)
+	r.ruled = append(r.ruled, owner)
+	if r.pushed == "" {
+		r.push(host, owner)
+		r.pushed = owner
+	}
+	r.run(2)
+}
+
+func (r *rollout) override(host rune, owner string) {
+	record := overrides.Record{Kind: overrides.Override, Key: "plan-of-" + owner, Limits: []string{"9/24h"}, Policy: overrides.DirectPolicy}
+	if _, err := r.nodes[host].manager.Put(record); err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r *rollout) push(host rune, owner string) {
+	text := "name: " + owner + "\nkey: [ip]\nrules:\n  all:\n    limits: [5/24h]\n"
+	record := overrides.Record{Kind: overrides.Policies, Key: overrides.PoliciesKey, Files: overrides.Files{{Name: owner + ".yaml", Text: []byte(text)}}}
+	if _, err := r.nodes[host].manager.Push(record); err != nil {
+		r.Fatal(err)
+	}
+}
+
+// wantRules checks that exactly the rules of makeRules apply.
+func (r *rollout) wantRules(host rune) {
+	r.Helper()
+	var ruled []string
+	pushed := ""
+	for _, rule := range r.nodes[host].manager.Table().Rules(time.Now()) {
+		if rule.Kind == overrides.Policies {
+			pushed = strings.TrimSuffix(rule.Files[0].Name, ".yaml")
+		} else {
+			ruled = append(ruled, strings.TrimPrefix(rule.Key, "plan-of-"))
+		}
+	}
+	slices.Sort(ruled)
+	slices.Sort(r.ruled)
+	if !slices.Equal(ruled, r.ruled) || pushed != r.pushed {
+		r.Errorf("host %c has the overrides of %q and the push of %q, want those of %q and %q", host, ruled, pushed, r.ruled, r.pushed)
 	}
 }
 
@@ -109,6 +164,7 @@ var slips = map[string]func(*rollout){
 		r.startEach(first)
 		r.run(2)
 		r.sendTraffic(first)
+		r.spend(rune(first[0]), "host"+first) // more than a smoke test
 		r.secret = secret
 		r.closePorts(first)
 		if len(others) > 1 && choose(r.campus, true, false) {
@@ -120,10 +176,33 @@ var slips = map[string]func(*rollout){
 		r.run(20)
 		tested := r.nodes[rune(others[0])]
 		tested.Allow("smoke", "5/1h")
-		if choose(r.campus, true, false) {
-			tested.manager.Put(overrides.Record{Kind: overrides.Override, Key: "host" + first + "0", Limits: []string{"unlimited"}, Policy: overrides.DirectPolicy})
+		if choose(r.campus, true, false) { // then the first node looks like a tried machine, and the operator applies its data
+			r.makeRules(rune(others[0]), "smoke")
+			r.mayLoseCounters = true
 		}
 		r.run(choose(r.campus, 1, 10))
+	},
+	"a tried machine": func(r *rollout) { // joins on launch day
+		order, secret := r.shuffled(), r.secret
+		r.tried, r.secret = rune(order[0]), choose(r.campus, nil, secret)
+		r.start(order[:1], "")
+		r.serve(r.tried, "test")
+		for range choose(r.campus, 0, 30) {
+			r.spend(r.tried, "test")
+		}
+		r.override(r.tried, "test")
+		r.push(r.tried, "test")
+		r.run(2)
+		r.stop(order[:1])
+		r.secret = secret
+		r.startEach(order[1:])
+		r.run(20)
+		if choose(r.campus, true, false) {
+			r.sendTraffic(order[1:2])
+		} else {
+			r.makeRules(rune(order[1]), "production")
+		}
+		r.startEach(order[:1])
 	},
 	"changes on a node that is added": func(r *rollout) { // and has a wrong --join, or a closed port
 		order := r.shuffled()
@@ -138,8 +217,8 @@ var slips = map[string]func(*rollout){
 		}
 		r.startEach(order[:1])
 		r.run(20)
+		r.tried, r.makesRules = added, false // its override is discarded
 		r.sendTraffic(order[:1])
-		r.tried = added // so its override is discarded
 		n := r.nodes[added]
 		n.manager.Put(overrides.Record{Kind: overrides.Block, Key: first, Expires: time.Now().Add(time.Second).UnixMilli()})
 		n.manager.Put(overrides.Record{Kind: overrides.Override, Key: first + "0", Limits: []string{"unlimited"}, Policy: overrides.DirectPolicy})
@@ -223,6 +302,7 @@ func TestEverySlipAtTheFirstStart(t *testing.T) {
 					r := &rollout{campus: newCampus(t, uint64(seed), uint64(len(name))), joins: map[rune]string{}}
 					defer r.close()
 					r.hosts = "12345"[:2+seed%4]
+					r.makesRules = choose(r.campus, true, false)
 					for _, host := range r.hosts {
 						r.joins[host] = r.hosts
 					}
@@ -232,20 +312,24 @@ func TestEverySlipAtTheFirstStart(t *testing.T) {
 					r.run(10)
 
 					for _, text := range r.complaints() {
-						// The smoke test's counter may have had another hash key, and its override was overruled.
-						isAboutSmokeTest := name == "a smoke test" && (strings.Contains(text, "lost-counters") || strings.Contains(text, "set-aside"))
+						// The smoke test's counter may have had another hash key, which was secret.
+						isAboutSmokeTest := name == "a smoke test" && (strings.Contains(text, "lost-counters") || strings.Contains(text, "public-hash-key"))
 						if !isAboutSmokeTest {
 							t.Error(text)
 						}
 					}
 					asked := rune(r.shuffled()[0])
 					for _, host := range r.served {
-						r.wantData(asked, "host"+string(host), allData)
+						got := r.dataOf(asked, "host"+string(host))
+						if r.mayLoseCounters {
+							got.Exhausted = allData.Exhausted
+						}
+						if got != allData {
+							t.Errorf("of host %c, the cluster has %+v; want %+v", host, got, allData)
+						}
 					}
 					r.wantNoTrial(asked)
-					if rules := r.nodes[asked].manager.Table().Rules(time.Now()); len(rules) > 0 {
-						t.Errorf("the cluster has the rules %+v, want none", rules)
-					}
+					r.wantRules(asked)
 				})
 			})
 		}
@@ -278,6 +362,42 @@ func TestAChangeOnEachLoneNodeOutlastsTheirMerge(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestANodeThatHasServedForLongSetsTheRulesOfNewNodesAside(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := &rollout{campus: newCampus(t, 0, 0), hosts: "123"}
+		defer r.close()
+		r.start("1", "")
+		for range 730 { // an hour with traffic
+			r.spend('1', "host1")
+			r.run(5)
+		}
+		r.makeRules('1', "host1")
+		r.stop("1")
+		r.start("23", "123")
+		r.run(20)
+		r.override('2', "smoke")
+		r.push('2', "smoke")
+		r.run(2)
+		for range 2 {
+			r.stop("1")
+			r.start("1", "123")
+			r.run(20)
+			r.wantRules('2')
+			if health, want := fmt.Sprint(r.complaints()), "set aside what was set on the others: an override to 9/24h, push 1"; !strings.Contains(health, want) {
+				t.Fatalf("health says %s, want %q in it", health, want)
+			}
+		}
+		aside, _ := filepath.Glob(filepath.Join(r.disks['1'], "set-aside-*"))
+		os.Rename(aside[0], filepath.Join(r.disks['1'], "apply"))
+		r.run(5)
+		r.ruled, r.pushed = append(r.ruled, "smoke"), "smoke"
+		r.wantRules('2')
+		if texts := r.complaints(); len(texts) > 0 {
+			t.Errorf("after the files were applied, health says %q", texts)
+		}
+	})
 }
 
 func TestAResetOnAMemberThatHasRestartedAloneReachesItsCluster(t *testing.T) {

@@ -135,7 +135,7 @@ func TestATriedOutNodeSetsItsDataAside(t *testing.T) {
 	h.flags = append(h.flags, secretFlags(t)...)
 	first, second := h.start(2, t.TempDir(), 2, 3), h.start(3, t.TempDir(), 2, 3)
 	awaitSettled(t, first, second)
-	admitted(t, first, "ann", 5)
+	admitted(t, first, "ann", 30)
 	awaitBill(t, first, "ann", 5)
 
 	tried = h.start(5, data, 2, 3) // in a new container
@@ -155,6 +155,38 @@ func TestATriedOutNodeSetsItsDataAside(t *testing.T) {
 	awaitBill(t, first, "ann", 55)
 	if got := admitted(t, second, "cat", 30); got != 30 {
 		t.Errorf("%d of 30 requests pass, want all under the push that was applied", got)
+	}
+}
+
+func TestATriedMachineJoinsOnLaunchDay(t *testing.T) {
+	t.Parallel()
+	for what, checks := range map[string]struct{ trial, production int }{"after a load test": {600, 30}, "before any traffic": {3, 0}} {
+		t.Run(what, func(t *testing.T) {
+			t.Parallel()
+			h, data := newHosts(t), t.TempDir()
+			h.flags = []string{"--policy", policyWith(t, "1/24h")}
+			tried := h.start(4, data)
+			awaitNoWarning(t, tried)
+			operate(t, tried, "", "policy", "push", policyWith(t, "1000/24h"))
+			admitted(t, tried, "ann", checks.trial)
+			stop(t, tried)
+
+			h.flags = append(h.flags, secretFlags(t)...)
+			first, second := h.start(2, t.TempDir(), 2, 3, 4), h.start(3, t.TempDir(), 2, 3, 4)
+			awaitHealth(t, first, "settled", "--settled")
+			operate(t, first, "", "policy", "push", policyWith(t, "5/24h"))
+			operate(t, first, "", "override", "set", "user=vip", "20/24h")
+			spent := admitted(t, first, "ann", checks.production)
+
+			tried = h.start(4, data, 2, 3, 4)
+			awaitWords(t, tried, "health", "its usage; its counters")
+			os.RemoveAll(asideOf(t, data))
+			awaitSettled(t, first, second, tried)
+			for user, want := range map[string]int{"ann": 5 - spent, "bob": 5, "vip": 20} {
+				wantAdmitted(t, tried, user, want)
+			}
+			awaitBill(t, first, "ann", 5)
+		})
 	}
 }
 

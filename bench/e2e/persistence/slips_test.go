@@ -149,23 +149,17 @@ func TestASmokeTestDoesNotDisplaceTheNodeThatGrows(t *testing.T) {
 			second, third := h.start(3, t.TempDir(), join...), h.start(4, t.TempDir(), join...)
 			awaitHealth(t, second, "settled", "--settled")
 			admitted(t, second, "smoke", 1)
-			operate(t, second, "", "override", "set", "user=ann", "unlimited")
-			operate(t, second, "", "policy", "push", policyWith(t, "1000/24h"))
 
 			single = h.start(2, data, 2, 3, 4)
 			kit.AwaitMembers(t, third.Admin(), 3)
 			awaitHealth(t, single, "settled", "--settled")
-			awaitWords(t, single, "health", "has removed what was set there: an override to unlimited")
-			awaitWords(t, third, "health", "To apply it, run: stint policy rollback 1")
+			awaitWords(t, third, "health", "warning: public-hash-key")
 			wantKeysExhausted(t, third)
 			for user, want := range map[string]int{"ann": 0, "mallory": 0, "bob": 5} {
 				wantAdmitted(t, third, user, want)
 			}
 			awaitBill(t, third, "ann", 5)
 			awaitBill(t, single, "smoke", 1)
-
-			operate(t, single, "", "policy", "rollback", "1")
-			wantAdmitted(t, single, "cat", 30)
 		})
 	}
 }

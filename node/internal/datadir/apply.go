@@ -32,7 +32,7 @@ func DescribeAside(data string) (texts []string) {
 		dir := filepath.Join(data, file.Name())
 		text, _ := os.ReadFile(filepath.Join(dir, contentsFile))
 		contents := cmp.Or(strings.Join(strings.Fields(string(text)), " "), "its counters, overrides, pushed policies and usage")
-		texts = append(texts, fmt.Sprintf("This node has served outside the cluster, and has set aside %s. "+
+		texts = append(texts, fmt.Sprintf("Nodes that had served apart have merged, and this one has set aside %s. "+
 			"To apply all but counters, run: mv %s %s. To discard it, delete %[2]s.", contents, dir, filepath.Join(data, applyDir)))
 	}
 	return texts

@@ -66,7 +66,7 @@ func (n Node) setAside(own fileSet, now time.Time) (dir string, err error) {
 	if err := removePredecessor(own); err != nil {
 		return "", err
 	}
-	dir, err = os.MkdirTemp(own.dir, asidePrefix+now.UTC().Format("20060102T150405Z")+"-")
+	dir, err = os.MkdirTemp(own.dir, asideName(now))
 	if err != nil {
 		return "", err
 	}
@@ -98,6 +98,18 @@ func (n Node) setAside(own fileSet, now time.Time) (dir string, err error) {
 	next.HadSnapshot, next.HadSteering = false, false
 	return dir, own.saveRecord(next)
 }
+
+// SetAsideOverruled keeps the rules of another side over which the node has prevailed at some time. save must write
+// them to the path. A later call with the same time replaces them.
+func (m *Memory) SetAsideOverruled(at time.Time, contents string, save func(path string) error) error {
+	aside := fileSet{dir: filepath.Join(m.own.dir, asideName(at)+"overruled"), name: m.own.name}
+	if err := save(aside.path(datafile.Overrides)); err != nil {
+		return err
+	}
+	return writeText(filepath.Join(aside.dir, contentsFile), contents)
+}
+
+func asideName(at time.Time) string { return asidePrefix + at.UTC().Format("20060102T150405Z") + "-" }
 
 // moveUsage moves the usage and the running requests that a node would read.
 func moveUsage(own fileSet, dir string) error {

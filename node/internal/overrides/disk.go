@@ -181,7 +181,11 @@ func (t *Table) MergeFile(path string, now time.Time) (accepted []Record, err er
 
 func (t *Table) readOther(path string, now time.Time) (*Table, error) {
 	other := NewTable(0, func() {})
-	if _, _, err := other.Load(path, now); err != nil {
+	_, stale, err := other.Load(path, now)
+	if err == nil { // files may be set aside for longer than members keep tombstones
+		_, err = other.Merge(now, stale)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if other.loadedHashKeyName != "" && other.loadedHashKeyName != t.hashKeyName {

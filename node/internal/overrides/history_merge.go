@@ -29,8 +29,7 @@ func (t *Table) KeepOverruled(replaced *Record) ([]Record, error) {
 	active, history := t.Policies(), t.History()
 	isKnown := slices.ContainsFunc(history, func(p PastPush) bool { return p.Stamp == replaced.Stamp })
 	hasAgedOut := len(history) > MaxPastPushes && replaced.Stamp < history[len(history)-1].Stamp
-	hasSameFile := func(a, b File) bool { return a.Name == b.Name && bytes.Equal(a.Text, b.Text) }
-	if active == nil || isKnown || hasAgedOut || slices.EqualFunc(active.Files, replaced.Files, hasSameFile) {
+	if active == nil || isKnown || hasAgedOut || active.Files.equal(replaced.Files) {
 		return nil, nil
 	}
 	changes, err := t.Archive(replaced)
@@ -60,6 +59,10 @@ func (t *Table) KeepOverruled(replaced *Record) ([]Record, error) {
 		stampOf[p.Push] = p.Stamp
 	}
 	return changes, nil
+}
+
+func (files Files) equal(other Files) bool {
+	return slices.EqualFunc(files, other, func(a, b File) bool { return a.Name == b.Name && bytes.Equal(a.Text, b.Text) })
 }
 
 // OverruledPushes returns the pushes that KeepOverruled has recently added beneath the active one.

@@ -69,12 +69,25 @@ func (t *Table) Prevail(now time.Time) {
 	t.prevailedAt = now.UnixMilli()
 }
 
-// Overruled returns the overrides and the rules in shadow mode that the table has refused since Prevail.
-// A refused push goes into the history: see KeepOverruled.
+// Overruled returns the active rules that the table has refused since Prevail.
 func (t *Table) Overruled() []Record {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clone(t.overruled)
+}
+
+// SaveOverruled writes them to a file that MergeUnopposed can read.
+func (t *Table) SaveOverruled(path string, now time.Time) error {
+	aside := NewTable(0, func() {})
+	aside.hashKeyName = t.hashKeyName
+	for _, r := range t.Overruled() {
+		e, err := newEntry(&r)
+		if err != nil {
+			return err
+		}
+		aside.store(aside.all[e.id], e)
+	}
+	return aside.Save(path, now)
 }
 
 // overrule reports whether it has answered an entry that would replace old, which may be nil. The caller holds t.mu.
@@ -84,6 +97,8 @@ func (t *Table) overrule(now time.Time, old, e *entry) bool {
 	}
 	var answer Record
 	switch {
+	case e.Kind == Block && e.IsActive(now) && old != nil && e.Outlasts(&old.Record):
+		return false
 	case old != nil && old.IsActive(now) && (old.isRule() || old.Kind == Block):
 		answer = old.Record
 	case e.isRule() && e.IsActive(now):
@@ -99,9 +114,14 @@ func (t *Table) overrule(now time.Time, old, e *entry) bool {
 		return false
 	}
 	t.store(old, next)
-	isSame := !answer.Removed && slices.Equal(answer.Limits, e.Limits)
-	if e.isListed() && e.isRule() && e.IsActive(now) && !isSame {
+	if e.isRule() && e.IsActive(now) && !answer.setsSameAs(&e.Record) {
 		t.overruled = append(t.overruled, e.Record)
 	}
 	return true
+}
+
+// setsSameAs compares two rules of the same identity.
+func (r *Record) setsSameAs(other *Record) bool {
+	hasSameLimits := slices.Equal(r.Limits, other.Limits) && r.KeepOthers == other.KeepOthers
+	return r.Removed == other.Removed && r.Expires == other.Expires && hasSameLimits && r.Files.equal(other.Files)
 }

@@ -58,6 +58,8 @@ func TestAPrevailingTableKeepsItsRules(t *testing.T) {
 	a.put(tested, Record{Kind: Block, Key: "eve"})
 	a.put(tested, Record{Kind: Block, Key: "eve", Removed: true})
 	a.put(tested, Record{Kind: Block, Key: "mallory"})
+	a.put(served, Record{Kind: Block, Key: "trudy", Expires: a.now.Add(time.Hour).UnixMilli()})
+	a.put(tested, Record{Kind: Block, Key: "trudy"})
 	a.push(tested, "name: loose")
 	served.Prevail(a.now.Add(time.Second))
 	a.put(tested, Record{Kind: Override, Key: "later", Limits: []string{"9/1h"}})
@@ -74,8 +76,19 @@ func TestAPrevailingTableKeepsItsRules(t *testing.T) {
 			t.Errorf("%s is not blocked", key)
 		}
 	}
-	if got, want := keysOf(served.Overruled()), []string{"ann", "bob"}; !slices.Equal(got, want) {
-		t.Errorf("Overruled() is for %q, want %q", got, want)
+	if got := served.OfKey(a.now, "trudy")[0].Expires; got != 0 {
+		t.Errorf("trudy's block expires at %d, want the permanent one", got)
+	}
+
+	path := Path(t.TempDir(), "n0")
+	if err := served.SaveOverruled(path, a.now); err != nil {
+		t.Fatal(err)
+	}
+	for _, wait := range []time.Duration{0, 2 * keepReplaced} {
+		_, rules, err := served.MergeUnopposed(path, a.now.Add(wait))
+		if got, want := keysOf(rules), []string{"ann", "bob", PoliciesKey}; err != nil || !slices.Equal(got, want) {
+			t.Errorf("after %v, the overruled rules are for %q, %v; want %q", wait, got, err, want)
+		}
 	}
 }
 

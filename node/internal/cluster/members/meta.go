@@ -28,13 +28,15 @@ type meta struct {
 	tzdata    string // Config.TZData
 	affiliation.State
 	data provenance.State
+	// hasListedRule says that the node decides by the list in package provenance. Release 0.10.0 does not.
+	hasListedRule bool
 }
 
 // Earlier releases send only the first fields of a metaTail, or none.
 type metaTail struct {
-	Affiliation affiliation.State
-	_           uint8 // unused
-	Data        provenance.State
+	Affiliation   affiliation.State
+	HasListedRule bool
+	Data          provenance.State
 }
 
 type metaHeader struct {
@@ -99,7 +101,7 @@ func (m meta) encode() []byte {
 	b, _ = binary.Append(b, binary.BigEndian, trailer)
 	b = appendText(b, m.zone, MaxZone)
 	b = appendText(b, m.tzdata, maxTZData)
-	b, _ = binary.Append(b, binary.BigEndian, metaTail{Affiliation: m.State, Data: m.data})
+	b, _ = binary.Append(b, binary.BigEndian, metaTail{Affiliation: m.State, Data: m.data, HasListedRule: m.hasListedRule})
 	return append(b, make([]byte, m.pad())...)
 }
 
@@ -143,7 +145,7 @@ func decodeMeta(b []byte) (meta, error) {
 		padded := make([]byte, binary.Size(last))
 		copy(padded, rest)
 		_, _ = binary.Decode(padded, binary.BigEndian, &last)
-		m.State, m.data = last.Affiliation, last.Data
+		m.State, m.data, m.hasListedRule = last.Affiliation, last.Data, last.HasListedRule
 	}
 	return m, nil
 }

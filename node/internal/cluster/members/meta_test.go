@@ -38,6 +38,7 @@ func TestEncodeMeta(t *testing.T) {
 		copy(key[:], rapid.SliceOfN(rapid.Byte(), len(key), len(key)).Draw(t, "hash key"))
 		m.hashKey = hashkey.FromGossip(hashkey.Priority(rapid.Byte().Draw(t, "standing")), rapid.Uint64().Draw(t, "rank"), key, rapid.Uint64().Draw(t, "fingerprint"))
 		m.data = rapid.Make[provenance.State]().Draw(t, "data")
+		m.hasListedRule = rapid.Bool().Draw(t, "rule")
 		b := m.encode()
 		// Later builds may append fields.
 		for _, b := range [][]byte{b, append(b, 1, 2, 3)} {
@@ -97,12 +98,14 @@ func TestMetaStays(t *testing.T) {
 		hashKey: hashkey.Proposal{Priority: hashkey.Stored, Rank: 6, Key: hashkey.Key{7, 15: 8}, Fingerprint: 9}, patience: 10, wire: 11, zone: "z", tzdata: "t",
 		State: affiliation.State{Cluster: 12, Node: 13, Requested: 14, SeedsHash: 15, Absorbed: 16, Standing: affiliation.Answered},
 		data:  provenance.State{Origin: 17, Content: provenance.Unchecked, Service: provenance.Service{Tenure: provenance.Long, Checks: 18}, HasEdits: true, WasMeantToJoin: true},
+
+		hasListedRule: true,
 	}
 	const want = "01" + "0000000000000001" + "0002" + "0003" + "05" + "0000000000000004" + "0000000000000009" + "03633d31" + "027632" +
 		"0000000a" + "0b" + "0000000000000005" + "03" + "0000000000000006" + "07000000000000000000000000000008" + "017a" +
 		"0174" + // cdada140 ends after the zone, and ignores what follows
 		"000000000000000c" + "000000000000000d" + "000000000000000e" + "000000000000000f" + "0000000000000010" +
-		"02" + "00" + // 0.7.0 takes the standing for padding
+		"02" + "01" + // 0.7.0 takes the standing for padding, and 0.10.0 skips the next byte
 		"0000000000000011" + "03" + // and 0.8.0 the provenance
 		"02" + "0012" + "01" + "01" // and 0.9.0 the service
 	if got := fmt.Sprintf("%x", m.encode()); got != want+strings.Repeat("00", m.pad()) {

@@ -48,6 +48,7 @@ func (m meta) asParty() provenance.Node {
 		HasSeeds:      m.SeedsHash != 0,
 		HashKey:       m.hashKey.Fingerprint,
 		UsesHashKey:   m.hashKey.Priority != hashkey.Derived,
+		WeighsChecks:  !m.hasListedRule,
 	}
 }
 
@@ -74,13 +75,7 @@ func (m *Members) changeData(f func(self *meta)) {
 
 // NoteData records that this node has data, and what provenance.State says of it.
 func (m *Members) NoteData(service provenance.Service, hasEdits bool) {
-	m.changeData(func(self *meta) {
-		if self.data.Content == provenance.Empty {
-			self.data.Content = provenance.Used
-		}
-		self.data.Service = self.data.Service.Reaching(service)
-		self.data.HasEdits = hasEdits
-	})
+	m.changeData(func(self *meta) { self.data = self.asParty().Having(service, hasEdits) })
 }
 
 // BecomeOrigin records that this node has made its data alone, unless it has met a cluster.
@@ -109,7 +104,7 @@ func (m *Members) checkData(g meeting) error {
 	if verdict == provenance.Belongs {
 		return nil
 	}
-	if other.YieldsTo(self) {
+	if theirs, _ := provenance.Decide(other, self); theirs == provenance.Yields {
 		m.yieldedToAt.CompareAndSwap(0, uint64(time.Now().UnixNano()))
 	}
 	m.mu.Lock()
@@ -149,7 +144,7 @@ func (m *Members) concludeData() {
 		}
 		return
 	case provenance.Prevails:
-		m.cfg.Log.Warn("this node's data overrules that of the nodes in --join", "checks_here", self.Service.Checks, "checks_there", other.Service.Checks)
+		m.cfg.Log.Warn("this node's data overrules that of the nodes in --join", "hint", "their pushes and overrides are set aside")
 		m.cfg.Prevail()
 		m.cfg.HashKey.Prevail()
 		m.changeData(func(self *meta) { self.data.Origin, self.data.WasMeantToJoin = 0, false })

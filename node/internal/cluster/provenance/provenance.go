@@ -3,23 +3,12 @@
 // Members merge their counters, overrides, pushed policies and usage, and nothing can undo that. So the decision
 // comes before membership. Package affiliation sees only nodes that have passed.
 //
-// Most nodes need no decision, because they return to their place. A *newcomer* has run
-// without --join or in another cluster, and names that past as the origin of its data. Package datadir knows it.
+// Most nodes need no decision, because they return to their place. A *newcomer* has run without --join or in another
+// cluster, or an operator has made changes on it while it missed its members. Package datadir knows that past.
 //
-//	the newcomer's --join leads to           the newcomer
-//	its origin, or nodes without data        joins with all its data
-//	a side that it outweighs                 joins with all its data, and overrules that side's
-//	any other cluster with data              is taken for a trial, and brings only its counters
-//	a newcomer that outweighs it             likewise
-//	another newcomer, or a standalone node   joins, but first sets aside what would overrule that side
-//
-// A node that has only missed the members in its --join is a newcomer too if an operator has made changes on it. It is
-// never taken for a trial: it brings its usage and its blocks, and sets aside only what would overrule the other side.
-//
-// No verdict needs an operator. The newcomer acts on its own verdict, and the other side refuses it until then. A
-// newcomer without --join never acts, because whoever calls it may have mistaken its address. Both sides then serve apart.
-//
-// The package is pure. Package members applies it.
+// If a newcomer meets other data, [rule] says which side prevails, and [settle] says what follows. Only a newcomer acts,
+// and the other side refuses it until then. One without --join never does, because whoever calls it may have mistaken
+// its address. Both sides then serve apart. The package is pure: package members applies it.
 package provenance
 
 import "slices"
@@ -42,7 +31,7 @@ type State struct {
 	Origin  uint64
 	Content Content
 	Service Service
-	// HasEdits says that an operator has made a push, an override, a block or shadow mode on a newcomer.
+	// HasEdits says that an operator has made a push, an override, a block or shadow mode.
 	HasEdits bool
 	// WasMeantToJoin says that a newcomer has run with a --join, but has never found a member.
 	WasMeantToJoin bool
@@ -60,16 +49,14 @@ type Node struct {
 	UsesHashKey bool
 	// YieldedToAt is when another node first had to yield to this one, in the unit of cluster IDs, or 0. It is not
 	// gossiped: the other side waits for this node with either verdict that depends on it.
-	YieldedToAt uint64
+	YieldedToAt  uint64
+	WeighsChecks bool // it runs release 0.10.0
 }
 
 func (n Node) hasData() bool { return n.Content != Empty }
 
 // IsNewcomer stays true in a provisional cluster, which may yet find the cluster that it was meant to join.
 func (n Node) IsNewcomer() bool { return n.Origin != 0 && !n.IsEstablished }
-
-// isInPlace reports whether the node has made its data as a member, or while it was waiting for other members.
-func (n Node) isInPlace() bool { return !n.mayBeTrial() && (n.Cluster != 0 || n.HasSeeds) }
 
 func (n Node) mayBeTrial() bool { return n.IsNewcomer() && !n.WasMeantToJoin }
 
@@ -124,65 +111,12 @@ func (n Node) judge(other Node) Verdict {
 	switch {
 	case !n.IsNewcomer(), n.Origin == other.Origin, n.Origin == other.HashKey:
 		return Belongs
-	case !other.hasData() && other.IsEstablished && other.HashKey != n.HashKey:
+	case other.hasData():
+		return settle(n, other)
+	case other.IsEstablished && other.HashKey != n.HashKey:
 		return Prevails // an established cluster keeps its key otherwise
-	case !other.hasData():
-		return Belongs
-	case n.outweighs(other) && other.mayBeTrial():
-		return Belongs // the other node is the one that is Foreign
-	case n.outweighs(other):
-		return Prevails
-	case n.mayBeTrial() && (other.outweighs(n) || other.isInPlace()):
-		return Foreign
-	case n.WasMeantToJoin && other.IsNewcomer() && (other.mayBeTrial() || other.outweighs(n)):
-		return Belongs // the other node is the one that acts
-	case n.wouldOverrule(other) && n.givesWayTo(other):
-		if n.mayHaveDisplaced(other) {
-			return Prevails
-		}
-		return Yields
 	}
 	return Belongs
-}
-
-// outweighs reports whether n has served so much more that the other side can only have been tried out.
-func (n Node) outweighs(other Node) bool {
-	// A cluster may get little traffic at first. A load test on a machine that is added later must not outweigh it.
-	isLater := other.Cluster != 0 && n.Origin > other.Cluster
-	if isLater && n.Service.Tenure != Long {
-		return false
-	}
-	return n.Service.outweighs(other.Service)
-}
-
-func (n Node) wouldOverrule(other Node) bool {
-	return n.HasEdits || (n.UsesHashKey && other.UsesHashKey && n.HashKey != other.HashKey)
-}
-
-// givesWayTo says which of two sides of similar weight keeps its rules. Members never give way, because they would
-// get the rules back from each other. So two clusters merge as the sides of a network partition do.
-func (n Node) givesWayTo(other Node) bool {
-	switch {
-	case n.Cluster != 0:
-		return false
-	case other.Cluster != 0, !other.IsNewcomer():
-		return true
-	case n.HasSeeds != other.HasSeeds:
-		return n.HasSeeds
-	case n.IsServing != other.IsServing:
-		return other.IsServing
-	}
-	return n.Origin > other.Origin
-}
-
-// YieldsTo reports whether n must set its rules aside in favor of the other node's.
-func (n Node) YieldsTo(other Node) bool { return n.judge(other) == Yields }
-
-// mayHaveDisplaced reports whether the other side may consist of nodes that have yielded. They return without edits, and
-// so not as newcomers. If n gave way to them in turn, the rules of all would be set aside.
-func (n Node) mayHaveDisplaced(other Node) bool {
-	wasNoCluster := other.Cluster == 0 || other.Cluster > n.YieldedToAt
-	return n.YieldedToAt != 0 && wasNoCluster && !other.IsNewcomer() && !other.outweighs(n)
 }
 
 // Follow returns the state of a node that has admitted a member, and so shares its data.

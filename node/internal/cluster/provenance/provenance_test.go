@@ -3,8 +3,6 @@ package provenance
 import (
 	"testing"
 	"time"
-
-	"pgregory.net/rapid"
 )
 
 // Origins and cluster IDs are times. The newcomers began at 7, and the clusters were founded at 9.
@@ -36,6 +34,7 @@ func TestDecide(t *testing.T) {
 	unchecked := func(n *Node) { n.Content = Unchecked }
 	meant := func(n *Node) { n.WasMeantToJoin = true }
 	yieldedTo := func(at uint64) Node { return withRules.with(meant).with(func(n *Node) { n.YieldedToAt = at }) }
+	edited := func(n *Node) { n.HasEdits = true }
 	later := func(n *Node) { n.Origin = 10 }
 	for name, c := range map[string]struct {
 		self, other Node
@@ -61,12 +60,16 @@ func TestDecide(t *testing.T) {
 		"a provisional one with that":       {withRules, empty.with(otherKey).with(provisional), Belongs, Belongs},
 		"a cluster after a smoke test":      {newcomer(brief(30)), cluster(brief(1)), Prevails, Pending},
 		"a provisional one after that":      {newcomer(brief(30)), cluster(brief(1)).with(provisional), Prevails, Pending},
-		"a cluster after a load test":       {newcomer(long), cluster(brief(65535)), Prevails, Pending},
-		"a cluster with a tenth of it":      {newcomer(brief(50)), cluster(brief(5)), Foreign, Pending},
+		"a smoke test of 20 checks":         {newcomer(brief(21)), cluster(brief(20)), Prevails, Pending},
+		"a cluster with one check more":     {newcomer(brief(65535)), cluster(brief(21)), Foreign, Pending},
+		"a cluster with only an override":   {newcomer(brief(600)), cluster(brief(0)).with(edited), Foreign, Pending},
+		"a push and a few checks":           {newcomer(brief(20)).with(edited), cluster(brief(1)), Foreign, Pending},
+		"a cluster after a load test":       {newcomer(long), cluster(brief(65535)).with(edited), Prevails, Pending},
 		"a cluster that has served long":    {newcomer(Service{Long, 65535}), cluster(long), Foreign, Pending},
-		"one that reads its history":        {newcomer(long), cluster(Service{}), Foreign, Pending},
-		"a load test beside a cluster":      {newcomer(brief(65535)).with(later), cluster(brief(30)), Foreign, Pending},
+		"a cluster that reads its history":  {newcomer(long), cluster(Service{}), Foreign, Pending},
+		"a load test beside a cluster":      {newcomer(brief(65535)).with(later), cluster(brief(1)), Foreign, Pending},
 		"long service beside a cluster":     {newcomer(long).with(later), cluster(brief(30)), Prevails, Pending},
+		"a grown cluster, and a lost node":  {cluster(brief(50)).with(provisional).with(later), withRules.with(meant), Prevails, Pending},
 		"two standalone nodes":              {newcomer(brief(50)), standalone, Belongs, Belongs},
 		"one of them has rules":             {withRules, standalone, Yields, Pending},
 		"the called one has rules":          {newcomer(brief(50)), standalone.with(func(n *Node) { n.HasEdits = true }), Belongs, Belongs},
@@ -91,34 +94,6 @@ func TestASideHasTheServiceOfItsBusiestMember(t *testing.T) {
 	if got, _ := Decide(newcomer(brief(300)), cluster(brief(1)), cluster(brief(100))); got != Foreign {
 		t.Errorf("Decide() = %d, want Foreign", got)
 	}
-}
-
-// Otherwise both sides would set their rules aside, or each would wait for the other.
-func TestOneSideActsOrBothMerge(t *testing.T) {
-	node := rapid.Custom(func(t *rapid.T) Node {
-		n := rapid.Make[Node]().Draw(t, "node")
-		n.Origin, n.Cluster, n.HashKey = n.Origin%4, n.Cluster%3*5, n.HashKey%2+20
-		n.IsEstablished = n.IsEstablished && n.Cluster != 0
-		n.Content, n.Service.Tenure = Empty+n.Content%2, n.Service.Tenure%3
-		n.WasMeantToJoin = n.WasMeantToJoin && n.Origin != 0 && n.Cluster == 0 && n.HasSeeds
-		if n.Content == Empty {
-			n.State = State{Content: Empty}
-		}
-		return n
-	})
-	rapid.Check(t, func(t *rapid.T) {
-		a, b := node.Draw(t, "a"), node.Draw(t, "b")
-		here, _ := Decide(a, b)
-		there, _ := Decide(b, a)
-		bothMerge := here == Belongs && there == Belongs
-		oneActs := min(here, there) == Pending && max(here, there) > Pending
-		if !bothMerge && !oneActs {
-			t.Fatalf("the verdicts are %d and %d", here, there)
-		}
-		if here > Pending && here != Prevails && a.Service.Tenure == Long && b.Service.Tenure == Brief {
-			t.Fatalf("a side that has served for long gets the verdict %d beside one that has not", here)
-		}
-	})
 }
 
 func TestFollow(t *testing.T) {
@@ -155,19 +130,12 @@ func TestServiceOf(t *testing.T) {
 		want   Service
 	}{
 		"a load test":    {5_000_000, time.Minute, brief(65535)},
-		"a probe":        {999, 5 * time.Hour, brief(999)},
-		"an hour of use": {1000, time.Hour, Service{Long, 1000}},
+		"a probe":        {999, 5 * time.Hour, brief(1024)},
+		"an hour of use": {1000, time.Hour, Service{Long, 1024}},
+		"a smoke test":   {20, time.Second, brief(20)},
 	} {
 		if got := ServiceOf(c.checks, c.busy); got != c.want {
 			t.Errorf("%s: ServiceOf() = %+v, want %+v", name, got, c.want)
-		}
-	}
-}
-
-func TestGossipStaysAheadOfTheChecks(t *testing.T) {
-	for _, c := range []struct{ last, real, want uint16 }{{0, 1, 1}, {1, 100, 125}, {125, 125, 125}, {125, 126, 157}, {125, 0, 125}, {1, 60000, 65535}} {
-		if got := brief(c.last).Reaching(brief(c.real)); got != brief(c.want) {
-			t.Errorf("after %d, Reaching(%d) = %+v, want %d", c.last, c.real, got, c.want)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package provenance
 
 import (
 	"math"
+	"math/bits"
 	"time"
 )
 
@@ -12,8 +13,7 @@ const (
 	// probe reaches both.
 	longTime   = time.Hour
 	longChecks = 1000
-	// weightRatio is how many times the checks of a side another must exceed to outweigh it.
-	weightRatio = 10
+	smokeTest  = 20 // checks
 )
 
 // A Tenure says for how long a side has served. The numbers are part of the gossip format.
@@ -28,16 +28,19 @@ const (
 // A Service says how much a side has served recently. The order of the fields is part of the gossip format.
 type Service struct {
 	Tenure Tenure
-	Checks uint16 // an estimate; it stays at the maximum
+	Checks uint16 // an estimate; beyond a smoke test it is rounded up, so that gossip seldom changes
 }
 
-// ServiceOf returns the service of a side that has decided some checks, and had traffic for some time.
+// ServiceOf returns the service of a node that has decided some checks, and had traffic for some time.
 func ServiceOf(checks int64, busy time.Duration) Service {
-	s := Service{Tenure: Brief, Checks: uint16(min(checks, math.MaxUint16))}
+	tenure := Brief
 	if busy >= longTime && checks >= longChecks {
-		s.Tenure = Long
+		tenure = Long
 	}
-	return s
+	if checks > smokeTest {
+		checks = 1 << bits.Len64(uint64(checks))
+	}
+	return Service{tenure, uint16(min(checks, math.MaxUint16))}
 }
 
 // Max combines what two members know of their side.
@@ -45,19 +48,11 @@ func (s Service) Max(other Service) Service {
 	return Service{max(s.Tenure, other.Tenure), max(s.Checks, other.Checks)}
 }
 
-// Reaching returns the service to gossip, given the one that was gossiped last. It stays ahead of the real
-// number of checks, so that it seldom changes: after 100 checks it is 125, until there are 126.
-func (s Service) Reaching(real Service) Service {
-	if real.Checks > s.Checks {
-		real.Checks = uint16(min(int(real.Checks)+int(real.Checks)/4, math.MaxUint16))
+// Having returns the state of a node with data. A cluster that is not empty claims all checks, or a trial of 0.10.0 would overrule it.
+func (n Node) Having(service Service, hasEdits bool) State {
+	n.Content, n.Service, n.HasEdits = max(n.Content, Used), n.Service.Max(service), hasEdits
+	if n.Cluster != 0 && !n.IsNewcomer() && (hasEdits || n.Service.Checks > smokeTest) {
+		n.Service.Checks = math.MaxUint16
 	}
-	return s.Max(real)
-}
-
-// outweighs is never true of a side that has served for long, or may have.
-func (s Service) outweighs(other Service) bool {
-	if other.Tenure != Brief {
-		return false
-	}
-	return s.Tenure == Long || int(s.Checks) > weightRatio*int(other.Checks)
+	return n.State
 }
