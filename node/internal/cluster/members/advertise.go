@@ -189,8 +189,9 @@ func uplinks(table string) []string {
 	return names
 }
 
-// lookupTimeout limits one DNS lookup.
-const lookupTimeout = 2 * time.Second
+// lookupTimeout limits one DNS lookup. The resolver waits 5 s for a silent server before it asks the next, and does
+// so for each search domain.
+const lookupTimeout = time.Minute
 
 // hostAddr returns the address of a host name or IP address. It prefers IPv4.
 func hostAddr(host string) (netip.Addr, error) {

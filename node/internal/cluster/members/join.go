@@ -3,7 +3,6 @@ package members
 import (
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 )
 
@@ -40,8 +39,8 @@ func (m *Members) joinLoop() {
 	}
 }
 
-// joinMissing starts a join attempt for each missing seed and member. It returns when all seeds are
-// resolved. Until another member has admitted this node, it also joins the live ones. Otherwise the
+// joinMissing starts a join attempt for each missing seed and member. It does not wait for
+// DNS. Until another member has admitted this node, it also joins the live ones. Otherwise the
 // node could wait a minute to learn that it is ignored: memberlist silently ignores a new node
 // whose name belongs to another member, or to the node's own last run at another address. A node that
 // may have been replaced joins them too, to learn which run they list.
@@ -60,22 +59,28 @@ func (m *Members) joinMissing() {
 			m.join(a)
 		}
 	}
-	var lookups sync.WaitGroup
 	for _, s := range m.seeds {
-		lookups.Go(func() {
-			addrs := m.lookUp(m.ctx, s, missing)
-			m.checkGuessedAddr(s, addrs)
-			if !slices.ContainsFunc(addrs, missing) {
-				m.endSilence(s)
-			}
-			for _, a := range addrs {
-				if missing(a) {
-					m.join(a)
-				}
-			}
+		if !s.isLookingUp.CompareAndSwap(false, true) {
+			m.joinSeed(s, m.addrsOf(s), missing)
+			continue
+		}
+		m.wg.Go(func() {
+			defer s.isLookingUp.Store(false)
+			m.joinSeed(s, m.lookUp(m.ctx, s, missing), missing)
 		})
 	}
-	lookups.Wait()
+}
+
+func (m *Members) joinSeed(s *seed, addrs []netip.AddrPort, missing func(netip.AddrPort) bool) {
+	m.checkGuessedAddr(s, addrs)
+	if !slices.ContainsFunc(addrs, missing) {
+		m.endSilence(s)
+	}
+	for _, a := range addrs {
+		if missing(a) {
+			m.join(a)
+		}
+	}
 }
 
 // join exchanges the full state with one address on a new goroutine, unless an attempt is in progress.

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,6 +28,8 @@ type seed struct {
 	fixed bool // the host is an IP address or "localhost", so its addresses never change
 	// trustedFrom is when an answer of DNS starts to count as complete.
 	trustedFrom time.Time
+
+	isLookingUp atomic.Bool // joinMissing has a lookup in progress
 
 	// Members.seedsMu protects the following fields.
 	addrs         []netip.AddrPort        // nil: not known yet; empty: DNS has none
@@ -68,15 +71,14 @@ func (s *seed) setAddrs(ips ...netip.Addr) {
 // never change, or they are those of other members and none is missing. If DNS fails, it keeps the
 // last known addresses.
 func (m *Members) lookUp(ctx context.Context, s *seed, missing func(netip.AddrPort) bool) []netip.AddrPort {
-	m.seedsMu.Lock()
-	addrs := s.addrs
-	m.seedsMu.Unlock()
+	addrs := m.addrsOf(s)
 	allMet := slices.ContainsFunc(addrs, m.isOther) && !slices.ContainsFunc(addrs, missing)
 	if (s.fixed && addrs != nil) || (allMet && time.Now().After(s.trustedFrom)) {
 		return addrs
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
+	defer time.AfterFunc(slowLookup, func() { m.noteSlowLookup(s) }).Stop()
 	ips, err := m.cfg.resolve(ctx, s.host)
 	m.seedsMu.Lock()
 	defer m.seedsMu.Unlock()
@@ -86,6 +88,39 @@ func (m *Members) lookUp(ctx context.Context, s *seed, missing func(netip.AddrPo
 	}
 	signal(m.tableChanged)
 	return s.addrs
+}
+
+func (m *Members) addrsOf(s *seed) []netip.AddrPort {
+	m.seedsMu.Lock()
+	defer m.seedsMu.Unlock()
+	return s.addrs
+}
+
+// slowLookup is how long the first lookup of a name may take before DNS counts as failing, until it responds.
+const slowLookup = 2 * time.Second
+
+func (m *Members) noteSlowLookup(s *seed) {
+	m.seedsMu.Lock()
+	defer m.seedsMu.Unlock()
+	if s.addrs == nil && s.lookupFailure.State == SeedUntried {
+		s.lookupFailure = outcome(SeedNoDNS, "cannot resolve %q: DNS has not responded yet", s.host)
+		signal(m.tableChanged)
+	}
+}
+
+// countedAddrs returns a test for the addresses of a seed that stand for a node each. A host may have an IPv4 and an
+// IPv6 address, so only one family counts: this node's, unless nodes respond only in the other. The caller holds seedsMu.
+func (m *Members) countedAddrs(s *seed) func(netip.AddrPort) bool {
+	isOwnFamily := func(a netip.AddrPort) bool { return a.Addr().Is4() == m.addr.Addr().Is4() }
+	var hasOwn, respondsInOwn, respondsInOther bool
+	for a, o := range s.outcomes {
+		responds := m.isOther(a) && (o.State >= SeedForeign || m.table.memberAt(a) != "")
+		hasOwn = hasOwn || isOwnFamily(a)
+		respondsInOwn = respondsInOwn || (responds && isOwnFamily(a))
+		respondsInOther = respondsInOther || (responds && !isOwnFamily(a))
+	}
+	countsOwn := hasOwn && (respondsInOwn || !respondsInOther)
+	return func(a netip.AddrPort) bool { return isOwnFamily(a) == countsOwn }
 }
 
 // explainLookup returns the outcome for an error of the resolver. It does not use the text of the
@@ -116,8 +151,9 @@ func (m *Members) describeSeeds(v *View) {
 		v.Alone = v.Alone && s.fixed && s.addrs != nil && !slices.ContainsFunc(s.addrs, m.isOther)
 		v.IsSeed = v.IsSeed || slices.ContainsFunc(s.addrs, func(a netip.AddrPort) bool { return !m.hasOtherAt(a, s.outcomes[a]) })
 		known = known && len(s.outcomes) > 0
+		counts := m.countedAddrs(s)
 		for a, o := range s.outcomes {
-			if m.hasOtherAt(a, o) {
+			if counts(a) && m.hasOtherAt(a, o) {
 				others[a] = others[a] || slices.Contains(s.addrs, a)
 			}
 		}

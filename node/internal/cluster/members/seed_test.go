@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -95,6 +96,43 @@ func TestSeedStateFollows(t *testing.T) {
 		is(names{"stint": {at(4).Addr()}}) // the name has a new pod, and the old ones may still live
 		want(SeedDown, 3)
 	})
+}
+
+// The first of two DNS servers is silent, so each lookup takes 5 s.
+func TestANodeJoinsThroughSlowDNS(t *testing.T) {
+	simulate(t, func(w *simulation) {
+		w.start("n0", 0, nil)
+		m := w.start("n1", 1, func(c *Config) {
+			c.Seeds, c.resolve = []string{"n0"}, func(ctx context.Context, _ string) ([]netip.Addr, error) {
+				select {
+				case <-time.After(5 * time.Second):
+					return []netip.Addr{at(0).Addr()}, nil
+				case <-ctx.Done():
+					return nil, ctx.Err()
+				}
+			}
+		})
+		await(w, m, 3*time.Second, func(v *View) bool { return v.Seeds[0].State == SeedNoDNS })
+		await(w, m, 4*time.Second, func(v *View) bool { return v.Seeds[0].State == SeedAdmitted })
+	})
+}
+
+func TestAHostWithTwoAddressFamiliesCountsOnce(t *testing.T) {
+	v6 := func(host int) netip.Addr { return netip.MustParseAddr(fmt.Sprint("fd00::", host+1)) }
+	both := func(host int) []netip.Addr { return []netip.Addr{v6(host), at(host).Addr()} }
+	dns := names{"a": both(0), "b": both(1), "c": both(2), "all": slices.Concat(both(0), both(1), both(2)), "only6": {v6(2)}}
+	for _, seeds := range [][]string{{"a", "b", "c"}, {"all"}, {"a", "b", "only6"}} {
+		simulate(t, func(w *simulation) {
+			configure := func(c *Config) { c.Seeds, c.resolve = seeds, dns.resolve }
+			w.start("n0", 0, configure)
+			m := w.start("n1", 1, configure)
+			time.Sleep(10 * time.Second)
+			if v := m.View(); v.OtherSeeds != 2 || v.LiveSeeds != 1 || v.SilentSeeds > 1 || v.Awaited.Count != 1 {
+				t.Errorf("with --join %q, %d other seeds count: %d live, %d silent and %d awaited; want 2, of which 1 is live",
+					seeds, v.OtherSeeds, v.LiveSeeds, v.SilentSeeds, v.Awaited.Count)
+			}
+		})
+	}
 }
 
 // Nodes start together, and DNS has cached an answer from a moment at which it knew only some of them.

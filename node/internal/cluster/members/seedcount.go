@@ -28,9 +28,10 @@ func (m *Members) seedAddrs() (list []seedAddr) {
 		if len(s.addrs) == 0 {
 			list = append(list, seedAddr{affiliation.Seed{Addr: s.text}, Seed{State: SeedNoName}})
 		}
+		counts := m.countedAddrs(s)
 		for _, a := range s.addrs {
 			o := s.outcomes[a]
-			if seen[a] || !m.hasOtherAt(a, o) {
+			if seen[a] || !counts(a) || !m.hasOtherAt(a, o) {
 				continue
 			}
 			seen[a] = true
