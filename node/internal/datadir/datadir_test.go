@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -416,6 +417,52 @@ func TestARestoreAppliesOrIsReported(t *testing.T) {
 	}
 }
 
+func TestAnEarlierCopyOfTheDirectoryAppliesOrIsReported(t *testing.T) {
+	deploy := func(v *volume, names string) {
+		for _, name := range strings.Fields(names) {
+			u := v.start(host(name))
+			v.write(name+".steering", name)
+			v.stop(name)
+			u.Remember()
+		}
+	}
+	for what, c := range map[string]struct {
+		before, after, starts string
+		state, unread         string
+	}{
+		"one deploy ago":       {"a", "b", "c", "b", "a"},
+		"the same host name":   {"a", "b", "b", "b", "a"},
+		"the name of the copy": {"a", "b", "a", "a", "b"},
+		"two deploys ago":      {"a", "b c", "d", "c", "a"},
+		"with a predecessor":   {"a b", "c", "d", "c", "b"},
+	} {
+		for _, isRunning := range []bool{false, true} {
+			t.Run(fmt.Sprint(what, ", running: ", isRunning), func(t *testing.T) {
+				v, copied := newVolume(t), t.TempDir()
+				v.now = v.now.Add(-24 * time.Hour)
+				deploy(v, c.before)
+				copyFiles(copied, v.dir)
+				deploy(v, c.after)
+				if isRunning {
+					names := strings.Fields(c.after)
+					u := v.start(host(names[len(names)-1]))
+					u.Update(noMember)
+					v.wantUnread(u, "")
+					copyFiles(v.dir, copied)
+					u.Update(noMember)
+					v.wantUnread(u, c.before[len(c.before)-1:])
+					v.stop(names[len(names)-1])
+					u.Remember()
+				} else {
+					copyFiles(v.dir, copied)
+				}
+				v.wantUnread(v.start(host(c.starts)), c.unread)
+				v.wantFile(c.starts+".steering", c.state)
+			})
+		}
+	}
+}
+
 func TestASecondRestoreOfTheSameBackupIsReported(t *testing.T) {
 	v := newVolume(t)
 	const backup = `{"port":7070,"copy":true,"backup":true}`
@@ -425,4 +472,15 @@ func TestASecondRestoreOfTheSameBackupIsReported(t *testing.T) {
 	v.stop("b")
 	v.unpack("a", backup)
 	v.wantUnread(v.start(host("b")), "a")
+}
+
+// copyFiles overwrites files, and keeps their times, as cp -a does.
+func copyFiles(to, from string) {
+	files, _ := os.ReadDir(from)
+	for _, file := range files {
+		text, _ := os.ReadFile(filepath.Join(from, file.Name()))
+		info, _ := file.Info()
+		os.WriteFile(filepath.Join(to, file.Name()), text, 0o600)
+		os.Chtimes(filepath.Join(to, file.Name()), info.ModTime(), info.ModTime())
+	}
 }

@@ -25,12 +25,16 @@ type record struct {
 	// MustSetAside says that the next start must carry out Aside.
 	MustSetAside bool  `json:"foreign,omitempty"`
 	Aside        Aside `json:"aside,omitzero"`
-	// IsBackup says that the files are from an archive, and that no node has read them yet. Release 0.9.0 does not set it.
+	// IsBackup says that the files are from an archive or were copied back, and that no node has read them yet. Release 0.9.0 does not set it.
 	IsBackup bool `json:"backup,omitempty"`
 	// IsPartial says that the files are still being copied, or that a crash has interrupted that.
 	IsPartial bool `json:"partial,omitempty"`
 	// Predecessor identifies the files that were copied. It is the zero value if there were none.
 	Predecessor version `json:"predecessor,omitzero"`
+	// IsInherited is set by the node that has copied the files. That one records PredecessorWritten, in Unix
+	// microseconds. Release 0.10.0 does neither.
+	IsInherited        bool  `json:"inherited,omitempty"`
+	PredecessorWritten int64 `json:"predecessor_written,omitempty"`
 	// HadSnapshot and HadSteering say that these files had content at the node's last start or stop.
 	HadSnapshot bool `json:"had_snapshot,omitempty"`
 	HadSteering bool `json:"had_steering,omitempty"`

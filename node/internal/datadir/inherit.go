@@ -27,10 +27,6 @@ func inherit(own, from fileSet, n Node) error {
 	if err != nil {
 		return errors.Join(err, own.removeAll())
 	}
-	if from.record.IsBackup { // unpacking it again sets this again
-		from.record.IsBackup = false
-		_ = from.saveRecord(from.record) // otherwise the files are reported as unread
-	}
 	_ = from.remove(datafile.Queues) // they matter only if the old name returns
 	return nil
 }

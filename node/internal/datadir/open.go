@@ -39,6 +39,7 @@ func Open(dir string, n Node, log *slog.Logger, reserve func() error) (Dir, erro
 			yielded = Yielded{fileSet{dir: aside, name: own.name}.path(datafile.Overrides), own.record.Aside.Contents == ""}
 		}
 	}
+	n.markCopiesAtStart(dir)
 	own, others := readSet(dir, n.Name), listOthers(dir, n.Name)
 	from, mustInherit := n.choosePredecessor(own, others)
 	last := n.lastRun(own)
@@ -49,7 +50,7 @@ func Open(dir string, n Node, log *slog.Logger, reserve func() error) (Dir, erro
 		next.UsageRun, next.HasLostUsage = from.lastUsage()
 	}
 	if own.hasState() {
-		next.Predecessor = own.record.Predecessor
+		next.Predecessor, next.PredecessorWritten = own.record.Predecessor, own.record.PredecessorWritten
 	}
 	if mustInherit {
 		log.Info("inheriting the files of an earlier host name", "dir", dir, "from", from.name, "to", n.Name, "written", from.written,
@@ -58,7 +59,7 @@ func Open(dir string, n Node, log *slog.Logger, reserve func() error) (Dir, erro
 			log.Error("cannot inherit the files of an earlier host name", "from", from.name, "error", err,
 				"hint", "check the free space and the files' owner")
 		} else {
-			next.Predecessor = from.version
+			next.Predecessor, next.PredecessorWritten = from.version, markInherited(from)
 		}
 	}
 	if err := reserve(); err != nil {
@@ -72,7 +73,8 @@ func Open(dir string, n Node, log *slog.Logger, reserve func() error) (Dir, erro
 	next.place = place
 	u := findUnread(n, own, others)
 	if (missing != "" || next.HasLostUsage) && last.name != own.name { // report it once, and not under each later name
-		last.record = record{Port: last.record.Port, place: last.record.place, Predecessor: readSet(dir, last.name).record.Predecessor}
+		now := readSet(dir, last.name).record
+		last.record = record{Port: last.record.Port, place: last.record.place, Predecessor: now.Predecessor, IsInherited: now.IsInherited}
 		_ = last.saveRecord(last.record) // Remember reports a disk that fails
 	}
 	m := &Memory{node: n, past: past, own: own, unread: u, log: log, missing: missing, next: next, saved: own.record}
@@ -81,7 +83,10 @@ func Open(dir string, n Node, log *slog.Logger, reserve func() error) (Dir, erro
 }
 
 func findUnread(n Node, own fileSet, others []fileSet) *Unread {
-	u := &Unread{own: own}
+	u := &Unread{node: n, own: own, startedAt: time.Now()}
+	for _, s := range others {
+		u.present = append(u.present, s.name)
+	}
 	stored, _ := roster.Load(own.path(datafile.Roster)) // the node reports the error
 	for _, s := range others {
 		hasRunBesideThisNode := slices.Contains(stored.Peers, s.name) && !s.record.IsBackup

@@ -18,10 +18,13 @@ const watchEvery = 2 * time.Second
 
 // Unread follows the files that a node has not read, although they may be its own.
 type Unread struct {
-	own fileSet // as the node has found it
+	node      Node
+	own       fileSet  // as the node has found it
+	present   []string // the other names that had files then
+	startedAt time.Time
 
 	mu sync.Mutex // protects writes to suspects
-	// suspects has those files as of the last Update, the newest first. Nothing is added after the start.
+	// suspects has those files as of the last Update, the newest first.
 	suspects []fileSet
 	// stopped has the suspects that no node uses.
 	stopped atomic.Pointer[[]stoppedNode]
@@ -51,9 +54,9 @@ func (u *Unread) Warning(hasLeft func(name string, cluster uint64) bool) string 
 	return u.describe(names)
 }
 
-// Watch calls Update for as long as there is anything to follow. u may be nil.
+// Watch calls Update until ctx ends. u may be nil.
 func (u *Unread) Watch(ctx context.Context, isMember func(name string) bool) {
-	for u != nil && len(u.suspects) > 0 {
+	for u != nil {
 		select {
 		case <-ctx.Done():
 			return
@@ -63,13 +66,14 @@ func (u *Unread) Watch(ctx context.Context, isMember func(name string) bool) {
 	}
 }
 
-// Update drops the files that were deleted, or have turned out to be another node's. isMember reports whether a node
-// has run in this node's cluster, which then has its state. Only one goroutine at a time may call Update.
+// Update adds the files that were copied back, and drops those that were deleted or are another node's. isMember reports
+// whether a node has run in this node's cluster, which then has its state.
+// Only one goroutine at a time may call Update.
 func (u *Unread) Update(isMember func(name string) bool) {
 	sets := listOthers(u.own.dir, "")
 	var suspects []fileSet
 	var stopped []stoppedNode
-	for _, was := range u.suspects {
+	for _, was := range slices.Concat(u.suspects, u.findNewCopies(sets)) {
 		i := slices.IndexFunc(sets, func(s fileSet) bool { return s.name == was.name })
 		if i < 0 {
 			continue
@@ -126,5 +130,5 @@ func DescribeReplacedSnapshot(dir, name string) string {
 		return ""
 	}
 	return fmt.Sprintf("%s.unread-* has counters that this node has not read, for example from a backup that was unpacked while it ran. "+
-		"To use them instead of its present ones, stop the node and rename the file to %[1]s. If they are obsolete, delete it.", path)
+		"To use them instead of its present ones, stop the node and restore all its files again. Then, or if they are obsolete, delete that file.", path)
 }

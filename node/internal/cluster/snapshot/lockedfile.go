@@ -3,6 +3,7 @@ package snapshot
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -23,6 +24,28 @@ type lockedFile struct {
 	lock *flock.Flock
 	// read: this process has read all of that file, or has written it. Only then may it be replaced.
 	read bool
+	// head is how that file began then. A copy over it, as by cp, keeps the lock but changes this.
+	head string
+}
+
+// headSize covers the time at which a snapshot was written.
+const headSize = headerFixed
+
+// readHead returns "" if the file cannot be read.
+func (p *lockedFile) readHead() string {
+	f, err := os.Open(p.path)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	head, _ := io.ReadAll(io.LimitReader(f, headSize))
+	return string(head)
+}
+
+// wasOverwritten reports whether the locked file now has another snapshot.
+func (p *lockedFile) wasOverwritten() bool {
+	head := p.readHead()
+	return head != "" && head != p.head
 }
 
 // acquireTries bounds how often acquire starts again because the file was replaced while it locked it.
@@ -48,7 +71,7 @@ func (p *lockedFile) acquire() error {
 		}
 		p.lock = l
 		if p.isCurrent() {
-			p.read = p.empty()
+			p.read, p.head = p.empty(), p.readHead()
 			return nil
 		}
 		p.unlock()
@@ -132,7 +155,7 @@ func (p *lockedFile) adopt(next *flock.Flock) {
 		return
 	}
 	p.unlock()
-	p.lock, p.read = next, true
+	p.lock, p.read, p.head = next, true, p.readHead()
 }
 
 func (p *lockedFile) unlock() {

@@ -45,7 +45,7 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) (loss string) {
 		return nil
 	})
 	s.count(func(c *Stats) { c.Restored, c.Lost = info.Used-full, info.Lost+full })
-	s.file.read = err == nil || errors.Is(err, ErrOld)
+	s.file.read, s.file.head = err == nil || errors.Is(err, ErrOld), s.file.readHead()
 	if info.SetAside != "" {
 		if err := s.file.acquire(); err != nil {
 			log.Error("cannot reserve space for the next snapshot", "error", err)

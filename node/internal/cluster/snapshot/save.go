@@ -114,6 +114,9 @@ func (s *Saver) reportFailure(err error) {
 // or written. If the file or its directory was removed, it creates and locks the file again.
 func (s *Saver) prepareReplace(now time.Time) error {
 	f := s.file
+	if f.wasOverwritten() {
+		f.read = false
+	}
 	if f.isCurrent() && f.read {
 		return nil
 	}
