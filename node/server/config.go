@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"net/url"
 	"os"
@@ -342,14 +343,25 @@ func (c *Config) fillName() error {
 		if err != nil {
 			return configError("name is not set and the hostname is unavailable: %w", err)
 		}
-		c.Name = host
-		c.hasDefaultName = true
-		if c.Port != DefaultPort {
-			c.Name += "-" + strconv.Itoa(c.Port)
-		}
+		c.Name, c.hasDefaultName = defaultName(host, c.Port), true
 	}
-	if len(c.Name) > 64 {
-		return configError("name %.20q…: %d bytes; the maximum is 64", c.Name, len(c.Name))
+	if len(c.Name) > maxName {
+		return configError("name %.20q…: %d bytes; the maximum is %d", c.Name, len(c.Name), maxName)
 	}
 	return nil
+}
+
+const maxName = 64
+
+// defaultName shortens a host name that does not fit. A checksum keeps apart those that differ only at the end.
+func defaultName(host string, port int) string {
+	suffix := ""
+	if port != DefaultPort {
+		suffix = "-" + strconv.Itoa(port)
+	}
+	if len(host)+len(suffix) > maxName {
+		suffix = fmt.Sprintf("-%08x%s", crc32.ChecksumIEEE([]byte(host)), suffix)
+		host = host[:maxName-len(suffix)]
+	}
+	return host + suffix
 }
