@@ -37,7 +37,7 @@ func (lp *loop) apply(effects []hold.Effect) {
 				lp.table.Partition(e.Partition).Merge(entries)
 			}
 			lp.receivedFrom(lp.received.From, e.Partition)
-			lp.lostCounters.noteOtherHolder(e.Partition)
+			lp.lostCounters.noteReturn(e.Partition, lp.received.StartID)
 			lp.loopStats.Merges++
 			lp.side.Merged(lp.watchdog.Now())
 			lp.events.merges++

@@ -18,8 +18,10 @@ const maxFoundingTime = 10
 
 // lostCounters has the recent losses that this node has seen.
 type lostCounters struct {
-	hasRestored bool // the node has started from a snapshot
-	// emptied has the partitions that this node has claimed without any copy of their counters.
+	// restored has the version of each partition in the snapshot that the node has started from.
+	restored   map[int]hold.Version
+	snapshotAt time.Time
+	// emptied has the partitions that this node has claimed without a current copy of their counters.
 	emptied map[int]emptyClaim
 	// dropped says in a sentence which counters this node has had, and could not use. It may be "".
 	dropped   string
@@ -29,8 +31,12 @@ type lostCounters struct {
 }
 
 type emptyClaim struct {
-	at       time.Time
-	previous hold.Hold // the zero value: no running member has known the holder
+	at         time.Time
+	previous   hold.Hold // the zero value: no running member has known the holder
+	isOutdated bool      // the counters are those of a snapshot
+	// awaitsSnapshots says that members were still missing after a restart of the cluster. They return their counters to
+	// the holder, which may be another node by then.
+	awaitsSnapshots bool
 }
 
 // noteDropped records that this node has discarded counters.
@@ -43,22 +49,49 @@ func (l *lostCounters) noteDropped(sentence string) {
 // network partition does. The two merge what they have.
 func (l *lostCounters) noteOtherHolder(partition int) { delete(l.emptied, partition) }
 
+// quickRestart is how long before a claim the run may have started that follows a crashed holder or replica.
+const quickRestart = 10 * time.Second
+
+// noteReturn records that a run has returned its counters of a partition. If it has started after the crash that
+// has led to the claim, it has only those of its snapshot.
+func (l *lostCounters) noteReturn(partition int, startID uint64) {
+	c := l.emptied[partition]
+	hasRestarted := startID != c.previous.StartID && startID > uint64(c.at.Add(-quickRestart).UnixNano())
+	if c.previous.Known() && hasRestarted {
+		c.isOutdated = true
+		l.emptied[partition] = c
+		return
+	}
+	l.noteOtherHolder(partition)
+}
+
 // noteIfEmptied records a claim that lacks the counters which the partition has had.
 func (lp *loop) noteIfEmptied(e hold.StartHolding) {
 	isForgotten := e.Reason == hold.ReasonInitial && lp.hasClusterRunBefore()
-	if e.Reason != hold.ReasonClaimedWithoutReplica && !isForgotten {
+	isOutdated := lp.lostCounters.isOutdated(e)
+	if e.Reason != hold.ReasonClaimedWithoutReplica && !isForgotten && !isOutdated {
 		return
 	}
 	if lp.lostCounters.emptied == nil {
 		lp.lostCounters.emptied = map[int]emptyClaim{}
 	}
-	lp.lostCounters.emptied[e.Partition] = emptyClaim{at: time.Now(), previous: e.Previous}
+	lp.lostCounters.emptied[e.Partition] = emptyClaim{
+		at: time.Now(), previous: e.Previous, isOutdated: isOutdated, awaitsSnapshots: isForgotten && !lp.side.AreSnapshotsBack(lp.view),
+	}
+}
+
+// isOutdated reports whether a claim has only the snapshot, although the cluster has kept running. So the holder and its
+// replicas have all crashed since. A member that has run since before the snapshot has a replica that is current.
+func (l *lostCounters) isOutdated(e hold.StartHolding) bool {
+	isFromSnapshot := e.Reason == hold.ReasonClaimedWithReplica && e.Entries == l.restored[e.Partition]
+	hasCurrentReplica := e.OldestReplica != 0 && e.OldestReplica < uint64(l.snapshotAt.UnixNano())
+	return isFromSnapshot && e.Previous.Known() && !hasCurrentReplica
 }
 
 // hasClusterRunBefore reports whether every partition must have had a holder. If all members that knew the holder are
 // gone, nothing else tells a claim from the first one of a new cluster.
 func (lp *loop) hasClusterRunBefore() bool {
-	if lp.lostCounters.hasRestored {
+	if len(lp.lostCounters.restored) > 0 {
 		return true
 	}
 	if lp.view.Cluster == 0 {
@@ -84,16 +117,27 @@ func (lp *loop) isHolderBack(c emptyClaim) bool {
 
 func (lp *loop) lostCountersWarning() string {
 	l := &lp.lostCounters
+	areSnapshotsBack := len(l.emptied) > 0 && lp.side.AreSnapshotsBack(lp.view)
 	maps.DeleteFunc(l.emptied, func(_ int, c emptyClaim) bool {
-		return time.Since(c.at) > health.LostCounters.ClearsAfter || lp.isHolderBack(c)
+		return time.Since(c.at) > health.LostCounters.ClearsAfter || lp.isHolderBack(c) || (c.awaitsSnapshots && areSnapshotsBack)
 	})
 	var sentences []string
 	if l.dropped != "" && time.Since(l.droppedAt) <= health.LostCounters.ClearsAfter {
 		sentences = append(sentences, l.dropped)
 	}
-	if len(l.emptied) > 0 {
+	outdated := 0
+	for _, c := range l.emptied {
+		if c.isOutdated {
+			outdated++
+		}
+	}
+	if empty := len(l.emptied) - outdated; empty > 0 {
 		sentences = append(sentences, fmt.Sprintf("%d of %d partitions restarted empty on this node, because no reachable node had a copy.",
-			len(l.emptied), ring.Partitions))
+			empty, ring.Partitions))
+	}
+	if outdated > 0 {
+		sentences = append(sentences, fmt.Sprintf("%d of %d partitions restarted on this node from a snapshot, and lack the hits since then, "+
+			"because no reachable node had a later copy.", outdated, ring.Partitions))
 	}
 	if len(sentences) > 0 {
 		sentences = append(sentences, "Counters that no other node has are back at zero, so their callers can spend their limits again. "+

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/ring"
@@ -71,11 +73,13 @@ func (lp *loop) snapshotCluster() snapshot.Cluster {
 // has read everything, because reading is slow and would look like a stall.
 func (lp *loop) restore() (hasRestored bool) {
 	var got []hold.Restored
+	header, _ := snapshot.ReadHeader(snapshot.Path(lp.cfg.Data, lp.cfg.Name), time.Now()) // Restore reports the error
 	loss := lp.saver.Restore(func(p int, v hold.Version) { got = append(got, hold.Restored{Partition: p, Version: v}) })
 	lp.lostCounters.noteDropped(loss)
-	lp.lostCounters.hasRestored = len(got) > 0
+	lp.lostCounters.restored, lp.lostCounters.snapshotAt = map[int]hold.Version{}, header.Written
 	now := lp.watchdog.Now()
 	for _, e := range got {
+		lp.lostCounters.restored[e.Partition] = e.Version
 		lp.machine.Step(now, e) // has no effects
 	}
 	return len(got) > 0

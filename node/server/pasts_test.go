@@ -38,7 +38,7 @@ func newCampus(t *testing.T, seed, stream uint64) *campus {
 }
 
 func (s *campus) close() {
-	s.stop("12345678")
+	s.stop("123456789")
 	time.Sleep(2 * time.Minute) // for memberlist's last probes
 }
 

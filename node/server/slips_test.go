@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -398,6 +399,42 @@ func TestANodeThatHasServedForLongSetsTheRulesOfNewNodesAside(t *testing.T) {
 			t.Errorf("after the files were applied, health says %q", texts)
 		}
 	})
+}
+
+// stopAtOnce leaves no node the time to take over the others' counters.
+func (r *rollout) stopAtOnce() {
+	var stopping sync.WaitGroup
+	for _, n := range r.nodes {
+		stopping.Go(func() { n.Close() })
+	}
+	stopping.Wait()
+	clear(r.nodes)
+}
+
+func TestAStaggeredStartLosesNoCounters(t *testing.T) {
+	for seed := range *schedules {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				r := &rollout{campus: newCampus(t, uint64(seed), 0), hosts: "123456789"}
+				defer r.close()
+				pause := choose(r.campus, 1, 3, 10, 30)
+				for _, isRestart := range []bool{false, true} {
+					r.stopAtOnce()
+					for _, host := range r.shuffled() {
+						r.start(string(host), r.hosts)
+						time.Sleep(time.Duration(r.rng.IntN(1000*pause)) * time.Millisecond)
+					}
+					r.run(20)
+					if texts := r.complaints(); len(texts) > 0 {
+						t.Errorf("health says %q, want nothing", texts)
+					}
+					if allowed := r.spend('1', "ann"); isRestart && allowed > 0 {
+						t.Errorf("%d exhausted keys pass", allowed)
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestAResetOnAMemberThatHasRestartedAloneReachesItsCluster(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -104,6 +105,45 @@ func TestHealthWarnsOfADroppedSnapshot(t *testing.T) {
 	stop(t, n)
 	_, n = startWithData(t, dir, "--hash-key-file", kit.TempFile(t, "key", strings.Repeat("another key", 4)))
 	wantWarning(t, n, "lost-counters", "hash key")
+}
+
+func TestHealthWarnsIfAHolderAndItsReplicaRestartAfterACrash(t *testing.T) {
+	t.Parallel()
+	h, data := newHosts(t), []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	nodes := make([]*proc.Node, len(data))
+	start := func(i int) { nodes[i] = h.start(2+i, data[i], 2, 3, 4) }
+	crash := func(count int) {
+		for _, n := range nodes[:count] {
+			kit.WaitFor(t, "a snapshot", func() bool { return kit.Metric(t, n, "stint_snapshot_bytes") > 0 })
+		}
+		spendQuotas(t, nodes[2])
+		for _, n := range nodes[:count] {
+			syscall.Kill(n.PID(), syscall.SIGKILL)
+		}
+		for i, n := range nodes[:count] {
+			<-n.Done()
+			start(i)
+		}
+	}
+	for i := range nodes {
+		start(i)
+	}
+	awaitSettled(t, nodes...)
+	crash(1)
+	awaitSettled(t, nodes...)
+	crash(2)
+	kit.BecomesReady(t, nodes[0])
+	kit.BecomesReady(t, nodes[1])
+	awaitHealth(t, nodes[2], "settled", "--settled")
+	kit.Within(t, time.Minute, func() error {
+		var all string
+		for _, n := range nodes {
+			out, _ := kit.Stint(t, "health", "--admin", n.Admin())
+			all += out
+		}
+		t.Log(all)
+		return kit.Unless(strings.Contains(all, "warning: lost-counters"), "stint health prints %q, want lost-counters in it", all)
+	})
 }
 
 func TestADeletedUsageFileIsAGap(t *testing.T) {

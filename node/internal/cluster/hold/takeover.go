@@ -198,7 +198,13 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 			held.refusedUntil = m.now + m.timers.RefusedPause
 		}
 		p.replica = ""
-		m.becomeHolder(i, h, held, StartHolding{Reason: reason})
+		start := StartHolding{Reason: reason, Entries: p.version}
+		for _, name := range replicas {
+			if id := m.peers.startIDOf(name); id != 0 && (start.OldestReplica == 0 || id < start.OldestReplica) {
+				start.OldestReplica = id
+			}
+		}
+		m.becomeHolder(i, h, held, start)
 	}
 	if isFirst {
 		m.announceFirstClaim(i)

@@ -19,13 +19,15 @@ type Local struct {
 	InMinority, IsNamesake bool
 	// IsRejected: this starting node waits because a seed rejects it. So must the nodes that have joined only it.
 	IsRejected bool
+	// HasRestored: this run has started from a snapshot. Release 0.10.0 does not say so.
+	HasRestored bool
 	// Policies is the digest of the active policies; 0: this node has none.
 	Policies uint64
 }
 
 // flags returns the fields that are one bit in the metadata, the lowest bit first.
-func (l *Local) flags() [7]*bool {
-	return [...]*bool{&l.Serving, &l.Leaving, &l.Unreached, &l.BeganAlone, &l.InMinority, &l.IsNamesake, &l.IsRejected}
+func (l *Local) flags() [8]*bool {
+	return [...]*bool{&l.Serving, &l.Leaving, &l.Unreached, &l.BeganAlone, &l.InMinority, &l.IsNamesake, &l.IsRejected, &l.HasRestored}
 }
 
 // established reports whether a node keeps its name if there is a rival: it is serving, and did not

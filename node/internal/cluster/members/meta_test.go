@@ -33,6 +33,7 @@ func TestEncodeMeta(t *testing.T) {
 		m.InMinority = rapid.Bool().Draw(t, "minority")
 		m.IsNamesake = rapid.Bool().Draw(t, "namesake")
 		m.IsRejected = rapid.Bool().Draw(t, "rejected")
+		m.HasRestored = rapid.Bool().Draw(t, "restored")
 		m.State = rapid.Make[affiliation.State]().Draw(t, "affiliation")
 		var key hashkey.Key
 		copy(key[:], rapid.SliceOfN(rapid.Byte(), len(key), len(key)).Draw(t, "hash key"))

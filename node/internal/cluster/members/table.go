@@ -80,7 +80,8 @@ func (p *peer) member(name string) Member {
 		State: state, NoUDP: noUDP,
 		Serving: p.meta.Serving, Leaving: p.meta.Leaving, Unreached: p.meta.Unreached,
 		IsRejected: p.meta.IsRejected, IsNamesake: p.meta.IsNamesake,
-		RingID: p.meta.RingID, Policies: p.meta.Policies,
+		HasRestored: p.meta.HasRestored,
+		RingID:      p.meta.RingID, Policies: p.meta.Policies,
 		Version: p.meta.version, Patience: float64(p.meta.patience) / 1000, Wire: p.meta.wire,
 		Zone: p.meta.zone, TZData: p.meta.tzdata,
 	}

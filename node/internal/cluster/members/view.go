@@ -45,10 +45,11 @@ type Member struct {
 	Zone                     string  // its failure domain; "": unknown
 	TZData                   string  // the release of its tz database; "": unknown
 	// Unreached: messages from the other members do not reach it, or have not yet. It is in no ring.
-	Unreached  bool
-	IsRejected bool // see Local
-	IsNamesake bool // see Local
-	NoUDP      bool // gossip reaches it over TCP, but not over UDP
+	Unreached   bool
+	IsRejected  bool // see Local
+	IsNamesake  bool // see Local
+	HasRestored bool // see Local
+	NoUDP       bool // gossip reaches it over TCP, but not over UDP
 	// Wire has the peer protocol versions that it supports, for peer.CommonWireVersion; 0: unknown.
 	Wire     uint8
 	Policies uint64 // the digest of its policies; 0: none or unknown

@@ -87,13 +87,23 @@ func (m *Machine) IsAlone() bool { return m.start.mode == startup.Alone }
 // Local returns what the node must gossip of its side.
 func (m *Machine) Local() members.Local {
 	return members.Local{
-		Serving:    m.phase == serving,
-		Leaving:    m.phase == leaving,
-		BeganAlone: m.IsAlone(),
-		InMinority: m.split.IsMinority(),
-		IsNamesake: m.IsNamesake(),
-		IsRejected: m.start.IsRejected,
+		Serving:     m.phase == serving,
+		Leaving:     m.phase == leaving,
+		BeganAlone:  m.IsAlone(),
+		InMinority:  m.split.IsMinority(),
+		IsNamesake:  m.IsNamesake(),
+		IsRejected:  m.start.IsRejected,
+		HasRestored: m.start.Restored,
 	}
+}
+
+// AreSnapshotsBack reports whether all other members of this node's last run serve again, and have started from their snapshots.
+func (m *Machine) AreSnapshotsBack(v *members.View) bool {
+	isAbsent := func(name string) bool {
+		member, _ := v.Get(name)
+		return !member.Serving || !member.HasRestored
+	}
+	return len(m.roster.formerPeers) > 0 && !slices.ContainsFunc(m.roster.formerPeers, isAbsent)
 }
 
 // JoinFailure says why a node that starts, or has begun alone, has not joined the cluster. It returns "" for any other.
