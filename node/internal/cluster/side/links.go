@@ -52,6 +52,17 @@ func (m *Machine) HasFailedLinkTo(name string) bool {
 	return hasFailed
 }
 
+// FailedLinks returns the members for which HasFailedLinkTo holds, sorted.
+func (m *Machine) FailedLinks() (names []string) {
+	for link := range m.failedLinks {
+		if link.from == m.cfg.Self {
+			names = append(names, link.to)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // MayBeApart reports whether a member may be unable to return its entries.
 func (m *Machine) MayBeApart() bool { return m.split != nil || m.hasFailedLink() }
 
@@ -75,8 +86,12 @@ func (m *Machine) LinkWarning() string {
 	for link, f := range m.failedLinks {
 		if f.persists() {
 			to, _ := m.seen.View.Get(link.to)
+			relay := f.relay
+			if link.from != m.cfg.Self { // only the sender knows which member it has chosen
+				relay = "another member"
+			}
 			list = append(list, fmt.Sprintf("%s cannot reach %s at %s, so %s relays its checks",
-				link.from, link.to, cmp.Or(to.PeerAddr, "its peer port"), f.relay))
+				link.from, link.to, cmp.Or(to.PeerAddr, "its peer port"), relay))
 		}
 	}
 	if len(list) == 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/peer/peerjson"
 	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/overrides/knownrules"
+	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 	"github.com/stint-limiter/stint/node/internal/usage"
 )
 
@@ -94,7 +95,15 @@ func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) adminapi.Us
 		HasAllSentLimits: hasAllSent,
 	}
 	for _, name := range copying {
-		u.Unsettled = append(u.Unsettled, name+" has not replicated all its usage history yet")
+		u.Unsettled = append(u.Unsettled, describeCopying(name, replication[name]))
 	}
 	return u
+}
+
+// describeCopying says why a node's usage history lacks a replica. Unlike checks, the history is not relayed.
+func describeCopying(name string, r *node.ReplicationReport) string {
+	if len(r.FailedLinks) == 0 {
+		return name + " has not replicated all its usage history yet"
+	}
+	return "the network link from " + name + " to " + textlist.Names(r.FailedLinks) + " has failed: repair it, so that " + name + " can replicate its usage history"
 }
