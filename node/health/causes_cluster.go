@@ -129,7 +129,7 @@ var (
 		Name:        "undecided",
 		Severity:    Critical,
 		Summary:     "checks are not decided in time",
-		Advice:      "Add nodes, or look for unresponsive ones.",
+		Advice:      "Add nodes, or look for unresponsive ones. If only large batches fail, check the MTU between the nodes.",
 		After:       30 * time.Second, // longer than a failover
 		ClearsAfter: 15 * time.Second, // so that two failovers do not add up
 		Alerts:      []string{"StintUndecided"},

@@ -95,6 +95,19 @@ func TestChangesOnANodeWithAWrongJoinDoNotLoosenItsCluster(t *testing.T) {
 	}
 }
 
+func TestADeployScriptStopsAtANodeWithAWrongJoin(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t)
+	h.flags = []string{"--join-wait", "1s"}
+	first := h.start(2, t.TempDir(), 2, 3, 4)
+	operate(t, first, "ready", "health", "--wait", "1m") // it is alone too
+	h.start(3, t.TempDir(), 2, 3, 4)
+	awaitHealth(t, first, "settled", "--settled")
+	stray := h.start(4, t.TempDir(), 7, 8)
+	awaitWords(t, stray, "health", "contacts this node")
+	kit.Expect(t, kit.ExitFailed, "restart this node with that cluster's --join", "health", "--wait", "1s", "--admin", stray.Admin())
+}
+
 func TestAResetOnAStrayNodeWipesNoCounterOfTheCluster(t *testing.T) {
 	t.Parallel()
 	for slip, wrongJoin := range map[string][]int{"a wrong --join": {7, 8}, "a missing --join": nil} {
@@ -204,6 +217,43 @@ func TestABackupAppliesBesideTheFilesOfAnIdleRun(t *testing.T) {
 	admitted(t, running, "smoke", 1)
 	stop(t, running)
 	wantWarning(t, h.start(2, data), "unread-files", "a backup that was unpacked while it ran")
+}
+
+func TestHealthReportsAnEarlierCopyOfTheDataDirectory(t *testing.T) {
+	t.Parallel()
+	for what, c := range map[string]struct {
+		secondHost int
+		isRunning  bool
+		words      string
+	}{
+		"before a deploy":               {3, false, "restart it with --name host2"},
+		"under a running node":          {3, true, "restart it with --name host2"},
+		"over the running node's files": {2, true, "has counters that this node has not read"},
+	} {
+		t.Run(what, func(t *testing.T) {
+			t.Parallel()
+			h, data, copied := newHosts(t), t.TempDir(), t.TempDir()
+			n := h.start(2, data)
+			awaitNoWarning(t, n)
+			operate(t, n, "blocked", "block", "mallory")
+			exhaustKeys(t, n)
+			stop(t, n)
+			kit.Output(t, "cp", "-a", data+"/.", copied)
+			n = h.start(c.secondHost, data)
+			awaitNoWarning(t, n)
+			kit.CheckManyKeys(t, &proc.Cluster{Nodes: []*proc.Node{n}}, n, "later", 1, "1/24h")
+			stop(t, n)
+			if c.isRunning {
+				n = h.start(c.secondHost, data)
+				awaitNoWarning(t, n)
+			}
+			kit.Output(t, "sh", "-c", `cp -a "$0"/*.node "$0"/*.snapshot "$0"/*.steering "$1"`, copied, data)
+			if !c.isRunning {
+				n = h.start(4, data)
+			}
+			awaitWords(t, n, "health", c.words)
+		})
+	}
 }
 
 func TestHealthWarnsOfFilesThatADeployBringsUnderAPush(t *testing.T) {

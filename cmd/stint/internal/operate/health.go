@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
+	"github.com/stint-limiter/stint/node/health"
 )
 
 // Polling intervals of --wait. --settled polls less often, because it queries all nodes.
@@ -35,7 +37,8 @@ func newHealth() *cobra.Command {
 		Short: "Check whether a node is ready, for probes and deploy scripts",
 		Long: `Check whether a node is ready for traffic, and print the reasons if it is not. A
 ready node gets a warning for each ongoing fault, such as refused checks, an unreachable member or
-region, a file that it cannot save, or rules in shadow mode.
+region, a file that it cannot save, or rules in shadow mode. With --wait, a node that serves alone
+although a cluster contacts it does not count as ready, because its --join is probably wrong.
 
 With --settled, check whether every partition has a holder and every counter is replicated, so that
 killing any one node loses only the most recent hits. A graceful shutdown hands counters off and
@@ -68,6 +71,9 @@ Exit status:
 			var warnings []string
 			once := func(timeout time.Duration) (err error) {
 				warnings, err = queryHealth(page, timeout)
+				if wait > 0 && hasMissedItsCluster(warnings) {
+					return errors.New(strings.Join(warnings, "; "))
+				}
 				return err
 			}
 			if settled {
@@ -110,6 +116,14 @@ func waitForHealth(once func(timeout time.Duration) error, wait, poll time.Durat
 		}
 		time.Sleep(poll)
 	}
+}
+
+// hasMissedItsCluster is false for the first node of a new cluster, which is alone too.
+func hasMissedItsCluster(warnings []string) bool {
+	has := func(cause *health.Cause) bool {
+		return slices.ContainsFunc(warnings, func(w string) bool { return strings.HasPrefix(w, cause.Name+":") })
+	}
+	return has(health.Alone) && has(health.OtherCluster)
 }
 
 // queryHealth requests a health endpoint once. If the node is unhealthy, the error has its reasons.

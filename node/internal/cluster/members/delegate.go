@@ -74,6 +74,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	otherRelease, incompatible := d.checkReleases(nodes), d.admitAll(nodes)
 	other := d.describeMeeting(nodes)
+	d.noteMetCluster(other)
 	if otherRelease == nil && incompatible == nil {
 		if err := d.checkData(other); err != nil {
 			return err

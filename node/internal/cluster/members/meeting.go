@@ -2,6 +2,7 @@ package members
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -117,6 +118,24 @@ type refusedCluster struct {
 
 // refusedClusterRejoins is how long a refusedCluster is reported after the last contact, in Timing.Rejoin.
 const refusedClusterRejoins = 4
+
+func (m *Members) noteMetCluster(g meeting) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if other := g.Representative(); m.self.Cluster == 0 && other.Cluster != 0 && other.IsServing {
+		m.lastMet = refusedCluster{runs: g.runs, refusedAt: time.Now()}
+	}
+}
+
+// describeMetCluster returns View.MetCluster.
+func (m *Members) describeMetCluster() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.self.Cluster != 0 || time.Since(m.lastMet.refusedAt) > refusedClusterRejoins*m.cfg.Timing.Rejoin {
+		return ""
+	}
+	return textlist.Names(slices.Sorted(maps.Keys(m.lastMet.runs)))
+}
 
 // describeOtherCluster returns View.OtherCluster.
 func (m *Members) describeOtherCluster() string {

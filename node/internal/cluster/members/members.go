@@ -70,6 +70,7 @@ type Members struct {
 	mu          sync.Mutex     // protects the following fields
 	self        meta           // this node's metadata; selfLoop passes it on to memberlist
 	lastRefused refusedCluster // the other cluster that this node has last refused
+	lastMet     refusedCluster // the serving cluster that it has last met while it had none
 	// lastJudged has the node that each verdict was last about.
 	lastJudged  [provenance.Verdicts]provenance.Node
 	affiliation *affiliation.Machine // self has its latest state
@@ -281,7 +282,7 @@ func (m *Members) publish() {
 	self := (&peer{addr: m.addr, meta: m.self}).member(m.cfg.Name)
 	m.mu.Unlock()
 	choice, claim := m.cfg.HashKey.Current()
-	next := &View{Self: m.cfg.Name, HashKey: choice, OtherCluster: m.describeOtherCluster()}
+	next := &View{Self: m.cfg.Name, HashKey: choice, OtherCluster: m.describeOtherCluster(), MetCluster: m.describeMetCluster()}
 	next.Members, next.Refused = m.table.snapshot(self, claim)
 	own := m.own() // after the members, so that none is from a merge that the view lacks
 	next.Cluster = own.Cluster

@@ -77,6 +77,8 @@ type View struct {
 	ForeignSeed string
 	// OtherCluster tells an operator of another cluster that this node has recently refused, or is "".
 	OtherCluster string
+	// MetCluster names members of a serving cluster that this node has recently met while it had none, or is "".
+	MetCluster string
 	// Members has this node, the live members, the dead ones, and the last 100 that left or were
 	// removed, sorted by name.
 	Members []Member
@@ -118,7 +120,7 @@ func (v *View) equal(o *View) bool {
 		v.OtherSeeds == o.OtherSeeds && v.FormerSeeds == o.FormerSeeds && v.SilentSeeds == o.SilentSeeds && v.LiveSeeds == o.LiveSeeds &&
 		v.Barred == o.Barred && v.IsSeed == o.IsSeed && v.Cluster == o.Cluster && v.OtherCluster == o.OtherCluster &&
 		v.Standing == o.Standing && v.Awaited == o.Awaited && v.ForeignSeed == o.ForeignSeed &&
-		v.Alone == o.Alone && v.NoGossip == o.NoGossip && v.HashKey == o.HashKey
+		v.MetCluster == o.MetCluster && v.Alone == o.Alone && v.NoGossip == o.NoGossip && v.HashKey == o.HashKey
 }
 
 // Get returns the member with this name.

@@ -52,7 +52,13 @@ func (c *Cluster) alone() []health.Finding {
 		}
 	}
 	text := "This node has not reached any member named in --join, so it does not share counters with them. " + textlist.Join(reasons, 5, "; ")
-	return []health.Finding{health.Alone.Holds(strings.TrimSpace(text))}
+	findings := []health.Finding{health.Alone.Holds(strings.TrimSpace(text))}
+	if c.View.MetCluster != "" {
+		text := "The cluster of " + c.View.MetCluster + " contacts this node, which serves apart from it. " +
+			"To join it, restart this node with that cluster's --join. Otherwise remove this node's address there."
+		findings = append(findings, health.OtherCluster.Holds(text).Of("alone"))
+	}
+	return findings
 }
 
 func (c *Cluster) disagreements() (findings []health.Finding) {
