@@ -24,8 +24,6 @@ type ReplicationReport struct {
 	Ring string `json:"ring"`
 	// ForeignSeed describes an address in the node's --join that belongs to another cluster.
 	ForeignSeed string `json:"foreign_seed,omitempty"`
-	// FailedLinks names the members that the node reaches only through a relay.
-	FailedLinks []string `json:"failed_links,omitempty"`
 }
 
 // ReplicationReport returns this node's report.
@@ -41,14 +39,7 @@ func (n *Node) ReplicationReport() *ReplicationReport {
 	}
 	v := n.cfg.Gossip.View()
 	r.ForeignSeed = cmp.Or(v.ForeignSeed, v.Awaited.Rejection)
-	failedLinks := make(chan []string, 1)
-	isRunning := n.callInLoop(loopTimeout, func(lp *loop) {
-		lp.updateWarnings() // otherwise one of no-holder would outlast a report that says settled
-		failedLinks <- lp.side.FailedLinks()
-	})
-	if isRunning {
-		r.FailedLinks = <-failedLinks
-	}
+	n.callInLoop(loopTimeout, (*loop).updateWarnings) // otherwise no-holder would outlast a report that says settled
 	return r
 }
 

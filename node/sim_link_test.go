@@ -50,9 +50,6 @@ func TestAFailedLinkIsNoPartition(t *testing.T) {
 				s.wantWarning(a, "link", "a cannot reach b", "c relays", "take longer. Check the routes")
 				s.wantWarning(b, "link", "b cannot reach a", "c relays")
 				s.wantWarning(c, "link", "a cannot reach b", "b cannot reach a", "another member relays")
-				if got := a.ReplicationReport().FailedLinks; !slices.Equal(got, []string{"b"}) {
-					s.t.Errorf("a reports failed links to %q, want b", got)
-				}
 				s.heal()
 				time.Sleep(3 * time.Second)
 				if list := slices.Concat(a.Warnings(), b.Warnings(), c.Warnings()); len(list) > 0 {

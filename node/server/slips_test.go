@@ -211,7 +211,7 @@ var slips = map[string]func(*rollout){
 		r.startEach(order[1:])
 		r.run(20)
 		r.sendTraffic(order[1:])
-		if choose(r.campus, true, false) {
+		if len(order) > 2 && choose(r.campus, true, false) { // a single other node would simply join it
 			r.joins[added] = "789"
 		} else {
 			r.closePorts(order[:1])

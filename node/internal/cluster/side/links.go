@@ -52,17 +52,6 @@ func (m *Machine) HasFailedLinkTo(name string) bool {
 	return hasFailed
 }
 
-// FailedLinks returns the members for which HasFailedLinkTo holds, sorted.
-func (m *Machine) FailedLinks() (names []string) {
-	for link := range m.failedLinks {
-		if link.from == m.cfg.Self {
-			names = append(names, link.to)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
 // MayBeApart reports whether a member may be unable to return its entries.
 func (m *Machine) MayBeApart() bool { return m.split != nil || m.hasFailedLink() }
 

@@ -6,11 +6,11 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
+	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer/peerjson"
 	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/overrides/knownrules"
-	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 	"github.com/stint-limiter/stint/node/internal/usage"
 )
 
@@ -95,15 +95,17 @@ func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) adminapi.Us
 		HasAllSentLimits: hasAllSent,
 	}
 	for _, name := range copying {
-		u.Unsettled = append(u.Unsettled, describeCopying(name, replication[name]))
+		u.Unsettled = append(u.Unsettled, describeCopying(name, conditions[name]))
 	}
 	return u
 }
 
 // describeCopying says why a node's usage history lacks a replica. Unlike checks, the history is not relayed.
-func describeCopying(name string, r *node.ReplicationReport) string {
-	if len(r.FailedLinks) == 0 {
-		return name + " has not replicated all its usage history yet"
+func describeCopying(name string, c *adminapi.Condition) string {
+	for _, f := range c.Faults {
+		if f.Now && f.Cause == health.Link.Name {
+			return name + " cannot replicate its usage history until the network is repaired. " + f.Text
+		}
 	}
-	return "the network link from " + name + " to " + textlist.Names(r.FailedLinks) + " has failed: repair it, so that " + name + " can replicate its usage history"
+	return name + " has not replicated all its usage history yet"
 }
