@@ -141,6 +141,12 @@ func TestPartitionsWithoutAHolderAreReported(t *testing.T) {
 			t.Errorf("Unsettled() = %q, want partitions without a holder", why)
 		}
 		s.dropsClaims.Store(false)
+		for began := time.Now(); a.ReplicationReport().Unheld > 0 && time.Since(began) < maxSettleTime; {
+			time.Sleep(10 * time.Millisecond)
+		}
+		if slices.ContainsFunc(a.Warnings(), func(f health.Finding) bool { return f.Cause == health.NoHolder }) {
+			t.Error("a still warns of no-holder after it has reported a holder for each partition")
+		}
 		s.settle(maxSettleTime)
 		time.Sleep(2 * logEvery)
 		if got := a.Warnings(); len(got) != 1 || got[0].Cause != health.MissingMembers {
