@@ -83,7 +83,8 @@ func (lp *loop) noteIfEmptied(e hold.StartHolding) {
 // isOutdated reports whether a claim has only the snapshot, although the cluster has kept running. So the holder and its
 // replicas have all crashed since. A member that has run since before the snapshot has a replica that is current.
 func (l *lostCounters) isOutdated(e hold.StartHolding) bool {
-	isFromSnapshot := e.Reason == hold.ReasonClaimedWithReplica && e.Entries == l.restored[e.Partition]
+	restored, isRestored := l.restored[e.Partition]
+	isFromSnapshot := isRestored && e.OwnEntries == restored
 	hasCurrentReplica := e.OldestReplica != 0 && e.OldestReplica < uint64(l.snapshotAt.UnixNano())
 	return isFromSnapshot && e.Previous.Known() && !hasCurrentReplica
 }

@@ -129,6 +129,9 @@ func TestHealthWarnsIfAHolderAndItsReplicaRestartAfterACrash(t *testing.T) {
 		start(i)
 	}
 	awaitSettled(t, nodes...)
+	stop(t, nodes[1]) // its replicas of idle partitions then equal its snapshot, but are current
+	start(1)
+	awaitSettled(t, nodes...)
 	crash(1)
 	awaitSettled(t, nodes...)
 	crash(2)

@@ -36,9 +36,9 @@ type StartHolding struct {
 	Handoff          *Handoff // has the final changes of a handoff; nil after a claim
 	Reason           Reason
 	Previous         Hold // the hold that this one replaces
-	// Entries is the version of this node's entries that a claim starts from. OldestReplica is the lowest start ID
-	// among the other members that have some, or 0.
-	Entries       Version
+	// OwnEntries is the version of the entries that a claim starts from, unless a holder has replicated them.
+	// OldestReplica is the lowest start ID among the other members that have some, or 0.
+	OwnEntries    Version
 	OldestReplica uint64
 	// ClaimedAgo is the time since the partition was last claimed, or 0 if it never was. Until a
 	// window has passed since then, decisions may miss some hits.

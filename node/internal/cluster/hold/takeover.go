@@ -198,7 +198,10 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 			held.refusedUntil = m.now + m.timers.RefusedPause
 		}
 		p.replica = ""
-		start := StartHolding{Reason: reason, Entries: p.version}
+		start := StartHolding{Reason: reason}
+		if p.hasOwnEntries {
+			start.OwnEntries = p.version
+		}
 		for _, name := range replicas {
 			if id := m.peers.startIDOf(name); id != 0 && (start.OldestReplica == 0 || id < start.OldestReplica) {
 				start.OldestReplica = id
