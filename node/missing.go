@@ -30,7 +30,7 @@ func (lp *loop) missingMembers() (list []MissingMember) {
 	return list
 }
 
-// IsSilent reports whether another member has missed several heartbeats, even at their slow pace.
+// IsSilent reports whether another member has missed several heartbeats, even at their slow cadence.
 func (n *Node) IsSilent(member string) bool {
 	if member == n.cfg.Name {
 		return false

@@ -2,21 +2,21 @@ package control
 
 import "github.com/stint-limiter/stint/node/internal/cluster/hold"
 
-// The first byte of a heartbeat has its pace, and a flag that announces more fields.
+// The first byte of a heartbeat has its cadence, and a flag that announces more fields.
 const (
 	paceBits      = 0x03
 	selectiveFlag = 0x10
 )
 
 func heartbeatFields(f *visitor, x *hold.Heartbeat) {
-	first := byte(x.Pace)
+	first := byte(x.Cadence)
 	if x.IsSelective {
 		first |= selectiveFlag
 	}
 	f.bits(&first, paceBits|selectiveFlag)
 	if f.mode == reading {
-		x.Pace, x.IsSelective = hold.Pace(first&paceBits), first&selectiveFlag != 0
-		if x.Pace > hold.PaceSlow {
+		x.Cadence, x.IsSelective = hold.Cadence(first&paceBits), first&selectiveFlag != 0
+		if x.Cadence > hold.CadenceSlow {
 			f.fail(errCode)
 		}
 	}

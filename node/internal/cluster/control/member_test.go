@@ -15,11 +15,11 @@ var memberMessages = []testMessage{
 		return &Ping{}
 	}},
 	{KindHeartbeat, map[string]hold.Message{
-		"alive": &hold.Heartbeat{Pace: hold.PaceSlow, HoldsChecksum: 0x0102030405060708, OverridesChecksum: 0x1112131415161718},
-		"alive in a large cluster": &hold.Heartbeat{Pace: hold.PaceIdle, HoldsChecksum: 1, OverridesChecksum: 2,
+		"alive": &hold.Heartbeat{Cadence: hold.CadenceSlow, HoldsChecksum: 0x0102030405060708, OverridesChecksum: 0x1112131415161718},
+		"alive in a large cluster": &hold.Heartbeat{Cadence: hold.CadenceIdle, HoldsChecksum: 1, OverridesChecksum: 2,
 			IsSelective: true, WantsReply: true, BusyFor: 3, SentAt: 4},
 	}, func(r random, _ hold.PartitionID) hold.Message {
-		m := &hold.Heartbeat{Pace: hold.Pace(r.IntN(3)), HoldsChecksum: r.Uint64(), OverridesChecksum: r.Uint64(),
+		m := &hold.Heartbeat{Cadence: hold.Cadence(r.IntN(3)), HoldsChecksum: r.Uint64(), OverridesChecksum: r.Uint64(),
 			IsSelective: true, WantsReply: r.IntN(2) == 0, BusyFor: time.Duration(r.Uint32()), SentAt: r.Uint64()}
 		if r.IntN(2) == 0 {
 			return m.Plain()

@@ -98,7 +98,7 @@ func (m *Machine) onHolderInfo(from Peer, info *HolderInfo) {
 // appears twice, no announcement is still in transit, so one was lost.
 func (m *Machine) onHeartbeat(from Peer, msg *Heartbeat, relayed bool) {
 	member := m.peers.byName[from.Name]
-	if !relayed { // the pace says when to expect the next packet on the direct link
+	if !relayed { // the cadence says when to expect the next packet on the direct link
 		m.onDirectHeartbeat(member, msg)
 	}
 	if m.holdsChanged {

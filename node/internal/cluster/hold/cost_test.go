@@ -97,7 +97,7 @@ func (c *crowd) wait(d time.Duration) {
 			if member.Name != c.silent {
 				c.m.PacketArrived(member.Name, c.now)
 				c.m.PacketAccepted(member.Name, c.now)
-				c.from(member.Name, &hold.Heartbeat{Pace: hold.PaceSlow})
+				c.from(member.Name, &hold.Heartbeat{Cadence: hold.CadenceSlow})
 			}
 		}
 		c.step(hold.Tick{Idle: !c.isBusy})

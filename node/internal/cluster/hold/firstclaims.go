@@ -37,6 +37,6 @@ func (m *Machine) delayNextWave() {
 // receives checks, that can travel with the next wave. The first check makes all members send a
 // heartbeat at once.
 func (m *Machine) announceFirstClaim(i int) {
-	mayWait := m.pacer.pace == PaceSlow && m.index.unknown.intersects(m.index.home)
+	mayWait := m.heartbeatTimer.cadence == CadenceSlow && m.index.unknown.intersects(m.index.home)
 	m.announceUrgentlyTo(i, func(string) bool { return !mayWait })
 }

@@ -8,39 +8,39 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// idle lets time pass without checks, and returns the paces of the heartbeats that were due.
-func (b *fixture) idle(d time.Duration) (paces []hold.Pace) {
+// idle lets time pass without checks, and returns the cadences of the heartbeats that were due.
+func (b *fixture) idle(d time.Duration) (cadences []hold.Cadence) {
 	for end := b.now + d; b.now < end; {
 		b.now += 20 * ms
 		b.do(hold.Tick{Idle: true})
 		if beat := b.m.NextHeartbeat(b.now); beat != nil {
-			paces = append(paces, beat.Pace)
+			cadences = append(cadences, beat.Cadence)
 		}
 	}
-	return paces
+	return cadences
 }
 
 func TestHeartbeatsSlowDownOnlyWhileAllAreIdle(t *testing.T) {
 	for name, x := range map[string]struct {
 		change    func(*fixture)
-		pace      hold.Pace
+		cadence   hold.Cadence
 		perSecond int
 	}{
-		"all are idle":          {func(*fixture) {}, hold.PaceSlow, 2},
-		"one is busy":           {func(b *fixture) { b.from("c", &hold.Heartbeat{}) }, hold.PaceIdle, 10},
-		"a dead one was busy":   {func(b *fixture) { b.from("c", &hold.Heartbeat{}); b.members = b.members[:1]; b.view() }, hold.PaceSlow, 2},
-		"one has restarted":     {func(b *fixture) { b.members[1].StartID = 9; b.view() }, hold.PaceIdle, 10},
-		"one is unlisted":       {func(b *fixture) { b.members[1].Unlisted = true; b.view() }, hold.PaceIdle, 10},
-		"this node is leaving":  {func(b *fixture) { b.do(hold.Leave{}) }, hold.PaceBusy, 10},
-		"this node is starting": {func(b *fixture) { b.isStarting = true; b.view() }, hold.PaceSlow, 2},
+		"all are idle":          {func(*fixture) {}, hold.CadenceSlow, 2},
+		"one is busy":           {func(b *fixture) { b.from("c", &hold.Heartbeat{}) }, hold.CadenceIdle, 10},
+		"a dead one was busy":   {func(b *fixture) { b.from("c", &hold.Heartbeat{}); b.members = b.members[:1]; b.view() }, hold.CadenceSlow, 2},
+		"one has restarted":     {func(b *fixture) { b.members[1].StartID = 9; b.view() }, hold.CadenceIdle, 10},
+		"one is unlisted":       {func(b *fixture) { b.members[1].Unlisted = true; b.view() }, hold.CadenceIdle, 10},
+		"this node is leaving":  {func(b *fixture) { b.do(hold.Leave{}) }, hold.CadenceBusy, 10},
+		"this node is starting": {func(b *fixture) { b.isStarting = true; b.view() }, hold.CadenceSlow, 2},
 	} {
 		b := idleFixture(t)
 		x.change(b)
 		if got := b.idle(400 * ms); len(got) < 4 {
-			t.Errorf("%s: the first heartbeats are %v, want the pace announced at the usual interval", name, got)
+			t.Errorf("%s: the first heartbeats are %v, want the cadence announced at the usual interval", name, got)
 		}
 		b.idle(time.Second)
-		if got, want := b.idle(time.Second), slices.Repeat([]hold.Pace{x.pace}, x.perSecond); !slices.Equal(got, want) {
+		if got, want := b.idle(time.Second), slices.Repeat([]hold.Cadence{x.cadence}, x.perSecond); !slices.Equal(got, want) {
 			t.Errorf("%s: the heartbeats of a second are %v, want %v", name, got, want)
 		}
 	}
@@ -48,16 +48,16 @@ func TestHeartbeatsSlowDownOnlyWhileAllAreIdle(t *testing.T) {
 
 func idleFixture(t *testing.T) *fixture {
 	b := fixtureIn(t, "none")
-	b.from("a", &hold.Heartbeat{Pace: hold.PaceIdle})
-	b.from("c", &hold.Heartbeat{Pace: hold.PaceIdle})
+	b.from("a", &hold.Heartbeat{Cadence: hold.CadenceIdle})
+	b.from("c", &hold.Heartbeat{Cadence: hold.CadenceIdle})
 	return b
 }
 
-func TestTheFirstCheckEndsTheSlowPace(t *testing.T) {
+func TestTheFirstCheckEndsTheSlowCadence(t *testing.T) {
 	b := idleFixture(t)
 	b.idle(2 * time.Second)
 	b.do(hold.Tick{})
-	if beat := b.m.NextHeartbeat(b.now); beat == nil || beat.Pace != hold.PaceBusy {
+	if beat := b.m.NextHeartbeat(b.now); beat == nil || beat.Cadence != hold.CadenceBusy {
 		t.Errorf("NextHeartbeat() = %+v, want a busy one at once", beat)
 	}
 	for _, want := range []struct {

@@ -34,7 +34,7 @@ func (m *Machine) deafHolderStopsAfter() time.Duration {
 	t := &m.timers
 	after := deafAfter*t.CheckTimeout + t.MaxTickAge + t.Tick + m.roundTrip/2
 	slack := (slowFactor - 1) * t.Heartbeat
-	if m.pacer.wasSlowWithin(m.now, after+2*slack) {
+	if m.heartbeatTimer.wasSlowWithin(m.now, after+2*slack) {
 		after += slack
 	}
 	return after
@@ -111,7 +111,7 @@ func (m *Machine) isDeaf() bool {
 		// heartbeats speeds up once it learns that this node is busy.
 		heardAt := max(member.packetArrivedAt, member.arrivedBeforeClose, m.lastPauseAt)
 		timeout := deafAfter * unit
-		mayBeSlow := m.pacer.pace == PaceSlow || m.now-max(heardAt, m.pacer.slowEndedAt) < timeout
+		mayBeSlow := m.heartbeatTimer.cadence == CadenceSlow || m.now-max(heardAt, m.heartbeatTimer.slowEndedAt) < timeout
 		if m.now-heardAt < timeout+m.slack(member) && mayBeSlow {
 			return false
 		}

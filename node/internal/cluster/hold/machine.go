@@ -34,16 +34,16 @@ type Machine struct {
 	self      Peer
 	rand      *rand.Rand
 
-	partitions    []partition
-	index         partitionIndex
-	walks         int          // calls of everyPartition
-	orphans       partitionSet // partitions with replicaState.orphanedAt, and those that had it at the last rebalance
-	timersNeeded  partitionSet // partitions that runTimers visits, until needsTimers is false
-	peers         peerTable
-	pacer         pacer
-	patience      patience
-	roundLimiter  roundLimiter
-	returnLimiter returnLimiter
+	partitions     []partition
+	index          partitionIndex
+	walks          int          // calls of everyPartition
+	orphans        partitionSet // partitions with replicaState.orphanedAt, and those that had it at the last rebalance
+	timersNeeded   partitionSet // partitions that runTimers visits, until needsTimers is false
+	peers          peerTable
+	heartbeatTimer heartbeatTimer
+	patience       patience
+	roundLimiter   roundLimiter
+	returnLimiter  returnLimiter
 
 	now               time.Duration // time of the current Step; it never decreases
 	started           bool          // Step was called before
@@ -158,7 +158,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		m.lastTick = m.now
 		m.adaptPatience()
 		m.checkDeaf()
-		m.choosePace(e.Idle)
+		m.chooseCadence(e.Idle)
 		m.watchCircle()
 		m.endRelays()
 		m.runTimers()

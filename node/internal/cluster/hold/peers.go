@@ -15,7 +15,7 @@ type peer struct {
 	needsAnnouncements bool          // its last packet ended a silence: see PacketArrived
 	silentSince        time.Duration // when the last message before that silence came
 	packetAcceptedAt   time.Duration // when it last accepted a packet from this node
-	pace               Pace          // from its last heartbeat
+	cadence            Cadence       // from its last heartbeat
 	checksumDiff       uint64        // its checksum of holds minus this node's, at its last heartbeat
 	queriedAt          time.Duration // when this node last sent it a HolderQuery; 0: never
 	// replacedAt is when this node last learned that a partition of the member was claimed; 0: never.
@@ -42,7 +42,7 @@ type peer struct {
 
 // meetRun is for a member that is new or has restarted. It has granted nothing yet.
 func (m *Machine) meetRun(member *peer) {
-	member.pace = PaceBusy
+	member.cadence = CadenceBusy
 	member.watch = watch{}
 	member.grants = grants{}
 	m.patience.tolerance = 0

@@ -22,11 +22,11 @@ func TestRelayedMessageIsNoContact(t *testing.T) {
 
 	want := Hold{3, 5, "b"}
 	relay("b", 5, &HolderInfo{Hold: want})
-	relay("b", 5, &Heartbeat{Pace: PaceSlow})
+	relay("b", 5, &Heartbeat{Cadence: CadenceSlow})
 	if h, _ := m.Hold(0); h != want {
 		t.Errorf("after a relayed announcement: hold %v, want %v", h, want)
 	}
-	if b := m.peers.byName["b"]; b.heardAt != 0 || b.pace != PaceBusy || b.StartID != 5 || len(m.peers.byName) != 1 {
+	if b := m.peers.byName["b"]; b.heardAt != 0 || b.cadence != CadenceBusy || b.StartID != 5 || len(m.peers.byName) != 1 {
 		t.Errorf("relayed messages have changed what the machine knows of its %d peers: %+v", len(m.peers.byName), b)
 	}
 }

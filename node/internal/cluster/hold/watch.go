@@ -22,7 +22,7 @@ type Alarm struct{ noPartition }
 const (
 	// overdueAfter is how long a watched member may be silent: until it has missed a whole heartbeat.
 	overdueAfter = 2
-	// askFor is how long a member that is no longer presumed gets heartbeats of its own, whatever the pace.
+	// askFor is how long a member that is no longer presumed gets heartbeats of its own, whatever the cadence.
 	askFor = 5
 )
 
@@ -159,7 +159,7 @@ func (m *Machine) updateContact(member *peer) (isAlarming bool) {
 // long as the one that is overdue, so on_split applies no later than in a small cluster.
 func (m *Machine) doubtAll() {
 	m.alarmAt = m.now
-	silence := (overdueAfter-1)*m.timers.CheckTimeout + m.pacer.interval(&m.timers)
+	silence := (overdueAfter-1)*m.timers.CheckTimeout + m.heartbeatTimer.interval(&m.timers)
 	for _, member := range m.circle {
 		m.doubt(member)
 		member.presumedUntil = min(member.presumedUntil, max(m.now-silence, 0))
@@ -190,7 +190,7 @@ func (m *Machine) repeatAlarm(member *peer, isNew bool) {
 // doubtInTurn tests one link after the other. That finds failed links and lost announcements, and
 // measures round trips.
 func (m *Machine) doubtInTurn() {
-	if m.now-m.turnAt < beatsPerTurn*m.pacer.interval(&m.timers) {
+	if m.now-m.turnAt < beatsPerTurn*m.heartbeatTimer.interval(&m.timers) {
 		return
 	}
 	m.turnAt = m.now
@@ -216,9 +216,9 @@ func (m *Machine) watchesUs(member *peer) bool {
 
 // onDirectHeartbeat records what a heartbeat says of its link. It replies if the sender gets no other heartbeats.
 func (m *Machine) onDirectHeartbeat(member *peer, msg *Heartbeat) {
-	member.pace, member.heartbeatAt = msg.Pace, m.now
+	member.cadence, member.heartbeatAt = msg.Cadence, m.now
 	member.isSelective = msg.IsSelective
-	m.pacer.stayFast(m.now, msg.BusyFor-m.timers.Heartbeat, &m.timers)
+	m.heartbeatTimer.stayFast(m.now, msg.BusyFor-m.timers.Heartbeat, &m.timers)
 	if !msg.WantsReply {
 		return
 	}
