@@ -13,7 +13,7 @@ const (
 	testStep   = 100 * time.Millisecond
 )
 
-// A cluster is keepers that exchange messages in simulated time.
+// A cluster is machines that exchange messages in simulated time.
 type cluster struct {
 	t       *testing.T
 	rng     *rand.Rand
@@ -30,7 +30,7 @@ type cluster struct {
 }
 
 type node struct {
-	*Keeper
+	*Machine
 	id      uint64
 	startID uint64
 	leaving bool
@@ -59,7 +59,7 @@ func (c *cluster) start(name string, stored Roster) {
 	c.starts++
 	delete(c.ended, name)
 	newOrigin := func() uint64 { c.starts++; return c.starts }
-	c.nodes[name] = &node{Keeper: NewKeeper(Config{Self: name, Settle: testSettle, NewOrigin: newOrigin}, stored), id: 1, startID: c.starts}
+	c.nodes[name] = &node{Machine: NewMachine(Config{Self: name, Settle: testSettle, NewOrigin: newOrigin}, stored), id: 1, startID: c.starts}
 }
 
 // stop ends a node. The others see it as `as`.

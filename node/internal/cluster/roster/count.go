@@ -22,8 +22,8 @@ func (c Count) IsWhole() bool { return len(c.Missing) == 0 }
 func (c Count) IsMajority() bool { return c.IsWhole() || 2*c.Ours > c.Whole }
 
 // Count counts a side.
-func (k *Keeper) Count(members Members, includes func(name string) bool) Count {
-	return k.roster.count(members, includes)
+func (m *Machine) Count(members Members, includes func(name string) bool) Count {
+	return m.roster.count(members, includes)
 }
 
 func (r Roster) count(members Members, includes func(name string) bool) Count {
@@ -73,23 +73,23 @@ type Removal struct {
 }
 
 // Removals returns the plan for each of the missing members.
-func (k *Keeper) Removals(members Members, missing []string) (list []Removal) {
-	newcomers := k.Newcomers()
-	newcomers = newcomers[min(k.countOpenSeats(members), len(newcomers)):]
+func (m *Machine) Removals(members Members, missing []string) (list []Removal) {
+	newcomers := m.Newcomers()
+	newcomers = newcomers[min(m.countOpenSeats(members), len(newcomers)):]
 	for _, name := range missing {
-		i := slices.IndexFunc(k.roster.Seats, func(seat Seat) bool { return seat.Holder == name })
+		i := slices.IndexFunc(m.roster.Seats, func(seat Seat) bool { return seat.Holder == name })
 		seat := Seat{Holder: name} // it may only be proposed
 		if i >= 0 {
-			seat = k.roster.Seats[i]
+			seat = m.roster.Seats[i]
 		}
-		r := Removal{Name: name, IsPlanned: k.isRemoving(seat, members)}
+		r := Removal{Name: name, IsPlanned: m.isRemoving(seat, members)}
 		if r.IsPlanned {
-			r.In = k.untilRemoved(seat, members)
+			r.In = m.untilRemoved(seat, members)
 		}
-		mayBeReplaced := r.IsPlanned && k.HasQuorum() && i >= 0
+		mayBeReplaced := r.IsPlanned && m.HasQuorum() && i >= 0
 		if mayBeReplaced && len(newcomers) > 0 {
 			r.Replacement, newcomers = newcomers[0], newcomers[1:]
-			r.In = min(r.In, k.untilReplaced(seat, r.Replacement, members, false))
+			r.In = min(r.In, m.untilReplaced(seat, r.Replacement, members, false))
 		}
 		r.In = max(r.In, 0)
 		list = append(list, r)
@@ -98,9 +98,9 @@ func (k *Keeper) Removals(members Members, missing []string) (list []Removal) {
 }
 
 // countOpenSeats returns how many seats wait for the successor of a member that has left.
-func (k *Keeper) countOpenSeats(members Members) (n int) {
+func (m *Machine) countOpenSeats(members Members) (n int) {
 	seen := map[string]bool{}
-	for _, seat := range k.roster.Seats {
+	for _, seat := range m.roster.Seats {
 		if seat.Away || (seen[seat.Holder] && members.holder(seat).Heard) {
 			n++
 		}

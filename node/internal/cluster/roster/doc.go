@@ -37,8 +37,8 @@
 //	seat.go       a seat, and the order of its versions
 //	roster.go     how rosters merge, and what a quorum is
 //	members.go    what a node knows of the seats' holders
-//	keeper.go     one node's roster, and its exchange with the others
-//	state.go      the keeper's states
+//	machine.go    one node's roster, and its exchange with the others
+//	state.go      the machine's states
 //	founding.go   when a node founds a roster
 //	changes.go    when a node changes the roster
 //	departures.go when a member stops counting

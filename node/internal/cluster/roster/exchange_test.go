@@ -26,16 +26,16 @@ func serving(names string) Members {
 	return members
 }
 
-// A solo is the keeper of a. The test plays the other members.
+// A solo is the machine of a. The test plays the other members.
 type solo struct {
-	*Keeper
+	*Machine
 	now     time.Duration
 	members Members
 }
 
 func newSolo(r Roster, members Members) *solo {
 	cfg := Config{Self: "a", Settle: testSettle, NewOrigin: func() uint64 { return 99 }}
-	return &solo{Keeper: NewKeeper(cfg, r), members: members}
+	return &solo{Machine: NewMachine(cfg, r), members: members}
 }
 
 // run lets time pass, and returns how many messages were sent.
@@ -124,7 +124,7 @@ func TestWhichOfTwoRostersWins(t *testing.T) {
 	}
 }
 
-func TestAKeeperRestsOnlyWithNothingToDo(t *testing.T) {
+func TestAMachineRestsOnlyWithNothingToDo(t *testing.T) {
 	for name, change := range map[string]func(*solo){
 		"a message":         func(s *solo) { s.confirm("b") },
 		"a new roster":      func(s *solo) { s.set(rosterOf(2, "abc")) },
@@ -194,7 +194,7 @@ func TestALargeClusterGetsTheRosterInTurns(t *testing.T) {
 	answered := map[string]bool{}
 	for range 4 {
 		if s.IsAtRest() {
-			t.Fatalf("the keeper is at rest after replies to %d of 100 members", len(answered))
+			t.Fatalf("the machine is at rest after replies to %d of 100 members", len(answered))
 		}
 		for name := range answered { // they must not get ahead of the others
 			ask(name)

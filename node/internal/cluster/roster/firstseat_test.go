@@ -14,7 +14,7 @@ func TestOneSideHasTheFirstSeat(t *testing.T) {
 		{"it is vacant", founded.propose(map[int]string{0: ""}, nil).agree(), "b"},
 	} {
 		for _, side := range []string{"a", "b", "c"} {
-			count := NewKeeper(Config{}, c.roster).Count(Members{}, func(name string) bool { return name == side })
+			count := NewMachine(Config{}, c.roster).Count(Members{}, func(name string) bool { return name == side })
 			if want := side == c.want; count.HasFirstSeat != want {
 				t.Errorf("%s: HasFirstSeat = %v for %s alone, want %v", c.what, count.HasFirstSeat, side, want)
 			}

@@ -51,8 +51,8 @@ type situation struct {
 	self            string
 	members         Members
 	current         Roster
-	haveAllReported bool // see Keeper.HaveAllReported
-	isBlocked       bool // the keeper has settled in the state blocked
+	haveAllReported bool // see Machine.HaveAllReported
+	isBlocked       bool // the machine has settled in the state blocked
 }
 
 // found returns the seats of the roster that the node must found now. Each new roster risks a second
@@ -118,18 +118,18 @@ func (s situation) remainingSeats(r Roster) []Seat {
 }
 
 // FoundIfDue replaces the roster with a new one, if there is a reason.
-func (k *Keeper) FoundIfDue(members Members, start Start) Reason {
+func (m *Machine) FoundIfDue(members Members, start Start) Reason {
 	seats, reason := found(situation{
 		Start:           start,
-		self:            k.cfg.Self,
+		self:            m.cfg.Self,
 		members:         members,
-		current:         k.roster,
-		haveAllReported: k.HaveAllReported(members),
-		isBlocked:       k.state == blocked && k.hasSettled(),
+		current:         m.roster,
+		haveAllReported: m.HaveAllReported(members),
+		isBlocked:       m.state == blocked && m.hasSettled(),
 	})
 	if reason != NotFounded {
-		k.set(newRoster(k.cfg.NewOrigin(), seats))
-		k.enter(k.state.next(standing{hasQuorum: true}))
+		m.set(newRoster(m.cfg.NewOrigin(), seats))
+		m.enter(m.state.next(standing{hasQuorum: true}))
 	}
 	return reason
 }

@@ -2,7 +2,7 @@ package roster
 
 import "time"
 
-// A state says what a Keeper may do with seats other than its own.
+// A state says what a Machine may do with seats other than its own.
 //
 //	uncounted ──quorum──► active ──no quorum──► minority or blocked ──quorum──► recovering
 //	                        ▲────────────────────Config.Settle─────────────────────┘
@@ -44,29 +44,29 @@ func (s state) next(now standing) state {
 
 // SuspectMinority records that a node without a roster is probably cut off. It then recovers like any minority
 // when it gets one. If it proposed seats at once, the majority would count their holders before it hears them.
-func (k *Keeper) SuspectMinority() {
-	if !k.roster.Exists() {
-		k.enter(minority)
+func (m *Machine) SuspectMinority() {
+	if !m.roster.Exists() {
+		m.enter(minority)
 	}
 }
 
-func (k *Keeper) enter(s state) {
-	if s != k.state {
-		k.state = s
-		k.inStateFor = 0
+func (m *Machine) enter(s state) {
+	if s != m.state {
+		m.state = s
+		m.inStateFor = 0
 	}
 }
 
-func (k *Keeper) hasSettled() bool { return k.inStateFor >= k.cfg.Settle }
+func (m *Machine) hasSettled() bool { return m.inStateFor >= m.cfg.Settle }
 
-func (k *Keeper) advanceState(elapsed time.Duration, members Members) {
-	k.inStateFor += elapsed
-	if k.state == recovering && members.anyIsReturning() {
-		k.inStateFor = 0
+func (m *Machine) advanceState(elapsed time.Duration, members Members) {
+	m.inStateFor += elapsed
+	if m.state == recovering && members.anyIsReturning() {
+		m.inStateFor = 0
 	}
-	k.enter(k.state.next(standing{
-		hasQuorum:  k.roster.isQuorum(members, members.responds),
-		isMajority: k.Count(members, members.responds).IsMajority(),
-		hasSettled: k.hasSettled(),
+	m.enter(m.state.next(standing{
+		hasQuorum:  m.roster.isQuorum(members, members.responds),
+		isMajority: m.Count(members, members.responds).IsMajority(),
+		hasSettled: m.hasSettled(),
 	}))
 }

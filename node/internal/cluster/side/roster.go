@@ -13,10 +13,10 @@ import (
 )
 
 type rosterState struct {
-	*roster.Keeper
+	*roster.Machine
 	members     roster.Members // as of the last updateRoster
-	steppedWith roster.Members // as of the last Keeper.Step
-	holders     []string       // Keeper.Holders when digest was current
+	steppedWith roster.Members // as of the last Machine.Step
+	holders     []string       // Machine.Holders when digest was current
 	digest      uint64
 
 	// formerPeers has the other members of the node's last run. After a restart of the whole cluster, unreturned
@@ -40,7 +40,7 @@ const (
 )
 
 func newRosterState(cfg Config) rosterState {
-	r := rosterState{Keeper: roster.NewKeeper(cfg.Config, cfg.Stored.Roster), members: roster.Members{}, formerPeers: cfg.Stored.Peers}
+	r := rosterState{Machine: roster.NewMachine(cfg.Config, cfg.Stored.Roster), members: roster.Members{}, formerPeers: cfg.Stored.Peers}
 	if cfg.Stored.Node == 0 { // release 0.6.0 has stored only the seats
 		r.formerPeers = r.Holders()
 	}
