@@ -9,9 +9,9 @@ import (
 // (liveness.go has the reasons). Idle members exchange nothing else, so the heartbeat also carries
 // checksums to compare, and announces the sender's cadence:
 //
-//	CadenceBusy ──no checks arrive──▶ CadenceIdle ──all others are idle too──▶ CadenceSlow: slowFactor times the interval
-//	    ▲                             │                                     │
-//	    └───────checks arrive─────────┴─────────────────────────────────────┘
+//	busy ──no checks arrive──▶ idle ──all others are idle too──▶ slow: slowFactor times the interval
+//	 ▲                          │                                 │
+//	 └──────checks arrive───────┴─────────────────────────────────┘
 //
 // The silence of a slow member takes longer to prove anything: see slack. That does not delay a
 // failover under load, because the first check ends the slow cadence of all members. In a large cluster,
