@@ -229,7 +229,7 @@ type Request struct {
 //   - [Denier]: a group of checks spends nothing if one of them is known to be denied.
 //   - [Blocker]: the same for a group that an operator has blocked.
 //   - [BlockWatcher]: a stream ends when its caller is blocked.
-//   - lifetime.Keeper and lifetime.IncidentKeeper: it gets the record of each request, and outages.
+//   - lifetime.RecordSink and lifetime.IncidentSink: it gets the record of each request, and outages.
 //   - lifetime.Remote: it sends the checks to another process, so blocks need a query of their own.
 //
 // Stint's nodes and clients also embed a wiring.Field, which connects them to stint verify. A Checker that wraps one

@@ -10,8 +10,8 @@ type Source interface {
 	Owns(r *Request) bool
 	// IsOneRequest reports whether all its checks are those of one API request.
 	IsOneRequest() bool
-	// Entrust calls lifetime.Booking.Accept. keeper must be a lifetime.Keeper.
+	// Entrust calls lifetime.Booking.Accept. sink must be a lifetime.RecordSink.
 	//
 	// Deprecated: Stint's nodes and clients do not call it.
-	Entrust(keeper any)
+	Entrust(sink any)
 }

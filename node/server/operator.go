@@ -31,8 +31,8 @@ import (
 // This file wires overrides, usage, events and policies, and exports what they offer.
 
 var (
-	_ lifetime.Node           = (*Server)(nil)
-	_ lifetime.IncidentKeeper = (*Server)(nil)
+	_ lifetime.Node         = (*Server)(nil)
+	_ lifetime.IncidentSink = (*Server)(nil)
 )
 
 // Denied reports whether the node knows locally that a request is denied. See transport.Denier.

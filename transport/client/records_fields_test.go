@@ -114,7 +114,7 @@ func TestEachFieldOfARecordReachesTheNodeOrIsLeftOut(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nw := newNetwork("a:1")
 		defer nw.close()
-		node := &fieldKeeper{Checker: doortest.New()}
+		node := &fieldSink{Checker: doortest.New()}
 		nw.nodes["a:1"].door = native.New(native.Config{Checker: node})
 		c := newTestClient(t, nw, Config{Addrs: []string{"a:1"}})
 		defer c.Close()
@@ -151,15 +151,15 @@ func TestEachFieldOfARecordReachesTheNodeOrIsLeftOut(t *testing.T) {
 	})
 }
 
-// A fieldKeeper is a node that keeps the fields of its latest record.
-type fieldKeeper struct {
+// A fieldSink is a node that keeps the fields of its latest record.
+type fieldSink struct {
 	transport.Checker
 	latest atomic.Pointer[fieldValues]
 }
 
-func (*fieldKeeper) Running(int) {}
+func (*fieldSink) Running(int) {}
 
-func (k *fieldKeeper) Record(r *lifetime.Record) {
+func (k *fieldSink) Record(r *lifetime.Record) {
 	values := valuesOf(r)
 	for i, key := range values["Checks.Key"] { // the client has put the rule's name before each
 		_, _, at := caller.CutRule([]byte(key.(string)))

@@ -26,9 +26,9 @@ const (
 	confirmFor = time.Minute
 )
 
-// A recordSender is the lifetime.Keeper of a client.
+// A recordSender is the lifetime.RecordSink of a client.
 type recordSender struct {
-	witnessField // behind a program's own Checker, middleware knows only the keeper of its records
+	witnessField // behind a program's own Checker, middleware knows only the sink of its records
 
 	c     *Client
 	due   chan struct{} // has a value when there may be something to send
@@ -55,7 +55,7 @@ func (s *recordSender) init(c *Client) {
 	s.queue.running = map[uint64][]byte{}
 }
 
-// Record implements lifetime.Keeper.
+// Record implements lifetime.RecordSink.
 func (s *recordSender) Record(r *lifetime.Record) {
 	if len(r.Checks) == 0 && len(r.Unlimited) == 0 {
 		return // a request that no rule counts costs the nodes nothing
@@ -82,7 +82,7 @@ func (s *recordSender) Record(r *lifetime.Record) {
 	}
 }
 
-// Running implements lifetime.Keeper. A record with the scope Running says more.
+// Running implements lifetime.RecordSink. A record with the scope Running says more.
 func (*recordSender) Running(int) {}
 
 // wake makes the sender look at the queue. The caller must hold mu.

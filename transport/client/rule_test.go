@@ -22,7 +22,7 @@ func TestAnOlderNodeGetsNoRulesUntilItIsUpgraded(t *testing.T) {
 		nw := newNetwork("a:1")
 		defer nw.close()
 		counter := doortest.New()
-		node := &fieldKeeper{Checker: counter}
+		node := &fieldSink{Checker: counter}
 		var isUpgraded atomic.Bool
 		var refusals atomic.Int32
 		nw.nodes["a:1"].door = native.New(native.Config{Checker: node})

@@ -11,7 +11,7 @@ import (
 
 // A Booking connects the checks of a request with its record. An integration sends the checks through it,
 // and then gives it the record. The node or the client that decides the checks accepts the booking, and so
-// becomes the keeper of the record.
+// becomes the sink of the record.
 //
 // Nobody accepts it if a program's own Checker decides the checks, or replaces them with others. Those are
 // the program's checks then, which a node records like any direct check, and the record is dropped.
@@ -22,7 +22,7 @@ type Booking struct {
 	OneRequest bool
 
 	decider  *Decider
-	keeper   Keeper             // nil until one has accepted
+	sink     RecordSink         // nil until one has accepted
 	sent     *transport.Request // the latest with its checks, or nil
 	delivery *Delivery          // of the latest record, or nil if there is nothing to wait for
 }
@@ -37,7 +37,7 @@ func BookingOf(r *transport.Request) *Booking {
 func (b *Booking) Open(d *Decider) {
 	if b.decider == nil {
 		b.decider = d
-		b.keeper = d.self
+		b.sink = d.self
 	}
 }
 
@@ -57,13 +57,13 @@ func (b *Booking) KnownDenied(r *transport.Request) bool {
 func (b *Booking) attachTo(r *transport.Request) {
 	b.sent = r
 	r.Source = b
-	r.Unrecorded = b.keeper != nil
+	r.Unrecorded = b.sink != nil
 }
 
 // Ends returns the Checker for the request's rollbacks and settlements. It outlives the booking, and can be
 // compared with that of another one.
 func (b *Booking) Ends() transport.Checker {
-	if b.findKeeper() == nil {
+	if b.findSink() == nil {
 		return b.decider
 	}
 	return unrecorded{b.decider}
@@ -77,36 +77,36 @@ func (u unrecorded) Check(r *transport.Request) {
 	u.decider.Check(r)
 }
 
-// Record passes a record to the keeper.
+// Record passes a record to the sink.
 func (b *Booking) Record(r *Record) {
 	if len(r.Unlimited) > 0 {
 		b.Introduce(r.Unlimited[0].Key)
 	}
-	keeper := b.findKeeper()
-	if keeper == nil {
+	sink := b.findSink()
+	if sink == nil {
 		b.decider.tellRecorder(r)
 		return
 	}
-	keeper.Record(r)
+	sink.Record(r)
 	if r.Delivery != nil {
 		b.delivery = r.Delivery // records arrive in order
 	}
 }
 
-// RecordIncident passes an incident to the keeper, if that is a node.
+// RecordIncident passes an incident to the sink, if that is a node.
 func (b *Booking) RecordIncident(in Incident) {
-	if node, ok := b.findKeeper().(IncidentKeeper); ok {
+	if node, ok := b.findSink().(IncidentSink); ok {
 		node.RecordIncident(in)
 	}
 }
 
-// Running is [Keeper.Running]. It reports whether there is a keeper, which then never changes.
+// Running is [RecordSink.Running]. It reports whether there is a sink, which then never changes.
 func (b *Booking) Running(delta int) (isCounted bool) {
-	keeper := b.findKeeper()
-	if keeper != nil {
-		keeper.Running(delta)
+	sink := b.findSink()
+	if sink != nil {
+		sink.Running(delta)
 	}
-	return keeper != nil
+	return sink != nil
 }
 
 // AwaitSent returns when the records so far would survive the exit of this process.
@@ -123,12 +123,12 @@ func (b *Booking) AwaitBooked() {
 	}
 }
 
-// findKeeper returns the keeper, or nil. A request that has sent no check has that of the last one that has.
-func (b *Booking) findKeeper() Keeper {
-	if b.keeper == nil && b.sent == nil {
-		b.keeper = b.decider.lastKeeper()
+// findSink returns the sink, or nil. A request that has sent no check has that of the last one that has.
+func (b *Booking) findSink() RecordSink {
+	if b.sink == nil && b.sent == nil {
+		b.sink = b.decider.lastSink()
 	}
-	return b.keeper
+	return b.sink
 }
 
 // anyLimit is the limit of a peek whose decision does not matter.
@@ -138,7 +138,7 @@ var anyLimit = []transport.Limit{transport.NewLimit("", transport.Inline, bucket
 // passes through a program's Checker. So if it is the first request, a peek at its key carries the booking.
 func (b *Booking) Introduce(key []byte) {
 	hasCheck := b.sent != nil
-	if hasCheck || b.findKeeper() != nil || b.decider.wasIntroduced.Load() {
+	if hasCheck || b.findSink() != nil || b.decider.wasIntroduced.Load() {
 		return
 	}
 	b.Check(&transport.Request{
@@ -150,10 +150,10 @@ func (b *Booking) Introduce(key []byte) {
 
 // The remaining methods are for the node or the client that decides the checks.
 
-// Accept says that the checks were left unrecorded, and that keeper wants the record.
-func (b *Booking) Accept(keeper Keeper) {
-	b.keeper = keeper
-	b.decider.noteKeeper(keeper)
+// Accept says that the checks were left unrecorded, and that sink wants the record.
+func (b *Booking) Accept(sink RecordSink) {
+	b.sink = sink
+	b.decider.noteSink(sink)
 }
 
 // NoteRemote says that a client sends the checks to another process.
@@ -173,4 +173,4 @@ func (b *Booking) Owns(r *transport.Request) bool {
 func (b *Booking) IsOneRequest() bool { return b.OneRequest }
 
 // Entrust implements [transport.Source].
-func (b *Booking) Entrust(keeper any) { b.Accept(keeper.(Keeper)) }
+func (b *Booking) Entrust(sink any) { b.Accept(sink.(RecordSink)) }

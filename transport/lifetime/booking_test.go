@@ -147,7 +147,7 @@ func TestReleasedHooks(t *testing.T) {
 	b.Check(checkOf("k", 1))
 	b.Record(new(Record))
 	if want := []string{"record"}; !slices.Equal(n.events, want) {
-		t.Errorf("after Entrust, the keeper got %q, want %q", n.events, want)
+		t.Errorf("after Entrust, the sink got %q, want %q", n.events, want)
 	}
 
 	failedOpen := transport.Decision{Via: transport.ViaUnavailable}

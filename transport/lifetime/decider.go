@@ -20,11 +20,11 @@ type Decider struct {
 
 	checker transport.Checker
 	// self and watcher are the checker, if it has their methods.
-	self    Keeper
+	self    RecordSink
 	watcher transport.BlockWatcher
 	witness wiring.Witness // that of the checker, or nil
 
-	last          atomic.Pointer[Keeper] // it has accepted the latest booking; may be nil
+	last          atomic.Pointer[RecordSink] // it has accepted the latest booking; may be nil
 	isRemote      atomic.Bool
 	wasIntroduced atomic.Bool // see Booking.Introduce
 }
@@ -43,7 +43,7 @@ func DeciderOf(c transport.Checker) *Decider {
 		return d
 	}
 	d := &Decider{checker: c}
-	d.self, _ = c.(Keeper)
+	d.self, _ = c.(RecordSink)
 	d.watcher, _ = c.(transport.BlockWatcher)
 	d.witness = wiring.WitnessOf(c)
 	if client, ok := c.(Remote); ok {
@@ -74,7 +74,7 @@ func (d *Decider) Watcher() transport.BlockWatcher {
 	case d.watcher != nil:
 		return d.watcher
 	}
-	node, _ := d.lastKeeper().(transport.BlockWatcher)
+	node, _ := d.lastSink().(transport.BlockWatcher)
 	return node
 }
 
@@ -83,19 +83,19 @@ func (d *Decider) Witness() wiring.Witness {
 	if d.witness != nil {
 		return d.witness
 	}
-	return wiring.WitnessOf(d.lastKeeper())
+	return wiring.WitnessOf(d.lastSink())
 }
 
-func (d *Decider) lastKeeper() Keeper {
+func (d *Decider) lastSink() RecordSink {
 	if last := d.last.Load(); last != nil {
 		return *last
 	}
 	return nil
 }
 
-func (d *Decider) noteKeeper(keeper Keeper) {
-	if d.lastKeeper() != keeper {
-		d.last.Store(new(keeper))
+func (d *Decider) noteSink(sink RecordSink) {
+	if d.lastSink() != sink {
+		d.last.Store(new(sink))
 	}
 }
 

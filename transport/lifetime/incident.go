@@ -6,8 +6,8 @@ import "time"
 // an [*Outage] or a [FullQueue].
 type Incident interface{ isIncident() }
 
-// An IncidentKeeper is a [Keeper] that also takes incidents. A node is one, and a client is not.
-type IncidentKeeper interface {
+// An IncidentSink is a [RecordSink] that also takes incidents. A node is one, and a client is not.
+type IncidentSink interface {
 	RecordIncident(Incident)
 }
 

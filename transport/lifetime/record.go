@@ -9,13 +9,13 @@ import (
 )
 
 // A Record is the final verdict and cost of one request. Its slices are valid only during
-// [Keeper.Record].
+// [RecordSink.Record].
 type Record struct {
 	// Scope says how many requests the record stands for. It is usually one.
 	Scope Scope
 	// ID connects a record with the scope Running to the final one. It is 0 if there is none, and below 1<<63.
 	ID uint64
-	// WasAnnounced means that a keeper has had a record of this request with the scope Running.
+	// WasAnnounced means that a sink has had a record of this request with the scope Running.
 	WasAnnounced bool
 	// Ending is how the request stood when its cost became final. A stream whose cost is known
 	// from its status is recorded as Answered when it starts, so that it shows while it runs.
@@ -56,7 +56,7 @@ type Record struct {
 	// IsFromClient means that a client has made the record. It knows neither overrides nor blocks.
 	IsFromClient bool
 
-	// Delivery is set by a keeper that sends the record to another process, if the request should wait for that.
+	// Delivery is set by a sink that sends the record to another process, if the request should wait for that.
 	Delivery *Delivery
 }
 

@@ -11,15 +11,15 @@ import (
 	"github.com/stint-limiter/stint/transport/lifetime"
 )
 
-// A hitsKeeper adds up the hits of its records.
-type hitsKeeper struct {
+// A hitsSink adds up the hits of its records.
+type hitsSink struct {
 	transport.Checker
 	hits int64
 }
 
-func (k *hitsKeeper) Running(int) {}
+func (k *hitsSink) Running(int) {}
 
-func (k *hitsKeeper) Record(r *lifetime.Record) {
+func (k *hitsSink) Record(r *lifetime.Record) {
 	if r.Scope == lifetime.Running {
 		return
 	}
@@ -31,8 +31,8 @@ func (k *hitsKeeper) Record(r *lifetime.Record) {
 func TestBatchesOfRecords(t *testing.T) {
 	const record = `{"ending":"answered","checks":[{"key":"k","limits":["9/1m"],"hits":5,"cost":3}]}`
 	const head = `{"session":"s","sequence":3,"records":[` + record + ","
-	keeper := &hitsKeeper{Checker: doortest.New()}
-	d := New(Config{Checker: keeper})
+	sink := &hitsSink{Checker: doortest.New()}
+	d := New(Config{Checker: sink})
 	for _, c := range []struct {
 		body, problem string
 		hits          int64
@@ -55,11 +55,11 @@ func TestBatchesOfRecords(t *testing.T) {
 		ctx.Init(&fasthttp.Request{}, nil, nil)
 		ctx.Request.Header.SetMethod("POST")
 		ctx.Request.SetBodyString(c.body)
-		keeper.hits = 0
+		sink.hits = 0
 		d.HandleRecords(&ctx)
 		isTaken := ctx.Response.StatusCode() == fasthttp.StatusNoContent
-		if isTaken != (c.problem == "") || !strings.Contains(string(ctx.Response.Body()), c.problem) || keeper.hits != c.hits {
-			t.Errorf("%.200s\ngot %d %s and %d hits, want %q and %d", c.body, ctx.Response.StatusCode(), ctx.Response.Body(), keeper.hits, c.problem, c.hits)
+		if isTaken != (c.problem == "") || !strings.Contains(string(ctx.Response.Body()), c.problem) || sink.hits != c.hits {
+			t.Errorf("%.200s\ngot %d %s and %d hits, want %q and %d", c.body, ctx.Response.StatusCode(), ctx.Response.Body(), sink.hits, c.problem, c.hits)
 		}
 	}
 }

@@ -12,28 +12,28 @@ import (
 	"github.com/stint-limiter/stint/transport/lifetime"
 )
 
-type outageKeeper struct {
+type outageSink struct {
 	transport.Checker
 	outages []lifetime.Outage
 }
 
-func (k *outageKeeper) Running(int)             {}
-func (k *outageKeeper) Record(*lifetime.Record) {}
+func (k *outageSink) Running(int)             {}
+func (k *outageSink) Record(*lifetime.Record) {}
 
-func (k *outageKeeper) RecordIncident(in lifetime.Incident) {
+func (k *outageSink) RecordIncident(in lifetime.Incident) {
 	k.outages = append(k.outages, *in.(*lifetime.Outage))
 }
 
 func TestReportsOfOutages(t *testing.T) {
 	const valid = `{"id":"a","requests":9,"timeouts":2,"first_age_ms":8000,"last_age_ms":0,"policy":"p","rule":"r","key":"k"}`
 	post := func(outages string) (*fasthttp.Response, []lifetime.Outage) {
-		keeper := &outageKeeper{Checker: doortest.New()}
+		sink := &outageSink{Checker: doortest.New()}
 		var ctx fasthttp.RequestCtx
 		ctx.Init(&fasthttp.Request{}, nil, nil)
 		ctx.Request.Header.SetMethod("POST")
 		ctx.Request.SetBodyString(`{"outages":[` + outages + `]}`)
-		New(Config{Checker: keeper}).HandleUndecided(&ctx)
-		return &ctx.Response, keeper.outages
+		New(Config{Checker: sink}).HandleUndecided(&ctx)
+		return &ctx.Response, sink.outages
 	}
 	response, got := post(valid)
 	if response.StatusCode() != fasthttp.StatusNoContent || len(got) != 1 {

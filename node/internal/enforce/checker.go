@@ -86,8 +86,8 @@ func New(c Config) *Checker {
 func (s *Checker) Targets() *targets.Sampler { return s.targets }
 
 var (
-	_ lifetime.Node           = (*Checker)(nil)
-	_ lifetime.IncidentKeeper = (*Checker)(nil)
+	_ lifetime.Node         = (*Checker)(nil)
+	_ lifetime.IncidentSink = (*Checker)(nil)
 )
 
 // Check decides a request. Unless it is Unrecorded or a record will follow, each of its checks is

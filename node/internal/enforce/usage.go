@@ -52,7 +52,7 @@ func (s *Checker) Record(r *lifetime.Record) {
 	}
 }
 
-// RecordIncident implements lifetime.IncidentKeeper.
+// RecordIncident implements lifetime.IncidentSink.
 func (s *Checker) RecordIncident(in lifetime.Incident) {
 	switch in := in.(type) {
 	case *lifetime.Outage:

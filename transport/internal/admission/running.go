@@ -30,7 +30,7 @@ type outcome struct {
 	isUnreported bool   // see Follower.EndUnreported
 	isUnfollowed bool   // see Follower.LoseContact
 	mayGoOn      bool   // see Follower.EndUnknown
-	isCounted    bool   // the keeper counts it as running
+	isCounted    bool   // the sink counts it as running
 	isAnnounced  bool   // see lifetime.Record.WasAnnounced
 	id           uint64 // see lifetime.Record.ID
 
@@ -199,7 +199,7 @@ func (c *Call) settle(checks []transport.Check) {
 	}
 }
 
-// record passes the request's record to its keeper.
+// record passes the request's record to its sink.
 func (c *Call) record() {
 	d, o, r := c.life.driver, &c.outcome, &c.round
 	if o.isCounted {

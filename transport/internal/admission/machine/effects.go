@@ -15,7 +15,7 @@ const (
 	Defer
 	// Announce tells the listeners of the verdict.
 	Announce
-	// CountRunning tells the keeper of records that one is due, so that a crash leaves a gap in usage reports.
+	// CountRunning tells the sink of records that one is due, so that a crash leaves a gap in usage reports.
 	CountRunning
 	// LetGo forgets a request without a settlement or a record, because another process has it.
 	LetGo

@@ -2,10 +2,10 @@ package lifetime
 
 import "github.com/stint-limiter/stint/transport"
 
-// A Keeper gets the records of the requests whose [Booking] it has accepted. It is a node, or a client
+// A RecordSink gets the records of the requests whose [Booking] it has accepted. It is a node, or a client
 // that sends them to one.
-type Keeper interface {
-	// Record does not block. A keeper that has yet to send the record sets its Delivery.
+type RecordSink interface {
+	// Record does not block. A sink that has yet to send the record sets its Delivery.
 	Record(*Record)
 	// Running adds to the number of allowed requests that have no record yet, which a crash would
 	// lose. An integration adds 1 when such a request starts, and -1 after its Record.
@@ -17,7 +17,7 @@ type Node interface {
 	transport.Checker
 	transport.Blocker
 	transport.BlockWatcher
-	Keeper
+	RecordSink
 }
 
 // A Delivery is the way of a record to a node in another process. Both channels are also closed when
@@ -31,7 +31,7 @@ type Delivery struct {
 
 // LeavesUnrecorded reports whether a node must keep the checks of r out of its records. If they carry a
 // booking, the node accepts it.
-func LeavesUnrecorded(r *transport.Request, node Keeper) bool {
+func LeavesUnrecorded(r *transport.Request, node RecordSink) bool {
 	if r.Unrecorded {
 		return true
 	}
