@@ -232,7 +232,7 @@ type Request struct {
 //   - lifetime.RecordSink and lifetime.IncidentSink: it gets the record of each request, and outages.
 //   - lifetime.Remote: it sends the checks to another process, so blocks need a query of their own.
 //
-// Stint's nodes and clients also embed a wiring.Field, which connects them to stint verify. A Checker that wraps one
+// Stint's nodes and clients also embed a setupcheck.Field, which connects them to stint verify. A Checker that wraps one
 // of them need only pass the Request on: see [Request.Source].
 type Checker interface {
 	// Check decides every check in r and sets r.Decisions. It returns no later than shortly after

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/policy/inspect"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // This file serves stint verify.
@@ -20,7 +20,7 @@ func (a *api) addMarker(r *http.Request) (any, error) {
 	if err := readJSON(r, &q); err != nil {
 		return nil, err
 	}
-	if q.Order != wiring.Peek && q.Order != wiring.Deny {
+	if q.Order != setupcheck.Peek && q.Order != setupcheck.Deny {
 		return nil, errors.New("order must be peek or deny")
 	}
 	path, _, _ := strings.Cut(q.URI, "?")

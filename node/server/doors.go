@@ -21,7 +21,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/protocol/extproc"
 	"github.com/stint-limiter/stint/transport/private/protocol/ticket"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
@@ -67,7 +67,7 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 	routes[wire.WakesPath] = d.check.HandleWakes
 	routes[wire.RecordsPath] = d.check.HandleRecords
 	routes[wire.UndecidedPath] = d.check.HandleUndecided
-	routes[wiring.SightingsPath] = markers.SightingsHandler(wiring.WitnessOf(d.Checker))
+	routes[setupcheck.SightingsPath] = markers.SightingsHandler(setupcheck.WitnessOf(d.Checker))
 	maps.Copy(routes, d.begin.Routes())
 	if d.guber != nil {
 		maps.Copy(routes, d.guber.Routes())

@@ -68,7 +68,7 @@ func (s *Server) policyFaults(now time.Time) []health.Finding {
 		diagnose.Tables(policies, now),
 		diagnose.Costs(policies, now),
 		diagnose.Attributes(policies, now),
-		diagnose.Wiring(&s.checker.Board.Traffic, policies, now),
+		diagnose.Setup(&s.checker.Board.Traffic, policies, now),
 		command.ShadowFaults(s.manager, policies),
 		diagnose.SentRules(s.sent.Rules, now),
 		s.unmatched.Faults(s.manager, policies, s.programs, now),

@@ -25,7 +25,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // This file wires overrides, usage, events and policies, and exports what they offer.
@@ -56,7 +56,7 @@ func (s *Server) RecordIncident(in lifetime.Incident) { s.checker.RecordIncident
 func (s *Server) Running(delta int) { s.checker.Running(delta) }
 
 // witnessField lets the middleware on an embedded node see the markers of stint verify.
-type witnessField = wiring.Field
+type witnessField = setupcheck.Field
 
 func (s *Server) markers() *markers.Service {
 	return &markers.Service{Name: s.c.Name, Board: s.checker.Board, Query: s.node.Query, LivePeers: s.manager.LivePeers}

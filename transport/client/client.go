@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/sleepers"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/private/caller"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // Retry is the retry policy for a check that spends hits, when a node fails after it may already
@@ -159,7 +159,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("create stint client: %w", err)
 	}
 	c := &Client{cfg: cfg, startedAt: time.Now(), limitCache: transport.NewLimitCache(), firstID: rand.Uint64()}
-	c.witnessField = wiring.FieldWith(witness{c})
+	c.witnessField = setupcheck.FieldWith(witness{c})
 	c.keyPrefix, c.isMemory = keyPrefix(target.keyPrefix), target.isMemory
 	c.prefixField = caller.FieldWithPrefix(target.keyPrefix)
 	c.records.init(c)

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // The Go middleware applies its policy in the application's process, so no node sees the requests of stint verify. The
 // client therefore asks a node about each trace ID that has the form of a marker.
 
-type witnessField = wiring.Field
+type witnessField = setupcheck.Field
 
 type witness struct{ c *Client }
 
@@ -25,14 +25,14 @@ const (
 
 func (w witness) IsWatching() bool { return !w.c.isMemory }
 
-func (w witness) OrderFor(marker string) wiring.Order {
+func (w witness) OrderFor(marker string) setupcheck.Order {
 	release := func() { w.c.markerLookups.Add(-1) }
 	if w.c.markerLookups.Add(1) > maxMarkerLookups {
 		release()
-		return wiring.Ignore
+		return setupcheck.Ignore
 	}
-	order := w.send(wiring.Message{Marker: marker}).Order
-	if order == wiring.Ignore {
+	order := w.send(setupcheck.Message{Marker: marker}).Order
+	if order == setupcheck.Ignore {
 		time.AfterFunc(pauseAfterGuess, release)
 	} else {
 		release()
@@ -40,12 +40,12 @@ func (w witness) OrderFor(marker string) wiring.Order {
 	return order
 }
 
-func (w witness) Report(marker string, s *wiring.Sighting) {
-	w.send(wiring.Message{Marker: marker, Sighting: s})
+func (w witness) Report(marker string, s *setupcheck.Sighting) {
+	w.send(setupcheck.Message{Marker: marker, Sighting: s})
 }
 
 // send returns the reply of the first node that has one.
-func (w witness) send(m wiring.Message) (reply wiring.Reply) {
+func (w witness) send(m setupcheck.Message) (reply setupcheck.Reply) {
 	body, _ := json.Marshal(m) // it cannot fail for these types
 	deadline := time.Now().Add(transport.DefaultTimeout)
 	w.c.awaitAddresses(w.c.now() + int64(transport.DefaultTimeout/2))
@@ -53,7 +53,7 @@ func (w witness) send(m wiring.Message) (reply wiring.Reply) {
 		if n.state.Load() == down {
 			continue
 		}
-		status, text := w.c.postOnce(n, wiring.SightingsPath, func() []byte { return body }, deadline)
+		status, text := w.c.postOnce(n, setupcheck.SightingsPath, func() []byte { return body }, deadline)
 		if status == http.StatusOK && json.Unmarshal(text, &reply) == nil {
 			break
 		}

@@ -22,7 +22,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 const (
@@ -102,7 +102,7 @@ func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckRes
 	if err != nil {
 		return nil, d.refuse(ctx, err)
 	}
-	c.Integration, c.Timeout = wiring.ExtAuthz, decisionTimeout(ctx)
+	c.Integration, c.Timeout = setupcheck.ExtAuthz, decisionTimeout(ctx)
 	if d.gate.Tracer != nil {
 		c.Span = gate.StartSpan(ctx, grpcmeta.EnvoyTraceHeaders(ctx, c.Request.Header))
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 	"github.com/stint-limiter/stint/transport/refusal"
 )
 
@@ -62,7 +62,7 @@ func (d *Door) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*
 	}
 	out, err := c.handle(in, d)
 	if err != nil && c.mark.Exists() {
-		d.gate.Report(c.mark, &wiring.Sighting{Integration: wiring.RateLimitFilter, Refusal: err.Error()})
+		d.gate.Report(c.mark, &setupcheck.Sighting{Integration: setupcheck.RateLimitFilter, Refusal: err.Error()})
 	}
 	if err != nil {
 		err = d.refuse(ctx, err)
@@ -138,7 +138,7 @@ func (c *call) handle(in *rls.RateLimitRequest, d *Door) (*rls.RateLimitResponse
 		c.reportOwnLimits(d.OnOwnLimit)
 	}
 	for i, plan := range c.plans {
-		g.Sample(plan, &c.requests[i], wiring.RateLimitFilter)
+		g.Sample(plan, &c.requests[i], setupcheck.RateLimitFilter)
 	}
 	c.collectChecks()
 	result := c.decide(&d.admitted)

@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // traceKey is the metadata in which the guide's configuration sends the client's trace context. Its value has a prefix, so
@@ -23,13 +23,13 @@ func (c *call) findMark(ctx context.Context) {
 	header := grpcmeta.Header(ctx)
 	c.mark = c.gate.FindMark(cmp.Or(header(traceKey), header("traceparent")), "")
 	if !c.mark.Exists() && header(traceKey) == "" {
-		c.gate.NoteBlind(wiring.RateLimitFilter)
+		c.gate.NoteBlind(setupcheck.RateLimitFilter)
 	}
 }
 
 // decideMarked answers a planned call without spending anything, and reports what it has seen.
 func (c *call) decideMarked(p *policy.Policy) *rls.RateLimitResponse {
-	s := &wiring.Sighting{Integration: wiring.RateLimitFilter, IsRepeat: slices.Min(c.hits) > 1} // the charge after a response
+	s := &setupcheck.Sighting{Integration: setupcheck.RateLimitFilter, IsRepeat: slices.Min(c.hits) > 1} // the charge after a response
 	clear(c.hits)
 	c.collectChecks()
 	s.Allowed = c.gate.DecideMarked(&c.round, c.mark)

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // Path is the path of the endpoint.
@@ -51,9 +51,9 @@ func (d *Door) refuseBad(ctx *fasthttp.RequestCtx, err error) {
 // reportBad tells health of an invalid request, unless stint verify has sent it. That forges headers on purpose.
 func (d *Door) reportBad(ctx *fasthttp.RequestCtx, err error) {
 	if d.gate.IsWatching() {
-		mark := d.gate.FindMark(string(ctx.Request.Header.Peek(wiring.TraceHeader)), string(ctx.RequestURI()))
+		mark := d.gate.FindMark(string(ctx.Request.Header.Peek(setupcheck.TraceHeader)), string(ctx.RequestURI()))
 		if mark.Exists() {
-			d.gate.Report(mark, &wiring.Sighting{Integration: wiring.ForwardAuth, Refusal: err.Error()})
+			d.gate.Report(mark, &setupcheck.Sighting{Integration: setupcheck.ForwardAuth, Refusal: err.Error()})
 			return
 		}
 	}
@@ -84,7 +84,7 @@ func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.
 	}
 	c := admission.NewCall()
 	defer c.Release()
-	c.Integration = wiring.ForwardAuth
+	c.Integration = setupcheck.ForwardAuth
 	c.Timeout, c.RepeatDenial = o.timeout, o.denial
 	if err := read(ctx, &c.Request); err != nil {
 		return err

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // A Decider is the Checker of an integration, with what is known of the node or the client behind it.
@@ -22,7 +22,7 @@ type Decider struct {
 	// self and watcher are the checker, if it has their methods.
 	self    RecordSink
 	watcher transport.BlockWatcher
-	witness wiring.Witness // that of the checker, or nil
+	witness setupcheck.Witness // that of the checker, or nil
 
 	last          atomic.Pointer[RecordSink] // it has accepted the latest booking; may be nil
 	isRemote      atomic.Bool
@@ -45,7 +45,7 @@ func DeciderOf(c transport.Checker) *Decider {
 	d := &Decider{checker: c}
 	d.self, _ = c.(RecordSink)
 	d.watcher, _ = c.(transport.BlockWatcher)
-	d.witness = wiring.WitnessOf(c)
+	d.witness = setupcheck.WitnessOf(c)
 	if client, ok := c.(Remote); ok {
 		d.isRemote.Store(client.Remote())
 	}
@@ -79,11 +79,11 @@ func (d *Decider) Watcher() transport.BlockWatcher {
 }
 
 // Witness returns who knows the markers of stint verify, or nil.
-func (d *Decider) Witness() wiring.Witness {
+func (d *Decider) Witness() setupcheck.Witness {
 	if d.witness != nil {
 		return d.witness
 	}
-	return wiring.WitnessOf(d.lastSink())
+	return setupcheck.WitnessOf(d.lastSink())
 }
 
 func (d *Decider) lastSink() RecordSink {

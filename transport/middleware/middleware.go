@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/caller"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // Config configures the middleware. Only Checker and Policies are required.
@@ -72,9 +72,9 @@ func With(c Config) func(http.Handler) http.Handler {
 			}
 			front := frontend.Of(w)
 			isProxy := front != nil
-			c.Integration = wiring.Middleware
+			c.Integration = setupcheck.Middleware
 			if isProxy {
-				c.Integration, c.Listener = wiring.Proxy, front
+				c.Integration, c.Listener = setupcheck.Proxy, front
 			}
 			l.begin(w, r, body, c)
 			if body.isRead() {

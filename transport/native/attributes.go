@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
@@ -83,7 +83,7 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 	for _, own := range [...]string{"method", "path", "host"} {
 		delete(c.attrs, own)
 	}
-	c.door.gate.NoteBlind(wiring.AttributeChecks)
+	c.door.gate.NoteBlind(setupcheck.AttributeChecks)
 	c.plan(it, p, &r, hits, true)
 	c.countOnce(c.round.Checks[it.first:it.first+it.n], autoID)
 	lacksKey := it.plan.PendingKey() != nil

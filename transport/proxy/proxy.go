@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/httpspan"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/middleware"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // A Proxy is both the handler and the server for an API's clients. Create one with [New].
@@ -62,7 +62,7 @@ type Proxy struct {
 func New(c Config, door middleware.Config) *Proxy {
 	door = door.Filled()
 	door.Edge = true
-	p := &Proxy{log: door.Log, door: door, via: wiring.ViaPrefix + strings.ToLower(rand.Text()[:10]), shares: c.Shares}
+	p := &Proxy{log: door.Log, door: door, via: setupcheck.ViaPrefix + strings.ToLower(rand.Text()[:10]), shares: c.Shares}
 	p.shares.Connections = cmp.Or(c.Shares.Connections, budget.NewShare("api", "connections", int64(c.MaxConnections), door.Log))
 	p.reserve = budget.NewReserve(p.shares.Reserve)
 	door.Requests = p.shares.Requests

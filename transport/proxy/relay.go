@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // A relay passes one request to a backend, and its response to the client. It holds no buffer while the
@@ -102,9 +102,9 @@ func (x *relay) respond(resp *http.Response) error {
 func (x *relay) takeHeaders(resp *http.Response) {
 	h := x.w.Header()
 	removeHopByHop(resp.Header, nil)
-	if receipts := resp.Header[wiring.ReceiptHeader]; receipts != nil {
+	if receipts := resp.Header[setupcheck.ReceiptHeader]; receipts != nil {
 		x.a.call.TakeReceipts(x.proxy.via, receipts)
-		delete(resp.Header, wiring.ReceiptHeader)
+		delete(resp.Header, setupcheck.ReceiptHeader)
 	}
 	addHeaders(h, resp.Header)
 	if len(resp.Trailer) > 0 {

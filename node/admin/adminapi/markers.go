@@ -1,12 +1,12 @@
 package adminapi
 
 import (
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // A MarkerRequest is the body of POST /v1/markers.
 type MarkerRequest struct {
-	Order wiring.Order `json:"order" want:"peek or deny, such as \"peek\""`
+	Order setupcheck.Order `json:"order" want:"peek or deny, such as \"peek\""`
 	// The other fields describe the request that will carry the marker. They are optional.
 	Method  string              `json:"method,omitempty" want:"an HTTP method"`
 	Host    string              `json:"host,omitempty" want:"a host name"`
@@ -18,8 +18,8 @@ type MarkerRequest struct {
 type Marker struct {
 	Marker string `json:"marker"`
 	// Views says what each policy would make of the request. Rules has all rules, as POLICY/RULE.
-	Views []wiring.View `json:"views,omitempty"`
-	Rules []string      `json:"rules,omitempty"`
+	Views []setupcheck.View `json:"views,omitempty"`
+	Rules []string          `json:"rules,omitempty"`
 }
 
 // A MarkerEnd is the body of DELETE /v1/markers.
@@ -29,7 +29,7 @@ type MarkerEnd struct {
 
 // Sightings is the response to a MarkerEnd.
 type Sightings struct {
-	wiring.Seen
+	setupcheck.Seen
 	// Missing has the members that may have met the marker without knowing it.
 	Missing []string `json:"missing,omitempty"`
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/caller"
 	"github.com/stint-limiter/stint/transport/private/limitrole"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // A Checker wraps the node for all integrations. It applies overrides, denies blocked checks
@@ -28,11 +28,11 @@ import (
 type Checker struct {
 	*node.Node
 	*Directory
-	wiring.Field
+	setupcheck.Field
 	// OnOutage gets the outages that clients report. Set it before the first record.
 	OnOutage func(*lifetime.Outage)
 	// Board has the markers of stint verify.
-	Board *wiring.Board
+	Board *setupcheck.Board
 
 	usage   *usage.Recorder
 	targets *targets.Sampler
@@ -64,9 +64,9 @@ type Config struct {
 
 // New returns a Checker.
 func New(c Config) *Checker {
-	board := new(wiring.Board)
+	board := new(setupcheck.Board)
 	return &Checker{
-		Field:     wiring.FieldWith(board),
+		Field:     setupcheck.FieldWith(board),
 		Node:      c.Node,
 		Directory: c.Directory,
 		Board:     board,
@@ -98,7 +98,7 @@ func (s *Checker) Check(r *transport.Request) {
 		s.usage.Prefetch(r.Checks[0].Key) // its cache miss overlaps with that of the table
 	}
 	if s.Board.IsWatching() && isOfNoRequest(r) {
-		s.Board.NoteBlind(wiring.DirectChecks)
+		s.Board.NoteBlind(setupcheck.DirectChecks)
 	}
 	hasPause := s.rememberLimits(r.Checks)
 	s.check(r)

@@ -11,8 +11,8 @@ import (
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/server"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 	"github.com/stint-limiter/stint/transport/private/testing/bubble"
-	"github.com/stint-limiter/stint/transport/private/wiring"
 )
 
 // Each door has a limit of five. Only the requests whose marker is live are free, and none passes a full limit.
@@ -29,24 +29,24 @@ func TestOnlyALiveMarkerChangesADecisionOrABill(t *testing.T) {
 		defer c.stop()
 		time.Sleep(warmUp)
 		run := &markerRun{cluster: c}
-		expired := run.add(wiring.Deny)
+		expired := run.add(setupcheck.Deny)
 		time.Sleep(time.Minute)
 		for _, run.door = range doors {
-			run.want("a guessed marker", wiring.NewMarker(), http.StatusOK) // hit 1
-			run.want("an expired marker", expired, http.StatusOK)           // hit 2
+			run.want("a guessed marker", setupcheck.NewMarker(), http.StatusOK) // hit 1
+			run.want("an expired marker", expired, http.StatusOK)               // hit 2
 
-			denying := run.add(wiring.Deny)
+			denying := run.add(setupcheck.Deny)
 			run.want("a marker that denies", denying, http.StatusTooManyRequests)
 			run.remove(denying, 1)
 			run.want("a replayed marker", denying, http.StatusOK) // hit 3
 
-			free := run.add(wiring.Peek)
+			free := run.add(setupcheck.Peek)
 			for range 4 {
 				run.want("a marker, until it is used up", free, http.StatusOK) // twice free, then hits 4 and 5
 			}
 			run.want("a used-up marker", free, http.StatusTooManyRequests)
 			run.remove(free, 2)
-			run.want("a new marker at the full limit", run.add(wiring.Peek), http.StatusTooManyRequests)
+			run.want("a new marker at the full limit", run.add(setupcheck.Peek), http.StatusTooManyRequests)
 		}
 		time.Sleep(coolDown)
 		query := server.HistoryQuery{From: time.Now().Add(-time.Hour), To: time.Now().Add(time.Hour), Each: true, Unit: server.HistoryDay}
@@ -72,7 +72,7 @@ type markerRun struct {
 	sent int
 }
 
-func (r *markerRun) add(order wiring.Order) string {
+func (r *markerRun) add(order setupcheck.Order) string {
 	var added adminapi.Marker
 	r.askAdmin(r.nodes[0], http.MethodPost, "/v1/markers", adminapi.MarkerRequest{Order: order}, &added)
 	return added.Marker
@@ -96,7 +96,7 @@ func (r *markerRun) want(what, marker string, status int) {
 	defer conn.Close()
 	request, _ := http.NewRequest(http.MethodPost, "http://"+address+"/at"+string(r.door), nil)
 	request.Header.Set("X-User", "ann")
-	request.Header.Set(wiring.TraceHeader, wiring.Traceparent(marker))
+	request.Header.Set(setupcheck.TraceHeader, setupcheck.Traceparent(marker))
 	request.Header.Set(entryHeader, strconv.Itoa(r.sent))
 	r.sent++
 	request.Write(conn)

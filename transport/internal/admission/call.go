@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine/response"
 	"github.com/stint-limiter/stint/transport/internal/work"
 	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // A Call is one API request and its response. Calls are pooled: see NewCall and Release.
@@ -25,7 +25,7 @@ type Call struct {
 
 	Request request.Request
 	// Integration is "" for a message, and in a simulation.
-	Integration wiring.Integration
+	Integration setupcheck.Integration
 	// Timeout is how long the nodes may take to decide. It starts once the request has been read.
 	// NewCall sets it to transport.DefaultTimeout.
 	Timeout time.Duration
@@ -299,7 +299,7 @@ func (c *Call) verdict() lifetime.Ending {
 	if c.onlyPeeks() {
 		c.round.completePeeks(c.life.driver)
 	}
-	if c.RepeatDenial || c.mark.Order == wiring.Deny {
+	if c.RepeatDenial || c.mark.Order == setupcheck.Deny {
 		forceDenial(c.round.Decisions)
 	}
 	if c.RepeatDenial {

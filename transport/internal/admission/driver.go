@@ -94,12 +94,12 @@ func (d *Driver) Begin(c *Call) {
 	c.arrive(d, d.config.Settles)
 	d.awaitVerdict(&c.life)
 	if c.Integration != "" && c.State() != machine.Deferred {
-		d.showToWiring(c)
+		d.showToSetupCheck(c)
 	}
 }
 
-// showToWiring lets stint verify or health see a call that has its response.
-func (d *Driver) showToWiring(c *Call) {
+// showToSetupCheck lets stint verify or health see a call that has its response.
+func (d *Driver) showToSetupCheck(c *Call) {
 	switch {
 	case c.mark.Exists():
 		d.Report(c.mark, c.sighting(d))

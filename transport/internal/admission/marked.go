@@ -6,7 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // A marked request comes from stint verify. It takes the path of any other, but its checks only peek, it never waits
@@ -15,13 +15,13 @@ import (
 // A Mark is a marker that a node knows. The zero Mark is that of an ordinary request.
 type Mark struct {
 	Marker string
-	Order  wiring.Order
+	Order  setupcheck.Order
 	// IsInTrace means that the trace ID has carried it.
 	IsInTrace bool
 }
 
 // Exists reports whether the request is marked.
-func (m *Mark) Exists() bool { return m.Order != wiring.Ignore }
+func (m *Mark) Exists() bool { return m.Order != setupcheck.Ignore }
 
 // IsWatching reports whether a request may be marked.
 func (d *Driver) IsWatching() bool {
@@ -31,8 +31,8 @@ func (d *Driver) IsWatching() bool {
 
 // FindMark returns the mark of a request with this trace context and URI. Call it only if the driver IsWatching.
 func (d *Driver) FindMark(trace, uri string) Mark {
-	inTrace := wiring.MarkerIn(trace)
-	marker := cmp.Or(inTrace, wiring.MarkerIn(uri))
+	inTrace := setupcheck.MarkerIn(trace)
+	marker := cmp.Or(inTrace, setupcheck.MarkerIn(uri))
 	if marker == "" {
 		return Mark{}
 	}
@@ -40,14 +40,14 @@ func (d *Driver) FindMark(trace, uri string) Mark {
 }
 
 // Report reports the sighting of a marked request.
-func (d *Driver) Report(m Mark, s *wiring.Sighting) {
+func (d *Driver) Report(m Mark, s *setupcheck.Sighting) {
 	s.HasTrace = m.IsInTrace
 	d.decider.Witness().Report(m.Marker, s)
 }
 
 // NoteBlind notes a check that cannot carry a marker.
-func (d *Driver) NoteBlind(from wiring.Integration) {
-	if board, ok := d.decider.Witness().(*wiring.Board); ok {
+func (d *Driver) NoteBlind(from setupcheck.Integration) {
+	if board, ok := d.decider.Witness().(*setupcheck.Board); ok {
 		board.NoteBlind(from)
 	}
 }
@@ -55,7 +55,7 @@ func (d *Driver) NoteBlind(from wiring.Integration) {
 // DecideMarked decides a round of peeks for a marked request, and reports whether that is allowed.
 func (d *Driver) DecideMarked(r *Round, m Mark) (allowed bool) {
 	r.try(d)
-	if m.Order == wiring.Deny {
+	if m.Order == setupcheck.Deny {
 		forceDenial(r.Decisions)
 	}
 	return transport.AllAllowed(r.Decisions)
@@ -64,10 +64,10 @@ func (d *Driver) DecideMarked(r *Round, m Mark) (allowed bool) {
 func (c *Call) findMark(d *Driver) {
 	trace := ""
 	if c.Request.Header != nil {
-		trace = strings.Join(c.Request.Header(wiring.TraceHeader), ",")
+		trace = strings.Join(c.Request.Header(setupcheck.TraceHeader), ",")
 	}
 	c.mark = d.FindMark(trace, c.Request.URI)
-	if board, ok := d.decider.Witness().(*wiring.Board); ok && c.mark.Marker == "" {
+	if board, ok := d.decider.Witness().(*setupcheck.Board); ok && c.mark.Marker == "" {
 		path, _, _ := strings.Cut(c.Request.URI, "?")
 		board.NoteUnmarked(c.Integration, path)
 	}
@@ -77,14 +77,14 @@ func (c *Call) findMark(d *Driver) {
 func (c *Call) onlyPeeks() bool { return c.RepeatDenial || c.mark.Exists() }
 
 // sighting describes a call that has its response.
-func (c *Call) sighting(d *Driver) *wiring.Sighting {
+func (c *Call) sighting(d *Driver) *setupcheck.Sighting {
 	r := &c.Request
 	path, query, _ := strings.Cut(r.URI, "?")
-	s := &wiring.Sighting{
+	s := &setupcheck.Sighting{
 		Integration: c.Integration, IsRepeat: c.RepeatDenial, IsEdge: r.Edge,
 		// The request's memory may be reused.
 		Method: strings.Clone(r.Method), Host: strings.Clone(r.Host), Path: strings.Clone(path),
-		HasQuery: wiring.MarkerIn(query) != "", HasBody: r.Stream != nil && r.Stream != request.CutBody,
+		HasQuery: setupcheck.MarkerIn(query) != "", HasBody: r.Stream != nil && r.Stream != request.CutBody,
 		Allowed: c.Allowed, Unavailable: c.Unavailable, Status: c.Status,
 	}
 	for _, h := range c.Headers {

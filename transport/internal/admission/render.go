@@ -6,7 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/engine/response"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // Denials that no policy renders.
@@ -72,7 +72,7 @@ func (c *Call) renderHeaders() {
 		}
 	}
 	if c.receipts != "" {
-		c.merged = append(c.merged, response.Header{Name: wiring.ReceiptHeader, Value: c.receipts})
+		c.merged = append(c.merged, response.Header{Name: setupcheck.ReceiptHeader, Value: c.receipts})
 	}
 	c.Headers = c.merged
 }
@@ -131,7 +131,7 @@ func (c *Call) ApplyFailureMode(mode transport.Mode) {
 	}
 }
 
-// forceDenial turns the decisions into a denial, for RepeatDenial and wiring.Deny. If the limits have capacity
+// forceDenial turns the decisions into a denial, for RepeatDenial and setupcheck.Deny. If the limits have capacity
 // again, the response is still a denial, but tells the client to retry immediately. The decisions
 // stay allowed if no limit decided: no node could decide, or all rules are shadow rules.
 func forceDenial(decisions []transport.Decision) {

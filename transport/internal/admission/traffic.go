@@ -5,21 +5,21 @@ import (
 
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
-// This file lets health see ordinary requests. See wiring.Traffic.
+// This file lets health see ordinary requests. See setupcheck.Traffic.
 
 // traffic returns nil unless a node is in this process.
-func (d *Driver) traffic() *wiring.Traffic {
-	if board, ok := d.decider.Witness().(*wiring.Board); ok {
+func (d *Driver) traffic() *setupcheck.Traffic {
+	if board, ok := d.decider.Witness().(*setupcheck.Board); ok {
 		return &board.Traffic
 	}
 	return nil
 }
 
 // Sample offers a planned request to the sample.
-func (d *Driver) Sample(plan *engine.Plan, r *request.Request, at wiring.Integration) {
+func (d *Driver) Sample(plan *engine.Plan, r *request.Request, at setupcheck.Integration) {
 	if t := d.traffic(); t != nil && t.WantsSample() {
 		plan.Sample(r, at, t, d.now())
 	}
@@ -43,19 +43,19 @@ func (c *Call) requestWithForwardedFor() *request.Request {
 	return &r
 }
 
-// receiptsForProxy returns the value of wiring.ReceiptHeader, or "" unless stint proxy is in front.
+// receiptsForProxy returns the value of setupcheck.ReceiptHeader, or "" unless stint proxy is in front.
 func (c *Call) receiptsForProxy() string {
-	if c.Integration != wiring.Middleware && c.Integration != wiring.Proxy {
+	if c.Integration != setupcheck.Middleware && c.Integration != setupcheck.Proxy {
 		return ""
 	}
-	proxy := wiring.ProxyIn(c.Request.Header("Via"))
+	proxy := setupcheck.ProxyIn(c.Request.Header("Via"))
 	if proxy == "" {
 		return ""
 	}
 	var receipts []string
 	for _, part := range c.parts {
 		if part.from < part.to {
-			receipts = append(receipts, wiring.Receipt(proxy, part.policy.Outline()))
+			receipts = append(receipts, setupcheck.Receipt(proxy, part.policy.Outline()))
 		}
 	}
 	return strings.Join(receipts, " ")
@@ -69,7 +69,7 @@ func (c *Call) TakeReceipts(proxy string, receipts []string) {
 		return
 	}
 	for _, part := range c.parts {
-		if part.from < part.to && strings.Contains(all, wiring.Receipt(proxy, part.policy.Outline())) {
+		if part.from < part.to && strings.Contains(all, setupcheck.Receipt(proxy, part.policy.Outline())) {
 			t.NoteCountedTwice(part.policy.Entrance(c.Integration), d.now())
 		}
 	}

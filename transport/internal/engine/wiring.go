@@ -12,13 +12,13 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/engine/cost"
 	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
-// This file describes a request for package wiring.
+// This file describes a request for package setupcheck.
 
 // Describe returns what the policy makes of a request. checks are those that were made for it.
-func (p *Policy) Describe(r *request.Request, checks []transport.Check, seesResponse bool, now bucket.Instant) wiring.View {
+func (p *Policy) Describe(r *request.Request, checks []transport.Check, seesResponse bool, now bucket.Instant) setupcheck.View {
 	plan := new(Plan) // the request's own has forgotten its attributes
 	if seesResponse {
 		plan.Job = 1
@@ -35,7 +35,7 @@ func (p *Policy) Describe(r *request.Request, checks []transport.Check, seesResp
 	for _, c := range plan.applied {
 		keyParts = append(keyParts, c.by.Parts...)
 	}
-	v := wiring.View{
+	v := setupcheck.View{
 		Policy: p.Name, Exemption: reasons.Exemption, Counts: p.countsOf(checks), Headers: l.DescribeHeaders(keyParts), LacksSize: l.LackedSize,
 		Findings: found,
 	}
@@ -82,9 +82,9 @@ func (plan *Plan) isForURL(rule *Rule) bool {
 	return false
 }
 
-func (plan *Plan) describeRule(rule *Rule) wiring.Rule {
+func (plan *Plan) describeRule(rule *Rule) setupcheck.Rule {
 	l := &plan.lookup
-	described := wiring.Rule{Name: rule.Name, HasPattern: len(rule.Patterns) > 0}
+	described := setupcheck.Rule{Name: rule.Name, HasPattern: len(rule.Patterns) > 0}
 	described.HasHost = slices.ContainsFunc(rule.Patterns, func(p pattern.Pattern) bool { return p.Host != "" })
 	if plan.reasons.Exemption != "" {
 		return described
@@ -124,11 +124,11 @@ func (r *Rule) settingsForResponse() (settings []string) {
 	return settings
 }
 
-func (p *Policy) countsOf(checks []transport.Check) (counts []wiring.Count) {
+func (p *Policy) countsOf(checks []transport.Check) (counts []setupcheck.Count) {
 	for i := range checks {
 		for _, l := range checks[i].Limits {
 			rule := p.byName[l.Rule]
-			c := wiring.Count{Rule: l.Rule, Key: p.KeyForLog(checks[i].Key), IsShadow: l.Shadow, IsOtherwise: rule != nil && rule.Otherwise}
+			c := setupcheck.Count{Rule: l.Rule, Key: p.KeyForLog(checks[i].Key), IsShadow: l.Shadow, IsOtherwise: rule != nil && rule.Otherwise}
 			if !slices.Contains(counts, c) {
 				counts = append(counts, c)
 			}
@@ -153,12 +153,12 @@ func (p *Policy) Outline() string {
 }
 
 // Entrance returns what identifies the policy's requests at an integration.
-func (p *Policy) Entrance(at wiring.Integration) wiring.Entrance {
-	return wiring.Entrance{Integration: at, Policy: p.Name, Version: p.version}
+func (p *Policy) Entrance(at setupcheck.Integration) setupcheck.Entrance {
+	return setupcheck.Entrance{Integration: at, Policy: p.Name, Version: p.version}
 }
 
 // Sample adds the request of a finished plan to a sample of traffic.
-func (plan *Plan) Sample(r *request.Request, at wiring.Integration, to *wiring.Traffic, now time.Time) {
+func (plan *Plan) Sample(r *request.Request, at setupcheck.Integration, to *setupcheck.Traffic, now time.Time) {
 	p := plan.policy
 	isByAddress := func(c contribution) bool { return slices.ContainsFunc(c.by.Parts, p.IsNetwork) }
 	if r.Header != nil && slices.ContainsFunc(plan.applied, isByAddress) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // This file says whether clients count by their own address, and whether they can choose another.
@@ -39,11 +39,11 @@ func (t *trial) checkLaterAddress(r request, o *observation) {
 
 // judgeAddress compares the counted address with both ends of the command's connection. The request had no forwarding
 // headers, so proxies have written all that arrived.
-func judgeAddress(a *wiring.Address, at wiring.Integration, local, remote netip.Addr) (s status, text, fix string) {
+func judgeAddress(a *setupcheck.Address, at setupcheck.Integration, local, remote netip.Addr) (s status, text, fix string) {
 	shared := fmt.Sprintf("all clients count as the proxy at %s", a.Counted)
 	const reportClient = "Make each proxy send X-Forwarded-For, and trust the one in front of it. Behind a TCP balancer, use the PROXY protocol."
 	hidden, isHidden := a.Hidden()
-	isGateway := at == wiring.ForwardAuth && a.Peer.IsValid() && a.Header == ""
+	isGateway := at == setupcheck.ForwardAuth && a.Peer.IsValid() && a.Header == ""
 	if isGateway && !isHidden && len(a.Forwarded) > 0 { // the command runs on the gateway's host
 		hidden, isHidden = a.Forwarded[0], true
 	}
@@ -56,18 +56,18 @@ func judgeAddress(a *wiring.Address, at wiring.Integration, local, remote netip.
 		return failed, fmt.Sprintf("%s, although %s names %s", shared, hidden.Header, hidden.Address), trustFix(a, at, hidden.Header)
 	case isGateway:
 		return failed, shared + ", which does not report their addresses", "Have it send X-Forwarded-For in the check."
-	case a.Counted.IsLoopback(), a.Counted == remote, wiring.IsInternal(a.Counted) && !wiring.IsInternal(remote), !wiring.IsInternal(local):
+	case a.Counted.IsLoopback(), a.Counted == remote, setupcheck.IsInternal(a.Counted) && !setupcheck.IsInternal(remote), !setupcheck.IsInternal(local):
 		return failed, fmt.Sprintf("%s. This request came from %s", shared, local), reportClient
 	}
 	return unknown, fmt.Sprintf("the client counts as %s, but this host has %s", a.Counted, local),
 		"That is right if it is the address of this host's NAT. If it is your balancer or CDN, all clients share it. " + reportClient
 }
 
-func trustFix(a *wiring.Address, at wiring.Integration, header string) string {
+func trustFix(a *setupcheck.Address, at setupcheck.Integration, header string) string {
 	switch {
 	case !a.Peer.IsValid():
 		return "Make the gateway or framework that supplies ip trust that proxy."
-	case at == wiring.ForwardAuth && a.Header != "" && a.Header != header:
+	case at == setupcheck.ForwardAuth && a.Header != "" && a.Header != header:
 		return "Make your gateway trust that proxy, and take the client's address from " + header + "."
 	case !slices.Contains(a.Reads, header):
 		return fmt.Sprintf("In the policy's client_ip, list %s in trusted_proxies, and %s in headers.", a.Counted, header)
@@ -79,7 +79,7 @@ func trustFix(a *wiring.Address, at wiring.Integration, header string) string {
 func (t *trial) forgeAddress() (tried []string) {
 	for _, v := range t.first.views() {
 		if v.Address != nil {
-			for _, name := range slices.Concat(v.Address.Reads, wiring.AddressHeaders) {
+			for _, name := range slices.Concat(v.Address.Reads, setupcheck.AddressHeaders) {
 				tried = appendNew(tried, name)
 			}
 		}
@@ -102,10 +102,10 @@ func (t *trial) forgeAddress() (tried []string) {
 	return tried
 }
 
-func (t *trial) explainForgedAddress(header string, a *wiring.Address, local netip.Addr) {
+func (t *trial) explainForgedAddress(header string, a *setupcheck.Address, local netip.Addr) {
 	text := "a client can choose its own address with " + header
 	own := t.trustedAddress(local)
-	isReported := a.Peer == own || slices.Contains(a.Forwarded, wiring.Forwarded{Header: a.Header, Address: own})
+	isReported := a.Peer == own || slices.Contains(a.Forwarded, setupcheck.Forwarded{Header: a.Header, Address: own})
 	switch {
 	case a.IsTrusted:
 		t.say(failed, text+", because the policy trusts public addresses", "List only your own proxies in client_ip.trusted_proxies.")
@@ -120,7 +120,7 @@ func (t *trial) explainForgedAddress(header string, a *wiring.Address, local net
 // trustedAddress returns the internal address by which the policy knows this host, if it trusts that as a proxy.
 func (t *trial) trustedAddress(local netip.Addr) netip.Addr {
 	for _, v := range t.first.views() {
-		if a := v.Address; a != nil && a.IsTrusted && wiring.IsInternal(a.Counted) {
+		if a := v.Address; a != nil && a.IsTrusted && setupcheck.IsInternal(a.Counted) {
 			if verdict, _, _ := judgeAddress(a, v.at.Integration, local, t.first.remote); verdict != failed {
 				return a.Counted
 			}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // This file says what the application's response shows, and whether the policy fits the request.
@@ -47,7 +47,7 @@ func (t *trial) checkFindings() {
 }
 
 // checkOutcomes says whether the application's status is one that a rule counts.
-func (t *trial) checkOutcomes(rule *wiring.Rule) {
+func (t *trial) checkOutcomes(rule *setupcheck.Rule) {
 	if len(rule.Outcomes) == 0 || !t.first.hasPassed() {
 		return
 	}

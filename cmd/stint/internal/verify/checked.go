@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // This file says whether the request was checked, and by which rules.
@@ -27,7 +27,7 @@ func (t *trial) checkCounts() {
 	case len(twice) > 0:
 		t.say(failed, fmt.Sprintf("counted twice by %s, %s", theRules(twice), where),
 			"Check each request once: remove one integration, or the second use of it in your gateway.")
-	case slices.ContainsFunc(checks, func(s wiring.Sighting) bool { return s.Unavailable }):
+	case slices.ContainsFunc(checks, func(s setupcheck.Sighting) bool { return s.Unavailable }):
 		t.say(failed, "checked "+where+", but the failure mode has decided", "Run stint health. Also check that the gateway's timeout is not too short.")
 	case len(counts) == 0 && exempt >= 0:
 		t.say(noted, "checked "+where+", but not limited: "+t.first.views()[exempt].Exemption, "")
@@ -53,7 +53,7 @@ func (t *trial) noteShadowRules() {
 }
 
 func (t *trial) rulesCountedTwice() (rules []string) {
-	firstAt := map[[2]string]*wiring.Sighting{} // by policy and rule
+	firstAt := map[[2]string]*setupcheck.Sighting{} // by policy and rule
 	for _, v := range t.first.views() {
 		for _, c := range v.Counts {
 			id := [2]string{v.Policy, c.Rule}
@@ -101,23 +101,23 @@ func (t *trial) expectedRules() (names []string, isExempt bool) {
 }
 
 func (t *trial) expectsSpecificRule() bool {
-	return slices.ContainsFunc(t.first.marker.Views, func(v wiring.View) bool {
-		return slices.ContainsFunc(v.Rules, func(r wiring.Rule) bool { return r.HasPattern })
+	return slices.ContainsFunc(t.first.marker.Views, func(v setupcheck.View) bool {
+		return slices.ContainsFunc(v.Rules, func(r setupcheck.Rule) bool { return r.HasPattern })
 	})
 }
 
-const keepMarker = "Make each proxy in front of Stint keep the trace ID in traceparent, or the query parameter " + wiring.QueryParameter + "."
+const keepMarker = "Make each proxy in front of Stint keep the trace ID in traceparent, or the query parameter " + setupcheck.QueryParameter + "."
 
 func (t *trial) explainUnchecked() {
 	o := t.first
 	expected, isExempt := t.expectedRules()
-	isBlind := func(i wiring.Integration) bool { return slices.Contains(o.seen.Blind, i) }
+	isBlind := func(i setupcheck.Integration) bool { return slices.Contains(o.seen.Blind, i) }
 	text := fmt.Sprintf("no node has seen the request, which got status %d", o.status)
 	if len(expected) > 0 {
 		text += ". The policy has " + theRules(expected) + " for it"
 	}
 	switch {
-	case strings.Contains(o.refusal(), wiring.QueryParameter):
+	case strings.Contains(o.refusal(), setupcheck.QueryParameter):
 		t.say(failed, "a node has refused the check, because your gateway passes the client's query to /v1/auth", "End that address with a question mark: /v1/auth?")
 	case o.refusal() != "":
 		t.say(failed, "a node has refused the check: "+o.refusal(), "Correct that in your gateway.")
@@ -127,10 +127,10 @@ func (t *trial) explainUnchecked() {
 		t.say(noted, "no node has seen the request, which the policy exempts", "")
 	case len(o.seen.Unmarked) > 0:
 		t.say(unknown, fmt.Sprintf("a request for this path has arrived at %s, but without the marker, so it has counted as a real one", o.seen.Unmarked[0]), keepMarker)
-	case isBlind(wiring.RateLimitFilter):
+	case isBlind(setupcheck.RateLimitFilter):
 		t.say(unknown, "cannot tell whether it is checked, because Envoy's ratelimit filter does not say which request a call is for",
 			`Add { key: stint-trace, value: "id=%REQ(traceparent):55%" } to its initial_metadata.`)
-	case isBlind(wiring.AttributeChecks), isBlind(wiring.DirectChecks) && (len(expected) == 0 || hasLimitHeaders(o.header)):
+	case isBlind(setupcheck.AttributeChecks), isBlind(setupcheck.DirectChecks) && (len(expected) == 0 || hasLimitHeaders(o.header)):
 		result := skipped
 		if len(expected) > 0 && !hasLimitHeaders(o.header) { // nothing suggests that the checks are for this request
 			result = unknown
@@ -179,7 +179,7 @@ func (t *trial) checkRules() {
 		var missing []string
 		for _, rule := range sent.Rules {
 			hasRule := func(v view) bool {
-				return slices.ContainsFunc(v.Rules, func(r wiring.Rule) bool { return r.Name == rule.Name })
+				return slices.ContainsFunc(v.Rules, func(r setupcheck.Rule) bool { return r.Name == rule.Name })
 			}
 			if rule.HasPattern && sent.Exemption == "" && !slices.ContainsFunc(arrived, hasRule) {
 				missing = append(missing, rule.Name)
@@ -198,7 +198,7 @@ func (t *trial) explainMissingRules(policy string, missing []string, arrived []v
 	text := fmt.Sprintf("policy %s has %s for this URL, but ", policy, theRules(missing))
 	if len(arrived) == 0 {
 		t.say(noted, text+"the integration applies another policy", "If that is not intended, correct the policy's name there.")
-	} else if s := arrived[0].at; s.Integration == wiring.RateLimitFilter {
+	} else if s := arrived[0].at; s.Integration == setupcheck.RateLimitFilter {
 		t.say(failed, text+"Envoy's ratelimit filter sends only descriptors", "Use ext_authz or ext_proc, or write the rule with descriptor.")
 	} else {
 		t.say(failed, text+fmt.Sprintf("Stint sees the request as %s %s%s", s.Method, s.Host, s.Path),
@@ -207,7 +207,7 @@ func (t *trial) explainMissingRules(policy string, missing []string, arrived []v
 }
 
 // checkArrival finds credentials that were lost on the way, and rules that have no key.
-func (t *trial) checkArrival(sent *wiring.View, arrived view) {
+func (t *trial) checkArrival(sent *setupcheck.View, arrived view) {
 	for _, h := range arrived.Headers {
 		asSent := h
 		asSent.IsPresent = true
@@ -216,7 +216,7 @@ func (t *trial) checkArrival(sent *wiring.View, arrived view) {
 				"Make your gateway pass that header on in the check.")
 		}
 	}
-	if at := arrived.at.Integration; len(arrived.Unsupplied) > 0 && at != wiring.Middleware {
+	if at := arrived.at.Integration; len(arrived.Unsupplied) > 0 && at != setupcheck.Middleware {
 		t.say(noted, fmt.Sprintf("the policy takes %s from the application, so it is always absent at %s", strings.Join(arrived.Unsupplied, " and "), at),
 			"Read it from a token, a table or a header that your gateway sets, or use middleware.")
 	}
@@ -233,7 +233,7 @@ func (t *trial) checkArrival(sent *wiring.View, arrived view) {
 // is suspect only if no other rule limits the request, or if the setup should have derived the key from its credentials.
 func (t *trial) resultOfAbsentKey(arrived view) status {
 	isLimited := slices.ContainsFunc(t.first.counts(), func(c count) bool { return !c.IsShadow })
-	isMissing := func(h wiring.Header) bool { return h.IsOfGateway && !h.IsPresent }
+	isMissing := func(h setupcheck.Header) bool { return h.IsOfGateway && !h.IsPresent }
 	lacksSupply := len(arrived.Unsupplied) > 0 || slices.ContainsFunc(arrived.Headers, isMissing)
 	if !isLimited || (lacksSupply && t.request.mayHaveCredentials()) {
 		return unknown

@@ -1,5 +1,5 @@
 // Package verify is the command that sends marked requests through a user's own gateway, and compares them with what
-// the nodes have seen. Package wiring is the nodes' side. trial.go lists the checks, and each has a file.
+// the nodes have seen. Package setupcheck is the nodes' side. trial.go lists the checks, and each has a file.
 package verify
 
 import (

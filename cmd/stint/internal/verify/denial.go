@@ -8,13 +8,13 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // This file says whether the gateway obeys Stint for every request.
 
 func (t *trial) checkDenial() {
-	o := cmp.Or(t.ignoredDenial, t.send(t.request, wiring.Deny))
+	o := cmp.Or(t.ignoredDenial, t.send(t.request, setupcheck.Deny))
 	if o == nil {
 		return
 	}
@@ -32,7 +32,7 @@ func (t *trial) checkDenial() {
 	}
 	missing := slices.DeleteFunc(slices.Clone(denial.Headers), func(name string) bool { return o.header.Values(name) != nil })
 	// Envoy would take a 5xx from /v1/auth for an outage, and all gateways a 2xx for an allowed request.
-	isAdapted := denial.Integration == wiring.ForwardAuth && o.status == http.StatusTooManyRequests && (denial.Status >= 500 || denial.Status < 300)
+	isAdapted := denial.Integration == setupcheck.ForwardAuth && o.status == http.StatusTooManyRequests && (denial.Status >= 500 || denial.Status < 300)
 	hasStatus := o.status == denial.Status || isAdapted
 	switch {
 	case !hasStatus && o.status == t.first.status && t.first.denial() == nil:
@@ -51,7 +51,7 @@ func (t *trial) checkDenial() {
 
 // checkCache repeats the first URL. All other probes differ in their query, and so miss a cache.
 func (t *trial) checkCache() {
-	if !slices.ContainsFunc(t.first.checks(), func(s wiring.Sighting) bool { return s.HasTrace }) {
+	if !slices.ContainsFunc(t.first.checks(), func(s setupcheck.Sighting) bool { return s.HasTrace }) {
 		return
 	}
 	again := t.request
@@ -68,14 +68,14 @@ func (t *trial) checkCache() {
 
 // checkTunnel asks for HTTP/2 over the same connection. A gateway that passes that on sees none of the later requests.
 func (t *trial) checkTunnel() {
-	if !t.request.isSafe() || t.first.isAt(wiring.Middleware) {
+	if !t.request.isSafe() || t.first.isAt(setupcheck.Middleware) {
 		return
 	}
 	const maxStreams100 = "AAMAAABk"
 	upgrade := t.request.withHeader("Upgrade", "h2c").withHeader("Connection", "Upgrade, HTTP2-Settings").withHeader("HTTP2-Settings", maxStreams100)
 	// A gateway that speaks h2c itself switches before it asks Stint, and so also for a request that is denied.
 	isSwitched := func(o *observation) bool { return o != nil && o.status == http.StatusSwitchingProtocols }
-	if isSwitched(t.send(upgrade, wiring.Peek)) && !isSwitched(t.send(upgrade, wiring.Deny)) {
+	if isSwitched(t.send(upgrade, setupcheck.Peek)) && !isSwitched(t.send(upgrade, setupcheck.Deny)) {
 		t.say(failed, "Upgrade: h2c opens a tunnel, in which no request is checked", "Make your gateway forward no upgrade but a WebSocket.")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // This file says whether a client can change its key, its plan or its rules with a header.
@@ -27,10 +27,10 @@ func (t *trial) checkHeaders() {
 		t.forge(h)
 		tried++
 	}
-	if t.first.isAt(wiring.ForwardAuth) {
+	if t.first.isAt(setupcheck.ForwardAuth) {
 		tried += t.forgeTarget()
 	}
-	if t.hasRule(func(r wiring.Rule) bool { return r.HasHost }) {
+	if t.hasRule(func(r setupcheck.Rule) bool { return r.HasHost }) {
 		t.forgeHost()
 		tried++
 	}
@@ -40,31 +40,31 @@ func (t *trial) checkHeaders() {
 	t.sayOtherwise(fmt.Sprintf("no forged header changes the key or the rules (%d tried)", tried))
 }
 
-func (t *trial) headersToForge() (headers []wiring.Header) {
+func (t *trial) headersToForge() (headers []setupcheck.Header) {
 	for _, v := range t.first.views() {
 		for _, h := range v.Headers {
-			headers = appendNew(headers, wiring.Header{Name: h.Name, IsOfGateway: h.IsOfGateway, Prefix: h.Prefix})
+			headers = appendNew(headers, setupcheck.Header{Name: h.Name, IsOfGateway: h.IsOfGateway, Prefix: h.Prefix})
 		}
 	}
 	// Only Envoy or the application knows which headers its values come from.
-	if t.first.isAt(wiring.RateLimitFilter) || t.first.isAt(wiring.Middleware) {
-		headers = appendNew(headers, wiring.Header{Name: "X-User-Id", IsOfGateway: true})
+	if t.first.isAt(setupcheck.RateLimitFilter) || t.first.isAt(setupcheck.Middleware) {
+		headers = appendNew(headers, setupcheck.Header{Name: "X-User-Id", IsOfGateway: true})
 		for _, name := range slices.Sorted(maps.Keys(t.request.header)) {
-			isListed := slices.ContainsFunc(headers, func(h wiring.Header) bool { return h.Name == name })
+			isListed := slices.ContainsFunc(headers, func(h setupcheck.Header) bool { return h.Name == name })
 			if !isListed && name != "Host" && name != "Content-Type" {
-				headers = append(headers, wiring.Header{Name: name})
+				headers = append(headers, setupcheck.Header{Name: name})
 			}
 		}
 	}
 	return headers
 }
 
-func (t *trial) forge(h wiring.Header) {
-	const value = wiring.ForgedValue
+func (t *trial) forge(h setupcheck.Header) {
+	const value = setupcheck.ForgedValue
 	isSupplied := func(v view) bool { return strings.Contains(strings.Join(v.SuppliedKeys, " "), value) }
 	isBelieved := func(v view) bool {
-		return isSupplied(v) || slices.ContainsFunc(v.Headers, func(seen wiring.Header) bool { return seen.Name == h.Name && seen.IsForged }) ||
-			(v.at.Integration == wiring.RateLimitFilter && slices.ContainsFunc(v.Counts, func(c wiring.Count) bool { return strings.Contains(c.Key, value) }))
+		return isSupplied(v) || slices.ContainsFunc(v.Headers, func(seen setupcheck.Header) bool { return seen.Name == h.Name && seen.IsForged }) ||
+			(v.at.Integration == setupcheck.RateLimitFilter && slices.ContainsFunc(v.Counts, func(c setupcheck.Count) bool { return strings.Contains(c.Key, value) }))
 	}
 	selects := slices.ContainsFunc(t.first.views(), func(v view) bool { return slices.Contains(v.SelectingHeaders, h.Name) })
 	exempts := slices.ContainsFunc(t.first.views(), func(v view) bool { return slices.Contains(v.ExemptingHeaders, h.Name) })
@@ -109,16 +109,16 @@ func (t *trial) comesDirectlyFrom(own netip.Addr) bool {
 var loginPath = regexp.MustCompile(`(?i)/((log|sign)[-_]?in|authenticate)/?$`)
 
 // explainInventedCredential fails only for a login. Elsewhere the URL may be one of a few that need no credential.
-func (t *trial) explainInventedCredential(h wiring.Header, o *observation) {
+func (t *trial) explainInventedCredential(h setupcheck.Header, o *observation) {
 	isNew := func(c count) bool {
-		return !slices.Contains(t.first.counts(), c) && (strings.Contains(c.Key, "sha256:") || strings.Contains(c.Key, wiring.ForgedValue))
+		return !slices.Contains(t.first.counts(), c) && (strings.Contains(c.Key, "sha256:") || strings.Contains(c.Key, setupcheck.ForgedValue))
 	}
 	if !slices.ContainsFunc(o.counts(), isNew) {
 		return
 	}
 	freed := o.freedRules(t.first)
 	text := fmt.Sprintf("an invented %s gets a new counter under %s, and the application answers with %d", h.Name, theRules(freed), o.status)
-	keepsOwnRule := t.hasRule(func(r wiring.Rule) bool {
+	keepsOwnRule := t.hasRule(func(r setupcheck.Rule) bool {
 		return r.HasPattern && !slices.Contains(freed, r.Name) && slices.ContainsFunc(o.counts(), func(c count) bool { return c.Rule == r.Name })
 	})
 	isIgnored := t.request.header.Get(h.Name) == "" && o.looksLike(&t.first.response)
@@ -132,7 +132,7 @@ func (t *trial) explainInventedCredential(h wiring.Header, o *observation) {
 	}
 }
 
-func (t *trial) hasRule(test func(wiring.Rule) bool) bool {
+func (t *trial) hasRule(test func(setupcheck.Rule) bool) bool {
 	return slices.ContainsFunc(t.first.views(), func(v view) bool { return slices.ContainsFunc(v.Rules, test) })
 }
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 func TestJudgeAddress(t *testing.T) {
@@ -28,11 +28,11 @@ func TestJudgeAddress(t *testing.T) {
 		{"a silent sidecar", "10.0.9.9", "10.0.0.7", "127.0.0.6", "", failed},
 		{"no address", "10.0.9.9", "10.0.0.7", "0.0.0.0", "", failed},
 	} {
-		a := &wiring.Address{Counted: ip(c.counted), Peer: ip(c.counted)}
+		a := &setupcheck.Address{Counted: ip(c.counted), Peer: ip(c.counted)}
 		if c.forwarded != "" {
-			a.Forwarded = []wiring.Forwarded{{Header: "X-Forwarded-For", Address: ip(c.forwarded)}}
+			a.Forwarded = []setupcheck.Forwarded{{Header: "X-Forwarded-For", Address: ip(c.forwarded)}}
 		}
-		if got, text, _ := judgeAddress(a, wiring.Proxy, ip(c.local), ip(c.remote)); got != c.want {
+		if got, text, _ := judgeAddress(a, setupcheck.Proxy, ip(c.local), ip(c.remote)); got != c.want {
 			t.Errorf("%s: %s (%s), want %s", c.name, got, text, c.want)
 		}
 	}
@@ -127,9 +127,9 @@ func TestJudgeCluster(t *testing.T) {
 
 func TestAStreamWhoseHeadersAreHeldBackIsTriedWithHEAD(t *testing.T) {
 	var out strings.Builder
-	probe := func(r request, _ wiring.Order, _ bool) (*observation, error) {
+	probe := func(r request, _ setupcheck.Order, _ bool) (*observation, error) {
 		o := &observation{response: response{status: http.StatusOK}}
-		o.seen.Sightings = []wiring.Sighting{{Allowed: true}}
+		o.seen.Sightings = []setupcheck.Sighting{{Allowed: true}}
 		if r.method == http.MethodGet {
 			o.response = response{err: context.DeadlineExceeded}
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // This file says whether a rule needs a body or a response that the integration does not show.
@@ -33,13 +33,13 @@ func (t *trial) checkBody() {
 			t.say(unknown, "cannot tell whether the body arrives, which is read by "+theRules(rules), "Send one with -d.")
 			return
 		}
-		o = t.send(t.request.withBody([]byte("{}")), wiring.Deny)
+		o = t.send(t.request.withBody([]byte("{}")), setupcheck.Deny)
 	}
 	switch {
 	case o == nil:
 	case !o.isChecked():
 		t.explainRefusedBody()
-	case slices.ContainsFunc(o.checks(), func(s wiring.Sighting) bool { return s.HasBody }):
+	case slices.ContainsFunc(o.checks(), func(s setupcheck.Sighting) bool { return s.HasBody }):
 		t.sayOtherwise("the body arrives, for " + theRules(rules))
 	default:
 		t.say(failed, fmt.Sprintf("the body does not arrive at %s, but is read by %s", o.checks()[0].Integration, theRules(rules)),
@@ -70,7 +70,7 @@ func (t *trial) checkRequestWithBody() {
 	if !takesBody || len(t.request.body) > 0 {
 		return
 	}
-	switch o := t.send(t.request.withBody([]byte("{}")), wiring.Deny); {
+	switch o := t.send(t.request.withBody([]byte("{}")), setupcheck.Deny); {
 	case o == nil || o.isChecked():
 	case o.looksLike(&t.first.response):
 		t.explainUncheckedBody()
@@ -83,7 +83,7 @@ func (t *trial) isCheckedOnlyWithoutBody() bool {
 	if len(t.request.body) == 0 {
 		return false
 	}
-	o := t.send(t.request.withBody(nil), wiring.Deny)
+	o := t.send(t.request.withBody(nil), setupcheck.Deny)
 	return o != nil && o.isChecked()
 }
 

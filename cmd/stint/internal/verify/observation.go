@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // An observation is what the client and the nodes have seen of one request.
@@ -48,7 +48,7 @@ func (r *response) redirect() string {
 
 // checks returns the sightings in which a policy was applied to the request. An application passes the trace ID on to the
 // services that it calls, but not the query. Those calls are left out.
-func (o *observation) checks() (checks []wiring.Sighting) {
+func (o *observation) checks() (checks []setupcheck.Sighting) {
 	for _, s := range o.seen.Sightings {
 		if !s.IsRepeat && s.Refusal == "" && !o.isFollowUp(&s) {
 			checks = append(checks, s)
@@ -58,8 +58,8 @@ func (o *observation) checks() (checks []wiring.Sighting) {
 }
 
 // isFollowUp reports whether a sighting is of another request, which has inherited the trace ID.
-func (o *observation) isFollowUp(s *wiring.Sighting) bool {
-	withQuery := slices.IndexFunc(o.seen.Sightings, func(s wiring.Sighting) bool { return s.HasQuery })
+func (o *observation) isFollowUp(s *setupcheck.Sighting) bool {
+	withQuery := slices.IndexFunc(o.seen.Sightings, func(s setupcheck.Sighting) bool { return s.HasQuery })
 	return withQuery >= 0 && !s.HasQuery && s.Path != "" && s.Path != o.seen.Sightings[withQuery].Path
 }
 
@@ -69,7 +69,7 @@ func (o *observation) isChecked() bool { return len(o.checks()) > 0 }
 func (o *observation) mayBeMissed() bool { return !o.isChecked() && len(o.seen.Missing) > 0 }
 
 // denial returns the check that has denied the request, or nil.
-func (o *observation) denial() *wiring.Sighting {
+func (o *observation) denial() *setupcheck.Sighting {
 	for _, s := range o.checks() {
 		if !s.Allowed {
 			return &s
@@ -86,14 +86,14 @@ func (o *observation) refusal() (why string) {
 	return why
 }
 
-func (o *observation) isAt(integration wiring.Integration) bool {
-	return slices.ContainsFunc(o.checks(), func(s wiring.Sighting) bool { return s.Integration == integration })
+func (o *observation) isAt(integration setupcheck.Integration) bool {
+	return slices.ContainsFunc(o.checks(), func(s setupcheck.Sighting) bool { return s.Integration == integration })
 }
 
 // A view is what one policy has made of the request in one check.
 type view struct {
-	wiring.View
-	at *wiring.Sighting
+	setupcheck.View
+	at *setupcheck.Sighting
 }
 
 func (o *observation) views() (views []view) {
@@ -106,7 +106,7 @@ func (o *observation) views() (views []view) {
 }
 
 type count struct {
-	wiring.Count
+	setupcheck.Count
 	policy string
 }
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // This file says whether a POST that names another method reaches the application past a rule.
@@ -33,7 +33,7 @@ func (t *trial) checkMethodOverride() {
 			continue
 		}
 		if plain == nil {
-			if plain = t.send(post, wiring.Peek); plain == nil {
+			if plain = t.send(post, setupcheck.Peek); plain == nil {
 				return
 			}
 		}

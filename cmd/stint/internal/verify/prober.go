@@ -18,11 +18,11 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 const (
-	// requestTimeout is shorter than wiring.Lifetime.
+	// requestTimeout is shorter than setupcheck.Lifetime.
 	requestTimeout = 20 * time.Second
 	// A response is compared by what arrives of its body within bodyWait, up to maxBody. It may be an endless stream.
 	bodyWait = 300 * time.Millisecond
@@ -41,7 +41,7 @@ func newProber() *prober {
 }
 
 // probe sends one request. Its marker exists only until the response. isFirst also asks what the policies expect.
-func (p *prober) probe(r request, order wiring.Order, isFirst bool) (*observation, error) {
+func (p *prober) probe(r request, order setupcheck.Order, isFirst bool) (*observation, error) {
 	o := new(observation)
 	q := adminapi.MarkerRequest{Order: order}
 	if isFirst {
@@ -66,14 +66,14 @@ func (p *prober) send(r request, marker string) (got response) {
 		got.local, got.remote = addressOf(c.Conn.LocalAddr()), addressOf(c.Conn.RemoteAddr())
 	}})
 	inQuery := cmp.Or(r.oldMarker, marker)
-	query := strings.TrimPrefix(r.query+"&"+wiring.QueryParameter+"="+inQuery, "&")
+	query := strings.TrimPrefix(r.query+"&"+setupcheck.QueryParameter+"="+inQuery, "&")
 	out, err := http.NewRequestWithContext(ctx, r.method, r.shownURL()+"?"+query, bytes.NewReader(r.body))
 	if err != nil {
 		return response{err: err}
 	}
 	out.Host, out.Header = cmp.Or(r.forgedHost, r.hostHeader()), r.header.Clone()
 	out.Header.Set("User-Agent", cmp.Or(r.header.Get("User-Agent"), "stint-verify"))
-	out.Header.Set(wiring.TraceHeader, wiring.Traceparent(marker))
+	out.Header.Set(setupcheck.TraceHeader, setupcheck.Traceparent(marker))
 
 	client := &http.Transport{DialContext: p.dial, TLSClientConfig: &tls.Config{
 		MinVersion:         tls.VersionTLS12,

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // This file says whether another spelling of the path reaches the application past a rule.
@@ -113,7 +113,7 @@ func (t *trial) absentPaths(spelled string, known map[string]*observation) (resp
 	}
 	for _, parent := range parents {
 		if _, isSent := known[parent]; !isSent {
-			known[parent] = t.send(t.request.withPath(parent+nowhere), wiring.Peek)
+			known[parent] = t.send(t.request.withPath(parent+nowhere), setupcheck.Peek)
 		}
 		if o := known[parent]; o != nil {
 			responses = append(responses, &o.response)
@@ -162,7 +162,7 @@ func (t *trial) explainSpelling(s spelling, o *observation) {
 	switch {
 	case !o.isChecked():
 		t.say(failed, text+"no node sees it", "Add the check to the route that serves that path, or to all routes.")
-	case o.isAt(wiring.RateLimitFilter):
+	case o.isAt(setupcheck.RateLimitFilter):
 		t.say(failed, text+lost, "Make the route in Envoy match that path too.")
 	default:
 		t.say(failed, text+lost, s.fix)

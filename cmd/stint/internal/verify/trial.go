@@ -12,13 +12,13 @@ import (
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // A trial examines one URL. It sends the request as it is, and then compares variations with it.
 type trial struct {
 	request  request
-	probe    func(r request, order wiring.Order, isFirst bool) (*observation, error)
+	probe    func(r request, order setupcheck.Order, isFirst bool) (*observation, error)
 	progress io.Writer
 	// stoppedMethods is shared by all trials. It has those of which a denied request has reached the application.
 	stoppedMethods map[string]bool
@@ -86,12 +86,12 @@ func (t *trial) run() error {
 // sendFirst sends the request as it is, and ends the line of its URL with the status.
 func (t *trial) sendFirst() (err error) {
 	const isFirst = true
-	t.first, err = t.probePatiently(t.request, wiring.Peek, isFirst)
+	t.first, err = t.probePatiently(t.request, setupcheck.Peek, isFirst)
 	// nginx holds back the headers of a stream until its buffer is full, but not those of a HEAD.
 	isHeldBack := err == nil && t.request.method == http.MethodGet && errors.Is(t.first.err, context.DeadlineExceeded) && t.first.hasPassed()
 	if isHeldBack {
 		t.request.method = http.MethodHead
-		t.first, err = t.probePatiently(t.request, wiring.Peek, isFirst)
+		t.first, err = t.probePatiently(t.request, setupcheck.Peek, isFirst)
 	}
 	if err == nil && t.first.err != nil {
 		hint := show.If(errors.As(t.first.err, new(*tls.CertificateVerificationError)), " (name a private CA's file in SSL_CERT_FILE)")
@@ -132,7 +132,7 @@ func (t *trial) sayOtherwise(text string) {
 }
 
 // send returns nil, and says why, if the request shows nothing.
-func (t *trial) send(r request, order wiring.Order) (o *observation) {
+func (t *trial) send(r request, order setupcheck.Order) (o *observation) {
 	if t.stoppedMethods[t.request.method] {
 		return nil
 	}
@@ -167,7 +167,7 @@ const (
 )
 
 // probePatiently repeats a request once if such a limit seems to have refused it.
-func (t *trial) probePatiently(r request, order wiring.Order, isFirst bool) (*observation, error) {
+func (t *trial) probePatiently(r request, order setupcheck.Order, isFirst bool) (*observation, error) {
 	o, err := t.probe(r, order, isFirst)
 	if err != nil || len(o.seen.Sightings) > 0 || !isOverload(o.status) || t.pauses == maxPauses {
 		return o, err
@@ -189,7 +189,7 @@ func isOverload(status int) bool {
 // tryEvasion sends a variation, and returns what the application has answered if it evades a rule. Otherwise it
 // returns nil.
 func (t *trial) tryEvasion(r request, evades func(*observation) bool) *observation {
-	for _, order := range slices.Compact([]wiring.Order{t.harmlessOrder(), wiring.Peek}) {
+	for _, order := range slices.Compact([]setupcheck.Order{t.harmlessOrder(), setupcheck.Peek}) {
 		o := t.send(r, order)
 		if o == nil || !evades(o) {
 			return nil
@@ -202,9 +202,9 @@ func (t *trial) tryEvasion(r request, evades func(*observation) bool) *observati
 }
 
 // harmlessOrder keeps a request from the application if it may change something there, or spend from a limit in code.
-func (t *trial) harmlessOrder() wiring.Order {
-	if t.request.isSafe() && !slices.Contains(t.first.seen.Blind, wiring.DirectChecks) {
-		return wiring.Peek
+func (t *trial) harmlessOrder() setupcheck.Order {
+	if t.request.isSafe() && !slices.Contains(t.first.seen.Blind, setupcheck.DirectChecks) {
+		return setupcheck.Peek
 	}
-	return wiring.Deny
+	return setupcheck.Deny
 }

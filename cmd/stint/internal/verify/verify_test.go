@@ -34,8 +34,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 	"github.com/stint-limiter/stint/transport/private/testing/ports"
-	"github.com/stint-limiter/stint/transport/private/wiring"
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
@@ -429,7 +429,7 @@ func TestHealthNoticesMistakesInPlainTraffic(t *testing.T) {
 	limited := s.overClient(t)(application)
 	forged := http.Header{"Via": {"1.1 stint-forged"}, "X-User-Id": {"ann"}}
 	withReceipt, _ := get(t, serve(t, limited)+"/items", forged)
-	forged[wiring.ReceiptHeader] = withReceipt.Header[wiring.ReceiptHeader]
+	forged[setupcheck.ReceiptHeader] = withReceipt.Header[setupcheck.ReceiptHeader]
 	get(t, "http://"+s.proxy+"/items", forged)
 	want("counted-twice", false)
 	namesake := middleware.New(s.Server, doortest.Policy(t, "name: shop\nrules: { own: { key: [ip], limits: 9/1h } }"))(application)

@@ -8,23 +8,23 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // maxMessage bounds the memory that a sighting takes until its marker ends.
 const maxMessage = 32 << 10
 
-// SightingsHandler returns the handler of wiring.SightingsPath.
-func SightingsHandler(w wiring.Witness) fasthttp.RequestHandler {
+// SightingsHandler returns the handler of setupcheck.SightingsPath.
+func SightingsHandler(w setupcheck.Witness) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
 		refuse := func(status int, detail string) {
 			door.Refuse(ctx, &transport.Problem{Status: status, Detail: detail, Check: -1})
 		}
-		var message wiring.Message
-		var reply wiring.Reply
+		var message setupcheck.Message
+		var reply setupcheck.Reply
 		switch body := ctx.Request.Body(); {
 		case !ctx.IsPost():
-			refuse(fasthttp.StatusMethodNotAllowed, fmt.Sprintf("method %s on %s; send POST", door.Quote(ctx.Method()), wiring.SightingsPath))
+			refuse(fasthttp.StatusMethodNotAllowed, fmt.Sprintf("method %s on %s; send POST", door.Quote(ctx.Method()), setupcheck.SightingsPath))
 			ctx.Response.Header.Set(fasthttp.HeaderAllow, fasthttp.MethodPost)
 			return
 		case len(body) > maxMessage:

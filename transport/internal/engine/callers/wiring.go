@@ -6,17 +6,17 @@ import (
 
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/private/caller"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
-// This file says what the attributes of a request depend on. See package wiring.
+// This file says what the attributes of a request depend on. See package setupcheck.
 
 // maxForwarded bounds the addresses that are reported of one header.
 const maxForwarded = 8
 
 // DescribeAddress says how the client's address of a request is found.
-func (p *Config) DescribeAddress(r *request.Request) *wiring.Address {
-	a := &wiring.Address{Reads: p.ClientIP.Headers}
+func (p *Config) DescribeAddress(r *request.Request) *setupcheck.Address {
+	a := &setupcheck.Address{Reads: p.ClientIP.Headers}
 	if given, ok := r.Given("ip"); ok {
 		a.Counted = caller.ParseAddr(strings.TrimSpace(given))
 	} else {
@@ -28,13 +28,13 @@ func (p *Config) DescribeAddress(r *request.Request) *wiring.Address {
 	if r.Header == nil {
 		return a
 	}
-	names := slices.Concat(p.ClientIP.Headers, wiring.AddressHeaders)
+	names := slices.Concat(p.ClientIP.Headers, setupcheck.AddressHeaders)
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {
 			continue
 		}
 		for _, address := range request.AddressesIn(r, name, maxForwarded) {
-			a.Forwarded = append(a.Forwarded, wiring.Forwarded{Header: name, Address: address})
+			a.Forwarded = append(a.Forwarded, setupcheck.Forwarded{Header: name, Address: address})
 		}
 	}
 	return a
@@ -45,7 +45,7 @@ func (l *Lookup) HasReadAddress() bool { return l.address.IsValid() }
 
 // DescribeHeaders returns the headers in which attributes were looked for so far. keyParts are the attributes by which
 // the request is counted.
-func (l *Lookup) DescribeHeaders(keyParts []int) (headers []wiring.Header) {
+func (l *Lookup) DescribeHeaders(keyParts []int) (headers []setupcheck.Header) {
 	for i := range l.Attributes {
 		a := &l.Attributes[i]
 		isBelieved := !l.IsUntrusted(a) || (slices.Contains(keyParts, i) && !l.KeyIsUntrusted(i))
@@ -59,15 +59,15 @@ func (l *Lookup) DescribeHeaders(keyParts []int) (headers []wiring.Header) {
 }
 
 // appendHeaders leaves out the attributes that a source reads, because those have their own turn.
-func (l *Lookup) appendHeaders(headers []wiring.Header, s *request.Source, isBelieved bool) []wiring.Header {
+func (l *Lookup) appendHeaders(headers []setupcheck.Header, s *request.Source, isBelieved bool) []setupcheck.Header {
 	for i := range s.Of {
 		headers = l.appendHeaders(headers, &s.Of[i], isBelieved)
 	}
 	if s.Header == "" || s.Header == "Host" {
 		return headers
 	}
-	h := wiring.Header{Name: s.Header, IsOfGateway: isSetByGateway(s), IsPresent: l.IsSent(s)}
-	h.IsForged = h.IsPresent && isBelieved && strings.Contains(strings.Join(l.Request.Header(s.Header), ","), wiring.ForgedValue)
+	h := setupcheck.Header{Name: s.Header, IsOfGateway: isSetByGateway(s), IsPresent: l.IsSent(s)}
+	h.IsForged = h.IsPresent && isBelieved && strings.Contains(strings.Join(l.Request.Header(s.Header), ","), setupcheck.ForgedValue)
 	if s.Kind == request.FromCookie {
 		h.Prefix = s.Name + "="
 	} else if scheme := s.WantedScheme(); scheme != "" {

@@ -4,11 +4,11 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // Describe returns what a policy would make of a request that a gateway has passed on unchanged.
-func Describe(p *policy.Policy, r *policy.Request, now bucket.Instant) wiring.View {
+func Describe(p *policy.Policy, r *policy.Request, now bucket.Instant) setupcheck.View {
 	const seesResponse = true
 	return (*engine.Policy)(p).Describe(r, nil, seesResponse, now)
 }
@@ -23,5 +23,5 @@ func LimitingRules(p *policy.Policy) (names []string) {
 	return names
 }
 
-// Version returns that of a wiring.Entrance.
+// Version returns that of a setupcheck.Entrance.
 func Version(p *policy.Policy) uint64 { return (*engine.Policy)(p).Version() }

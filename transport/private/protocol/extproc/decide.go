@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
 // The gRPC metadata that Envoy's configuration may set.
@@ -129,7 +129,7 @@ func (x *exchange) serveQuotaPage(policies []*policy.Policy) bool {
 
 func (x *exchange) newCall(policies []*policy.Policy) *admission.Call {
 	c, ctx := admission.NewCall(), x.stream.Context()
-	c.Request, c.Integration = x.request, wiring.ExtProc
+	c.Request, c.Integration = x.request, setupcheck.ExtProc
 	if gate.LongestWait(policies) > 0 {
 		c.OnWait = x.prepareToWait
 	}

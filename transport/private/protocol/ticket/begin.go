@@ -23,7 +23,7 @@ import (
 	"github.com/stint-limiter/stint/transport/private/caller"
 	"github.com/stint-limiter/stint/transport/private/limitrole"
 	"github.com/stint-limiter/stint/transport/private/policy/inspect"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 	"github.com/stint-limiter/stint/transport/refusal"
 	"github.com/stint-limiter/stint/transport/wire"
 )
@@ -111,7 +111,7 @@ func (d *Door) begin(r *Request, from netip.Addr, timeout time.Duration) Verdict
 	}
 	b := &beginning{call: admission.NewCall(), headers: r.Headers, warnings: d.warnings(r, &request, policies)}
 	b.call.Request, b.call.Timeout = request, timeout
-	b.call.Integration = wiring.Middleware
+	b.call.Integration = setupcheck.Middleware
 	d.setBody(b, r)
 	b.call.BodyBeforeKey = b.call.Unread != nil && slices.ContainsFunc(policies, func(p *policy.Policy) bool {
 		return (*engine.Policy)(p).Identity().Names.MayNeedBodyOf(&b.call.Request) // middleware takes no send_body from a queue

@@ -8,11 +8,11 @@ import (
 	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/private/policy/inspect"
-	"github.com/stint-limiter/stint/transport/private/wiring"
+	"github.com/stint-limiter/stint/transport/private/setupcheck"
 )
 
-// Wiring has a finding for each mistake in a setup that ordinary requests have shown.
-func Wiring(traffic *wiring.Traffic, policies []*policy.Policy, now time.Time) (findings []health.Finding) {
+// Setup has a finding for each mistake in a setup that ordinary requests have shown.
+func Setup(traffic *setupcheck.Traffic, policies []*policy.Policy, now time.Time) (findings []health.Finding) {
 	var versions []uint64
 	for _, p := range policies {
 		versions = append(versions, inspect.Version(p))
@@ -24,9 +24,9 @@ func Wiring(traffic *wiring.Traffic, policies []*policy.Policy, now time.Time) (
 	return findings
 }
 
-func describeMistake(m *wiring.Mistake) (*health.Cause, string) {
+func describeMistake(m *setupcheck.Mistake) (*health.Cause, string) {
 	switch m.Kind {
-	case wiring.SharedAddress:
+	case setupcheck.SharedAddress:
 		text := fmt.Sprintf("At %s, policy %s counts all clients as the gateway at %s, so they share its limits. ", m.Integration, m.Policy, m.Address)
 		if m.IsPartial {
 			text = fmt.Sprintf("At %s, policy %s counts the clients of the gateway at %s as that address, so they share its limits. ",
@@ -36,10 +36,10 @@ func describeMistake(m *wiring.Mistake) (*health.Cause, string) {
 			return health.SharedAddress, text + "The gateway does not report their addresses."
 		}
 		return health.SharedAddress, text + fmt.Sprintf("The policy does not accept the gateway's %s.", m.Header)
-	case wiring.UnreadableAddress:
+	case setupcheck.UnreadableAddress:
 		return health.SharedAddress, fmt.Sprintf("At %s, policy %s counts some clients as the trusted proxy at %s, "+
 			"because that has sent a value in %s that is no IP address.", m.Integration, m.Policy, m.Address, m.Header)
-	case wiring.NoResponse:
+	case setupcheck.NoResponse:
 		return health.NoResponse, fmt.Sprintf("Rule %s/%s has %s, which %s cannot apply, because it sees no response.",
 			m.Policy, m.Rule, strings.Join(m.Settings, " and "), m.Integration)
 	default:
