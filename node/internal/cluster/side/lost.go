@@ -34,21 +34,34 @@ func (m *Machine) sizeBefore(dead string) (size int) {
 	return size
 }
 
-// UpdateDeaths notes the size of the cluster when a member dies, and forgets it when that size is back. It returns
-// the members that were removed meanwhile.
+// UpdateDeaths returns the members that have died and were removed, unless the cluster has its former size again.
 func (m *Machine) UpdateDeaths(now time.Time) (removed []Death) {
+	m.noteDeaths(now)
+	m.forgetDeaths(now)
+	return m.removedAfterDeath()
+}
+
+// noteDeaths notes the size of the cluster when a member dies.
+func (m *Machine) noteDeaths(now time.Time) {
 	for _, member := range m.seen.View.Members {
 		if member.State == members.Dead && !m.hasDied(member.Name) && m.roster.Expects(member.Name) {
 			m.deaths = append(m.deaths, Death{Name: member.Name, StartID: member.StartID, DiedAt: now, Before: m.sizeBefore(member.Name)})
 		}
 	}
+}
+
+// forgetDeaths forgets a death when the member or the size is back, or when its warning has expired.
+func (m *Machine) forgetDeaths(now time.Time) {
 	live := m.seen.View.CountLive()
 	m.deaths = slices.DeleteFunc(m.deaths, func(d Death) bool {
 		return live >= d.Before || m.responds(d.Name) || now.Sub(d.DiedAt) > health.LostMember.ClearsAfter
 	})
+}
+
+func (m *Machine) removedAfterDeath() (removed []Death) {
 	for _, d := range m.deaths {
 		if !m.roster.Expects(d.Name) {
-			d.Now = live
+			d.Now = m.seen.View.CountLive()
 			removed = append(removed, d)
 		}
 	}
