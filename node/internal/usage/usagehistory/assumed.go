@@ -57,11 +57,11 @@ func (h *History) RecallAssumed(now time.Time) {
 	blocks := h.cover(Hour, now.Add(-health.AIUsage.ClearsAfter).Unix(), now.Unix()+1, isEarlierRun)
 	h.mu.Unlock()
 	for _, b := range blocks {
-		totals, _ := h.sum([]block{b}, (&Request{ByRule: true}).selection()) // queries report a block that cannot be read
+		totals, _ := h.sum([]block{b}, (&NodeQuery{ByRule: true}).selection()) // queries report a block that cannot be read
 		if !slices.ContainsFunc(totals.Rules, func(r usage.RuleTotal) bool { return r.Estimated != 0 }) {
 			continue
 		}
-		sums, _ := h.sum([]block{b}, new(Request).selection())
+		sums, _ := h.sum([]block{b}, new(NodeQuery).selection())
 		h.mu.Lock()
 		h.noteAssumed(sums.Entries, time.Unix(b.Start, 0))
 		h.mu.Unlock()

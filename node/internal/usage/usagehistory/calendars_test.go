@@ -70,7 +70,7 @@ func TestTablesAreReadOutsideTheLock(t *testing.T) {
 	}
 	h.Recorder.Add(new(used("ann", 1)))
 	now := monday.Add(usage.SliceTime)
-	h.blocksFor(&Request{Unit: Hour, To: now.Unix()}, func(RunID) bool { return true }, now)
+	h.blocksFor(&NodeQuery{Unit: Hour, To: now.Unix()}, func(RunID) bool { return true }, now)
 	h.Rotate(now)
 	expectEqual(t, "the lookups of a query and a rotation that find the lock free", lookups, 2)
 }

@@ -146,7 +146,7 @@ func (f *fetching) queryNode(ctx context.Context, name string, source Source) er
 
 // querySpan queries one node. If the response does not fit in one message, it halves the span.
 func (f *fetching) querySpan(ctx context.Context, name string, source Source, s Span) error {
-	request := Request{
+	query := NodeQuery{
 		Unit:   s.Unit,
 		From:   s.From.Unix(),
 		To:     s.To.Unix(),
@@ -157,11 +157,12 @@ func (f *fetching) querySpan(ctx context.Context, name string, source Source, s 
 		Rule:   f.Rule,
 		Runs:   f.plan.runsFor(name),
 	}
-	request.Columns = f.Columns
-	request.ByCalendar = f.BillingPeriod != nil
+	query.Columns = f.Columns
+	query.ByCalendar = f.BillingPeriod != nil
 	if f.Key == "" && !f.ByRule {
-		request.Part, request.Parts = f.keys.index, f.keys.count
+		query.Part, query.Parts = f.keys.index, f.keys.count
 	}
+	request := Request{NodeQuery: query}
 	a, err := source(ctx, request)
 	for i := 1; i < attempts && err != nil && ctx.Err() == nil; i++ {
 		a, err = source(ctx, request)
@@ -169,7 +170,7 @@ func (f *fetching) querySpan(ctx context.Context, name string, source Source, s 
 	switch {
 	case err != nil:
 		return err
-	case (a.ManyKeys && request.Parts > 0 && request.Parts < maxParts) || (a.TooLong && f.interval.isBatch):
+	case (a.ManyKeys && query.Parts > 0 && query.Parts < maxParts) || (a.TooLong && f.interval.isBatch):
 		return errTooManyKeys
 	case a.ManyKeys || (a.TooLong && s.isOneUnit()):
 		return fmt.Errorf("the response of %s for a single %s is too large", name, s.Unit)

@@ -67,7 +67,7 @@ func sourceOf(h *History) Source {
 	})
 }
 
-// ownRun returns the value of Request.Runs that selects what a history has counted itself.
+// ownRun returns the value of NodeQuery.Runs that selects what a history has counted itself.
 func ownRun(h *History) []byte {
 	return fmt.Appendf(nil, `[{"node":%q,"start":%d}]`, h.Self.Node, h.Self.Start)
 }
@@ -392,7 +392,7 @@ func TestLargeResponses(t *testing.T) {
 	}
 	// One hour alone is too long for 1,000 bytes: the heaviest keys are there, and the error says
 	// what may be missing.
-	a, err := h.Handle(t.Context(), Request{Unit: Hour, From: monday.Unix(), To: monday.Unix() + 1, Runs: ownRun(h)}, 1000)
+	a, err := h.Handle(t.Context(), Request{NodeQuery: NodeQuery{Unit: Hour, From: monday.Unix(), To: monday.Unix() + 1, Runs: ownRun(h)}}, 1000)
 	if err != nil || len(a.Periods) != 1 {
 		t.Fatalf("response = %+v, %v; want one period", a, err)
 	}

@@ -35,7 +35,7 @@ func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) 
 	var all sync.WaitGroup
 	for name, source := range nodes {
 		all.Go(func() {
-			response, err := source(ctx, Request{CatalogFrom: p.from, CatalogTo: p.to})
+			response, err := source(ctx, Request{CatalogRange: CatalogRange{CatalogFrom: p.from, CatalogTo: p.to}})
 			var c catalog
 			if err == nil {
 				err = json.Unmarshal(response.Catalog, &c)
@@ -156,7 +156,7 @@ func (c *catalog) runOf(id RunID) *run {
 	return nil
 }
 
-// runsFor returns the value of Request.Runs for a node.
+// runsFor returns the value of NodeQuery.Runs for a node.
 func (p *plan) runsFor(name string) []byte {
 	runs := []RunID{}
 	for id, source := range p.sources {

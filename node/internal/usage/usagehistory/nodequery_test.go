@@ -23,9 +23,9 @@ func TestInvalidQueriesAndRequestsAreRefused(t *testing.T) {
 			t.Errorf("%+v fails with %q, want %q", q, r.Failed, want)
 		}
 	}
-	for _, q := range []Request{{Unit: Month}, {From: 1}, {Parts: -1}, {Parts: maxParts + 1}, {Part: -1}, {Part: 4, Parts: 4}} {
+	for _, q := range []NodeQuery{{Unit: Month}, {From: 1}, {Parts: -1}, {Parts: maxParts + 1}, {Part: -1}, {Part: 4, Parts: 4}} {
 		q.Runs = ownRun(h)
-		if _, err := h.Handle(t.Context(), q, responseLimit); err == nil {
+		if _, err := h.Handle(t.Context(), Request{NodeQuery: q}, responseLimit); err == nil {
 			t.Errorf("Handle(%+v) succeeds, want an error", q)
 		}
 	}
@@ -56,7 +56,7 @@ func TestAHangingDiskFailsQueriesInTime(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for range 10 {
-		if _, err := h.Handle(ctx, Request{Runs: ownRun(h)}, responseLimit); err == nil {
+		if _, err := h.Handle(ctx, Request{NodeQuery: NodeQuery{Runs: ownRun(h)}}, responseLimit); err == nil {
 			t.Error("Handle() succeeds while the disk hangs")
 		}
 	}
@@ -82,27 +82,27 @@ func TestAnyMessageSizeGivesTheSameRows(t *testing.T) {
 			t.Errorf("%s in a message: %d rows with %d hits and the gaps %v, want all %d rows", name, len(r.Periods[0].Entries), listed, r.Gaps, keys)
 		}
 	}
-	if _, err := h.Handle(t.Context(), Request{Unit: Day, To: monday.Unix() + 1, Runs: ownRun(h)}, 10); err == nil {
+	if _, err := h.Handle(t.Context(), Request{NodeQuery: NodeQuery{Unit: Day, To: monday.Unix() + 1, Runs: ownRun(h)}}, 10); err == nil {
 		t.Error("Handle() succeeds although not even the rules fit")
 	}
 }
 
 func TestANodeAsksForASplitBeforeItReadsTooMuch(t *testing.T) {
 	for name, x := range map[string]struct {
-		Request
+		NodeQuery
 		days, entries     int
 		tooLong, manyKeys bool
 	}{
-		"a few small days":          {Request{Parts: 1}, 4, maxKeysPerPeriod, false, false},
-		"each of them":              {Request{Parts: 1, Each: true}, 4, maxKeysPerPeriod, true, false},
-		"many small days":           {Request{Parts: 1}, 20, maxKeysPerPeriod, false, true},
-		"a quarter of their keys":   {Request{Parts: 4}, 20, maxKeysPerPeriod, false, false},
-		"a large day":               {Request{Parts: 1}, 1, 2 * maxKeysPerPeriod, false, true},
-		"one rule of it":            {Request{Parts: 1, Rule: "search"}, 1, 2 * maxKeysPerPeriod, false, false},
-		"one policy of it":          {Request{Parts: 1, Policy: "shop"}, 1, 2 * maxKeysPerPeriod, false, false},
-		"huge days, smallest part":  {Request{Parts: maxParts}, 2, maxParts * maxEntriesRead, true, false},
-		"huge days, one key":        {Request{Key: "user=1"}, 2, maxEntriesRead, false, false},
-		"huge days, only the rules": {Request{ByRule: true}, 2, maxEntriesRead, false, false},
+		"a few small days":          {NodeQuery{Parts: 1}, 4, maxKeysPerPeriod, false, false},
+		"each of them":              {NodeQuery{Parts: 1, Each: true}, 4, maxKeysPerPeriod, true, false},
+		"many small days":           {NodeQuery{Parts: 1}, 20, maxKeysPerPeriod, false, true},
+		"a quarter of their keys":   {NodeQuery{Parts: 4}, 20, maxKeysPerPeriod, false, false},
+		"a large day":               {NodeQuery{Parts: 1}, 1, 2 * maxKeysPerPeriod, false, true},
+		"one rule of it":            {NodeQuery{Parts: 1, Rule: "search"}, 1, 2 * maxKeysPerPeriod, false, false},
+		"one policy of it":          {NodeQuery{Parts: 1, Policy: "shop"}, 1, 2 * maxKeysPerPeriod, false, false},
+		"huge days, smallest part":  {NodeQuery{Parts: maxParts}, 2, maxParts * maxEntriesRead, true, false},
+		"huge days, one key":        {NodeQuery{Key: "user=1"}, 2, maxEntriesRead, false, false},
+		"huge days, only the rules": {NodeQuery{ByRule: true}, 2, maxEntriesRead, false, false},
 	} {
 		h := withRequests(0)
 		_, data := replicaBlock(Day)
@@ -116,7 +116,7 @@ func TestANodeAsksForASplitBeforeItReadsTooMuch(t *testing.T) {
 		x.From = monday.Unix()
 		x.To = monday.AddDate(0, 0, x.days).Unix()
 		x.Runs = ownRun(h)
-		a, err := h.Handle(t.Context(), x.Request, responseLimit)
+		a, err := h.Handle(t.Context(), Request{NodeQuery: x.NodeQuery}, responseLimit)
 		mustSucceed(t, err)
 		expectEqual(t, name+": TooLong, ManyKeys and no periods", []bool{a.TooLong, a.ManyKeys, a.Periods == nil}, []bool{x.tooLong, x.manyKeys, x.tooLong || x.manyKeys})
 	}
