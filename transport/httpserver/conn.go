@@ -31,6 +31,8 @@ type conn struct {
 	fresh                       bool      // no byte has arrived yet
 	waiting                     bool      // the connection waits for the first byte of a request
 	responded                   bool      // nothing was read since the last response was written
+	checkReadAt                 time.Time // of the last call of HasGivenUp
+	isDeciding                  bool      // that call has returned false, and nothing was written since
 	handshakeFailed             bool
 	cached                      cachedHead
 	guardVersion                uint64 // Server.guardVersion before the guard saw the current request
@@ -242,8 +244,11 @@ func (c *conn) HasClientLeft() bool { return socket.HasEnded(c.accepted) }
 
 // HasGivenUp reports whether the client has waited for a response to the current request, and has then left.
 func (c *conn) HasGivenUp() bool {
-	isBusy := time.Now().UnixNano()-c.lastUsed.Load() < int64(socket.MinTimeout)
+	isFirst := c.checkReadAt.IsZero() // it may have waited to be accepted
+	c.checkReadAt = time.Now()
+	isBusy := !isFirst && c.checkReadAt.UnixNano()-c.lastUsed.Load() < int64(socket.MinTimeout)
 	if isBusy || !socket.HasGivenUp(c.Conn, false) {
+		c.isDeciding = true
 		return false
 	}
 	socket.Abandoned.Add(1)
@@ -306,6 +311,10 @@ func (c *conn) Write(b []byte) (int, error) {
 		return 0, err
 	}
 	c.responded = true
+	if c.isDeciding {
+		c.isDeciding = false
+		socket.NoteIfTooLate(c.Conn, c.checkReadAt)
+	}
 	return c.Conn.Write(b)
 }
 

@@ -139,8 +139,16 @@ func (c *conn) Read(b []byte) (int, error) {
 
 // hasGivenUp reports whether the client has left after waiting for a response to the request that is arriving.
 func (c *conn) hasGivenUp() bool {
-	isBusy := time.Now().UnixNano()-c.since.Load() < int64(socket.MinTimeout)
+	// The first request may have waited to be accepted.
+	isBusy := c.phase.Load() != fresh && time.Now().UnixNano()-c.since.Load() < int64(socket.MinTimeout)
 	return !isBusy && socket.HasGivenUp(c.Conn, c.head.isEncrypted)
+}
+
+// noteIfTooLate is called when a request has been served.
+func noteIfTooLate(r *http.Request) {
+	if r.Context().Err() != nil {
+		socket.TooLate.Add(1)
+	}
 }
 
 func (c *conn) awaitsRequest() bool {

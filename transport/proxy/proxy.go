@@ -119,6 +119,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, logged *loggedWrit
 		return
 	}
 	defer p.leave(held)
+	defer noteIfTooLate(r)
 	if p.running.Load() > crowdedRequests { // only now, because a request must not wait with uncharged headers
 		requestQueue.Wait()
 	}

@@ -29,6 +29,7 @@ type conn struct {
 
 	readDeadline, writeDeadline time.Time    // as last set
 	partial                     bool         // readDeadline is that of a partly received command
+	readAt                      time.Time    // of the latest input
 	closing                     atomic.Bool  // close after the next reply, or after closeGrace
 	lastUsed                    atomic.Int64 // Unix nanoseconds of the last reply
 }
@@ -112,7 +113,9 @@ func (c *conn) read() bool {
 		return false
 	}
 	n, _ := c.Read(c.in[len(c.in):cap(c.in)])
-	if n > 0 && time.Since(now) >= socket.MinTimeout && socket.HasGivenUp(c.Conn, false) {
+	isFirst := c.readAt.IsZero() // it may have waited to be accepted
+	c.readAt = time.Now()
+	if n > 0 && (isFirst || c.readAt.Sub(now) >= socket.MinTimeout) && socket.HasGivenUp(c.Conn, false) {
 		socket.Abandoned.Add(1)
 		return false
 	}
@@ -127,6 +130,7 @@ func (c *conn) write(b []byte) bool {
 			return false
 		}
 	}
+	socket.NoteIfTooLate(c.Conn, c.readAt)
 	_, err := c.Write(b)
 	return err == nil
 }

@@ -171,3 +171,22 @@ func TestRequestsThatACallerHasGivenUpSpendNothing(t *testing.T) {
 		t.Errorf("stint_abandoned_total is %v, want 8", got)
 	}
 }
+
+// A charge reports work that is done, so it counts although its caller has not waited for the response.
+func TestAChargeThatACallerHasGivenUpCounts(t *testing.T) {
+	s := startStalledSite(t)
+	s.whileStalled(t, func(int) {
+		c, err := net.Dial("tcp", s.node.Checks())
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer c.Close()
+		body := `{"checks":[{"key":"k","limits":["100/1h"],"hits":2,"charge":true}]}`
+		fmt.Fprintf(c, "POST /v1/check HTTP/1.1\r\nHost: stint\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+		time.Sleep(100 * time.Millisecond)
+	})
+	kit.WaitFor(t, "five charges of 2 count", func() bool {
+		return kit.Decide(t, s.node, wire.Check{Key: "k", Limits: []string{"100/1h"}, Hits: new(int64)}).Remaining == 90
+	})
+}

@@ -15,6 +15,16 @@ const MinTimeout = 15 * time.Millisecond
 // Abandoned counts the requests and connections that this process has not served, because their callers had given up.
 var Abandoned atomic.Uint64
 
+// TooLate counts the requests whose callers have given up while this process was serving them.
+var TooLate atomic.Uint64
+
+// NoteIfTooLate is called before the response to a request that was read at readAt.
+func NoteIfTooLate(c net.Conn, readAt time.Time) {
+	if time.Since(readAt) >= MinTimeout && HasGivenUp(c, false) {
+		TooLate.Add(1)
+	}
+}
+
 // HasGivenUp reports whether the caller has waited for a response, and has then closed the connection. It does not block.
 //
 // Some callers close their sending half right after the request, and still read the response. The time between the last

@@ -1,14 +1,14 @@
 // Package acceptqueue decides which new connections a port serves first, and closes listeners without losing callers that
 // have just connected.
 //
-// In a flood, each further connection makes all requests wait longer. Then callers give up and reconnect, and the node
-// spends all its time on callers that have left. So a listener works in turns, which the established connections share:
+// The oldest connection is served first, as long as that serves nearly all callers in time. In a flood it serves none:
+// callers give up and reconnect, and the node spends all its time on those that have left. So while many callers give up,
+// a listener works in turns, which the established connections share:
 //
 //   - After a long turn it admits hardly any connection. The others wait unread, which costs nothing.
 //   - It admits the newest first, because its caller has the most time left. A caller that proves patient is admitted too.
-//   - It closes a connection unread if its caller has given up.
-//
-// With spare CPU a turn takes microseconds, and no connection waits.
+//   - A connection whose caller has given up goes last. It may carry a settlement or a refund, so it is closed unread only
+//     to make room.
 package acceptqueue
 
 import (
@@ -46,6 +46,8 @@ type queueListener struct {
 	mu     sync.Mutex // protects the following fields; Close holds it until the kernel's queue is empty
 	closed bool
 	queue  queue
+	// gaveUpSeen is the part of gaveUpAtPorts that the queue's gauge has counted.
+	gaveUpSeen uint64
 }
 
 // Listen returns a listener that keeps its pace in a flood, and resets no connection when it is closed.
@@ -56,7 +58,8 @@ func Listen(l net.Listener) net.Listener {
 	}
 	var files syscall.Rlimit
 	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) // without a limit, connections wait in the kernel
-	return &queueListener{TCPListener: tcp, maxFD: int(min(files.Cur/filesDivisor, math.MaxInt32)), poller: newPoller()}
+	maxFD := int(min(files.Cur/filesDivisor, math.MaxInt32))
+	return &queueListener{TCPListener: tcp, maxFD: maxFD, poller: newPoller(), gaveUpSeen: gaveUpAtPorts()}
 }
 
 func (l *queueListener) Accept() (net.Conn, error) {
@@ -70,14 +73,8 @@ func (l *queueListener) Accept() (net.Conn, error) {
 			continue
 		}
 		c, err := l.TCPListener.Accept()
-		if err == nil && !socket.HasGivenUp(c, false) {
-			return c, nil
-		}
-		if err == nil {
-			socket.Abandoned.Add(1)
-			_ = c.Close()
-		} else if !l.hasWaiting() { // otherwise Close has just emptied the kernel's queue
-			return nil, err
+		if err == nil || !l.hasWaiting() { // otherwise Close has just emptied the kernel's queue
+			return c, err
 		}
 	}
 }
@@ -86,13 +83,13 @@ func (l *queueListener) Accept() (net.Conn, error) {
 func (l *queueListener) takeWaiting() (c net.Conn, mustYield bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	gaveUp := gaveUpAtPorts()
+	l.queue.flood.gaveUp += int(gaveUp - l.gaveUpSeen)
+	l.gaveUpSeen = gaveUp
 	for {
 		fd, source := l.queue.next(time.Now())
 		if source != fromQueue {
 			return nil, source == fromNextTurn
-		}
-		if closeIfAbandoned(fd) {
-			continue
 		}
 		f := os.NewFile(uintptr(fd), "")
 		c, err := net.FileConn(f)
@@ -103,20 +100,22 @@ func (l *queueListener) takeWaiting() (c net.Conn, mustYield bool) {
 	}
 }
 
+// gaveUpAtPorts counts the callers that have given up. It has those of all ports, because they share the CPU.
+func gaveUpAtPorts() uint64 { return socket.Abandoned.Load() + socket.TooLate.Load() }
+
 func (l *queueListener) hasWaiting() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.queue.waiting) > 0
+	return l.queue.len() > 0
 }
 
 // beginTurn is told how long the established connections have taken.
 func (l *queueListener) beginTurn(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.queue.beginTurn(took)
-	l.queue.dropOldest(closeIfAbandoned)
+	l.queue.beginTurn(took, socket.HasGivenUpOn)
 	// To take connections from the kernel in advance costs a little more, so there must be a reason.
-	if took < socket.MinTimeout && len(l.queue.waiting) == 0 {
+	if took < socket.MinTimeout && l.queue.len() == 0 {
 		return
 	}
 	if raw, err := l.SyscallConn(); err == nil {
@@ -133,20 +132,23 @@ func (l *queueListener) takeFromKernel(listening uintptr) {
 			return
 		}
 		l.queue.add(fd, now)
-		if fd >= l.maxFD { // the kernel assigns the lowest free number
+		isFull := fd >= l.maxFD || l.queue.len() > maxWaiting // the kernel assigns the lowest free number
+		if isFull && !l.closeAbandoned() {
 			l.queue.perTurn = maxPerTurn // nobody can prove patient in the kernel's queue
 			return
 		}
 	}
 }
 
-func closeIfAbandoned(fd int) bool {
-	if !socket.HasGivenUpOn(fd) {
-		return false
+// closeAbandoned closes the oldest connection whose caller has given up, if there is one.
+func (l *queueListener) closeAbandoned() bool {
+	fd, ok := l.queue.takeAbandoned()
+	if ok {
+		_ = syscall.Close(fd)
+		socket.Abandoned.Add(1)
+		l.gaveUpSeen++ // the gauge has counted it
 	}
-	socket.Abandoned.Add(1)
-	_ = syscall.Close(fd)
-	return true
+	return ok
 }
 
 // accept takes a connection from the kernel's queue, and does not block. The descriptor is a blocking one, so that

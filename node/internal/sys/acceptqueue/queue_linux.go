@@ -3,7 +3,9 @@ package acceptqueue
 import "time"
 
 const (
-	// The new connections of one turn double up to maxPerTurn. After a long turn they drop to minPerTurn. A request takes
+	// perCalmTurn keeps the first second of a flood from admitting thousands of connections that would all be too late.
+	perCalmTurn = 128
+	// In a flood, the new connections of one turn double up to maxPerTurn. After a long turn they drop to minPerTurn. A request takes
 	// up to five turns if it goes to its holder and to a backend, and callers usually wait for a second.
 	minPerTurn, maxPerTurn = 2, 32
 	longTurn               = 150 * time.Millisecond
@@ -13,10 +15,13 @@ const (
 
 // A queue has the connections that wait, and decides which one is next. It is pure: times are arguments.
 type queue struct {
-	waiting []waiting // the oldest first
+	flood     floodGauge
+	waiting   []waiting // the oldest first
+	abandoned []int     // their callers have given up; the oldest first
 
-	perTurn         int // new connections in this turn
-	newest, patient int // how many of each kind this turn has admitted
+	perTurn int // new connections in this turn, if there is a flood
+	inTurn  int // how many it has admitted, without the patient ones
+	patient int
 }
 
 type waiting struct {
@@ -35,37 +40,79 @@ const (
 
 func (q *queue) add(fd int, now time.Time) { q.waiting = append(q.waiting, waiting{fd, now}) }
 
+func (q *queue) len() int { return len(q.waiting) + len(q.abandoned) }
+
 // beginTurn is told how long the last turn took.
-func (q *queue) beginTurn(took time.Duration) {
-	q.newest, q.patient = 0, 0
+func (q *queue) beginTurn(took time.Duration, hasGivenUp func(fd int) bool) {
+	q.inTurn, q.patient = 0, 0
 	q.perTurn = min(max(2*q.perTurn, minPerTurn), maxPerTurn)
 	if took >= longTurn {
 		q.perTurn = minPerTurn
 	}
-}
-
-// dropOldest removes connections from the old end, as long as drop returns true.
-func (q *queue) dropOldest(drop func(fd int) bool) {
-	for len(q.waiting) > 0 && drop(q.waiting[0].fd) {
-		q.waiting = q.waiting[1:]
+	for len(q.waiting) > 0 && hasGivenUp(q.waiting[0].fd) {
+		q.abandoned = append(q.abandoned, q.takeOldest())
+		q.flood.gaveUp++
 	}
 }
 
 // next admits a connection. The descriptor is valid only with fromQueue.
 func (q *queue) next(now time.Time) (fd int, from source) {
+	q.flood.update(now)
+	if q.flood.isOn {
+		fd, from = q.nextInFlood(now)
+	} else {
+		fd, from = q.nextInOrder()
+	}
+	if from != fromNextTurn {
+		q.flood.admitted++
+	}
+	return fd, from
+}
+
+func (q *queue) nextInOrder() (fd int, from source) {
+	if q.inTurn >= perCalmTurn {
+		return 0, fromNextTurn
+	}
+	q.inTurn++
+	if len(q.waiting) > 0 {
+		return q.takeOldest(), fromQueue
+	}
+	return q.nextIfNoneWaits()
+}
+
+func (q *queue) nextInFlood(now time.Time) (fd int, from source) {
 	last := len(q.waiting) - 1
 	switch {
 	case last >= 0 && q.patient < maxPerTurn && now.Sub(q.waiting[0].since) >= patientAfter:
 		q.patient++
-		fd, q.waiting = q.waiting[0].fd, q.waiting[1:]
-		return fd, fromQueue
-	case q.newest >= q.perTurn:
+		return q.takeOldest(), fromQueue
+	case q.inTurn >= q.perTurn:
 		return 0, fromNextTurn
-	case last < 0:
-		q.newest++
-		return 0, fromKernel
 	}
-	q.newest++
-	fd, q.waiting = q.waiting[last].fd, q.waiting[:last]
-	return fd, fromQueue
+	q.inTurn++
+	if last >= 0 {
+		fd, q.waiting = q.waiting[last].fd, q.waiting[:last]
+		return fd, fromQueue
+	}
+	return q.nextIfNoneWaits()
+}
+
+func (q *queue) nextIfNoneWaits() (fd int, from source) {
+	if fd, ok := q.takeAbandoned(); ok {
+		return fd, fromQueue
+	}
+	return 0, fromKernel
+}
+
+func (q *queue) takeOldest() (fd int) {
+	fd, q.waiting = q.waiting[0].fd, q.waiting[1:]
+	return fd
+}
+
+func (q *queue) takeAbandoned() (fd int, ok bool) {
+	if len(q.abandoned) == 0 {
+		return 0, false
+	}
+	fd, q.abandoned = q.abandoned[0], q.abandoned[1:]
+	return fd, true
 }
