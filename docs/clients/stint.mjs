@@ -439,6 +439,8 @@ class Batch {
     const began = performance.now()
     this.#timeLeft = timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
     dns.refresh()
+    const grace = dns.graceLeft()
+    if (grace > 0) this.#timeLeft -= await dns.awaitChange(dns.version, grace, dns.grace)
     for (let version = -1; version !== dns.version; ) {
       version = dns.version
       await this.#tryNodes()
@@ -625,11 +627,21 @@ const TICKS = 20
 const MAX_NODES = 255 // a position must fit into a byte
 const LOOKUP_PAUSE = 5000
 const URGENT_LOOKUP_PAUSE = 1000 // while a node fails, because its replacement may have another address
+const STALE_AFTER = 2 * LOOKUP_PAUSE // without a lookup, which means that the client was idle
+const GRACE_SHARE = 0.1 // of the timeout
+const MAX_GRACE = 250
 
-/** @typedef {{ nodes: Node[], startedAt: number, isRunning: boolean }} Name its nodes, and its latest lookup */
+/**
+ * @typedef {object} Name
+ * @property {Node[]} nodes
+ * @property {number} startedAt of its latest lookup
+ * @property {boolean} isRunning
+ * @property {boolean} [isSlow] it has had a grace period, and no lookup since has been quick enough for one
+ */
 
 /**
  * A client connects to the addresses that it last resolved. Calls start the lookups, and one that fails changes nothing.
+ * After an idle time, the old addresses may be silent. So that lookup gets a grace period, in which calls wait for it.
  *
  * A name with several addresses stands for a node at each. One with a single address in each family stays one node.
  */
@@ -640,9 +652,14 @@ class DNSNames {
   /** @type {Set<() => void>} they run after each lookup */
   #listeners = new Set()
   #listed
+  #graceEnds = -Infinity
 
-  /** @param {Node[]} listed */
-  constructor(listed) {
+  /**
+   * @param {Node[]} listed
+   * @param {number} timeout
+   */
+  constructor(listed, timeout) {
+    this.grace = Math.min(timeout * GRACE_SHARE, MAX_GRACE)
     this.#listed = listed
     this.nodes = listed
     for (const node of listed) if (node.dnsName) this.names.set(node, { nodes: [node], startedAt: -Infinity, isRunning: false })
@@ -662,6 +679,11 @@ class DNSNames {
    */
   lookUp(unlessSince) {
     for (const [listed, name] of this.names) if (!name.isRunning && name.startedAt < unlessSince) this.#resolve(listed, name)
+  }
+
+  /** Returns the time for which a call may still wait before its first attempt. */
+  graceLeft() {
+    return this.names.size === 0 ? 0 : Math.max(this.#graceEnds - performance.now(), 0)
   }
 
   /**
@@ -698,8 +720,13 @@ class DNSNames {
    * @param {Name} name
    */
   async #resolve(listed, name) {
+    const now = performance.now()
+    if (name.nodes[0].hasAddress() && !name.isSlow && now > name.startedAt + STALE_AFTER) {
+      this.#graceEnds = now + this.grace
+      name.isSlow = true
+    }
     name.isRunning = true
-    name.startedAt = performance.now()
+    name.startedAt = now
     const families = await addressesOf(listed.dnsName).catch((error) => {
       if (!name.nodes[0].hasAddress()) listed.fail(`${listed.address} failed: ${error?.message}`)
       return []
@@ -708,6 +735,7 @@ class DNSNames {
       this.#replaceNodes()
       this.version++
     }
+    if (performance.now() < now + this.grace) name.isSlow = false
     name.isRunning = false
     for (const listener of this.#listeners) listener()
   }
@@ -1769,7 +1797,7 @@ class Cluster {
     this.keyPrefix = keyPrefix
     /** Replaces the nodes. */
     this.memory = isMemory ? new Memory() : undefined
-    this.dns = new DNSNames(nodes)
+    this.dns = new DNSNames(nodes, timeout)
     this.holders = new Holders(this.dns)
     /** @type {Record<string, string>} */
     this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }

@@ -694,10 +694,10 @@ class _Batch(_Request):
             dns.look_up(unless_since=self._began)
         return self._lacks_address or self._is_refused
 
-    def awaits_lookup(self) -> bool:
-        """A lookup that has taken twice the timeout holds up no further calls."""
+    def time_for_lookup(self) -> float:
+        """Returns the seconds for which it still waits. A lookup that has taken twice the timeout holds up no further calls."""
         is_running = self.cluster.dns.is_running(within=2 * self.cluster.timeout)
-        return is_running and self.time_left >= 0.001 and not self.has_new_addresses()
+        return self.time_left if is_running and self.time_left >= 0.001 and not self.has_new_addresses() else 0
 
     def has_new_addresses(self) -> bool:
         return self.cluster.dns.version != self._dns_version
@@ -868,6 +868,9 @@ _MAX_NODES = 255  # a position must fit into a byte
 _LOOKUP_PAUSE = 5
 _URGENT_LOOKUP_PAUSE = 1  # while a node fails, because its replacement may have another address
 _LOOKUP_LOST_SECONDS = 30  # a lookup that takes longer is replaced
+_STALE_SECONDS = 2 * _LOOKUP_PAUSE  # without a lookup, which means that the client was idle
+_GRACE_SHARE = 0.1  # of the timeout
+_MAX_GRACE_SECONDS = 0.25
 
 
 class _Name:
@@ -878,6 +881,7 @@ class _Name:
         self.nodes = [listed]  # those that stand for it
         self.started = -math.inf
         self.running_in = 0  # the ID of a process, because a fork does not take the thread along
+        self.is_slow = False  # it has had a grace period, and no lookup since has been quick enough for one
 
     def is_running(self, within: float) -> bool:
         return self.running_in == os.getpid() and time.monotonic() < self.started + within
@@ -893,13 +897,16 @@ class _DNSNames:
 
     A name with several addresses stands for a node at each. One with a single address in each family stays one node.
     Calls start the lookups. Those run in threads, also for the asyncio client, whose event loop may end first.
+    After an idle time, the old addresses may be silent. So that lookup gets a grace period, in which calls wait for it.
     """
 
-    def __init__(self, nodes: list[_Node]) -> None:
+    def __init__(self, nodes: list[_Node], timeout: float) -> None:
         self.names = {node: _Name(node) for node in nodes if not node.ips}
         # The nodes by position, from 1. Threads read it, so it is replaced and never changed.
         self.positions: dict[int, _Node] = dict(enumerate(nodes[:_MAX_NODES], 1))
         self.version = 0  # rises when an address changes
+        self._grace = min(timeout * _GRACE_SHARE, _MAX_GRACE_SECONDS)
+        self._grace_ends = -math.inf
         self._nodes = nodes  # the client's list, which a lookup changes in place
         self._listed = list(nodes)
         self._listeners: set[Callable[[], object]] = set()
@@ -922,7 +929,10 @@ class _DNSNames:
             with self._lock:
                 if not is_due(name):
                     continue
-                name.started = time.monotonic()
+                now = time.monotonic()
+                if name.nodes[0].ips and not name.is_slow and now > name.started + _STALE_SECONDS:
+                    self._grace_ends, name.is_slow = now + self._grace, True
+                name.started = now
                 name.set_running(True)
             try:
                 threading.Thread(target=self._resolve, args=(name,), name="stint-dns", daemon=True).start()
@@ -932,6 +942,11 @@ class _DNSNames:
     def is_running(self, within: float) -> bool:
         """Reports whether a lookup runs that is at most so many seconds old."""
         return any(name.is_running(within) for name in self.names.values())
+
+    def grace_left(self) -> float:
+        """Returns the seconds for which a call still waits before its first attempt."""
+        seconds = self._grace_ends - time.monotonic()
+        return seconds if seconds > 0 and self.is_running(self._grace) else 0
 
     @contextlib.contextmanager
     def listening(self, on_lookup: Callable[[], object]) -> Iterator[None]:
@@ -953,6 +968,8 @@ class _DNSNames:
             if result and self._update(name, *_spread(result)):
                 self._replace_nodes()
                 self.version += 1
+            if time.monotonic() < name.started + self._grace:
+                name.is_slow = False
             name.set_running(False)
         for listener in self._listeners.copy():
             with contextlib.suppress(RuntimeError):  # its event loop is closed
@@ -2048,11 +2065,11 @@ class _Cluster:
         self.memory = _Memory() if target.is_memory else None  # replaces the nodes
         self.key_prefix = target.key_prefix
         self.headers = {"Content-Type": "application/json", **({"Stint-Token": token} if token else {})}
-        self.dns = _DNSNames(self.nodes)
+        self.timeout = target.timeout if timeout is None else timeout
+        self.dns = _DNSNames(self.nodes, self.timeout)
         if len(self.nodes) > 1 or self.dns.names:
             self.headers["Stint-Holders"] = "true"
         self.holders = _Holders(self.dns)
-        self.timeout = target.timeout if timeout is None else timeout
         self.fail_open = on_error != "deny"  # "local" fails open where it knows no limit
         self.has_on_error = on_error is not None  # it then takes precedence over a policy's failure_mode
         self.is_local = on_error == "local"
@@ -2445,11 +2462,16 @@ class Client:
 
     def _send(self, batch: _Batch) -> None:
         self._follow_names()
+        if self._cluster.dns.grace_left():
+            self._await_lookup(batch, self._cluster.dns.grace_left)
         while True:
             for node, seconds in batch.attempts():
                 on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
                 self._attempt(batch, node, seconds, on_late)
-            if not batch.start_lookup() or not self._await_addresses(batch):
+            if not batch.start_lookup():
+                break
+            self._await_lookup(batch, batch.time_for_lookup)
+            if not batch.has_new_addresses():
                 break
         if self._cluster.holders.take_identification() and len(self._cluster.nodes) > 1:
             for node in self._cluster.nodes:
@@ -2460,15 +2482,14 @@ class Client:
                 with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
                     probe.start()
 
-    def _await_addresses(self, batch: _Batch) -> bool:
+    def _await_lookup(self, batch: _Batch, seconds_left: Callable[[], float]) -> None:
         ended = threading.Event()
         with self._cluster.dns.listening(ended.set):
-            while batch.awaits_lookup():
+            while seconds := seconds_left():
                 began = time.monotonic()
-                ended.wait(batch.time_left)
+                ended.wait(seconds)
                 ended.clear()
-                batch.time_left -= time.monotonic() - began
-        return batch.has_new_addresses()
+                batch.time_left -= min(time.monotonic() - began, seconds)
 
     def _follow_names(self) -> None:
         dns = self._cluster.dns

@@ -4,7 +4,7 @@ import { SuppliedAttributes, nameOfObject, valuesOf } from "./attributes.mjs"
 import { Fallback } from "./fallback.mjs"
 import { headerObject } from "./headers.mjs"
 import { Limits } from "./limits.mjs"
-import { usesLimits, validateOptions, withoutMisspelling } from "./options.mjs"
+import { misspelledLimits, usesLimits, validateOptions } from "./options.mjs"
 import { Ticket } from "./ticket.mjs"
 
 /** @typedef {import("./stint.mjs").Attributes} Attributes */
@@ -57,12 +57,12 @@ export class Admission {
    */
   constructor(client, options, framework) {
     if (typeof client?.check !== "function") throw new TypeError("rateLimit needs a client: use rateLimit(new Client([…]))")
-    options = withoutMisspelling(options)
-    validateOptions(options)
-    const { policy, attributes, fallback, fallbackBy } = options
     this.#client = client
     this.#cluster = Reflect.get(client, Symbol.for("stint.cluster")) // a test's stand-in for the client has none
-    this.#limits = usesLimits(options) ? new Limits(this.#cluster, options, framework) : undefined
+    const misspelled = misspelledLimits(options, (corrected) => new Limits(this.#cluster, corrected, framework))
+    if (!misspelled) validateOptions(options)
+    const { policy, attributes, fallback, fallbackBy } = options
+    this.#limits = usesLimits(options) ? new Limits(this.#cluster, options, framework) : misspelled
     if (!this.#limits) this.#cluster?.memory?.refuse("a policy")
     if (!this.#limits && this.#cluster?.keyPrefix) {
       this.warnOnce("key_prefix does not apply to policies, so applications that use the same policy share its counters: " +

@@ -27,15 +27,22 @@ const APPLIES_POLICIES = "It applies only the nodes' policies."
 /**
  * Takes `limit` for `limits`, unless other options show that it may be a part of the program's whole configuration.
  * @template {object} O
+ * @template L
  * @param {O} options
- * @returns {O}
+ * @param {(options: O) => L} createLimits
+ * @returns {L | undefined}
  */
-export function withoutMisspelling(options) {
+export function misspelledLimits(options, createLimits) {
   const { limit, ...others } = Object(options)
   const isRate = [limit].flat().every((text) => typeof text === "string" && text.includes("/"))
-  if (!isRate || !Object.keys(others).every((name) => name !== "limits" && OF_LIMITS.includes(name))) return options
-  process.emitWarning(`rateLimit takes limit for limits: rename it, ${EXAMPLE}`, "Stint")
-  return { ...others, limits: limit }
+  if (!isRate || !Object.keys(others).every((name) => name !== "limits" && OF_LIMITS.includes(name))) return undefined
+  try {
+    const limits = createLimits({ ...others, limits: limit })
+    process.emitWarning(`rateLimit takes limit for limits: rename it, ${EXAMPLE}`, "Stint")
+    return limits
+  } catch {
+    return undefined // the guess was wrong, and an unknown option must only cause a warning
+  }
 }
 
 /**

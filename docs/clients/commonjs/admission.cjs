@@ -46,12 +46,12 @@ class Admission {
    */
   constructor(client, options, framework) {
     if (typeof client?.check !== "function") throw new TypeError("rateLimit needs a client: use rateLimit(new Client([\u2026]))");
-    options = (0, import_options.withoutMisspelling)(options);
-    (0, import_options.validateOptions)(options);
-    const { policy, attributes, fallback, fallbackBy } = options;
     this.#client = client;
     this.#cluster = Reflect.get(client, /* @__PURE__ */ Symbol.for("stint.cluster"));
-    this.#limits = (0, import_options.usesLimits)(options) ? new import_limits.Limits(this.#cluster, options, framework) : void 0;
+    const misspelled = (0, import_options.misspelledLimits)(options, (corrected) => new import_limits.Limits(this.#cluster, corrected, framework));
+    if (!misspelled) (0, import_options.validateOptions)(options);
+    const { policy, attributes, fallback, fallbackBy } = options;
+    this.#limits = (0, import_options.usesLimits)(options) ? new import_limits.Limits(this.#cluster, options, framework) : misspelled;
     if (!this.#limits) this.#cluster?.memory?.refuse("a policy");
     if (!this.#limits && this.#cluster?.keyPrefix) {
       this.warnOnce("key_prefix does not apply to policies, so applications that use the same policy share its counters: give each a policy with a name of its own");

@@ -64,7 +64,7 @@ class Conditions {
    * @param {string} name
    */
   #values(name) {
-    const { headers = [], query = [], inputs = [], ...attribute } = this.#described[name];
+    const { headers = [], query = [], cookies = [], inputs = [], ...attribute } = this.#described[name];
     const [incoming, supplied] = [this.#incoming, this.#supplied];
     if (attribute.address) return [supplied.get("ip") || this.#callers.address(incoming)];
     let values = [supplied.get(name) ?? ABSENT];
@@ -72,12 +72,18 @@ class Conditions {
       values = headers.flatMap((header) => (0, import_targets.headerLines)(incoming, header)).map((line) => line.trim());
       values.push(...query.flatMap((parameter) => (0, import_targets.queryValues)(incoming, parameter)));
       const hasInput = inputs.some((input) => supplied.get(input)) || attribute.body && incoming.size;
+      if (cookies.some((cookie) => hasCookie(incoming, cookie))) return void 0;
       if (attribute.opaque || hasInput || values.length > 0 && !attribute.verbatim) return void 0;
       if (values.length === 0 || attribute.gateway && !this.#callers.trustsPeer(incoming)) values.push(ABSENT);
     }
     if (attribute.secret && values.some(Boolean)) return void 0;
     return attribute.lower ? values.map((value) => value.trim().toLowerCase()) : values;
   }
+}
+function hasCookie(incoming, name) {
+  const fold = (text) => text.toLowerCase().replace(/[. []/g, "_");
+  const pairs = (0, import_targets.headerLines)(incoming, "cookie").flatMap((line) => line.split(";"));
+  return pairs.some((pair) => fold(pair.trim()).startsWith(`${fold(name)}=`));
 }
 function hasValue({ absent = false, networks = [], values = [] }, value) {
   if (value === ABSENT) return absent;

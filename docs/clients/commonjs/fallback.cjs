@@ -79,7 +79,7 @@ class Fallback {
       this.#closed = closed;
       this.#closedVersion = version;
       for (const name of closed.flatMap((policy) => policy.omitted ?? [])) {
-        this.#warnOpen(`the rule ${name}`, "give it a match, because middleware cannot evaluate its expression");
+        this.#warnOpen(`the rule ${name}`, "name its routes in match, or replace its when with exempt, as only a node can evaluate that condition");
       }
     } else if (!version && hasDenyingRule) {
       this.#warnOpen("a policy", "upgrade the nodes");

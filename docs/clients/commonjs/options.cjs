@@ -19,21 +19,26 @@ var __copyProps = (to, from, except, desc) => {
 var __toCommonJS = (mod) => __copyProps(__defProp({}, "__esModule", { value: true }), mod);
 var stdin_exports = {};
 __export(stdin_exports, {
+  misspelledLimits: () => misspelledLimits,
   usesLimits: () => usesLimits,
-  validateOptions: () => validateOptions,
-  withoutMisspelling: () => withoutMisspelling
+  validateOptions: () => validateOptions
 });
 module.exports = __toCommonJS(stdin_exports);
 const OF_LIMITS = ["limits", "key", "name", "skip"];
 const OF_POLICY = ["policy", "attributes", "fallback", "fallbackBy"];
 const EXAMPLE = 'as in rateLimit(client, { limits: "5/1m" })';
 const APPLIES_POLICIES = "It applies only the nodes' policies.";
-function withoutMisspelling(options) {
+function misspelledLimits(options, createLimits) {
   const { limit, ...others } = Object(options);
   const isRate = [limit].flat().every((text) => typeof text === "string" && text.includes("/"));
-  if (!isRate || !Object.keys(others).every((name) => name !== "limits" && OF_LIMITS.includes(name))) return options;
-  process.emitWarning(`rateLimit takes limit for limits: rename it, ${EXAMPLE}`, "Stint");
-  return { ...others, limits: limit };
+  if (!isRate || !Object.keys(others).every((name) => name !== "limits" && OF_LIMITS.includes(name))) return void 0;
+  try {
+    const limits = createLimits({ ...others, limits: limit });
+    process.emitWarning(`rateLimit takes limit for limits: rename it, ${EXAMPLE}`, "Stint");
+    return limits;
+  } catch {
+    return void 0;
+  }
 }
 function usesLimits(options) {
   if (OF_POLICY.some((name) => options[name])) return false;

@@ -330,6 +330,8 @@ class Batch {
     const began = performance.now();
     this.#timeLeft = timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS;
     dns.refresh();
+    const grace = dns.graceLeft();
+    if (grace > 0) this.#timeLeft -= await dns.awaitChange(dns.version, grace, dns.grace);
     for (let version = -1; version !== dns.version; ) {
       version = dns.version;
       await this.#tryNodes();
@@ -494,6 +496,9 @@ const TICKS = 20;
 const MAX_NODES = 255;
 const LOOKUP_PAUSE = 5e3;
 const URGENT_LOOKUP_PAUSE = 1e3;
+const STALE_AFTER = 2 * LOOKUP_PAUSE;
+const GRACE_SHARE = 0.1;
+const MAX_GRACE = 250;
 class DNSNames {
   version = 0;
   // rises when an address changes
@@ -502,8 +507,13 @@ class DNSNames {
   /** @type {Set<() => void>} they run after each lookup */
   #listeners = /* @__PURE__ */ new Set();
   #listed;
-  /** @param {Node[]} listed */
-  constructor(listed) {
+  #graceEnds = -Infinity;
+  /**
+   * @param {Node[]} listed
+   * @param {number} timeout
+   */
+  constructor(listed, timeout) {
+    this.grace = Math.min(timeout * GRACE_SHARE, MAX_GRACE);
     this.#listed = listed;
     this.nodes = listed;
     for (const node of listed) if (node.dnsName) this.names.set(node, { nodes: [node], startedAt: -Infinity, isRunning: false });
@@ -520,6 +530,10 @@ class DNSNames {
    */
   lookUp(unlessSince) {
     for (const [listed, name] of this.names) if (!name.isRunning && name.startedAt < unlessSince) this.#resolve(listed, name);
+  }
+  /** Returns the time for which a call may still wait before its first attempt. */
+  graceLeft() {
+    return this.names.size === 0 ? 0 : Math.max(this.#graceEnds - performance.now(), 0);
   }
   /**
    * Waits until the version is another, or no lookup runs. Returns the time spent, counted as a connection does.
@@ -554,8 +568,13 @@ class DNSNames {
    * @param {Name} name
    */
   async #resolve(listed, name) {
+    const now = performance.now();
+    if (name.nodes[0].hasAddress() && !name.isSlow && now > name.startedAt + STALE_AFTER) {
+      this.#graceEnds = now + this.grace;
+      name.isSlow = true;
+    }
     name.isRunning = true;
-    name.startedAt = performance.now();
+    name.startedAt = now;
     const families = await addressesOf(listed.dnsName).catch((error) => {
       if (!name.nodes[0].hasAddress()) listed.fail(`${listed.address} failed: ${error?.message}`);
       return [];
@@ -564,6 +583,7 @@ class DNSNames {
       this.#replaceNodes();
       this.version++;
     }
+    if (performance.now() < now + this.grace) name.isSlow = false;
     name.isRunning = false;
     for (const listener of this.#listeners) listener();
   }
@@ -1401,7 +1421,7 @@ class Cluster {
   constructor(nodes, { token, timeout = 1e3, keyPrefix, isMemory }, onError, instances, traceContext) {
     this.keyPrefix = keyPrefix;
     this.memory = isMemory ? new Memory() : void 0;
-    this.dns = new DNSNames(nodes);
+    this.dns = new DNSNames(nodes, timeout);
     this.holders = new Holders(this.dns);
     this.headers = { "Content-Type": "application/json", ...token && { "Stint-Token": token } };
     if (nodes.length > 1 || this.dns.names.size > 0) this.headers["Stint-Holders"] = "true";

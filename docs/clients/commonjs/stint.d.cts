@@ -239,13 +239,17 @@ export type SendOptions = {
     signal?: AbortSignal;
     first?: unknown;
 };
-/**
- * its nodes, and its latest lookup
- */
 export type Name = {
     nodes: Node[];
+    /**
+     * of its latest lookup
+     */
     startedAt: number;
     isRunning: boolean;
+    /**
+     * it has had a grace period, and no lookup since has been quick enough for one
+     */
+    isSlow?: boolean | undefined;
 };
 /**
  * The part of a limit that one process enforces. The clients for Go and Python do the same.

@@ -6,8 +6,8 @@ import { headerLines, queryValues } from "./targets.mjs"
 
 /** @typedef {{ attribute: string, values?: string[][], networks?: string[], absent?: boolean, not?: boolean }} Condition */
 /**
- * @typedef {{ headers?: string[], query?: string[], body?: boolean, inputs?: string[], opaque?: boolean, address?: boolean,
- *   verbatim?: boolean, gateway?: boolean, lower?: boolean, secret?: boolean }} Attribute
+ * @typedef {{ headers?: string[], query?: string[], cookies?: string[], body?: boolean, inputs?: string[], opaque?: boolean,
+ *   address?: boolean, verbatim?: boolean, gateway?: boolean, lower?: boolean, secret?: boolean }} Attribute
  */
 
 const ABSENT = ""
@@ -58,7 +58,7 @@ export class Conditions {
    * @param {string} name
    */
   #values(name) {
-    const { headers = [], query = [], inputs = [], ...attribute } = this.#described[name]
+    const { headers = [], query = [], cookies = [], inputs = [], ...attribute } = this.#described[name]
     const [incoming, supplied] = [this.#incoming, this.#supplied]
     if (attribute.address) return [supplied.get("ip") || this.#callers.address(incoming)]
     let values = [supplied.get(name) ?? ABSENT]
@@ -66,12 +66,24 @@ export class Conditions {
       values = headers.flatMap((header) => headerLines(incoming, header)).map((line) => line.trim())
       values.push(...query.flatMap((parameter) => queryValues(incoming, parameter)))
       const hasInput = inputs.some((input) => supplied.get(input)) || (attribute.body && incoming.size)
+      if (cookies.some((cookie) => hasCookie(incoming, cookie))) return undefined
       if (attribute.opaque || hasInput || (values.length > 0 && !attribute.verbatim)) return undefined
       if (values.length === 0 || (attribute.gateway && !this.#callers.trustsPeer(incoming))) values.push(ABSENT)
     }
     if (attribute.secret && values.some(Boolean)) return undefined
     return attribute.lower ? values.map((value) => value.trim().toLowerCase()) : values
   }
+}
+
+/**
+ * A node ignores the case of the name. Like PHP, it takes a dot, a space or a bracket in it for an underscore.
+ * @param {import("./admission.mjs").Incoming} incoming
+ * @param {string} name
+ */
+function hasCookie(incoming, name) {
+  const fold = (/** @type {string} */ text) => text.toLowerCase().replace(/[. []/g, "_")
+  const pairs = headerLines(incoming, "cookie").flatMap((line) => line.split(";"))
+  return pairs.some((pair) => fold(pair.trim()).startsWith(`${fold(name)}=`))
 }
 
 /**

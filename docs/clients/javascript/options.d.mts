@@ -3,10 +3,12 @@
 /**
  * Takes `limit` for `limits`, unless other options show that it may be a part of the program's whole configuration.
  * @template {object} O
+ * @template L
  * @param {O} options
- * @returns {O}
+ * @param {(options: O) => L} createLimits
+ * @returns {L | undefined}
  */
-export function withoutMisspelling<O extends object>(options: O): O;
+export function misspelledLimits<O extends object, L>(options: O, createLimits: (options: O) => L): L | undefined;
 /**
  * Says whether the middleware applies `limits` instead of the nodes' policies.
  * @param {Record<string, any>} options

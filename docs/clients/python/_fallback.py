@@ -50,7 +50,8 @@ class Fallback:
         if "closed" in described:
             self._closed = described["closed_version"], described["closed"]
             for name in (name for policy in described["closed"] for name in policy.get("omitted", ())):
-                self._warn_open(f"the rule {name}", "give it a match, because middleware cannot evaluate its expression")
+                remedy = "name its routes in match, or replace its when with exempt, as only a node can evaluate that condition"
+                self._warn_open(f"the rule {name}", remedy)
         elif "closed_version" not in described:  # a node of 0.10.0; what a newer one has said may still hold
             if described.get("fails_closed"):
                 self._warn_open("a policy", "upgrade the nodes")

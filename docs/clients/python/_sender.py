@@ -175,11 +175,16 @@ class Sender:
 
     async def _send(self, batch: _Batch) -> None:
         self._follow_names()
+        if self._cluster.dns.grace_left():
+            await self._await_lookup(batch, self._cluster.dns.grace_left)
         while True:
             for node, seconds in batch.attempts():
                 on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
                 await self._attempt(batch, node, seconds, on_late)
-            if not batch.start_lookup() or not await self._await_addresses(batch):
+            if not batch.start_lookup():
+                break
+            await self._await_lookup(batch, batch.time_for_lookup)
+            if not batch.has_new_addresses():
                 break
         if self._cluster.holders.take_identification() and len(self._cluster.nodes) > 1:
             for node in self._cluster.nodes:
@@ -193,19 +198,18 @@ class Sender:
         self._peeks.add(task)
         task.add_done_callback(self._peeks.discard)
 
-    async def _await_addresses(self, batch: _Batch) -> bool:
+    async def _await_lookup(self, batch: _Batch, seconds_left: Callable[[], float]) -> None:
         ended: asyncio.Future[None] = self.loop.create_future()
 
         def note_lookup() -> None:
-            if not ended.done() and not batch.awaits_lookup():
+            if not ended.done() and not seconds_left():
                 ended.set_result(None)
 
         stopwatch = Stopwatch()
         with self._cluster.dns.listening(lambda: self.loop.call_soon_threadsafe(note_lookup)), contextlib.suppress(TimeoutError):
             note_lookup()
-            await stopwatch.limit(ended, batch.time_left)
+            await stopwatch.limit(ended, seconds_left())
         batch.time_left -= stopwatch.seconds
-        return batch.has_new_addresses()
 
     def _follow_names(self) -> None:
         dns = self._cluster.dns

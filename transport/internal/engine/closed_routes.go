@@ -28,8 +28,8 @@ type ClosedRoutes struct {
 	// FirstSegments and ExemptFirstSegments show whether the policy writes an application's root path (rootpath.go).
 	FirstSegments       []string `json:"first_segments,omitempty"`
 	ExemptFirstSegments []string `json:"exempt_first_segments,omitempty"`
-	// Omitted names the rules that fail closed, but select requests by an expression and have no patterns. Middleware
-	// cannot evaluate that, and would have to deny the whole application.
+	// Omitted names the rules that fail closed and cover every path, but have a condition that middleware can never
+	// evaluate. It would have to deny the whole application, including its health check.
 	Omitted []string `json:"omitted,omitempty"`
 }
 
@@ -54,12 +54,11 @@ type ClosedRule struct {
 func (p *Policy) ClosedRoutes(byDefault transport.Mode) *ClosedRoutes {
 	id := &p.identity
 	out := &ClosedRoutes{IgnoreCase: id.IgnoreCase, MethodOverride: id.MethodOverride, Rules: []ClosedRule{}, Attributes: callers.PortableAttributes{}}
-	isExpression := func(c callers.Condition) bool { return id.Attributes[c.Attribute].Computed }
 	enforced := p.rulesPer[PerRequest].enforced
 	for _, r := range enforced {
 		switch {
 		case !p.failsClosed(r, byDefault):
-		case len(r.Patterns) == 0 && slices.ContainsFunc(r.When, isExpression):
+		case pattern.CoverEveryPath(r.Patterns) && slices.ContainsFunc(r.When, id.IsOpaque):
 			out.Omitted = append(out.Omitted, r.Name)
 		default:
 			out.Rules = append(out.Rules, ClosedRule{

@@ -75,6 +75,8 @@ export class Batch {
     const began = performance.now()
     this.#timeLeft = timeout + this.#items.reduce((sum, item) => sum + item.weight, 0) / BYTES_PER_MS
     dns.refresh()
+    const grace = dns.graceLeft()
+    if (grace > 0) this.#timeLeft -= await dns.awaitChange(dns.version, grace, dns.grace)
     for (let version = -1; version !== dns.version; ) {
       version = dns.version
       await this.#tryNodes()

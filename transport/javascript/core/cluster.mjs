@@ -63,7 +63,7 @@ export class Cluster {
     this.keyPrefix = keyPrefix
     /** Replaces the nodes. */
     this.memory = isMemory ? new Memory() : undefined
-    this.dns = new DNSNames(nodes)
+    this.dns = new DNSNames(nodes, timeout)
     this.holders = new Holders(this.dns)
     /** @type {Record<string, string>} */
     this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }

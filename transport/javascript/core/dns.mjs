@@ -8,11 +8,21 @@ import { TICKS, startTimer, stopTimer } from "./timers.mjs"
 const MAX_NODES = 255 // a position must fit into a byte
 const LOOKUP_PAUSE = 5000
 const URGENT_LOOKUP_PAUSE = 1000 // while a node fails, because its replacement may have another address
+const STALE_AFTER = 2 * LOOKUP_PAUSE // without a lookup, which means that the client was idle
+const GRACE_SHARE = 0.1 // of the timeout
+const MAX_GRACE = 250
 
-/** @typedef {{ nodes: Node[], startedAt: number, isRunning: boolean }} Name its nodes, and its latest lookup */
+/**
+ * @typedef {object} Name
+ * @property {Node[]} nodes
+ * @property {number} startedAt of its latest lookup
+ * @property {boolean} isRunning
+ * @property {boolean} [isSlow] it has had a grace period, and no lookup since has been quick enough for one
+ */
 
 /**
  * A client connects to the addresses that it last resolved. Calls start the lookups, and one that fails changes nothing.
+ * After an idle time, the old addresses may be silent. So that lookup gets a grace period, in which calls wait for it.
  *
  * A name with several addresses stands for a node at each. One with a single address in each family stays one node.
  */
@@ -23,9 +33,14 @@ export class DNSNames {
   /** @type {Set<() => void>} they run after each lookup */
   #listeners = new Set()
   #listed
+  #graceEnds = -Infinity
 
-  /** @param {Node[]} listed */
-  constructor(listed) {
+  /**
+   * @param {Node[]} listed
+   * @param {number} timeout
+   */
+  constructor(listed, timeout) {
+    this.grace = Math.min(timeout * GRACE_SHARE, MAX_GRACE)
     this.#listed = listed
     this.nodes = listed
     for (const node of listed) if (node.dnsName) this.names.set(node, { nodes: [node], startedAt: -Infinity, isRunning: false })
@@ -45,6 +60,11 @@ export class DNSNames {
    */
   lookUp(unlessSince) {
     for (const [listed, name] of this.names) if (!name.isRunning && name.startedAt < unlessSince) this.#resolve(listed, name)
+  }
+
+  /** Returns the time for which a call may still wait before its first attempt. */
+  graceLeft() {
+    return this.names.size === 0 ? 0 : Math.max(this.#graceEnds - performance.now(), 0)
   }
 
   /**
@@ -81,8 +101,13 @@ export class DNSNames {
    * @param {Name} name
    */
   async #resolve(listed, name) {
+    const now = performance.now()
+    if (name.nodes[0].hasAddress() && !name.isSlow && now > name.startedAt + STALE_AFTER) {
+      this.#graceEnds = now + this.grace
+      name.isSlow = true
+    }
     name.isRunning = true
-    name.startedAt = performance.now()
+    name.startedAt = now
     const families = await addressesOf(listed.dnsName).catch((error) => {
       if (!name.nodes[0].hasAddress()) listed.fail(`${listed.address} failed: ${error?.message}`)
       return []
@@ -91,6 +116,7 @@ export class DNSNames {
       this.#replaceNodes()
       this.version++
     }
+    if (performance.now() < now + this.grace) name.isSlow = false
     name.isRunning = false
     for (const listener of this.#listeners) listener()
   }

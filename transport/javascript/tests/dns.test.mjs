@@ -35,3 +35,49 @@ test("the error says what the lookup did", async () => {
   assert.match(await errorWith(["unknown.test"]), /no such host/)
   assert.match(await errorWith(["silent.test"], 50), /not resolved in time/)
 })
+
+/**
+ * Returns a client whose name has resolved to the fake node, and whose lookups the test controls from then on.
+ * @param {import("node:test").TestContext} t
+ */
+async function idleClient(t) {
+  const [, port] = (await fakeNode(() => ({ allowed: true, via: "holder" }))).split(":")
+  const client = new Client(`dual.test:${port}`, { timeout: PATIENCE })
+  await client.allow("a", "5/1m")
+  const names = Reflect.get(client, Symbol.for("stint.cluster")).dns
+  /** @type {(() => void)[]} */
+  const lookups = []
+  t.mock.method(dns, "lookup", (/** @type {string} */ _, /** @type {any} */ __, /** @type {any} */ done) => {
+    lookups.push(() => done(null, [{ address: "127.0.0.1", family: 4 }]))
+  })
+  const allowAfterIdling = () => {
+    for (const name of names.names.values()) name.startedAt -= 35_000
+    return client.allow("a", "5/1m")
+  }
+  return { names, lookups, allowAfterIdling }
+}
+
+test("after an idle time, a call waits for the lookup", async (t) => {
+  const { names, lookups, allowAfterIdling } = await idleClient(t)
+  names.grace = PATIENCE
+  const { mock } = t.mock.method(names, "awaitChange")
+  for (const count of [1, 2]) {
+    const call = allowAfterIdling()
+    while (lookups.length === 0) await new Promise(setImmediate)
+    assert.equal(mock.callCount(), count)
+    lookups.pop()?.()
+    assert.equal((await call).error, "")
+  }
+})
+
+test("a slow lookup gets one grace period", async (t) => {
+  const { names, lookups, allowAfterIdling } = await idleClient(t)
+  const { mock } = t.mock.method(names, "awaitChange")
+  for (let n = 0; n < 2; n++) {
+    assert.equal((await allowAfterIdling()).error, "")
+    while (names.graceLeft() > 0) await new Promise(setImmediate)
+    lookups.pop()?.()
+    await new Promise(setImmediate)
+  }
+  assert.equal(mock.callCount(), 1)
+})

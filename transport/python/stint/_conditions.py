@@ -12,6 +12,7 @@ from stint._targets import header_lines, query_values
 
 Condition = Mapping[str, Any]
 _ABSENT = ""
+_UNDERSCORES = str.maketrans(". [", "___")  # like PHP, a node takes these in a cookie's name for an underscore
 
 
 class Conditions:
@@ -49,6 +50,8 @@ class Conditions:
             values = [line.strip(" \t") for header in attribute.get("headers", ()) for line in header_lines(request, header)]
             values += [value for parameter in attribute.get("query", ()) for value in query_values(request, parameter)]
             has_input = any(map(supplied.get, attribute.get("inputs", ()))) or (attribute.get("body") and request.get("size"))
+            if any(_has_cookie(request, cookie) for cookie in attribute.get("cookies", ())):
+                return None
             if attribute.get("opaque") or has_input or (values and not attribute.get("verbatim")):
                 return None
             if not values or (attribute.get("gateway") and not self._callers.trusts_peer(request)):
@@ -56,6 +59,11 @@ class Conditions:
         if attribute.get("secret") and any(values):
             return None
         return {value.strip().lower() if attribute.get("lower") else value for value in values}
+
+
+def _has_cookie(request: Mapping[str, Any], name: str) -> bool:
+    pairs = (pair.strip().lower() for line in header_lines(request, "cookie") for pair in line.split(";"))
+    return any(pair.translate(_UNDERSCORES).startswith(name.lower().translate(_UNDERSCORES) + "=") for pair in pairs)
 
 
 def _has_value(condition: Condition, value: str) -> bool:

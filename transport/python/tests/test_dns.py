@@ -18,6 +18,7 @@ class BlockingTest(unittest.TestCase):
     def connect(self, *hosts: str, timeout: float = PATIENCE) -> None:
         """The name dual.test has two families, of which the node listens on the second. silent.test never resolves."""
         port = FakeNode(self, lambda _: response(ALLOWED)).address.rpartition(":")[2]
+        self.aliases: dict[str, str] = {}
         self.has_ended = threading.Event()
         self.addCleanup(self.has_ended.set)
         patch = mock.patch("socket.getaddrinfo", self.getaddrinfo)
@@ -26,9 +27,12 @@ class BlockingTest(unittest.TestCase):
         self.client = self.new_client([f"{host}:{port}" for host in hosts], timeout)
 
     def getaddrinfo(self, host: str, *args: Any, original: Any = socket.getaddrinfo, **more: Any) -> Any:
+        host = self.aliases.get(host, host)
         if host == "silent.test":
             self.has_ended.wait()
-        if host == "dual.test":
+        if host == "slow.test":
+            self.has_ended.wait(0.05)
+        if host in ("dual.test", "slow.test"):
             return [*original("::1", *args, **more), *original("127.0.0.1", *args, **more)]
         if host.endswith(".test"):
             raise socket.gaierror("no such host")
@@ -48,6 +52,39 @@ class BlockingTest(unittest.TestCase):
     def test_a_name_holds_up_no_other(self) -> None:
         self.connect("silent.test", "unknown.test", "dual.test")
         self.assertEqual(self.allow()["error"], "")
+
+    def idle(self) -> None:
+        for name in self.client._cluster.dns.names.values():
+            name.started -= 35
+
+    def test_after_an_idle_time_a_call_avoids_the_old_address(self) -> None:
+        self.connect("dual.test")
+        dns = self.client._cluster.dns
+        dns._grace = PATIENCE
+        self.allow()
+        self.aliases["dual.test"] = "slow.test"
+        for _ in range(2):
+            (node,) = self.client._cluster.nodes
+            node.ips = ("::1",)  # it would refuse the call
+            for pool in getattr(self.client, "_pools", {}).values():
+                pool.close_idle()
+            self.idle()
+            with mock.patch.object(node, "fail", wraps=node.fail) as fail:
+                self.assertEqual(self.allow()["error"], "")
+            fail.assert_not_called()
+            self.assertEqual(set(node.ips), {"::1", "127.0.0.1"})
+
+    def test_a_silent_lookup_gets_one_grace_period(self) -> None:
+        self.connect("dual.test")
+        self.allow()
+        self.aliases["dual.test"] = "silent.test"
+        dns, ends = self.client._cluster.dns, []
+        for _ in range(2):
+            self.idle()
+            self.assertEqual(self.allow()["error"], "")
+            ends.append(dns._grace_ends)
+        self.assertGreater(ends[0], 0)
+        self.assertEqual(ends[0], ends[1])
 
     def test_the_error_says_what_the_lookup_did(self) -> None:
         self.connect("unknown.test")

@@ -16,6 +16,7 @@ type PortableAttribute struct {
 
 	Headers []string `json:"headers,omitempty"` // in lower case
 	Query   []string `json:"query,omitempty"`
+	Cookies []string `json:"cookies,omitempty"`
 	Body    bool     `json:"body,omitempty"`
 	Inputs  []string `json:"inputs,omitempty"` // supplied attributes, by which a table is searched
 
@@ -67,6 +68,13 @@ func (all PortableAttributes) Conditions(p *Config, conditions []Condition) (con
 	return converted
 }
 
+// IsOpaque reports whether such middleware cannot evaluate a condition even for the barest request.
+func (p *Config) IsOpaque(c Condition) bool {
+	all := PortableAttributes{}
+	name := all.add(p, c.Attribute)
+	return all[name].Opaque
+}
+
 // Keys returns the names in each key, and adds those attributes.
 func (all PortableAttributes) Keys(p *Config, keys []Key) (converted [][]string) {
 	for _, key := range keys {
@@ -95,6 +103,8 @@ func (all PortableAttributes) add(p *Config, attribute int) (name string) {
 func (a *PortableAttribute) addSources(p *Config, sources []request.Source) {
 	for _, s := range sources {
 		switch {
+		case s.Kind == request.FromCookie:
+			a.Cookies = append(a.Cookies, s.Name)
 		case s.Header != "":
 			if name := strings.ToLower(s.Header); !slices.Contains(a.Headers, name) {
 				a.Headers = append(a.Headers, name)

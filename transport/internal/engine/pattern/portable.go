@@ -31,6 +31,11 @@ func Portables(patterns []Pattern) (all []Portable) {
 	return all
 }
 
+// CoverEveryPath reports whether a rule with these patterns matches every path, at least for some method and host.
+func CoverEveryPath(patterns []Pattern) bool {
+	return len(patterns) == 0 || slices.ContainsFunc(patterns, func(p Pattern) bool { return len(p.Segments) == 0 && p.IsPrefix() })
+}
+
 // AddFirstSegments adds what [Target.SpellingIn] reads of patterns to a set, in lower case.
 func AddFirstSegments(set []string, patterns []Pattern) []string {
 	for _, p := range patterns {

@@ -86,8 +86,9 @@ var exampleRequests = map[string][]exampleRequest{
 	),
 	"callers": requestsOf(slices.Concat(
 		each("GET / _", `user= user=ann user=Ann user=bot-7 user=bot plan=free plan=pro x-plan:free x-plan:pro x-plan:trial-1 x-api-key:a
-			api_key=a cookie:sid=1 user-agent:kube-probe/1.30 user-agent:curl peer:10.1.2.3 peer:203.0.113.9 peer:2001:db8::1 peer:2001:db9::1
+			api_key=a cookie:s_id=1 user-agent:kube-probe/1.30 user-agent:curl peer:10.1.2.3 peer:203.0.113.9 peer:2001:db8::1 peer:2001:db9::1
 			peer:::ffff:203.0.113.9 ip=203.0.113.9 x-forwarded-for:203.0.113.9`),
+		each("GET / cookie:_", "theme=dark theme=dark;s_id=1 s.id=1 S_ID=1 xs_id=1 s_idx=1 theme=s_id=1"),
 		each("GET / peer:10.1.2.3 _", "x-forwarded-for:203.0.113.9 x-forwarded-for:192.0.2.7 x-plan:free x-plan:pro"),
 		each("GET _", "/?format=pdf /?format=p%64f /?format=csv /?format=csv&format=pdf /?format= /login /healthz"),
 	)...),
@@ -100,7 +101,7 @@ attributes:
   agent:   { header: User-Agent }
   format:  { query: format }
   api_key: { header: X-Api-Key, secret: true }
-  session: { cookie: sid }
+  session: { cookie: s_id }
   email:   { json: email }
 `
 
@@ -130,6 +131,11 @@ var closedExamples = []struct {
   all:   { limits: 9/1h, failure_mode: allow }
   login: { match: /login, limits: 9/1h }
   trial: { match: /admin/, limits: 9/1h, shadow: true }`},
+	{requests: "routes", policy: `failure_mode: deny
+rules:
+  guess: { match: /, when: 'request.path == "/login"', limits: 9/1h }
+  login: { match: /login, limits: 9/1h }`},
+	{requests: "routes", policy: "rules: { all: { match: /, exempt: /healthz, limits: 9/1h, failure_mode: deny } }"},
 	{requests: "root paths", policy: `rules: { a: { match: [/login, "/{org}/{repo}"], limits: 9/1h, failure_mode: deny } }`},
 	{requests: "root paths", policy: `rules: { a: { match: [/api/login, "/{org}/{repo}"], limits: 9/1h, failure_mode: deny } }`},
 	{requests: "root paths", policy: "exempt: [/api/healthz]\n" + `rules: { a: { match: "/{org}/{repo}", limits: 9/1h, failure_mode: deny } }`},
@@ -237,13 +243,30 @@ func TestClosedRoutesAreSentWhenTheyChange(t *testing.T) {
 	}
 }
 
-func TestAnExpressionAloneClosesNoRoute(t *testing.T) {
-	_, p := doorWith(t, `failure_mode: deny
-rules:
-  anywhere: { when: 'request.path.endsWith(".pdf")', limits: 9/1h }
-  reports:  { match: /reports/, when: 'request.path.endsWith(".csv")', limits: 9/1h }`)
-	if got := p.ClosedRoutes(transport.Allow); len(got.Rules) != 1 || !slices.Equal(got.Omitted, []string{"anywhere"}) {
-		t.Errorf("the closed routes are %+v, want the rule reports, and anywhere omitted", got)
+func TestAGuessDoesNotCloseEveryPath(t *testing.T) {
+	const expression = `when: 'request.path != "/healthz"'`
+	for rule, isOmitted := range map[string]bool{
+		expression:                             true,
+		"match: /, " + expression:              true,
+		"match: [/a, GET /], " + expression:    true,
+		`match: "/{rest...}", ` + expression:   true,
+		"when: { kind: write }":                true,
+		"match: /, when: { kind: write }":      true,
+		"match: /reports/, " + expression:      false,
+		`match: "/{$}", ` + expression:         false,
+		"match: /a, when: { kind: write }":     false,
+		"match: /, when: { format: pdf }":      false,
+		"match: /, when: { ip: 192.0.2.0/24 }": false,
+		"match: /, exempt: /healthz":           false,
+		"match: /":                             false,
+	} {
+		_, p := doorWith(t, `attributes:
+  format: { query: format }
+  kind:   { expr: 'request.method == "POST" ? "write" : "read"' }
+rules: { a: { limits: 9/1h, `+rule+" } }")
+		if got := p.ClosedRoutes(transport.Deny); (len(got.Omitted) == 1) != isOmitted || (len(got.Rules) == 1) == isOmitted {
+			t.Errorf("with %s, the closed routes are %+v, want omitted to be %v", rule, got, isOmitted)
+		}
 	}
 }
 

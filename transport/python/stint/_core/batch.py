@@ -124,10 +124,10 @@ class _Batch(_Request):
             dns.look_up(unless_since=self._began)
         return self._lacks_address or self._is_refused
 
-    def awaits_lookup(self) -> bool:
-        """A lookup that has taken twice the timeout holds up no further calls."""
+    def time_for_lookup(self) -> float:
+        """Returns the seconds for which it still waits. A lookup that has taken twice the timeout holds up no further calls."""
         is_running = self.cluster.dns.is_running(within=2 * self.cluster.timeout)
-        return is_running and self.time_left >= 0.001 and not self.has_new_addresses()
+        return self.time_left if is_running and self.time_left >= 0.001 and not self.has_new_addresses() else 0
 
     def has_new_addresses(self) -> bool:
         return self.cluster.dns.version != self._dns_version

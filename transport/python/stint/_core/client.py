@@ -159,11 +159,16 @@ class Client:
 
     def _send(self, batch: _Batch) -> None:
         self._follow_names()
+        if self._cluster.dns.grace_left():
+            self._await_lookup(batch, self._cluster.dns.grace_left)
         while True:
             for node, seconds in batch.attempts():
                 on_late = functools.partial(_prompt_failover, batch, self._start_peek) if node is batch.holder else None
                 self._attempt(batch, node, seconds, on_late)
-            if not batch.start_lookup() or not self._await_addresses(batch):
+            if not batch.start_lookup():
+                break
+            self._await_lookup(batch, batch.time_for_lookup)
+            if not batch.has_new_addresses():
                 break
         if self._cluster.holders.take_identification() and len(self._cluster.nodes) > 1:
             for node in self._cluster.nodes:
@@ -174,15 +179,14 @@ class Client:
                 with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
                     probe.start()
 
-    def _await_addresses(self, batch: _Batch) -> bool:
+    def _await_lookup(self, batch: _Batch, seconds_left: Callable[[], float]) -> None:
         ended = threading.Event()
         with self._cluster.dns.listening(ended.set):
-            while batch.awaits_lookup():
+            while seconds := seconds_left():
                 began = time.monotonic()
-                ended.wait(batch.time_left)
+                ended.wait(seconds)
                 ended.clear()
-                batch.time_left -= time.monotonic() - began
-        return batch.has_new_addresses()
+                batch.time_left -= min(time.monotonic() - began, seconds)
 
     def _follow_names(self) -> None:
         dns = self._cluster.dns

@@ -53,11 +53,11 @@ class _Cluster:
         self.memory = _Memory() if target.is_memory else None  # replaces the nodes
         self.key_prefix = target.key_prefix
         self.headers = {"Content-Type": "application/json", **({"Stint-Token": token} if token else {})}
-        self.dns = _DNSNames(self.nodes)
+        self.timeout = target.timeout if timeout is None else timeout
+        self.dns = _DNSNames(self.nodes, self.timeout)
         if len(self.nodes) > 1 or self.dns.names:
             self.headers["Stint-Holders"] = "true"
         self.holders = _Holders(self.dns)
-        self.timeout = target.timeout if timeout is None else timeout
         self.fail_open = on_error != "deny"  # "local" fails open where it knows no limit
         self.has_on_error = on_error is not None  # it then takes precedence over a policy's failure_mode
         self.is_local = on_error == "local"

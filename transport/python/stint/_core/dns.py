@@ -18,6 +18,9 @@ _MAX_NODES = 255  # a position must fit into a byte
 _LOOKUP_PAUSE = 5
 _URGENT_LOOKUP_PAUSE = 1  # while a node fails, because its replacement may have another address
 _LOOKUP_LOST_SECONDS = 30  # a lookup that takes longer is replaced
+_STALE_SECONDS = 2 * _LOOKUP_PAUSE  # without a lookup, which means that the client was idle
+_GRACE_SHARE = 0.1  # of the timeout
+_MAX_GRACE_SECONDS = 0.25
 
 
 class _Name:
@@ -28,6 +31,7 @@ class _Name:
         self.nodes = [listed]  # those that stand for it
         self.started = -math.inf
         self.running_in = 0  # the ID of a process, because a fork does not take the thread along
+        self.is_slow = False  # it has had a grace period, and no lookup since has been quick enough for one
 
     def is_running(self, within: float) -> bool:
         return self.running_in == os.getpid() and time.monotonic() < self.started + within
@@ -43,13 +47,16 @@ class _DNSNames:
 
     A name with several addresses stands for a node at each. One with a single address in each family stays one node.
     Calls start the lookups. Those run in threads, also for the asyncio client, whose event loop may end first.
+    After an idle time, the old addresses may be silent. So that lookup gets a grace period, in which calls wait for it.
     """
 
-    def __init__(self, nodes: list[_Node]) -> None:
+    def __init__(self, nodes: list[_Node], timeout: float) -> None:
         self.names = {node: _Name(node) for node in nodes if not node.ips}
         # The nodes by position, from 1. Threads read it, so it is replaced and never changed.
         self.positions: dict[int, _Node] = dict(enumerate(nodes[:_MAX_NODES], 1))
         self.version = 0  # rises when an address changes
+        self._grace = min(timeout * _GRACE_SHARE, _MAX_GRACE_SECONDS)
+        self._grace_ends = -math.inf
         self._nodes = nodes  # the client's list, which a lookup changes in place
         self._listed = list(nodes)
         self._listeners: set[Callable[[], object]] = set()
@@ -72,7 +79,10 @@ class _DNSNames:
             with self._lock:
                 if not is_due(name):
                     continue
-                name.started = time.monotonic()
+                now = time.monotonic()
+                if name.nodes[0].ips and not name.is_slow and now > name.started + _STALE_SECONDS:
+                    self._grace_ends, name.is_slow = now + self._grace, True
+                name.started = now
                 name.set_running(True)
             try:
                 threading.Thread(target=self._resolve, args=(name,), name="stint-dns", daemon=True).start()
@@ -82,6 +92,11 @@ class _DNSNames:
     def is_running(self, within: float) -> bool:
         """Reports whether a lookup runs that is at most so many seconds old."""
         return any(name.is_running(within) for name in self.names.values())
+
+    def grace_left(self) -> float:
+        """Returns the seconds for which a call still waits before its first attempt."""
+        seconds = self._grace_ends - time.monotonic()
+        return seconds if seconds > 0 and self.is_running(self._grace) else 0
 
     @contextlib.contextmanager
     def listening(self, on_lookup: Callable[[], object]) -> Iterator[None]:
@@ -103,6 +118,8 @@ class _DNSNames:
             if result and self._update(name, *_spread(result)):
                 self._replace_nodes()
                 self.version += 1
+            if time.monotonic() < name.started + self._grace:
+                name.is_slow = False
             name.set_running(False)
         for listener in self._listeners.copy():
             with contextlib.suppress(RuntimeError):  # its event loop is closed
