@@ -80,15 +80,13 @@ func (c *call) collectChecks() {
 }
 
 // decide spends the hits of all descriptors, or else only the charges.
-func (c *call) decide(requests *admitted) admission.ChargedCall {
-	followsResponse := c.followsResponse(requests)
+func (c *call) decide(peeks *recentPeeks) admission.ChargedCall {
+	followsResponse := c.followsResponse(peeks)
+	c.notePeeks(peeks)
 	result := c.gate.DecideWithCharges(&c.round, followsResponse, func(check int) bool {
 		next, _ := slices.BinarySearch(c.first, check+1)
 		return c.isCharge(next - 1)
 	})
-	if result.IsAllowed && !followsResponse {
-		c.noteAdmitted(requests)
-	}
 	c.inUse = result.IsRollingBack
 	c.gate.RecordLatency(&c.round)
 	return result

@@ -40,8 +40,8 @@ type Door struct {
 	// before serving. It must be safe for concurrent use, and must not keep or modify the limit.
 	OnOwnLimit func(*transport.Limit)
 
-	gate     *gate.Gate
-	admitted admitted
+	gate  *gate.Gate
+	peeks recentPeeks
 }
 
 // New returns a Door. It panics if c.Checker is nil.
@@ -141,7 +141,7 @@ func (c *call) handle(in *rls.RateLimitRequest, d *Door) (*rls.RateLimitResponse
 		g.Sample(plan, &c.requests[i], setupcheck.RateLimitFilter)
 	}
 	c.collectChecks()
-	result := c.decide(&d.admitted)
+	result := c.decide(&d.peeks)
 	out := c.buildResponse(p, !result.IsAllowed, g.Clock.Now())
 	c.tally((*engine.Policy)(p), result.IsServed)
 	return out, nil

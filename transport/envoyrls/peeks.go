@@ -1,0 +1,74 @@
+package envoyrls
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+)
+
+// Envoy sends the same call for a cost that it asks for before a request, and for one that it reports after the
+// response. If the first kind is denied, the request is not served. The second kind is due whatever the answer is.
+//
+// Only other calls tell them apart: Envoy AI Gateway admits a request with a peek, which has 0 hits, and then reports its
+// cost. The two often reach different nodes, so they cannot be paired. A charge is taken for a report if its rule has had
+// any peek lately. That affects only the records, and never a decision. Otherwise the hits of a denied charge are
+// recorded as assumed.
+
+// peekMemory is how long a peek shows that the costs of its rule follow the response.
+const peekMemory = time.Hour
+
+// recentPeeks has the time of each rule's last peek at this door. The zero value is ready, and safe for concurrent use.
+type recentPeeks struct {
+	mu     sync.Mutex
+	byRule map[ruleID]bucket.Instant
+}
+
+type ruleID struct{ policy, rule string }
+
+func (p *recentPeeks) add(rule ruleID, now bucket.Instant) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.byRule == nil {
+		p.byRule = map[ruleID]bucket.Instant{}
+	}
+	if _, isKnown := p.byRule[rule]; !isKnown { // it may have replaced another in a reload
+		maps.DeleteFunc(p.byRule, func(_ ruleID, last bucket.Instant) bool { return now.Sub(last) > peekMemory })
+	}
+	p.byRule[rule] = now
+}
+
+func (p *recentPeeks) has(rule ruleID, now bucket.Instant) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	last, isKnown := p.byRule[rule]
+	return isKnown && now.Sub(last) <= peekMemory
+}
+
+// ruleOf returns the first rule that counts descriptor i, if there is any.
+func (c *call) ruleOf(i int) (rule ruleID, ok bool) {
+	checks := c.plans[i].Checks
+	if len(checks) == 0 {
+		return ruleID{}, false
+	}
+	return ruleID{checks[0].Limits[0].Policy, checks[0].Limits[0].Rule}, true
+}
+
+// followsResponse reports whether the call has the cost of a request that was admitted before.
+func (c *call) followsResponse(peeks *recentPeeks) bool {
+	for i := range c.requests {
+		if rule, ok := c.ruleOf(i); ok && c.isCharge(i) && peeks.has(rule, c.gate.Clock.Now()) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *call) notePeeks(peeks *recentPeeks) {
+	for i := range c.requests {
+		if rule, ok := c.ruleOf(i); ok && c.hits[i] == 0 {
+			peeks.add(rule, c.gate.Clock.Now())
+		}
+	}
+}
