@@ -58,7 +58,8 @@ HELD_CAUSES = {
     "body_unseen": "the request's body decides the cost or the rule, but the integration does not see it; use one that does",
     "price_unknown": "there was no price for {subject}; check the table of prices",
     "cost_unreadable": "a value that decides the cost or the rule could not be read from the request",
-    "charge_denied": "Envoy may have refused these requests; if it sends a cost in advance, write them off",
+    "charge_denied": "Envoy may have refused these requests; "
+                     "if it sends costs after the response, pass --bill-denied with this rule; if in advance, write them off",
 }
 UNCOUNTED_CAUSES = {
     "response_cut": "Stint has cut them, so they were free; raise --leave-timeout above the longest response",
@@ -647,7 +648,7 @@ class Job:
         exact, held = self.unsent(Tally), self.unsent(HeldTally)
         for key in sorted({*self.options.bill_held, *self.options.write_off_key} - {tally.key for tally in [*exact, *held]}):
             self.statement.complain(f"nothing is open for {json.dumps(key)}: give the key as this job prints it")
-        released = [tally for tally in held if tally.key in self.options.bill_held]
+        released = [tally for tally in held if self.is_released(tally)]
         try:
             if exact or released:
                 self.send(self.route([*exact, *released]))
@@ -655,10 +656,15 @@ class Job:
                 if self.was_interrupted:
                     self.recover(tally)
         finally:
-            self.hold([tally for tally in held if tally.unsent and tally.key not in self.options.bill_held])
+            self.hold([tally for tally in held if tally.unsent and not self.is_released(tally)])
             self.state.db.commit()
         self.state.drop_settled()
         self.state.commit_mark("is_confirmed", True)
+
+    def is_released(self, tally: HeldTally) -> bool:
+        """Reports whether the operator has decided to bill held hits."""
+        is_denied_charge = tally.reasons in (HELD_CAUSES["charge_denied"], "charge_denied")  # the job of 0.10.0 stores the second
+        return tally.key in self.options.bill_held or (is_denied_charge and tally.rule in self.options.bill_denied)
 
     def recover_posted(self) -> None:
         """Asks for the last run's events whose hits have been refunded since. Their tallies look settled."""
@@ -1150,6 +1156,8 @@ def main() -> int:
     parser.add_argument("--state", default="lago.db", metavar="FILE", help="what has been sent (default: %(default)s)")
     parser.add_argument("--skip", action="append", default=[], metavar="RULE", help="a rule without a price; can be repeated")
     parser.add_argument("--bill-estimates", action="store_true", help="also bill hits whose cost no response has reported")
+    parser.add_argument("--bill-denied", action="append", default=[], metavar="RULE",
+                        help="a rule whose costs Envoy sends after the response: bill its denied charges too; can be repeated")
     parser.add_argument("--bill-held", action="append", default=[], metavar="KEY",
                         help="bill the hits that are held back for a customer, at their assumed amount; can be repeated")
     parser.add_argument("--write-off-key", action="append", default=[], metavar="KEY",
