@@ -34,6 +34,7 @@ func TestAStrangerNeitherCreatesNorErasesAFinding(t *testing.T) {
 	const (
 		spellings = `[POST /login, "POST /login.{format}", POST /index.php/login]`
 		failures  = "rules: { login: { match: POST /login, key: [ip], outcomes: [401, 403], limits: 5/1m } }"
+		blocked   = "rules: { export: { match: POST /api/export, key: [ip], limits: blocked } }"
 		unseen    = " | status 0"
 		none      = ""
 	)
@@ -50,12 +51,13 @@ func TestAStrangerNeitherCreatesNorErasesAFinding(t *testing.T) {
 	}{
 		{routes("POST /login"), []string{"POST /api/login", "POST /login | 1x | status 404" + stranger},
 			"The pattern POST /login of own has never matched a route of your API, but POST /api/login had 20 requests."},
-		{routes("POST /login"), []string{"POST /api/login", "POST /login | 1x" + stranger}, "has matched only 1 request of one caller"},
+		{routes("POST /login"), []string{"POST /api/login", "POST /login | 1x | status 401" + stranger}, "has matched only 1 request of one caller"},
 		{routes("POST /login"), []string{"POST /api/login" + unseen, "POST /login | 500x" + stranger + unseen}, "only 500 requests of one caller"},
 		{routes(spellings), []string{"POST /api/login", "POST /index.php/login | status 404" + stranger}, "The pattern POST /login of own"},
 		{routes("POST /api/login"), []string{"POST /login" + unseen, "GET /api/users" + stranger + unseen}, "but POST /login had"},
 		{routes("POST /login"), append(manyRoots, "POST /shop/login"+unseen, "GET /shop/items"+unseen), "but POST /shop/login had"},
 		{routes("api.example.com/items"), []string{"GET http://backend/items" + unseen, "GET http://api.example.com/" + stranger + unseen}, "backend/items"},
+		{blocked, []string{"POST /export"}, "no request matched POST /api/export"},
 		{byHeader, []string{"GET / | X-Plan: pro", "GET / | X-Plan: por | 1x" + stranger}, "and almost never por"},
 		{byHeader, []string{"GET / | X-Plan: pro", "GET / | 1x | X-Plan: " + strings.Repeat("x", 100) + stranger}, "plan was pro (95%) or others (5%)"},
 		{byHeader, append([]string{"GET / | X-Plan: pro"}, manyPlans...), "plan was pro (33%) or others (67%), and never por."},
@@ -63,6 +65,8 @@ func TestAStrangerNeitherCreatesNorErasesAFinding(t *testing.T) {
 		{failures, []string{"POST /login | status 400", "POST /login | status 403 | 1x" + stranger}, "has almost never counted a response"},
 		{exempting("/api/"), []string{"GET /api/items", "GET /.env | 60x | status 404" + stranger}, "The exemption /api/ takes 100%"},
 
+		{routes("POST /api/export"), []string{"POST /export | 100x", "POST /api/export | 3x" + stranger}, none},
+		{blocked, []string{"POST /export | 100x", "POST /api/export | 3x" + stranger + unseen}, none},
 		{routes(spellings), []string{"POST /login | 3x" + unseen, "POST /api/login | 22x" + stranger + unseen}, none},
 		{routes(spellings), []string{"POST /login | 3x" + unseen, "POST /api/login | 22x" + unseen}, none},
 		{routes(spellings), []string{"POST /login | 12x" + unseen, "POST /api/login | 900x" + unseen}, none},

@@ -18,7 +18,7 @@ func (s *search) findMissedRoutes() {
 		isSpelling := func(other Pattern) bool { return other.Rule == p.Rule && other.Leaf == p.Leaf }
 		route, isMissed := s.missedRoute(p)
 		works := func(other Pattern) bool {
-			return isSpelling(other) && s.works(evidence.NearRoutes, other.Text, route.Amount)
+			return isSpelling(other) && s.patternWorks(other, route.Amount)
 		}
 		if isMissed && !slices.ContainsFunc(reported, isSpelling) && !slices.ContainsFunc(s.outline.Patterns, works) {
 			s.addMissedRoute(p, route)

@@ -14,7 +14,7 @@ import (
 //	20 of several callers              none                               yes
 //	20 of several callers              500 of one caller, with 404        yes: the API has not served those
 //	20 of several callers              500 of one caller, no status seen  yes: that may be a scanner
-//	20 of several callers              3 of several callers, or served    no: the pattern works
+//	20 of several callers              3 of several, or 1 with a 2xx      no: the pattern works
 //	500 of one caller, no status seen  none                               no: that may be a scanner
 
 // isCredible reports whether requests are enough for a finding, and more than a stranger's.
@@ -78,6 +78,16 @@ func (s *search) works(kind evidence.Kind, name string, missed evidence.Amount) 
 		worked = withoutScans(worked)
 	}
 	return isSettled || outweighs(worked, missed)
+}
+
+// patternWorks is works for a pattern. One success shows that the API has its route, however busy a similar one is. The
+// requests of a blocked rule cannot succeed, so any of them counts.
+func (s *search) patternWorks(p Pattern, missed evidence.Amount) bool {
+	worked, _ := s.ProofOf(evidence.NearRoutes, p.Text)
+	isBlocked := slices.ContainsFunc(s.outline.Rules, func(r RuleOutline) bool {
+		return r.Name == p.Rule && slices.Contains(r.Limits, "blocked")
+	})
+	return worked.Succeeded > 0 || (isBlocked && worked.Sampled > 0) || s.works(evidence.NearRoutes, p.Text, missed)
 }
 
 // never returns the word for how often a subject has worked, if it has a finding.
