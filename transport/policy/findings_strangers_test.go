@@ -57,6 +57,7 @@ func TestAStrangerNeitherCreatesNorErasesAFinding(t *testing.T) {
 		{routes("POST /api/login"), []string{"POST /login" + unseen, "GET /api/users" + stranger + unseen}, "but POST /login had"},
 		{routes("POST /login"), append(manyRoots, "POST /shop/login"+unseen, "GET /shop/items"+unseen), "but POST /shop/login had"},
 		{routes("api.example.com/items"), []string{"GET http://backend/items" + unseen, "GET http://api.example.com/" + stranger + unseen}, "backend/items"},
+		{routes("POST /api/login"), []string{"POST /login", "POST /api/login | status 404", "POST /api/login" + unseen}, "but POST /login had"},
 		{blocked, []string{"POST /export"}, "no request matched POST /api/export"},
 		{byHeader, []string{"GET / | X-Plan: pro", "GET / | X-Plan: por | 1x" + stranger}, "and almost never por"},
 		{byHeader, []string{"GET / | X-Plan: pro", "GET / | 1x | X-Plan: " + strings.Repeat("x", 100) + stranger}, "plan was pro (95%) or others (5%)"},
@@ -66,6 +67,7 @@ func TestAStrangerNeitherCreatesNorErasesAFinding(t *testing.T) {
 		{exempting("/api/"), []string{"GET /api/items", "GET /.env | 60x | status 404" + stranger}, "The exemption /api/ takes 100%"},
 
 		{routes("POST /api/export"), []string{"POST /export | 100x", "POST /api/export | 3x" + stranger}, none},
+		{routes("POST /api/login"), []string{"POST /login", "POST /api/login | status 404", "POST /api/login | status 401"}, none},
 		{blocked, []string{"POST /export | 100x", "POST /api/export | 3x" + stranger + unseen}, none},
 		{routes(spellings), []string{"POST /login | 3x" + unseen, "POST /api/login | 22x" + stranger + unseen}, none},
 		{routes(spellings), []string{"POST /login | 3x" + unseen, "POST /api/login | 22x" + unseen}, none},

@@ -123,6 +123,7 @@ func (p *Policy) watchPatterns(w *watch) {
 	}
 	w.patterns = make([]watchedPattern, len(distinct))
 	for i, one := range distinct {
+		w.patterns[i].hasMatched.IsOfRoute = true
 		w.patterns[i].Neighborhood = one.Neighborhood(p.identity.IgnoreCase)
 		w.vocabulary.Add(one)
 	}

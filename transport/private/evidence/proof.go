@@ -11,10 +11,15 @@ import (
 //
 // It is safe for concurrent use. The zero Proof is ready.
 type Proof struct {
+	// IsOfRoute means that a 404 or 405 speaks against it. Set it before use.
+	IsOfRoute bool
+
 	isSettled atomic.Bool
 
 	mu     sync.Mutex
 	amount Amount
+	// wasUnserved shows that responses are seen, so a request without a status was denied.
+	wasUnserved bool
 }
 
 // IsSettled reports whether further requests can add nothing.
@@ -29,13 +34,19 @@ func (p *Proof) SettleIf(hasWorked bool) {
 
 // Add adds a sampled request. status is as for Collector.Add.
 func (p *Proof) Add(n *Notes, status int) {
-	if p.IsSettled() || IsUnserved(status) {
+	if p.IsSettled() {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.amount.add(amountOf(n, status))
-	p.SettleIf(p.amount.Mixed >= Settling)
+	switch {
+	case IsUnserved(status):
+		p.wasUnserved = p.IsOfRoute
+	case status == 0 && p.wasUnserved: // a scanner goes on once a limit denies it
+	default:
+		p.amount.add(amountOf(n, status))
+		p.SettleIf(p.amount.Mixed >= Settling)
+	}
 }
 
 // A Tentative is what a proof has collected that is not settled.
