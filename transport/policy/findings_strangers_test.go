@@ -58,6 +58,7 @@ func TestAStrangerNeitherCreatesNorErasesAFinding(t *testing.T) {
 		{routes("POST /login"), append(manyRoots, "POST /shop/login"+unseen, "GET /shop/items"+unseen), "but POST /shop/login had"},
 		{routes("api.example.com/items"), []string{"GET http://backend/items" + unseen, "GET http://api.example.com/" + stranger + unseen}, "backend/items"},
 		{routes("POST /api/login"), []string{"POST /login", "POST /api/login | status 404", "POST /api/login" + unseen}, "but POST /login had"},
+		{routes("POST /login"), []string{"POST /api/login | status 401", "POST /api/login | 1x"}, "but POST /api/login had 21"},
 		{blocked, []string{"POST /export"}, "no request matched POST /api/export"},
 		{byHeader, []string{"GET / | X-Plan: pro", "GET / | X-Plan: por | 1x" + stranger}, "and almost never por"},
 		{byHeader, []string{"GET / | X-Plan: pro", "GET / | 1x | X-Plan: " + strings.Repeat("x", 100) + stranger}, "plan was pro (95%) or others (5%)"},
@@ -68,6 +69,8 @@ func TestAStrangerNeitherCreatesNorErasesAFinding(t *testing.T) {
 
 		{routes("POST /api/export"), []string{"POST /export | 100x", "POST /api/export | 3x" + stranger}, none},
 		{routes("POST /api/login"), []string{"POST /login", "POST /api/login | status 404", "POST /api/login | status 401"}, none},
+		{routes("POST /signup"), []string{"GET /items", "POST /api/signup | status 401", "POST /api/signup" + unseen}, none},
+		{routes("POST /signup"), []string{"GET /items | 3x", "POST /api/signup | status 403" + stranger}, none},
 		{blocked, []string{"POST /export | 100x", "POST /api/export | 3x" + stranger + unseen}, none},
 		{routes(spellings), []string{"POST /login | 3x" + unseen, "POST /api/login | 22x" + stranger + unseen}, none},
 		{routes(spellings), []string{"POST /login | 3x" + unseen, "POST /api/login | 22x" + unseen}, none},
@@ -81,7 +84,7 @@ func TestAStrangerNeitherCreatesNorErasesAFinding(t *testing.T) {
 
 		// One caller is no stranger if the API confirms its route, or if it is the smoke test, or a steady client.
 		{routes("POST /login"), []string{"GET /items | 60x", "POST /api/login" + stranger}, "but POST /api/login had"},
-		{routes("POST /login"), []string{"GET /items" + stranger, "POST /api/login | status 401" + stranger}, "but POST /api/login had"},
+		{routes("POST /login"), []string{"GET /items" + stranger, "POST /api/login | status 302" + stranger}, "but POST /api/login had"},
 		{plans("{ application: true }", "por"), []string{"GET / | 60x", "GET / | given plan=pro" + stranger + unseen}, "had a similar value"},
 		{byKey, []string{"GET / | Authorization: Bearer k | 900x", "GET / | Api-Key: k" + stranger}, none},
 	} {

@@ -97,7 +97,7 @@ func TestRulesListLimitsInCode(t *testing.T) {
 
 func TestReplayHasTheFindingsOfALog(t *testing.T) {
 	t.Parallel()
-	line := `192.0.2.1 - - [22/Nov/2026:09:14:00 +0000] "POST /api/login HTTP/1.1" 401 2 "-" "curl"` + "\n"
+	line := `192.0.2.1 - - [22/Nov/2026:09:14:00 +0000] "POST /api/login HTTP/1.1" 200 2 "-" "curl"` + "\n"
 	kit.Expect(t, kit.ExitOK, "finding: login has never applied: no request matched POST /login, but POST /api/login had 20 requests.",
 		"policy", "replay", kit.TempFile(t, "shop.yaml", misspelledPolicy), kit.TempFile(t, "access.log", strings.Repeat(line, 20)))
 }

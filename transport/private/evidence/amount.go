@@ -11,6 +11,8 @@ type Amount struct {
 	// Served is the part of Sampled that the application is known to have handled, and Succeeded the part with a 2xx.
 	Served    uint64 `json:"served,omitempty"`
 	Succeeded uint64 `json:"succeeded,omitempty"`
+	// Unauthorized is the part of Served with a 401 or 403.
+	Unauthorized uint64 `json:"unauthorized,omitempty"`
 	Origins
 }
 
@@ -35,6 +37,9 @@ func amountOf(n *Notes, status int) Amount {
 	if status/100 == 2 {
 		a.Succeeded = 1
 	}
+	if isUnauthorized(status) {
+		a.Unauthorized = 1
+	}
 	return a
 }
 
@@ -43,6 +48,7 @@ func (a *Amount) add(other Amount) {
 	a.Requests += other.Requests
 	a.Served += other.Served
 	a.Succeeded += other.Succeeded
+	a.Unauthorized += other.Unauthorized
 	a.Origins.add(other.Origins)
 }
 
@@ -58,6 +64,10 @@ func (o *Origins) add(other Origins) {
 	}
 	o.Mixed += 2 * pairs
 	o.Lead += other.Lead - 2*pairs
+}
+
+func isUnauthorized(status int) bool {
+	return status == http.StatusUnauthorized || status == http.StatusForbidden
 }
 
 // IsUnserved reports whether a status is that of a scanner's request, which says nothing about the API.

@@ -2,7 +2,6 @@ package evidence
 
 import (
 	"bytes"
-	"net/http"
 	"sync"
 	"unicode/utf8"
 )
@@ -96,7 +95,7 @@ func (k Kind) isRefutedBy(status int) bool {
 	case NearRoutes, LongerRoutes, ShorterRoutes, OtherHosts, Roots, Traffic:
 		return IsUnserved(status)
 	case Misses, RejectedTokens:
-		return status == http.StatusUnauthorized || status == http.StatusForbidden
+		return isUnauthorized(status)
 	}
 	return false
 }

@@ -22,8 +22,12 @@ func (s *search) isCredible(a evidence.Amount) bool {
 	return a.Sampled >= s.enough && (s.areOfSeveral(a) || s.areOfSmokeTest(a))
 }
 
-// isCredibleRoute also takes the word of the application, whoever has asked it.
+// isCredibleRoute also takes the word of the application, whoever has asked it. Many answer any path with 401 or 403, so
+// those alone show no route.
 func (s *search) isCredibleRoute(a evidence.Amount) bool {
+	if a.Served > 0 && a.Unauthorized == a.Served {
+		return false
+	}
 	return s.isCredible(a) || (a.Sampled >= s.enough && a.Succeeded >= s.enough/2)
 }
 
