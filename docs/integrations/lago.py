@@ -433,6 +433,7 @@ class Checkpoint:
     reading: Reading
     away: list[str] = dataclasses.field(default_factory=list)  # the nodes of those gaps
     has_doubt: bool = False  # it is named only if the gap lasts
+    provisional_until: int = 0  # of the last provisional reading
 
     def was_away(self, node: str) -> bool:
         return any(node == away or (away.endswith("/*") and node.startswith(away[:-1])) for away in self.away)
@@ -799,8 +800,12 @@ class Job:
             reading.is_inherited = True
         away = {loss.node for loss in losses if loss.may_close}
         checkpoint = self.state.checkpoint(blank)
+        if checkpoint and checkpoint.provisional_until != reading.until:  # the job of 0.10.0 has billed by a later reading
+            self.state.drop_checkpoint(blank)
+            checkpoint = None
         if away:
             checkpoint = checkpoint or Checkpoint(reading)
+            checkpoint.provisional_until = blank.used_at + 1
             self.state.put_checkpoint(blank, dataclasses.replace(checkpoint, away=sorted({*checkpoint.away, *away})))
         elif checkpoint:
             reading = self.reading_after_gap(blank, checkpoint, reading)

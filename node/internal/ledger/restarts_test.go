@@ -117,6 +117,30 @@ func TestTheGuidesJobKeepsTheHitsOfARegionThatReturnsEmpty(t *testing.T) {
 	})
 }
 
+func TestTheGuidesJobKeepsWhatTheReleasedJobHasReadAfterAGap(t *testing.T) {
+	released := jobOf(t, release0100)
+	runTwoRegions(t, func(r twoRegions) {
+		x := r.billers[0]
+		current := x.script
+		r.spendIn(near, 45)
+		r.spendIn(far, 60)
+		r.bill()
+		r.nodes[far].close()
+		r.bill(isAway)
+		r.world.restart(far)
+		r.spendIn(far, 10)
+		time.Sleep(2 * time.Minute)
+		x.script = released
+		r.bill()
+		r.nodes[far].close()
+		r.must(os.RemoveAll(filepath.Join(r.world.config.Data, regionNames[far])))
+		r.world.restart(far)
+		r.spendIn(far, 1)
+		x.script = current
+		r.bill("have lost their usage")
+	})
+}
+
 func TestAPlannedStopHidesNoUsage(t *testing.T) {
 	data := t.TempDir()
 	bubble.Test(t, func(t *testing.T) {
