@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -233,7 +234,12 @@ func TestPlanningAllocatesNothingForBlocksOfOthers(t *testing.T) {
 		if blocked != "" {
 			x.order("PUT /v1/blocks", `{"key":"`+blocked+`"}`, "200 ")
 		}
-		if n := testing.AllocsPerRun(1000, func() { _ = p.Plan(&r, 1, &plan) }); n > 0 {
+		// The count includes the node's background work, which only ever adds to it.
+		var counts [10]float64
+		for i := range counts {
+			counts[i] = testing.AllocsPerRun(1000, func() { _ = p.Plan(&r, 1, &plan) })
+		}
+		if n := slices.Min(counts[:]); n > 0 {
 			t.Errorf("after the block of %q, Plan allocates %v times, want 0", blocked, n)
 		}
 	}
