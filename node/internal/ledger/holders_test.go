@@ -17,10 +17,14 @@ type hold struct {
 	Epoch  uint64
 }
 
+// directLimit is sent with the checks. Without it, a node would explain the key as a caller of the policy, in another partition.
+const directLimit = "5/1h"
+
 func (c *cluster) holdsAt(n *node, keys []string) []hold {
 	holds := make([]hold, len(keys))
 	for i, key := range keys {
-		if !c.askAdmin(n, http.MethodGet, "/v1/explain?usage=false&key="+key, nil, &holds[i]) || holds[i].Holder == "" {
+		path := "/v1/explain?usage=false&limit=" + directLimit + "&key=" + key
+		if !c.askAdmin(n, http.MethodGet, path, nil, &holds[i]) || holds[i].Holder == "" {
 			c.t.Fatalf("%s explains %s as %+v, want a holder", n.Name(), key, holds[i])
 		}
 	}
@@ -41,7 +45,7 @@ func TestNodesAgreeOnHoldersSoonAfterAStall(t *testing.T) {
 				for i, key := range keys { // their checks make the others claim the stalled node's partitions
 					callers.Go(func() {
 						time.Sleep(100 * time.Millisecond)
-						c.decide(i%s.Nodes, wire.Check{Key: key, Limits: []string{"5/1h"}})
+						c.decide(i%s.Nodes, wire.Check{Key: key, Limits: []string{directLimit}})
 					})
 				}
 				c.inject(s, f)
