@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/events/webhook"
-	"github.com/stint-limiter/stint/node/internal/policies/keystore"
+	"github.com/stint-limiter/stint/node/internal/policies/fetched"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
 	"github.com/stint-limiter/stint/transport/jwks"
 	"github.com/stint-limiter/stint/transport/private/policy/tokens"
@@ -22,7 +22,7 @@ func (s *Server) startTokens() {
 	if !s.c.NotifyPrivate {
 		s.tokens.Pushed = &jwks.Fetcher{Guard: webhook.Guard, Store: store, Log: log}
 	}
-	s.keys = keystore.Open(keystore.Config{
+	s.keys = fetched.OpenKeys(fetched.KeysConfig{
 		Name:     s.c.Name,
 		Data:     s.c.Data,
 		Store:    store,

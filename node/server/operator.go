@@ -15,7 +15,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/health/diagnose"
 	"github.com/stint-limiter/stint/node/internal/health/markers"
 	"github.com/stint-limiter/stint/node/internal/health/status"
-	"github.com/stint-limiter/stint/node/internal/policies/tablestore"
+	"github.com/stint-limiter/stint/node/internal/policies/fetched"
 	"github.com/stint-limiter/stint/node/internal/portal"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
 	"github.com/stint-limiter/stint/node/internal/usage"
@@ -217,7 +217,7 @@ func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
 func (s *Server) handlePeerQueries() {
 	s.manager.HandleQueries(s.peers)
 	s.keys.HandleQueries(s.peers)
-	tablestore.HandleQueries(s.peers, s.tables)
+	fetched.HandleTableQueries(s.peers, s.tables)
 	s.status.HandleQueries(s.peers)
 	s.markers().HandleQueries(s.peers)
 	s.history.HandleQueries(s.peers)

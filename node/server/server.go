@@ -20,7 +20,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/events/notify"
 	"github.com/stint-limiter/stint/node/internal/health/status"
 	"github.com/stint-limiter/stint/node/internal/overrides/knownrules"
-	"github.com/stint-limiter/stint/node/internal/policies/keystore"
+	"github.com/stint-limiter/stint/node/internal/policies/fetched"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
 	"github.com/stint-limiter/stint/node/internal/portal"
 	"github.com/stint-limiter/stint/node/internal/regions"
@@ -53,7 +53,7 @@ type Server struct {
 	limits      *transport.LimitCache
 	policies    *policyset.Set
 	tokens      *policyset.Tokens
-	keys        *keystore.Service
+	keys        *fetched.Keys
 	tables      *tables.Mirror
 	doors       *doorSet
 	node        *node.Node

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/events/webhook"
-	"github.com/stint-limiter/stint/node/internal/policies/tablestore"
+	"github.com/stint-limiter/stint/node/internal/policies/fetched"
 	"github.com/stint-limiter/stint/transport/private/policy/tables"
 )
 
@@ -26,7 +26,7 @@ func (s *Server) openTables() {
 		c.Guard = webhook.Guard
 	}
 	if s.c.Data != "" {
-		c.Disk = tablestore.DiskOf(s.c.Data, s.c.Name)
+		c.Disk = fetched.TableDiskOf(s.c.Data, s.c.Name)
 	}
 	s.tables = tables.NewMirror(c)
 	s.policies.SetTables(s.tables)
@@ -35,7 +35,7 @@ func (s *Server) openTables() {
 // startTables gets the tables from the peers or from their sources, and keeps them current.
 func (s *Server) startTables(ctx context.Context) {
 	s.tablesStarted.Do(func() {
-		s.tables.Start(&tablestore.Peers{Self: s.c.Name, Live: s.manager.LivePeers, Query: s.node.Query}, s.stateBudget)
+		s.tables.Start(&fetched.TablePeers{Self: s.c.Name, Live: s.manager.LivePeers, Query: s.node.Query}, s.stateBudget)
 	})
 	ctx, cancel := context.WithTimeout(ctx, maxTableWait)
 	defer cancel()

@@ -1,5 +1,4 @@
-// Package tablestore connects the mirror of tables from URLs to a node's disk and to its peers.
-package tablestore
+package fetched
 
 import (
 	"bytes"
@@ -15,16 +14,18 @@ import (
 	"github.com/stint-limiter/stint/transport/private/policy/tables"
 )
 
-// A Disk implements tables.Disk. It is a directory with two files for each table. ID has a line of JSON, and
+// A TableDisk implements tables.Disk. It is a directory with two files for each table. ID has a line of JSON, and
 // then the text. ID.head has that line as of the last check, so that an unchanged text is not written again.
-type Disk string
+type TableDisk string
 
-// DiskOf returns the directory of a node under --data.
-func DiskOf(data, node string) Disk { return Disk(filepath.Join(data, node+datafile.Tables)) }
+// TableDiskOf returns the directory of a node under --data.
+func TableDiskOf(data, node string) TableDisk {
+	return TableDisk(filepath.Join(data, node+datafile.Tables))
+}
 
 const (
-	format     = 1
-	headSuffix = ".head"
+	tableFormat = 1
+	headSuffix  = ".head"
 )
 
 type storedHead struct {
@@ -32,17 +33,17 @@ type storedHead struct {
 	tables.Head
 }
 
-func (d Disk) path(name string) string { return filepath.Join(string(d), name) }
+func (d TableDisk) path(name string) string { return filepath.Join(string(d), name) }
 
 // Load implements tables.Disk.
-func (d Disk) Load(id string) (tables.Head, []byte, error) {
+func (d TableDisk) Load(id string) (tables.Head, []byte, error) {
 	file, err := os.ReadFile(d.path(id))
 	if err != nil {
 		return tables.Head{}, nil, err
 	}
 	line, text, _ := bytes.Cut(file, []byte("\n"))
 	var h, later storedHead
-	if json.Unmarshal(line, &h) != nil || h.Version != format {
+	if json.Unmarshal(line, &h) != nil || h.Version != tableFormat {
 		return tables.Head{}, nil, fmt.Errorf("%s is damaged, or from a later release", d.path(id))
 	}
 	line, _ = os.ReadFile(d.path(id + headSuffix))
@@ -53,12 +54,12 @@ func (d Disk) Load(id string) (tables.Head, []byte, error) {
 }
 
 // Save implements tables.Disk.
-func (d Disk) Save(id string, h tables.Head, text []byte) error {
+func (d TableDisk) Save(id string, h tables.Head, text []byte) error {
 	if text == nil {
 		id += headSuffix
 	}
 	return datafile.Replace(d.path(id), func(w io.Writer) error {
-		if err := json.NewEncoder(w).Encode(storedHead{format, h}); err != nil {
+		if err := json.NewEncoder(w).Encode(storedHead{tableFormat, h}); err != nil {
 			return err
 		}
 		_, err := w.Write(text)
@@ -67,7 +68,7 @@ func (d Disk) Save(id string, h tables.Head, text []byte) error {
 }
 
 // Prune implements tables.Disk.
-func (d Disk) Prune(inUse []string) {
+func (d TableDisk) Prune(inUse []string) {
 	entries, _ := os.ReadDir(string(d))
 	for _, e := range entries {
 		if !slices.Contains(inUse, idOf(e)) {

@@ -1,4 +1,4 @@
-package keystore
+package fetched
 
 import (
 	"testing"
@@ -7,6 +7,6 @@ import (
 )
 
 func TestRecordedMessages(t *testing.T) {
-	wiretest.JSON[request](t, "request")
+	wiretest.JSON[keysRequest](t, "request")
 	wiretest.JSON[keySets](t, "key-sets")
 }

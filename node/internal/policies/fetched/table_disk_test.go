@@ -1,4 +1,4 @@
-package tablestore
+package fetched
 
 import (
 	"errors"
@@ -16,7 +16,7 @@ func TestEncodings(t *testing.T) {
 }
 
 func TestDisk(t *testing.T) {
-	d := DiskOf(t.TempDir(), "a")
+	d := TableDiskOf(t.TempDir(), "a")
 	save := func(id string, h tables.Head, text []byte) {
 		if err := d.Save(id, h, text); err != nil {
 			t.Fatal(err)

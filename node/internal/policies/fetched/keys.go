@@ -1,6 +1,4 @@
-// Package keystore keeps the public keys of token issuers through restarts and outages. It saves them
-// under --data, and gets them from peers when a node starts and while a provider does not respond.
-package keystore
+package fetched
 
 import (
 	"context"
@@ -37,8 +35,8 @@ const (
 	peersPerPull = 3
 )
 
-// A Config says for which node a Service works.
-type Config struct {
+// A KeysConfig says for which node Keys works.
+type KeysConfig struct {
 	Name string
 	Data string // the data directory; if it is empty, the keys are not saved
 	// Store is the one that Fetchers use.
@@ -48,9 +46,10 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-// A Service connects a node's store of keys to its disk and its peers.
-type Service struct {
-	config       Config
+// Keys connects a node's store of keys to its disk and its peers. The node asks its peers when it starts, and while a
+// provider does not respond.
+type Keys struct {
+	config       KeysConfig
 	path         string
 	saver        *saver.Saver // nil until Start, and without a data directory
 	savedVersion uint64
@@ -64,61 +63,61 @@ type keySets struct {
 	Sets []jwks.StoredSet `json:"sets"`
 }
 
-// A request is the body of peer.QueryKeys.
-type request struct {
+// A keysRequest is the body of peer.QueryKeys.
+type keysRequest struct {
 	// Known says when each set that the sender has was fetched. The response has only newer ones.
 	Known map[string]int64 `json:"known"`
 }
 
-// Open loads the saved keys. A file that cannot be read prevents nothing, because the keys can be
+// OpenKeys loads the saved keys. A file that cannot be read prevents nothing, because the keys can be
 // fetched again.
-func Open(c Config) *Service {
-	s := &Service{config: c}
+func OpenKeys(c KeysConfig) *Keys {
+	k := &Keys{config: c}
 	if c.Data == "" {
-		return s
+		return k
 	}
-	s.path = filepath.Join(c.Data, c.Name+datafile.Keys)
+	k.path = filepath.Join(c.Data, c.Name+datafile.Keys)
 	var saved keySets
-	text, err := os.ReadFile(s.path)
+	text, err := os.ReadFile(k.path)
 	if err == nil {
 		err = json.Unmarshal(text, &saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		c.Log.Warn("cannot read the saved JWT keys", "file", s.path, "error", err, "hint", "the node gets them from the providers or its peers")
+		c.Log.Warn("cannot read the saved JWT keys", "file", k.path, "error", err, "hint", "the node gets them from the providers or its peers")
 	}
 	c.Store.Merge(saved.Sets)
-	_, s.savedVersion = c.Store.All()
-	return s
+	_, k.savedVersion = c.Store.All()
+	return k
 }
 
 // Start begins to save the keys. Call it before Pull and Run.
-func (s *Service) Start(query peerjson.Client, livePeers func() []string) {
-	s.query, s.livePeers = query, livePeers
-	if s.path != "" {
-		s.saver = saver.Start("JWT keys", saveInterval, s.save, s.config.Log)
+func (k *Keys) Start(query peerjson.Client, livePeers func() []string) {
+	k.query, k.livePeers = query, livePeers
+	if k.path != "" {
+		k.saver = saver.Start("JWT keys", saveInterval, k.save, k.config.Log)
 	}
 }
 
 // Stop saves the keys for the last time.
-func (s *Service) Stop() { s.saver.Stop(saver.StopTimeout) }
+func (k *Keys) Stop() { k.saver.Stop(saver.StopTimeout) }
 
 // SaveFailure returns why the latest save of the keys has failed, or nil.
-func (s *Service) SaveFailure() error { return s.saver.Failure() }
+func (k *Keys) SaveFailure() error { return k.saver.Failure() }
 
-func (s *Service) save(time.Time, bool) error {
-	sets, version := s.config.Store.All()
-	if version == s.savedVersion {
+func (k *Keys) save(time.Time, bool) error {
+	sets, version := k.config.Store.All()
+	if version == k.savedVersion {
 		return nil
 	}
-	err := datafile.Replace(s.path, func(w io.Writer) error { return json.NewEncoder(w).Encode(keySets{sets}) })
+	err := datafile.Replace(k.path, func(w io.Writer) error { return json.NewEncoder(w).Encode(keySets{sets}) })
 	if err == nil {
-		s.savedVersion = version
+		k.savedVersion = version
 	}
 	return err
 }
 
 // Run periodically calls Pull and reviews the rejected tokens, until running ends.
-func (s *Service) Run(running context.Context) {
+func (k *Keys) Run(running context.Context) {
 	tick := time.NewTicker(pullInterval)
 	defer tick.Stop()
 	review := wait.Next(reviewInterval)
@@ -127,66 +126,66 @@ func (s *Service) Run(running context.Context) {
 		case <-running.Done():
 			return
 		case <-tick.C:
-			s.Pull(running)
+			k.Pull(running)
 		case <-review:
 			review = wait.Next(reviewInterval)
-			s.review(false)
+			k.review(false)
 		}
 	}
 }
 
 // ReviewLast fetches the keys that tokens have asked for, and reviews the rejected tokens, which do
 // not outlive the process. Call it after the last request, while usage can still be recorded.
-func (s *Service) ReviewLast(ctx context.Context, timeout time.Duration) {
+func (k *Keys) ReviewLast(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, min(timeout, pullTimeout))
 	defer cancel()
-	for _, f := range slices.Compact(slices.Clone(s.config.Fetchers)) {
+	for _, f := range slices.Compact(slices.Clone(k.config.Fetchers)) {
 		f.RefreshWanted(ctx)
 	}
-	s.review(true)
+	k.review(true)
 }
 
-func (s *Service) review(isLast bool) {
-	for _, p := range s.config.Policies() {
+func (k *Keys) review(isLast bool) {
+	for _, p := range k.config.Policies() {
 		tokens.ReviewRejected(p, isLast)
 	}
 }
 
 // Pull takes newer keys from some peers, if the node lacks an issuer's keys or cannot refresh them.
-func (s *Service) Pull(ctx context.Context) {
-	if !s.needsKeys() {
+func (k *Keys) Pull(ctx context.Context) {
+	if !k.needsKeys() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
-	peers := s.livePeers()
+	peers := k.livePeers()
 	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
-	q := request{Known: map[string]int64{}}
-	own, _ := s.config.Store.All()
+	q := keysRequest{Known: map[string]int64{}}
+	own, _ := k.config.Store.All()
 	for _, set := range own {
 		q.Known[set.ID] = set.FetchedMS
 	}
 	// A peer that fails has an empty response.
-	responses, _ := peerjson.QueryAll[keySets](ctx, s.query, peers[:min(len(peers), peersPerPull)], peer.QueryKeys, q, peerjson.MaxValues)
+	responses, _ := peerjson.QueryAll[keySets](ctx, k.query, peers[:min(len(peers), peersPerPull)], peer.QueryKeys, q, peerjson.MaxValues)
 	for _, response := range responses {
-		s.config.Store.Merge(response.Sets)
+		k.config.Store.Merge(response.Sets)
 	}
-	for _, f := range s.config.Fetchers {
+	for _, f := range k.config.Fetchers {
 		f.UseStored()
 	}
 }
 
-func (s *Service) needsKeys() bool {
+func (k *Keys) needsKeys() bool {
 	isLacking := func(i policy.IssuerStatus) bool { return !i.HasSecretFile && (i.Keys == 0 || i.Err != nil) }
-	return slices.ContainsFunc(s.config.Policies(), func(p *policy.Policy) bool { return slices.ContainsFunc(p.Issuers(), isLacking) })
+	return slices.ContainsFunc(k.config.Policies(), func(p *policy.Policy) bool { return slices.ContainsFunc(p.Issuers(), isLacking) })
 }
 
 // HandleQueries makes the node respond to peer.QueryKeys.
-func (s *Service) HandleQueries(server *peer.Server) {
-	server.HandleQuery(peer.QueryKeys, peerjson.Handler(peerjson.MaxValues, s.handleRequest))
+func (k *Keys) HandleQueries(server *peer.Server) {
+	server.HandleQuery(peer.QueryKeys, peerjson.Handler(peerjson.MaxValues, k.handleRequest))
 }
 
-func (s *Service) handleRequest(_ peer.Member, q *request) (keySets, error) {
-	sets, _ := s.config.Store.All()
+func (k *Keys) handleRequest(_ peer.Member, q *keysRequest) (keySets, error) {
+	sets, _ := k.config.Store.All()
 	return keySets{slices.DeleteFunc(sets, func(set jwks.StoredSet) bool { return set.FetchedMS <= q.Known[set.ID] })}, nil
 }
