@@ -58,7 +58,7 @@ func (p *Policy) ClosedRoutes(byDefault transport.Mode) *ClosedRoutes {
 	for _, r := range enforced {
 		switch {
 		case !p.failsClosed(r, byDefault):
-		case pattern.CoverEveryPath(r.Patterns) && slices.ContainsFunc(r.When, id.IsOpaque):
+		case p.isOmitted(r):
 			out.Omitted = append(out.Omitted, r.Name)
 		default:
 			out.Rules = append(out.Rules, ClosedRule{
@@ -89,6 +89,28 @@ func (p *Policy) ClosedRoutes(byDefault transport.Mode) *ClosedRoutes {
 		out.ExemptFirstSegments = pattern.AddFirstSegments(out.ExemptFirstSegments, e.Patterns)
 	}
 	return out
+}
+
+// ClosedInDoubt names the rules with which middleware closes every path to callers that a node would spare.
+// For example, it cannot look up a plan in a table, so `when: { plan: trial }` denies all users.
+func (p *Policy) ClosedInDoubt(byDefault transport.Mode) (names []string) {
+	id, enforced := &p.identity, p.rulesPer[PerRequest].enforced
+	needsNode := func(e callers.Exemption) bool { return slices.ContainsFunc(e.When, id.NeedsNode) }
+	someRuleIsOpen := slices.ContainsFunc(enforced, func(r *Rule) bool { return !p.failsClosed(r, byDefault) })
+	for _, r := range enforced {
+		if !p.failsClosed(r, byDefault) || !pattern.CoverEveryPath(r.Patterns) || p.isOmitted(r) {
+			continue
+		}
+		sparesByWhen := someRuleIsOpen && slices.ContainsFunc(r.When, id.NeedsNode)
+		if sparesByWhen || slices.ContainsFunc(r.Exempt, needsNode) || slices.ContainsFunc(p.allExempt, needsNode) {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+func (p *Policy) isOmitted(r *Rule) bool {
+	return pattern.CoverEveryPath(r.Patterns) && slices.ContainsFunc(r.When, p.identity.IsOpaque)
 }
 
 func (p *Policy) failsClosed(r *Rule, byDefault transport.Mode) bool {

@@ -75,6 +75,15 @@ func (p *Config) IsOpaque(c Condition) bool {
 	return all[name].Opaque
 }
 
+// NeedsNode reports whether there are requests for which such middleware cannot evaluate a condition.
+func (p *Config) NeedsNode(c Condition) bool {
+	all := PortableAttributes{}
+	name := all.add(p, c.Attribute)
+	a := all[name]
+	hasSource := len(a.Headers)+len(a.Query)+len(a.Cookies)+len(a.Inputs) > 0 || a.Body || a.Opaque
+	return hasSource && !a.Verbatim
+}
+
 // Keys returns the names in each key, and adds those attributes.
 func (all PortableAttributes) Keys(p *Config, keys []Key) (converted [][]string) {
 	for _, key := range keys {

@@ -66,6 +66,9 @@ func (d *Door) withCallers(requests []Request, verdicts []Verdict) []Verdict {
 		v.Callers = callersOf(policies)
 		if known, asks := strings.CutPrefix(r.Headers.first(callersEntry), closedPrefix); asks {
 			v.Callers.describeClosed(policies, d.gate.FailureMode, known)
+			if v.Callers.Closed != nil {
+				v.Warnings = slices.Concat(v.Warnings, doubtWarnings(policies, d.gate.FailureMode))
+			}
 		} else if slices.ContainsFunc(policies, closesOneHost) {
 			v.Warnings = append(slices.Clip(v.Warnings), oneHostWarning)
 		}
@@ -77,6 +80,16 @@ const oneHostWarning = "a rule for one host has failure_mode: deny, but the midd
 	"to follow the policy, upgrade the package"
 
 func closesOneHost(p *policy.Policy) bool { return (*engine.Policy)(p).ClosesOneHost() }
+
+func doubtWarnings(policies []*policy.Policy, byDefault transport.Mode) (warnings []string) {
+	for _, p := range policies {
+		for _, rule := range (*engine.Policy)(p).ClosedInDoubt(byDefault) {
+			warnings = append(warnings, "the rule "+rule+" fails closed on every path, and only a node can tell which requests it spares, "+
+				"so the middleware denies those too while no node responds: name the rule's routes in match")
+		}
+	}
+	return warnings
+}
 
 // describeClosed leaves Closed out if the middleware knows its version, because it grows with the policies.
 func (c *Callers) describeClosed(policies []*policy.Policy, byDefault transport.Mode, known string) {

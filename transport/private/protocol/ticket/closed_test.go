@@ -270,6 +270,28 @@ rules: { a: { limits: 9/1h, `+rule+" } }")
 	}
 }
 
+func TestMiddlewareIsWarnedOfCallersThatAnOutageDeniesInDoubt(t *testing.T) {
+	const open, closed = "open: { limits: 9/1h }, ", "limits: 9/1h, failure_mode: deny"
+	for rules, wantsWarning := range map[string]bool{
+		open + "a: { when: { model: large }, " + closed + " }":                            true,
+		open + "a: { when: { email: a@b.test }, " + closed + " }":                         true,
+		"a: { exempt: [{ model: small }], " + closed + " }":                               true,
+		`up: { when: 'request.path == "/up"', limits: unlimited }, a: { ` + closed + " }": true,
+		open + "a: { match: /chat, when: { model: large }, " + closed + " }":              false,
+		open + "a: { when: { format: pdf, user: ann, ip: 10.0.0.0/8 }, " + closed + " }":  false,
+		open + "a: { when: { model: large }, limits: 9/1h }":                              false,
+		"a: { when: { model: large }, " + closed + " }, b: { " + closed + " }":            false,
+		"a: { exempt: /up, " + closed + " }":                                              false,
+	} {
+		d, _ := doorWith(t, exampleAttributes+"  model: { json: model }\nrules: { "+rules+" }")
+		first := ask(t, d, closedPrefix)
+		hasWarning := slices.ContainsFunc(first.Warnings, func(w string) bool { return strings.HasPrefix(w, "the rule a fails closed") })
+		if hasWarning != wantsWarning {
+			t.Errorf("with %s, the warnings are %q, want one for the rule a: %v", rules, first.Warnings, wantsWarning)
+		}
+	}
+}
+
 // everyoneBlocked blocks every address.
 type everyoneBlocked struct{}
 
