@@ -35,6 +35,9 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 # Less garbage collection in the compiler shortens the first build. The output is the same, and so are the
 # settings under which tests run.
 LESS_GC = -toolexec 'env GOGC=1000 GOMEMLIMIT=1GiB'
+# The benchmarks and the large libraries that only they or tests import compile twice as fast without optimization.
+NOT_SHIPPED = ./bench/... github.com/redis/... github.com/go-analyze/... golang.org/x/image/... github.com/getkin/... go/types
+UNOPTIMIZED = $(foreach pattern,$(NOT_SHIPPED),'-gcflags=$(pattern)=-dwarf=false -N -l')
 BUILD = $(GO) build $(LESS_GC)
 
 .PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference screenshots version docs manifest kubernetes release vulncheck bench bench-all image compose clean
@@ -66,7 +69,7 @@ test-simulated:
 	@$(GO) test $(LESS_GC) -vet=off $(SKIP_LARGER) $(FEW) -cpu 1 -timeout 20m $(SIMULATED)
 
 test-unsimulated:
-	@$(GO) test $(LESS_GC) -vet=off $(SKIP_LARGER) $(OVERLAP) -timeout 20m $(UNSIMULATED)
+	@$(GO) test $(LESS_GC) $(UNOPTIMIZED) -vet=off $(SKIP_LARGER) $(OVERLAP) -timeout 20m $(UNSIMULATED)
 
 e2e: ## end-to-end tests with real processes
 	$(GO) test $(LESS_GC) -vet=off -count=1 -tags e2e -p 1 -timeout 30m ./bench/...
