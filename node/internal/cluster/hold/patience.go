@@ -118,6 +118,7 @@ func (m *Machine) observeTickAge(age time.Duration) {
 	}
 	if age > m.timersAt[MaxScale].MaxTickAge {
 		p.resumedAt = m.now
+		return // no scale tolerates this pause, so patience would only delay the failover
 	}
 	if m.now-age-p.lateTickAt > lateTickGap*m.timers.AnnounceEvery {
 		p.lateTicks = 0
