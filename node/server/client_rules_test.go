@@ -27,7 +27,7 @@ func (x *site) withNewClient(t *testing.T, send func(*client.Client)) {
 	t.Helper()
 	remote := patientClient(t, x.s, client.Config{})
 	defer remote.Close()
-	x.api = middleware.New(remote, doortest.Policy(t, "name: api\n"+clientRules))(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	x.api = middleware.New(withoutDeadlines{remote}, doortest.Policy(t, "name: api\n"+clientRules))(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	send(remote)
 }
 

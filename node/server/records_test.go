@@ -92,7 +92,7 @@ func TestARequestIsRecordedOnce(t *testing.T) {
 				t.Parallel()
 				s := start(t, Config{Name: "a", Port: freeBasePort(t), Log: quiet})
 				defer s.Close()
-				remote := patientClient(t, s, client.Config{DeniedCache: -1})
+				remote := withoutDeadlines{patientClient(t, s, client.Config{DeniedCache: -1})}
 				serveThrough(t, map[string]transport.Checker{
 					"node": s, "wrapped node": fake.Func(s.Check), "copied for the node": copying(s, ""),
 					"client": remote, "wrapped client": fake.Func(remote.Check),

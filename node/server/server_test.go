@@ -85,6 +85,14 @@ func patientClient(t *testing.T, s *Server, c client.Config) *client.Client {
 	return remote
 }
 
+// withoutDeadlines lifts the deadline of 1 s that the middleware gives its checks, whatever the client's timeout.
+type withoutDeadlines struct{ *client.Client }
+
+func (c withoutDeadlines) Check(r *transport.Request) {
+	r.Deadline = time.Now().Add(time.Minute)
+	c.Client.Check(r)
+}
+
 // freeBasePort returns a base port whose following ports are unused too. It is below the ephemeral
 // range, so no outgoing connection takes it before the node listens.
 func freeBasePort(t testing.TB) int {

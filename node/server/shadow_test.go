@@ -30,7 +30,7 @@ func (x *site) overAClient(t *testing.T) {
 	if problems.Err() {
 		t.Fatal(problems)
 	}
-	x.api = middleware.New(remote, own...)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	x.api = middleware.New(withoutDeadlines{remote}, own...)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 }
 
 func (x *site) isDenied(line string, more ...string) {

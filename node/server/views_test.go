@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
-	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/client"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -192,14 +191,6 @@ rules: { all: { key: [user, ip], limits: 9/1h } }
 	x.passes(1, 1, "GET /")
 	x.has("the page through the gateway", x.request("GET /quota", "X-User: 42", "from 10.0.0.1").Body.String(), `"current":4`)
 	x.has("the page for a spoofed header", x.request("GET /quota", "X-User: 42").Body.String(), `"current":1`, `not "current":4`)
-}
-
-// withoutDeadlines lifts the deadline of 1 s that the middleware gives its peeks for blocks.
-type withoutDeadlines struct{ *client.Client }
-
-func (c withoutDeadlines) Check(r *transport.Request) {
-	r.Deadline = time.Now().Add(time.Minute)
-	c.Client.Check(r)
 }
 
 func TestAMiddlewareOverAClientEnforcesEveryBlock(t *testing.T) {

@@ -247,9 +247,11 @@ func get(t *testing.T, url string, header http.Header) (http.Response, string) {
 	return *got, string(body)
 }
 
+// health leaves out the cause cpu, which depends on what else the machine runs.
 func (s *site) health(t *testing.T) string {
 	_, text := get(t, "http://"+s.admin+"/readyz?verbose", nil)
-	return text
+	isAboutCPU := func(line string) bool { return strings.HasPrefix(line, "cpu: ") }
+	return strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(text)), isAboutCPU), "")
 }
 
 // overClient returns the Go middleware with a policy of its own.
