@@ -5,7 +5,7 @@
 // rules. A call is all or nothing: if one descriptor is over its limit, the others are refunded.
 // The exception is a descriptor with more than one hit, which reports a cost that was already
 // incurred and is always charged. Usage reports mark the hits of a denied one as assumed, unless
-// its rule has had a call with 0 hits within the last hour.
+// its rule has lately had enough calls with 0 hits.
 //
 // By default Envoy waits 20ms for a response and then fails open. The service therefore responds
 // within three quarters of the call's deadline, at most one second, or within [Timeout] if the call

@@ -13,37 +13,55 @@ import (
 //
 // Only other calls tell them apart: Envoy AI Gateway admits a request with a peek, which has 0 hits, and then reports its
 // cost. The two often reach different nodes, so they cannot be paired. A charge is taken for a report if its rule has had
-// any peek lately. That affects only the records, and never a decision. Otherwise the hits of a denied charge are
+// enough peeks lately. That affects only the records, and never a decision. Otherwise the hits of a denied charge are
 // recorded as assumed.
 
-// peekMemory is how long a peek shows that the costs of its rule follow the response.
-const peekMemory = time.Hour
+const (
+	// peekMemory is how long a peek shows that the costs of its rule follow the response.
+	peekMemory = time.Hour
+	// chargesPerPeek allows for a node that gets more than its share of the charges. Without a bound, one request that
+	// costs 0 in advance would hide all denials of its rule.
+	chargesPerPeek = 10
+)
 
-// recentPeeks has the time of each rule's last peek at this door. The zero value is ready, and safe for concurrent use.
+// recentPeeks has the peeks of each rule at this door. The zero value is ready, and safe for concurrent use.
 type recentPeeks struct {
 	mu     sync.Mutex
-	byRule map[ruleID]bucket.Instant
+	byRule map[ruleID]rulePeeks
 }
 
 type ruleID struct{ policy, rule string }
+
+type rulePeeks struct {
+	last        bucket.Instant
+	chargesLeft int64 // that they still explain
+}
+
+func (r rulePeeks) isExpired(now bucket.Instant) bool { return now.Sub(r.last) > peekMemory }
 
 func (p *recentPeeks) add(rule ruleID, now bucket.Instant) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.byRule == nil {
-		p.byRule = map[ruleID]bucket.Instant{}
+		p.byRule = map[ruleID]rulePeeks{}
 	}
-	if _, isKnown := p.byRule[rule]; !isKnown { // it may have replaced another in a reload
-		maps.DeleteFunc(p.byRule, func(_ ruleID, last bucket.Instant) bool { return now.Sub(last) > peekMemory })
+	if known, isKnown := p.byRule[rule]; !isKnown || known.isExpired(now) { // a reload may have removed other rules
+		maps.DeleteFunc(p.byRule, func(_ ruleID, r rulePeeks) bool { return r.isExpired(now) })
 	}
-	p.byRule[rule] = now
+	p.byRule[rule] = rulePeeks{last: now, chargesLeft: p.byRule[rule].chargesLeft + chargesPerPeek}
 }
 
-func (p *recentPeeks) has(rule ruleID, now bucket.Instant) bool {
+// takeCharge reports whether the peeks of a rule explain one more charge.
+func (p *recentPeeks) takeCharge(rule ruleID, now bucket.Instant) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	last, isKnown := p.byRule[rule]
-	return isKnown && now.Sub(last) <= peekMemory
+	peeks := p.byRule[rule]
+	if peeks.chargesLeft == 0 || peeks.isExpired(now) {
+		return false
+	}
+	peeks.chargesLeft--
+	p.byRule[rule] = peeks
+	return true
 }
 
 // ruleOf returns the first rule that counts descriptor i, if there is any.
@@ -58,7 +76,7 @@ func (c *call) ruleOf(i int) (rule ruleID, ok bool) {
 // followsResponse reports whether the call has the cost of a request that was admitted before.
 func (c *call) followsResponse(peeks *recentPeeks) bool {
 	for i := range c.requests {
-		if rule, ok := c.ruleOf(i); ok && c.isCharge(i) && peeks.has(rule, c.gate.Clock.Now()) {
+		if rule, ok := c.ruleOf(i); ok && c.isCharge(i) && peeks.takeCharge(rule, c.gate.Clock.Now()) {
 			return true
 		}
 	}
