@@ -29,7 +29,8 @@ func TestMain(m *testing.M) {
 		main()
 		os.Exit(0)
 	}
-	goleak.VerifyTestMain(m)
+	// The API behind a flooded proxy starts the goroutine that updates the date, which never ends.
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"))
 }
 
 // A whole run with only the echo: processes, intervals, table and file.
