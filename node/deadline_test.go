@@ -17,10 +17,14 @@ const longStall = 1300 * time.Millisecond
 
 // withNodes runs a test on a settled cluster of the nodes a, b and so on.
 func withNodes(t *testing.T, nodes int, test func(t *testing.T, s *sim, a *simNode)) {
+	withNodesAndTimers(t, nodes, false, test)
+}
+
+func withNodesAndTimers(t *testing.T, nodes int, hasFixedTimers bool, test func(t *testing.T, s *sim, a *simNode)) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newSim(t, "deadline", 1, false)
 		defer s.end()
-		s.first, s.noLeases = nodes, true
+		s.first, s.noLeases, s.hasFixedTimers = nodes, true, hasFixedTimers
 		s.names = s.names[:nodes]
 		s.boot()
 		time.Sleep(2 * time.Second)
@@ -182,28 +186,44 @@ func TestChecksOutlastASlowFailover(t *testing.T) {
 func TestWaitsStayBounded(t *testing.T) {
 	const timeout = 200 * time.Millisecond
 	for name, c := range map[string]struct {
-		stall    func(s *sim, a *simNode) (stop func())
-		min, max time.Duration
+		stall          func(s *sim, a *simNode) (stop func())
+		min, max       time.Duration
+		hasFixedTimers bool
 	}{
-		"long after a stall": {func(s *sim, a *simNode) func() {
-			a.blockLoop(100 * time.Millisecond)
-			time.Sleep(2 * time.Second)
-			return func() {}
-		}, timeout, timeout},
-		"in a stall": {func(s *sim, a *simNode) func() {
-			a.blockLoop(longStall)
-			return func() {}
-		}, longStall + time.Second, longStall + time.Second + timeout},
-		"stalled for two thirds of the time": {func(s *sim, a *simNode) func() {
-			return s.starve(a, 660*time.Millisecond, 330*time.Millisecond) // no scale tolerates that
-		}, 5 * transport.MaxTimeout / 2, 3*transport.MaxTimeout + time.Second},
-		"the loop is stuck": {func(s *sim, a *simNode) func() {
-			a.blockLoop(20 * time.Second)
-			return func() { time.Sleep(20 * time.Second) }
-		}, maxStuckTime, maxStuckTime + 2*time.Second},
+		"long after a stall": {
+			stall: func(s *sim, a *simNode) func() {
+				a.blockLoop(100 * time.Millisecond)
+				time.Sleep(2 * time.Second)
+				return func() {}
+			},
+			min: timeout, max: timeout,
+		},
+		"in a stall": {
+			stall: func(s *sim, a *simNode) func() {
+				a.blockLoop(longStall)
+				return func() {}
+			},
+			min: longStall + time.Second, max: longStall + time.Second + timeout,
+		},
+		"half of the time stalled": {
+			stall: func(s *sim, a *simNode) func() { return s.starve(a, 200*time.Millisecond, 200*time.Millisecond) },
+			min:   3 * transport.MaxTimeout / 2, max: 2*transport.MaxTimeout + time.Second,
+			hasFixedTimers: true, // otherwise the node would tolerate these stalls
+		},
+		"long stalls add up to a stuck loop": {
+			stall: func(s *sim, a *simNode) func() { return s.starve(a, 660*time.Millisecond, 330*time.Millisecond) },
+			min:   3 * maxStuckTime / 2, max: 2 * maxStuckTime,
+		},
+		"the loop is stuck": {
+			stall: func(s *sim, a *simNode) func() {
+				a.blockLoop(20 * time.Second)
+				return func() { time.Sleep(20 * time.Second) }
+			},
+			min: maxStuckTime, max: maxStuckTime + 2*time.Second,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withNodes(t, 3, func(t *testing.T, s *sim, a *simNode) {
+			withNodesAndTimers(t, 3, c.hasFixedTimers, func(t *testing.T, s *sim, a *simNode) {
 				// No member takes this partition over, so its route stays as it is set here.
 				key := s.keyAt(s.get("b"))
 				defer c.stall(s, a)()
