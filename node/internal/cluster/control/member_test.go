@@ -34,7 +34,7 @@ var memberMessages = []testMessage{
 	{KindPatienceRequest, map[string]hold.Message{
 		"patience": &hold.PatienceRequest{Scale: 2, SentAt: 300},
 	}, func(r random, _ hold.PartitionID) hold.Message {
-		return &hold.PatienceRequest{Scale: 1 + hold.Scale(r.IntN(int(hold.MaxScale))), SentAt: r.duration()}
+		return &hold.PatienceRequest{Scale: hold.Scale(r.IntN(int(hold.MaxScale) + 1)), SentAt: r.duration()}
 	}},
 	{KindPatienceGrant, map[string]hold.Message{
 		"patient": &hold.PatienceGrant{Scale: 3, RequestedAt: 300},

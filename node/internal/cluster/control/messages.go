@@ -132,7 +132,7 @@ var codecs = [KindCount]codec{
 
 	// A member that is short of CPU asks the others to wait longer.
 	KindPatienceRequest: newCodec("patience", func(f *visitor, x *hold.PatienceRequest) {
-		code(f, &x.Scale, 1, hold.MaxScale)
+		code(f, &x.Scale, 0, hold.MaxScale)
 		f.duration(&x.SentAt)
 	}),
 	KindPatienceGrant: newCodec("patient", func(f *visitor, x *hold.PatienceGrant) {

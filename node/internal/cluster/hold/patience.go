@@ -10,8 +10,8 @@ import (
 //
 //	late ticks ──▶ need ──PatienceRequest──▶ each member scales its timeouts ──PatienceGrant──▶ tolerance
 //
-// Needs and grants expire, so nothing has to be revoked. "A slow node" in README.md has the rules, and why they keep
-// one holder at a time.
+// A node releases its grants when its need ends, and they expire if it cannot. "A slow node" in README.md has the rules,
+// and why they keep one holder at a time.
 
 // A Scale doubles the timeouts so many times. The intervals of ticks, heartbeats and replication do not change.
 type Scale uint8
@@ -22,7 +22,8 @@ const MaxScale Scale = 3
 // Factor returns what the timeouts are multiplied by.
 func (s Scale) Factor() int { return 1 << s }
 
-// A PatienceRequest asks the receiver to scale its timeouts for grantTime.
+// A PatienceRequest asks the receiver to scale its timeouts for grantTime. With Scale 0, it releases the grants for all
+// earlier requests, and has no reply.
 type PatienceRequest struct {
 	noPartition
 	Scale  Scale
@@ -54,9 +55,10 @@ const (
 	needTime = 3
 	// toleranceTime is how long after a request its sender may rely on the grant.
 	toleranceTime = 8
-	// grantTime is how long after a request its receiver stays patient. The extra time covers a stall that begins just
-	// before the tolerance ends.
-	grantTime = toleranceTime + 1
+	// graceTime is how long a grant outlasts its use. It covers a stall that begins just before the tolerance ends.
+	graceTime = 1
+	// grantTime is how long after a request its receiver stays patient.
+	grantTime = toleranceTime + graceTime
 )
 
 const (
@@ -85,8 +87,8 @@ type patience struct {
 	scale     Scale // of the timeouts with which this node waits for others
 	tolerance Scale // of the stalls and the deafness through which it goes on deciding
 
-	needed  scaleExpiries // what this node asks for
-	granted scaleExpiries // what it has granted to any member
+	needed    scaleExpiries       // what this node asks for
+	grantedTo map[Peer]givenGrant // by the name and start ID of the run that has asked
 
 	lateTicks  int           // the length of the current series
 	lateTickAt time.Duration // the end of its last stall
@@ -96,12 +98,31 @@ type patience struct {
 	resumedAt    time.Duration // the end of the last pause that no scale tolerates
 }
 
+// A givenGrant is what this node has granted to one run of a member.
+type givenGrant struct {
+	scaleExpiries
+	lastSentAt time.Duration // of its requests, by its clock
+}
+
+// grantedScale returns the highest scale that this node has granted to any member, and forgets the grants that have ended.
+func (p *patience) grantedScale(now time.Duration) (highest Scale) {
+	for run, grant := range p.grantedTo {
+		s := grant.at(now)
+		if s == 0 {
+			delete(p.grantedTo, run)
+		}
+		highest = max(highest, s)
+	}
+	return highest
+}
+
 // grants is what one run of a member has granted to this node. A time of 0 means never.
 type grants struct {
 	granted         scaleExpiries
 	requested       Scale // in the last request
 	requestedAt     time.Duration
 	unansweredSince time.Duration // of the first request that has no reply yet
+	releasedAt      time.Duration
 }
 
 // Scale returns the scale of the timeouts with which this node waits for other members.
@@ -154,16 +175,19 @@ func (m *Machine) adaptPatience() {
 		return
 	}
 	if !m.mayAdapt() {
-		p.granted, p.tolerance = scaleExpiries{}, 0
+		p.grantedTo, p.tolerance = nil, 0
 		m.setScale(0)
 		return
 	}
-	m.setScale(max(need, p.granted.at(m.now)))
+	m.setScale(max(need, p.grantedScale(m.now)))
 	p.tolerance = need
 	for _, name := range m.peers.names {
 		member := m.peers.byName[name]
-		if need > 0 && m.isRequestDue(member, need) {
+		switch {
+		case need > 0 && m.isRequestDue(member, need):
 			m.requestPatience(member, need)
+		case need == 0 && member.requested > 0:
+			m.releaseGrants(member)
 		}
 		if !m.isOutOfContact(member) && m.ruleEnabled(RuleAwaitGrants) {
 			p.tolerance = min(p.tolerance, member.granted.at(m.now))
@@ -191,6 +215,12 @@ func (m *Machine) requestPatience(member *peer, s Scale) {
 	m.send(member.Name, &PatienceRequest{Scale: s, SentAt: m.now})
 }
 
+// releaseGrants lets a member return to its short timeouts, so that a failover soon after a burst is quick again.
+func (m *Machine) releaseGrants(member *peer) {
+	member.grants = grants{releasedAt: m.now}
+	m.send(member.Name, &PatienceRequest{SentAt: m.now})
+}
+
 // isOutOfContact reports whether a member has ignored this node's requests for so long that it is dead, cut off or in a
 // long pause. This node's own stalls are no excuse, because they may never end.
 func (m *Machine) isOutOfContact(member *peer) bool {
@@ -202,13 +232,39 @@ func (m *Machine) onPatienceRequest(from Peer, msg *PatienceRequest) {
 	if !m.mayAdapt() {
 		return
 	}
-	m.patience.granted.extend(msg.Scale, m.now+grantTime*m.timers.AnnounceEvery)
-	m.setScale(max(m.patience.scale, msg.Scale))
+	if msg.Scale == 0 {
+		m.endGrants(from, msg.SentAt)
+		return
+	}
+	p := &m.patience
+	if p.grantedTo == nil {
+		p.grantedTo = map[Peer]givenGrant{}
+	}
+	grant := p.grantedTo[from]
+	grant.extend(msg.Scale, m.now+grantTime*m.timers.AnnounceEvery)
+	grant.lastSentAt = max(grant.lastSentAt, msg.SentAt)
+	p.grantedTo[from] = grant
+	m.setScale(max(p.scale, msg.Scale))
 	m.send(from.Name, &PatienceGrant{Scale: msg.Scale, RequestedAt: msg.SentAt})
+}
+
+// endGrants ignores a release that a later request has overtaken.
+func (m *Machine) endGrants(to Peer, releasedAt time.Duration) {
+	grant, isGiven := m.patience.grantedTo[to]
+	if !isGiven || releasedAt < grant.lastSentAt {
+		return
+	}
+	for s, until := range grant.scaleExpiries {
+		grant.scaleExpiries[s] = min(until, m.now+graceTime*m.timers.AnnounceEvery)
+	}
+	m.patience.grantedTo[to] = grant
 }
 
 func (m *Machine) onPatienceGrant(from Peer, msg *PatienceGrant) {
 	member := m.peers.byName[from.Name]
+	if member.releasedAt != 0 && msg.RequestedAt <= member.releasedAt {
+		return
+	}
 	member.granted.extend(msg.Scale, min(msg.RequestedAt, m.now)+toleranceTime*m.timers.AnnounceEvery)
 	if msg.Scale >= member.requested {
 		member.unansweredSince = 0
