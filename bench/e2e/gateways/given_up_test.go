@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -170,6 +171,10 @@ func TestRequestsThatACallerHasGivenUpSpendNothing(t *testing.T) {
 	if got := kit.Metric(t, s.node, "stint_abandoned_total"); got < 8 {
 		t.Errorf("stint_abandoned_total is %v, want 8", got)
 	}
+	kit.WaitFor(t, "a warning in the node's log", func() bool {
+		log, _ := os.ReadFile(s.node.Log)
+		return strings.Contains(string(log), "callers gave up requests")
+	})
 }
 
 // A charge reports work that is done, so it counts although its caller has not waited for the response.
