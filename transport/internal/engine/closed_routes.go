@@ -101,8 +101,8 @@ func (p *Policy) ClosedInDoubt(byDefault transport.Mode) (names []string) {
 		if !p.failsClosed(r, byDefault) || !pattern.CoverEveryPath(r.Patterns) || p.isOmitted(r) {
 			continue
 		}
-		sparesByWhen := someRuleIsOpen && slices.ContainsFunc(r.When, id.NeedsNode)
-		if sparesByWhen || slices.ContainsFunc(r.Exempt, needsNode) || slices.ContainsFunc(p.allExempt, needsNode) {
+		skipsSome := slices.ContainsFunc(r.When, id.NeedsNode) || slices.ContainsFunc(r.Keys, id.NeedsBody)
+		if (someRuleIsOpen && skipsSome) || slices.ContainsFunc(r.Exempt, needsNode) || slices.ContainsFunc(p.allExempt, needsNode) {
 			names = append(names, r.Name)
 		}
 	}

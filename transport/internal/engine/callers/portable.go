@@ -84,6 +84,12 @@ func (p *Config) NeedsNode(c Condition) bool {
 	return hasSource && !a.Verbatim
 }
 
+// NeedsBody reports whether such middleware must assume that every request with a body has a key.
+func (p *Config) NeedsBody(key Key) bool {
+	all := PortableAttributes{}
+	return slices.ContainsFunc(key, func(attribute int) bool { return all[all.add(p, attribute)].Body })
+}
+
 // Keys returns the names in each key, and adds those attributes.
 func (all PortableAttributes) Keys(p *Config, keys []Key) (converted [][]string) {
 	for _, key := range keys {

@@ -277,6 +277,8 @@ func TestMiddlewareIsWarnedOfCallersThatAnOutageDeniesInDoubt(t *testing.T) {
 		open + "a: { when: { email: a@b.test }, " + closed + " }":                         true,
 		"a: { exempt: [{ model: small }], " + closed + " }":                               true,
 		`up: { when: 'request.path == "/up"', limits: unlimited }, a: { ` + closed + " }": true,
+		open + "a: { key: [model], " + closed + " }":                                      true,
+		open + "a: { key: [api_key], " + closed + " }":                                    false,
 		open + "a: { match: /chat, when: { model: large }, " + closed + " }":              false,
 		open + "a: { when: { format: pdf, user: ann, ip: 10.0.0.0/8 }, " + closed + " }":  false,
 		open + "a: { when: { model: large }, limits: 9/1h }":                              false,
