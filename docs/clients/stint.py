@@ -795,6 +795,51 @@ class _Batch(_Request):
 
 
 # --------------------------------------------------------------------------------------------------------------------------------
+# fork.py: Keeps DNS lookups and forks apart.
+
+_MAX_FORK_DELAY = 2.0  # seconds from the start of a lookup, because a resolver may be silent
+
+
+class _ForkGuard:
+    """A fork waits for the lookups that run, and new lookups wait for the fork.
+
+    With glibc, a child's next thread takes over the resolver's socket from a thread that the fork has interrupted.
+    The processes then read and discard each other's responses, until their lookups time out.
+    """
+
+    def __init__(self) -> None:
+        self._reset()
+        if hasattr(os, "register_at_fork"):  # Windows has no fork
+            os.register_at_fork(before=self._hold_lookups, after_in_parent=self._release_lookups, after_in_child=self._reset)
+
+    @contextlib.contextmanager
+    def delaying_forks(self) -> Iterator[None]:
+        ended = threading.Event()
+        with self._forking:
+            self._deadlines[ended] = time.monotonic() + _MAX_FORK_DELAY
+        try:
+            yield
+        finally:
+            self._deadlines.pop(ended, None)  # a greenlet survives a fork, and so the reset
+            ended.set()
+
+    def _hold_lookups(self) -> None:
+        self._forking.acquire()
+        for ended, deadline in self._deadlines.copy().items():
+            ended.wait(max(deadline - time.monotonic(), 0))
+
+    def _release_lookups(self) -> None:
+        self._forking.release()
+
+    def _reset(self) -> None:
+        self._forking = threading.RLock()  # reentrant, because a signal handler or another greenlet may run while a fork waits
+        self._deadlines: dict[threading.Event, float] = {}  # of the lookups that run, by the event of their end
+
+
+_fork_guard = _ForkGuard()
+
+
+# --------------------------------------------------------------------------------------------------------------------------------
 # node.py: What a client knows of one node.
 
 
@@ -960,7 +1005,8 @@ class _DNSNames:
     def _resolve(self, name: _Name) -> None:
         result: Sequence[tuple[Any, ...]] = ()
         try:
-            result = socket.getaddrinfo(name.listed.host, name.listed.port, 0, socket.SOCK_STREAM)
+            with _fork_guard.delaying_forks():
+                result = socket.getaddrinfo(name.listed.host, name.listed.port, 0, socket.SOCK_STREAM)
         except Exception as error:  # tools that block the network raise errors of their own
             if not name.nodes[0].ips:
                 name.listed.fail(error)

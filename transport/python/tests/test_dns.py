@@ -3,15 +3,32 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import socket
+import sys
 import threading
 import unittest
+import warnings
+from collections.abc import Callable
 from typing import Any
 from unittest import mock
 
 import stint
 import stint.aio
 from support import ALLOWED, PATIENCE, FakeNode, response
+
+
+def holds_in_a_fork(condition: Callable[[], bool]) -> bool:
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", DeprecationWarning)  # about a fork with threads
+        child = os.fork()
+    if child == 0:
+        status = 1
+        try:
+            status = 0 if condition() else 1
+        finally:
+            os._exit(status)
+    return os.waitpid(child, 0)[1] == 0
 
 
 class BlockingTest(unittest.TestCase):
@@ -91,6 +108,37 @@ class BlockingTest(unittest.TestCase):
         self.assertIn("no such host", self.allow()["error"])
         self.connect("silent.test", timeout=0.05)
         self.assertIn("not resolved in time", self.allow()["error"])
+
+    def start_held_lookup(self, max_fork_delay: float) -> threading.Event:
+        """Starts the first lookup, which lasts until has_ended. The returned event is set while it runs."""
+        self.connect("dual.test")
+        has_ended, is_running = self.has_ended, threading.Event()
+
+        def held(*args: Any) -> Any:
+            is_running.set()
+            has_ended.wait()
+            is_running.clear()
+            return self.getaddrinfo(*args)
+
+        dns = self.client._cluster.dns
+        guard = sys.modules[type(dns).__module__]._fork_guard
+        with mock.patch("socket.getaddrinfo", held), mock.patch(f"{guard.__module__}._MAX_FORK_DELAY", max_fork_delay):
+            dns.refresh()
+            self.assertTrue(is_running.wait(PATIENCE))
+        return is_running
+
+    @unittest.skipUnless(hasattr(os, "fork"), "needs fork")
+    def test_a_fork_waits_for_a_lookup(self) -> None:
+        is_running = self.start_held_lookup(max_fork_delay=PATIENCE)
+        os.register_at_fork(before=self.has_ended.set)  # it runs before the hooks that were registered earlier
+        self.assertTrue(holds_in_a_fork(lambda: not is_running.is_set()), "the fork has interrupted the lookup")
+
+    @unittest.skipUnless(hasattr(os, "fork"), "needs fork")
+    def test_a_fork_gives_up_on_a_silent_lookup(self) -> None:
+        self.start_held_lookup(max_fork_delay=0)
+        self.assertTrue(holds_in_a_fork(lambda: self.allow()["error"] == ""), "the child's check has failed")
+        self.connect("dual.test")
+        self.assertEqual(self.allow()["error"], "")
 
 
 class AsyncioTest(BlockingTest):

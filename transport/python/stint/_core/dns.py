@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from stint._core.fork import _fork_guard
 from stint._core.node import _Node
 
 _MAX_NODES = 255  # a position must fit into a byte
@@ -110,7 +111,8 @@ class _DNSNames:
     def _resolve(self, name: _Name) -> None:
         result: Sequence[tuple[Any, ...]] = ()
         try:
-            result = socket.getaddrinfo(name.listed.host, name.listed.port, 0, socket.SOCK_STREAM)
+            with _fork_guard.delaying_forks():
+                result = socket.getaddrinfo(name.listed.host, name.listed.port, 0, socket.SOCK_STREAM)
         except Exception as error:  # tools that block the network raise errors of their own
             if not name.nodes[0].ips:
                 name.listed.fail(error)
