@@ -17,7 +17,7 @@ func (s *Server) watchGivenUp() {
 		total := socket.Abandoned.Load()
 		if total > last {
 			log.Warn("callers gave up requests before this node read them", "requests", total-last,
-				"hint", "they have spent nothing; if a gateway that fails open has served them, they are in no usage report")
+				"hint", "they have spent nothing; a gateway may have retried them, or have failed open and served them uncounted")
 		}
 		last = total
 	})
