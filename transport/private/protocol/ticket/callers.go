@@ -84,8 +84,9 @@ func closesOneHost(p *policy.Policy) bool { return (*engine.Policy)(p).ClosesOne
 func doubtWarnings(policies []*policy.Policy, byDefault transport.Mode) (warnings []string) {
 	for _, p := range policies {
 		for _, rule := range (*engine.Policy)(p).ClosedInDoubt(byDefault) {
-			warnings = append(warnings, "the rule "+rule+" fails closed on every path, and only a node can tell which requests it spares, "+
-				"so the middleware denies those too while no node responds: name the rule's routes in match")
+			warnings = append(warnings, "the rule "+rule+" of policy "+p.Name+" fails closed on every path, "+
+				"and only a node can tell which requests it spares, so the middleware denies those too while no node responds: "+
+				"name the rule's routes in match")
 		}
 	}
 	return warnings

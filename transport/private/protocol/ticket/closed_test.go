@@ -287,7 +287,7 @@ func TestMiddlewareIsWarnedOfCallersThatAnOutageDeniesInDoubt(t *testing.T) {
 	} {
 		d, _ := doorWith(t, exampleAttributes+"  model: { json: model }\nrules: { "+rules+" }")
 		first := ask(t, d, closedPrefix)
-		hasWarning := slices.ContainsFunc(first.Warnings, func(w string) bool { return strings.HasPrefix(w, "the rule a fails closed") })
+		hasWarning := slices.ContainsFunc(first.Warnings, func(w string) bool { return strings.HasPrefix(w, "the rule a of policy api fails") })
 		if hasWarning != wantsWarning {
 			t.Errorf("with %s, the warnings are %q, want one for the rule a: %v", rules, first.Warnings, wantsWarning)
 		}
