@@ -54,12 +54,26 @@ func (s *Harness) warmUp() {
 func (s *Harness) idle() {
 	s.Load.Pause()
 	s.sleep(500 * time.Millisecond)
+	s.awaitShortTimeouts()
 	for range 5 {
 		if before := s.row.Stalls; s.countStalls() == before {
 			return
 		}
 		s.sleep(1500 * time.Millisecond)
 	}
+}
+
+// awaitShortTimeouts waits for the end of a shortage of CPU, which the load can cause on a busy machine. The bounds of the
+// next fault hold only with spare CPU. If the shortage lasts, the scenario goes on and is judged by them all the same.
+func (s *Harness) awaitShortTimeouts() {
+	_ = s.within(15*time.Second, func() error {
+		for _, n := range s.cluster.Running() {
+			if metrics, err := n.Metrics(s.ctx); err == nil && metrics["stint_timeout_factor"] > 1 {
+				return fmt.Errorf("%s has lengthened its timeouts", n.Name)
+			}
+		}
+		return nil
+	})
 }
 
 // countStalls brings Row.Stalls up to date, and returns it.
@@ -131,6 +145,7 @@ func (s *Harness) finish() {
 	s.Load.Pause()
 	s.sleep(load.LeaseExpiry)
 	try.To(s.Load.Finish(s.ctx, s.Keys))
+	s.awaitShortTimeouts()
 }
 
 // useFreshKeys switches the load and the row to unused keys. The old keys are reported but not judged.
