@@ -1,6 +1,7 @@
 package hold_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -56,4 +57,26 @@ func TestANodeReliesOnNoGrantThatItHasReleased(t *testing.T) {
 	second := stall()
 	expect(t, "with late replies to the released request, it tolerates more", toleratesAfterGrants(first), false)
 	expect(t, "with new grants, it tolerates more", toleratesAfterGrants(second), true)
+}
+
+func TestANodeAsksAndReleasesOnceIfTheMemberReplies(t *testing.T) {
+	b := newFixture(t)
+	for range 3 {
+		b.now += 70 * ms
+		b.do(hold.Tick{})
+	}
+	request := lastSent[*hold.PatienceRequest](b, "a")
+	b.from("a", &hold.PatienceGrant{Scale: request.Scale, RequestedAt: request.SentAt})
+	b.from("c", &hold.PatienceRequest{Scale: 2, SentAt: 10}) // keeps the timeouts long after this node's own need
+	b.wait(5 * time.Second)
+
+	var scales []hold.Scale
+	for _, s := range b.sent {
+		if m, ok := s.Message.(*hold.PatienceRequest); ok && s.To == "a" {
+			scales = append(scales, m.Scale)
+		}
+	}
+	if want := []hold.Scale{request.Scale, 0}; !slices.Equal(scales, want) {
+		t.Errorf("it requested the scales %v, want %v", scales, want)
+	}
 }
