@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
@@ -111,17 +112,31 @@ func (s *Server) gossipData(isStandalone bool) {
 	running, began := s.tasks.Running, time.Now()
 	hasData := func() bool {
 		// The checks that a node has got while it was waiting to join are in its usage, but it has not served them.
-		hasDecidedUsage := s.history.HasUsage() && s.node.Decided() > 0
-		return s.members.Provenance().Content != provenance.Empty || s.node.HasCounters() || s.manager.HasChanges() || hasDecidedUsage
+		// The usage also lacks the last seconds, in which other members may have held all counters.
+		decided := s.node.Decided()
+		hasServed := decided > provenance.SmokeTest || (decided > 0 && s.history.HasUsage())
+		return s.members.Provenance().Content != provenance.Empty || s.node.HasCounters() || s.manager.HasChanges() || hasServed
 	}
+	var edits editsWatch
+	var noting sync.Mutex // so that an earlier reading never replaces a later one
+	noteData := func() (hasEdits bool) {
+		noting.Lock()
+		defer noting.Unlock()
+		hasEdits = edits.hasAny(s.manager.Table())
+		s.members.NoteData(s.service(), hasEdits)
+		return hasEdits
+	}
+	s.members.NoteDataInJoins(func() {
+		if hasData() {
+			noteData()
+		}
+	})
 	if !wait.Until(running, firstUsePoll, hasData) {
 		return
 	}
-	var edits editsWatch
 	for firstUse := time.Now(); ; {
 		self := s.members.Provenance()
-		hasEdits := edits.hasAny(s.manager.Table())
-		s.members.NoteData(s.service(), hasEdits)
+		hasEdits := noteData()
 		isMeantToBeAlone := isStandalone && time.Since(began) > recallTime
 		if s.c.Data != "" && self.IsServing && (hasEdits || isMeantToBeAlone) {
 			s.members.BecomeOrigin()

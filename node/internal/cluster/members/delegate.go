@@ -276,8 +276,16 @@ func (d delegate) NotifyMsg(b []byte) {
 	}
 }
 
-// LocalState and MergeRemoteState write and read what members add to a full state exchange.
-func (d delegate) LocalState(bool) []byte            { return encodeEndedRuns(d.table.endedRuns()) }
+// LocalState writes what members add to a full state exchange. memberlist calls it without its lock,
+// after it has copied the member list and before it sends anything.
+func (d delegate) LocalState(isJoin bool) []byte {
+	if isJoin {
+		d.refreshData()
+	}
+	return encodeEndedRuns(d.table.endedRuns())
+}
+
+// MergeRemoteState reads what LocalState wrote.
 func (d delegate) MergeRemoteState(b []byte, _ bool) { d.handleEndedRuns(b) }
 
 // GetBroadcasts returns nothing, because the package gossips only membership.

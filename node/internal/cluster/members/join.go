@@ -121,6 +121,8 @@ func (m *Members) exchangeState(a netip.AddrPort) error {
 		switch refused, _ := readRefusal(a, err); refused.State {
 		case SeedOtherCluster:
 			isOpen = exchanges == 1 && m.requestCluster(a, refused)
+		case SeedLesserData: // the other side's first response may lack its latest checks and edits
+			isOpen = exchanges == 1
 		case SeedNoCluster, SeedOtherData:
 			isOpen = true
 		}

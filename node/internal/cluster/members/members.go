@@ -65,7 +65,8 @@ type Members struct {
 	replaced           chan struct{} // to joinLoop
 	fatal              chan error    // buffers one error
 
-	yieldedToAt atomic.Uint64 // see provenance.Node
+	yieldedToAt atomic.Uint64          // see provenance.Node
+	noteData    atomic.Pointer[func()] // see NoteDataInJoins; nil until then
 
 	mu          sync.Mutex     // protects the following fields
 	self        meta           // this node's metadata; selfLoop passes it on to memberlist

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/provenance"
 	"github.com/stint-limiter/stint/node/internal/sys/textlist"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
 // This file connects package provenance to gossip.
@@ -76,6 +78,25 @@ func (m *Members) changeData(f func(self *meta)) {
 // NoteData records that this node has data, and what provenance.State says of it.
 func (m *Members) NoteData(service provenance.Service, hasEdits bool) {
 	m.changeData(func(self *meta) { self.data = self.asParty().Having(service, hasEdits) })
+}
+
+// NoteDataInJoins sets a function that calls NoteData if this node has data. Each join calls it, on any goroutine.
+func (m *Members) NoteDataInJoins(noteData func()) { m.noteData.Store(&noteData) }
+
+// refreshData returns once the next exchange would show what this node has done until now.
+// A newcomer that went by an older state could overrule a cluster in use.
+func (m *Members) refreshData() {
+	noteData := m.noteData.Load()
+	if noteData == nil {
+		return
+	}
+	(*noteData)()
+	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.Timing.Dial/2) // memberlist takes no update after Leave
+	defer cancel()
+	wait.Until(ctx, time.Millisecond, func() bool {
+		applied, _ := decodeMeta([]byte(*m.applied.Load()))
+		return applied.data == m.own().data
+	})
 }
 
 // BecomeOrigin records that this node has made its data alone, unless it has met a cluster.

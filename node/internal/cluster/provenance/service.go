@@ -13,7 +13,8 @@ const (
 	// probe reaches both.
 	longTime   = time.Hour
 	longChecks = 1000
-	smokeTest  = 20 // checks
+	// SmokeTest is how many checks a side may have decided and still count as empty.
+	SmokeTest = 20
 )
 
 // A Tenure says for how long a side has served. The numbers are part of the gossip format.
@@ -37,7 +38,7 @@ func ServiceOf(checks int64, busy time.Duration) Service {
 	if busy >= longTime && checks >= longChecks {
 		tenure = Long
 	}
-	if checks > smokeTest {
+	if checks > SmokeTest {
 		checks = 1 << bits.Len64(uint64(checks))
 	}
 	return Service{tenure, uint16(min(checks, math.MaxUint16))}
@@ -51,7 +52,7 @@ func (s Service) Max(other Service) Service {
 // Having returns the state of a node with data. A cluster that is not empty claims all checks, or a trial of 0.10.0 would overrule it.
 func (n Node) Having(service Service, hasEdits bool) State {
 	n.Content, n.Service, n.HasEdits = max(n.Content, Used), n.Service.Max(service), hasEdits
-	if n.Cluster != 0 && !n.IsNewcomer() && (hasEdits || n.Service.Checks > smokeTest) {
+	if n.Cluster != 0 && !n.IsNewcomer() && (hasEdits || n.Service.Checks > SmokeTest) {
 		n.Service.Checks = math.MaxUint16
 	}
 	return n.State
