@@ -86,6 +86,12 @@ func (h *History) Import(dir, node string, now time.Time) error {
 	for id, r := range h.runs {
 		known[id] = known[id] || r.Ended
 	}
+	// A node learns of every run of a cluster from any of its files, but each file has the blocks of only some.
+	for _, b := range index.blocks {
+		if b.Run != h.Self && h.wants(b.blockID) {
+			delete(known, b.Run)
+		}
+	}
 	h.mu.Unlock()
 	var added fileIndex
 	if err := h.importFile(&added, known, other, &index, now); err != nil {

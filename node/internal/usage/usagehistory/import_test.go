@@ -38,3 +38,35 @@ func TestAReplicaIsImportedFromAllFilesThatHaveAPart(t *testing.T) {
 	c.expect(0)
 	c.stop("c")
 }
+
+// Each file names all runs of its cluster, but has the blocks of only some.
+func TestTheFilesOfAWholeClusterAreImportedOneByOne(t *testing.T) {
+	c, dir := newCluster(t), t.TempDir()
+	names := strings.Fields("a b c d e")
+	for _, name := range names {
+		c.start(name, Path(dir, name))
+	}
+	c.serve(14)
+	for _, n := range c.nodes {
+		n.runs[n.Self].Ended = true
+	}
+	for _, n := range c.nodes {
+		for _, other := range c.nodes {
+			n.runs.learn(other.runs[other.Self])
+		}
+		n.saving.dirty = true
+		c.save(n)
+		mustSucceed(t, n.Close())
+	}
+	c.nodes = nil
+
+	n := c.start("new", Path(t.TempDir(), "new"))
+	for range 2 { // the second import adds nothing
+		for _, name := range names {
+			mustSucceed(t, n.Import(dir, name, c.now))
+		}
+		c.serve(1)
+		c.expect(0)
+	}
+	c.stop("new")
+}
