@@ -114,7 +114,7 @@ sim: ## the tests with the tag long: the counter models at their full count, ord
 	$(GO) test -tags long -timeout 12h ./bucket/... ./transport/internal/engine/expr
 	$(GO) test -tags long ./node/internal/cluster/roster ./node/internal/usage/usagehistory
 	$(GO) test -timeout 3h ./node/internal/cluster/side -schedules $(call size,200,5000)
-	$(GO) test -tags long,fewpartitions -timeout 3h ./node/server -run 'TestEveryOrderOfStartsWithAPast|TestEverySlipAtTheFirstStart|TestAChangeOnEachLoneNode|TestAResetOnAMember|TestAJoinSees' -schedules $(call size,4,100)
+	$(GO) test -tags long,fewpartitions -timeout 3h ./node/server -run 'TestEveryOrderOfStartsWithAPast|TestEverySlipAtTheFirstStart|TestAChangeOnEachLoneNode|TestAResetOnAMember|TestAJoinSees|TestTwoNodesSet' -schedules $(call size,4,100)
 	$(GO) test -tags long -timeout 12h ./node/internal/cluster/hold $(call size,-skip TestRulesMatrix -sim.seeds 40,)
 	$(GO) test -tags long,fewpartitions -timeout 12h ./node -v -sim.seeds $(SEEDS)
 	$(GO) test -timeout 1h ./node

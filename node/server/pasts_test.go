@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -245,4 +246,29 @@ func TestEveryOrderOfStartsWithAPast(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The empty host 4 takes the data of host 3 before production is up. Neither may get it back from the other.
+func TestTwoNodesSetTheSameDataAsideOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := newCampus(t, 0, 0)
+		defer s.close()
+		s.start("12", "12")
+		s.serve('1', "production")
+		pasts["of another cluster"](s)
+		s.stop("1278")
+		s.disks['3'] = s.disks['7']
+		s.start("43", "1234")
+		s.start("12", "12")
+		s.run(25)
+
+		s.wantData('1', "production", allData)
+		s.wantNoTrial('1')
+		for _, host := range "34" {
+			aside, _ := filepath.Glob(filepath.Join(s.disks[host], "set-aside-*"))
+			if isReady := s.nodes[host].node.Ready(); len(aside) != 1 || !isReady {
+				t.Errorf("host %c has set files aside %d times, and is ready: %v; want once, and ready", host, len(aside), isReady)
+			}
+		}
+	})
 }

@@ -158,6 +158,8 @@ func (m *Members) concludeData() {
 	m.mu.Unlock()
 	switch verdict {
 	case provenance.Foreign, provenance.Yields:
+		// A member that has already restarted without this data would take it back from this node.
+		m.changeData(func(self *meta) { self.data.Content = provenance.Unchecked })
 		err := &SetAsideError{IsForeign: verdict == provenance.Foreign, HasOtherHashKey: other.HashKey != self.HashKey, Cluster: other.Cluster}
 		select {
 		case m.fatal <- err:
