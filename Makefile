@@ -24,6 +24,8 @@ RELEASE_CHECKS = lint docs test-all release installs conformance ledger sim faul
 	race e2e containers kubernetes
 # $(call size,USUAL,DEEP) is the default size of a long suite. DEEP=1 selects the second.
 size = $(if $(DEEP),$(2),$(1))
+# $(call long_tests,DIR) matches the tests of a package that need the tag long.
+long_tests = ^($(shell grep -l '^..go:build.* long' $(1)/*_test.go | xargs grep -ho '^func Test[[:alnum:]_]*' | cut -c 6- | paste -sd '|' -))$$
 comma = ,
 # The Compose plugin if it is installed, else the older standalone program.
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
@@ -106,7 +108,8 @@ long: ## the end-to-end tests that take minutes each: every alert, LiteLLM, the 
 	$(GO) test -count=1 -tags e2e,long -p 1 -timeout 1h ./bench ./bench/e2e/monitoring ./bench/e2e/litellm ./bench/e2e/oracle
 	$(GO) test -count=1 -tags e2e,long -timeout 1h -run "EveryStarter|Setups|UnderAScanner|ReportsHave" ./bench/e2e/gateways
 	$(GO) test -count=1 -tags e2e,long -run LastCopies ./bench/e2e/persistence
-	$(GO) test -count=1 -tags e2e,long -timeout 1h -run "OtherLayouts|OtherVersions|Recipe" ./bench/e2e/clients
+	$(GO) test -count=1 -tags e2e,long -timeout 1h -run '$(call long_tests,bench/e2e/clients)' ./bench/e2e/clients
+	$(GO) test -count=1 -tags e2e,long -timeout 1h -run '$(call long_tests,bench/e2e/compat)' ./bench/e2e/compat
 
 sim: SEEDS ?= $(call size,3,300)
 sim: MEMBERS ?= $(call size,24,24$(comma)100)
@@ -114,7 +117,7 @@ sim: ## the tests with the tag long: the counter models at their full count, ord
 	$(GO) test -tags long -timeout 12h ./bucket/... ./transport/internal/engine/expr
 	$(GO) test -tags long ./node/internal/cluster/roster ./node/internal/usage/usagehistory
 	$(GO) test -timeout 3h ./node/internal/cluster/side -schedules $(call size,200,5000)
-	$(GO) test -tags long,fewpartitions -timeout 3h ./node/server -run 'TestEveryOrderOfStartsWithAPast|TestEverySlipAtTheFirstStart|TestAChangeOnEachLoneNode|TestAResetOnAMember|TestAJoinSees|TestTwoNodesSet' -schedules $(call size,4,100)
+	$(GO) test -tags long,fewpartitions -timeout 3h ./node/server -run '$(call long_tests,node/server)' -schedules $(call size,4,100)
 	$(GO) test -tags long -timeout 12h ./node/internal/cluster/hold $(call size,-skip TestRulesMatrix -sim.seeds 40,)
 	$(GO) test -tags long,fewpartitions -timeout 12h ./node -v -sim.seeds $(SEEDS)
 	$(GO) test -timeout 1h ./node
