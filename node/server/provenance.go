@@ -112,10 +112,8 @@ func (s *Server) gossipData(isStandalone bool) {
 	running, began := s.tasks.Running, time.Now()
 	hasData := func() bool {
 		// The checks that a node has got while it was waiting to join are in its usage, but it has not served them.
-		// The usage also lacks the last seconds, in which other members may have held all counters.
-		decided := s.node.Decided()
-		hasServed := decided > provenance.SmokeTest || (decided > 0 && s.history.HasUsage())
-		return s.members.Provenance().Content != provenance.Empty || s.node.HasCounters() || s.manager.HasChanges() || hasServed
+		hasDecidedUsage := s.history.HasUsage() && s.node.Decided() > 0
+		return s.members.Provenance().Content != provenance.Empty || s.node.HasCounters() || s.manager.HasChanges() || hasDecidedUsage
 	}
 	var edits editsWatch
 	var noting sync.Mutex // so that an earlier reading never replaces a later one
@@ -127,6 +125,7 @@ func (s *Server) gossipData(isStandalone bool) {
 		return hasEdits
 	}
 	s.members.NoteDataInJoins(func() {
+		s.members.NoteDecided(s.node.Decided())
 		if hasData() {
 			noteData()
 		}
@@ -136,6 +135,7 @@ func (s *Server) gossipData(isStandalone bool) {
 	}
 	for firstUse := time.Now(); ; {
 		self := s.members.Provenance()
+		s.members.NoteDecided(s.node.Decided())
 		hasEdits := noteData()
 		isMeantToBeAlone := isStandalone && time.Since(began) > recallTime
 		if s.c.Data != "" && self.IsServing && (hasEdits || isMeantToBeAlone) {

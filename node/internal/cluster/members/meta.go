@@ -67,7 +67,7 @@ const (
 	metaVersion = 1
 	// The strings are limited so that the metadata stays below 512 bytes. memberlist panics on
 	// more.
-	maxConstants = 152
+	maxConstants = 151
 	maxVersion   = 64
 	maxTZData    = 5
 	// maxPad limits the zero padding at the end. It gives the metadata of most members different

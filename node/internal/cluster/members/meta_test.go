@@ -87,7 +87,7 @@ func TestMetaWithoutTZData(t *testing.T) {
 func TestMetaWithoutStanding(t *testing.T) {
 	m := meta{startID: 1, hashKey: publicHashKey, State: affiliation.State{Cluster: 7, Absorbed: 8, Standing: affiliation.Established}}
 	b := m.encode()
-	if got, err := decodeMeta(b[:len(b)-m.pad()-16]); err != nil || got != m {
+	if got, err := decodeMeta(b[:len(b)-m.pad()-17]); err != nil || got != m {
 		t.Errorf("decodeMeta() = %+v, %v; want %+v", got, err, m)
 	}
 }
@@ -98,7 +98,7 @@ func TestMetaStays(t *testing.T) {
 		startID: 1, peerPort: 2, dataPort: 3, Local: Local{Serving: true, Unreached: true, RingID: 4, Policies: 5}, constants: "c=1", version: "v2",
 		hashKey: hashkey.Proposal{Priority: hashkey.Stored, Rank: 6, Key: hashkey.Key{7, 15: 8}, Fingerprint: 9}, patience: 10, wire: 11, zone: "z", tzdata: "t",
 		State: affiliation.State{Cluster: 12, Node: 13, Requested: 14, SeedsHash: 15, Absorbed: 16, Standing: affiliation.Answered},
-		data:  provenance.State{Origin: 17, Content: provenance.Unchecked, Service: provenance.Service{Tenure: provenance.Long, Checks: 18}, HasEdits: true, WasMeantToJoin: true},
+		data:  provenance.State{Origin: 17, Content: provenance.Unchecked, Service: provenance.Service{Tenure: provenance.Long, Checks: 18}, HasEdits: true, WasMeantToJoin: true, Decided: 19},
 
 		hasListedRule: true,
 	}
@@ -108,7 +108,8 @@ func TestMetaStays(t *testing.T) {
 		"000000000000000c" + "000000000000000d" + "000000000000000e" + "000000000000000f" + "0000000000000010" +
 		"02" + "01" + // 0.7.0 takes the standing for padding, and 0.10.0 skips the next byte
 		"0000000000000011" + "03" + // and 0.8.0 the provenance
-		"02" + "0012" + "01" + "01" // and 0.9.0 the service
+		"02" + "0012" + "01" + "01" + // and 0.9.0 the service
+		"13" // and 0.10.0 the run's own checks
 	if got := fmt.Sprintf("%x", m.encode()); got != want+strings.Repeat("00", m.pad()) {
 		t.Errorf("encode() =\n%s, want\n%s and padding", got, want)
 	}

@@ -35,6 +35,9 @@ type State struct {
 	HasEdits bool
 	// WasMeantToJoin says that a newcomer has run with a --join, but has never found a member.
 	WasMeantToJoin bool
+	// Decided is how many checks this run has decided itself, up to one more than a smoke test. Service has those of the
+	// other members only after some seconds. Release 0.10.0 sends 0.
+	Decided uint8
 }
 
 // A Node is one party of a meeting.
@@ -84,11 +87,16 @@ func Decide(self Node, others ...Node) (verdict Verdict, about Node) {
 		return Belongs, Node{}
 	}
 	var service Service
+	decided := 0
 	for _, other := range others {
 		service = service.Max(other.Service)
+		decided += int(other.Decided)
 	}
 	for _, other := range others {
 		other.Service = service
+		if decided > smokeTest {
+			other.Content, other.Service.Checks = max(other.Content, Used), max(service.Checks, smokeTest+1)
+		}
 		if v := self.meet(other); v > verdict {
 			verdict, about = v, other
 		}

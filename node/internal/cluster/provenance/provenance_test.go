@@ -96,6 +96,23 @@ func TestASideHasTheServiceOfItsBusiestMember(t *testing.T) {
 	}
 }
 
+func TestTheChecksOfAllMembersAddUp(t *testing.T) {
+	for want, counts := range map[Verdict][]int64{Foreign: {7, 7, 7}, Prevails: {7, 7, 6}} {
+		var members []Node
+		for _, checks := range counts {
+			member := cluster(brief(uint16(checks)))
+			member.State = member.HavingDecided(checks)
+			members = append(members, member)
+		}
+		if got, _ := Decide(newcomer(brief(300)), members...); got != want {
+			t.Errorf("after %v checks, Decide() = %d, want %d", counts, got, want)
+		}
+	}
+	if got := (State{}).HavingDecided(256).Decided; got != smokeTest+1 {
+		t.Errorf("256 checks are gossiped as %d, want %d", got, smokeTest+1)
+	}
+}
+
 func TestFollow(t *testing.T) {
 	node := func(origin uint64, content Content, cluster uint64) Node {
 		return Node{State: State{Origin: origin, Content: content}, Cluster: cluster}

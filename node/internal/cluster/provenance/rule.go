@@ -24,7 +24,7 @@ func findsOtherEmpty(side, other Node) bool {
 		mayHideEdits := other.WeighsChecks && other.isInPlace() && other.Cluster != 0 && side.mayBeTrial()
 		return !mayHideEdits && int(side.Service.Checks) > 10*int(other.Service.Checks)
 	}
-	return side.Service.Checks > SmokeTest && other.Service.Checks <= SmokeTest && !other.HasEdits
+	return side.Service.Checks > smokeTest && other.Service.Checks <= smokeTest && !other.HasEdits
 }
 
 // isInPlace reports whether the node has made its data as a member, or while it was waiting for other members.

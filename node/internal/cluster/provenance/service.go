@@ -13,8 +13,7 @@ const (
 	// probe reaches both.
 	longTime   = time.Hour
 	longChecks = 1000
-	// SmokeTest is how many checks a side may have decided and still count as empty.
-	SmokeTest = 20
+	smokeTest  = 20 // checks
 )
 
 // A Tenure says for how long a side has served. The numbers are part of the gossip format.
@@ -38,7 +37,7 @@ func ServiceOf(checks int64, busy time.Duration) Service {
 	if busy >= longTime && checks >= longChecks {
 		tenure = Long
 	}
-	if checks > SmokeTest {
+	if checks > smokeTest {
 		checks = 1 << bits.Len64(uint64(checks))
 	}
 	return Service{tenure, uint16(min(checks, math.MaxUint16))}
@@ -52,8 +51,14 @@ func (s Service) Max(other Service) Service {
 // Having returns the state of a node with data. A cluster that is not empty claims all checks, or a trial of 0.10.0 would overrule it.
 func (n Node) Having(service Service, hasEdits bool) State {
 	n.Content, n.Service, n.HasEdits = max(n.Content, Used), n.Service.Max(service), hasEdits
-	if n.Cluster != 0 && !n.IsNewcomer() && (hasEdits || n.Service.Checks > SmokeTest) {
+	if n.Cluster != 0 && !n.IsNewcomer() && (hasEdits || n.Service.Checks > smokeTest) {
 		n.Service.Checks = math.MaxUint16
 	}
 	return n.State
+}
+
+// HavingDecided returns the state of a node whose present run has decided some checks.
+func (s State) HavingDecided(checks int64) State {
+	s.Decided = max(s.Decided, uint8(min(checks, smokeTest+1)))
+	return s
 }
