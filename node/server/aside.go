@@ -1,9 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -99,6 +101,8 @@ func (s *Server) setOverruledAside() error {
 	if len(rules) == s.overruled.saved {
 		return nil
 	}
+	// They arrive in any order.
+	slices.SortFunc(rules, func(a, b overrides.Record) int { return cmp.Compare(a.Stamp, b.Stamp) })
 	save := func(path string) error { return table.SaveOverruled(path, time.Now()) }
 	err := s.dataDir.SetAsideOverruled(time.Unix(0, int64(s.startID)), "what was set on the others: "+describeRules(rules), save)
 	if err == nil {
