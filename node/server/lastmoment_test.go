@@ -51,7 +51,7 @@ func TestAJoinSeesWhatTheClusterHasJustDone(t *testing.T) {
 				r.start("124", "124")
 				r.run(5)
 				c.earlier(r)
-				time.Sleep(recallTime + 10*time.Second)
+				time.Sleep(recallTime + 10*time.Second) // in simulated time; a node with data then polls least often
 
 				c.lastMoment(r)
 				r.start("3", "1234")

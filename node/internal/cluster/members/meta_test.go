@@ -98,7 +98,10 @@ func TestMetaStays(t *testing.T) {
 		startID: 1, peerPort: 2, dataPort: 3, Local: Local{Serving: true, Unreached: true, RingID: 4, Policies: 5}, constants: "c=1", version: "v2",
 		hashKey: hashkey.Proposal{Priority: hashkey.Stored, Rank: 6, Key: hashkey.Key{7, 15: 8}, Fingerprint: 9}, patience: 10, wire: 11, zone: "z", tzdata: "t",
 		State: affiliation.State{Cluster: 12, Node: 13, Requested: 14, SeedsHash: 15, Absorbed: 16, Standing: affiliation.Answered},
-		data:  provenance.State{Origin: 17, Content: provenance.Unchecked, Service: provenance.Service{Tenure: provenance.Long, Checks: 18}, HasEdits: true, WasMeantToJoin: true, Decided: 19},
+		data: provenance.State{
+			Origin: 17, Content: provenance.Unchecked, Service: provenance.Service{Tenure: provenance.Long, Checks: 18},
+			HasEdits: true, WasMeantToJoin: true, Decided: 19,
+		},
 
 		hasListedRule: true,
 	}
