@@ -77,42 +77,46 @@ func TestBatchesAreBounded(t *testing.T) {
 		if n := len(n0.counter.Batches); n != 3 || len(n0.counter.Batches[0]) != 1000 {
 			t.Errorf("%d requests, want 3, the first with 1000 checks", n)
 		}
-		// 900 callers, each with a key of half a KiB and 16 limits, all wait for one request.
+		// 900 callers, each with a key of half a KiB and 16 limits.
 		var limits []string
 		for i := range 16 {
 			limits = append(limits, fmt.Sprintf("4294967294/%dms token_bucket burst=4294967295", 1000000+i))
 		}
-		gate := make(chan struct{})
-		n0.set(func(f *fakeNode) { f.before = func(int) { <-gate } })
-		var wg sync.WaitGroup
-		for range 900 {
-			wg.Go(func() { allowed(t, c, strings.Repeat("k", 512), limits...) })
-		}
-		synctest.Wait()
-		close(gate)
-		wg.Wait()
+		requests := queueBehindOneRequest(t, c, n0, 900, func(int) { allowed(t, c, strings.Repeat("k", 512), limits...) })
 		largest := 0
 		for _, b := range n0.bodies {
 			largest = max(largest, len(b))
 		}
-		if n := n0.requests(); largest > transport.MaxRequest || largest < transport.MaxRequest/2 || n > 3+4 {
-			t.Errorf("%d requests of up to %d bytes", n, largest)
+		if requests != 2 || largest > transport.MaxRequest || largest < transport.MaxRequest/2 {
+			t.Errorf("%d requests of up to %d bytes, want 2, the larger with half a MiB to 1 MiB", requests, largest)
 		}
 		// 1,500 callers with one small check each.
-		gate2, had := make(chan struct{}), n0.requests()
-		n0.set(func(f *fakeNode) { f.before = func(int) { <-gate2 } })
-		for i := range 1500 {
-			wg.Go(func() { allowed(t, c, fmt.Sprint(i), "10/1m") })
-		}
-		synctest.Wait()
-		close(gate2)
-		wg.Wait()
-		if n := n0.requests() - had; n != 3 {
-			t.Errorf("%d requests, want 3", n)
+		requests = queueBehindOneRequest(t, c, n0, 1500, func(i int) { allowed(t, c, fmt.Sprint(i), "10/1m") })
+		if last := n0.counter.Batches[len(n0.counter.Batches)-1]; requests != 2 || len(last) != 500 {
+			t.Errorf("%d requests, the last with %d checks; want 2, the last with 500", requests, len(last))
 		}
 		c.Close()
 		nw.close()
 	})
+}
+
+// queueBehindOneRequest runs the callers while the node holds an earlier request, and returns how many
+// requests they took. Without that request, the scheduler would decide the size of their first batch.
+func queueBehindOneRequest(t *testing.T, c *Client, node *fakeNode, callers int, call func(caller int)) int {
+	t.Helper()
+	gate := make(chan struct{})
+	node.set(func(f *fakeNode) { f.before = func(int) { <-gate } })
+	var wg sync.WaitGroup
+	wg.Go(func() { allowed(t, c, "first", "10/1m") })
+	synctest.Wait()
+	had := node.requests()
+	for i := range callers {
+		wg.Go(func() { call(i) })
+	}
+	synctest.Wait()
+	close(gate)
+	wg.Wait()
+	return node.requests() - had
 }
 
 // The checks of one goroutine on one key take effect in order, over any number of connections.
