@@ -25,7 +25,7 @@ func (s *setup) nginxSite(site string) string {
 		listen += " http2"
 		site = replace(s.t, site, "proxy_pass http://127.0.0.1:3000;", "grpc_pass grpc://127.0.0.1:3000;")
 	}
-	site = replace(s.t, site, "127.0.0.1:3000", s.app.address, "listen 80", listen) // in this order, because listen may have port 30000
+	site = replace(s.t, site, "127.0.0.1:3000", s.app.address, "listen 80", listen)
 	return strings.NewReplacer(
 		"deny_status=403", "deny_status=403&timeout_ms=9000",
 		"proxy_connect_timeout 2s", "proxy_connect_timeout 10s", "proxy_read_timeout 2s", "proxy_read_timeout 10s",

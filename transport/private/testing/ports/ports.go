@@ -16,6 +16,8 @@ const (
 	// Free uses ports 12000 to 32000. That is below the ephemeral range, so no outgoing
 	// connection takes one.
 	firstPort, portRanges = 12000, 2000
+	// Free skips this range. Tests replace the manual's 127.0.0.1:3000, which is a prefix of its addresses.
+	lookalike = 30000
 )
 
 // tried counts the port ranges that were tried. None repeats before all others have been tried, so
@@ -48,7 +50,8 @@ func Free(n int) (bases []int, err error) {
 		if len(bases) == n {
 			return bases, nil
 		}
-		if base := firstPort + 10*int(tried.Add(1)%portRanges); reserve(base) && RangeFree(base) {
+		base := firstPort + 10*int(tried.Add(1)%portRanges)
+		if base != lookalike && reserve(base) && RangeFree(base) {
 			bases = append(bases, base)
 		}
 	}
