@@ -46,6 +46,9 @@ func reserve(base int) bool {
 // Free returns n base ports, each the first of six that are free for TCP and UDP on loopback.
 // Another program may still take one, so use them soon.
 func Free(n int) (bases []int, err error) {
+	if n > portRanges { // a search would reserve all ranges, and leave none to other processes
+		return nil, fmt.Errorf("find %d free ranges of ports on loopback: there are only %d", n, portRanges)
+	}
 	for range portRanges {
 		if len(bases) == n {
 			return bases, nil
