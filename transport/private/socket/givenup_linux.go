@@ -43,7 +43,10 @@ func (p *tcpProbe) hasGivenUp(isEncrypted bool) bool {
 	case isReset, isHalfClosed && isEncrypted:
 		return sinceLastByte >= MinTimeout
 	case isHalfClosed:
-		return sinceLastByte-sinceLastSegment >= MinTimeout
+		// A segment right after this side's write acknowledges that, and says nothing about the time of the close.
+		afterWrite := time.Duration(p.info.Last_data_sent)*time.Millisecond - sinceLastSegment
+		acknowledgesWrite := afterWrite >= 0 && afterWrite < MinTimeout
+		return sinceLastByte-sinceLastSegment >= MinTimeout && !acknowledgesWrite
 	}
 	return false
 }

@@ -10,13 +10,35 @@ import (
 	"time"
 )
 
-func TestHasGivenUp(t *testing.T) {
-	wait := func() { time.Sleep(3 * MinTimeout) }
-	// cork puts the request and the close into one segment, however late this goroutine runs.
-	cork := func(c *net.TCPConn) {
-		raw, _ := c.SyscallConn()
-		raw.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_CORK, 1) })
+func wait() { time.Sleep(3 * MinTimeout) }
+
+// cork puts the request and the close into one segment, however late this goroutine runs.
+func cork(c *net.TCPConn) {
+	raw, _ := c.SyscallConn()
+	raw.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_CORK, 1) })
+}
+
+func callerAndServed(t *testing.T) (caller *net.TCPConn, served net.Conn) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer l.Close()
+	caller, err = net.DialTCP("tcp", nil, l.Addr().(*net.TCPAddr))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { caller.Close() })
+	served, err = l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { served.Close() })
+	return caller, served
+}
+
+func TestHasGivenUp(t *testing.T) {
 	for name, x := range map[string]struct {
 		before, after     func(*net.TCPConn) // the request
 		isEncrypted, want bool
@@ -30,21 +52,7 @@ func TestHasGivenUp(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer l.Close()
-			caller, err := net.DialTCP("tcp", nil, l.Addr().(*net.TCPAddr))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer caller.Close()
-			served, err := l.Accept()
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer served.Close()
+			caller, served := callerAndServed(t)
 			if x.before != nil {
 				x.before(caller)
 			}
@@ -52,6 +60,42 @@ func TestHasGivenUp(t *testing.T) {
 			x.after(caller)
 			wait()
 			if got := HasGivenUp(Direct(served), x.isEncrypted); got != x.want {
+				t.Errorf("HasGivenUp() = %v, want %v", got, x.want)
+			}
+		})
+	}
+}
+
+// A slow node may write before it decides: "100 Continue", or the response to an earlier request of a pipeline.
+func TestHasGivenUpAfterAWrite(t *testing.T) {
+	const interim = "100 Continue"
+	nothing := func(*net.TCPConn) {}
+	readWaitAndClose := func(c *net.TCPConn) {
+		io.ReadFull(c, make([]byte, len(interim)))
+		wait()
+		c.Close()
+	}
+	for name, x := range map[string]struct {
+		before, after  func(*net.TCPConn) // the write
+		isCorked, want bool
+	}{
+		"it has half-closed at once": {before: func(c *net.TCPConn) { c.CloseWrite() }, after: nothing, isCorked: true},
+		"it has waited, and closed":  {before: func(c *net.TCPConn) { wait(); c.Close() }, after: nothing, want: true},
+		"it reads, waits and closes": {before: nothing, after: readWaitAndClose, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			caller, served := callerAndServed(t)
+			if x.isCorked {
+				cork(caller)
+			}
+			io.WriteString(caller, "request")
+			x.before(caller)
+			wait()
+			io.WriteString(served, interim)
+			x.after(caller)
+			wait()
+			if got := HasGivenUp(Direct(served), false); got != x.want {
 				t.Errorf("HasGivenUp() = %v, want %v", got, x.want)
 			}
 		})
