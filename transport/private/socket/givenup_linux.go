@@ -43,10 +43,9 @@ func (p *tcpProbe) hasGivenUp(isEncrypted bool) bool {
 	case isReset, isHalfClosed && isEncrypted:
 		return sinceLastByte >= MinTimeout
 	case isHalfClosed:
-		// A segment right after this side's write acknowledges that, and says nothing about the time of the close.
-		afterWrite := time.Duration(p.info.Last_data_sent)*time.Millisecond - sinceLastSegment
-		acknowledgesWrite := afterWrite >= 0 && afterWrite < MinTimeout
-		return sinceLastByte-sinceLastSegment >= MinTimeout && !acknowledgesWrite
+		// After a write of this side, the last segment may only acknowledge that. A caller that has left resets instead.
+		hasWrittenSince := p.info.Last_data_sent < p.info.Last_data_recv
+		return sinceLastByte-sinceLastSegment >= MinTimeout && !hasWrittenSince
 	}
 	return false
 }

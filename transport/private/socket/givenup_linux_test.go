@@ -70,10 +70,16 @@ func TestHasGivenUp(t *testing.T) {
 func TestHasGivenUpAfterAWrite(t *testing.T) {
 	const interim = "100 Continue"
 	nothing := func(*net.TCPConn) {}
-	readWaitAndClose := func(c *net.TCPConn) {
+	sendBodyAndGiveUp := func(c *net.TCPConn) {
 		io.ReadFull(c, make([]byte, len(interim)))
+		io.WriteString(c, "body")
 		wait()
 		c.Close()
+	}
+	halfCloseAndDelayAcknowledgements := func(c *net.TCPConn) {
+		c.CloseWrite()
+		raw, _ := c.SyscallConn()
+		raw.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_QUICKACK, 0) })
 	}
 	for name, x := range map[string]struct {
 		before, after  func(*net.TCPConn) // the write
@@ -81,7 +87,8 @@ func TestHasGivenUpAfterAWrite(t *testing.T) {
 	}{
 		"it has half-closed at once": {before: func(c *net.TCPConn) { c.CloseWrite() }, after: nothing, isCorked: true},
 		"it has waited, and closed":  {before: func(c *net.TCPConn) { wait(); c.Close() }, after: nothing, want: true},
-		"it reads, waits and closes": {before: nothing, after: readWaitAndClose, want: true},
+		"it also acknowledges late":  {before: halfCloseAndDelayAcknowledgements, after: func(*net.TCPConn) { wait() }, isCorked: true},
+		"it goes on, and gives up":   {before: nothing, after: sendBodyAndGiveUp, want: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
