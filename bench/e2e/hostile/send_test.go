@@ -9,9 +9,15 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/stint-limiter/stint/transport/private/socket"
 )
+
+// lateClose is the shortest wait before a close that a node may measure as giving up. Its clock has ticks of up to 10 ms.
+const lateClose = socket.MinTimeout * 2 / 3
 
 // A reply is an HTTP response as received.
 type reply struct {
@@ -32,22 +38,24 @@ func (a *harness) send(port, addr string, s payload) []reply {
 	tcp := conn.(*net.TCPConn)
 	tcp.SetLinger(0) // a minute of short connections would use up the ports
 	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer conn.Close()
 	conn.SetWriteDeadline(time.Now().Add(3 * time.Second))
 	wait := 3 * time.Second
 	if s.hold {
 		wait = 30 * time.Millisecond
 	}
 	conn.SetReadDeadline(time.Now().Add(wait))
+	hasClosedLate := false
 	wg.Go(func() {
+		var wroteAt time.Time
 		for _, p := range s.pieces {
+			wroteAt = time.Now()
 			if _, err := conn.Write(p); err != nil {
 				return
 			}
 		}
 		if !s.hold {
 			tcp.CloseWrite()
+			hasClosedLate = time.Since(wroteAt) >= lateClose
 		}
 	})
 	var replies []reply
@@ -62,6 +70,12 @@ func (a *harness) send(port, addr string, s payload) []reply {
 		}
 		body, _ := io.ReadAll(resp.Body) // a response to HEAD is shorter than its Content-Length
 		replies = append(replies, reply{resp.StatusCode, resp.Header, body})
+	}
+	conn.Close()
+	wg.Wait()
+	if hasClosedLate { // a busy machine has made this caller give up, to which 503 is the right response
+		a.count(port, "closed late", 1)
+		replies = slices.DeleteFunc(replies, func(r reply) bool { return r.status == http.StatusServiceUnavailable })
 	}
 	if len(replies) == 0 {
 		a.count(port, "not answered", 1)
