@@ -25,7 +25,7 @@ type compiled struct {
 	senders          atomic.Pointer[SenderSampler] // set by SetSenderSampler
 	watch            atomic.Pointer[watch]         // set by Watch
 	requestRules     []*Rule                       // the rules that have limits and no descriptor
-	rulesPer         [subjects]ruleSet             // partitions requestRules
+	rulesPer         [subjects]indexedRules        // partitions requestRules
 	hasMonthlyLimits bool                          // one of requestRules has
 	// byName includes the pseudo-rule transport.Inline, for limits that come with a request whose
 	// descriptor matches no rule.
@@ -35,21 +35,12 @@ type compiled struct {
 	otherwiseExempt []callers.Exemption // exempt from rules with `match: otherwise`
 	// ofOtherMethods are the patterns that a POST can match only by the method in its form.
 	ofOtherMethods []*pattern.Pattern
-	combinations   combinations
-	columns        []keyColumns // of the keys that have any
+	// firstSegments has one of the rules' patterns for each literal with which they begin.
+	firstSegments []pattern.Pattern
+	combinations  combinations
+	columns       []keyColumns // of the keys that have any
 	// unusedAttributes are those that nothing in the policy reads, in order. The parser sets them.
 	unusedAttributes []int
-}
-
-// A ruleSet holds the rules that count one subject, in file order.
-type ruleSet struct{ enforced, shadow []*Rule }
-
-func (s *ruleSet) add(r *Rule) {
-	if r.Shadow {
-		s.shadow = append(s.shadow, r)
-	} else {
-		s.enforced = append(s.enforced, r)
-	}
 }
 
 // newLimitSets returns the limits of a rule or an override, indexed by Plan.seesResponse.
@@ -94,7 +85,6 @@ func (p *Policy) compile() {
 	}
 	for i, r := range p.rules {
 		r.Index, p.byName[r.Name] = i, r
-		r.initials = pattern.InitialsOf(r.Patterns)
 		for _, k := range r.Keys {
 			r.Alternatives = append(r.Alternatives, callers.Alternative{Parts: k, Spoofable: slices.ContainsFunc(k, p.spoofable)})
 			p.identity.MarkIdentifying(k)
@@ -133,6 +123,7 @@ func (p *Policy) compile() {
 	p.compileUnlimitedKeys()
 	p.compileColumns()
 	p.compileMethodOverride()
+	p.compileFirstSegments()
 }
 
 func (p *Policy) DenialOf(r *Rule) *response.Denied { return cmp.Or(r.Denied, &p.denied) }

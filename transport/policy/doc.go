@@ -34,7 +34,7 @@
 // # Where things are
 //
 //	bytes → yamlfile → parse*.go → compile.go → lint*.go → Policy
-//	Request → pattern, request, callers → plan*.go → Plan → (a Checker) → render.go → Answer
+//	Request → pattern, request, callers → candidates.go → plan*.go → Plan → (a Checker) → render.go → Answer
 //
 // The field tables (policyFields in parse.go, ruleFields in parse_rules.go, …) define the file format,
 // and docs/policy.schema.json is tested against them.

@@ -53,6 +53,7 @@ type Plan struct {
 	lookup       callers.Lookup
 	seesResponse int  // 1 if the integration sees responses, else 0; an index into limitSets
 	mayAwaitKey  bool // see SetMayAwaitKey
+	candidates   candidates
 	// applied has an entry for each matching rule: the descriptor's first, then the others in file
 	// order, shadow rules last.
 	applied []contribution
@@ -162,9 +163,7 @@ func (plan *Plan) match(r *request.Request, now bucket.Instant) error {
 	if rule := plan.descriptorRule; rule != nil && rule.Shadow && !plan.replaced {
 		plan.apply(rule, nil, 0, now)
 	}
-	if len(plan.rules().shadow) > 0 {
-		plan.applyRules(plan.rules().shadow, now)
-	}
+	plan.applyShadowRules(now)
 	plan.tokenErr = plan.checkTokenKey()
 	err := plan.finishChecks()
 	plan.reasons.Complete(plan)
@@ -196,6 +195,12 @@ func (plan *Plan) applyRules(rules []*Rule, now bucket.Instant) {
 	l.Matched = &l.Targets[0]
 	if plan.policy.hasOtherwise {
 		plan.applyOtherwise(rules, now)
+	}
+}
+
+func (plan *Plan) applyShadowRules(now bucket.Instant) {
+	if rules := plan.rules().shadow; len(rules) > 0 {
+		plan.applyRules(rules, now)
 	}
 }
 
@@ -245,6 +250,7 @@ func (plan *Plan) Begin(p *Policy, r *request.Request, seesResponse int) {
 	plan.policy, plan.seesResponse = p, seesResponse
 	plan.lookup.Begin(&p.identity, r)
 	plan.setSpelling(r)
+	plan.candidates.areKnown = false
 	plan.lookup.SeesEnd, plan.lookup.MayAwaitKey = seesResponse > 0, plan.mayAwaitKey
 	plan.origin, plan.Protocol = "", response.Protocol{}
 	plan.shown.Reset(len(p.shown))
@@ -278,10 +284,6 @@ func (plan *Plan) Begin(p *Policy, r *request.Request, seesResponse int) {
 func (plan *Plan) matchesAny(rule *Rule) (m *pattern.Pattern, exact pathSet, ok bool) {
 	l := &plan.lookup
 	standard := &l.Targets[0]
-	if rule.initials&l.Initials == 0 {
-		l.Matched = standard
-		return nil, 0, false
-	}
 	matched, best := standard, pattern.Unmatched
 	for i := range l.Targets {
 		t := &l.Targets[i]

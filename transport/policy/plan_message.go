@@ -44,14 +44,11 @@ func (plan *Plan) subject() Subject {
 	return PerRequest
 }
 
-// rules returns the rules that the plan considers.
-func (plan *Plan) rules() *ruleSet { return &plan.policy.rulesPer[plan.subject()] }
-
 // MayLimitMessages reports whether such a rule matches the path of a request. It ignores conditions
 // and exemptions, because they can change while the request's stream is open.
 func (p *Policy) MayLimitMessages(r *request.Request) bool {
 	rules := &p.rulesPer[PerMessage]
-	if len(rules.enforced) == 0 && len(rules.shadow) == 0 {
+	if rules.isEmpty() {
 		return false
 	}
 	var plan Plan
@@ -107,16 +104,15 @@ func (plan *Plan) matchStream(p *Policy, r *request.Request, s *MessageStream, n
 	plan.stream = match
 	l := &plan.lookup
 	l.Now, l.MessageSize = now, s.Size
-	rules := plan.rules()
-	if len(rules.enforced) == 0 && len(rules.shadow) == 0 {
+	if p.rulesPer[PerMessage].isEmpty() {
 		return
 	}
 	if by := l.ExemptBy(p.allExempt); by != nil {
 		plan.reasons.requestExempt(l, by)
 		return
 	}
-	plan.applyRules(rules.enforced, now)
-	plan.applyRules(rules.shadow, now)
+	plan.applyRules(plan.rules().enforced, now)
+	plan.applyShadowRules(now)
 	plan.tokenErr = plan.checkTokenKey()
 	match.unlimited = append(match.unlimited, plan.unlimited...)
 }

@@ -228,3 +228,15 @@ func TestTryShowsTheEndOfABacklog(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnlimitedMessageIsReportedOnce(t *testing.T) {
+	p := policytest.Parse(t, ofUsers+`rules:
+  chat: { match: /chat, per: message, limits: 20/1s }
+  rest: { match: otherwise, limits: unlimited }
+`)
+	s := newTestStream(policytest.NewRequest(t, "GET /ws"))
+	s.costs(t, p, policytest.Now, 10)
+	if uses := s.plan.UnlimitedUses(); len(uses) != 1 {
+		t.Errorf("a message that only an unlimited rule matches has the uses %+v, want one", uses)
+	}
+}

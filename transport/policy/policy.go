@@ -65,7 +65,6 @@ type Rule struct {
 	at        *rulePositions
 	Index     int
 	Patterns  []pattern.Pattern
-	initials  pattern.Initials // of Patterns
 	Per       Subject
 	Otherwise bool // `match: otherwise`: for requests that no other rule matches
 	// Descriptor has the entries that an Envoy descriptor must match. It is nil for a rule that

@@ -25,12 +25,16 @@ type watch struct {
 	// names has those of all attributes, and then of all tables.
 	names []string
 
-	patterns   []watchedPattern
-	vocabulary pattern.Vocabulary
-	attributes []watchedAttribute
-	tables     []watchedTable
-	exemptions map[int]*findings.Exemption // those of the outline, by their index in Policy.allExempt
-	rules      []watchedRule               // by Rule.Index
+	patterns []watchedPattern
+	byRoute  pattern.Index      // its IDs are indexes of patterns
+	withHost []*pattern.Pattern // one of patterns for each host
+	// provenBefore is an index of patterns before which all have matched.
+	provenBefore atomic.Int64
+	vocabulary   pattern.Vocabulary
+	attributes   []watchedAttribute
+	tables       []watchedTable
+	exemptions   map[int]*findings.Exemption // those of the outline, by their index in Policy.allExempt
+	rules        []watchedRule               // by Rule.Index
 
 	// publicWords and isWholePathSecret say what a route may show.
 	publicWords       pattern.Words

@@ -130,6 +130,10 @@ func (p *Policy) watchPatterns(w *watch) {
 		w.patterns[i].hasMatched.IsOfRoute = true
 		w.patterns[i].Neighborhood = one.Neighborhood(p.identity.IgnoreCase)
 		w.vocabulary.Add(one)
+		w.byRoute.Add(i, *one)
+		if one.Host != "" && !slices.ContainsFunc(w.withHost, func(known *pattern.Pattern) bool { return known.Host == one.Host }) {
+			w.withHost = append(w.withHost, one)
+		}
 	}
 }
 

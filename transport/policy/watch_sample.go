@@ -21,8 +21,9 @@ import (
 // A sample is kept from Plan, which has the request, until Count.
 type sample struct {
 	evidence.Notes
-	proofs  []*evidence.Proof // those that the request gives
-	scratch []byte
+	proofs     []*evidence.Proof // those that the request gives
+	scratch    []byte
+	candidates []int // of watch.byRoute
 }
 
 func (s *sample) reset() {
@@ -207,12 +208,8 @@ func (plan *Plan) noteValues(attribute int) {
 // noteRoute notes the patterns that match, and the route if some are not proven.
 func (plan *Plan) noteRoute(w *watch) {
 	l, s := &plan.lookup, &plan.sample
-	isUnproven := func(i int) bool { return !w.patterns[i].hasMatched.IsSettled() }
-	hasUnproven := false
-	for i := 0; i < len(w.patterns) && !hasUnproven; i++ {
-		hasUnproven = isUnproven(i)
-	}
-	if !hasUnproven {
+	unproven := w.fromFirstUnproven()
+	if len(unproven) == 0 {
 		return
 	}
 	isNamed := plan.noteMatches(w)
@@ -225,25 +222,39 @@ func (plan *Plan) noteRoute(w *watch) {
 		return
 	}
 	plan.addGuessedRoute(w, evidence.OtherRoutes, "")
-	for i := range w.patterns {
-		if !isUnproven(i) || slices.Contains(s.proofs, &w.patterns[i].hasMatched) {
+	for i := range unproven {
+		p := &unproven[i]
+		if p.hasMatched.IsSettled() || slices.Contains(s.proofs, &p.hasMatched) {
 			continue
 		}
-		if route, kind := w.patterns[i].AppendNear(s.scratch[:0], t, w.publicWords); kind != "" {
-			s.add(kind, w.patterns[i].Text, route)
+		if route, kind := p.AppendNear(s.scratch[:0], t, w.publicWords); kind != "" {
+			s.add(kind, p.Text, route)
 		}
 	}
+}
+
+// fromFirstUnproven returns the patterns from the first one that is not known to match.
+func (w *watch) fromFirstUnproven() []watchedPattern {
+	first := w.provenBefore.Load()
+	for first < int64(len(w.patterns)) && w.patterns[first].hasMatched.IsSettled() {
+		first++
+		w.provenBefore.Store(first)
+	}
+	return w.patterns[first:]
 }
 
 // noteMatches reports whether a pattern names the request's route. Then the policy's author knows that route.
 func (plan *Plan) noteMatches(w *watch) (isNamed bool) {
 	l, s := &plan.lookup, &plan.sample
-	for i := range w.patterns {
+	for k := 0; k < len(l.Targets) && !w.hasHost.IsSettled(); k++ {
+		if slices.ContainsFunc(w.withHost, func(p *pattern.Pattern) bool { return p.NamesHostOf(&l.Targets[k]) }) {
+			s.prove(&w.hasHost)
+		}
+	}
+	s.candidates = w.byRoute.Find(s.candidates, l.Targets)
+	for _, i := range s.candidates {
 		p := &w.patterns[i]
 		for k := range l.Targets {
-			if p.NamesHostOf(&l.Targets[k]) {
-				s.prove(&w.hasHost)
-			}
 			if p.Match(&l.Targets[k], l.IgnoreCase) != pattern.Unmatched {
 				s.prove(&p.hasMatched)
 				isNamed = isNamed || p.NamesRoute() || p.NamesPartOfAPI()

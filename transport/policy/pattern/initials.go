@@ -2,7 +2,7 @@ package pattern
 
 import "unicode/utf8"
 
-// Initials is a set of the letters with which paths begin. It rules out most patterns at once: none can match a target
+// Initials is a set of the letters with which paths begin. No pattern can match a target
 // whose initials it does not share. Letters in either case have one bit, which some other bytes share.
 type Initials uint32
 
@@ -22,17 +22,6 @@ func (p *Pattern) Initials() Initials {
 		return AllInitials
 	}
 	return initialOf(p.Segments[0].Text)
-}
-
-// InitialsOf returns those of a rule, which matches every path if it has no patterns.
-func InitialsOf(patterns []Pattern) (all Initials) {
-	if len(patterns) == 0 {
-		return AllInitials
-	}
-	for i := range patterns {
-		all |= patterns[i].Initials()
-	}
-	return all
 }
 
 // Initials returns those of the path. The set is never empty.

@@ -4,7 +4,7 @@ package yamlfile
 const (
 	// MaxFile limits the bytes of a file. 1,000 rules with comments need a third of it.
 	MaxFile = 1 << 20
-	// MaxRules limits the rules of a policy, because each request is compared with each rule.
+	// MaxRules limits the rules of a policy, because the linter compares each pair of them.
 	MaxRules = 1000
 	// MaxPatterns limits the patterns of all rules, for the same reason, and because the linter
 	// compares every pair.
