@@ -58,6 +58,7 @@ func commands() []command {
 	return []command{
 		{"run", "[flags]", "benchmark a cluster against an echo server and other rate limiters", runCommand},
 		{"integrations", "[flags]", "benchmark each integration, and requests through proxies", integrationsCommand},
+		{"sweep", "[--only REGEXP] [flags]", "time every command, route, integration and package on small and large inputs", sweepCommand},
 		{"envoy", "[flags]", "compare Stint with envoyproxy/ratelimit and Redis behind the same Envoy", envoyCommand},
 		{"faults", "[--only NAME,…] [flags]", "kill, pause, isolate and restart nodes under load, and report the cost", faultsCommand},
 		{"handoff", "[--keys N] [flags]", "measure the handoff of counters when a node joins and leaves", handoffCommand},

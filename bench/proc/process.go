@@ -251,6 +251,18 @@ func (p *Process) CPU() (time.Duration, error) {
 	return time.Duration(stat.CPUTime() * float64(time.Second)), err
 }
 
+// CPUWithChildren is like CPU, and adds the time of the children that still run, such as Gunicorn's workers.
+func (p *Process) CPUWithChildren() (time.Duration, error) {
+	all, err := procfs.AllProcs()
+	var seconds float64
+	for _, other := range all {
+		if stat, err := other.Stat(); err == nil && (stat.PID == p.PID() || stat.PPID == p.PID()) { // it may have exited
+			seconds += stat.CPUTime()
+		}
+	}
+	return time.Duration(seconds * float64(time.Second)), err
+}
+
 // OwnCPU returns the CPU time of this process.
 func OwnCPU() time.Duration {
 	var r syscall.Rusage
