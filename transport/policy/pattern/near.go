@@ -98,7 +98,8 @@ type alignment struct{ dropped, skipped int }
 // AppendNear appends the route of a request that the pattern misses in only one respect: its method, its host or its
 // path. kind is "" if the request is not that near.
 func (n *Neighborhood) AppendNear(dst []byte, t *Target, words Words) (route []byte, kind evidence.Kind) {
-	if !t.hasPath || t.depth > len(t.segs) {
+	isTooShort := t.depth < len(n.Segments)-n.usual
+	if !t.hasPath || t.depth > len(t.segs) || isTooShort {
 		return dst, ""
 	}
 	var at alignment
@@ -159,7 +160,8 @@ func (n *Neighborhood) nearPath(t *Target) (alignment, evidence.Kind) {
 
 // fits reports whether the path matches, apart from a final slash, once both have lost their prefixes.
 func (n *Neighborhood) fits(t *Target, at alignment) bool {
-	if at.skipped > t.depth {
+	deeper := (t.depth - at.skipped) - (len(n.Segments) - at.dropped)
+	if deeper < 0 || (deeper > 0 && !n.IsPrefix()) {
 		return false
 	}
 	rest := Pattern{Segments: n.Segments[at.dropped:], End: endExact}
