@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/admission"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/describe"
@@ -44,7 +45,7 @@ type TryOptions struct {
 	// trusted proxy. Otherwise a gateway asks about the request, and its headers are trusted.
 	Direct bool
 	// N is the number of requests. If it is 0, Try sends requests until one is denied, up to
-	// [MaxTry].
+	// [MaxTry]. It sends only one if so many could not reach a limit.
 	N     int
 	Every time.Duration // the interval between requests; 0 sends them all at once
 	Now   time.Time     // the time of the first request; default: now
@@ -66,8 +67,7 @@ type TryAnswer struct {
 	Size   int64 // the body size if Body is not set; 0 if unknown
 }
 
-// MaxTry is the maximum number of requests that [Try] sends. It is enough to exhaust a limit of
-// 100,000 and takes less than a second.
+// MaxTry is the maximum number of requests that [Try] sends. It is enough to exhaust a limit of 100,000.
 const MaxTry = 200_000
 
 // trial returns the sample request, and a trial sized for a single caller.
@@ -204,6 +204,7 @@ type tryRun struct {
 
 	// These describe the first request.
 	isUnlimited, failsClosed, settles bool
+	isOutOfReach                      bool // MaxTry requests of its cost fit into every limit
 	notes                             []string
 }
 
@@ -215,6 +216,10 @@ func (t *Trial) sendAll(r *request.Request, o *TryOptions) (run *tryRun, err err
 		one := triedRequest{n: run.sent + 1, at: time.Duration(run.sent) * o.Every}
 		t.simulation().AdvanceTo(start.Add(one.at))
 		if o.N == 0 && run.denied.n > 0 {
+			break
+		}
+		if costIsKnown := o.Answer == nil || !run.settles; o.N == 0 && run.isOutOfReach && costIsKnown {
+			run.notes = append(run.notes, fmt.Sprintf("even %d of these requests would reach no limit; use -n to send several", MaxTry))
 			break
 		}
 		run.sent++
@@ -258,12 +263,17 @@ func (run *tryRun) describe(c *admission.Call) {
 	plan, _ := c.PlanOf(0)
 	run.isUnlimited, run.failsClosed = c.Unmatched, c.Problem != nil
 	run.settles = slices.ContainsFunc(plan.Settlings(), func(s policy.Settling) bool { return s.SettlementRule != nil })
+	run.isOutOfReach = !slices.ContainsFunc(plan.Checks, isWithinReach)
 	for _, k := range plan.Checks {
 		if k.Tenant != nil {
 			run.notes = append(run.notes, fmt.Sprintf("rule %s is fair: %s is the only tenant here, so it has the whole limit; "+
 				"policy test and policy replay can mix tenants", k.Limits[0].Rule, k.Tenant.Name))
 		}
 	}
+}
+
+func isWithinReach(c transport.Check) bool {
+	return slices.ContainsFunc(c.Limits, func(l transport.Limit) bool { return uint64(l.Max()) < MaxTry*uint64(c.Hits) })
 }
 
 type triedRequest struct {

@@ -168,3 +168,24 @@ func TestExplainAgreesWithPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestTryDoesNotLookForADenialThatCannotCome(t *testing.T) {
+	costly := &dryrun.TryAnswer{Status: 200, Header: http.Header{"X-Cost": {"500000"}}}
+	for _, c := range []struct {
+		rule    string
+		options dryrun.TryOptions
+		want    string
+	}{
+		{"limits: 1000000/1h", dryrun.TryOptions{}, "would reach no limit; use -n to send several\n# 1 sent, 1 allowed"},
+		{"limits: 1000000/1h", dryrun.TryOptions{N: 3}, "\n# 3 sent, 3 allowed"},
+		{"limits: [1000000/1h, 4/1m]", dryrun.TryOptions{}, "\n# 5 sent, 4 allowed"},
+		{"limits: 1000000/1h, cost: 250000", dryrun.TryOptions{}, "\n# 5 sent, 4 allowed"},
+		{"limits: 1000000/1h, cost: { default: 1, answer: { header: X-Cost } }", dryrun.TryOptions{Answer: costly}, "\n# 3 sent, 2 allowed"},
+	} {
+		p := policytest.Parse(t, "name: a\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules: { all: { "+c.rule+" } }\n")
+		c.options.URL = "/"
+		if got := tryOut(t, p, c.options); !strings.Contains(got, c.want) {
+			t.Errorf("with %s, Try wrote:\n%s\nwant %q", c.rule, got, c.want)
+		}
+	}
+}
