@@ -27,6 +27,7 @@ type compiled struct {
 	requestRules     []*Rule                       // the rules that have limits and no descriptor
 	rulesPer         [subjects]indexedRules        // partitions requestRules
 	hasMonthlyLimits bool                          // one of requestRules has
+	billingRules     []*Rule                       // see compileBilling
 	// byName includes the pseudo-rule transport.Inline, for limits that come with a request whose
 	// descriptor matches no rule.
 	byName          map[string]*Rule
@@ -99,7 +100,7 @@ func (p *Policy) compile() {
 		} else if !r.Unlimited {
 			p.requestRules = append(p.requestRules, r)
 			p.rulesPer[r.Per].add(r)
-			p.hasMonthlyLimits = p.hasMonthlyLimits || slices.ContainsFunc(r.AllLimits(), func(l transport.Limit) bool { return l.IsMonthly() })
+			p.compileBilling(r)
 		}
 		p.hasOtherwise = p.hasOtherwise || r.Otherwise
 		if free := (callers.Exemption{Patterns: r.Patterns, When: r.When, Rule: r.Name}); r.Unlimited && r.Otherwise {

@@ -124,6 +124,17 @@ func (plan *Plan) explainRenewal(r *Rule, m *pattern.Pattern) string {
 // HasMonthlyLimits reports whether a rule for requests has a monthly quota.
 func (p *Policy) HasMonthlyLimits() bool { return p.hasMonthlyLimits }
 
+// compileBilling notes a request rule that can give the usage of other rules its billing periods. Any rule without
+// patterns can, because an operator's override may give it a quota. The others are left out unless they have one: the
+// search runs for each row of usage, and a policy may have a thousand routes.
+func (p *Policy) compileBilling(r *Rule) {
+	isMonthly := slices.ContainsFunc(r.AllLimits(), func(l transport.Limit) bool { return l.IsMonthly() })
+	p.hasMonthlyLimits = p.hasMonthlyLimits || isMonthly
+	if !r.Shadow && (isMonthly || len(r.Patterns) == 0) {
+		p.billingRules = append(p.billingRules, r)
+	}
+}
+
 // BillingMonth returns the caller's monthly quota under a rule, which may be nil, and the rule that
 // has this quota, or nil.
 func (plan *Plan) BillingMonth(own *Rule, now bucket.Instant) (month bucket.Limit, by *Rule) {
@@ -134,8 +145,8 @@ func (plan *Plan) BillingMonth(own *Rule, now bucket.Instant) (month bucket.Limi
 	}
 	// An unlimited customer has a billing day too, although the rule that reads it is for other plans.
 	for _, mustApply := range []bool{true, false} {
-		for _, r := range plan.policy.requestRules {
-			if r.Shadow || (mustApply && !plan.lookup.AllHold(r.When, nil, callers.Possibly)) || (!mustApply && r.Renewal == nil) {
+		for _, r := range plan.policy.billingRules {
+			if (mustApply && !plan.lookup.AllHold(r.When, nil, callers.Possibly)) || (!mustApply && r.Renewal == nil) {
 				continue
 			}
 			if month, ok := plan.monthOf(r, now); ok {

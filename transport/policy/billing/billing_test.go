@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/billing"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
+	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
 const billedFromATable = `
@@ -162,5 +164,24 @@ func BenchmarkColumnsInALargeTable(b *testing.B) {
 	p := parseKeys(b, rows.String())
 	for b.Loop() {
 		billing.Columns(p, "customer=c7")
+	}
+}
+
+func TestARouteFollowsTheQuotaThatAnOverrideGivesItsCustomer(t *testing.T) {
+	p := policytest.Parse(t, `name: t
+attributes: { user: { header: X-User } }
+key: [user]
+rules:
+  search: { match: /search, limits: 10/1m }
+  all:    { limits: 100/1m }
+`)
+	quota := bucket.Limit{Count: 5000, Window: bucket.Month, Algorithm: bucket.FixedWindow, RenewsOn: 20}
+	p.SetOverrides(func(c *transport.Check) {
+		if c.Limits[0].Rule == "all" {
+			c.Limits = []transport.Limit{transport.NewLimit("t", "all", quota)}
+		}
+	})
+	if month, err := billing.Month(p, "user=ann", "search", 0); err != nil || month.RenewsOn != 20 {
+		t.Errorf("Month = %v, %v; want one that renews on the 20th", month, err)
 	}
 }
