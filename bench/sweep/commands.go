@@ -75,8 +75,8 @@ func nodeCommands() []Work {
 
 func adminRoutes() (works []Work) {
 	for _, route := range []string{
-		"/v1/top", "/v1/live", "/v1/members", "/v1/steering", "/v1/rules", "/v1/policies", "/v1/usage",
-		"/v1/explain?key=user%3Du7", "/metrics", "/readyz",
+		"/v1/top", "/v1/live", "/v1/members", "/v1/steering", "/v1/rules", "/v1/policies",
+		"/v1/usage?by=rule&per=minute&since=61m", "/v1/explain?key=user%3Du7", "/metrics", "/readyz",
 	} {
 		name, _, _ := strings.Cut(route, "?")
 		works = append(works, timed("GET "+name, forRoute, func(ctx context.Context, w *world) {
