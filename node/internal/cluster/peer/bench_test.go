@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 )
@@ -161,4 +163,32 @@ func memory() uint64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc + m.StackInuse
+}
+
+// This is BenchmarkOneCaller's round trip with fasthttp's client and server. It only carries the bytes, so it flatters them.
+func BenchmarkOneCallerOfFasthttp(b *testing.B) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		b.Fatal(err)
+	}
+	payload := make([]byte, 100)
+	s := &fasthttp.Server{
+		Handler: func(c *fasthttp.RequestCtx) { c.Response.SetBodyRaw(payload) }, ReadTimeout: readTimeout, WriteTimeout: writeTimeout,
+		NoDefaultServerHeader: true, NoDefaultDate: true, NoDefaultContentType: true,
+	}
+	go s.Serve(ln)
+	defer s.Shutdown()
+	client := &fasthttp.HostClient{Addr: ln.Addr().String(), NoDefaultUserAgentHeader: true}
+	var request fasthttp.Request
+	var response fasthttp.Response
+	request.Header.SetMethod(fasthttp.MethodPost)
+	request.SetRequestURI("http://stint" + BatchPath)
+	request.SetBodyRaw(payload)
+	before := cpu()
+	for b.Loop() {
+		if err := client.DoTimeout(&request, &response, time.Second); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric(float64(cpu()-before)/float64(b.N), "cpu-ns/check")
 }
