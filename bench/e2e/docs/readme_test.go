@@ -128,14 +128,30 @@ func TestReadmeProxyPassesVerify(t *testing.T) {
 	}
 }
 
-// With the README's policy, the node responds to the README's check as shown, before and after a restart.
+// readmePolicies returns the README's policy for logins, and the one with plans.
+func readmePolicies(t *testing.T) (logins, plans string) {
+	t.Helper()
+	policies := manual.CodeBlocks(manual.Page(t, "README.md"), "yaml")
+	if len(policies) != 2 {
+		t.Fatalf("the README has %d policies, want 2", len(policies))
+	}
+	return policies[0], policies[1]
+}
+
+// The node responds to the README's check as shown, before and after a restart. A login under the README's
+// first policy has the same limit, and so gets the same responses.
 func TestReadmePolicy(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t)
-	policy := "--policy " + kit.TempFile(t, "api.yaml", findInReadme(t, "policy", "(?s)```yaml\n(.*?)```"))
+	logins, _ := readmePolicies(t)
+	policy := "--policy " + kit.TempFile(t, "api.yaml", logins)
 	node, checks, _ := c.startProxy(t, policy)
-	request, want := findInReadme(t, "request", `/v1/check -d '(.*)'`), findInReadme(t, "response", `(?m)^(\{"decisions":.*)$`)
-	ask := func() string {
+	requests := []string{
+		findInReadme(t, "request", `/v1/check -d '(.*)'`),
+		`{"checks":[{"attributes":{"method":"POST","path":"/login","ip":"203.0.113.9"}}]}`,
+	}
+	want := findInReadme(t, "response", `(?m)^(\{"decisions":.*)$`)
+	ask := func(request string) string {
 		t.Helper()
 		answer, err := http.Post("http://"+checks+"/v1/check", "", strings.NewReader(request))
 		if err != nil {
@@ -153,13 +169,69 @@ func TestReadmePolicy(t *testing.T) {
 			stopProxy(t, node)
 			c.startProxy(t, policy)
 		}
-		if got := ask(); !shows(want, got) || !strings.Contains(got, `"remaining":`+strconv.Itoa(5-i)) {
-			t.Errorf("request %d: the node responds\n%s\nwant %d remaining, and what the README says:\n%s", i, got, 5-i, want)
+		for _, request := range requests {
+			if got := ask(request); !shows(want, got) || !strings.Contains(got, `"remaining":`+strconv.Itoa(5-i)) {
+				t.Errorf("%s, time %d: the node responds\n%s\nwant %d remaining, and what the README says:\n%s", request, i, got, 5-i, want)
+			}
 		}
 	}
-	if got := ask(); !strings.Contains(got, `"allowed":false`) {
-		t.Errorf("request 6: %s, want a denial", got)
+	for _, request := range requests {
+		if got := ask(request); !strings.Contains(got, `"allowed":false`) {
+			t.Errorf("%s, time 6: %s, want a denial", request, got)
+		}
 	}
+}
+
+// savePlans saves the README's policy with plans beside its table, and returns the policy's path.
+func savePlans(t *testing.T) string {
+	t.Helper()
+	_, plans := readmePolicies(t)
+	policy := kit.TempFile(t, "api.yaml", plans)
+	kit.WriteFile(t, filepath.Join(filepath.Dir(policy), "customers.csv"), findInReadme(t, "table", "(?s)```csv\n(.*?)```"))
+	return policy
+}
+
+// plansTests are for stint policy test, whose clock starts on February 1.
+const plansTests = `
+tests:
+  the rate of the free plan:
+    - { request: GET /, headers: { X-Api-Key: key-1 }, times: 61, expect: { allowed: 60, rule: free, status: 429 } }
+  the rate of the pro plan:
+    - { request: GET /, headers: { X-Api-Key: key-2 }, times: 601, expect: { allowed: 600, rule: pro, status: 429 } }
+  the quota of the free plan renews with the month:
+    - { request: GET /, headers: { X-Api-Key: key-1 }, times: 1001, every: 2s, expect: { allowed: 1000, rule: free } }
+    - { request: GET /, headers: { X-Api-Key: key-1 }, at: 2027-02-28T23:00, expect: { status: 429 } }
+    - { request: GET /, headers: { X-Api-Key: key-1 }, at: 2027-03-01T00:00, expect: { status: 200 } }
+  the quota of the pro plan:
+    - { request: GET /, headers: { X-Api-Key: key-2 }, times: 50001, every: 1s, expect: { allowed: 50000, rule: pro } }
+  an invented key counts by its address:
+    - { request: GET /, times: 11, expect: { allowed: 10, rule: other } }
+    - { request: GET /, headers: { X-Api-Key: invented }, expect: { status: 429, rule: other } }
+    - { request: GET /, headers: { X-Api-Key: invented }, from: 192.0.2.2, expect: { status: 200 } }
+    - { request: GET /, headers: { X-Api-Key: key-1 }, expect: { status: 200, rules: [free] } }
+`
+
+// The policy with plans has no warning, and gives each plan its rate and its quota.
+func TestReadmePlans(t *testing.T) {
+	t.Parallel()
+	policy := savePlans(t)
+	kit.Expect(t, kit.ExitOK, "3 rules", "policy", "check", "--strict", policy)
+	kit.Expect(t, kit.ExitOK, "5 passed", "policy", "test", policy, kit.TempFile(t, "api.test.yaml", plansTests))
+}
+
+// The two commands after the policy with plans work with it.
+func TestReadmePlansPassReplayAndVerify(t *testing.T) {
+	t.Parallel()
+	policy := savePlans(t)
+	const line = `203.0.113.9 - - [01/Feb/2027:10:00:00 +0000] "GET / HTTP/1.1" 200 5 "-" "curl"` + "\n"
+	files := strings.NewReplacer("api.yaml", policy, "access.log", kit.TempFile(t, "access.log", strings.Repeat(line, 11)))
+	replay := files.Replace(findInReadme(t, "replay", `bin/stint (policy replay .*)`))
+	kit.Expect(t, kit.ExitOK, "ip=203.0.113.9", strings.Fields(replay)...)
+
+	c := newCheckout(t)
+	_, _, clients := c.startProxy(t, "--policy "+policy)
+	url := replaceOnce(t, findInReadme(t, "verification", `bin/stint verify (.*)`), "localhost:8080", clients)
+	kit.Expect(t, kit.ExitOK, "checked once", "verify", url, "--admin", kit.Loopback(c.ports[0]+server.AdminOffset))
 }
 
 // The test starts the nodes of docs/guides/cluster.md and exhausts a key. After each node's restart with
