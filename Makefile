@@ -158,7 +158,7 @@ gubernator: build ## call a node through gubernator's own client, and compare it
 everything: ## run all checks that a release needs, or those in TARGETS; the same command resumes. DEEP=1 runs the long suites at full size, which takes a night (needs root)
 	@.ci/all $(or $(TARGETS),$(RELEASE_CHECKS))
 
-reference: ## regenerate the manual's tables of settings, metrics and routes
+reference: ## regenerate the manual's tables of commands, health warnings, alerts, routes and sizes
 	STINT_REFERENCE=write $(GO) test -count=1 -p 1 -run 'TestReference|TestPlanIsDocumented|TestCapacityIsDocumented' ./cmd/stint ./node/internal/sys/resources
 
 screenshots: ## retake the dashboard's pictures in docs/images, and put every scene into out/screenshots in both themes and at 390 px (5 min, needs Chromium)
@@ -168,8 +168,8 @@ version: ## copy the version from cmd/stint/version.txt into the Helm chart and 
 	sed -i.bak -E 's/^((appV|v)ersion(:| =) "?|  "version": ")[^"]*/\1$(VERSION)/' $(VERSIONED)
 	@rm $(VERSIONED:=.bak)
 
-docs: ## build the manual into a searchable site in out/site, and check its links (needs mkdocs-material)
-	@.ci/site/build
+docs: ## build the manual into a searchable site in out/site, with every flag and metric, and check its links (needs mkdocs-material)
+	@GO=$(GO) .ci/site/build
 
 manifest: ## render docs/deploy/kubernetes.yaml from the Helm chart, then lint and check the chart (minutes, the first time)
 	cd .ci/manifests && $(GO) run . -plain && $(GO) test -count=1 .

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,24 +14,32 @@ import (
 
 // Every link in the manual leads to a file and a heading that exist. So do the paths that it names.
 func TestDocsLinks(t *testing.T) {
-	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	path := regexp.MustCompile("`((?:bench|bucket|cmd|docs|node|ring|transport)/[\\w./-]+)`")
 	for _, page := range manual.Files(t, ".md") {
-		text := manual.Page(t, page)
-		for _, m := range path.FindAllStringSubmatch(text, -1) {
-			checkLink(t, page, m[1], "")
+		checkLinksOf(t, page, manual.Page(t, page), nil)
+	}
+}
+
+var (
+	linkTarget = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	pathInText = regexp.MustCompile("`((?:bench|bucket|cmd|docs|node|ring|transport)/[\\w./-]+)`")
+)
+
+// checkLinksOf checks the links in the text of a page. The pages in replaced have other texts than their files.
+func checkLinksOf(t *testing.T, page, text string, replaced map[string]string) {
+	t.Helper()
+	for _, m := range pathInText.FindAllStringSubmatch(text, -1) {
+		checkLink(t, page, m[1], "", replaced)
+	}
+	for _, m := range linkTarget.FindAllStringSubmatch(prose(text), -1) {
+		if strings.Contains(m[1], "://") {
+			continue
 		}
-		for _, m := range link.FindAllStringSubmatch(prose(text), -1) {
-			if strings.Contains(m[1], "://") {
-				continue
-			}
-			file, anchor, _ := strings.Cut(m[1], "#")
-			target := page
-			if file != "" {
-				target = filepath.Join(filepath.Dir(page), file)
-			}
-			checkLink(t, page, target, anchor)
+		file, anchor, _ := strings.Cut(m[1], "#")
+		target := page
+		if file != "" {
+			target = filepath.Join(filepath.Dir(page), file)
 		}
+		checkLink(t, page, target, anchor, replaced)
 	}
 }
 
@@ -43,18 +52,18 @@ var (
 func TestCodeLinksToDocs(t *testing.T) {
 	for _, file := range manual.Files(t, codeExtensions...) {
 		for _, m := range linkInCode.FindAllStringSubmatch(manual.Page(t, file), -1) {
-			checkLink(t, file, m[1], m[2])
+			checkLink(t, file, m[1], m[2], nil)
 		}
 	}
 }
 
-func checkLink(t *testing.T, from, target, anchor string) {
+func checkLink(t *testing.T, from, target, anchor string, replaced map[string]string) {
 	t.Helper()
 	if _, err := os.Stat(filepath.Join(manual.Root(t), target)); err != nil {
 		t.Errorf("%s links to %s, which does not exist", from, target)
 		return
 	}
-	if anchor != "" && !slices.Contains(anchors(manual.Page(t, target)), anchor) {
+	if anchor != "" && !slices.Contains(anchors(cmp.Or(replaced[target], manual.Page(t, target))), anchor) {
 		t.Errorf("%s links to %s#%s, but the page has no such heading", from, target, anchor)
 	}
 }

@@ -21,25 +21,42 @@ var auditFlags = []string{"author", "reason"}
 
 const flagColumns = "flag | default | description"
 
-// commandsReference returns a list of the commands, the flags that those with a node share, and a
-// section with each command's help.
-func commandsReference() string {
+// listedCommands returns the commands that the manual has, in the order of the help.
+func listedCommands() (commands []*cobra.Command) {
 	root := newRoot()
 	addCompletionCommand(root)
-	var index, sections, connection, audit []string
 	cli.Each(root, func(cmd *cobra.Command) {
-		if cmd == root || cmd.Hidden || cmd.Parent().Name() == "completion" {
-			return
+		if cmd != root && !cmd.Hidden && cmd.Parent().Name() != "completion" {
+			commands = append(commands, cmd)
 		}
+	})
+	return commands
+}
+
+func onlyHoldsOthers(cmd *cobra.Command) bool {
+	flags := commandFlags(cmd)
+	return cmd.HasSubCommands() && len(flags.own) == 0 && len(flags.connection) == 0 && cmd.Name() != "completion"
+}
+
+// commandIndex returns a table with one line for each command.
+func commandIndex() string {
+	var rows []string
+	for _, cmd := range slices.DeleteFunc(listedCommands(), onlyHoldsOthers) {
+		rows = append(rows, fmt.Sprintf("| `%s` | %s |", cmd.CommandPath(), links(inCell(cmd.Short))))
+	}
+	return manualTable("command | purpose", rows)
+}
+
+// commandsReference returns the flags that many commands have in common, and a section with each command's help.
+func commandsReference() string {
+	var sections, connection, audit []string
+	for _, cmd := range listedCommands() {
 		flags := commandFlags(cmd)
 		connection = appendMissing(connection, flags.connection)
 		audit = appendMissing(audit, flags.audit)
-		name := cmd.CommandPath()
-		index = append(index, fmt.Sprintf("| [`%s`](#%s) | %s |", name, anchorOf(name), inCell(cmd.Short)))
 		sections = append(sections, commandSection(cmd, flags))
-	})
-	return manualTable("command | purpose", index) +
-		"\n## Connection flags\n\nCommands that call the admin port also have these flags:\n\n" + manualTable(flagColumns, connection) +
+	}
+	return "## Connection flags\n\nCommands that call the admin port also have these flags:\n\n" + manualTable(flagColumns, connection) +
 		"\n## Audit flags\n\nCommands that make a change record who made it, and why:\n\n" + manualTable(flagColumns, audit) +
 		"\n" + strings.Join(sections, "\n")
 }
@@ -64,9 +81,7 @@ func commandSection(cmd *cobra.Command, flags flagRows) string {
 		codeBlock("text", cli.Synopsis(cmd)),
 		helpAsMarkdown(cmp.Or(cmd.Long, cmd.Short+".")),
 	}
-	// The examples of a command that only holds others repeat theirs.
-	onlyHoldsOthers := cmd.HasSubCommands() && len(flags.own) == 0 && len(flags.connection) == 0 && cmd.Name() != "completion"
-	if !onlyHoldsOthers {
+	if !onlyHoldsOthers(cmd) { // its examples would repeat theirs
 		parts = append(parts, codeBlock("sh", unindent(cmd.Example)))
 	}
 	switch {

@@ -9,17 +9,29 @@ import (
 	"github.com/stint-limiter/stint/node/health"
 )
 
-var commandInAdvice = regexp.MustCompile(`stint ((table|override|shadow|notify|region|policy) )?\w+`)
+// codeInAdvice matches commands and policy keys.
+var codeInAdvice = regexp.MustCompile(`stint ((table|override|shadow|notify|region|policy) )?\w+|[a-z]+_[a-z_.]+[a-z]`)
+
+// procedures has the headings in docs/reference/health.md for the causes whose remedy does not fit in a row.
+var procedures = map[*health.Cause]string{
+	health.LostCounters: "Counters were lost",
+	health.UnreadFiles:  "Files are unread",
+	health.SetAside:     "Files were set aside",
+	health.OtherCluster: "There are two clusters",
+	health.Refused:      "Checks are refused",
+	health.ShortOfCPU:   "Nodes stall",
+	health.Clock:        "Clocks",
+}
 
 // warningsTable has the causes that can be ongoing.
 func warningsTable() string {
 	var rows []string
 	for _, c := range health.Causes() {
 		if c.Severity != health.Past {
-			rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s | `%s` |", c.Name, c.Severity, describeCause(c), timingOf(c), strings.Join(c.Alerts, "`, `")))
+			rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |", c.Name, c.Severity, describeCause(c), timingOf(c)))
 		}
 	}
-	return manualTable("cause | level | meaning and remedy | timing | alerts", rows)
+	return manualTable("cause | level | meaning and remedy | timing", rows)
 }
 
 func pastEventsTable() string {
@@ -33,9 +45,14 @@ func pastEventsTable() string {
 }
 
 func describeCause(c *health.Cause) string {
-	text := strings.ToUpper(c.Summary[:1]) + c.Summary[1:] + ". " + c.Advice
-	return commandInAdvice.ReplaceAllString(links(inCell(text)), "`$0`")
+	advice := c.Advice
+	if heading, found := procedures[c]; found {
+		advice = fmt.Sprintf("See [what to do](#%s).", anchorOf(heading))
+	}
+	return codeInAdvice.ReplaceAllString(links(inCell(asSentence(c.Summary)+" "+advice)), "`$0`")
 }
+
+func asSentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }
 
 func shortDuration(d time.Duration) string {
 	return strings.NewReplacer("h0m0s", " h", "m0s", " min", "s", " s").Replace(d.String())

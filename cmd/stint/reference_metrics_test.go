@@ -9,14 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/docs/manual"
 )
 
-// A metricGroup is a section of docs/reference/metrics.md.
+// A metricGroup is a section of the site's list of metrics.
 type metricGroup struct {
 	heading string
 	names   []string // patterns for path.Match, without the stint_ prefix
@@ -51,8 +48,8 @@ func (g metricGroup) has(metric string) bool {
 	})
 }
 
-// metricsTable returns a heading, an introduction and a table for each group of metrics.
-func metricsTable(t *testing.T) string {
+// metricsReference returns a heading, an introduction and a table for each group of metrics.
+func metricsReference(t *testing.T) string {
 	metrics := manual.Metrics(t)
 	slices.SortFunc(metrics, func(a, b manual.Metric) int { return strings.Compare(a.Name, b.Name) })
 	histograms := histogramNames(t)
@@ -89,9 +86,22 @@ func metricsTable(t *testing.T) string {
 			t.Errorf("the group %q has no metrics: remove it from metricGroups", g.heading)
 		}
 		table := manualTable("metric | type | labels | description", rows[g.heading])
-		sections = append(sections, introduction(t, "metrics", g.heading)+table)
+		sections = append(sections, introduction(t, g.heading)+table)
 	}
-	return strings.Join(sections, "\n")
+	return "## All metrics\n\n" + strings.Join(sections, "\n")
+}
+
+// introduction returns the heading of a group of metrics, and the text that precedes its table.
+// The texts are Markdown, with links relative to docs/reference.
+func introduction(t *testing.T, title string) string {
+	const file = "cmd/stint/testdata/introductions/metrics.txt"
+	heading := "### " + title + "\n\n"
+	_, rest, found := strings.Cut(manual.Page(t, file), heading)
+	if !found {
+		t.Errorf("%s has no section %q: add one that introduces the group", file, title)
+	}
+	text, _, _ := strings.Cut(rest, "\n### ")
+	return heading + strings.TrimSpace(text) + "\n\n"
 }
 
 // histogramNames returns the metrics for which package metrics reports a histogram value.
@@ -110,7 +120,7 @@ func histogramNames(t *testing.T) map[string]bool {
 	return names
 }
 
-// Every metric that the manual names exists. TestReference checks that docs/reference/metrics.md lists them all.
+// Every metric that the manual names exists.
 func TestManualNamesMetrics(t *testing.T) {
 	known := map[string]bool{"stint_row": true} // a column that a push adds to a table
 	for _, m := range manual.Metrics(t) {
@@ -123,63 +133,13 @@ func TestManualNamesMetrics(t *testing.T) {
 	}
 	// The nginx guide has variables such as $stint_limit and locations such as @stint_down.
 	metric := regexp.MustCompile(`(?:^|[^$@\w])(stint_[a-z_]+)`)
+	lists := wholeLists(t)
 	for _, page := range manual.Files(t, ".md") {
-		for _, m := range metric.FindAllStringSubmatch(manual.Page(t, page), -1) {
+		for _, m := range metric.FindAllStringSubmatch(manual.Page(t, page)+lists[page], -1) {
 			name := m[1]
 			if !known[name] {
 				t.Errorf("%s names %s, which is not a metric", page, name)
 			}
 		}
 	}
-}
-
-// alertsTable has the alerts of Prometheus. Each must have a fault that tests it.
-func alertsTable(t *testing.T) string {
-	var file struct {
-		Groups []struct {
-			Rules []struct {
-				Alert       string
-				For         time.Duration
-				Labels      struct{ Severity string }
-				Annotations struct{ Summary, Description string }
-			}
-		}
-	}
-	if err := yaml.Unmarshal([]byte(manual.Page(t, "docs/prometheus/stint.rules.yaml")), &file); err != nil {
-		t.Fatal(err)
-	}
-	code := regexp.MustCompile(`stint (policy )?\w+|\w+_\w+`) // commands, policy keys and labels
-	var rows []string
-	for _, rule := range file.Groups[0].Rules {
-		if rule.Alert == "" { // a recording rule
-			continue
-		}
-		tested := false
-		for _, f := range manual.AlertFaults {
-			tested = tested || slices.Contains(strings.Fields(f.Alerts), rule.Alert)
-		}
-		if !tested {
-			t.Errorf("no fault is known for %s", rule.Alert)
-		}
-		labels := strings.NewReplacer("{{ $labels.instance }}", "a node", "{{ $labels.issuer }}", "an issuer", "policy {{ $labels.policy }}", "a policy",
-			"{{ $labels.door }}", "an integration", "their {{ $labels.cause }}", "a bad token, policy name or request",
-			"the table {{ $labels.table }}", "a table", " ({{ $labels.cause }})", "",
-			"{{ $labels.have }}", "one issuer and audience", "{{ $labels.expected }}", "another")
-		summary := labels.Replace(rule.Annotations.Summary)
-		advice := links(inCell(labels.Replace(rule.Annotations.Description)))
-		advice = code.ReplaceAllString(advice, "`$0`")
-		if severity := rule.Labels.Severity; severity != "page" && severity != "ticket" {
-			t.Errorf("%s has the severity %q, want page or ticket, which the guide's route knows", rule.Alert, severity)
-		}
-		delay := "none"
-		if rule.For > 0 {
-			delay = shortDuration(rule.For)
-		}
-		row := fmt.Sprintf("| `%s` | %s | %s | %s%s. | %s |", rule.Alert, rule.Labels.Severity, delay, strings.ToUpper(summary[:1]), summary[1:], advice)
-		if strings.Contains(row, "{{") {
-			t.Errorf("the row of %s is %q, want words in place of each label", rule.Alert, row)
-		}
-		rows = append(rows, row)
-	}
-	return manualTable("alert | severity | delay | meaning | effect and remedy", rows)
 }

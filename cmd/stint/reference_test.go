@@ -12,7 +12,6 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/serve"
 	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/transport/protocol/openapi"
@@ -62,11 +61,9 @@ func TestReference(t *testing.T) {
 }
 
 func referenceTables(t *testing.T) map[string]string {
-	node := serve.Command("")
 	tables := map[string]string{
-		"settings": settingsTable(t, node, nil), "proxy": settingsTable(t, serve.ProxyCommand(""), node.Flags()),
-		"metrics": metricsTable(t), "routes": routesTable(), "alerts": alertsTable(t), "commands": commandsReference(),
-		"warnings": warningsTable(), "past events": pastEventsTable(),
+		"commands": commandIndex(), "routes": routesTable(),
+		"warnings": warningsTable(), "past events": pastEventsTable(), "alerts": alertsTable(t),
 	}
 	var doc yaml.Node // YAML, because that keeps the order of the fields
 	if err := yaml.Unmarshal(openapi.Checks, &doc); err != nil {
@@ -79,19 +76,6 @@ func referenceTables(t *testing.T) map[string]string {
 		tables[name] = manualTable("field | meaning", fields.rows(fields.at("components/schemas/"+schema)))
 	}
 	return tables
-}
-
-// introduction returns the heading of a generated section, and the text that precedes its table.
-// The texts are Markdown, with links relative to docs/reference.
-func introduction(t *testing.T, page, title string) string {
-	file := "cmd/stint/testdata/introductions/" + page + ".txt"
-	heading := "### " + title + "\n\n"
-	_, rest, found := strings.Cut(manual.Page(t, file), heading)
-	if !found {
-		t.Errorf("%s has no section %q: add one that introduces the group", file, title)
-	}
-	text, _, _ := strings.Cut(rest, "\n### ")
-	return heading + strings.TrimSpace(text) + "\n\n"
 }
 
 func manualTable(head string, rows []string) string {

@@ -4,12 +4,16 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 )
+
+// MetricsPackage is the directory that declares the metrics, relative to Root.
+const MetricsPackage = "node/internal/metrics"
 
 // A Metric describes one metric of /metrics.
 type Metric struct {
@@ -21,16 +25,27 @@ type Metric struct {
 // source, because a running node omits the metrics of features that it does not use.
 func Metrics(t testing.TB) []Metric {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(Root(t), "node", "internal", "metrics", "*.go"))
+	paths, err := filepath.Glob(filepath.Join(Root(t), MetricsPackage, "*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all []Metric
+	files := map[string]string{}
 	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") {
+		name := MetricsPackage + "/" + filepath.Base(path)
+		files[name] = Page(t, name)
+	}
+	return MetricsIn(t, files)
+}
+
+// MetricsIn is Metrics for the files of any version of [MetricsPackage], by their paths.
+func MetricsIn(t testing.TB, files map[string]string) []Metric {
+	t.Helper()
+	var all []Metric
+	for _, path := range slices.Sorted(maps.Keys(files)) {
+		if filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 			continue
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(token.NewFileSet(), path, files[path], parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,6 +58,9 @@ func Metrics(t testing.TB) []Metric {
 				all = append(all, metricOf(t, call))
 			}
 		}
+	}
+	if len(all) == 0 {
+		t.Fatalf("%d files declare no metric: is MetricsPackage out of date?", len(files))
 	}
 	return all
 }

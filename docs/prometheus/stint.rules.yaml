@@ -171,21 +171,21 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.instance }} has no memory for new keys'
-          description: Its memory is full of counters that are denying requests and cannot be evicted, so failure_mode or --on-full decides for new keys. Raise --max-counters or add a node.
+          description: Its memory is full of counters that are denying requests and cannot be evicted, so failure_mode or --on-full decides for new keys. Add a node, or give this one more memory. If it has memory to spare, raise --max-counters.
       - alert: StintMemoryForgets
         expr: increase(stint_lines_evicted_total[5m]) > 0 or increase(stint_lines_left_out_total[5m]) > 0
         for: 10m
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} is evicting counters'
-          description: Its memory is full. It evicts counters that are not denying requests, or drops replicas that it would need if another node crashed. Raise --max-counters or add a node.
+          description: Its memory is full. It evicts counters that are not denying requests, or drops replicas that it would need if another node crashed. Add a node, or give this one more memory. If it has memory to spare, raise --max-counters.
       - alert: StintNoRoomForADeploy
         expr: stint_lines_fill_after_leave > 1
         for: 10m
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} has too little memory for a rolling restart'
-          description: It has no capacity for the counters that a departing node would hand off, so a restart would evict counters that are not denying requests. Raise --max-counters or add a node before the next deploy.
+          description: It has no capacity for the counters that a departing node would hand off, so a restart would evict counters that are not denying requests. Before the next deploy, add a node or give this one more memory. If it has memory to spare, raise --max-counters.
       - alert: StintCountsLost
         expr: increase(stint_partition_resets_total[10m]) > 0 or (stint_cluster_warning{cause="lost-counters"} == 1 unless ignoring (cause) increase(stint_partition_resets_total[65m]) > 0) # the warning lasts an hour, and must not repeat the alert
         labels: { severity: ticket }

@@ -79,7 +79,7 @@ func TestTheLogHasTheBeginningRemindersAndTheEnd(t *testing.T) {
 func TestUrgentFaultsComeFirstAndOnlyOngoingOnesAdvise(t *testing.T) {
 	got := newWatched().at(0, Undecided.Counted(3, "Late."), Disk.Holds("Full disk.").Of("usage").Times(4), Full.Counted(2, "Full table."))
 	want := []Fault{
-		{Cause: "full", Count: 2, Text: "Full table. Raise --max-counters or add a node.", Now: true},
+		{Cause: "full", Count: 2, Text: "Full table. " + Full.Advice, Now: true},
 		{Cause: "disk", Kind: "usage", Count: 4, Text: "Full disk.", Now: true},
 		{Cause: "undecided", Count: 3, Text: "Late."},
 	}

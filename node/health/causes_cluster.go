@@ -55,7 +55,7 @@ var (
 	OtherCluster = declare(Cause{
 		Name:             "other-cluster",
 		Severity:         Critical,
-		Summary:          "refusing another cluster",
+		Summary:          "this node is in contact with another cluster",
 		Advice:           "If they should be one cluster, give all nodes the same secret and --join. Otherwise remove the other's addresses from --join.",
 		Alerts:           []string{"StintOtherCluster"},
 		IsClusterWarning: true,
@@ -70,7 +70,7 @@ var (
 	Alone = declare(Cause{
 		Name:     "alone",
 		Severity: Warning,
-		Summary:  "this node has reached nobody in --join",
+		Summary:  "this node has reached no other node in --join",
 		Advice:   "Start the other nodes, repair the network, or correct --join.",
 	})
 	LostMember = declare(Cause{

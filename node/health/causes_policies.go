@@ -16,14 +16,14 @@ var (
 	Pushed = declare(Cause{
 		Name:     "pushed",
 		Severity: Warning,
-		Summary:  "a push overrules edited policy files, or was rejected",
-		Advice:   "Push the correct files, or return to the nodes' own.",
+		Summary:  "edited policy files have no effect because of a push, or a push was rejected",
+		Advice:   "Push the correct files, or return to the nodes' own files.",
 		Alerts:   []string{warningAlert, "StintPushRefused"},
 	})
 	DefaultPolicy = declare(Cause{
 		Name:     "default-policy",
 		Severity: Warning,
-		Summary:  "a proxy has no policy, or a node lacks one that it was given",
+		Summary:  "a proxy has no policy, or a default policy is missing",
 		Advice:   "Push the policy, or restart the node with another --policy or --default-policy.",
 	})
 	PoliciesDiffer = declare(Cause{
@@ -37,7 +37,7 @@ var (
 	PolicyTable = declare(Cause{
 		Name:     "policy-table",
 		Severity: Warning,
-		Summary:  "a table from a URL is missing, stale, empty or doubtful",
+		Summary:  "a table from a URL is missing, stale or empty, or has a likely mistake",
 		Advice:   "Check its source, then run stint table refresh.",
 		Alerts:   []string{warningAlert, "StintTableStale", "StintTableMissing"},
 	})
@@ -81,7 +81,7 @@ var (
 	RuleNames = declare(Cause{
 		Name:     "rule-names",
 		Severity: Warning,
-		Summary:  "limits in code use more rule names than a node can know",
+		Summary:  "limits in code use too many rule names",
 		Advice:   "Keep URLs and callers out of the names, then restart the nodes one by one.",
 	})
 	RuleClash = declare(Cause{
@@ -101,7 +101,7 @@ var (
 	Shadow = declare(Cause{
 		Name:     "shadow",
 		Severity: Warning,
-		Summary:  "shadow mode keeps limits from denying",
+		Summary:  "limits are in shadow mode, and deny nothing",
 		Advice:   "To enforce them now, run stint shadow stop.",
 		Alerts:   []string{"StintShadowModeLasts"},
 	})

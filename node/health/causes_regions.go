@@ -30,7 +30,7 @@ var (
 		Name:     "region-totals",
 		Severity: Warning,
 		Summary:  "regions have not compared their quotas",
-		Advice:   "Remove the obstacle that the warning names.",
+		Advice:   "Fix the cause that the warning names.",
 	})
 	RegionDropped = declare(Cause{
 		Name:        "region-dropped",

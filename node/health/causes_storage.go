@@ -19,26 +19,27 @@ var (
 		Name:             "unread-files",
 		Severity:         Warning,
 		Summary:          "files of another node name or project are unread",
-		Advice:           "Restart the node with that `--name` or `--data`, start the node that they belong to, or delete them.",
+		Advice:           "Restart the node with that --name or --data, start the node that they belong to, or delete them.",
 		Alerts:           []string{"StintFilesUnread"},
 		IsClusterWarning: true,
 	})
 	SetAside = declare(Cause{
 		Name:     "set-aside",
 		Severity: Warning,
-		Summary:  "data from outside the cluster was set aside",
+		Summary:  "nodes have merged, and the data of one side was set aside",
 		Advice:   "Apply or discard it, as the warning says.",
 	})
 	TakenOver = declare(Cause{
 		Name:     "taken-over",
 		Severity: Warning,
-		Summary:  "a node that has joined has brought a push or overrides",
-		Advice:   "That is right if a single node has grown. If it was only tried out, undo them with `stint policy rollback` and `stint override remove`. The warning ends after an hour.",
+		Summary:  "a joining node has brought its own push or overrides",
+		Advice: "That is intended if you have grown a single node into a cluster. " +
+			"If they are left from a test, undo them with stint policy rollback and stint override remove. The warning ends after an hour.",
 	})
 	PublicHashKey = declare(Cause{
 		Name:        "public-hash-key",
 		Severity:    Warning,
-		Summary:     "the cluster has given up its secret hash key for the public one",
+		Summary:     "the cluster now uses the public hash key instead of its secret one",
 		Advice:      "If callers choose their own keys, stop all nodes and start them with --hash-key-file. That restarts all counters at zero.",
 		ClearsAfter: 24 * time.Hour,
 	})
@@ -60,7 +61,7 @@ var (
 		Name:        "full",
 		Severity:    Critical,
 		Summary:     "there is no memory for new keys",
-		Advice:      "Raise --max-counters or add a node.",
+		Advice:      "Add a node, or give this one more memory. If it has memory to spare, raise --max-counters.",
 		ClearsAfter: 5 * time.Minute,
 		Alerts:      []string{"StintMemoryFull"},
 	})
@@ -68,7 +69,7 @@ var (
 		Name:        "forgotten",
 		Severity:    Warning,
 		Summary:     "counters are being evicted",
-		Advice:      "Raise --max-counters or add a node.",
+		Advice:      "Add a node, or give this one more memory. If it has memory to spare, raise --max-counters.",
 		ClearsAfter: 5 * time.Minute,
 		Alerts:      []string{"StintMemoryForgets"},
 	})
@@ -76,7 +77,7 @@ var (
 		Name:     "headroom",
 		Severity: Warning,
 		Summary:  "there is too little memory for a rolling restart",
-		Advice:   "Raise --max-counters or add a node before the next deploy.",
+		Advice:   "Before the next deploy, add a node or give this one more memory. If it has memory to spare, raise --max-counters.",
 		After:    5 * time.Minute,
 		Alerts:   []string{"StintNoRoomForADeploy"},
 	})

@@ -9,14 +9,14 @@ var (
 	SharedAddress = declare(Cause{
 		Name:        "shared-address",
 		Severity:    Warning,
-		Summary:     "all clients of a gateway count as its own address",
-		Advice:      "Have it send X-Forwarded-For, and list it in the policy's client_ip.trusted_proxies. Then run stint verify.",
+		Summary:     "all clients of a gateway count as one address",
+		Advice:      "Have the gateway send X-Forwarded-For, and list it in the policy's client_ip.trusted_proxies. Then run stint verify.",
 		ClearsAfter: 15 * time.Minute,
 	})
 	NoResponse = declare(Cause{
 		Name:        "no-response",
 		Severity:    Warning,
-		Summary:     "a rule needs the response, and its integration sees none",
+		Summary:     "a rule needs the response, but its integration sees only requests",
 		Advice:      "Use stint proxy, ext_proc or middleware, or remove that setting from the rule.",
 		ClearsAfter: 15 * time.Minute,
 	})

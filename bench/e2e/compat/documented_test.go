@@ -18,7 +18,8 @@ import (
 )
 
 // What the user docs of the last release show still exists. The tests read those pages from the history.
-// Package clients runs their programs.
+// The lists of commands, flags and metrics are generated for the site, so the tests read what they are made from:
+// the release's help, and its source. Package clients runs the programs of its pages.
 
 // matchesIn returns each match of a pattern once, with its groups. A pattern without a match is out of date.
 func matchesIn(t *testing.T, text, pattern string) [][]string {
@@ -47,28 +48,25 @@ func run(t *testing.T, binary string, env []string, args ...string) (string, int
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
-// flagRow matches a flag in a table, and any placeholder of its value.
-var flagRow = regexp.MustCompile("(?m)^\\| `(?:-\\w, )?(--[\\w-]+)( [^`]+)?`")
+// flagInHelp matches a flag in the output of --help, and any placeholder of its value.
+const flagInHelp = `(?m)^  (?:-\w, )?(--[\w-]+)( .+)?\n {8}[A-Z]`
 
 func TestDocumentedCommandsAndFlags(t *testing.T) {
 	t.Parallel()
-	settings := kit.ReleasedFile(t, "docs/reference/settings.md")
-	ofServe, _, _ := strings.Cut(settings, "\n## stint proxy\n")
-	sections := map[string]string{"serve": ofServe, "proxy": settings}
-	heading := regexp.MustCompile(`\n##+ stint `)
-	for _, section := range heading.Split(kit.ReleasedFile(t, "docs/reference/commands.md"), -1)[1:] {
-		command, text, _ := strings.Cut(section, "\n")
-		sections[command] += text
+	released := binaryOf(t, proc.Released)
+	commands := kit.Subcommands(t, released)
+	if len(commands) == 0 {
+		t.Fatal("found no command of the release")
 	}
-	flags := 0
-	for command, text := range sections {
-		help := append(strings.Fields(command), "--help") // it keeps the command from running
+	for _, path := range append(commands, []string{"completion"}) {
+		command := strings.Join(path, " ")
+		help := append(slices.Clone(path), "--help") // it keeps the command from running
 		if out, _ := run(t, kit.Binary, nil, help...); !strings.Contains(out, "Usage:\n  stint "+command) {
 			t.Errorf("stint %s --help printed %q, want the usage of that command", command, out)
 		}
-		for _, row := range flagRow.FindAllStringSubmatch(text, -1) {
-			flags++
-			name, takesValue := row[1], row[2] != ""
+		releasedHelp, _ := run(t, released, nil, help...)
+		for _, flag := range matchesIn(t, releasedHelp, flagInHelp) {
+			name, takesValue := flag[1], flag[2] != ""
 			out, status := run(t, kit.Binary, nil, append(slices.Clone(help), name)...)
 			if takesValue && !strings.Contains(out, "needs an argument") {
 				t.Errorf("stint %s --help %s printed %.200q, want a request for its value", command, name, out)
@@ -77,9 +75,6 @@ func TestDocumentedCommandsAndFlags(t *testing.T) {
 				t.Errorf("stint %s --help %s failed: %s", command, name, out)
 			}
 		}
-	}
-	if flags < len(sections) {
-		t.Errorf("found only %d flags for %d commands: is flagRow out of date?", flags, len(sections))
 	}
 }
 
@@ -107,8 +102,8 @@ func TestDocumentedMetrics(t *testing.T) {
 	for _, m := range manual.Metrics(t) {
 		labels[m.Name] = m.Labels
 	}
-	for _, row := range matchesIn(t, kit.ReleasedFile(t, "docs/reference/metrics.md"), "(?m)^\\| `(stint_\\w+)` \\| \\w+ \\|(.*?)\\|") {
-		name, want := row[1], regexp.MustCompile(`\w+`).FindAllString(row[2], -1)
+	for _, m := range manual.MetricsIn(t, kit.ReleasedFiles(t, manual.MetricsPackage)) {
+		name, want := m.Name, m.Labels
 		got, exists := labels[name]
 		if !exists {
 			t.Errorf("the metric %s is gone", name)

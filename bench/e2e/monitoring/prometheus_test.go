@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,11 +51,12 @@ func TestPrometheusQueries(t *testing.T) {
 	if len(queries) < 10 {
 		t.Errorf("the dashboard has %d queries, want at least 10", len(queries))
 	}
+	declared := manual.Metrics(t)
 	// Skip the names of recording rules.
 	for _, name := range regexp.MustCompile(`[ (]stint_\w+`).FindAllString(rules+" "+strings.Join(queries, " "), -1) {
-		// Some metrics appear late, so look them up in the manual. It lists a histogram once.
+		// Some metrics appear late, so look them up in the source. It declares a histogram once.
 		metric := strings.TrimSuffix(strings.TrimSuffix(name[1:], "_bucket"), "_count")
-		if !strings.Contains(manual.Page(t, "docs/reference/metrics.md"), "`"+metric) {
+		if !slices.ContainsFunc(declared, func(m manual.Metric) bool { return m.Name == metric }) {
 			t.Errorf("the rules or the dashboard use %s, which is no metric", name)
 		}
 	}

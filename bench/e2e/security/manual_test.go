@@ -27,11 +27,25 @@ var (
 	opensPorts = regexp.MustCompile(`(?i)[-_]bind\b|insecure`)
 )
 
+// moreSetups are common commands that no page has.
+const moreSetups = `
+stint serve --bind 0.0.0.0 --join n0,n1,n2 --secret-file secret --token-file tokens --zone eu-1a
+stint serve --policy api.yaml --grpc --admin-bind 0.0.0.0 --token-file tokens
+stint serve --bind 0.0.0.0 --secret-file secret --token-file tokens --tls-cert tls.pem
+`
+
 // exposingCommands returns the manual's commands that start a node for other hosts, each with a page that has it.
 func exposingCommands(t *testing.T) map[string]string {
 	commands := map[string]string{}
+	texts := map[string]string{
+		"the help":    kit.Output(t, kit.Binary, "help", "serve") + "\n" + kit.Output(t, kit.Binary, "help", "proxy"),
+		"more setups": moreSetups,
+	}
 	for _, path := range manual.Files(t, ".md") {
-		for _, match := range nodeCommand.FindAllStringSubmatch(manual.Page(t, path), -1) {
+		texts[path] = manual.Page(t, path)
+	}
+	for path, text := range texts {
+		for _, match := range nodeCommand.FindAllStringSubmatch(text, -1) {
 			if opensPorts.MatchString(match[1]) && path != "CHANGELOG.md" {
 				commands[match[1]] = path
 			}

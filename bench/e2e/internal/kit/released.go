@@ -21,12 +21,18 @@ func ReleasedFile(t *testing.T, path string) string {
 // ReleasedUserDocs returns the text of each page that the last release has for its users, by path.
 func ReleasedUserDocs(t *testing.T) map[string]string {
 	t.Helper()
-	pages := map[string]string{}
-	paths := readHistory(t, "ls-tree", "-r", "--name-only", proc.Released, "README.md", "docs/start", "docs/guides", "docs/reference")
-	for path := range strings.FieldsSeq(paths) {
-		pages[path] = ReleasedFile(t, path)
+	return ReleasedFiles(t, "README.md", "docs/start", "docs/guides", "docs/reference")
+}
+
+// ReleasedFiles returns the text of each file that the last release has at or below the paths, by path.
+func ReleasedFiles(t *testing.T, paths ...string) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	list := readHistory(t, append([]string{"ls-tree", "-r", "--name-only", proc.Released}, paths...)...)
+	for path := range strings.FieldsSeq(list) {
+		files[path] = ReleasedFile(t, path)
 	}
-	return pages
+	return files
 }
 
 func readHistory(t *testing.T, args ...string) string {

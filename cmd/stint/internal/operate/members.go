@@ -202,7 +202,7 @@ func newForget() *cobra.Command {
 		Short: "Remove dead members from the cluster",
 		Long: `Remove members that crashed and will not return. The majority of a cluster does that by itself,
 so this is needed only after half of the members or more were lost, or to shorten the wait.
-With on_split: share, their share of each limit goes to the remaining nodes after 3 seconds
+With on_split: share, their part of each limit goes to the remaining nodes after 3 seconds
 (multiplied by --patience), as when a network partition heals.
 
 Do not run it on the smaller side of a network partition. Both sides would count as the majority.

@@ -99,10 +99,14 @@ func newOverrideSet() *cobra.Command {
 		Use:   "set KEY LIMIT...",
 		Short: "Override the limits of a key",
 		Long: `Override the limits of a key. LIMIT is a rate, a number of concurrency slots, or "unlimited".
-A rate replaces the limits with its window, or the only limit, and all others stay. Without --rule,
-the override applies to the rules that count by the key, except those for a part of another's routes, such
-as a login. If no rule counts by the key, it applies to the key's direct checks,
-which carry their own limits. The command exits with 1 if another override wins over this one.` + keyHelp,
+A rate replaces the limits that have the same window, and the others stay. If the key has only one
+limit, the rate replaces that. "unlimited" lifts all limits of the affected rules, including concurrency.
+
+Without --rule, the override affects the rules that count by the key. It skips narrow rules, such as
+a login limit beside a general one. If no rule counts by the key, it affects the key's direct checks,
+which carry their own limits.
+
+The command exits with 1 if another override wins over this one.` + keyHelp,
 		Example: `  # Raise a limit for one day
   stint override set user=42 10000/1h --for 24h --reason "launch day"
 
@@ -112,7 +116,7 @@ which carry their own limits. The command exits with 1 if another override wins 
   # Raise a limit that your code sends with its checks
   stint override set account:42 1000/1m --direct
 
-  # Lift the limits for an hour
+  # Lift the general limits for an hour
   stint override set user=42 unlimited --for 1h
 
   # Change the concurrency limit of one rule, with no expiry
@@ -183,7 +187,10 @@ func newReset() *cobra.Command {
 		Short: "Reset a key's counters",
 		Long: `Reset the counters of a key, so that its full quota is available immediately.
 Without --rule, this applies to every rule that counts by the key. If none does, it applies to the
-key's direct checks. It also ends the key's pause.
+key's direct checks.
+
+If your code has paused the key, a reset only ends the pause, so that calls do not resume in a burst.
+To clear the counters too, add --direct.
 
 Concurrency slots stay taken unless you add --slots. If some callers of a network or a wildcard cannot
 be reset, the command says why and fails.` + keyHelp,

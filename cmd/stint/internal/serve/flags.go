@@ -195,7 +195,8 @@ func (f *serveFlags) shutdownFlags(fl *pflag.FlagSet) {
 		"`DURATION` Keep serving for this long after SIGTERM, while load balancers remove the node. "+
 			"If you set --leave-timeout, it can be at most half of that.")
 	fl.DurationVar(&f.LeaveTimeout, "leave-timeout", 0,
-		"`DURATION` Exit within this time after SIGTERM. It covers the drain, requests in flight and the handoff of counters. "+
+		"`DURATION` Exit within this time after SIGTERM. Requests in flight are cut early enough to leave 40% of it, up to 8s, "+
+			"for the handoff of counters. Only handing over and saving usage can take longer. "+
 			"(default: 10s, and up to 10m for a slow handoff or forwarded requests, or 30s if no other node serves)")
 }
 

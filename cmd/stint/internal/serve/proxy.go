@@ -31,7 +31,8 @@ URL is the address of a backend, or unix:PATH for a Unix socket. With several ba
 goes to a healthy one.
 
 The --listen port opens once the node can decide checks. After SIGTERM the proxy keeps serving for
---drain, and then lets the requests in flight finish.`,
+--drain. It then ends WebSockets and other open-ended streams, and waits up to 10 minutes for the
+remaining requests. If you set --leave-timeout, it cuts all of them in time to hand off its counters.`,
 		Example: `  # Allow each client address 100 requests a minute to an API on port 3000
   stint proxy http://127.0.0.1:3000 --limit 100/1m --listen :8080
 
