@@ -17,36 +17,68 @@ import (
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
-// referencePages have a section for each key of a policy.
+// referencePages have a section or a row for each key of a policy.
 var referencePages = []string{
 	"docs/reference/policy.md", "docs/reference/callers.md", "docs/reference/identity.md", "docs/reference/limits.md",
 	"docs/reference/costs.md", "docs/reference/tables.md", "docs/reference/responses.md",
 }
 
-func TestReferenceHasAnExampleOfEveryKey(t *testing.T) {
-	root := policySchema(t)
-	paths := map[string][]string{} // by heading
-	for _, key := range keysOfSchema(root, root, "") {
-		paths[headingOfKey(key)] = append(paths[headingOfKey(key)], key)
+const unprintedExamplesFile = "testdata/reference/examples.yaml"
+
+func TestReferenceHasEveryKey(t *testing.T) {
+	var documented []string
+	for _, page := range referencePages {
+		documented = append(documented, keysOnPage(manual.Page(t, page))...)
 	}
-	for heading, example := range examplesOfKeys(t) {
+	for name := range keysByName(t) {
+		if !slices.Contains(documented, name) {
+			t.Errorf("the reference has no row and no section for the key %s", name)
+		}
+	}
+}
+
+func TestKeysOnAReferencePage(t *testing.T) {
+	const page = "# Title\n\n" +
+		"| Key | Meaning |\n|---|---|\n| `name` | Unlike `domain`. |\n\n" +
+		"| Field | Meaning |\n|---|---|\n| `cost` | Not a key. |\n\n" +
+		"## `client_ip`\n\nThe text names `ipv6_prefix`.\n\n" +
+		"| Key | Meaning |\n|---|---|\n| `headers: [X-Real-IP]` | A part. |\n| `limits.else` | A full name. |\n"
+	got := keysOnPage(page)
+	for name, want := range map[string]bool{
+		"name": true, "client_ip": true, "client_ip.headers": true, "limits.else": true,
+		"domain": false, "cost": false, "client_ip.ipv6_prefix": false, "headers": false,
+	} {
+		if slices.Contains(got, name) != want {
+			t.Errorf("keysOnPage() = %q; want it to have %s: %t", got, name, want)
+		}
+	}
+}
+
+func TestReferenceHasAnExampleOfEveryKey(t *testing.T) {
+	paths := keysByName(t)
+	for name, example := range examplesOfKeys(t) {
 		document := tree(t, []byte(example))
 		isSet := func(key string) bool { return setsKey(document, strings.Split(key, ".")) }
-		if !slices.ContainsFunc(paths[heading], isSet) {
-			t.Errorf("the example of %s sets no such key of the schema:\n%s", heading, example)
+		if !slices.ContainsFunc(paths[name], isSet) {
+			t.Errorf("the example of %s sets no such key of the schema:\n%s", name, example)
 		}
-		delete(paths, heading)
+		delete(paths, name)
 	}
-	for heading := range paths {
-		t.Errorf("the reference has no section \"### `%s`\" with an example", heading)
+	for name := range paths {
+		t.Errorf("the key %s has no example, under its heading or in %s", name, unprintedExamplesFile)
 	}
 }
 
 func TestReferenceExamplesLoadWithoutWarnings(t *testing.T) {
+	unprinted := readUnprintedExamples(t)
+	examples := map[string][]string{unprintedExamplesFile: slices.AppendSeq(unprinted.Others, maps.Values(unprinted.Keys))}
 	for _, page := range referencePages {
-		for _, example := range manual.CodeBlocks(manual.Page(t, page), "yaml") {
+		examples[page] = manual.CodeBlocks(manual.Page(t, page), "yaml")
+	}
+	for file, ofFile := range examples {
+		for _, example := range ofFile {
 			if _, problems := loadReferenceExample(t, example); problems.Err() || problems.Count(yamlfile.Warning) > 0 {
-				t.Errorf("%s:\n%swant no errors or warnings, got:\n%s", page, example, policytest.ProblemsText(problems))
+				t.Errorf("%s:\n%swant no errors or warnings, got:\n%s", file, example, policytest.ProblemsText(problems))
 			}
 		}
 	}
@@ -89,16 +121,77 @@ func TestReferenceExamplesDoWhatTheirTextSays(t *testing.T) {
 	}
 }
 
-// examplesOfKeys returns the first example under the heading of each key.
+var (
+	keyHeading = regexp.MustCompile("^#* `(.+)`\n")
+	firstCell  = regexp.MustCompile(`(?m)^\| (.*?) \|`)
+	keyInCell  = regexp.MustCompile("[` ]([a-z][\\w.*]*)[`:]")
+)
+
+// keysOnPage returns the names of the keys that a page may document, in a heading or in the first cell of a row.
+// Under the heading `jwt`, a row for `leeway` documents jwt.leeway. Only a heading, or a table whose first
+// column is "Key" under a plain heading, documents a key without a parent.
+func keysOnPage(page string) []string {
+	var names []string
+	for section := range strings.SplitSeq(page, "\n##") {
+		parent := ""
+		if heading := keyHeading.FindStringSubmatch(section); heading != nil {
+			parent = heading[1]
+			names = append(names, parent)
+		}
+		for table := range strings.SplitSeq(section, "\n\n") {
+			listsKeys := strings.HasPrefix(table, "| Key |")
+			for _, name := range namesInFirstCells(table) {
+				switch {
+				case parent != "":
+					names = append(names, parent+"."+name, parent+".*."+name)
+					if strings.Contains(name, ".") {
+						names = append(names, name)
+					}
+				case listsKeys:
+					names = append(names, name)
+				}
+			}
+		}
+	}
+	return names
+}
+
+// namesInFirstCells returns the names that begin the rows of a table, as in `max` or `max: 100`.
+func namesInFirstCells(table string) []string {
+	var names []string
+	for _, cell := range firstCell.FindAllStringSubmatch(table, -1) {
+		for _, name := range keyInCell.FindAllStringSubmatch(cell[1], -1) {
+			names = append(names, name[1])
+		}
+	}
+	return names
+}
+
+// unprintedExamples are the examples that only the tests have.
+type unprintedExamples struct {
+	Keys   map[string]string
+	Others []string
+}
+
+func readUnprintedExamples(t *testing.T) unprintedExamples {
+	t.Helper()
+	var examples unprintedExamples
+	if err := yaml.Unmarshal(policytest.ReadFile(t, unprintedExamplesFile), &examples); err != nil {
+		t.Fatal(err)
+	}
+	return examples
+}
+
+// examplesOfKeys returns the example of each key: the first under its heading, or else an unprinted one.
 func examplesOfKeys(t *testing.T) map[string]string {
 	t.Helper()
-	examples := map[string]string{}
+	examples := readUnprintedExamples(t).Keys
 	for _, page := range referencePages {
 		for _, entry := range manual.Entries(t, page) {
 			key := entry.Names[0]
 			blocks := manual.CodeBlocks(entry.Text, "yaml")
 			if len(blocks) == 0 || examples[key] != "" {
-				t.Fatalf("%s: want one section for %s, with an example in YAML", page, key)
+				t.Fatalf("%s: want an example in YAML under the heading of %s, and no other for that key", page, key)
 			}
 			examples[key] = blocks[0]
 		}
@@ -130,13 +223,20 @@ func loadReferenceExample(t *testing.T, example string) ([]*Policy, yamlfile.Pro
 	return ParseAll(policytest.Day, files)
 }
 
-// headingOfKey returns the heading that documents a key. A rule and a policy have one section for a key
-// that both can set, and all conditions have one for `not`.
-func headingOfKey(key string) string {
-	if strings.HasSuffix(key, ".*.not") {
-		return "not"
+// keysByName returns the keys of the schema by their names in the reference. A key that both a rule and a
+// policy can set has one name, and so has the `not` of all conditions.
+func keysByName(t *testing.T) map[string][]string {
+	t.Helper()
+	root := policySchema(t)
+	paths := map[string][]string{}
+	for _, key := range keysOfSchema(root, root, "") {
+		name := strings.TrimPrefix(key, "rules.*.")
+		if strings.HasSuffix(key, ".*.not") {
+			name = "when.not"
+		}
+		paths[name] = append(paths[name], key)
 	}
-	return strings.TrimPrefix(key, "rules.*.")
+	return paths
 }
 
 // keysOfSchema returns the keys that a part of the schema allows, such as "rules.*.cost.max".

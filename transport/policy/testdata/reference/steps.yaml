@@ -1,4 +1,5 @@
-# Steps for `stint policy test`, by the policy key whose example in docs/reference they run.
+# Steps for `stint policy test`, by the policy key whose example they run. That example stands under the key's
+# heading in docs/reference, or else in examples.yaml.
 
 # A token of the user ann for the audience api. The key in keys.json verifies it, and it expires on 2027-03-01.
 tokens:
@@ -65,7 +66,7 @@ steps:
   when:
     - { request: "/?format=pdf", times: 6, expect: { allowed: 5 } }
     - { request: "/?format=csv", expect: { rules: [all] } }
-  not:
+  when.not:
     - { request: /, expect: { rules: [free] } }
     - { request: /, headers: { X-Plan: gold }, expect: { rules: [free] } }
     - { request: /, headers: { X-Plan: team }, expect: { rules: [paid] } }
