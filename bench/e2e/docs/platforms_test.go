@@ -33,9 +33,9 @@ func TestPlatformSettingsAreValid(t *testing.T) {
 	}
 	args = append(args, "--validate")
 	variable := regexp.MustCompile(`(STINT_\w+)(?: += |", "value": )"(.*?)"`)
-	for _, platform := range []string{"Amazon ECS", "Fly.io", "Nomad"} {
+	for _, platform := range []string{"docs/deploy/ecs-task.json", "docs/deploy/fly.toml", "docs/deploy/stint.nomad.hcl"} {
 		cmd := exec.CommandContext(t.Context(), kit.Binary, args...)
-		for _, m := range variable.FindAllStringSubmatch(manual.Section(t, page, platform), -1) {
+		for _, m := range variable.FindAllStringSubmatch(manual.Page(t, platform), -1) {
 			cmd.Env = append(cmd.Env, m[1]+"="+inDir(m[2]))
 		}
 		if len(cmd.Env) < 3 {
