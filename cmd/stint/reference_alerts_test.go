@@ -16,12 +16,12 @@ import (
 
 // labelsInWords replaces the labels in the summary of an alert.
 var labelsInWords = strings.NewReplacer(
-	"{{ $labels.instance }}", "a node", "{{ $labels.issuer }}", "an issuer", "policy {{ $labels.policy }}", "a policy",
-	"{{ $labels.door }}", "an integration", "their {{ $labels.cause }}", "a bad token, policy name or request",
+	"{{ $labels.instance }}", "a node", "{{ $labels.issuer }}", "an issuer", "{{ $labels.door }}", "an integration",
 	"the table {{ $labels.table }}", "a table", " ({{ $labels.cause }})", "")
 
-// alertsTable has the alerts of Prometheus. Each must have a fault that tests it.
-func alertsTable(t *testing.T) string {
+// alertTables has the alerts of Prometheus, by severity. Each must have a fault that tests it.
+// A ticket has no meaning in its row, because its notification and its cause both give it.
+func alertTables(t *testing.T) (pages, tickets string) {
 	var file struct {
 		Groups []struct {
 			Rules []struct {
@@ -35,7 +35,7 @@ func alertsTable(t *testing.T) string {
 	if err := yaml.Unmarshal([]byte(manual.Page(t, "docs/prometheus/stint.rules.yaml")), &file); err != nil {
 		t.Fatal(err)
 	}
-	var rows []string
+	var pageRows, ticketRows []string
 	for _, rule := range file.Groups[0].Rules {
 		if rule.Alert == "" { // a recording rule
 			continue
@@ -47,22 +47,26 @@ func alertsTable(t *testing.T) string {
 		if !tested {
 			t.Errorf("no fault is known for %s", rule.Alert)
 		}
-		if severity := rule.Labels.Severity; severity != "page" && severity != "ticket" {
-			t.Errorf("%s has the severity %q, want page or ticket, which the guide's route knows", rule.Alert, severity)
-		}
 		delay := "none"
 		if rule.For > 0 {
 			delay = shortDuration(rule.For)
 		}
-		meaning := asSentence(labelsInWords.Replace(rule.Annotations.Summary))
-		row := fmt.Sprintf("| `%s` | %s | %s | %s | %s |", rule.Alert, rule.Labels.Severity, delay, meaning, causesOf(rule.Alert))
-		if strings.Contains(row, "{{") {
-			t.Errorf("the row of %s is %q, want words in place of each label", rule.Alert, row)
+		switch rule.Labels.Severity {
+		case "page":
+			meaning := asSentence(labelsInWords.Replace(rule.Annotations.Summary))
+			if strings.Contains(meaning, "{{") {
+				t.Errorf("the meaning of %s is %q, want words in place of each label", rule.Alert, meaning)
+			}
+			pageRows = append(pageRows, fmt.Sprintf("| `%s` | %s | %s | %s |", rule.Alert, delay, meaning, causesOf(rule.Alert)))
+		case "ticket":
+			ticketRows = append(ticketRows, fmt.Sprintf("| `%s` | %s | %s |", rule.Alert, delay, causesOf(rule.Alert)))
+		default:
+			t.Errorf("%s has the severity %q, want page or ticket, which the guide's route knows", rule.Alert, rule.Labels.Severity)
 		}
-		rows = append(rows, row)
 	}
-	slices.Sort(rows)
-	return manualTable("alert | severity | delay | meaning | cause", rows)
+	slices.Sort(pageRows)
+	slices.Sort(ticketRows)
+	return manualTable("alert | delay | meaning | cause", pageRows), manualTable("alert | delay | cause", ticketRows)
 }
 
 // causesOf returns the cell that leads from an alert to its remedy.

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // connectionGroup is the title of the flags that all commands share that call a node.
@@ -38,13 +40,22 @@ func onlyHoldsOthers(cmd *cobra.Command) bool {
 	return cmd.HasSubCommands() && len(flags.own) == 0 && len(flags.connection) == 0 && cmd.Name() != "completion"
 }
 
-// commandIndex returns a table with one line for each command.
-func commandIndex() string {
-	var rows []string
-	for _, cmd := range slices.DeleteFunc(listedCommands(), onlyHoldsOthers) {
-		rows = append(rows, fmt.Sprintf("| `%s` | %s |", cmd.CommandPath(), links(inCell(cmd.Short))))
+// A reader of a checkout lacks the site's sections, and finds each command by its name on the short page.
+func TestDocsNameEveryCommand(t *testing.T) {
+	const page = "docs/reference/commands.md"
+	_, rows, _ := strings.Cut(manual.Section(t, page, "Commands by task"), "|---|---|\n")
+	var named, commands []string
+	for _, m := range regexp.MustCompile("`(.+?)`").FindAllStringSubmatch(rows, -1) {
+		named = append(named, "stint "+m[1])
 	}
-	return manualTable("command | purpose", rows)
+	for _, cmd := range slices.DeleteFunc(listedCommands(), onlyHoldsOthers) {
+		commands = append(commands, cmd.CommandPath())
+	}
+	slices.Sort(named)
+	slices.Sort(commands)
+	if !slices.Equal(named, commands) {
+		t.Errorf("%s names the commands\n%q, want\n%q", page, named, commands)
+	}
 }
 
 // commandsReference returns the flags that many commands have in common, and a section with each command's help.

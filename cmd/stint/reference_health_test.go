@@ -23,22 +23,12 @@ var procedures = map[*health.Cause]string{
 	health.Clock:        "Clocks",
 }
 
-// warningsTable has the causes that can be ongoing.
-func warningsTable() string {
+// causesTable has the causes of one severity.
+func causesTable(severity health.Severity) string {
 	var rows []string
 	for _, c := range health.Causes() {
-		if c.Severity != health.Past {
-			rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |", c.Name, c.Severity, describeCause(c), timingOf(c)))
-		}
-	}
-	return manualTable("cause | level | meaning and remedy | timing", rows)
-}
-
-func pastEventsTable() string {
-	var rows []string
-	for _, c := range health.Causes() {
-		if c.Severity == health.Past {
-			rows = append(rows, fmt.Sprintf("| `%s` | %s |", c.Name, describeCause(c)))
+		if c.Severity == severity {
+			rows = append(rows, fmt.Sprintf("| `%s` | %s%s |", c.Name, describeCause(c), longStayOf(c)))
 		}
 	}
 	return manualTable("cause | meaning and remedy", rows)
@@ -58,13 +48,11 @@ func shortDuration(d time.Duration) string {
 	return strings.NewReplacer("h0m0s", " h", "m0s", " min", "s", " s").Replace(d.String())
 }
 
-func timingOf(c *health.Cause) string {
-	var parts []string
-	if c.After > 0 {
-		parts = append(parts, "after "+shortDuration(c.After))
+// longStayOf returns a sentence for a warning that outlasts its cause by more than the page says of all warnings.
+func longStayOf(c *health.Cause) string {
+	const usualStay = 15 * time.Minute
+	if c.ClearsAfter <= usualStay {
+		return ""
 	}
-	if c.ClearsAfter > 0 {
-		parts = append(parts, "stays "+shortDuration(c.ClearsAfter))
-	}
-	return strings.Join(parts, ", ")
+	return " The warning stays for " + shortDuration(c.ClearsAfter) + "."
 }

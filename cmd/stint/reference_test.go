@@ -14,6 +14,7 @@ import (
 
 	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/node/access"
+	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/transport/protocol/openapi"
 )
 
@@ -61,9 +62,10 @@ func TestReference(t *testing.T) {
 }
 
 func referenceTables(t *testing.T) map[string]string {
+	pages, tickets := alertTables(t)
 	tables := map[string]string{
-		"commands": commandIndex(), "routes": routesTable(),
-		"warnings": warningsTable(), "past events": pastEventsTable(), "alerts": alertsTable(t),
+		"routes": routesTable(), "pages": pages, "tickets": tickets, "past events": causesTable(health.Past),
+		"critical warnings": causesTable(health.Critical), "warnings": causesTable(health.Warning),
 	}
 	var doc yaml.Node // YAML, because that keeps the order of the fields
 	if err := yaml.Unmarshal(openapi.Checks, &doc); err != nil {
