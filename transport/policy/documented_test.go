@@ -31,9 +31,10 @@ func TestPoliciesOfTheManual(t *testing.T) {
 	for page, want := range map[string]struct{ policies, requestsEach int }{
 		"guides/messages.md": {1, 0},
 		"guides/identity.md": {2, 0}, "guides/fair-share.md": {1, 0}, "guides/ai-tokens.md": {2, 0}, "guides/migrating.md": {3, 0},
-		"guides/plans.md": {5, 2}, "guides/logins.md": {4, 0}, "guides/concurrency.md": {3, 2}, "guides/policy-examples.md": {10, 2},
+		"guides/plans.md": {5, 2}, "guides/logins.md": {4, 0}, "guides/concurrency.md": {3, 2}, "guides/policy-examples.md": {6, 2},
+		"../transport/policy/" + unprintedGuide: {5, 2},
 	} {
-		src := string(policytest.ReadFile(t, "../../docs/"+page))
+		src := readGuide(t, "../../docs/"+page)
 		blocks := yamlBlock.FindAllStringSubmatchIndex(src, -1)
 		if len(blocks) < want.policies {
 			t.Errorf("%s has %d complete policies, want %d", page, len(blocks), want.policies)

@@ -120,8 +120,8 @@ func TestGuidesHaveNoFinding(t *testing.T) {
 	if len(pages) == 0 {
 		t.Fatal("found no guides")
 	}
-	for _, page := range pages {
-		text := string(policytest.ReadFile(t, page))
+	for _, page := range append(pages, unprintedGuide) {
+		text := readGuide(t, page)
 		for i, p := range policiesOfGuide(t, page) {
 			var traffic []exchange
 			_, section, _ := strings.Cut(text, p.Source())

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/transport/dryrun"
 	. "github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
@@ -22,10 +23,19 @@ import (
 
 var policyName = regexp.MustCompile(`^name: ([a-z-]+)\s`)
 
+// unprintedGuide has further policies and requests, in the form of a guide.
+const unprintedGuide = "testdata/guides/unprinted.md"
+
+// readGuide returns the text of a page, with the policies that it links to.
+func readGuide(t *testing.T, page string) string {
+	t.Helper()
+	return manual.WithExamples(t, string(policytest.ReadFile(t, page)))
+}
+
 // policiesOfGuide returns the complete policies of a page, in order.
 func policiesOfGuide(t *testing.T, page string) (policies []*Policy) {
 	t.Helper()
-	src := string(policytest.ReadFile(t, page))
+	src := readGuide(t, page)
 	for _, at := range yamlBlock.FindAllStringSubmatchIndex(src, -1) {
 		text := src[at[2]:at[3]]
 		if !policyName.MatchString(text) || !strings.Contains(text, "\nrules:") {

@@ -16,6 +16,8 @@ func TestExamplesOfTheManual(t *testing.T) {
 	for _, name := range []string{"plans", "logins", "ai-tokens", "policy-examples"} {
 		pages += "\n#" + manual.Page(t, "docs/guides/"+name+".md") // the title begins a section too
 	}
+	pages += "\n" + manual.Page(t, "transport/policy/testdata/guides/unprinted.md")
+	pages = manual.WithExamples(t, pages)
 	row := regexp.MustCompile("(?m)^\\| `([^`]+)`((?: `[^`]+`)*)(?:, response `200` `(.+)`)? \\| (\\d+) \\|")
 	ran := 0
 	for _, example := range strings.Split(pages, "\n## ")[1:] {

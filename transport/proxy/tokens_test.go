@@ -5,12 +5,12 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
@@ -71,11 +71,8 @@ var aiRequest = func() string {
 
 // aiBlocks returns the code blocks of the manual's page.
 func aiBlocks(t *testing.T) (blocks []string) {
-	page, err := os.ReadFile("../../docs/guides/ai-tokens.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+	page := manual.WithExamples(t, manual.Page(t, "docs/guides/ai-tokens.md"))
+	for _, m := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(page, -1) {
 		blocks = append(blocks, m[1])
 	}
 	return blocks

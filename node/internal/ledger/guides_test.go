@@ -55,7 +55,8 @@ var tariffs = map[string]tariff{
 }
 
 func printed(t *testing.T, page, language string, index int) string {
-	return strings.TrimRight(manual.CodeBlocks(manual.Page(t, "docs/guides/"+page), language)[index], "\n") + "\n"
+	text := manual.WithExamples(t, manual.Page(t, "docs/guides/"+page))
+	return strings.TrimRight(manual.CodeBlocks(text, language)[index], "\n") + "\n"
 }
 
 type invoice = lagotest.Invoice

@@ -13,6 +13,16 @@ keys:
     ignore_case: false
     rules:
       verify: { match: POST /verify, limits: 5/1m }   # does not count POST /Verify
+  per: |
+    rules:
+      chat: { match: /ws, per: message, limits: 20/1s }   # the 21st message in a second ends the stream
+  regions: |
+    rules:
+      quota:    { limits: 10000/1d }                                # for all regions together
+      capacity: { key: everyone, limits: 5000/1s, regions: local }   # for each region
+  on_split: |
+    rules:
+      sms: { match: POST /sms, limits: 90/1m, on_split: share }
   overrides.key: |
     rules:
       all:
@@ -280,6 +290,9 @@ keys:
       partners: { url: "https://app.example.com/partner-ips.txt", paginated: false }
     attributes: { partner: { table: partners, by: ip } }
     exempt: { partner: true }
+  count_denied: |
+    count_denied: true
+    headers: { X-Requests-Sent: "${current}" }
   denied.status: |
     denied: { status: 503 }
   denied.headers: |
@@ -359,3 +372,15 @@ others:
         denied:
           status: 200
           headers: { grpc-status: 8, grpc-message: "100 requests a minute" }
+  - |
+    denied:
+      body: '{ "detail": "Rate limit exceeded", "retry_after": ${retry_after} }'
+  - |
+    name: shop
+    client_ip: { trusted_proxies: [private] }      # trust X-Forwarded-For from private addresses
+    attributes: { user: { header: X-User-Id } }    # your gateway sets this header
+    key: [user, ip]                                # count per user, or per IP address if there is no user
+    rules:
+      all:    { limits: [100/1m, 5000/1d] }        # without match, a rule applies to every request
+      login:  { match: POST /login, key: [ip], limits: 10/15m }
+      status: { match: /status/, limits: unlimited }
