@@ -14,6 +14,16 @@ import (
 	"github.com/stint-limiter/stint/docs/manual"
 )
 
+// applicationOfGuide returns the program of a section of the guide, which either shows it or links to its file.
+func applicationOfGuide(t *testing.T, heading string) string {
+	t.Helper()
+	section := manual.Section(t, javaScriptGuide, strings.TrimPrefix(heading, "## "))
+	if link := regexp.MustCompile(`\(\.\./(examples/[\w/]+\.mjs)\)`).FindStringSubmatch(section); link != nil {
+		return manual.Page(t, "docs/"+link[1])
+	}
+	return examples(t, javaScriptGuide, "js", heading)
+}
+
 // The guide's applications run with the guide's policy, from the installed package.
 func TestJavaScriptGuideApplications(t *testing.T) {
 	t.Parallel()
@@ -26,7 +36,8 @@ func TestJavaScriptGuideApplications(t *testing.T) {
 	p.env = append(p.env, "SESSION_SECRET=test")
 	start := func(heading string) *caller {
 		addr := kit.Loopback(kit.FreePorts(t, 1)[0])
-		p.write("server.mjs", javaScriptStubs+strings.Replace(javaScriptExample(t, heading), "8080", kit.PortOf(addr), 1))
+		program := withTestTimeout(applicationOfGuide(t, heading), "{ timeout: 30_000 }")
+		p.write("server.mjs", javaScriptStubs+strings.Replace(program, "8080", kit.PortOf(addr), 1))
 		p.serve(addr, "node server.mjs")
 		return &caller{t: t, user: "ann", url: "http://" + addr} // every request claims in X-User-Id to be ann's
 	}
@@ -101,7 +112,7 @@ func (p *project) expectGuideToCompile() {
 	p.write("guide/session.d.ts", `declare module "express-session" { export default function (options: object): import("express").RequestHandler }`)
 	p.write("guide/client.mts", examples(p.t, javaScriptGuide, "js", "## The client", "## Jobs"))
 	for _, heading := range []string{"Limit a route", "Express middleware", "Fastify", "Hono", "WebSockets"} {
-		p.write("guide/"+strings.Fields(heading)[0]+".mts", examples(p.t, javaScriptGuide, "js", "## "+heading))
+		p.write("guide/"+strings.Fields(heading)[0]+".mts", applicationOfGuide(p.t, "## "+heading))
 	}
 	p.run(checkTypes + "--types node guide/*")
 }

@@ -50,14 +50,15 @@ func TestNestJSRecipe(t *testing.T) {
 	const generator = "@nestjs/cli@latest new app --skip-git --skip-install --skip-skills --package-manager npm --no-observe"
 	p := newStarter(t, generator, "@nestjs/platform-fastify @nestjs/config")
 	_, section, _ := strings.Cut(manual.Page(t, javaScriptGuide), "\n### NestJS\n")
-	blocks := manual.CodeBlocks(section, "ts")
-	p.write("src/login.ts", strings.Replace(blocks[1], `("login")`, `({ path: "login", version: ["1", "2"] })`, 1))
+	controller := manual.CodeBlocks(section, "ts")[0]
+	decorator := manual.Page(t, "docs/examples/clients/nestjs-limit.ts")
+	p.write("src/login.ts", strings.Replace(controller, `("login")`, `({ path: "login", version: ["1", "2"] })`, 1))
 	p.run(`sed -i -e '1i import { LoginController } from "./login.js"' -e 's/controllers: \[/&LoginController, /' src/app.module.ts`)
 	p.run(`sed -i -e '1i import { ConfigModule } from "@nestjs/config"' -e 's/imports: \[/&ConfigModule.forRoot(), /' src/app.module.ts`)
 	p.run(`echo "STINT_URL=$STINT_URL" >.env`)
 	for platform, adapter := range map[string]string{"express": "ExpressAdapter", "fastify": "FastifyAdapter"} {
 		addr := kit.Loopback(kit.FreePorts(t, 1)[0])
-		p.write("src/limit.ts", strings.Replace(blocks[0], "stint-limiter/express", "stint-limiter/"+platform, 1))
+		p.write("src/limit.ts", strings.Replace(decorator, "stint-limiter/express", "stint-limiter/"+platform, 1))
 		p.write("src/main.ts", `import { NestFactory } from "@nestjs/core"
 import { `+adapter+` } from "@nestjs/platform-`+platform+`"
 import { AppModule } from "./app.module.js"

@@ -22,13 +22,13 @@ import (
 	"github.com/stint-limiter/stint/docs/manual"
 )
 
-// A snippet is the function of one section of docs/guides/other-languages.md.
+// A snippet is one of the files to which docs/guides/other-languages.md links.
 type snippet struct {
-	heading, language string
-	file              string
-	command           []string // runs the file
-	libraries         []string // patterns for the files that Debian installs
-	timeout           string   // matches each timeout of one second, with the text before it as the first group
+	name, language string
+	file           string   // in docs/examples/clients
+	command        []string // runs the file
+	libraries      []string // patterns for the files that Debian installs
+	timeout        string   // matches each timeout of one second, with the text before it as the first group
 	// withMain adds code that prints the function's result for the key in $KEY and each limit among the arguments.
 	withMain func(code string) string
 }
@@ -37,20 +37,20 @@ const gson = "/usr/share/java/gson.jar"
 
 var snippets = []snippet{
 	{
-		heading: "Ruby", language: "ruby", file: "main.rb", command: []string{"ruby"}, timeout: `(_timeout: )1`,
+		name: "Ruby", language: "ruby", file: "stint.rb", command: []string{"ruby"}, timeout: `(_timeout: )1`,
 		withMain: func(code string) string {
 			return code + `ARGV.each { |limit| puts Stint.retry_after(ENV["KEY"], limit) }`
 		},
 	},
 	{
-		heading: "PHP", language: "php", file: "main.php", command: []string{"php"}, timeout: `(TIMEOUT => )1`,
+		name: "PHP", language: "php", file: "stint.php", command: []string{"php"}, timeout: `(TIMEOUT => )1`,
 		libraries: []string{"/usr/lib/php/*/curl.so"},
 		withMain: func(code string) string {
 			return code + `foreach (array_slice($argv, 1) as $limit) echo retry_after(getenv('KEY'), $limit), "\n";`
 		},
 	},
 	{
-		heading: "Java", language: "java", file: "Stint.java", timeout: `(ofSeconds\()1`,
+		name: "Java", language: "java", file: "Stint.java", timeout: `(ofSeconds\()1`,
 		command:   []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", gson},
 		libraries: []string{gson},
 		withMain: func(code string) string {
@@ -60,7 +60,7 @@ var snippets = []snippet{
 		},
 	},
 	{
-		heading: "MessagePack", language: "python", file: "main.py", command: []string{"/usr/bin/python3"}, timeout: `(timeout=)1`,
+		name: "MessagePack", language: "python", file: "stint_msgpack.py", command: []string{"/usr/bin/python3"}, timeout: `(timeout=)1`,
 		libraries: []string{"/usr/lib/python3/dist-packages/msgpack", "/usr/lib/python3/dist-packages/urllib3"},
 		withMain: func(code string) string {
 			return code + "import sys\nfor limit in sys.argv[1:]: print(retry_after(os.environ['KEY'], limit))"
@@ -105,7 +105,7 @@ func TestOtherLanguages(t *testing.T) { // not parallel, because it compiles Jav
 			limits: one, want: "1", wantLog: "could decide|unavailable"},
 	}
 	for _, s := range snippets {
-		t.Run(s.heading, func(t *testing.T) {
+		t.Run(s.name, func(t *testing.T) {
 			s.requireInstalled(t)
 			for _, c := range cases {
 				results, log := s.run(t, c)
@@ -150,7 +150,7 @@ func (s snippet) requireInstalled(t *testing.T) {
 
 func (s snippet) run(t *testing.T, c snippetCase) (results, log string) {
 	t.Helper()
-	code := manual.CodeBlocks(manual.Section(t, "docs/guides/other-languages.md", s.heading), s.language)[0]
+	code := manual.Page(t, "docs/examples/clients/"+s.file)
 	code = replaceOnce(t, code, "127.0.0.1:7070", c.addr)
 	if c.failsClosed {
 		code = strings.NewReplacer("FAIL_OPEN = true", "FAIL_OPEN = false", "FAIL_OPEN = True", "FAIL_OPEN = False").Replace(code)

@@ -23,8 +23,6 @@ import (
 const (
 	blockBootstrap = iota
 	blockPerRoute
-	blockHTTPFilter
-	blockHTTPCluster
 )
 
 // The YAML blocks of envoy-controllers.md.
@@ -33,8 +31,6 @@ const (
 	blockIstioMesh
 	blockIstioPolicy
 	blockContour
-	blockPatchPolicy
-	blockEnvoyFilter
 )
 
 type object = map[string]any
@@ -154,13 +150,13 @@ const patientPrefix = "/v1/auth;timeout_ms=9000"
 
 func envoyOverHTTP(s *setup) proc.Spec {
 	c := s.envoyBootstrap()
-	filter := parse(s.t, replace(s.t, s.block("yaml", blockHTTPFilter), "/v1/auth", patientPrefix))
+	filter := parse(s.t, replace(s.t, s.file("envoy-http-filter.yaml"), "/v1/auth", patientPrefix))
 	if s.variant == forBodies {
 		merge(s.t, at(filter, "typed_config"), s.advice(withRequestBody))
 	}
 	c.manager["http_filters"].([]any)[0] = filter
 	clear(c.stint)
-	merge(s.t, c.stint, s.withPods(s.block("yaml", blockHTTPCluster)))
+	merge(s.t, c.stint, s.withPods(s.file("envoy-http-cluster.yaml")))
 	return s.runEnvoy(c)
 }
 

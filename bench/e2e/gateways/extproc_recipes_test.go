@@ -19,7 +19,7 @@ func envoyExtProc(s *setup) proc.Spec {
 
 // envoyGatewayExtProc adds the values of the page's patches to a listener.
 func envoyGatewayExtProc(s *setup) proc.Spec {
-	text := replace(s.t, s.block("yaml", blockPatchPolicy), "stint-peers.default.svc.cluster.local", "stint-0")
+	text := replace(s.t, s.file("envoy-gateway-ext-proc.yaml"), "stint-peers.default.svc.cluster.local", "stint-0")
 	patches := at(parse(s.t, s.withPods(text)), "spec")["jsonPatches"]
 	c := parseEnvoy(s.t, testdata(s.t, "generated.yaml"))
 	c.replaceFilter(at(patches, 0, "operation", "value"))
@@ -34,7 +34,7 @@ func envoyGatewayExtProc(s *setup) proc.Spec {
 // istioExtProc adds the page's patches to a listener. Istio has a cluster for each port of a Service.
 func istioExtProc(s *setup) proc.Spec {
 	c := parseEnvoy(s.t, replace(s.t, testdata(s.t, "generated.yaml"), "ENDPOINTS", s.endpointsFile("grpc")))
-	patches := at(parse(s.t, s.block("yaml", blockEnvoyFilter)), "spec")["configPatches"]
+	patches := at(parse(s.t, s.file("istio-ext-proc.yaml")), "spec")["configPatches"]
 	c.replaceFilter(at(patches, 0, "patch", "value"))
 	maps.Copy(c.route(), at(patches, 1, "patch", "value"))
 	maps.Copy(c.stint, at(patches, 2, "patch", "value"))

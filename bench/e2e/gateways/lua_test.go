@@ -12,12 +12,6 @@ import (
 // Kong and APISIX are nginx with its Lua module. No package of either can be installed, so their
 // recipes run in Debian's build of that module, with the stand-ins of testdata/lua.
 
-// The YAML blocks of kong-apisix.md.
-const (
-	blockKong = iota
-	blockAPISIX
-)
-
 // runLua starts nginx with a stand-in, which gets the page's configuration.
 func (s *setup) runLua(standIn string, config object) proc.Spec {
 	s.t.Helper()
@@ -34,7 +28,7 @@ func (s *setup) runLua(standIn string, config object) proc.Spec {
 }
 
 func kong(s *setup) proc.Spec {
-	page := replace(s.t, s.block("yaml", blockKong), "stint:7070/v1/auth", s.services["checks"].Address+"/v1/auth?timeout_ms=9000")
+	page := replace(s.t, s.block("yaml", 0), "stint:7070/v1/auth", s.services["checks"].Address+"/v1/auth?timeout_ms=9000")
 	config := at(parse(s.t, page), "plugins", 0, "config")
 	if s.failsClosed {
 		merge(s.t, config, s.advice("fail_open: false"))
@@ -48,7 +42,7 @@ func kong(s *setup) proc.Spec {
 // apisix runs the guide's route. The route needs its function, because forward-auth reads only the first
 // value of the first 100 headers, and takes a control character in a header for an outage.
 func apisix(s *setup) proc.Spec {
-	page := replace(s.t, s.block("yaml", blockAPISIX),
+	page := replace(s.t, s.file("apisix.yaml"),
 		"127.0.0.1:7070/v1/auth", s.services["checks"].Address+"/v1/auth?timeout_ms=9000", "timeout: 2000", "timeout: 10000")
 	route := at(parse(s.t, page), "routes", 0)
 	if s.variant == forBodies {

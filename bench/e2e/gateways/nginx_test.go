@@ -84,7 +84,7 @@ func ingressNginx(withSnippets bool) func(*setup) proc.Spec {
 		ingress, configMap, _ := strings.Cut(s.block("yaml", 0), "---\n")
 		annotations := at(parse(s.t, ingress), "metadata", "annotations")
 		if withSnippets {
-			merge(s.t, annotations, s.block("yaml", 2))
+			merge(s.t, annotations, s.file("ingress-nginx-snippets.yaml"))
 		}
 		annotation := func(name string) string {
 			value, _ := annotations["nginx.ingress.kubernetes.io/"+name].(string)

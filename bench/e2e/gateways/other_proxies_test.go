@@ -55,6 +55,6 @@ func lighttpd(s *setup) proc.Spec {
 
 func varnish(s *setup) proc.Spec {
 	file := filepath.Join(s.dir, "default.vcl")
-	kit.WriteFile(s.t, file, replace(s.t, s.block("vcl", 0), `"8080"`, strconv.Quote(kit.PortOf(s.services["api"].Address))))
+	kit.WriteFile(s.t, file, replace(s.t, s.file("varnish.vcl"), `"8080"`, strconv.Quote(kit.PortOf(s.services["api"].Address))))
 	return proc.Spec{Name: "varnishd", Path: s.path, Args: []string{"-F", "-j", "none", "-n", s.dir, "-f", file, "-a", s.address}}
 }

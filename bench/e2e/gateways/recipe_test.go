@@ -187,6 +187,15 @@ func (s *setup) block(language string, n int) string {
 	return strings.ReplaceAll(s.edited(kit.RecipeBlock(s.t, s.page, language, n)), "TOKEN", s.token)
 }
 
+// file returns a file of docs/integrations to which the page links, with the token.
+func (s *setup) file(name string) string {
+	s.t.Helper()
+	if !strings.Contains(manual.Page(s.t, "docs/guides/"+s.page), name+")") {
+		s.t.Fatalf("%s does not link to %s", s.page, name)
+	}
+	return strings.ReplaceAll(s.edited(kit.RecipeFile(s.t, name)), "TOKEN", s.token)
+}
+
 // advice returns a text, which the page must have as inline code.
 func (s *setup) advice(text string) string {
 	s.t.Helper()

@@ -21,6 +21,20 @@ const (
 	columnOutage   = "If no node is reachable"
 )
 
+// denialsOf returns what the text below the table says about a proxy's denials, as further cells of its row.
+func denialsOf(proxy string) map[string]string {
+	row := map[string]string{columnDenial: "yes", columnRedirect: "yes", columnGRPC: "RESOURCE_EXHAUSTED"}
+	switch proxy {
+	case "ingress-nginx":
+		row[columnDenial], row[columnRedirect], row[columnGRPC] = "no", "no", "PERMISSION_DENIED"
+	case "Envoy's ratelimit filter":
+		row[columnRedirect] = "no"
+	case inFrontOfProxy:
+		row[columnGRPC] = "not configured"
+	}
+	return row
+}
+
 var linkText = regexp.MustCompile(`\[(.*)\]`)
 
 // readTable returns the cells by the name of the proxy and the column.
@@ -34,11 +48,12 @@ func readTable(t *testing.T) map[string]map[string]string {
 		case strings.HasPrefix(line, "| Proxy |"):
 			columns = cells
 		case strings.HasPrefix(line, "| ["):
-			row := map[string]string{}
+			proxy := linkText.FindStringSubmatch(cells[0])[1]
+			row := denialsOf(proxy)
 			for i := 1; i < len(cells); i++ {
 				row[columns[i]] = cells[i]
 			}
-			table[linkText.FindStringSubmatch(cells[0])[1]] = row
+			table[proxy] = row
 		}
 	}
 	return table
@@ -48,7 +63,7 @@ func readTable(t *testing.T) map[string]map[string]string {
 func (g *gateway) report(t *testing.T, column, result string, evidence any) {
 	t.Helper()
 	if cell := readTable(t)[g.tableRow()][column]; cell != result {
-		t.Errorf("%s: the result for %q is %q, but the manual's table says %q: %v", g.name, column, result, cell, evidence)
+		t.Errorf("%s: the result for %q is %q, but the manual says %q: %v", g.name, column, result, cell, evidence)
 	}
 }
 

@@ -71,8 +71,12 @@ func TestConfigurationsOfThePage(t *testing.T) {
 		t.Errorf("route settings = %v, want a policy name", &own)
 	}
 
+	overHTTP, err := os.ReadFile("../../../../docs/integrations/envoy-http-filter.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
 	var f manager.HttpFilter
-	read(blocks[2], &f)
+	read(string(overHTTP), &f)
 	var http filter.ExtAuthz
 	unpack(t, f.GetTypedConfig(), &http)
 	if err := http.ValidateAll(); err != nil || http.GetHttpService().PathPrefix != "/v1/auth" {
