@@ -60,7 +60,7 @@ var snippets = []snippet{
 		},
 	},
 	{
-		name: "MessagePack", language: "python", file: "stint_msgpack.py", command: []string{"/usr/bin/python3"}, timeout: `(timeout=)1`,
+		name: "MessagePack", language: "python", file: "msgpack_client.py", command: []string{"/usr/bin/python3"}, timeout: `(timeout=)1`,
 		libraries: []string{"/usr/lib/python3/dist-packages/msgpack", "/usr/lib/python3/dist-packages/urllib3"},
 		withMain: func(code string) string {
 			return code + "import sys\nfor limit in sys.argv[1:]: print(retry_after(os.environ['KEY'], limit))"
