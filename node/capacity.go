@@ -78,15 +78,18 @@ func (lp *loop) reportTable() {
 	if lost := s.Evicted + s.Skipped; lost > lp.lostLogged && lp.mayWarn("the table is full", warnFullEvery) {
 		lp.log.Warn("counter table is full",
 			"lines", s.Entries, "max_lines", capacity, "forgotten", s.Evicted, "without_copy", s.Skipped,
-			"hint", "counters are evicted early or not replicated, except those that are denying; raise --max-counters")
+			"hint", "counters are evicted early or not replicated, except those that are denying; "+moreMemory)
 		lp.lostLogged = lost
 	}
 	if fill > 1 && s.Entries < int64(capacity) && lp.mayWarn("a leave would fill the table", warnFullEvery) {
 		lp.log.Warn("counter table has no headroom for a handoff",
 			"lines", s.Entries, "max_lines", capacity, "serving", serving,
-			"hint", "if a member leaves now, counters that are not denying are evicted; raise --max-counters before a deploy")
+			"hint", "if a member leaves now, counters that are not denying are evicted; before a deploy, "+moreMemory)
 	}
 }
+
+// moreMemory names --max-counters last, because its default already fills the memory limit.
+const moreMemory = "add a node, or give this one more memory; if it has memory to spare, raise --max-counters"
 
 // CountRefusedWaiter counts a request that could not wait, because its integration has too many waiters.
 func (n *Node) CountRefusedWaiter() { n.table.CountRefusedWaiter() }

@@ -58,7 +58,7 @@ func whyNotPaused(wanted time.Duration, d *transport.Decision) string {
 	case d.Via == transport.ViaUnavailable:
 		return "the key may not be paused, because its holder did not respond"
 	case d.Via == transport.ViaFull:
-		return "the key is not paused, because its holder's memory is full: raise --max-counters"
+		return "the key is not paused, because its holder's memory is full: add a node, or give the holder more memory"
 	}
 	return "the key is not paused, because this server does not support pauses"
 }

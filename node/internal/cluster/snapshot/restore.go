@@ -72,7 +72,7 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) (loss string) {
 	after := s.cfg.Table.Stats()
 	if lost := after.Evicted + after.Skipped - before.Evicted - before.Skipped; lost > 0 {
 		log.Warn("snapshot does not fit in memory", "lines_lost", lost, "partitions_lost", full,
-			"hint", "counters that are denying were restored first; raise --max-counters to its previous value")
+			"hint", "counters that are denying were restored first; give the node its previous memory; if it has memory to spare, raise --max-counters")
 		loss = cmp.Or(loss, fmt.Sprintf("This node has dropped %d counters of its snapshot, because they exceed --max-counters.", lost))
 	}
 	if info.Used > full {
