@@ -44,6 +44,7 @@ X-RateLimit-Limit: 5
 X-RateLimit-Remaining: 0
 X-RateLimit-Reset: 1612200501
 Retry-After: 3595
+Cache-Control: no-store
 Content-Type: application/json
 
 {

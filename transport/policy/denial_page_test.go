@@ -84,7 +84,11 @@ func TestADenialIsNotCachedUnlessThePolicySaysSo(t *testing.T) {
 	for _, c := range []struct{ denied, wantCaching, wantVary string }{
 		{"{}", "no-store", ""},
 		{"{ status: 404 }", "no-store", ""},
-		{"{ body: no }", "", ""},
+		{"{ body: no }", "no-store", ""},
+		{"{ body: no, headers: { Cache-Control: no-store } }", "no-store", ""},
+		{"{ body: no, headers: { Cache-Control: ~ } }", "", ""},
+		{"{ accept: { text/html: { body: no } } }", "no-store", "Accept"},
+		{"{ accept: { text/html: { body: no, headers: { Cache-Control: ~ } } } }", "", "Accept"},
 		{"{ accept: { text/html: { body: no, headers: { Cache-Control: private } } } }", "private", "Accept"},
 		{"{ headers: { cache-control: max-age=5 } }", "max-age=5", "Accept"},
 		{"{ headers: { Cache-Control: ~ } }", "", "Accept"},

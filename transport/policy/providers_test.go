@@ -131,6 +131,7 @@ X-RateLimit-Limit: 900
 X-RateLimit-Remaining: 0
 X-RateLimit-Reset: 1612197198
 Retry-After: 296
+Cache-Control: no-store
 Content-Type: application/json
 
 {

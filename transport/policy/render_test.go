@@ -61,7 +61,7 @@ Content-Type: application/problem+json
 
 {"type":"https://iana.org/assignments/http-problem-types#quota-exceeded","title":"Request cannot be satisfied as assigned quota has been exceeded","status":429,"violated-policies":[NAMES]}
 `
-	all := "HTTP/1.1 403 Forbidden\nX-Limit: 50 0 20 all\nRetry-After: 20\nX-Why: all\nContent-Type: text/plain; charset=utf-8\n\nno 50\n"
+	all := "HTTP/1.1 403 Forbidden\nX-Limit: 50 0 20 all\nRetry-After: 20\nX-Why: all\nCache-Control: no-store\nContent-Type: text/plain; charset=utf-8\n\nno 50\n"
 	never := deniedBy(0, 50, 0)
 	never.Never = true
 	for _, x := range []struct {
@@ -72,7 +72,7 @@ Content-Type: application/problem+json
 		{"one denies", []transport.Decision{deniedBy(1, 100, 90*time.Second), allowedBy(0, 50, 0, time.Hour)}, strings.Replace(mine, "NAMES", `"mine-1h"`, 1)},
 		{"the longest wait", []transport.Decision{deniedBy(1, 100, 90*time.Second), deniedBy(0, 50, 20*time.Second)}, strings.Replace(mine, "NAMES", `"mine-1h","all"`, 1)},
 		{"the other denies", []transport.Decision{allowedBy(1, 100, 1, 0), deniedBy(0, 50, 20*time.Second)}, all},
-		{"never is the longest, and says no time", []transport.Decision{deniedBy(1, 100, 90*time.Second), never}, "HTTP/1.1 403 Forbidden\nX-Limit: 50 0 0 all\nX-Why: all\nContent-Type: text/plain; charset=utf-8\n\nno 50\n"},
+		{"never is the longest, and says no time", []transport.Decision{deniedBy(1, 100, 90*time.Second), never}, "HTTP/1.1 403 Forbidden\nX-Limit: 50 0 0 all\nX-Why: all\nCache-Control: no-store\nContent-Type: text/plain; charset=utf-8\n\nno 50\n"},
 		{"a real denial beats what nobody decided", []transport.Decision{undecided(false), deniedBy(0, 50, 20*time.Second)}, all},
 	} {
 		if got := mustRender(t, p, r, policytest.Now, x.d...); got != x.want {
@@ -85,10 +85,10 @@ Content-Type: application/problem+json
 func TestRenderCostsTooMuch(t *testing.T) {
 	for name, c := range map[string]struct{ denied, headers, body string }{
 		"the default answer": {"", "Cache-Control: no-store\nContent-Type: application/problem+json", ""},
-		"a body with a time": {`{ headers: { Retry-After: 5, X-At: "${retry_after_date}", X-Why: quota }, body: '{"wait":${retry_after}}' }`, "X-Why: quota\nContent-Type: application/problem+json", ""},
+		"a body with a time": {`{ headers: { Retry-After: 5, X-At: "${retry_after_date}", X-Why: quota }, body: '{"wait":${retry_after}}' }`, "X-Why: quota\nCache-Control: no-store\nContent-Type: application/problem+json", ""},
 		"milliseconds":       {`{ headers: { retry-after-ms: "${retry_after_ms}" } }`, "Cache-Control: no-store\nContent-Type: application/problem+json", ""},
-		"its type, too":      {`{ headers: { Content-Type: text/html }, body: "<p>${retry_after}" }`, "Content-Type: application/problem+json", ""},
-		"a body without one": {`{ body: '{"limit":${limit}}' }`, "Content-Type: application/json", `{"limit":30000}`},
+		"its type, too":      {`{ headers: { Content-Type: text/html }, body: "<p>${retry_after}" }`, "Cache-Control: no-store\nContent-Type: application/problem+json", ""},
+		"a body without one": {`{ body: '{"limit":${limit}}' }`, "Cache-Control: no-store\nContent-Type: application/json", `{"limit":30000}`},
 	} {
 		file := head + "\nkey: [ip]\nrules: { tokens: { limits: 30000/1m, cost: { header: X-Tokens, default: 1000 } }, old: { match: /old, limits: blocked } }\nheaders: {}\n"
 		if c.denied != "" {
@@ -115,6 +115,7 @@ func TestRenderUnavailable(t *testing.T) {
 Retry-After: 1
 Access-Control-Allow-Origin: *
 Access-Control-Expose-Headers: X-RateLimit-Limit, X-RateLimit-Remaining, Retry-After
+Cache-Control: no-store
 Content-Type: application/json
 
 {
@@ -183,8 +184,8 @@ denied: { headers: { X-Three: three } }
 `)
 	for uri, want := range map[string]string{
 		"/a": "X-One: one\nX-Two: two\nRetry-After: 9\nX-Three: three\nCache-Control: no-store\nContent-Type: application/problem+json\n\n{",
-		"/b": "x-one: over\nRetry-After: 9\nX-Three: three\nContent-Type: text/html\n\n<p>",
-		"/c": "X-One: one\nX-Two: two\nRetry-After: 9\nX-Three: three\n\nc",
+		"/b": "x-one: over\nRetry-After: 9\nX-Three: three\nContent-Type: text/html\nCache-Control: no-store\n\n<p>",
+		"/c": "X-One: one\nX-Two: two\nRetry-After: 9\nX-Three: three\nCache-Control: no-store\n\nc",
 	} {
 		got := mustRender(t, p, policytest.NewRequest(t, "GET "+uri), policytest.Now, deniedBy(0, 5, 9*time.Second))
 		if !strings.HasPrefix(got, "HTTP/1.1 429 Too Many Requests\n"+want) {

@@ -84,7 +84,7 @@ denied: { body: '{"error": "slow down"}' }
 		d    transport.Decision
 		want string
 	}{
-		{"/web", deniedBy(0, 5, 9*time.Second), "429 Too Many Requests\nX-RateLimit-Limit: 5\nX-RateLimit-Remaining: 0\nX-RateLimit-Reset: 1612196910\nRetry-After: 9\nContent-Type: application/json\n\n{\"error\": \"slow down\"}\n"},
+		{"/web", deniedBy(0, 5, 9*time.Second), "429 Too Many Requests\nX-RateLimit-Limit: 5\nX-RateLimit-Remaining: 0\nX-RateLimit-Reset: 1612196910\nRetry-After: 9\nCache-Control: no-store\nContent-Type: application/json\n\n{\"error\": \"slow down\"}\n"},
 		{"/shop.Cart/Add", deniedBy(0, 5, 9*time.Second), "200 OK\nX-RateLimit-Limit: 5\nX-RateLimit-Remaining: 0\nX-RateLimit-Reset: 1612196910\nRetry-After: 9\ngrpc-status: 8\ngrpc-message: 5 a minute\nContent-Type: application/grpc\n"},
 		{"/shop.Cart/Add", undecided(false), "200 OK\nRetry-After: 1\ngrpc-status: 14\ngrpc-message: 5 a minute\nContent-Type: application/grpc\n"},
 	} {

@@ -114,7 +114,8 @@ func (d *Denied) deriveAlternatives() {
 			own.Sent = slices.DeleteFunc(own.Sent, func(h HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Location" })
 		}
 		own.Sent = varyByAccept(MergeHeaders(own.Sent, a.Headers))
-		own.SentType, own.Problem, own.isNoStore = "", false, false
+		own.SentType, own.Problem = "", false
+		own.isNoStore = d.isNoStore && !slices.ContainsFunc(a.Headers, isCacheControl)
 		own.Body, _ = a.Body.asBody(own.contentType()) // readBody has reported any error
 		all = append(all, own)
 	}

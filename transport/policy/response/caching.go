@@ -10,9 +10,10 @@ import (
 
 // This file keeps one caller's denial and counts out of caches, which would serve them to others.
 
+func isCacheControl(h HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Cache-Control" }
+
 // setsCaching reports whether the policy sets or removes the Cache-Control of a denial.
 func (d *Denied) setsCaching() bool {
-	isCacheControl := func(h HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Cache-Control" }
 	return slices.ContainsFunc(d.Sent, isCacheControl) || slices.ContainsFunc(d.Headers, isCacheControl)
 }
 

@@ -63,7 +63,7 @@ func isContentType(h HeaderTemplate) bool { return pattern.CanonicalHeader(h.Nam
 // DeriveVariants derives the denial for each protocol. Sent and SentType must be set.
 func (d *Denied) DeriveVariants() {
 	d.Body, _ = d.Body.asBody(d.contentType()) // a rule may inherit a body, and give it another type
-	d.isNoStore = d.Problem && !d.setsCaching()
+	d.isNoStore = d.ContentType != grpcType && !d.setsCaching()
 	plain, grpc := *d, *d
 	if d.replaced != nil && d.ContentType == grpcType {
 		plain.Body = d.replaced.Body
@@ -81,7 +81,7 @@ func (d *Denied) DeriveVariants() {
 	}
 	plain.Sent = slices.DeleteFunc(slices.Clone(plain.Sent), isGRPCHeader)
 	plain.Body, _ = plain.Body.asBody(plain.contentType())
-	plain.isNoStore = plain.Problem && !plain.setsCaching()
+	plain.isNoStore = !plain.setsCaching()
 	plain.deriveAlternatives()
 	plain.derivePage()
 

@@ -122,7 +122,7 @@ type Denied struct {
 
 	refusesPage      bool             // `accept` names text/html, even if only to remove it
 	hasPage          bool             // browsers get the default page; set in the variant for HTTP
-	isNoStore        bool             // Stint adds Cache-Control: no-store; a policy's own body is sent as written
+	isNoStore        bool             // Stint adds Cache-Control: no-store
 	replaced         *Denied          // the inherited HTTP denial, if a gRPC denial overrides it
 	protocolVariants protocolVariants // set by DeriveVariants
 	alternatives     []Denied         // by index in Accept; set in the variant for HTTP

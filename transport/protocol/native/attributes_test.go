@@ -61,7 +61,7 @@ func TestAttributesGolden(t *testing.T) {
 	expectResponse(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.2"},"policy":"shop","render":true},{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.2"},"hits":5,"render":true}]}`, 200,
 		`{"decisions":[`+
 			`{"allowed":true,"limit":5,"remaining":4,"reset_ms":59000,"retry_ms":0,"by":"5/1m","via":"holder","rule":"all","current":1,"status":200,"headers":{"X-Limit":"5","X-Left":"4"}},`+
-			`{"allowed":false,"limit":5,"remaining":4,"reset_ms":59000,"retry_ms":59000,"by":"5/1m","via":"holder","rule":"all","current":1,"shadow":["watch"],"status":429,"headers":{"X-Limit":"5","X-Left":"4","Retry-After":"59","Content-Type":"application/json"},"body":"{\"error\":\"slow down\",\"rule\":\"all\"}"}]}`)
+			`{"allowed":false,"limit":5,"remaining":4,"reset_ms":59000,"retry_ms":59000,"by":"5/1m","via":"holder","rule":"all","current":1,"shadow":["watch"],"status":429,"headers":{"X-Limit":"5","X-Left":"4","Retry-After":"59","Cache-Control":"no-store","Content-Type":"application/json"},"body":"{\"error\":\"slow down\",\"rule\":\"all\"}"}]}`)
 
 	// No rule matches. Some programs put a byte-order mark in front.
 	expectResponse(t, d, "\uFEFF"+`{"checks":[{"attributes":{"method":"GET","path":"/health","ip":"192.0.2.1"}}]}`, 200, `{"decisions":[{"allowed":true}]}`)

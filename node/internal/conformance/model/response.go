@@ -134,7 +134,7 @@ func (r rendering) compare(got Response) string {
 	if isPage := strings.HasPrefix(got.Body, "<!doctype html>"); denied.Body == "" && denied.Page == nil && isPage != wantsPage {
 		return fmt.Sprintf("body is %q for Accept: %s, want a page for browsers only", got.Body, r.request.Headers.Get("Accept"))
 	}
-	if caching := got.Headers.Get("Cache-Control"); denied.Body == "" && denied.Page == nil && caching != "no-store" {
+	if caching := got.Headers.Get("Cache-Control"); caching != "no-store" {
 		return fmt.Sprintf("Cache-Control is %q, want no-store", caching)
 	}
 	origin := r.request.Headers.Get("Origin")

@@ -122,7 +122,7 @@ func TestResponses(t *testing.T) {
 	for i, want := range []string{
 		"200 X-RateLimit-Remaining=1",
 		"200 X-RateLimit-Remaining=0",
-		"429 Content-Type=text/plain; charset=utf-8 Retry-After=59 X-RateLimit-Remaining=0 slow down, all",
+		"429 Cache-Control=no-store Content-Type=text/plain; charset=utf-8 Retry-After=59 X-RateLimit-Remaining=0 slow down, all",
 	} {
 		if got := callCheck(t, client, newRequest("GET /items?page=2 from 192.0.2.1")); got != want {
 			t.Errorf("request %d: %s; want %s", i+1, got, want)
@@ -257,7 +257,7 @@ func TestNoNodeCanDecide(t *testing.T) {
 		doortest.Unavailable(k.Unavailable != transport.Deny)(k, d)
 	}
 	d, client := start(t, c, shop)
-	for path, want := range map[string]string{"/items": "200", "/strict": "503 Content-Type=text/plain; charset=utf-8 Retry-After=1 slow down, strict"} {
+	for path, want := range map[string]string{"/items": "200", "/strict": "503 Cache-Control=no-store Content-Type=text/plain; charset=utf-8 Retry-After=1 slow down, strict"} {
 		if got := callCheck(t, client, newRequest("GET "+path+" from 192.0.2.1")); got != want {
 			t.Errorf("%s: %s, want %s", path, got, want)
 		}

@@ -103,7 +103,7 @@ func TestResponses(t *testing.T) {
 func TestHeadersAndBody(t *testing.T) {
 	w := newFixture(t, messaging)
 	for i, want := range []string{
-		"X-Left: 1 ", "X-Left: 0 ", "X-Left: 0 Retry-After: 59 Content-Type: text/plain; charset=utf-8 slow down",
+		"X-Left: 1 ", "X-Left: 0 ", "X-Left: 0 Retry-After: 59 Cache-Control: no-store Content-Type: text/plain; charset=utf-8 slow down",
 	} {
 		r, err := w.send(&rlsv3.RateLimitRequest{Domain: "messaging_prod", Descriptors: descriptors(t, "kind=marketing,to=7")})
 		if err != nil {
