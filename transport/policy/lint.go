@@ -38,6 +38,8 @@ func (d *parser) lint() {
 	d.lintApplication()
 	d.lintRedundantLimits()
 	d.lintConflicts()
+	d.lintListedSpellings()
+	d.lintBrowserDenials()
 	d.lintTimeZone()
 	d.lintRegions()
 	isCurrent := func(use response.ValueUse) bool { return use.Value == response.ValueCurrent }

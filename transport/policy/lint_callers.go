@@ -145,7 +145,7 @@ func (d *parser) lintSpoofableKeys() {
 		}
 		for i, k := range r.Keys {
 			for _, a := range k {
-				if !d.p.spoofable(a) || r.enumerates(a) || slices.Contains(reported, a) || d.hasBackstop(r, k) {
+				if !d.p.spoofable(a) || r.enumerates(a) || slices.Contains(reported, a) || d.hasBackstop(r, k) || d.leavesUnlisted(r, a) {
 					continue
 				}
 				reported = append(reported, a)
@@ -165,6 +165,37 @@ func (d *parser) lintSpoofableKeys() {
 func (r *Rule) enumerates(a int) bool {
 	c := r.condition(a)
 	return c != nil && !c.Not && !slices.ContainsFunc(c.Values, func(v string) bool { return strings.Contains(v, "*") })
+}
+
+// leavesUnlisted reports whether r counts only the values of attribute a that a table lists, and another rule
+// counts the rest. That rule gets its own warning if callers can evade it.
+func (d *parser) leavesUnlisted(r *Rule, a int) bool {
+	return slices.ContainsFunc(r.When, func(c callers.Condition) bool {
+		countsUnlisted := func(o *Rule) bool {
+			if o.Shadow || o.Unlimited || o.Per != r.Per || len(o.Descriptor) > 0 {
+				return false
+			}
+			acceptsNoRow := func(own *callers.Condition) bool { return own.Attribute == c.Attribute && holdsIfAbsent(own) }
+			takesRest := o.Otherwise || (len(o.When) > 0 && coversRoutes(o, r))
+			return takesRest && yamlfile.Every(o.When, acceptsNoRow)
+		}
+		return !holdsIfAbsent(&c) && d.p.isLookedUpBy(c.Attribute, a) && slices.ContainsFunc(d.p.rules, countsUnlisted)
+	})
+}
+
+func holdsIfAbsent(c *callers.Condition) bool { return c.Absent != c.Not }
+
+// isLookedUpBy reports whether an attribute has a value only if a table lists the value of another one.
+func (p *Policy) isLookedUpBy(attribute, by int) bool {
+	needsRow := make([]bool, len(p.identity.Attributes))
+	leadsThere := func(part request.Source) bool { return part.Attribute == by || needsRow[part.Attribute] }
+	for i := range needsRow {
+		sources := p.identity.Attributes[i].Sources
+		needsRow[i] = len(sources) > 0 && yamlfile.Every(sources, func(s *request.Source) bool {
+			return isTable(*s) && slices.ContainsFunc(s.Of, leadsThere)
+		})
+	}
+	return needsRow[attribute]
 }
 
 // unspoofableParts returns the parts of a key that callers cannot spoof.

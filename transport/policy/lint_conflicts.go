@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"net/http"
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -22,6 +23,7 @@ func (d *parser) lintConflicts() {
 		d.lintResetOfLongerLimit(r)
 		d.lintGlobalClear(r)
 		d.lintUnreservedUnits(r)
+		d.lintCutRequests(r)
 	}
 }
 
@@ -88,6 +90,14 @@ func (d *parser) lintUnreservedUnits(r *Rule) {
 				"rule %s has outcomes with reserve: false, but %s always reserves", yamlfile.Quote(r.Name), l.Text)
 			return
 		}
+	}
+}
+
+// lintCutRequests notes a rule that refunds some of the requests that Stint itself ends, but not all.
+func (d *parser) lintCutRequests(r *Rule) {
+	if o := &r.Outcomes; o.Not && !o.Count(http.StatusServiceUnavailable) && o.Count(http.StatusBadGateway) {
+		d.At(yamlfile.Note, r.at.name, "add 502 to outcomes.not",
+			"rule %s exempts 503 but counts 502, which a forwarded request can get when Stint cuts it", yamlfile.Quote(r.Name))
 	}
 }
 

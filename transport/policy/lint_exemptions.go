@@ -1,9 +1,7 @@
 package policy
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
@@ -28,23 +26,16 @@ func (d *parser) lintUnlimitedRules() {
 
 // noteSwitchedOffRules names the rules that protect something, and that an unlimited plan passes too.
 func (d *parser) noteSwitchedOffRules(unlimited *Rule) {
-	var names []string
-	for _, r := range d.p.rules {
+	names := d.p.ruleNames(func(r *Rule) bool {
 		protects := r.Blocked || len(r.Outcomes.Statuses) > 0 || (len(r.Patterns) > 0 && !coversAll(r))
 		isOfOtherPlan := slices.ContainsFunc(unlimited.When, func(c callers.Condition) bool { return r.condition(c.Attribute) != nil })
-		if protects && !r.Unlimited && !isOfOtherPlan && len(r.Descriptor) == 0 && mayShareRoute(r, unlimited) {
-			names = append(names, r.Name)
-		}
-	}
-	if len(names) == 0 {
+		return protects && !r.Unlimited && !isOfOtherPlan && len(r.Descriptor) == 0 && mayShareRoute(r, unlimited)
+	})
+	if names == "" {
 		return
 	}
-	const maxNamed = 10
-	if more := len(names) - maxNamed; more > 0 {
-		names = append(names[:maxNamed], fmt.Sprintf("and %d more", more))
-	}
 	d.At(yamlfile.Note, unlimited.at.name, "give it a high limit instead, if those must apply to its callers",
-		"rule %s is unlimited, so it also switches off %s", yamlfile.Quote(unlimited.Name), strings.Join(names, ", "))
+		"rule %s is unlimited, so it also switches off %s", yamlfile.Quote(unlimited.Name), names)
 }
 
 func mayShareRoute(a, b *Rule) bool {

@@ -50,6 +50,7 @@ headers: { Policy: "${ratelimit_policy}" }
   exports  POST /exports   ip          2 concurrent max=5m, 50/1d; fails closed
 
   429 with Retry-After and an application/problem+json body; every response has Policy
+  without on_split or --on-split, the minority side of a network partition denies under exports
 `)
 	var b strings.Builder
 	if err := dryrun.Explain(p, dryrun.TryOptions{Method: "POST", URL: "/chat", Now: policytest.Day}, &b); err != nil {

@@ -87,6 +87,9 @@ func (p *Policy) Summary() string {
 	if slices.ContainsFunc(p.Rules(), (*Rule).CountsMessages) {
 		b.WriteString("  a denied message ends its stream, with close code 1008 or RESOURCE_EXHAUSTED\n")
 	}
+	for _, line := range p.defaultsInEffect() {
+		fmt.Fprintf(&b, "  %s\n", line)
+	}
 	for _, t := range p.TableInfos() {
 		fmt.Fprintf(&b, "  %s\n", p.TableLine(t))
 	}

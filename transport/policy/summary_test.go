@@ -70,6 +70,7 @@ headers: {}
   rest   all other requests              ip             1/1s
 
   429 with Retry-After and an application/problem+json body; no headers on other responses
+  without on_split or --on-split, the minority side of a network partition denies under free
   rest: 503 with X-Why and no body, without Retry-After
 `)
 }
