@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/middleware"
+	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
@@ -29,6 +31,26 @@ func (c *Config) fillProxy() error {
 		return configError("%w", err)
 	}
 	c.Proxy = &own
+	return c.checkProxyPort()
+}
+
+// checkProxyPort returns an error if the proxy's port is invalid, or is one of the node's other ports.
+func (c *Config) checkProxyPort() error {
+	host, service, _ := net.SplitHostPort(c.Proxy.Listen) // Fill has checked the form
+	number, err := net.LookupPort("tcp", service)
+	if err != nil {
+		return configError("listen %q: want a port up to 65535, such as :8080", c.Proxy.Listen)
+	}
+	if host == "localhost" {
+		host = DefaultBind
+	}
+	own := net.ParseIP(cmp.Or(host, "::"))
+	for _, p := range append(c.ports(), port{name: resources.Gossip, bind: c.GossipBind, offset: GossipOffset}) {
+		other := net.ParseIP(p.bind)
+		if number == c.Port+p.offset && (own.Equal(other) || own.IsUnspecified() || other.IsUnspecified()) {
+			return configError("listen %q: this is the node's %s port; choose another, or move the node's ports with --port", c.Proxy.Listen, p.name)
+		}
+	}
 	return nil
 }
 
@@ -97,6 +119,22 @@ func (s *Server) openProxy() {
 	})
 }
 
+// warnOfUnseenAttributes warns of the attributes that the proxy cannot read, or does not believe.
+func (c *Config) warnOfUnseenAttributes(p *policy.Policy) {
+	if header := p.Unbelieved(); header != "" {
+		c.Log.Warn("untrusted header selects limits", "policy", p.Name, "header", header,
+			"hint", "it cannot raise a caller's limits until the gateway that sets it is listed in client_ip.trusted_proxies")
+	}
+	if p.ReadsCertificate() && c.ListenClientCA == "" {
+		c.Log.Warn("proxy does not ask for client certificates", "policy", p.Name,
+			"hint", "the policy's certificate attributes are absent at the proxy until you set --listen-client-ca")
+	}
+	if names := p.ApplicationAttributes(); len(names) > 0 {
+		c.Log.Warn("proxy cannot see an application's attributes", "policy", p.Name, "attributes", strings.Join(names, ","),
+			"hint", "they are absent at the proxy; use the middleware, or take them from a token or a header")
+	}
+}
+
 // samplePrivateAddress is an address that `private` trusts, and that no policy names by itself.
 var samplePrivateAddress = netip.MustParseAddr("172.31.254.253")
 
@@ -105,18 +143,7 @@ var samplePrivateAddress = netip.MustParseAddr("172.31.254.253")
 func (s *Server) warnOfTrust(at net.Addr) {
 	tcp, ok := at.(*net.TCPAddr)
 	for _, p := range s.policies.OfProxy() {
-		if header := p.Unbelieved(); header != "" {
-			s.log.Warn("untrusted header selects limits", "policy", p.Name, "header", header,
-				"hint", "it cannot raise a caller's limits until the gateway that sets it is listed in client_ip.trusted_proxies")
-		}
-		if p.ReadsCertificate() && s.c.ListenClientCA == "" {
-			s.log.Warn("proxy does not ask for client certificates", "policy", p.Name,
-				"hint", "the policy's certificate attributes are absent at the proxy until you set --listen-client-ca")
-		}
-		if names := p.ApplicationAttributes(); len(names) > 0 {
-			s.log.Warn("proxy cannot see an application's attributes", "policy", p.Name, "attributes", strings.Join(names, ","),
-				"hint", "they are absent at the proxy; use the middleware, or take them from a token or a header")
-		}
+		s.c.warnOfUnseenAttributes(p)
 		if ok && !tcp.IP.IsLoopback() && p.TrustsPeer(samplePrivateAddress) {
 			s.log.Warn("policy trusts all private addresses as proxies",
 				"policy", p.Name, "listen", at.String(),

@@ -40,12 +40,17 @@ func (f *serveFlags) hasOwnData() bool { return f.data != "" && f.data != dataOf
 // justStopped is how recent the state of another project must be to suggest a deploy from a new directory.
 const justStopped = time.Hour
 
-// chooseData sets and logs where the node keeps its state. It may wait for the disk.
-func (f *serveFlags) chooseData(c *server.Config) {
+// namedData returns the directory that --data or the service names, dataOff, or "".
+func (f *serveFlags) namedData() string {
 	// systemd separates several directories with colons. The image and the chart set the variable too.
 	// The chart may set it to off, because releases that would take that for a directory ignore it.
 	ofService, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
-	dir := cmp.Or(f.data, ofService)
+	return cmp.Or(f.data, ofService)
+}
+
+// chooseData sets and logs where the node keeps its state. It may wait for the disk.
+func (f *serveFlags) chooseData(c *server.Config) {
+	dir := f.namedData()
 	if dir == dataOff {
 		f.Log.Info("keeping state only in memory")
 		return

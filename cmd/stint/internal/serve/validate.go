@@ -1,13 +1,17 @@
 package serve
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
+	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/node/server"
+	"github.com/stint-limiter/stint/transport"
 )
 
 // validateConfig implements --validate. Its exit codes are those of a node that does not start.
@@ -26,6 +30,67 @@ func (f *serveFlags) validateConfig(out io.Writer) error {
 	if err != nil {
 		return startError(err)
 	}
-	_, err = fmt.Fprintln(out, "the settings and policies are valid")
+	_, err = fmt.Fprintln(out, strings.Join(append([]string{"the settings and policies are valid"}, f.notes()...), "\n  note: "))
 	return err
+}
+
+// notes says what follows from the flags that are not set, where the operator may have to act.
+func (f *serveFlags) notes() (notes []string) {
+	isOpen := func(bind string) bool { return !f.Insecure && !cli.IsLoopback(strings.Trim(bind, "[]")) }
+	failsClosed := f.FailureMode == transport.Deny
+	data := f.dataNote()
+	for _, note := range []struct {
+		applies bool
+		text    string
+	}{
+		{
+			isOpen(cmp.Or(f.GossipBind, f.Bind)) && f.secretFile == "" && f.TokenFile == "",
+			"without --secret-file, only nodes on this host can join",
+		},
+		{
+			isOpen(f.AdminBind) && f.TokenFile == "" && f.TLSClientCA == "",
+			"without --token-file, the admin port serves other hosts only /livez, /readyz and /metrics",
+		},
+		{data != "", data},
+		{
+			f.LeaveTimeout == 0 && f.Proxy != nil,
+			"without --leave-timeout, a stop waits up to 10 minutes for forwarded requests",
+		},
+		{
+			f.LeaveTimeout == 0 && f.Proxy == nil && f.GRPC,
+			"without --leave-timeout, a stop waits up to 10 minutes for the requests of Envoy's ext_proc, if you use it",
+		},
+		{
+			failsClosed && f.OnSplit == transport.SplitDefault,
+			"without --on-split, --failure-mode deny also denies on the minority side of a network partition",
+		},
+		{
+			failsClosed && f.OnFull == transport.ByDefault,
+			"without --on-full, --failure-mode deny also denies new keys when memory is full",
+		},
+		{
+			len(f.Policies) > 1 && len(f.DefaultPolicies) == 0 && f.Proxy == nil,
+			"without --default-policy, /v1/auth, /v1/check and ext_authz reject requests that name none of the policies",
+		},
+	} {
+		if note.applies {
+			notes = append(notes, note.text)
+		}
+	}
+	return notes
+}
+
+// dataNote says where a node without --data keeps its state. It returns "" if the operator has chosen.
+func (f *serveFlags) dataNote() string {
+	switch dir := f.namedData(); {
+	case f.data != "" || dir == dataOff:
+		return ""
+	case dir != "":
+		return "without --data, the node keeps its state in " + dir
+	}
+	dir, err := f.projectData()
+	if err != nil {
+		return fmt.Sprintf("without --data, the node keeps its state only in memory, and health warns of that (%v)", err)
+	}
+	return "without --data, a node that this user starts keeps its state in " + dir
 }

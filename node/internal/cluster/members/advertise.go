@@ -28,10 +28,7 @@ func (m *Members) findAdvertiseAddr() (netip.Addr, error) {
 		if err != nil {
 			return netip.Addr{}, fmt.Errorf("cannot advertise %q: %w", text, err)
 		}
-		if a.IsUnspecified() {
-			return netip.Addr{}, fmt.Errorf("cannot advertise %q: a wildcard address is not reachable; use the address at which other nodes reach this one", text)
-		}
-		return a, nil
+		return a, checkAdvertised(text, a)
 	}
 	if !m.bindAddr.IsUnspecified() {
 		return m.bindAddr, nil
@@ -49,6 +46,14 @@ func (m *Members) findAdvertiseAddr() (netip.Addr, error) {
 	m.cfg.Log.Info("chose advertise address", "addr", a, "because", why,
 		"hint", "set --advertise if other nodes cannot reach it")
 	return a, nil
+}
+
+// checkAdvertised returns an error if a, the address of text, is a wildcard.
+func checkAdvertised(text string, a netip.Addr) error {
+	if a.IsUnspecified() {
+		return fmt.Errorf("cannot advertise %q: a wildcard address is not reachable; use the address at which other nodes reach this one", text)
+	}
+	return nil
 }
 
 // chooseAdvertiseAddr returns the address for a node that is bound to a wildcard, and the reason

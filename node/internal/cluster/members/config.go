@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -149,6 +150,13 @@ func (c *Config) validate() error {
 	}
 	if !ValidZone(c.Zone) {
 		return fmt.Errorf("invalid zone name %q", c.Zone)
+	}
+	if a, err := netip.ParseAddr(c.AdvertiseAddr); err == nil {
+		if err := checkAdvertised(c.AdvertiseAddr, a.Unmap()); err != nil {
+			return err
+		}
+	} else if strings.Contains(c.AdvertiseAddr, ":") {
+		return fmt.Errorf("cannot advertise %q: want an IP address or a host name, without a port", c.AdvertiseAddr)
 	}
 	if len(c.Seeds) > maxSeeds {
 		return fmt.Errorf("too many --join addresses (%d): the maximum is %d, and one or two running nodes are enough", len(c.Seeds), maxSeeds)

@@ -140,16 +140,20 @@ func New(cfg Config) (*Members, error) {
 	return m, nil
 }
 
+// Validate returns the error that New would return for the name, the seeds or the advertise address. It opens no
+// port. Only with AllowsHost does it look up the seeds.
+func Validate(cfg Config) error {
+	if err := cfg.validate(); err != nil {
+		return err
+	}
+	m := &Members{cfg: cfg.withDefaults(), ctx: context.Background(), tableChanged: make(chan struct{}, 1)}
+	m.addr = netip.AddrPortFrom(netip.Addr{}, cfg.BindPort)
+	return m.readSeeds()
+}
+
 // start determines the advertise address, and starts memberlist.
 func (m *Members) start(t memberlist.NodeAwareTransport) error {
-	for _, text := range m.cfg.Seeds {
-		s, err := m.newSeed(text)
-		if err != nil {
-			return err
-		}
-		m.seeds = append(m.seeds, s)
-	}
-	if err := m.checkSeedHosts(); err != nil {
+	if err := m.readSeeds(); err != nil {
 		return err
 	}
 	ip, err := m.findAdvertiseAddr()
@@ -165,6 +169,18 @@ func (m *Members) start(t memberlist.NodeAwareTransport) error {
 		return fmt.Errorf("cannot start gossip on %s: %w", m.addr, err)
 	}
 	return nil
+}
+
+// readSeeds sets seeds, and returns an error if this node could never join one of them.
+func (m *Members) readSeeds() error {
+	for _, text := range m.cfg.Seeds {
+		s, err := m.newSeed(text)
+		if err != nil {
+			return err
+		}
+		m.seeds = append(m.seeds, s)
+	}
+	return m.checkSeedHosts()
 }
 
 // listen opens the sockets, and sets bindAddr and addr. If bindAddr is a wildcard, addr is not
