@@ -7,7 +7,7 @@ from typing import Any
 
 from stint import Decision
 from stint._callers import Callers
-from stint._closed_routes import fails_closed
+from stint._closed_routes import ClosedRoutes
 from stint._code_keys import rates_of
 from stint._core.cluster import _Cluster
 
@@ -26,7 +26,7 @@ class Fallback:
         self._is_active = bool(self._limits) or cluster.is_local
         self._allows_in_outage = self._is_active or cluster.fail_open
         self._callers = Callers()
-        self._closed: tuple[str, Sequence[Mapping[str, Any]]] = ("", ())  # the fields closed_version and closed
+        self._closed = ClosedRoutes()
         self._refresh_at = 0.0
         if by and by != "ip" and not (self._limits and has_attributes):
             raise ValueError(f"fallback_by needs a fallback, and an attributes function that returns {by!r}")
@@ -35,7 +35,7 @@ class Fallback:
         """Returns a request for /v1/begin that also asks a node to describe the policy, if that is due."""
         if not self._allows_in_outage or time.monotonic() < self._refresh_at:
             return request
-        return {**request, "headers": {**request["headers"], _ASKS_FOR_CALLERS: f"closed:{self._closed[0]}"}}
+        return {**request, "headers": {**request["headers"], _ASKS_FOR_CALLERS: f"closed:{self._closed.version}"}}
 
     def note_callers(self, answer: Decision) -> None:
         if described := answer.pop("callers", None):
@@ -45,7 +45,7 @@ class Fallback:
 
     def _note_closed(self, described: Mapping[str, Any]) -> None:
         if "closed" in described:
-            self._closed = described["closed_version"], described["closed"]
+            self._closed = ClosedRoutes(described["closed_version"], described["closed"])
             for name in (name for policy in described["closed"] for name in policy.get("omitted", ())):
                 remedy = "name its routes in match, or replace its when with exempt, as only a node can evaluate that condition"
                 self._warn_open(f"the rule {name}", remedy)
@@ -61,7 +61,7 @@ class Fallback:
     def complete(self, request: Mapping[str, Any], verdict: Decision, has_read_body: bool) -> Decision:
         """Learns from a node's verdict on a request for /v1/begin, or replaces the failure mode's."""
         follows_policy = verdict._unanswered and not self._cluster.has_on_error
-        if follows_policy and fails_closed(self._closed[1], request, self._callers, bool(self._limits)):
+        if follows_policy and self._closed.fails_closed(request, self._callers, bool(self._limits)):
             verdict["allowed"] = False
             return verdict
         if not self._is_active:

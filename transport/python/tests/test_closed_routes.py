@@ -10,7 +10,8 @@ from unittest import mock
 
 import stint
 from stint._callers import Callers
-from stint._closed_routes import fails_closed
+from stint._closed_routes import ClosedRoutes
+from stint._targets import matches
 from stint.wsgi import RateLimitMiddleware
 from support import PATIENCE, FakeNode, response
 from test_middleware import call_wsgi, wsgi_app
@@ -32,10 +33,31 @@ class ClosedRoutesTest(unittest.TestCase):
     def test_requests_match_as_at_a_node(self) -> None:
         file = json.loads(pathlib.Path("closed_routes.json").read_text())
         for example in file["examples"]:
+            closed = ClosedRoutes("1", example["callers"]["closed"])
             for request, digit in zip(file["requests"][example["requests"]], example["closed"]):
                 with self.subTest(policy=example["policy"], request=request):
-                    is_closed = fails_closed(example["callers"]["closed"], request, Callers(example["callers"]), False)
+                    is_closed = closed.fails_closed(request, Callers(example["callers"]), False)
                     self.assertEqual(is_closed, digit == "1")
+
+    def test_only_the_patterns_of_a_route_are_tried(self) -> None:
+        def pattern(*segments: list[str], **more: str) -> dict[str, Any]:
+            return {"segments": segments, "end": "exact", **more}
+
+        rules = [{"match": [pattern(["v1"], ["", ""], [f"r{n}"])]} for n in range(1000)]
+        rules += [{"match": [pattern(["login"], host=f"h{n}.example")]} for n in range(1000)]
+        rules += [{"match": [pattern(["v1.2"], ["stra\xdfe.txt"])]}]
+        exempt = [{"match": [pattern(["v1"], ["free"], [f"r{n}"]) for n in range(1000)]}]
+        policy = {"rules": rules, "routes": rules, "exempt": exempt, "attributes": {}, "spellings": {"assets": [], "any_case": True}}
+        closed = ClosedRoutes("1", [policy])
+        for host, path, want in [
+            ("", "/v1/x/r999", True), ("", "/V1/x/R999.json", True), ("", "/v1/free/r999", False), ("", "/v1/x/r1000", False),
+            ("h999.example", "/login", True), ("other.example", "/login", False),
+            ("", "/v1.2/STRA%E1%BA%9EE.txt.json", True), ("", "/v1.3/strasse.txt", False),
+        ]:
+            request = {"method": "GET", "path": path, "headers": {"host": host}, "peer": "192.0.2.1"}
+            with self.subTest(host=host, path=path), mock.patch("stint._closed_routes.matches", wraps=matches) as tried:
+                self.assertEqual(closed.fails_closed(request, Callers(), False), want)
+                self.assertLess(tried.call_count, 10)
 
     def status_in_outage(self, *descriptions: dict[str, Any], **options: Any) -> str:
         """A node sends each description in turn, and then fails."""
