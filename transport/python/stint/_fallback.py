@@ -10,6 +10,7 @@ from stint._callers import Callers
 from stint._closed_routes import ClosedRoutes
 from stint._code_keys import rates_of
 from stint._core.cluster import _Cluster
+from stint._fingerprint import Fingerprint
 
 _ASKS_FOR_CALLERS = "(callers)"  # the entry of the headers that asks a node to describe its policy
 _REFRESH_SECONDS = 1  # after which the policy may have changed
@@ -27,20 +28,25 @@ class Fallback:
         self._allows_in_outage = self._is_active or cluster.fail_open
         self._callers = Callers()
         self._closed = ClosedRoutes()
+        self.fingerprint = Fingerprint({})  # it comes with the same description of the policy
         self._refresh_at = 0.0
         if by and by != "ip" and not (self._limits and has_attributes):
             raise ValueError(f"fallback_by needs a fallback, and an attributes function that returns {by!r}")
 
     def asking(self, request: dict[str, Any]) -> dict[str, Any]:
         """Returns a request for /v1/begin that also asks a node to describe the policy, if that is due."""
-        if not self._allows_in_outage or time.monotonic() < self._refresh_at:
+        needs_description = self._allows_in_outage or self._cluster.learns_holders
+        if not needs_description or time.monotonic() < self._refresh_at:
             return request
-        return {**request, "headers": {**request["headers"], _ASKS_FOR_CALLERS: f"closed:{self._closed.version}"}}
+        question = f"closed:{self._closed.version}" if self._allows_in_outage else "1"  # the latter omits the closed routes
+        return {**request, "headers": {**request["headers"], _ASKS_FOR_CALLERS: question}}
 
     def note_callers(self, answer: Decision) -> None:
         if described := answer.pop("callers", None):
-            self._note_closed(described)
+            if self._allows_in_outage:
+                self._note_closed(described)
             self._callers = Callers(described)
+            self.fingerprint = Fingerprint(described)
             self._refresh_at = time.monotonic() + _REFRESH_SECONDS
 
     def _note_closed(self, described: Mapping[str, Any]) -> None:

@@ -74,7 +74,7 @@ class Limits:
         if not is_usual:
             return _Item.of_check(check)
         text = f'{{"key":{_encode_json(check["key"])},"limits":{self._encoded_limits},"id":"{_automatic_id()}"}}'
-        return _Item(check, text.encode())
+        return _Item(check, text.encode(), caller=hash(check["key"]))
 
     def complete(self, rule: str, check: Mapping[str, Any], decision: Decision, request: Mapping[str, Any]) -> Decision:
         """Decides a check that no node has decided, and adds the response that a policy has by default."""

@@ -155,7 +155,8 @@ class PolicyAdmission(Admission):
             request["attributes"] = attributes
         if policy:
             request["policy"] = policy
-        self._begin = Call(_BEGIN, _Item.of(fallback.asking(request)))
+        self._caller = fallback.fingerprint.of(request) if cluster.learns_holders else None
+        self._begin = Call(_BEGIN, _Item.of(fallback.asking(request), caller=self._caller))
         super().__init__(self._begin)
 
     def record(self, call: Call, answer: Decision) -> None:
@@ -178,9 +179,10 @@ class PolicyAdmission(Admission):
     def attach(self, body: bytes | None) -> None:
         """Takes the start of the body, or None if the application has consumed it."""
         if body is None or len(body) >= self.wanted_bytes:  # policies cannot read it
-            item = _Item.of({**self._request, "too_long": True})
+            item = _Item.of({**self._request, "too_long": True}, caller=self._caller)
         else:
-            item = _Item.of(self._request, body, _COMPRESSED_BYTES if "content-encoding" in self._request["headers"] else 0)
+            weight = _COMPRESSED_BYTES if "content-encoding" in self._request["headers"] else 0
+            item = _Item.of(self._request, body, weight, self._caller)
         self.call = self._begin = Call(_BEGIN, item)
         self.form = body or self.form
         self.wanted_bytes, self._has_body = 0, True

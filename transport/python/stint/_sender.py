@@ -140,9 +140,10 @@ class Sender:
             lane.workers -= 1
 
     def _divide(self, lane: _Lane, calls: list[_Call]) -> list[list[_Call]]:
-        if len(calls) == 1 or lane.route is not _CHECK or lane.first:
+        if len(calls) == 1 or lane.first:
             return []
-        return [[calls[n] for n in part] for part in self._cluster.holders.divide([call.item for call in calls])]
+        parts = self._cluster.holders.divide([call.item for call in calls], is_ordered=lane.route is _CHECK)
+        return [[calls[n] for n in part] for part in parts]
 
     async def _deliver(self, lane: _Lane, calls: list[_Call]) -> None:
         """A node rejects a request as a whole. It is then halved, so that one caller's input never fails another's."""

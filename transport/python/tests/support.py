@@ -155,7 +155,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
 def _combined(replies: list[bytes]) -> bytes:
     bodies = [json.loads(reply.partition(b"\r\n\r\n")[2]) for reply in replies]
-    return response(json.dumps({name: [body[name][0] for body in bodies] for name in bodies[0]}).encode())
+    lists = {name: [body[name][0] for body in bodies] for name, value in bodies[0].items() if isinstance(value, list)}
+    return response(json.dumps({**bodies[0], **lists}).encode())
 
 
 def ticket_node(test: unittest.TestCase, *verdicts: dict[str, Any]) -> FakeNode:

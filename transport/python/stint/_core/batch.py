@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping
 
 from stint._core.check import _is_refund
 from stint._core.decision import Decision
-from stint._core.holders import _holder_slots
 from stint._core.item import _Item
 from stint._core.request import _Request
 from stint._core.response import _Busy, _NothingSpent, _StaleConnection, _Unreachable, _Unsupported
@@ -44,8 +43,7 @@ class _Batch(_Request):
         self.time_left = cluster.timeout
         for item in items:
             self.time_left += item.weight / _BYTES_PER_SECOND
-        self._slots = _holder_slots(items) if route is _CHECK else []
-        self.holder = cluster.holders.find(self._slots) if self._slots else None  # of all its keys
+        self.holder = cluster.holders.find(items)  # of all its keys
         self.is_busy = False  # a node has had no room for the call
         self._answers: dict[int, Decision] = {}
         self._error = cluster.nodes[0].last_error if cluster.nodes else ""
@@ -156,7 +154,7 @@ class _Batch(_Request):
         self._has_response = True
         if name:
             node.name = name
-            self.cluster.holders.learn(self._slots, holders)
+            self.cluster.holders.learn(self.items, holders)
         node.recover()
         if response.closes:
             node.draining_until = time.monotonic() + _DRAINING_SECONDS

@@ -53,7 +53,8 @@ class _Cluster:
         self.headers = {"Content-Type": "application/json", **({"Stint-Token": token} if token else {})}
         self.timeout = target.timeout if timeout is None else timeout
         self.dns = _DNSNames(self.nodes, self.timeout)
-        if len(self.nodes) > 1 or self.dns.names:
+        self.learns_holders = len(self.nodes) > 1 or bool(self.dns.names)
+        if self.learns_holders:
             self.headers["Stint-Holders"] = "true"
         self.holders = _Holders(self.dns)
         self.fail_open = on_error != "deny"  # "local" fails open where it knows no limit

@@ -1,6 +1,8 @@
 """Remembers which node holds a key, so that its next check needs no forward. It does no I/O."""
 
 import time
+from collections.abc import Mapping
+from typing import Any
 
 lazy from stint._core.dns import _DNSNames
 lazy from stint._core.item import _Item
@@ -8,7 +10,10 @@ lazy from stint._core.node import _Node
 
 _MAX_HOLDERS = 65_536  # of keys
 _MIN_PART = 16  # checks on average; for fewer, another request costs this process more than a forward costs the nodes
-_ROUTED_FIELDS = frozenset(("key", "limits", "hits", "id"))
+# Concurrent requests for a policy may always take this many: one for each of three nodes, and one for unknown callers.
+_FEW_PARTS = 4
+_ROUTED_FIELDS = frozenset(("key", "limits", "hits", "id", "attributes", "policy", "render"))
+_OF_ROUTE = ("method", "path")  # the attributes that vary for one caller
 # A short-lived program should open no further connections. A holder may have no listed address, hence the pause.
 _IDENTIFY_AFTER_CHECKS = 100
 _IDENTIFY_PAUSE = 5
@@ -26,30 +31,40 @@ class _Holders:
         self._unknown = 0  # checks whose holder had no known address, since the nodes were last identified
         self._identify_at = 0.0
 
-    def find(self, slots: list[int]) -> _Node | None:
-        """Returns the healthy node that holds the keys of all slots, if there is one."""
-        position = self._slots[slots[0]]
-        for slot in slots:
-            if not position or self._slots[slot] != position:
+    def find(self, items: list[_Item]) -> _Node | None:
+        """Returns the healthy node that holds the keys of all items, if there is one."""
+        position = 0
+        for item in items:
+            own = 0 if item.caller is None else self._slots[item.caller % _MAX_HOLDERS]
+            if not own or (position and own != position):
                 return None
+            position = own
         node = self._dns.positions.get(position)
         return node if node and node.is_healthy(time.monotonic()) else None
 
-    def divide(self, items: list[_Item]) -> list[list[int]]:
-        """Returns the indexes of the items for each request, or nothing. The checks of a key stay together and in order."""
-        by_holder: dict[int, list[int]] = {}
-        if len(items) >= 2 * _MIN_PART and len(self._dns.positions) > 1:
-            for n, slot in enumerate(_holder_slots(items)):
-                by_holder.setdefault(self._slots[slot], []).append(n)
-        pays = 1 < len(by_holder) <= len(items) / _MIN_PART
-        return list(by_holder.values()) if pays else []
+    def divide(self, items: list[_Item], is_ordered: bool) -> list[list[int]]:
+        """Returns the indexes of the items for each request, or nothing.
 
-    def learn(self, slots: list[int], names: object) -> None:
-        """Takes the field `holders` of a response."""
-        if not isinstance(names, list) or len(names) != len(slots):  # a retry has left some checks out
+        If `is_ordered` is set, the checks of a key stay together and in order. Only a node knows the key of a check by
+        attributes, so that keeps its batch whole.
+        """
+        max_parts = max(len(items) // _MIN_PART, 0 if is_ordered else _FEW_PARTS)
+        if max_parts < 2 or len(self._dns.positions) < 2:
+            return []
+        by_holder: dict[int, list[int]] = {}
+        for n, item in enumerate(items):
+            if item.caller is None or (is_ordered and "key" not in item.fields):
+                return []
+            by_holder.setdefault(self._slots[item.caller % _MAX_HOLDERS], []).append(n)
+        return list(by_holder.values()) if 1 < len(by_holder) <= max_parts else []
+
+    def learn(self, items: list[_Item], names: object) -> None:
+        """Takes the field `holders` of a response. It has None for a request that no rule has counted."""
+        if not isinstance(names, list) or len(names) != len(items):  # a retry has left some items out
             return
-        for slot, name in zip(slots, names):
-            self._slots[slot] = self._position_of(name) if name else 0
+        for item, name in zip(items, names):
+            if item.caller is not None and name is not None:
+                self._slots[item.caller % _MAX_HOLDERS] = self._position_of(name) if name else 0
 
     def take_identification(self) -> bool:
         """Reports whether to ask all nodes for their names now. That also finds one that another has replaced."""
@@ -67,17 +82,15 @@ class _Holders:
         return 0
 
 
-def _holder_slots(items: list[_Item]) -> list[int]:
-    """Returns the slot of each check's key, or none if the call must stay with the client's own node.
+def _caller_of(check: Mapping[str, Any]) -> int | None:
+    """Returns the hash under which a check's holder is remembered, or None if it must stay with the client's own node.
 
-    A settlement must not overtake its reservation, a refund or a pause clears what that node has cached, and a waiter
-    would need a poll for wakes at every node.
+    A settlement must not overtake its reservation, and a refund or a pause clears what that node has cached.
     """
-    slots = []
-    for item in items:
-        key, hits = item.fields.get("key"), item.fields.get("hits", 1)
-        is_plain = _ROUTED_FIELDS.issuperset(item.fields) and isinstance(hits, int) and hits >= 0
-        if not is_plain or item.wait:
-            return []
-        slots.append(hash(key) % _MAX_HOLDERS)
-    return slots
+    hits = check.get("hits", 1)
+    if not _ROUTED_FIELDS.issuperset(check) or not isinstance(hits, int) or hits < 0:
+        return None
+    attributes = check.get("attributes")
+    if not isinstance(attributes, dict):
+        return hash(check.get("key"))
+    return hash((str(check.get("policy")), frozenset(pair for pair in attributes.items() if pair[0] not in _OF_ROUTE)))

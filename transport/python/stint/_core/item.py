@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple, Protocol
 
 from stint._core.check import _MAX_ATTRIBUTES, _has_receipt, _hits_of, _text, _texts, _whole
+from stint._core.holders import _caller_of
 
 
 class _Waiter(Protocol):
@@ -29,12 +30,14 @@ class _Item(NamedTuple):
     attached: bytes = b""  # follows the call's JSON
     weight: int = 0  # the bytes of a body that the node has to read
     wait: _Waiter | None = None  # adds a turn to each attempt
+    caller: int | None = None  # the hash under which its holder is remembered; None keeps it with the client's own node
 
     @staticmethod
-    def of(fields: dict[str, Any], attached: bytes | None = None, weight: int = 0) -> _Item:
+    def of(fields: dict[str, Any], attached: bytes | None = None, weight: int = 0, caller: int | None = None) -> _Item:
         if attached is None:
-            return _Item(fields, _encode_json(fields).encode())
-        return _Item(fields, _encode_json({**fields, "attached": len(attached)}).encode(), attached, weight or len(attached))
+            return _Item(fields, _encode_json(fields).encode(), caller=caller)
+        text = _encode_json({**fields, "attached": len(attached)})
+        return _Item(fields, text.encode(), attached, weight or len(attached), caller=caller)
 
     @staticmethod
     def of_check(check: dict[str, Any]) -> _Item:
@@ -50,7 +53,7 @@ class _Item(NamedTuple):
             check["attributes"] = _texts(check["attributes"])
         if (check.get("charge") or _has_receipt(check)) and not check.get("id"):  # so that a retry counts once
             check["id"] = uuid.uuid4().hex
-        return _Item(check, _encode_json(_with_automatic_id(check)).encode())
+        return _Item(check, _encode_json(_with_automatic_id(check)).encode(), caller=_caller_of(check))
 
 
 def _automatic_id() -> str:

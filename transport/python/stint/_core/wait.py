@@ -34,7 +34,7 @@ class _Wait:
 
     def __init__(self, cluster: _Cluster, item: _Item, seconds: float, wake: Callable[[], None]) -> None:
         self.id: str = item.fields.get("id") or uuid.uuid4().hex  # the checks of one job count once, so they share a place
-        self.item = item._replace(wait=self)
+        self.item = item._replace(wait=self, caller=None)  # at its holder, it would need a poll for wakes at every node
         self._wake = wake
         self._cluster = cluster
         self._arrived = time.monotonic()
