@@ -266,7 +266,7 @@ func (c *Client) deadline(ctx context.Context, now int64) int64 {
 func (c *Client) finish(k *call, item *item, d *Decision) (Decision, error) {
 	if d.Via == transport.ViaUnavailable {
 		c.stats.undecided.Add(1)
-		isByPolicy := item.limits == nil // the client knows no limit to share
+		isByPolicy := item.hasAttributes() // the client knows no limit to share
 		if c.cfg.OnError != transport.ByDefault && (c.cfg.OnError != Local || !isByPolicy) {
 			d.Allowed = c.cfg.OnError.Allows()
 		}

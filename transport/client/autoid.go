@@ -84,7 +84,7 @@ func appendChecks(b []byte, k *call) []byte {
 		switch check := k.buf[item.from:item.to]; {
 		case item.autoID == 0:
 			b = append(b, check...)
-		case item.limits == nil:
+		case item.hasAttributes():
 			b = appendWithIDAttribute(b, check, item.autoID)
 		default:
 			b = appendAutoID(appendField(append(b, check...), mapStart, "\xa2id"), item.autoID)

@@ -63,7 +63,8 @@ type item struct {
 	from, to   int    // call.buf[from:to] is the check
 	keyEnd     int    // call.buf[from+1:keyEnd] is the key; 0 for a check with attributes
 	limitsEnd  int    // call.buf[from+1:limitsEnd] is the key and the limits; 0 for a check with attributes
-	hash       uint64 // of the key
+	hash       uint64 // of the key, or hashOfCaller
+	inWhole    int    // in a part of a divided call, its index in that call's items
 	hits       int64
 	limits     []transport.Limit // shared with the limit cache; nil for a check with attributes
 	part       part              // for Client.Check
@@ -161,10 +162,23 @@ func (k *call) addAttributes(check *Check, hits int64, waiter *turn) {
 	k.buf = appendAttributes(k.buf, check, hits)
 	k.buf = appendTurn(k.buf, item.from, waiter)
 	item.to = len(k.buf)
-	// Only the node knows which key the policy selects, so any stream will do.
-	item.hash = maphash.Bytes(keySeed, k.buf[item.from:])
+	item.hash = hashOfCaller(check)
 	k.items = append(k.items, item)
 }
+
+// hashOfCaller stands for the key of a check with attributes, which only a node knows. It leaves out those that vary for
+// one caller. If the policy counts by them, that costs forwards.
+func hashOfCaller(check *Check) uint64 {
+	hash := maphash.String(keySeed, check.Policy)
+	for name, value := range check.Attributes {
+		if name != "method" && name != "path" {
+			hash += maphash.Comparable(keySeed, [2]string{name, value}) // a sum does not depend on the order
+		}
+	}
+	return hash
+}
+
+func (it *item) hasAttributes() bool { return it.limits == nil }
 
 // truncate removes the checks from index n on.
 func (k *call) truncate(n int) {

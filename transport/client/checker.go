@@ -258,13 +258,21 @@ func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit,
 }
 
 // flushCall sends the checks of a call, writes their decisions into r, and returns an empty call. After an
-// error, the decisions are those of the failure mode.
+// error, some or all of the decisions are those of the failure mode.
 func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnrecorded bool) (*call, error) {
 	if len(k.items) == 0 {
 		return k, nil
 	}
 	k.deadline = deadline
-	mine, err := c.roundTrip(context.Background(), k, c.now())
+	var mine, hasDecisions bool
+	var err error
+	if holder := c.firstHolder(k); holder != nil {
+		mine = true
+		hasDecisions, err = c.roundTripInParts(k, holder)
+	} else {
+		mine, err = c.roundTrip(context.Background(), k, c.now())
+		hasDecisions = err == nil
+	}
 	var back []transport.Check
 	for i := 0; i < len(k.items); {
 		of := k.items[i].index
@@ -273,7 +281,7 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnre
 			n++
 		}
 		d, check := &r.Decisions[of], &r.Checks[of]
-		if err != nil {
+		if !hasDecisions {
 			u := c.failureDecision()
 			fillDecision(d, check, 0, &u)
 		} else {

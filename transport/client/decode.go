@@ -34,7 +34,7 @@ func maxResponseSize(calls []*call) int {
 	maxSize := 4 << 10 // for the text of an error
 	for _, k := range calls {
 		for i := range k.items {
-			if k.items[i].limits == nil {
+			if k.items[i].hasAttributes() {
 				maxSize += maxPolicyDecisionBytes
 			} else {
 				maxSize += maxDecisionBytes

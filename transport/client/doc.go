@@ -22,7 +22,8 @@
 //
 // One node holds each key, and the others forward its checks. With several addresses, the client
 // remembers the holders of recent keys, and sends their checks straight there. The checks of a hot key
-// stay spread over the nodes.
+// stay spread over the nodes. Each rule of the middleware has a key of its own, and a check with attributes is
+// remembered by those.
 //
 // # Failover
 //

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/protocol/msgpack"
 )
 
@@ -26,6 +27,9 @@ const (
 // maxUndividedChecks is the size of the largest batch that stays in one request. Its parts would have
 // about one check each, and the client would pay for a request for each.
 const maxUndividedChecks = 8
+
+// Among probeKeysPerNode keys for each node, a given node holds none in one of 3,000 clusters.
+const probeKeysPerNode = 8
 
 // routes is what a client has learned about holders.
 type routes struct {
@@ -85,15 +89,13 @@ func (c *Client) streamOfKey(hash uint64) *stream {
 //   - The steps of a job. A settlement must not overtake a reservation whose caller gave up.
 //   - Refunds and pauses. They also clear what the default node has cached.
 //   - Waiters. They would need a poll for wakes at every node.
-//   - Checks with attributes. Only the node knows their keys.
 func (k *call) isRoutable() bool {
 	if k.parent != nil {
 		return false
 	}
 	for i := range k.items {
 		item := &k.items[i]
-		isPlain := !item.job && item.hits >= 0
-		if !isPlain || item.limits == nil {
+		if item.job || item.hits < 0 {
 			return false
 		}
 	}
@@ -135,6 +137,11 @@ func (l *stream) noteLateness() {
 func (l *stream) promptFailover() {
 	k := l.inFlight[0]
 	first := &k.items[0]
+	if first.hasAttributes() { // only a node knows its key, but any key of the holder will do
+		count := min(probeKeysPerNode*len(l.c.nodes()), transport.MaxChecks)
+		l.c.defaultStream(k).pushPeek(newProbeKeys(count)...)
+		return
+	}
 	r := msgpack.Reader{B: k.buf[first.from+1 : first.keyEnd]}
 	r.Skip() // the name of the field
 	l.c.defaultStream(k).pushPeek(r.Text())
@@ -225,10 +232,12 @@ func (c *Client) identifyStreams(now int64) {
 }
 
 // pushPeek queues a peek that nobody waits for.
-func (l *stream) pushPeek(key []byte) {
+func (l *stream) pushPeek(keys ...[]byte) {
 	k := newCall()
-	k.addCheck(l.c, key, probeLimits, 0, 0, false, jobOf{})
-	k.decisions = make([]Decision, 1)
+	for _, key := range keys {
+		k.addCheck(l.c, key, probeLimits, 0, 0, false, jobOf{})
+	}
+	k.decisions = make([]Decision, len(keys))
 	k.deadline = l.c.now() + int64(l.c.cfg.Attempt)
 	_ = l.push(k) // a full or closed stream needs no peek
 }

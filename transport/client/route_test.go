@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -12,11 +13,14 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/protocol/native"
+	"github.com/stint-limiter/stint/transport/testing/doortest"
 	"github.com/stint-limiter/stint/transport/testing/fake"
 )
 
 // A heldCluster has three named nodes and a client. The first digit of a key, plus shift, is its holder.
+// A key without a digit has none.
 type heldCluster struct {
 	*network
 	t     *testing.T
@@ -28,12 +32,17 @@ type heldCluster struct {
 
 var heldAddrs = []string{"n0:1", "n1:1", "n2:1"}
 
+const heldPolicy = "name: api\nattributes: { user: { application: true } }\nrules: { all: { key: [user], limits: 1000/1h } }"
+
 func (h *heldCluster) nameHolders(r *transport.Request) {
 	for i := range r.Checks {
 		if r.Checks[i].Hits == 0 {
 			h.lastPeek.Store(string(r.Checks[i].Key))
 		}
-		r.Decisions[i].Holder = fmt.Sprint("node", (int32(r.Checks[i].Key[0]-'0')+h.shift.Load())%3)
+		key := r.Checks[i].Key
+		if at := bytes.IndexAny(key, "0123456789"); at >= 0 {
+			r.Decisions[i].Holder = fmt.Sprint("node", (int32(key[at]-'0')+h.shift.Load())%3)
+		}
 	}
 }
 
@@ -41,8 +50,10 @@ func withHolders(t *testing.T, addrs []string, test func(h *heldCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &heldCluster{network: newNetwork(heldAddrs...), t: t}
 		defer h.close()
+		policies := []*policy.Policy{doortest.Policy(t, heldPolicy)}
 		for i, addr := range heldAddrs {
-			h.nodes[addr].door = native.New(native.Config{Checker: &fake.Checker{Next: h.counter, After: h.nameHolders}})
+			checker := &fake.Checker{Next: h.counter, After: h.nameHolders}
+			h.nodes[addr].door = native.New(native.Config{Checker: checker, Policies: func() []*policy.Policy { return policies }})
 			h.nodes[addr].door.Node = fmt.Sprint("node", i)
 		}
 		h.c = newTestClient(t, h.network, Config{Addrs: addrs})

@@ -110,7 +110,7 @@ func (item *item) asPeek(buf []byte) []byte {
 	switch {
 	case item.hits == 0:
 		return check
-	case item.hits != 1 || (item.limits != nil && check[0] != 0x82): // 0x82 is a map with only key and limits
+	case item.hits != 1 || (!item.hasAttributes() && check[0] != 0x82): // 0x82 is a map with only key and limits
 		return nil
 	}
 	check[0]++
