@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stint-limiter/stint/transport/client/httpresponse"
 	"github.com/stint-limiter/stint/transport/protocol/wire"
 	"github.com/stint-limiter/stint/transport/sys/socket"
 )
@@ -23,11 +22,12 @@ import (
 type nodeConn struct {
 	node    *node
 	conn    net.Conn
-	br      *bufio.Reader
-	resp    httpresponse.Response // the last response
-	used    bool                  // it has carried a request
-	usedAt  int64                 // when the last exchange ended
-	maxIdle int64                 // the client does not reuse it after this much idle time
+	br      *bufio.Reader    // reads from limited
+	limited io.LimitedReader // reads from the nodeConn itself
+	body    bytes.Buffer     // of the last response
+	used    bool             // it has carried a request
+	usedAt  int64            // when the last exchange ended
+	maxIdle int64            // the client does not reuse it after this much idle time
 	// sentAt is the Unix time of the last request. Unlike client time, it goes on while a machine is suspended.
 	sentAt int64
 
@@ -73,7 +73,8 @@ func (c *Client) dial(n *node, until time.Time) (*nodeConn, error) {
 	}
 	c.stats.dials.Add(1)
 	ln := &nodeConn{node: n, conn: conn, addresses: addresses, maxIdle: int64(defaultMaxIdle)}
-	ln.br = bufio.NewReaderSize(ln, 16<<10)
+	ln.limited.R = ln
+	ln.br = bufio.NewReaderSize(&ln.limited, 16<<10)
 	return ln, nil
 }
 
@@ -132,43 +133,22 @@ func (ln *nodeConn) write(request []byte, until time.Time, now int64) error {
 // read is the second half of exchange.
 func (ln *nodeConn) read(maxBody int) (r reply, err error) {
 	r.sent = true
-	if err := ln.readResponse(maxBody); err != nil {
+	response, err := ln.readResponse(maxBody)
+	if err != nil {
 		// Discard unsent data. A delayed refund could otherwise undo hits that were spent after it.
 		socket.Abort(ln.conn)
 		return r, fmt.Errorf("read response: %w", err)
 	}
-	r.status = ln.resp.Status
-	r.keepAlive = !ln.resp.IsLast
-	r.msgpack = bytes.HasPrefix(ln.resp.ContentType, []byte(wire.TypeMsgpack))
-	r.body = ln.resp.Body
+	r.status = response.StatusCode
+	r.keepAlive = !response.Close
+	r.msgpack = strings.HasPrefix(response.Header.Get("Content-Type"), wire.TypeMsgpack)
+	r.body = ln.body.Bytes()
 	if !ln.used {
-		if node := keepAlive(string(ln.resp.KeepAlive)); node > 0 {
+		if node := keepAlive(response.Header.Get("Keep-Alive")); node > 0 {
 			ln.maxIdle = min(ln.maxIdle, int64(node/4*3))
 		}
 	}
 	return r, nil
-}
-
-var errClosedEarly = errors.New("the connection was closed before the response")
-
-// A silenceError means that not one byte of a response has arrived in time.
-type silenceError struct{}
-
-func (silenceError) Error() string { return "timeout" }
-func (silenceError) Timeout() bool { return true }
-
-// readResponse reads the next response into ln.resp.
-func (ln *nodeConn) readResponse(maxBody int) error {
-	if _, err := ln.br.Peek(1); socket.IsTimeout(err) {
-		return silenceError{}
-	} else if err != nil {
-		return errClosedEarly // also by a reset
-	}
-	err := ln.resp.Read(ln.br, maxBody)
-	if err == io.EOF {
-		return errClosedEarly
-	}
-	return err
 }
 
 // keepAlive returns the timeout in a header such as `Keep-Alive: timeout=5, max=100`, or 0 if it

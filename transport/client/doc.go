@@ -13,7 +13,7 @@
 // Each connection has one request in flight. Checks that arrive meanwhile are queued, and the next
 // request carries up to 1,000 of them or 1 MiB. No timer is involved: a lone check is sent
 // immediately, and the checks of a busy program share requests. In steady state a check does not
-// allocate.
+// allocate, and a request does so only where net/http parses its response.
 //
 // The client validates each check before queuing it, because a node would reject the whole request,
 // including other callers' checks.
