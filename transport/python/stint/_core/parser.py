@@ -1,4 +1,9 @@
-"""Parses the HTTP/1.1 response of a node, or of a proxy in front of it. It does no I/O."""
+"""Parses the HTTP/1.1 response of a node, or of a proxy in front of it. It does no I/O.
+
+The standard library would add about 90 µs of CPU time to each exchange with a node, which is a third of what middleware
+costs. tests/bench_parser.py measures that, in turn and over loopback: 42 µs against 140 with http.client, and in asyncio
+62 µs against 146 with streams and http.client.parse_headers.
+"""
 
 import functools
 import re
