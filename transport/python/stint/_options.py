@@ -124,17 +124,18 @@ class Options:
 
     def result_for(self, request: Any, adapt: Callable[[Any], Any] = lambda function: function) -> Any:
         """Calls the application's functions without an event loop. `adapt` may make an async one blocking."""
-        is_skipped = self.skip and adapt(self.skip)(request)
-        if inspect.isawaitable(is_skipped):
-            raise TypeError("skip must not be async here: return True or False")
-        if self.exempts(is_skipped):
-            return SKIPPED
+        if self.skip:
+            is_skipped = adapt(self.skip)(request)
+            if inspect.isawaitable(is_skipped):
+                raise TypeError("skip must not be async here: return True or False")
+            if self.exempts(is_skipped):
+                return SKIPPED
         if not self._limits:
             return adapt(self.function)(request) if self.function else None
         key = concealing(adapt(self.function), request) if self.function else None
         limits = adapt(self.limits_for)(request) if self.limits_for else None
         cost = adapt(self.cost)(request) if callable(self.cost) else self.cost
-        if inspect.isawaitable(cost):
+        if cost is not None and inspect.isawaitable(cost):
             raise TypeError("cost must not be async here: return a number")
         return Terms(key, limits, cost)
 

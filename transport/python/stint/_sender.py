@@ -170,9 +170,10 @@ class Sender:
                 await self._deliver(lane, [calls[n] for n in half])
 
     async def _send(self, batch: _Batch) -> None:
-        self._follow_names()
-        for pause in batch.pauses_for_refresh():
-            await asyncio.sleep(pause)
+        if self._cluster.dns.names:
+            self._follow_names()
+            for pause in batch.pauses_for_refresh():
+                await asyncio.sleep(pause)
         while True:
             for node, seconds in batch.attempts():
                 await self._attempt(batch, node, seconds, _late_handler(batch, node, self._start_peek))

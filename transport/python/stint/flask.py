@@ -6,6 +6,7 @@
 """
 
 import functools
+import inspect
 from collections.abc import Callable, Sequence
 from typing import Any, Unpack
 
@@ -22,6 +23,8 @@ from stint._names import Declaration, Place, mark
 from stint._options import LimitOptions, Options
 
 __all__ = ["rate_limit"]
+
+_CACHED_FUNCTIONS = 4096
 
 
 def rate_limit[V: Callable[..., Any] | Blueprint](
@@ -45,7 +48,7 @@ def rate_limit[V: Callable[..., Any] | Blueprint](
         @functools.wraps(view)
         def limited(*args: Any, **kwargs: Any) -> Any:
             refusal = _admit(client, options, functools.partial(place_of_view, view))
-            return current_app.ensure_sync(view)(*args, **kwargs) if refusal is None else refusal
+            return _as_blocking(view)(*args, **kwargs) if refusal is None else refusal
 
         if options.declaration:
             watch_for_misplacement(view, options.declaration)
@@ -76,8 +79,9 @@ def _limit_group(client: Client, options: Options, group: Blueprint | Flask) -> 
 
 def _admit(client: Client, options: Options, locate: Callable[[Declaration], Place]) -> Response | None:
     """Returns the response for a request that the view does not get."""
-    environ = request.environ
-    admission = options.begin(describe_caller(environ), options.result_for(request, current_app.ensure_sync), environ, locate)
+    own_request = request._get_current_object()  # type: ignore[attr-defined]  # each use of the proxy is a lookup
+    environ = own_request.environ
+    admission = options.begin(describe_caller(environ), options.result_for(own_request, _as_blocking), environ, locate)
     verdict = environ["stint.decision"] = decide(client, admission, read_body=lambda _: None, has_client_left=lambda: False)
 
     @after_this_request  # which also covers abort()
@@ -93,8 +97,16 @@ def _admit(client: Client, options: Options, locate: Callable[[Declaration], Pla
     return None if verdict else _response_to(verdict, options)
 
 
+def _as_blocking(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Is the application's ensure_sync, which would inspect a plain function again for each request."""
+    return function if inspect.isfunction(function) and not _is_async(function) else current_app.ensure_sync(function)
+
+
+_is_async = functools.lru_cache(maxsize=_CACHED_FUNCTIONS)(inspect.iscoroutinefunction)
+
+
 def _response_to(verdict: Decision, options: Options) -> Response:
-    own = current_app.ensure_sync(options.on_denied)(request, verdict) if options.on_denied else None
+    own = _as_blocking(options.on_denied)(request, verdict) if options.on_denied else None
     status, headers, body = denial(verdict, request.method)
     if own is None and status == TooManyRequests.code and _has_handler_for_429():
         try:

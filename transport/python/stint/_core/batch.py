@@ -86,7 +86,7 @@ class _Batch(_Request):
             return
         self._dns_version = self.cluster.dns.version
         nodes = self.cluster.order(self._first)
-        self._lacks_address = not all(node.ips for node in self.cluster.nodes)
+        self._lacks_address = bool(self.cluster.dns.names) and not all(node.ips for node in self.cluster.nodes)
         if self.route is _BEGIN:
             with_route = [node for node in nodes if node.lacks_tickets_until <= time.monotonic()]
             self._lacks_route = len(with_route) < len(nodes)

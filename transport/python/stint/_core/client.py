@@ -177,8 +177,9 @@ class Client:
         return batch.decisions[0]
 
     def _send(self, batch: _Batch) -> None:
-        self._follow_names()
-        _sleep(batch.pauses_for_refresh())
+        if self._cluster.dns.names:
+            self._follow_names()
+            _sleep(batch.pauses_for_refresh())
         while True:
             for node, seconds in batch.attempts():
                 self._attempt(batch, node, seconds, _late_handler(batch, node, self._start_peek))

@@ -119,9 +119,10 @@ class _Pool:
         if not on_late:
             return sock.recv(_READ_BYTES)
         sock.settimeout(seconds * _LATE_SHARE)
-        with contextlib.suppress(TimeoutError):
+        try:
             return sock.recv(_READ_BYTES)
-        on_late()
+        except TimeoutError:
+            on_late()
         sock.settimeout(seconds * (1 - _LATE_SHARE) / _TICKS)
         for _ in range(_TICKS):
             with contextlib.suppress(TimeoutError):
