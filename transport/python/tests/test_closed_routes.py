@@ -47,7 +47,8 @@ class ClosedRoutesTest(unittest.TestCase):
         rules += [{"match": [pattern(["login"], host=f"h{n}.example")]} for n in range(1000)]
         rules += [{"match": [pattern(["v1.2"], ["stra\xdfe.txt"])]}]
         exempt = [{"match": [pattern(["v1"], ["free"], [f"r{n}"]) for n in range(1000)]}]
-        policy = {"rules": rules, "routes": rules, "exempt": exempt, "attributes": {}, "spellings": {"assets": [], "any_case": True}}
+        spellings = {"assets": [], "any_case": True}
+        policy = {"rules": rules, "routes": rules, "exempt": exempt, "attributes": {}, "spellings": spellings}
         closed = ClosedRoutes("1", [policy])
         for host, path, want in [
             ("", "/v1/x/r999", True), ("", "/V1/x/R999.json", True), ("", "/v1/free/r999", False), ("", "/v1/x/r1000", False),

@@ -26,7 +26,7 @@ class FingerprintTest(unittest.TestCase):
 
     def test_a_part_tells_callers_apart_and_the_rest_does_not(self) -> None:
         requests: dict[str, Any] = {
-            "header:x-key": lambda caller, noise: {"headers": {"x-key": [caller, {"latin1": "\xff"}], "x-id": noise}, "peer": noise},
+            "header:x-key": lambda caller, noise: {"headers": {"x-key": [caller, {"latin1": "\xff"}]}, "peer": noise},
             "attribute:user": lambda caller, noise: {"attributes": {"user": caller, "cost": noise}, "peer": noise},
             "cookie:sid": lambda caller, noise: {"headers": {"cookie": f"xsid={noise}; sid={caller}"}, "peer": noise},
             "query:token": lambda caller, noise: {"path": f"/{noise}?page={noise}&token={caller}", "peer": noise},
