@@ -3,7 +3,7 @@ import time
 import stint.aio
 from api import NODES, TIMEOUT
 from fastapi import Depends, FastAPI, Request, Response
-from limiters import LIMIT, LIMITER, URI, USUAL_LIMIT
+from limiters import HAS_HEADERS, LIMIT, LIMITER, URI, USUAL_LIMIT
 from slowapi import Limiter
 from stint.asgi import RateLimitMiddleware
 from stint.fastapi import ResponseMiddleware, rate_limit
@@ -23,7 +23,8 @@ async def serve(request: Request) -> Response:
 endpoint = serve
 dependencies = []
 if URI:
-    limiter = app.state.limiter = Limiter(lambda request: request.headers["X-User-Id"], storage_uri=URI, headers_enabled=True)
+    limiter = Limiter(lambda request: request.headers["X-User-Id"], storage_uri=URI, headers_enabled=HAS_HEADERS)
+    app.state.limiter = limiter
     endpoint = limiter.limit(USUAL_LIMIT)(serve)
 elif LIMITER == "code":
     client = stint.aio.Client(NODES, timeout=TIMEOUT)

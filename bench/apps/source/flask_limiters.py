@@ -4,7 +4,7 @@ import flask
 import stint
 from api import NODES, TIMEOUT
 from flask_limiter import Limiter
-from limiters import LIMIT, LIMITER, URI, USUAL_LIMIT
+from limiters import HAS_HEADERS, LIMIT, LIMITER, URI, USUAL_LIMIT
 from stint.flask import rate_limit
 from stint.wsgi import RateLimitMiddleware
 
@@ -26,7 +26,7 @@ def serve() -> str:
 
 view = serve
 if URI:
-    limiter = Limiter(lambda: user_of(flask.request), app=app, storage_uri=URI, headers_enabled=True)
+    limiter = Limiter(lambda: user_of(flask.request), app=app, storage_uri=URI, headers_enabled=HAS_HEADERS)
     view = limiter.limit(USUAL_LIMIT)(serve)
 elif LIMITER == "code":
     view = rate_limit(stint.Client(NODES, timeout=TIMEOUT), LIMIT, name="plain", key=user_of)(serve)

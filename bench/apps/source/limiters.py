@@ -9,5 +9,8 @@ LIMITER = os.environ["LIMITER"]
 LIMIT = "1000000/1h"
 USUAL_LIMIT = "1000000/hour"
 
+_REDIS = f"redis://{os.environ['REDIS']}"
+
 # The storage of Flask-Limiter or slowapi, if that is the limiter.
-URI = {"redis": f"redis://{os.environ['REDIS']}", "store": f"stint://{','.join(NODES)}?timeout={TIMEOUT}"}.get(LIMITER)
+URI = {"redis": _REDIS, "defaults": _REDIS, "store": f"stint://{','.join(NODES)}?timeout={TIMEOUT}"}.get(LIMITER)
+HAS_HEADERS = LIMITER != "defaults"  # by default, neither sets any
