@@ -99,15 +99,12 @@ func (cfg *Config) backoff(fails int) time.Duration {
 }
 
 // probeKeys belong to several partitions, because a node may reach the holders of only some.
-var probeKeys = newProbeKeys(8)
-
-func newProbeKeys(count int) [][]byte {
-	keys := make([][]byte, count)
+var probeKeys = func() (keys [8][]byte) {
 	for i := range keys {
 		keys[i] = fmt.Appendf(nil, "stint-client-probe-%d", i)
 	}
 	return keys
-}
+}()
 
 // probeLimits are the limits of a probe. Only their text is sent.
 var probeLimits = []transport.Limit{{Text: "1/1s"}}

@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/protocol/msgpack"
 )
 
@@ -27,9 +26,6 @@ const (
 // maxUndividedChecks is the size of the largest batch that stays in one request. Its parts would have
 // about one check each, and the client would pay for a request for each.
 const maxUndividedChecks = 8
-
-// Among probeKeysPerNode keys for each node, a given node holds none in one of 3,000 clusters.
-const probeKeysPerNode = 8
 
 // routes is what a client has learned about holders.
 type routes struct {
@@ -132,19 +128,24 @@ func (l *stream) noteLateness() {
 	}
 }
 
-// promptFailover peeks at a key of the request in flight through its default node. Only a forward shows
-// the cluster that a holder hangs, and a failover that began with the retry would end too late.
+// promptFailover peeks at the keys of the request in flight through a default node. Only a forward shows
+// the cluster that a holder hangs, and a failover that began with the retry would end too late. Each partition
+// fails over by itself, so no other keys will do.
 func (l *stream) promptFailover() {
-	k := l.inFlight[0]
-	first := &k.items[0]
-	if first.hasAttributes() { // only a node knows its key, but any key of the holder will do
-		count := min(probeKeysPerNode*len(l.c.nodes()), transport.MaxChecks)
-		l.c.defaultStream(k).pushPeek(newProbeKeys(count)...)
-		return
+	peeks := newCall()
+	for _, k := range l.inFlight {
+		for i := range k.items {
+			item := &k.items[i]
+			if item.hasAttributes() {
+				peeks.addPeekAtAttributes(k.buf[item.from:item.to])
+				continue
+			}
+			r := msgpack.Reader{B: k.buf[item.from+1 : item.keyEnd]}
+			r.Skip() // the name of the field
+			peeks.addPeek(l.c, r.Text())
+		}
 	}
-	r := msgpack.Reader{B: k.buf[first.from+1 : first.keyEnd]}
-	r.Skip() // the name of the field
-	l.c.defaultStream(k).pushPeek(r.Text())
+	l.c.defaultStream(l.inFlight[0]).pushPeeks(peeks)
 }
 
 // learnHolders notes the holders of the calls in flight, from a response on ln.
@@ -227,17 +228,33 @@ func (c *Client) identifyStreams(now int64) {
 		if l.hasResponded.Swap(false) || !l.isPreferredUp() {
 			continue
 		}
-		l.pushPeek(probeKeys[0])
+		k := newCall()
+		k.addPeek(c, probeKeys[0])
+		l.pushPeeks(k)
 	}
 }
 
-// pushPeek queues a peek that nobody waits for.
-func (l *stream) pushPeek(keys ...[]byte) {
-	k := newCall()
-	for _, key := range keys {
-		k.addCheck(l.c, key, probeLimits, 0, 0, false, jobOf{})
+func (k *call) addPeek(c *Client, key []byte) { k.addCheck(c, key, probeLimits, 0, 0, false, jobOf{}) }
+
+// addPeekAtAttributes appends a copy of an encoded check with attributes, with 0 in place of its hits.
+func (k *call) addPeekAtAttributes(check []byte) {
+	from := len(k.buf)
+	k.buf = append(k.buf, "\x81\xa4hits\x00"...)
+	r := msgpack.Reader{B: check}
+	for range r.Map() {
+		field := r.B
+		name := r.Text()
+		r.Skip()
+		if string(name) != "hits" {
+			k.buf = appendField(k.buf, from, string(field[:len(field)-len(r.B)]))
+		}
 	}
-	k.decisions = make([]Decision, len(keys))
+	k.items = append(k.items, item{from: from, to: len(k.buf)})
+}
+
+// pushPeeks queues a call that nobody waits for.
+func (l *stream) pushPeeks(k *call) {
+	k.decisions = make([]Decision, len(k.items))
 	k.deadline = l.c.now() + int64(l.c.cfg.Attempt)
 	_ = l.push(k) // a full or closed stream needs no peek
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -39,14 +38,20 @@ func TestABatchWithAttributesIsNotDivided(t *testing.T) {
 	})
 }
 
-func TestALateHolderOfAttributesCausesPeeksAtManyKeys(t *testing.T) {
+func TestALateHolderCausesAPeekAtEachCaller(t *testing.T) {
 	withHolders(t, heldAddrs, func(h *heldCluster) {
 		h.identify()
-		h.expect([]int{0, 1}, requestOf("1", "/"))
+		last := requestOf("1b", "/")
+		last.Hits, last.Policy = 5, "api"
+		h.expect([]int{0, 1}, requestOf("1a", "/"), last)
 		h.nodes["n1:1"].set(func(f *fakeNode) { f.before = func(int) { time.Sleep(600 * time.Millisecond) } })
-		h.expect([]int{1}, requestOf("1", "/"))
-		if got, want := h.lastPeek.Load(), fmt.Sprint(probeKey, "-", 3*probeKeysPerNode-1); got != want {
-			h.t.Errorf("the last peek was at %q, want %q", got, want)
+		h.expect([]int{0}, requestOf("1a", "/"), last) // the first node has got the peeks
+		if key := h.lastPeek.Load(); key != "user=1b" {
+			h.t.Errorf("the last peek was at %q, want the key of the last late check", key)
+		}
+		last.Hits, last.Peek = 0, true
+		if d, err := h.c.Do(h.t.Context(), last); err != nil || d.Remaining != 985 {
+			h.t.Errorf("after 3 checks of 5 hits, %d of 1000 remain, with the error %v", d.Remaining, err)
 		}
 	})
 }

@@ -2,7 +2,7 @@
 
 import contextlib
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 from stint._core.batch import _Batch
@@ -15,19 +15,17 @@ lazy from stint._core.node import _Node
 lazy from stint._core.response import _Response
 
 _PROBE_PAUSE = 0.25  # seconds between two probes of a node that has failed
-_PROBE_KEY = "stint-client-probe-"
-_KEYS_PER_NODE = 8  # among that many keys for each node, a given node holds none in one of 3,000 clusters
 
 
 class _Peek(_Batch):
     """A peek for one node that nobody waits for. The response has the node's name."""
 
-    def __init__(self, cluster: _Cluster, keys: Sequence[object] = (f"{_PROBE_KEY}0",), limits: Any = ("1/1s",)) -> None:
-        super().__init__(cluster, _CHECK, [_Item.of({"key": key, "limits": limits, "hits": 0}) for key in keys])
+    def __init__(self, cluster: _Cluster, key: object = "stint-client-probe-0", limits: Any = ("1/1s",)) -> None:
+        super().__init__(cluster, _CHECK, [_Item.of({"key": key, "limits": limits, "hits": 0})])
 
     def record_response(self, node: _Node, response: _Response) -> None:
         with contextlib.suppress(ValueError):
-            node.name = response.answers(_CHECK, len(self.items)).node
+            node.name = response.answers(_CHECK, 1).node
 
     def record_failure(self, node: _Node, error: Exception) -> None:
         _log.debug("%s failed a peek: %s", node.address, error)
@@ -64,11 +62,6 @@ def _prompt_failover(batch: _Batch, start_peek: Callable[[_Peek, _Node], None]) 
     Only a forward shows the cluster that a holder hangs, and a failover that began with the retry would end too late.
     """
     others = [node for node in batch.cluster.order(None) if node is not batch.holder]
-    if not others:
-        return
     check = batch.items[0].fields
-    if "key" in check:
-        start_peek(_Peek(batch.cluster, [check["key"]], check.get("limits")), others[0])
-    else:  # only a node knows the keys of a policy, but any key of the holder will do
-        count = min(_KEYS_PER_NODE * len(batch.cluster.nodes), _CHECK.max_items)
-        start_peek(_Peek(batch.cluster, [f"{_PROBE_KEY}{n}" for n in range(count)]), others[0])
+    if others:
+        start_peek(_Peek(batch.cluster, check.get("key"), check.get("limits")), others[0])
