@@ -70,17 +70,17 @@ class Cluster(unittest.TestCase):
             return b""
         answer: dict[str, Any] = {"allowed": True, "via": "holder", "rule": name}
         if "key" in item:
-            if item["key"] == "stint-client-probe-23":
-                self.peeked.set()
             return response(json.dumps({"decisions": [answer], "node": name, "holders": [""]}).encode())
+        user = item["attributes"]["user"] if item["route"] == "/v1/check" else item["headers"]["x-user"]
         if name == self.hanging:
             self.peeked.wait(PATIENCE)
+        elif user == self.hanging and (item.get("peek") or item.get("hits") == 0):
+            self.peeked.set()
         if item["route"] == "/v1/check":
-            holder = self.holders[item["attributes"]["user"]]
-            return response(json.dumps({"decisions": [answer], "node": name, "holders": [holder]}).encode())
+            return response(json.dumps({"decisions": [answer], "node": name, "holders": [self.holders[user]]}).encode())
         if "(callers)" in item["headers"]:
             answer["callers"] = CALLERS
-        holders = [None if item["path"] == "/health" else self.holders[item["headers"]["x-user"]]]
+        holders = [None if item["path"] == "/health" else self.holders[user]]
         return response(json.dumps({"verdicts": [answer], "node": name, "holders": holders}).encode())
 
 
@@ -110,7 +110,7 @@ class AttributesTest(Cluster):
             self.assertEqual([self.receiver_of(self.other) for _ in range(3)], [self.own] * 3)
         self.assertEqual(self.nodes[self.other].checks.qsize() - before, 1)
 
-    def test_a_late_holder_causes_peeks_but_no_retry(self) -> None:
+    def test_a_late_holder_causes_a_peek_but_no_retry(self) -> None:
         self.start(timeout=8)
         self.hanging = self.other
         self.assertEqual(self.receiver_of(self.other), self.other)
