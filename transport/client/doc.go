@@ -13,7 +13,7 @@
 // Each connection has one request in flight. Checks that arrive meanwhile are queued, and the next
 // request carries up to 1,000 of them or 1 MiB. No timer is involved: a lone check is sent
 // immediately, and the checks of a busy program share requests. In steady state a check does not
-// allocate.
+// allocate, and a request does so only where net/http parses its response.
 //
 // The client validates each check before queuing it, because a node would reject the whole request,
 // including other callers' checks.
@@ -22,7 +22,8 @@
 //
 // One node holds each key, and the others forward its checks. With several addresses, the client
 // remembers the holders of recent keys, and sends their checks straight there. The checks of a hot key
-// stay spread over the nodes.
+// stay spread over the nodes. Each rule of the middleware has a key of its own, and a check with attributes is
+// remembered by those.
 //
 // # Failover
 //

@@ -85,15 +85,13 @@ func (c *Client) streamOfKey(hash uint64) *stream {
 //   - The steps of a job. A settlement must not overtake a reservation whose caller gave up.
 //   - Refunds and pauses. They also clear what the default node has cached.
 //   - Waiters. They would need a poll for wakes at every node.
-//   - Checks with attributes. Only the node knows their keys.
 func (k *call) isRoutable() bool {
 	if k.parent != nil {
 		return false
 	}
 	for i := range k.items {
 		item := &k.items[i]
-		isPlain := !item.job && item.hits >= 0
-		if !isPlain || item.limits == nil {
+		if item.job || item.hits < 0 {
 			return false
 		}
 	}
@@ -130,14 +128,24 @@ func (l *stream) noteLateness() {
 	}
 }
 
-// promptFailover peeks at a key of the request in flight through its default node. Only a forward shows
-// the cluster that a holder hangs, and a failover that began with the retry would end too late.
+// promptFailover peeks at the keys of the request in flight through a default node. Only a forward shows
+// the cluster that a holder hangs, and a failover that began with the retry would end too late. Each partition
+// fails over by itself, so no other keys will do.
 func (l *stream) promptFailover() {
-	k := l.inFlight[0]
-	first := &k.items[0]
-	r := msgpack.Reader{B: k.buf[first.from+1 : first.keyEnd]}
-	r.Skip() // the name of the field
-	l.c.defaultStream(k).pushPeek(r.Text())
+	peeks := newCall()
+	for _, k := range l.inFlight {
+		for i := range k.items {
+			item := &k.items[i]
+			if item.hasAttributes() {
+				peeks.addPeekAtAttributes(k.buf[item.from:item.to])
+				continue
+			}
+			r := msgpack.Reader{B: k.buf[item.from+1 : item.keyEnd]}
+			r.Skip() // the name of the field
+			peeks.addPeek(l.c, r.Text())
+		}
+	}
+	l.c.defaultStream(l.inFlight[0]).pushPeeks(peeks)
 }
 
 // learnHolders notes the holders of the calls in flight, from a response on ln.
@@ -220,15 +228,33 @@ func (c *Client) identifyStreams(now int64) {
 		if l.hasResponded.Swap(false) || !l.isPreferredUp() {
 			continue
 		}
-		l.pushPeek(probeKeys[0])
+		k := newCall()
+		k.addPeek(c, probeKeys[0])
+		l.pushPeeks(k)
 	}
 }
 
-// pushPeek queues a peek that nobody waits for.
-func (l *stream) pushPeek(key []byte) {
-	k := newCall()
-	k.addCheck(l.c, key, probeLimits, 0, 0, false, jobOf{})
-	k.decisions = make([]Decision, 1)
+func (k *call) addPeek(c *Client, key []byte) { k.addCheck(c, key, probeLimits, 0, 0, false, jobOf{}) }
+
+// addPeekAtAttributes appends a copy of an encoded check with attributes, with 0 in place of its hits.
+func (k *call) addPeekAtAttributes(check []byte) {
+	from := len(k.buf)
+	k.buf = append(k.buf, "\x81\xa4hits\x00"...)
+	r := msgpack.Reader{B: check}
+	for range r.Map() {
+		field := r.B
+		name := r.Text()
+		r.Skip()
+		if string(name) != "hits" {
+			k.buf = appendField(k.buf, from, string(field[:len(field)-len(r.B)]))
+		}
+	}
+	k.items = append(k.items, item{from: from, to: len(k.buf)})
+}
+
+// pushPeeks queues a call that nobody waits for.
+func (l *stream) pushPeeks(k *call) {
+	k.decisions = make([]Decision, len(k.items))
 	k.deadline = l.c.now() + int64(l.c.cfg.Attempt)
 	_ = l.push(k) // a full or closed stream needs no peek
 }

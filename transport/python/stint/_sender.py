@@ -140,9 +140,10 @@ class Sender:
             lane.workers -= 1
 
     def _divide(self, lane: _Lane, calls: list[_Call]) -> list[list[_Call]]:
-        if len(calls) == 1 or lane.route is not _CHECK or lane.first:
+        if len(calls) == 1 or lane.first:
             return []
-        return [[calls[n] for n in part] for part in self._cluster.holders.divide([call.item for call in calls])]
+        parts = self._cluster.holders.divide([call.item for call in calls], is_ordered=lane.route is _CHECK)
+        return [[calls[n] for n in part] for part in parts]
 
     async def _deliver(self, lane: _Lane, calls: list[_Call]) -> None:
         """A node rejects a request as a whole. It is then halved, so that one caller's input never fails another's."""
@@ -169,9 +170,10 @@ class Sender:
                 await self._deliver(lane, [calls[n] for n in half])
 
     async def _send(self, batch: _Batch) -> None:
-        self._follow_names()
-        for pause in batch.pauses_for_refresh():
-            await asyncio.sleep(pause)
+        if self._cluster.dns.names:
+            self._follow_names()
+            for pause in batch.pauses_for_refresh():
+                await asyncio.sleep(pause)
         while True:
             for node, seconds in batch.attempts():
                 await self._attempt(batch, node, seconds, _late_handler(batch, node, self._start_peek))
