@@ -75,7 +75,7 @@ func (p *Policy) addAttributeParts(parts map[string]Part, a *callers.Attribute, 
 		}
 		if v := t.Version(); v != nil {
 			column := "the " + a.Name + " of some callers in " + name
-			parts[column] = Part{Digest: parts[column].Digest + strconv.FormatUint(v.Column(s.Column).Digest(), 16)}
+			parts[column] = Part{Digest: parts[column].Digest + strconv.FormatUint(v.Digest(s.Column), 16)}
 		}
 	}
 }

@@ -16,11 +16,23 @@ import (
 
 // This file recognizes keys that are unlikely to match any request, such as those that a spreadsheet has damaged.
 
+// isSpecial has the bytes that an ordinary key lacks.
+var isSpecial = func() (set [256]bool) {
+	for c := range set {
+		set[c] = c <= ' ' || c > '~' || strings.ContainsRune(`*:/'=[#+`, rune(c))
+	}
+	return set
+}()
+
 // isOrdinaryKey reports whether a key has none of the problems below. It spares most keys their patterns.
 func isOrdinaryKey(key string) bool {
-	isSpecial := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`*:/'=[#+`, r) }
-	if key == "" || strings.ContainsFunc(key, isSpecial) {
+	if key == "" {
 		return false
+	}
+	for i := range len(key) {
+		if isSpecial[key[i]] {
+			return false
+		}
 	}
 	isNumberOrDate := key[0] >= '0' && key[0] <= '9' && (strings.ContainsAny(key, ".,-") || strings.HasSuffix(key, "00"))
 	return !isNumberOrDate
@@ -46,7 +58,7 @@ var damagedKeys = []struct {
 var otherHash = regexp.MustCompile(`^\\+x[[:xdigit:]]+$|^\$(?:2[aby]|argon2\w*)\$|^(?:pbkdf2_\w+|sha512)\$`)
 
 func isOtherHash(key string) bool {
-	return strings.ContainsAny(key, `\$`) && otherHash.MatchString(key)
+	return (strings.HasPrefix(key, `\`) || strings.Contains(key, "$")) && otherHash.MatchString(key)
 }
 
 // keyProblem explains why a key is unlikely to match any request. It returns "" for an ordinary key.

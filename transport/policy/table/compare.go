@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"iter"
@@ -148,7 +149,7 @@ func (c *Column) noteRows(rows map[int32]rowState, other *Column, places []int) 
 		if place != NoRow {
 			row.isInBoth = true
 		}
-		if place == NoRow || c.meaningOf(string(c.Cell(key))) != other.meaningOf(string(other.Cell(place))) {
+		if place == NoRow || !bytes.Equal(c.meaningAt(key), other.meaningAt(place)) {
 			row.differs = true
 		}
 		rows[c.numbers[key]] = row

@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"hash"
 	"slices"
 	"strconv"
+
+	"github.com/stint-limiter/stint/transport/policy/table/tablefile"
 )
 
 // Digest returns the part of a policy's digest that stands for a source, given by its number. For a URL it
@@ -15,38 +18,100 @@ func (t *Table) Digest(source int) []string {
 	if t.Origin != nil {
 		return []string{s.KeyText(), s.Column, t.Origin.URL, t.Origin.Refresh.String()}
 	}
-	return []string{s.KeyText(), strconv.FormatUint(t.Version().columns[source].Digest(), 16)}
+	return []string{s.KeyText(), strconv.FormatUint(t.Version().Digest(source), 16)}
 }
 
-// Digest returns a hash of the keys and values. The first call sorts the rows.
-func (c *Column) Digest() uint64 {
-	c.digestOnce.Do(c.computeDigest)
-	return c.digest
+// Digest returns a hash of the keys and values of a source. Nodes and regions of all releases compare it, so it
+// must stay the SHA-256 of a line `"KEY" "VALUE"` for each key, in ascending order. The first call sorts the rows.
+func (v *Version) Digest(source int) uint64 {
+	v.digestOnce.Do(func() {
+		v.digests = make([]uint64, len(v.columns))
+		sharing := map[*keyIndex][]int{}
+		for i, c := range v.columns {
+			sharing[c.keyIndex] = append(sharing[c.keyIndex], i)
+		}
+		for index, sources := range sharing {
+			v.computeDigests(&index.keys, sources)
+		}
+	})
+	return v.digests[source]
 }
 
-func (c *Column) computeDigest() {
-	rows := make([]int32, c.keys.Len())
-	for i := range rows {
-		rows[i] = int32(i)
+// digestBatch is how many rows are looked up before any is hashed. Sorted rows lie all over the memory, and the
+// CPU fetches them concurrently only in a short loop.
+const digestBatch = 256
+
+// computeDigests sets the digests of some sources that have the same keys.
+func (v *Version) computeDigests(keys *tablefile.Set, sources []int) {
+	hashes := make([]hash.Hash, len(sources))
+	for i := range hashes {
+		hashes[i] = sha256.New()
 	}
-	slices.SortFunc(rows, func(a, b int32) int { return bytes.Compare(c.keys.At(int(a)), c.keys.At(int(b))) })
-	h := sha256.New()
-	var line []byte
-	for _, row := range rows {
-		line = append(strconv.AppendQuote(line[:0], string(c.keys.At(int(row)))), ' ')
-		line = append(strconv.AppendQuote(line, c.meaningOf(string(c.Cell(int(row))))), '\n')
-		h.Write(line)
+	var quotedKeys, quotedValues quotedBatch
+	var lines []byte
+	for rows := range slices.Chunk(keys.Sorted(), digestBatch) {
+		quotedKeys.fill(rows, keys.At)
+		for i, source := range sources {
+			quotedValues.fill(rows, v.columns[source].meaningAt)
+			lines = lines[:0]
+			for j := range rows {
+				lines = append(append(lines, quotedKeys.at(j)...), ' ')
+				lines = append(append(lines, quotedValues.at(j)...), '\n')
+			}
+			hashes[i].Write(lines)
+		}
 	}
-	c.digest = binary.BigEndian.Uint64(h.Sum(nil))
+	for i, source := range sources {
+		v.digests[source] = binary.BigEndian.Uint64(hashes[i].Sum(nil))
+	}
 }
 
-// meaningOf returns a date in the form of its only use, so that its notation is not in the digest.
-func (c *Column) meaningOf(value string) string {
-	if day, ok := c.days[value]; ok && c.times == nil {
-		return strconv.Itoa(int(day))
+// A quotedBatch has one text for each row of a batch, as strconv.Quote returns it.
+type quotedBatch struct {
+	texts  [digestBatch][]byte
+	quoted []byte
+	ends   [digestBatch + 1]int // of each text in quoted, after a 0
+}
+
+func (b *quotedBatch) fill(rows []uint64, textOf func(row int) []byte) {
+	for i, row := range rows {
+		b.texts[i] = textOf(int(row))
 	}
-	if at, ok := c.times[value]; ok && c.days == nil {
-		return at
+	b.quoted = b.quoted[:0]
+	for i, text := range b.texts[:len(rows)] {
+		b.quoted = append(append(append(b.quoted, '"'), text...), '"')
+		b.ends[i+1] = len(b.quoted)
+	}
+	if !needsEscapes(b.quoted, 2*len(rows)) {
+		return
+	}
+	b.quoted = b.quoted[:0]
+	for i, text := range b.texts[:len(rows)] {
+		b.quoted = strconv.AppendQuote(b.quoted, string(text))
+		b.ends[i+1] = len(b.quoted)
+	}
+}
+
+func (b *quotedBatch) at(i int) []byte { return b.quoted[b.ends[i]:b.ends[i+1]] }
+
+// needsEscapes reports whether strconv.Quote may change some texts, which have been put between this many quotes.
+func needsEscapes(quoted []byte, quotes int) bool {
+	isUnprintable := func(c byte) bool { return c < ' ' || c > '~' }
+	return bytes.Count(quoted, []byte(`"`)) > quotes || bytes.IndexByte(quoted, '\\') >= 0 || slices.ContainsFunc(quoted, isUnprintable)
+}
+
+// meaningAt returns the value in a row. A date has the form of its only use, so that its notation does not count.
+func (c *Column) meaningAt(row int) []byte {
+	value := c.Cell(row)
+	switch {
+	case c.days != nil && c.times == nil:
+		if day, ok := c.BillingDay(value); ok {
+			return strconv.AppendInt(nil, int64(day), 10)
+		}
+	case c.times != nil && c.days == nil:
+		if at, ok := c.Time(value); ok {
+			return []byte(at)
+		}
 	}
 	return value
 }

@@ -13,6 +13,9 @@ import (
 
 // certainHash returns the hash in a cell that can be nothing else, in the form that keys use, or "".
 func certainHash(cell string) string {
+	if !strings.Contains(cell, ":") && !strings.HasPrefix(cell, `\`) {
+		return ""
+	}
 	// PostgreSQL writes bytea as \x…, and the text format of COPY doubles the backslash.
 	if digits, ok := strings.CutPrefix(strings.Replace(cell, `\\x`, `\x`, 1), `\x`); ok && len(digits) == 2*sha256.Size {
 		return caller.ShortHash(caller.HashPrefix + digits)

@@ -41,8 +41,11 @@ type columnReader struct {
 	index          *Column
 	rows, comments int
 	filled         int // the rows that have a value
+	lastCounted    int // the number of the last of rows
 	ranges         rangeWidths
 	problems       map[string]int // how many rows have each kind of problem, by its hint
+	// isIrregular says that some row lacks cells, or has not added exactly one key.
+	isIrregular bool
 }
 
 // noColumn is the index of the values of a source without `column`, which gives every row listed.

@@ -16,27 +16,71 @@ import (
 // readRows fills the index of a column.
 func (c *columnReader) readRows() error {
 	c.index = &Column{keyIndex: new(keyIndex), sizes: c.part(len(c.By) - 1).Sizes}
+	if i := slices.IndexFunc(c.file.columns, c.canUseKeysOf); i >= 0 {
+		return c.readValues(c.file.columns[i].index.keyIndex)
+	}
 	if err := c.reserve(); err != nil {
 		return err
 	}
 	var keys []string
-	previous := 0
 	for row := range c.dataRows {
 		var alias string
 		keys, alias = c.appendKeys(keys[:0], row)
-		isDistinct, err := c.addRow(row, keys, alias)
+		value := c.valueOf(row)
+		isDistinct, err := c.addRow(row.Number, keys, alias, value)
 		if err != nil {
 			return err
 		}
-		if isDistinct && row.Number != previous { // hashing can make two rows of one
-			c.rows, previous = c.rows+1, row.Number
-			if c.valueOf(row) != "" {
-				c.filled++
-			}
+		if isDistinct {
+			c.countRow(row.Number, value)
 		}
+		c.isIrregular = c.isIrregular || !isDistinct || len(keys) != 1
 	}
 	c.resolveRanges()
 	return nil
+}
+
+// canUseKeysOf reports whether each of the column's dataRows has the next key of a column that was read before.
+func (c *columnReader) canUseKeysOf(other *columnReader) bool {
+	hasSameKeys := other.Table == c.Table && slices.Equal(other.keys, c.keys) && slices.Equal(other.By, c.By)
+	return hasSameKeys && !other.isIrregular && !c.isByNetwork()
+}
+
+// readValues is readRows for a column whose keys have been indexed and checked already.
+func (c *columnReader) readValues(keys *keyIndex) error {
+	x := c.index
+	if err := c.file.budget.Take(4 * keys.keys.Len()); err != nil {
+		return err
+	}
+	if !c.path.IsWhole() {
+		for row := range c.Rows() {
+			if err := c.reservePath(row); err != nil {
+				return err
+			}
+		}
+	}
+	x.keyIndex, x.cells = keys, make([]uint32, 0, keys.keys.Len())
+	for row := range c.dataRows {
+		text := c.valueOf(row)
+		value, grown := x.addValue(text, row.Number)
+		if err := c.file.budget.Take(2 * grown); err != nil {
+			return err
+		}
+		x.cells = append(x.cells, value)
+		c.countRow(row.Number, text)
+	}
+	return nil
+}
+
+// countRow counts a row that is more than a repetition.
+func (c *columnReader) countRow(number int, value string) {
+	if number == c.lastCounted { // hashing can make two rows of one
+		return
+	}
+	c.rows, c.lastCounted = c.rows+1, number
+	if value != "" {
+		c.filled++
+	}
 }
 
 // dataRows yields the rows that describe callers, with their numbers in the operator's file.
@@ -70,10 +114,8 @@ func (c *columnReader) reserve() error {
 		if row.Comment {
 			continue
 		}
-		if c.value != noColumn {
-			if err := c.path.Reserve(row.Cell(c.value)); err != nil {
-				return err
-			}
+		if err := c.reservePath(row); err != nil {
+			return err
 		}
 		rows++
 		for i, column := range c.keys {
@@ -99,13 +141,21 @@ func (c *columnReader) reserve() error {
 	return nil
 }
 
+// reservePath takes the memory for finding the value in a row's cell.
+func (c *columnReader) reservePath(row tablefile.Row) error {
+	if c.value == noColumn || row.Comment {
+		return nil
+	}
+	return c.path.Reserve(row.Cell(c.value))
+}
+
 // maxKeys bounds the keys of a column, of which a range of addresses has several.
 const maxKeys = 4 * tablefile.MaxRows
 
 // addRow makes some keys, and an alias unless that is "", find the value of a row. It reports whether the row
 // is more than a repetition.
-func (c *columnReader) addRow(row tablefile.Row, keys []string, alias string) (isDistinct bool, err error) {
-	x, text, grown := c.index, c.valueOf(row), 0
+func (c *columnReader) addRow(row int, keys []string, alias, text string) (isDistinct bool, err error) {
+	x, grown := c.index, 0
 	for i, key := range keys {
 		at, isNew := x.keys.Add(key)
 		if alias != "" {
@@ -116,26 +166,22 @@ func (c *columnReader) addRow(row tablefile.Row, keys []string, alias string) (i
 			order = c.ranges.compareRow(at)
 		}
 		if order == 0 && string(x.Cell(at)) != text {
-			c.reportConflict(row.Number, int(x.numbers[at]))
+			c.reportConflict(row, int(x.numbers[at]))
 		}
 		isDistinct = isDistinct || order != 0
 		if order >= 0 {
 			continue
 		}
-		grown += c.ranges.assign(at)
-		value, isNewValue := x.values.Add(text)
-		if isNewValue {
-			x.firstRows = append(x.firstRows, int32(row.Number))
-			grown += len(text) + keyBytes
-		}
+		value, valueBytes := x.addValue(text, row)
+		grown += c.ranges.assign(at) + valueBytes
 		if !isNew {
-			x.cells[at], x.numbers[at] = uint32(value), int32(row.Number)
+			x.cells[at], x.numbers[at] = value, int32(row)
 			continue
 		}
 		if i > 0 {
 			grown += len(key) + keyBytes
 		}
-		x.cells, x.numbers = append(x.cells, uint32(value)), append(x.numbers, int32(row.Number))
+		x.cells, x.numbers = append(x.cells, value), append(x.numbers, int32(row))
 	}
 	if x.keys.Len() > maxKeys {
 		return false, fmt.Errorf("its rows stand for more than %d keys or networks, which is the maximum", maxKeys)
@@ -212,6 +258,7 @@ func (c *columnReader) isData(row tablefile.Row) bool {
 			"the row has %d cells, but the header has %d", row.Width(), len(c.Header.Cells))
 		return false
 	case len(row.Cells) < width:
+		c.isIrregular = true
 		c.report(yamlfile.Warning, row.Number, wholeRow, "add the missing cells, or start the line with # if it is a comment",
 			"the row has %s, but the header has %d", yamlfile.Plural(len(row.Cells), "cell"), width)
 		return hasKey && len(row.Cells) > c.value

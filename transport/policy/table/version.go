@@ -1,6 +1,9 @@
 package table
 
-import "slices"
+import (
+	"slices"
+	"sync"
+)
 
 // A Version has the rows of a table at one time. It never changes.
 type Version struct {
@@ -11,6 +14,9 @@ type Version struct {
 	comments int
 	columns  []*Column // one for each source
 	review   review
+
+	digestOnce sync.Once
+	digests    []uint64 // one for each column
 }
 
 // Column returns the rows of a source, by the number that [Builder.AddSource] has given it.

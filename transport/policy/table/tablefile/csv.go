@@ -1,10 +1,13 @@
 package tablefile
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/bits"
 	"regexp"
 	"strings"
+	"unsafe"
 )
 
 // This file splits CSV. encoding/csv does not fit: it does not end a line at a lone CR, it hides
@@ -56,18 +59,33 @@ func isComment(text string, separator byte) bool {
 // cutRecord appends the cells of the first record, and returns the text after it.
 func cutRecord(cells []string, text string, separator byte) (_ []string, rest string, err error) {
 	for len(cells) < maxColumns {
-		var cell string
-		cell, text, err = cutCell(text, separator)
-		if err != nil {
-			return cells, "", err
+		end := endOfCell(text, separator)
+		cell := text[:end]
+		if isPlain(cell) {
+			text = text[end:]
+		} else {
+			cell, text, err = cutCell(text, separator)
+			if err != nil {
+				return cells, "", err
+			}
+			cell = trim(withoutFormula(cell))
 		}
-		cells = append(cells, trim(withoutFormula(cell)))
+		cells = append(cells, cell)
 		if text == "" || text[0] != separator {
 			return cells, skipLineEnd(text), nil
 		}
 		text = text[1:]
 	}
 	return cells, "", errors.New("the row has too many cells")
+}
+
+// isPlain reports whether the text up to a separator is a cell without quotes, a formula or spaces around it.
+func isPlain(cell string) bool {
+	if cell == "" {
+		return false
+	}
+	first, last := cell[0], cell[len(cell)-1]
+	return first > '"' && first <= '~' && first != '=' && last > ' ' && last <= '~'
 }
 
 // cutCell returns the first cell, and the text from the separator or line end after it.
@@ -100,16 +118,16 @@ var unescape = strings.NewReplacer(`""`, `"`, "\r\n", "\n")
 
 // closingQuote returns the index of the first quote that is not doubled, or -1.
 func closingQuote(text string) int {
-	for i := 0; i < len(text); i++ {
-		if text[i] != '"' {
-			continue
+	for i := 0; ; i += len(`""`) {
+		next := strings.IndexByte(text[i:], '"')
+		if next < 0 {
+			return -1
 		}
+		i += next
 		if !strings.HasPrefix(text[i:], `""`) {
 			return i
 		}
-		i++
 	}
-	return -1
 }
 
 // withoutFormula unwraps ="00123", which exports write to make Excel keep leading zeros.
@@ -125,9 +143,20 @@ func skipLineEnd(text string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(text, "\r"), "\n")
 }
 
-// endOfCell returns the index of the first separator or line end, or the length of the text.
+// endOfCell returns the index of the first separator or line end, or the length of the text. It tests eight bytes
+// at a time, because every pass over a table spends most of its time here.
 func endOfCell(text string, separator byte) int {
-	for i := range len(text) {
+	const ones, highBits = 0x0101010101010101, 0x8080808080808080
+	view, i := unsafe.Slice(unsafe.StringData(text), len(text)), 0
+	for ; i+8 <= len(view); i += 8 {
+		word := binary.LittleEndian.Uint64(view[i:])
+		// A byte that matches becomes zero. Subtracting 1 then sets its high bit, and that of no earlier byte.
+		a, b, c := word^(ones*uint64(separator)), word^(ones*'\n'), word^(ones*'\r')
+		if found := ((a-ones)&^a | (b-ones)&^b | (c-ones)&^c) & highBits; found != 0 {
+			return i + bits.TrailingZeros64(found)/8
+		}
+	}
+	for ; i < len(text); i++ {
 		if c := text[i]; c == separator || c == '\n' || c == '\r' {
 			return i
 		}

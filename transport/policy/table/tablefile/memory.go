@@ -83,16 +83,12 @@ func (p *recordParser) release() {
 // viewOf returns bytes that do not change as a string. A copy could take 128 MiB.
 func viewOf(text []byte) string { return unsafe.String(unsafe.SliceData(text), len(text)) }
 
-// longestRun returns the length of the longest part of a text that has none of some characters.
-func longestRun(text, ends string) (longest int) {
-	for {
-		end := strings.IndexAny(text, ends)
-		if end < 0 {
-			return max(longest, len(text))
-		}
-		longest = max(longest, end)
-		text = text[end+1:]
+func longestLine(text string) (longest int) {
+	for text != "" {
+		end := endOfCell(text, '\n')
+		longest, text = max(longest, end), skipLineEnd(text[end:])
 	}
+	return longest
 }
 
 // YAMLBytes estimates the memory for parsing YAML, by counting the characters that introduce a node.
@@ -133,7 +129,7 @@ func csvBytes(text string, separators []byte) int {
 		cells = max(cells, strings.Count(text, string(separator)))
 	}
 	cells = min(cells, maxColumns)
-	line := longestRun(text, "\r\n")
+	line := longestLine(text)
 	return cellBytes*cells + wideCellBytes*min(cells, line) + longCopies*line
 }
 

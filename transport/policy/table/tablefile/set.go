@@ -3,6 +3,7 @@ package tablefile
 import (
 	"bytes"
 	"hash/maphash"
+	"math/bits"
 	"slices"
 )
 
@@ -13,10 +14,14 @@ import (
 type Set struct {
 	text []byte   // the strings, one after another
 	ends []uint32 // where each of them ends in text
-	// slots is a hash table with linear probing. It has the number of a string plus 1, or 0 in a free
-	// slot, and is at most half full.
+	// slots is a hash table with linear probing, which is at most half full. A free slot is 0. Any other has the
+	// number of a string plus 1 in its numberMask. Its remaining bits are from the string's hash, so that a search
+	// rarely waits for the memory of another string.
 	slots []uint32
 }
+
+// numberMask also bounds the strings of a Set.
+const numberMask = 1<<24 - 1
 
 var setSeed = maphash.MakeSeed()
 
@@ -45,17 +50,21 @@ func (s *Set) Find(text []byte) int {
 	if len(s.slots) == 0 {
 		return -1
 	}
-	return int(*s.slotOf(text)) - 1
+	slot, _ := s.slotOf(text)
+	return int(*slot&numberMask) - 1
 }
 
-// slotOf returns the slot that has a string, or the free one where it belongs.
-func (s *Set) slotOf(text []byte) *uint32 {
-	for i := int(maphash.Bytes(setSeed, text) % uint64(len(s.slots))); ; i++ {
-		if i == len(s.slots) {
+// slotOf returns the slot that has a string, or the free one where it belongs. tag has its bits beyond numberMask.
+func (s *Set) slotOf(text []byte) (_ *uint32, tag uint32) {
+	hash := maphash.Bytes(setSeed, text)
+	tag = uint32(hash) &^ numberMask
+	for i, _ := bits.Mul64(hash, uint64(len(s.slots))); ; i++ {
+		if i == uint64(len(s.slots)) {
 			i = 0
 		}
-		if slot := &s.slots[i]; *slot == 0 || bytes.Equal(s.At(int(*slot)-1), text) {
-			return slot
+		slot := &s.slots[i]
+		if *slot == 0 || (*slot&^numberMask == tag && bytes.Equal(s.At(int(*slot&numberMask)-1), text)) {
+			return slot, tag
 		}
 	}
 }
@@ -65,18 +74,19 @@ func (s *Set) Add(text string) (i int, isNew bool) {
 	if 2*len(s.ends) >= len(s.slots) {
 		s.slots = make([]uint32, max(2*len(s.slots), 8))
 		for i := range s.ends {
-			*s.slotOf(s.At(i)) = uint32(i + 1)
+			slot, tag := s.slotOf(s.At(i))
+			*slot = tag | uint32(i+1)
 		}
 	}
 	from := len(s.text)
 	s.text = append(s.text, text...)
-	slot := s.slotOf(s.text[from:])
+	slot, tag := s.slotOf(s.text[from:])
 	if *slot != 0 {
 		s.text = s.text[:from]
-		return int(*slot) - 1, false
+		return int(*slot&numberMask) - 1, false
 	}
 	s.ends = append(s.ends, uint32(len(s.text)))
-	*slot = uint32(len(s.ends))
+	*slot = tag | uint32(len(s.ends))
 	return len(s.ends) - 1, true
 }
 

@@ -35,6 +35,7 @@ type File struct {
 	text       string
 	separators []byte // the candidates; 0 stands for JSON and YAML
 	budget     *Budget
+	tables     []*Table // those that File.Table has returned
 
 	json       []json.RawMessage // the top-level values of JSON or YAML; nil for CSV
 	hasLines   bool              // the file's name says that each of them is a row
@@ -171,7 +172,7 @@ func (f *File) scan(separator byte, yield func(Row) bool) error {
 }
 
 // Table returns the table whose header has the most of the named columns. The caller finds out
-// with [Table.Columns] whether it has all of them.
+// with [Table.Columns] whether it has all of them. Calls that find the same header return the same Table.
 func (f *File) Table(columns ...string) (*Table, error) {
 	if f.shapeErr != nil {
 		return nil, f.shapeErr
@@ -182,6 +183,11 @@ func (f *File) Table(columns ...string) (*Table, error) {
 			if c.isListOfObjects() {
 				return nil, quoting("the file has several pages", ", each with the list %[1]s: join them, for example with jq -c '%[1]s[]'", c.path())
 			}
+		}
+	}
+	for _, t := range f.tables {
+		if t.Separator == best.separator && t.skipped == best.index+1 {
+			return t, nil
 		}
 	}
 	t := &Table{Header: best.row, Separator: best.separator, skipped: best.index + 1}
@@ -202,6 +208,7 @@ func (f *File) Table(columns ...string) (*Table, error) {
 	case t.Count-comments > MaxRows:
 		return nil, tooManyRows(t.Count - comments)
 	}
+	f.tables = append(f.tables, t)
 	return t, nil
 }
 
@@ -301,4 +308,6 @@ func trim(cell string) string {
 var formulaError = regexp.MustCompile(`^(?:#N/[AD]|#NV|#[\p{Lu}¡¿][\p{Lu}\d/_]+[!?]|###+|Err:\d{3})$`)
 
 // IsFormulaError reports whether a cell holds a spreadsheet's error, such as #DIV/0! or #N/A.
-func IsFormulaError(cell string) bool { return formulaError.MatchString(cell) }
+func IsFormulaError(cell string) bool {
+	return (strings.HasPrefix(cell, "#") || strings.HasPrefix(cell, "Err:")) && formulaError.MatchString(cell)
+}

@@ -16,7 +16,7 @@ import (
 // yamlAsJSON converts each document of a YAML file, so that one reader knows the shapes of tables.
 // Scalars become strings, which keeps 007 and 1.10 as they are written.
 func yamlAsJSON(text string, budget *Budget) ([]json.RawMessage, error) {
-	if err := budget.Take(YAMLBytes(text) + longCopies*longestRun(text, "\r\n")); err != nil {
+	if err := budget.Take(YAMLBytes(text) + longCopies*longestLine(text)); err != nil {
 		return nil, fmt.Errorf("%w (CSV and JSON need much less than YAML)", err)
 	}
 	var values []json.RawMessage

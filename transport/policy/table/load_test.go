@@ -1,0 +1,46 @@
+package table_test
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/yamlfile"
+)
+
+const ofCustomers = `name: api
+tables: { customers: customers.csv }
+attributes:
+  api_key: { header: X-API-Key, secret: true }
+  customer: { table: customers, by: api_key, column: customer }
+  plan: { table: customers, by: api_key, column: plan }
+rules:
+  free: { when: { plan: free }, key: customer, limits: 10/1m }
+  paid: { when: { plan: pro }, key: customer, limits: 1000/1m }
+`
+
+// randomCustomers returns the files of ofCustomers, with a random API key in each row.
+func randomCustomers(rows int) []yamlfile.File {
+	random := rand.New(rand.NewPCG(1, 2))
+	text := bytes.NewBufferString("api_key,customer,plan\n")
+	for i := range rows {
+		fmt.Fprintf(text, "sk_live_%016x%016x,customer-%d,%s\n", random.Uint64(), random.Uint64(), i, []string{"free", "pro"}[i%2])
+	}
+	return []yamlfile.File{{Name: "api.yaml", Src: []byte(ofCustomers)}, {Name: "customers.csv", Src: text.Bytes()}}
+}
+
+// BenchmarkStart does what a starting node does with a million customers.
+func BenchmarkStart(b *testing.B) {
+	files := randomCustomers(1_000_000)
+	b.ReportAllocs()
+	for b.Loop() {
+		policies, problems := policy.ParseAll(time.Now(), files)
+		if problems.Err() {
+			b.Fatal(problems)
+		}
+		policies[0].Digest()
+	}
+}
