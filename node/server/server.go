@@ -130,9 +130,26 @@ func (s *Server) Failed() <-chan error { return s.failed }
 // Reload rereads the policy files, the token file, the TLS certificate, the CAs of the proxy's
 // backends and the credentials for other regions. If a file is invalid, the error is logged and the
 // previous version stays active. Pushed policies also stay active. Reload also reopens the access log.
+//
+// Stop may be called meanwhile. It abandons the reload.
 func (s *Server) Reload() {
+	done := make(chan struct{})
+	s.tasks.Go(func() { // so that Stop closes nothing that a reload then opens again
+		defer close(done)
+		s.reload(s.tasks.Running)
+	})
+	<-done
+}
+
+func (s *Server) reload(running context.Context) {
+	if running.Err() != nil {
+		return
+	}
 	s.telemetry.reload()
-	s.policies.Reload()
+	s.policies.Reload(running)
+	if running.Err() != nil {
+		return
+	}
 	s.access.reload(s.log)
 	s.reloadRegions()
 	if s.checks != nil {

@@ -5,14 +5,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/stint-limiter/stint/transport/policy/table/tablefile"
+	"github.com/stint-limiter/stint/transport/policy/table"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/sys/textfile"
 )
@@ -71,13 +69,17 @@ func tablePaths(f yamlfile.File) (paths []string) {
 
 // WithTables returns policies followed by the tables they refer to, read from each policy's
 // directory. Missing tables are left for the parser to report.
-func WithTables(policies []yamlfile.File) []yamlfile.File {
+func WithTables(policies []yamlfile.File) []yamlfile.File { return withTables(policies, nil) }
+
+func withTables(policies []yamlfile.File, loaded []*table.Table) []yamlfile.File {
 	files := slices.Clone(policies)
 	for _, f := range policies {
 		for _, path := range tablePaths(f) {
-			src, err := readFile(path, tablefile.MaxBytes)
-			if err == nil && !slices.ContainsFunc(files, func(f yamlfile.File) bool { return f.Name == path }) {
-				files = append(files, yamlfile.File{Name: path, Src: src})
+			if slices.ContainsFunc(files, func(f yamlfile.File) bool { return f.Name == path }) {
+				continue
+			}
+			if file, err := table.ReadFile(path, loaded); err == nil {
+				files = append(files, file)
 			}
 		}
 	}
@@ -87,8 +89,14 @@ func WithTables(policies []yamlfile.File) []yamlfile.File {
 // ReadFiles reads the files at paths as UTF-8 without validating them, and appends the tables they
 // refer to. An unreadable file is reported as a problem.
 func ReadFiles(paths ...string) (files []yamlfile.File, unread yamlfile.Problems) {
+	return ReadChangedFiles(nil, paths...)
+}
+
+// ReadChangedFiles is like [ReadFiles], but reads tables with [table.ReadFile]. Parse the result with the loaded tables
+// in [Loader.Earlier]. If that fails, a policy may need the text of an unchanged file.
+func ReadChangedFiles(loaded []*table.Table, paths ...string) (files []yamlfile.File, unread yamlfile.Problems) {
 	for _, path := range paths {
-		src, err := readFile(path, yamlfile.MaxFile)
+		src, err := textfile.ReadAtMost(path, yamlfile.MaxFile)
 		if err != nil {
 			unread = append(unread, yamlfile.Problem{
 				File:    path,
@@ -99,21 +107,5 @@ func ReadFiles(paths ...string) (files []yamlfile.File, unread yamlfile.Problems
 		}
 		files = append(files, yamlfile.File{Name: path, Src: textfile.Decode(src)})
 	}
-	return WithTables(files), unread
-}
-
-// readFile reads at most maxBytes+1 bytes, so that an oversized file is detected whatever size the
-// system reports.
-func readFile(path string, maxBytes int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	var text bytes.Buffer
-	if info, err := f.Stat(); err == nil { // a buffer that grows would take several times the size of a large table
-		text.Grow(int(min(max(info.Size(), 0), maxBytes)) + 2*bytes.MinRead)
-	}
-	_, err = text.ReadFrom(io.LimitReader(f, maxBytes+1))
-	return text.Bytes(), err
+	return withTables(files, loaded), unread
 }

@@ -22,6 +22,9 @@ type Loader struct {
 	// ForOlderNodes makes HashSecrets leave the columns that are only secret by default. Release 0.11.0 would
 	// find no row by their hashes.
 	ForOlderNodes bool
+	// Earlier and OnDemand are those of [table.Options]. HashSecrets takes neither.
+	Earlier  []*table.Table
+	OnDemand bool
 }
 
 // ParseAll is like the function [ParseAll].
@@ -110,7 +113,7 @@ func (l *Loader) parse(now time.Time, files []yamlfile.File, uses map[string][]t
 			return nil, append(all, problems...)
 		}
 		d := newParser(now, f.Name, tables...)
-		d.Budget = budget
+		d.TableOptions = table.Options{Budget: budget, Earlier: l.Earlier, OnDemand: l.OnDemand}
 		problems := d.read(f.Src)
 		if d.policyNameAt != nil {
 			d.reportDuplicate(policies)

@@ -37,10 +37,11 @@ func ParseAt(now time.Time, file string, src []byte) (*Policy, yamlfile.Problems
 
 // ParseInClear is like [Parse], but accepts secrets in plain text. Parse requires their hashes,
 // which `stint policy key` prints. hashKey is the cluster's hash key, or nil.
-func ParseInClear(file yamlfile.File, hashKey []byte, tables ...yamlfile.File) (*Policy, yamlfile.Problems) {
+func (l *Loader) ParseInClear(file yamlfile.File, hashKey []byte, tables ...yamlfile.File) (*Policy, yamlfile.Problems) {
 	hash := caller.NewHasher(hashKey)
 	d := newParser(time.Now(), file.Name, tables...)
 	d.Reader.PlaintextHasher = &hash
+	d.TableOptions.OnDemand = l.OnDemand
 	if ps := d.read(file.Src); ps.Err() {
 		return nil, ps
 	}

@@ -24,7 +24,7 @@ rules:
 		t.Fatalf("want 2 errors that do not show the secret, got:\n%s", policytest.ProblemsText(ps))
 	}
 	for _, hashKey := range []string{"", "a key of the cluster"} {
-		p, ps := ParseInClear(yamlfile.File{Name: "a.yaml", Src: []byte(src)}, []byte(hashKey))
+		p, ps := new(Loader).ParseInClear(yamlfile.File{Name: "a.yaml", Src: []byte(src)}, []byte(hashKey))
 		if p == nil {
 			t.Fatalf("want no errors, got:\n%s", policytest.ProblemsText(ps))
 		}
@@ -36,7 +36,7 @@ rules:
 			t.Errorf("key = %s, want k=sha256:6ca13d52ca70c883", got)
 		}
 	}
-	if p, ps := ParseInClear(yamlfile.File{Name: "a.yaml", Src: []byte(src + "x: y\n")}, nil); p != nil || !ps.Err() {
+	if p, ps := new(Loader).ParseInClear(yamlfile.File{Name: "a.yaml", Src: []byte(src + "x: y\n")}, nil); p != nil || !ps.Err() {
 		t.Error("other mistakes are ignored")
 	}
 }

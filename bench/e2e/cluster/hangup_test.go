@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"bufio"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -66,4 +67,22 @@ func TestSIGHUPDuringStartup(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A reload that cannot finish does not keep the node from stopping.
+func TestSIGTERMDuringAReload(t *testing.T) {
+	t.Parallel()
+	policy := kit.TempFile(t, "p.yaml", "name: p\nkey: [ip]\nrules:\n  all: { limits: 1/1h }\n")
+	n := startAlone(t, kit.NewGroup(t), "n0", "127.0.0.1", kit.FreePorts(t, 1)[0], "--policy", policy, "--drain", "0")
+	kit.BecomesReady(t, n)
+	if err := errors.Join(os.Remove(policy), syscall.Mkfifo(policy, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	kit.SendSIGHUP(t, n)
+	pipe, err := os.OpenFile(policy, os.O_WRONLY, 0) // returns when the node has opened it, and now waits for its text
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pipe.Close()
+	checkStops(t, n)
 }

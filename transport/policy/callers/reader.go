@@ -13,7 +13,6 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/table"
-	"github.com/stint-limiter/stint/transport/policy/table/tablefile"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -307,8 +306,8 @@ type Reader struct {
 	language        expr.Language
 	tables          map[string]*table.Builder
 	tableSources    []ownedSource
-	Budget          *tablefile.Budget // for reading tables; nil: no limit
-	TableBytes      int               // the estimated memory that the policy keeps for its tables
+	TableOptions    table.Options
+	TableBytes      int // the estimated memory that the policy keeps for its tables
 	Callers         *Config
 	JWTAt           *yaml.Node                 // the key of the `jwt` section, or nil
 	PlaintextHasher *caller.Hasher             // hashes plaintext secrets in the file; if nil, they are errors

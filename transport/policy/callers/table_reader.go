@@ -29,7 +29,7 @@ func (d *Reader) ReadTables(policy string, val *yaml.Node, files []yamlfile.File
 	}
 	d.Entries(val, "tables", "table ", func(name, val *yaml.Node) {
 		t := &table.Table{Name: name.Value, Policy: policy, At: val, Hash: &d.Callers.Hash}
-		b := table.NewBuilder(t, d.Decoder, d.Budget)
+		b := table.NewBuilder(t, d.Decoder, d.TableOptions)
 		d.tables[name.Value] = b
 		if val.Kind == yaml.MappingNode {
 			t.At = name
@@ -51,7 +51,7 @@ func (d *Reader) ReadTables(policy string, val *yaml.Node, files []yamlfile.File
 			d.Errorf(val, hint, "table %s: cannot read file %s in the policy's directory", t.Name, yamlfile.Quote(t.File))
 			return
 		}
-		b.Open(files[at].Src)
+		b.Open(files[at])
 	})
 }
 

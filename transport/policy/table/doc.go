@@ -24,6 +24,8 @@
 //	table.go          a table and where it comes from
 //	source.go         what the policy says about the attributes that read it
 //	builder.go        reading a table with its policy
+//	reuse.go          taking over the version of an unchanged file in a reload
+//	on_demand.go      reading only the rows of one request, for commands
 //	fetched.go        reading a later version from a URL
 //	read*.go          from rows to a version: columns, keys, networks, and values by their type
 //	billing_day.go    the days that renews_on takes

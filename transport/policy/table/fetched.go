@@ -90,7 +90,8 @@ func (t *Table) Read(name string, src []byte, budget *tablefile.Budget) (*Versio
 	return v, problems
 }
 
-// ReadLocalCopy is Read for the operator's own file, whose cells messages may quote.
+// ReadLocalCopy is Read for the operator's own file, whose cells messages may quote. It also has the errors
+// of [Table.HashKeys], as a node would.
 func (t *Table) ReadLocalCopy(name string, src []byte) (*Version, yamlfile.Problems) {
 	r := t.newReader(t.decoder.Again(), nil)
 	r.isLocalCopy = true
@@ -105,6 +106,9 @@ func (r *reader) readVersion(name string, src []byte) (*Version, yamlfile.Proble
 	var v *Version
 	if ok && !r.d.Problems.Err() {
 		v = r.finish()
+	}
+	if r.isLocalCopy && v != nil && !r.d.Problems.Err() {
+		r.checkHashable()
 	}
 	if r.d.Problems.Err() {
 		v = nil
@@ -133,18 +137,29 @@ func (t *Table) HashKeys(name string, src []byte, budget *tablefile.Budget) ([]b
 	if len(uses) == 0 { // the envelope may have a secret too
 		return []byte(tablefile.EmptyFile), r.d.Finish()
 	}
-	h := newFileHasher(uses, *t.Hash)
-	for _, u := range uses {
-		if _, isReplaced := h.columns[u.column]; u.hashable && (!isReplaced || !u.sharesLayout(uses[0])) {
-			r.unreadable(fmt.Errorf("the secrets in the column %s cannot be stored as hashes, because the policy also reads it in another way",
-				yamlfile.Quote(u.table.Header.Cell(u.column))))
-			return nil, r.d.Finish()
-		}
+	if !r.checkHashable() {
+		return nil, r.d.Finish()
 	}
-	hashed, err := h.rewrite(budget)
+	hashed, err := newFileHasher(uses, *t.Hash).rewrite(budget)
 	if err != nil {
 		r.unreadable(err)
 		return nil, r.d.Finish()
 	}
 	return hashed, append(r.d.Finish(), r.checkKeys()...)
+}
+
+// checkHashable reports whether all secret keys of the columns can be replaced, and an error if not.
+func (r *reader) checkHashable() bool {
+	uses := r.columnUses()
+	if len(uses) == 0 {
+		return true
+	}
+	h := newFileHasher(uses, *r.Hash)
+	for _, u := range uses {
+		if _, isReplaced := h.columns[u.column]; u.hashable && (!isReplaced || !u.sharesLayout(uses[0])) {
+			return r.unreadable(fmt.Errorf("the secrets in the column %s cannot be stored as hashes, because the policy also reads it in another way",
+				yamlfile.Quote(u.table.Header.Cell(u.column))))
+		}
+	}
+	return true
 }

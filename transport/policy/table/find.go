@@ -35,6 +35,9 @@ const partSeparator = "\x00"
 
 // Find returns the row for a key, or NoRow.
 func (f *Finder) Find(c *Column, key *Key) int {
+	if c.pending != nil {
+		c.pending.readFor(key.Parts[0].Value, key.Parts[0].Secret)
+	}
 	f.text = f.text[:0]
 	if len(key.Parts) > 1 || c.hasNetworks() {
 		return f.findParts(c, key, key.Parts)

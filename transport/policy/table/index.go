@@ -28,6 +28,9 @@ type Column struct {
 
 	// byValue has a *valueIndex for each cellForm in which the column was searched.
 	byValue sync.Map
+
+	// pending is nil unless the rows are read on demand.
+	pending *columnReader
 }
 
 // A keyIndex finds the rows of a table. Sources with the same keys share one.
@@ -81,16 +84,6 @@ func (c *Column) BillingDay(value []byte) (uint8, bool) {
 func (c *Column) Time(value []byte) (string, bool) {
 	at, ok := c.times[string(value)]
 	return at, ok
-}
-
-// addValue returns the number of a row's value, and the memory that it has taken if it is new.
-func (c *Column) addValue(text string, row int) (number uint32, size int) {
-	value, isNew := c.values.Add(text)
-	if isNew {
-		c.firstRows = append(c.firstRows, int32(row))
-		size = len(text) + keyBytes
-	}
-	return uint32(value), size
 }
 
 func (x *keyIndex) keyOrAlias(key []byte) int {

@@ -64,6 +64,7 @@ func (c *columnReader) report(s yamlfile.Severity, row, column int, hint, format
 func (r *reader) once(s yamlfile.Severity, at *yaml.Node, hint, message string) {
 	if !r.reported[message] {
 		r.reported[message] = true
+		r.findings = append(r.findings, finding{s, at, hint, message})
 		r.d.At(s, at, hint, "%s", message)
 	}
 }

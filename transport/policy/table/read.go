@@ -18,8 +18,10 @@ type reader struct {
 	content  *tablefile.File // nil if the file has an error
 	columns  []*columnReader
 	reported map[string]bool // messages, because several attributes may read the same rows
+	findings []finding       // the same, in their order
 
 	isLocalCopy bool
+	isSelective bool // the table is read on demand, and the file is large
 }
 
 // A columnReader reads the rows of one version for one source.
@@ -46,6 +48,10 @@ type columnReader struct {
 	problems       map[string]int // how many rows have each kind of problem, by its hint
 	// isIrregular says that some row lacks cells, or has not added exactly one key.
 	isIrregular bool
+
+	// selection is nil unless the column is read on demand. selected is how many of its rows are indexed.
+	selection *selection
+	selected  int
 }
 
 // noColumn is the index of the values of a source without `column`, which gives every row listed.
@@ -61,7 +67,7 @@ func (t *Table) newReader(d *yamlfile.Decoder, budget *tablefile.Budget) *reader
 // open decodes a file. The extension of its name says whether it is YAML.
 func (r *reader) open(name string, src []byte) bool {
 	var err error
-	r.shownAs = name
+	r.shownAs, r.isSelective = name, r.isOnDemand && len(src) > maxReadInFull
 	r.content, err = tablefile.Open(name, src, r.budget)
 	if err != nil {
 		return r.unreadable(err)
@@ -81,6 +87,11 @@ func (r *reader) readColumn(s *Source) bool {
 	c := r.findColumns(s)
 	if c == nil {
 		return false
+	}
+	if c.canWait() {
+		c.readLater()
+		r.columns = append(r.columns, c)
+		return true
 	}
 	if c.isByNetwork() && c.rangeEnd == noColumn {
 		c.checkNetworkShape()
@@ -102,7 +113,9 @@ func (r *reader) readColumn(s *Source) bool {
 func (r *reader) finish() *Version {
 	v := new(Version)
 	for _, c := range r.columns {
-		c.checkValues()
+		if c.selection == nil {
+			c.checkValues()
+		}
 		v.Bytes += c.index.ownBytes()
 		if !slices.ContainsFunc(v.columns, func(other *Column) bool { return other.keyIndex == c.index.keyIndex }) {
 			v.Bytes += c.index.bytes()
@@ -112,7 +125,7 @@ func (r *reader) finish() *Version {
 		v.Rows, v.comments = max(v.Rows, c.rows), c.comments
 	}
 	if v.Rows == 0 {
-		r.d.At(yamlfile.Warning, r.At, "", "table %s has no rows", yamlfile.Quote(r.Name))
+		r.once(yamlfile.Warning, r.At, "", "table "+yamlfile.Quote(r.Name)+" has no rows")
 	}
 	if r.Origin == nil || r.isLocalCopy { // otherwise Review does that
 		r.checkNames(v)

@@ -19,6 +19,11 @@ func (c *columnReader) readRows() error {
 	if i := slices.IndexFunc(c.file.columns, c.canUseKeysOf); i >= 0 {
 		return c.readValues(c.file.columns[i].index.keyIndex)
 	}
+	return c.indexRows()
+}
+
+// indexRows adds the keys and the values to an empty index.
+func (c *columnReader) indexRows() error {
 	if err := c.reserve(); err != nil {
 		return err
 	}
@@ -42,8 +47,11 @@ func (c *columnReader) readRows() error {
 
 // canUseKeysOf reports whether each of the column's dataRows has the next key of a column that was read before.
 func (c *columnReader) canUseKeysOf(other *columnReader) bool {
-	hasSameKeys := other.Table == c.Table && slices.Equal(other.keys, c.keys) && slices.Equal(other.By, c.By)
-	return hasSameKeys && !other.isIrregular && !c.isByNetwork()
+	return c.hasKeysOf(other) && !other.isIrregular && !c.isByNetwork()
+}
+
+func (c *columnReader) hasKeysOf(other *columnReader) bool {
+	return other.Table == c.Table && slices.Equal(other.keys, c.keys) && slices.Equal(other.By, c.By)
 }
 
 // readValues is readRows for a column whose keys have been indexed and checked already.
@@ -62,7 +70,7 @@ func (c *columnReader) readValues(keys *keyIndex) error {
 	x.keyIndex, x.cells = keys, make([]uint32, 0, keys.keys.Len())
 	for row := range c.dataRows {
 		text := c.valueOf(row)
-		value, grown := x.addValue(text, row.Number)
+		value, grown := c.addValue(text, row.Number)
 		if err := c.file.budget.Take(2 * grown); err != nil {
 			return err
 		}
@@ -86,7 +94,7 @@ func (c *columnReader) countRow(number int, value string) {
 // dataRows yields the rows that describe callers, with their numbers in the operator's file.
 func (c *columnReader) dataRows(yield func(tablefile.Row) bool) {
 	left := c.Count
-	for row := range c.Rows() {
+	for row := range c.rowsToIndex() {
 		left--
 		row.Number = originalNumber(row, c.numbered)
 		if !c.isData(row) {
@@ -110,7 +118,7 @@ const keyBytes = tablefile.SetEntryBytes + 8
 // reserve allocates the index for one key in each row, which avoids copies while it grows.
 func (c *columnReader) reserve() error {
 	rows, size, aliases := 0, 0, 0
-	for row := range c.Rows() {
+	for row := range c.rowsToIndex() {
 		if row.Comment {
 			continue
 		}
@@ -172,7 +180,7 @@ func (c *columnReader) addRow(row int, keys []string, alias, text string) (isDis
 		if order >= 0 {
 			continue
 		}
-		value, valueBytes := x.addValue(text, row)
+		value, valueBytes := c.addValue(text, row)
 		grown += c.ranges.assign(at) + valueBytes
 		if !isNew {
 			x.cells[at], x.numbers[at] = value, int32(row)

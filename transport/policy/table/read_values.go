@@ -2,13 +2,41 @@ package table
 
 import (
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/policy/table/tablefile"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
-// This file gives the values of a column the types that the rules need.
+// This file stores the values of a column, and gives them the types that the rules need.
+
+// addValue returns the number of a row's value, and the memory that it has taken if it is new.
+func (c *columnReader) addValue(text string, row int) (number uint32, size int) {
+	x := c.index
+	value, isNew := x.values.Add(text)
+	if !isNew {
+		return uint32(value), 0
+	}
+	x.firstRows = append(x.firstRows, int32(row))
+	c.reserveIfDistinct()
+	return uint32(value), len(text) + keyBytes
+}
+
+// reserveIfDistinct makes room for a value in every row, if the first eighth of a large table has no value twice.
+// Growing a column of customers step by step would allocate five times its size.
+func (c *columnReader) reserveIfDistinct() {
+	const sampleShare, minSample = 8, 1000
+	x, rows := c.index, cap(c.index.cells)
+	if seen := x.values.Len(); seen != rows/sampleShare || seen < minSample || len(x.cells) >= seen {
+		return
+	}
+	size := x.values.TextBytes() * (sampleShare + 1) // later values may be longer
+	if c.file.budget.Has(size + rows*keyBytes) {     // each value still takes its part of the budget when it is added
+		x.values.Reserve(rows, size)
+		x.firstRows = slices.Grow(x.firstRows, rows-len(x.firstRows))
+	}
+}
 
 // checkValues gives the column the type that its uses need.
 func (c *columnReader) checkValues() {

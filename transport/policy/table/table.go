@@ -31,6 +31,14 @@ type Table struct {
 	futile  []string                // the warnings about lookups and conversions that can never succeed
 	// decoder has read the entry. Problems with a later version refer to its lines.
 	decoder *yamlfile.Decoder
+
+	// checksum is that of the file, and findings has what reading it has reported. See reuse.go.
+	checksum uint64
+	findings []finding
+	isLarge  bool // the file is too large to be a policy or a key set as well
+
+	isOnDemand   bool
+	lateProblems *yamlfile.Decoder // nil unless a column is read on demand
 }
 
 // PolicyFile returns the name of the policy's file.

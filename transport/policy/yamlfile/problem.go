@@ -150,6 +150,8 @@ func (ps Problems) WriteGitHub(w io.Writer) error {
 type File struct {
 	Name string
 	Src  []byte
+	// Unchanged is the textfile.Checksum of a table that was loaded before, and so has no Src. It is 0 otherwise.
+	Unchanged uint64
 }
 
 // A Fault is a problem inside one scalar: the bytes At to At+N, what is wrong, and a suggested fix.

@@ -18,7 +18,7 @@ rules and overrides are omitted.`,
   stint policy page api.yaml --html > rate-limits.html`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p, err := loadPolicy(args[0], "", false)
+			p, err := loadPolicy(args[0], loadOptions{})
 			if err != nil {
 				return err
 			}

@@ -135,10 +135,18 @@ func readPolicyFiles(paths []string) (files []yamlfile.File, unread yamlfile.Pro
 	return policy.WithTables([]yamlfile.File{{Name: "stdin", Src: textfile.Decode(src)}}), nil, nil
 }
 
-// loadPolicy reads and validates one policy, and prints its errors to standard error. With
-// plaintextSecrets, the file may contain secret values that are not hashed yet.
-func loadPolicy(path, hashKeyFile string, plaintextSecrets bool) (*policy.Policy, error) {
-	hashKey, err := cli.ReadKey("hash-key-file", hashKeyFile)
+// loadOptions say how a command loads its policy.
+type loadOptions struct {
+	hashKeyFile string
+	// plaintextSecrets lets the file contain secret values that are not hashed yet.
+	plaintextSecrets bool
+	// onDemand is for a command about one request. See table.Options.
+	onDemand bool
+}
+
+// loadPolicy reads and validates one policy, and prints its errors to standard error.
+func loadPolicy(path string, o loadOptions) (*policy.Policy, error) {
+	hashKey, err := cli.ReadKey("hash-key-file", o.hashKeyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -147,11 +155,12 @@ func loadPolicy(path, hashKeyFile string, plaintextSecrets bool) (*policy.Policy
 		return nil, err
 	}
 	var p *policy.Policy
-	if plaintextSecrets && len(files) > 0 {
-		p, problems = policy.ParseInClear(files[0], hashKey, files[1:]...)
+	loader := policy.Loader{OnDemand: o.onDemand}
+	if o.plaintextSecrets && len(files) > 0 {
+		p, problems = loader.ParseInClear(files[0], hashKey, files[1:]...)
 	} else if len(files) > 0 {
 		var all []*policy.Policy
-		all, problems = policy.ParseAll(time.Now(), files)
+		all, problems = loader.ParseAll(time.Now(), files)
 		if all != nil {
 			p = all[0]
 			p.SetHashKey(hashKey)

@@ -83,7 +83,7 @@ func (f *replayFlags) run(cmd *cobra.Command, file string, paths []string) error
 	if err != nil {
 		return err
 	}
-	p, err := loadPolicy(file, f.hashKeyFile, false)
+	p, err := loadPolicy(file, loadOptions{hashKeyFile: f.hashKeyFile})
 	if err != nil {
 		return err
 	}

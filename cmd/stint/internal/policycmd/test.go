@@ -47,7 +47,7 @@ Exit status: 0 all tests passed, 1 a test failed or a file has errors, 2 usage e
 			if first := slices.Index(args, "-"); first >= 0 && slices.Contains(args[first+1:], "-") {
 				return errors.New("only one file can be standard input")
 			}
-			p, err := loadPolicy(args[0], hashKeyFile, false)
+			p, err := loadPolicy(args[0], loadOptions{hashKeyFile: hashKeyFile})
 			if err != nil {
 				return err
 			}

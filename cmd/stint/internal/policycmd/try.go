@@ -1,11 +1,14 @@
 package policycmd
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -14,9 +17,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/transport/dryrun"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/table"
 )
 
 // tryFlags describe the simulated request of `policy try`, `explain` and `key`. They are named
@@ -299,12 +304,18 @@ func (f *tryFlags) run(cmd *cobra.Command, args []string, plaintextSecrets bool,
 	if err != nil {
 		return err
 	}
-	p, err := loadPolicy(args[0], f.hashKeyFile, plaintextSecrets)
+	p, err := loadPolicy(args[0], loadOptions{hashKeyFile: f.hashKeyFile, plaintextSecrets: plaintextSecrets, onDemand: true})
 	if err != nil {
 		return err
 	}
 	if f.domain != "" && f.domain != p.Domain() {
 		return fmt.Errorf("--domain %q: the policy is for the domain %q, so Envoy would get an error", f.domain, p.Domain())
 	}
-	return do(p, o, cmd.OutOrStdout())
+	var output bytes.Buffer // it is wrong if the caller's rows turn out to be invalid
+	err = do(p, o, &output)
+	if problems := table.LateErrors(p.Tables()); problems.Err() {
+		return exit.Failed.With(problems.WriteText(os.Stderr))
+	}
+	_, writeErr := output.WriteTo(cmd.OutOrStdout())
+	return cmp.Or(err, writeErr)
 }

@@ -35,15 +35,30 @@ func init() { runtime.LockOSThread() }
 func (f *serveFlags) runUntilStopped(s *server.Server, end chan os.Signal) error {
 	var drain time.Duration
 	var cause error
+	// A reload runs beside this loop, so that a signal does not wait for it. The next one waits for its end.
+	var reloaded chan struct{} // nil unless one is running
+	reload := func() {
+		f.reloadSecrets(s)
+		done := make(chan struct{})
+		reloaded = done
+		go func() {
+			defer close(done)
+			s.Reload()
+		}()
+	}
 	for running := true; running; {
+		hangups, filesChanged := hangup.C, f.filesChanged
+		if reloaded != nil {
+			hangups, filesChanged = nil, nil
+		}
 		select {
-		case <-hangup.C:
-			f.reloadSecrets(s)
-			s.Reload()
-		case files := <-f.filesChanged:
+		case <-hangups:
+			reload()
+		case files := <-filesChanged:
 			f.Log.Info("files changed, reloading", "files", files)
-			f.reloadSecrets(s)
-			s.Reload()
+			reload()
+		case <-reloaded:
+			reloaded = nil
 		case sig := <-end:
 			drain = f.drainAfter(sig, s.Alone())
 			f.Log.Info("shutting down", "answers_for", drain.String(), "hint", "send a second signal to exit immediately")

@@ -1,6 +1,7 @@
 package policyset
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -66,6 +67,7 @@ func (s *Set) apply(mustRead bool) {
 			pushed[v.Policy] = loaded
 		}
 		if isLoaded && !mustRead && loaded.version.Stamp == v.Stamp && loaded.version.Files.Equal(v.Files) {
+			pushed[v.Policy] = pushedPolicy{loaded.policy, v} // so that the files of the replaced record are freed
 			continue
 		}
 		policies, err := s.readPushed(v.Files, 0)
@@ -83,11 +85,11 @@ func (s *Set) apply(mustRead bool) {
 		s.active.Store(&kept)
 		return
 	}
-	_ = s.prepareTables(fresh, true, followTableTimeout) // health reports what it lacks
+	_ = s.prepareTables(context.Background(), fresh, true, followTableTimeout) // health reports what it lacks
 	next := s.combine(&s.pushes, pushed)
 	next.running.Refused = refused
 	own, _ := next.bySource()
-	_ = s.prepareTables(without(own, was.all), false, followTableTimeout)
+	_ = s.prepareTables(context.Background(), without(own, was.all), false, followTableTimeout)
 	s.use(next)
 	if len(pushed) == 0 {
 		s.log.Info("local policies are active", "policies", s.Names(), "default", namesOf(next.defaults))

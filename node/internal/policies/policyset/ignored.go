@@ -2,31 +2,16 @@ package policyset
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
 // This file reports an edit of the local files that has no effect, because a push replaces them. A
 // reload alone is no sign of an edit, since SIGHUP also renews certificates and reopens logs.
-
-// sumOf identifies the contents of some files, whatever their names and order.
-func sumOf(files []yamlfile.File) string {
-	var sums []string
-	for _, f := range files {
-		sum := sha256.Sum256(f.Src)
-		sums = append(sums, string(sum[:]))
-	}
-	slices.Sort(sums)
-	sum := sha256.Sum256([]byte(strings.Join(sums, "")))
-	return hex.EncodeToString(sum[:8])
-}
 
 // OwnSum is sumOf for all local files that were last loaded.
 func (s *Set) OwnSum() string { return *s.ownSum.Load() }

@@ -2,7 +2,6 @@ package policyset
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -22,15 +21,6 @@ type ownFiles struct {
 	sums overrides.FileSums
 }
 
-func sumsOf(files []yamlfile.File) overrides.FileSums {
-	sums := overrides.FileSums{}
-	for _, f := range files {
-		sum := sha256.Sum256(f.Src)
-		sums[filepath.Base(f.Name)] += fmt.Sprintf("%x", sum[:8]) // two directories may have the same name
-	}
-	return sums
-}
-
 // filesOf returns the file of a policy among others, and its tables.
 func filesOf(p *policy.Policy, files []yamlfile.File) []yamlfile.File {
 	i := slices.IndexFunc(files, func(f yamlfile.File) bool { return f.Name == p.File })
@@ -43,13 +33,12 @@ func filesOf(p *policy.Policy, files []yamlfile.File) []yamlfile.File {
 }
 
 // setOwn records valid local files with their policies. The caller holds s.mu.
-func (s *Set) setOwn(policies []*policy.Policy, files []yamlfile.File) {
-	before := s.ownFiles
-	s.ownFiles = map[string]ownFiles{"": {sumOf(files), sumsOf(files)}}
+func (s *Set) setOwn(loaded *loadedFiles) {
+	before, policies, files := s.ownFiles, loaded.policies, loaded.files
+	s.ownFiles, s.known = map[string]ownFiles{"": identify(files, loaded.sumOf)}, loaded.known
 	n := &overrides.Node{Own: namesOf(policies), Sums: map[string]string{"": s.ownFiles[""].sum}, Told: s.told, IsProxy: s.isProxy}
 	for _, p := range policies {
-		own := filesOf(p, files)
-		s.ownFiles[p.Name] = ownFiles{sumOf(own), sumsOf(own)}
+		s.ownFiles[p.Name] = identify(filesOf(p, files), loaded.sumOf)
 		n.Sums[p.Name] = s.ownFiles[p.Name].sum
 	}
 	s.own = policies

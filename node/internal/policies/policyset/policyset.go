@@ -4,7 +4,6 @@ package policyset
 import (
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -54,6 +53,7 @@ type Set struct {
 	told     []string                  // see SetDefaults
 	record   *overrides.Record         // the last that Follow has seen; may be nil
 	pushes   overrides.Pushes          // its content
+	known    knownSums                 // of the local files
 	ownFiles map[string]ownFiles       // by policy; "" has those of all
 	onChange func([]peer.PolicyDigest) // nil until Subscribe
 	senders  policy.SenderSampler      // nil until SampleSenders
@@ -87,12 +87,13 @@ func New(
 	paths []string, hashKey []byte, override func(*transport.Check), operator Operator, isProxy bool, log *slog.Logger, inline ...yamlfile.File,
 ) (*Set, error) {
 	s := &Set{paths: paths, inline: inline, hashKey: hashKey, override: override, operator: operator, isProxy: isProxy, log: log}
-	policies, files, problems := s.load()
-	if problems.Err() {
-		return nil, &PolicyError{problems.Of(yamlfile.Error)}
-	}
 	s.active.Store(&activeSet{})
-	s.setOwn(policies, files)
+	loaded := s.load(s.loader(0), nil, nil)
+	s.logWarnings(loaded.problems)
+	if loaded.problems.Err() {
+		return nil, &PolicyError{loaded.problems.Of(yamlfile.Error)}
+	}
+	s.setOwn(&loaded)
 	s.use(s.combine(&s.pushes, map[string]pushedPolicy{}))
 	return s, nil
 }
@@ -105,61 +106,6 @@ func (s *Set) SetDefaults(names []string) {
 	s.told, n.Told = names, names
 	s.node.Store(&n)
 	s.use(s.combine(&s.pushes, s.active.Load().pushed))
-}
-
-// load reads the local files.
-func (s *Set) load() ([]*policy.Policy, []yamlfile.File, yamlfile.Problems) {
-	files, unread := policy.ReadFiles(s.paths...)
-	files = append(files, s.inline...)
-	policies, problems := s.read(files, 0)
-	problems = append(unread, problems...)
-	if !problems.Err() {
-		if err := s.admit(bytesOf(policies) - bytesOf(s.own)); err != nil {
-			problems = append(problems, yamlfile.Problem{File: files[0].Name, Message: err.Error()})
-		}
-	}
-	for _, p := range problems.Of(yamlfile.Warning) {
-		s.log.Warn("policy", "file", p.File, "line", p.Line, "warning", p.Message, "hint", p.Hint)
-	}
-	return policies, files, problems
-}
-
-// Reload reads the local files again. If they are invalid, it logs every error and keeps the active
-// policies. Pushed policies also stay active.
-func (s *Set) Reload() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	policies, files, problems := s.load()
-	if !problems.Err() {
-		if err := s.prepareOwn(policies); err != nil {
-			problems = append(problems, yamlfile.Problem{File: policies[0].File, Message: err.Error()})
-		}
-	}
-	s.failed.Store(problems.Err())
-	for _, p := range problems.Of(yamlfile.Error) {
-		s.log.Error("policy reload failed, keeping the active policies",
-			"file", p.File, "line", p.Line, "column", p.Col, "error", p.Message, "hint", p.Hint)
-	}
-	if !problems.Err() {
-		s.loadKeys(policies, false)
-		s.setOwn(policies, files)
-	}
-	if s.pushes.Versions != nil || !problems.Err() {
-		s.apply(true) // the reason why a push could not be loaded may be gone
-	}
-}
-
-// prepareOwn returns an error if reloaded policies that no push replaces cannot become active. The caller holds s.mu.
-func (s *Set) prepareOwn(policies []*policy.Policy) error {
-	unpushed := slices.DeleteFunc(slices.Clone(policies), func(p *policy.Policy) bool {
-		v := s.pushes.Of(p.Name)
-		return s.pushes.IsWhole || !v.FollowsOwnFiles()
-	})
-	_, pushed := s.active.Load().bySource()
-	if err := checkDomains(unpushed, pushed); err != nil {
-		return err
-	}
-	return s.prepareTables(unpushed, false, reloadTableTimeout)
 }
 
 // SampleSenders makes the active policies, and all later ones, report to a sampler.

@@ -27,14 +27,14 @@ func TestSubscribe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Reload() // before there is a node
+	s.Reload(t.Context()) // before there is a node
 	var told [][]peer.PolicyDigest
 	s.Subscribe(func(list []peer.PolicyDigest) { told = append(told, list) })
 	for _, text := range []string{"# the same\n" + text, text + "  more: ", text + "count_denied: true\n"} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s.Reload()
+		s.Reload(t.Context())
 	}
 	if len(told) != 3 || len(told[0]) != 1 || told[0][0].Name != "shop" || !slices.Equal(told[0], told[1]) || slices.Equal(told[1], told[2]) {
 		t.Errorf("digests = %v; want three for shop, of which only the last differs", told)
@@ -73,7 +73,7 @@ func TestPushedPoliciesReplaceLocalFiles(t *testing.T) {
 	follow(&overrides.Record{Push: 2, Files: []overrides.File{shopFile("5/1m")}})
 	inForce("after a push", "shop", 2, "")
 	write("name: newer\nkey: ip\nrules: { all: { limits: 5/1m } }\n")
-	s.Reload()
+	s.Reload(t.Context())
 	inForce("after a reload", "shop", 2, "")
 	follow(&overrides.Record{Push: 3, Files: []overrides.File{bad}})
 	inForce("after another push that it cannot use", "shop", 2, "push 3: bad.yaml")

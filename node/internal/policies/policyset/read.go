@@ -1,6 +1,7 @@
 package policyset
 
 import (
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/overrides"
@@ -56,9 +57,16 @@ func (s *Set) loader(reserved int64) *policy.Loader {
 	return &policy.Loader{MaxBytes: max(s.budget.LoadCapacity()-reserved, 1), Refused: s.budget.CountRefusal}
 }
 
+// reloader is loader for files that may not have changed since they were loaded. The caller holds s.mu.
+func (s *Set) reloader(reserved int64) *policy.Loader {
+	l := s.loader(reserved)
+	l.Earlier = policy.TablesOf(slices.Concat(s.own, s.All())...)
+	return l
+}
+
 // read parses local or pushed files, and connects the policies to this node's overrides and blocks.
-func (s *Set) read(files []yamlfile.File, reserved int64) ([]*policy.Policy, yamlfile.Problems) {
-	policies, problems := s.loader(reserved).ParseAll(time.Now(), files)
+func (s *Set) read(l *policy.Loader, files []yamlfile.File) ([]*policy.Policy, yamlfile.Problems) {
+	policies, problems := l.ParseAll(time.Now(), files)
 	for _, p := range policies {
 		p.SetHashKey(s.hashKey)
 		p.SetOverrides(s.override)
@@ -72,7 +80,7 @@ func (s *Set) read(files []yamlfile.File, reserved int64) ([]*policy.Policy, yam
 
 // readPushed is read for pushed files.
 func (s *Set) readPushed(files overrides.Files, reserved int64) ([]*policy.Policy, error) {
-	policies, problems := s.read(files.Decoded(), reserved)
+	policies, problems := s.read(s.reloader(reserved), files.Decoded())
 	if problems.Err() {
 		return nil, &PolicyError{problems.Of(yamlfile.Error)}
 	}

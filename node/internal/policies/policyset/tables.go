@@ -35,11 +35,11 @@ func (s *Set) Local() []*policy.Policy { return *s.local.Load() }
 func (s *Set) LocalTables() []*table.Table { return policy.TablesOf(s.Local()...) }
 
 // prepareTables loads the tables of policies ahead of their activation. The caller holds s.mu.
-func (s *Set) prepareTables(policies []*policy.Policy, isPushed bool, timeout time.Duration) error {
+func (s *Set) prepareTables(ctx context.Context, policies []*policy.Policy, isPushed bool, timeout time.Duration) error {
 	if s.tables == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return s.tables.Prepare(ctx, policy.TablesOf(policies...), isPushed)
 }

@@ -34,10 +34,10 @@ rules: { pro: { key: [api_key], when: { plan: pro }, limits: 5/1m } }
 	digest := func() uint64 { return s.digests()[0].Digest }
 	first := digest()
 	write("customers.csv", "api_key,plan\nk1,pro\nk2,pro\n")
-	s.Reload()
+	s.Reload(t.Context())
 	second := digest()
 	write("customers.csv", "api_key,plan\nk1,pro\nk1,free\n")
-	s.Reload()
+	s.Reload(t.Context())
 	if first == second || digest() != second || !s.Failed() {
 		t.Errorf("digests %x, %x, then %x, Failed() = %v; want a change, then none, and true", first, second, digest(), s.Failed())
 	}

@@ -37,10 +37,10 @@ func (s *Set) SetTokens(t *Tokens) {
 }
 
 // WaitForKeys waits briefly for the keys of the active policies.
-func (s *Set) WaitForKeys() { waitForKeys(s.All()) }
+func (s *Set) WaitForKeys() { waitForKeys(context.Background(), s.All()) }
 
-func waitForKeys(policies []*policy.Policy) {
-	ctx, cancel := context.WithTimeout(context.Background(), keyTimeout)
+func waitForKeys(ctx context.Context, policies []*policy.Policy) {
+	ctx, cancel := context.WithTimeout(ctx, keyTimeout)
 	defer cancel()
 	for _, p := range policies {
 		p.WaitForKeys(ctx)
@@ -64,15 +64,15 @@ func (s *Set) fetchKeys(policies []*policy.Policy, pushed bool) {
 }
 
 // loadKeys is like fetchKeys, and waits briefly for the keys.
-func (s *Set) loadKeys(policies []*policy.Policy, pushed bool) {
+func (s *Set) loadKeys(ctx context.Context, policies []*policy.Policy, pushed bool) {
 	s.fetchKeys(policies, pushed)
-	waitForKeys(policies)
+	waitForKeys(ctx, policies)
 }
 
 // tryKeys loads the keys of a push ahead of its activation. It returns an error if this node can
 // never get them. A provider that is down must not prevent a push.
 func (s *Set) tryKeys(policies []*policy.Policy) error {
-	s.loadKeys(policies, true)
+	s.loadKeys(context.Background(), policies, true)
 	for _, p := range policies {
 		for _, i := range p.IssuerStatuses() {
 			if errors.Is(i.Err, jwks.ErrForbidden) || (i.HasSecretFile && i.Keys == 0 && i.Err != nil) {

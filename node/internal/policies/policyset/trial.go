@@ -1,6 +1,7 @@
 package policyset
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -48,7 +49,7 @@ func (s *Set) check(policies []*policy.Policy, ended []string) error {
 	if err := s.tryKeys(policies); err != nil {
 		return err
 	}
-	return s.prepareTables(policies, true, pushTableTimeout)
+	return s.prepareTables(context.Background(), policies, true, pushTableTimeout)
 }
 
 // checkDomains returns an error if a policy would take the Envoy domain of one that it does not replace.

@@ -34,6 +34,9 @@ func (b *Budget) Take(bytes int) error {
 	return nil
 }
 
+// Has reports whether Take would succeed.
+func (b *Budget) Has(bytes int) bool { return b == nil || b.Max == 0 || b.Used+int64(bytes) <= b.Max }
+
 // Release returns bytes that are no longer in use.
 func (b *Budget) Release(bytes int) {
 	if b != nil {

@@ -28,10 +28,22 @@ var setSeed = maphash.MakeSeed()
 // SetEntryBytes is the memory for a string of a Set, without its text.
 const SetEntryBytes = 12
 
-// Reserve makes room for n strings with this many bytes in all. The set must be empty.
+// Reserve makes room for n strings with this many bytes in all.
 func (s *Set) Reserve(n, size int) {
-	s.text, s.ends, s.slots = make([]byte, 0, size), make([]uint32, 0, n), make([]uint32, 2*n)
+	s.text, s.ends = append(make([]byte, 0, size), s.text...), append(make([]uint32, 0, n), s.ends...)
+	s.rehash(2 * n)
 }
+
+func (s *Set) rehash(slots int) {
+	s.slots = make([]uint32, slots)
+	for i := range s.ends {
+		slot, tag := s.slotOf(s.At(i))
+		*slot = tag | uint32(i+1)
+	}
+}
+
+// TextBytes returns the total length of the strings.
+func (s *Set) TextBytes() int { return len(s.text) }
 
 // Len returns the number of strings.
 func (s *Set) Len() int { return len(s.ends) }
@@ -72,11 +84,7 @@ func (s *Set) slotOf(text []byte) (_ *uint32, tag uint32) {
 // Add returns the number of a string, which it adds unless the set has it.
 func (s *Set) Add(text string) (i int, isNew bool) {
 	if 2*len(s.ends) >= len(s.slots) {
-		s.slots = make([]uint32, max(2*len(s.slots), 8))
-		for i := range s.ends {
-			slot, tag := s.slotOf(s.At(i))
-			*slot = tag | uint32(i+1)
-		}
+		s.rehash(max(2*len(s.slots), 8))
 	}
 	from := len(s.text)
 	s.text = append(s.text, text...)

@@ -3,14 +3,13 @@ package tablesync
 import (
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/stint-limiter/stint/transport/policy/table"
 	"github.com/stint-limiter/stint/transport/policy/table/tablefile"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
+	"github.com/stint-limiter/stint/transport/sys/textfile"
 )
 
 // This file is for commands that work on policy files without a node or a network.
@@ -34,29 +33,16 @@ func useLocalCopy(t *table.Table) yamlfile.Problems {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(filepath.Dir(t.PolicyFile()), path)
 	}
-	src, err := readTable(path)
+	src, err := textfile.ReadAtMost(path, tablefile.MaxBytes)
 	if err != nil {
 		return t.ReportOfOrigin(yamlfile.Error, "download the table to that file",
 			fmt.Sprintf("cannot read local_copy %q: %v", t.Origin.LocalCopy, errors.Unwrap(err)))
 	}
 	version, problems := t.ReadLocalCopy(t.Origin.LocalCopy, src)
-	if version == nil {
-		return problems
+	if version != nil {
+		t.Use(version)
 	}
-	if _, refusals := t.HashKeys(t.Origin.LocalCopy, src, nil); refusals.Err() { // as a node would
-		return append(problems, refusals.Of(yamlfile.Error)...)
-	}
-	t.Use(version)
 	return problems
-}
-
-func readTable(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, tablefile.MaxBytes+1))
 }
 
 // RefuseFutile turns the warnings about lookups and conversions that can never succeed into errors.
