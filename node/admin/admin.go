@@ -45,6 +45,8 @@ type Config struct {
 	CompareRegions func(context.Context) []adminapi.RegionComparison
 	// Memberships returns when each region has served. It may be nil.
 	Memberships func() map[string]overrides.Membership
+	// LoadCapacity returns how much memory is free for loading policies. It may be nil.
+	LoadCapacity func() int64
 	// Policies returns the active policies.
 	Policies func() []*policy.Policy
 	// Programs returns the rules of programs that the node knows without a query.
@@ -105,18 +107,25 @@ func NewServer(c Config) *http.Server {
 	}
 }
 
-// withinBudget limits requests and their bodies. The largest push does not fit into the budget of a
-// small node, and a retry would not help.
+// pushCopies is about how much memory each byte of a push takes until the node has decoded it.
+const pushCopies = 6
+
+// withinBudget limits requests and their bodies. A push may be longer than the budget for messages. It then takes all
+// of that, and the rest from the memory for loading policies. If it does not fit there, a retry would not help.
 func withinBudget(c *Config, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		longest := int64(maxPushBody)
+		budgeted, longest := int64(maxPushBody), int64(maxPushBody)
 		if c.Messages != nil {
-			longest = min(longest, c.Messages.Stats().Max)
+			budgeted = min(budgeted, c.Messages.Stats().Max)
+			longest = budgeted
+		}
+		if c.LoadCapacity != nil && r.Method == http.MethodPut {
+			longest = max(longest, min(c.LoadCapacity()/pushCopies, maxPushBody))
 		}
 		h := budget.Handler{
 			Requests:    c.Requests,
 			Messages:    c.Messages,
-			LongestBody: longest,
+			LongestBody: budgeted,
 			Free:        isProbe,
 			Next:        http.MaxBytesHandler(next, longest),
 		}

@@ -64,6 +64,7 @@ func (s *Server) open(ports listeners) {
 		Log:            s.logger("admin"),
 		Requests:       s.budgets.Of(resources.Admin, resources.Requests),
 		Messages:       s.budgets.Of(resources.Admin, resources.Messages),
+		LoadCapacity:   s.stateBudget.LoadCapacity,
 	})
 	if s.c.TLSClientCA != "" {
 		s.admin.Handler = admin.RequireClientCertificate(s.admin.Handler)

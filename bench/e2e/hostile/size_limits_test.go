@@ -128,11 +128,12 @@ func firstLine(addr, request, want string) error {
 	return nil
 }
 
-// paddedTable returns files whose table has exactly size bytes. Random hashes hardly compress.
-func paddedTable(size int) []adminapi.PolicyFile {
+// paddedTable returns files whose table has exactly size bytes. Random hashes hardly compress, unless they
+// are repeated.
+func paddedTable(size, repeats int) []adminapi.PolicyFile {
 	const rows, rowBytes = 90_000, len("sha256:0123456789abcdef,pro,\n")
 	text := "api_key,plan,note\n" + hashedRows(rows, "%s,pro,\x00\n")
-	noise := strings.ReplaceAll(hashedRows(size/16, "%s"), "sha256:", "")
+	noise := strings.ReplaceAll(hashedRows(size/16/repeats, strings.Repeat("%[1]s", repeats)), "sha256:", "")
 	perRow := size/rows - rowBytes - 1
 	var b strings.Builder
 	for i, part := range strings.Split(text, "\x00")[:rows] {
@@ -201,7 +202,7 @@ var sizeLimits = map[string]sizeLimit{
 	"Rows of a table": {refusal: "the maximum is 1000000", try: func(c *smallNode, n int) error {
 		return c.reload(withTable("t.csv", "api_key,plan\n"+hashedRows(n, "%s,pro\n"))...)
 	}},
-	"Table file": {refusal: "128 MiB", try: func(c *smallNode, n int) error { return c.reload(paddedTable(n)...) }},
+	"Table file": {refusal: "128 MiB", try: func(c *smallNode, n int) error { return c.reload(paddedTable(n, 1)...) }},
 	"Files of a push": {refusal: "the maximum is 100", try: func(c *smallNode, n int) error {
 		var files []adminapi.PolicyFile
 		for i := range n {
@@ -209,9 +210,9 @@ var sizeLimits = map[string]sizeLimit{
 		}
 		return c.push(n, files...)
 	}},
-	"Size of a push": {refusal: "the maximum is 8388608", try: func(c *smallNode, n int) error {
+	"Size of a push": {refusal: "the maximum is 33554432", try: func(c *smallNode, n int) error {
 		empty := withTable("t.csv", "")
-		return c.push(1, paddedTable(n-len(empty[0].Name+empty[0].Text+empty[1].Name))...)
+		return c.push(1, paddedTable(n-len(empty[0].Name+empty[0].Text+empty[1].Name), 4)...)
 	}},
 
 	"Active overrides, blocks and link revocations": ofBlocks("the maximum of 100000", address),

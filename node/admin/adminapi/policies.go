@@ -7,6 +7,9 @@ import (
 // MaxPolicies is the maximum total size of pushed policy files, including their names.
 const MaxPolicies = overrides.MaxPolicies
 
+// ShrinkAdvice says what to do about files that exceed it.
+const ShrinkAdvice = overrides.ShrinkAdvice
+
 // A Push is the body of a request that pushes policies or removes them.
 type Push struct {
 	Files  []PolicyFile `json:"files,omitempty" want:"a list of files, such as [{\"name\":\"shop.yaml\",\"text\":\"name: shop\"}]"`

@@ -36,7 +36,7 @@ const (
 func (e *entry) bytes() int64 {
 	n := entryBytes + cap(e.raw) + len(e.Key) + len(e.Reason) + len(e.Author) + len(e.Policy) + len(e.Rule) + cap(e.Counters)
 	for _, f := range e.Files {
-		n += cap(f.Text)
+		n += cap(f.Text) + cap(f.gzip)
 	}
 	if e.Past != nil {
 		n += cap(e.Past.Archive)

@@ -77,6 +77,7 @@ func (d *Draft) HiddenFiles() (names []string) {
 func (d *Draft) Complete() {
 	for i := range d.Changes {
 		v := &d.Changes[i]
+		v.Files.compress()
 		v.Author, v.Reason, v.Names = d.Author, d.Reason, v.Files.Names()
 		if v.Lineage == nil {
 			v.Lineage = &Lineage{Previous: new(d.Before.Of(v.Policy).Stamp)}
@@ -236,8 +237,20 @@ func (d *Draft) Trial() *Trial {
 	return t
 }
 
+// ChangedFiles returns the files that the push brings.
+func (t *Trial) ChangedFiles() Files {
+	if len(t.Changed) == 0 {
+		return t.Files
+	}
+	return slices.DeleteFunc(slices.Clone(t.Files), func(f File) bool { return !slices.Contains(t.Changed, f.Name) })
+}
+
 // LossAtOlderNodes says which policies a node of release 0.11.0 would lose, or returns "".
 func (t *Trial) LossAtOlderNodes() string {
+	if !t.Files.fitOlderNodes() {
+		return fmt.Sprintf("it runs release 0.11.0, where all pushed files may total %d bytes, and they would have %d: finish the upgrade first",
+			maxAtOlderNodes, t.Files.Size())
+	}
 	if len(t.Files) == 0 || len(t.Unpushed) == 0 {
 		return ""
 	}

@@ -17,8 +17,8 @@ import (
 const (
 	// MaxPastPushes is how many earlier versions of a policy are kept.
 	MaxPastPushes = 10
-	// maxArchives bounds their compressed files. The policies divide it equally.
-	maxArchives = MaxPolicies
+	// maxArchives bounds their compressed files. The policies divide it equally, but none gets more than maxCompressed.
+	maxArchives = 2 * maxCompressed
 	// archiveShare says that the archives take at most 1/8 of the free memory budget. They are in memory twice.
 	archiveShare = 8
 )
@@ -156,7 +156,7 @@ func (t *Table) Archive(v Version) ([]Record, error) {
 			ended = append(ended, Record{Kind: PastPolicies, Key: slot.Key, Policy: slot.Policy, Past: new(*slot.Past)})
 		}
 	}
-	room /= max(len(pushed)+min(len(ended), 1), 1)
+	room = min(room/max(len(pushed)+min(len(ended), 1), 1), maxCompressed)
 	slots := t.historySlots(v.Policy)
 	added := Record{Kind: PastPolicies, Key: slots[MaxPastPushes-1].Key, Policy: v.Policy, Past: &past}
 	if len(past.Archive) > room {
@@ -220,7 +220,7 @@ func (t *Table) FilesOf(p *PastPush) (files Files, err error) {
 		if err := errors.Join(err, r.Close()); err != nil {
 			return nil, err
 		}
-		files = append(files, File{f.Name, text})
+		files = append(files, File{Name: f.Name, Text: text})
 	}
 	return files, nil
 }

@@ -20,7 +20,7 @@ func TestTheHistoryDropsTheOldestFilesFirst(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, r := range append(records, Record{Kind: Policies, Key: PoliciesKey, Files: Files{{"a.csv", texts[push]}}}) {
+		for _, r := range append(records, Record{Kind: Policies, Key: PoliciesKey, Files: Files{{Name: "a.csv", Text: texts[push]}}}) {
 			if _, err := table.Put(time.Now(), r); err != nil {
 				t.Fatal(err)
 			}

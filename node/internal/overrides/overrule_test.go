@@ -21,7 +21,7 @@ func (a *apart) put(t *Table, r Record) {
 
 func (a *apart) push(t *Table, text string) {
 	history, _ := t.Archive(t.Policies().Whole())
-	for _, r := range append(history, Record{Kind: Policies, Key: PoliciesKey, Files: Files{{"api.yaml", []byte(text)}}}) {
+	for _, r := range append(history, Record{Kind: Policies, Key: PoliciesKey, Files: Files{{Name: "api.yaml", Text: []byte(text)}}}) {
 		a.put(t, r)
 	}
 }

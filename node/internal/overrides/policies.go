@@ -2,11 +2,8 @@ package overrides
 
 import (
 	"bytes"
-	"compress/gzip"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"path"
 	"slices"
 	"strings"
@@ -15,10 +12,14 @@ import (
 
 // This file has the files of pushed policies, and their bounds.
 
-// Bounds of pushed policies. MaxPolicies fit maxLargeRecord even if they cannot be compressed.
+// Bounds of pushed policies.
 const (
 	// MaxPolicies is the maximum total size of the files and their names, in bytes.
-	MaxPolicies = 8 << 20
+	MaxPolicies = 32 << 20
+	// maxCompressed is their maximum size in a record, before base64. Every message between nodes has room for it.
+	maxCompressed = 8 << 20
+	// maxAtOlderNodes is MaxPolicies in release 0.11.0. Such files fit a record even if they cannot be compressed.
+	maxAtOlderNodes = 8 << 20
 	// maxUncompressed is the size above which a file is compressed.
 	maxUncompressed = 512 << 10
 	maxFiles        = 100
@@ -32,29 +33,10 @@ const PoliciesKey = "policies"
 type File struct {
 	Name string `json:"name"` // without a directory, except after Flatten
 	Text []byte `json:"text"`
-}
 
-// fileRecord is the encoded form of a File.
-type fileRecord struct {
-	Name string `json:"name"`
-	Text []byte `json:"text"`
-	Gzip []byte `json:"gzip,omitempty"` // instead of Text
-}
-
-func (f File) MarshalJSON() ([]byte, error) {
-	r := fileRecord{Name: f.Name, Text: f.Text}
-	if len(f.Text) > maxUncompressed {
-		var packed bytes.Buffer
-		w := gzip.NewWriter(&packed)
-		if _, err := w.Write(f.Text); err != nil {
-			return nil, err
-		}
-		if err := w.Close(); err != nil {
-			return nil, err
-		}
-		r.Text, r.Gzip = nil, packed.Bytes()
-	}
-	return json.Marshal(r)
+	// gzip is nil, or has the compressed Text. A record has the files of all teams, and a push must not compress
+	// or decompress those of the others again.
+	gzip []byte
 }
 
 func (f File) equal(other File) bool { return f.Name == other.Name && bytes.Equal(f.Text, other.Text) }
@@ -74,13 +56,16 @@ func (files Files) Names() (names []string) {
 }
 
 // Text returns the text of a file, or nil.
-func (files Files) Text(name string) []byte {
+func (files Files) Text(name string) []byte { return files.named(name).Text }
+
+// named returns a file, or the zero File.
+func (files Files) named(name string) File {
 	for _, f := range files {
 		if f.Name == name {
-			return f.Text
+			return f
 		}
 	}
-	return nil
+	return File{}
 }
 
 // Size returns the bytes of the files with their names.
@@ -91,33 +76,8 @@ func (files Files) Size() (size int) {
 	return size
 }
 
-// UnmarshalJSON rejects files that decompress to more than MaxPolicies in total.
-func (files *Files) UnmarshalJSON(raw []byte) error {
-	var records []fileRecord
-	if err := json.Unmarshal(raw, &records); err != nil {
-		return err
-	}
-	*files = nil
-	left := MaxPolicies
-	for _, r := range records {
-		if r.Gzip != nil {
-			text, err := gzip.NewReader(bytes.NewReader(r.Gzip))
-			if err != nil {
-				return err
-			}
-			r.Text, err = io.ReadAll(io.LimitReader(text, int64(left)+1))
-			if err != nil {
-				return err
-			}
-		}
-		left -= len(r.Text)
-		if left < 0 {
-			return fmt.Errorf("the policy files exceed %d bytes in total", MaxPolicies)
-		}
-		*files = append(*files, File{r.Name, r.Text})
-	}
-	return nil
-}
+// ShrinkAdvice says what to do about files that are too large for a push.
+const ShrinkAdvice = "remove the columns that no policy reads, or let the nodes fetch the table from a URL"
 
 // Running says which policies are active on a member.
 type Running struct {
@@ -161,7 +121,7 @@ func (r *Record) validPolicies() error {
 		names[f.Name] = true
 	}
 	if size := r.Files.Size(); size > MaxPolicies {
-		return fmt.Errorf("the policy files total %d bytes; the maximum is %d", size, MaxPolicies)
+		return fmt.Errorf("the policy files total %d bytes; the maximum is %d: %s", size, MaxPolicies, ShrinkAdvice)
 	}
 	return nil
 }

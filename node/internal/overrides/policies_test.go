@@ -27,13 +27,13 @@ func TestPushesHaveNumbers(t *testing.T) {
 	if x.Policies() != nil {
 		t.Error("an empty table has policies")
 	}
-	put(t, x, noon, pushOf(File{"a.yaml", []byte("a")}))
+	put(t, x, noon, pushOf(File{Name: "a.yaml", Text: []byte("a")}))
 	number(x, 1, false)
 	compare(t, noon, y, x)
 	for range 3 { // x is cut off, and pushes more often
-		put(t, x, noon.Add(time.Minute), pushOf(File{"x.yaml", []byte("x")}))
+		put(t, x, noon.Add(time.Minute), pushOf(File{Name: "x.yaml", Text: []byte("x")}))
 	}
-	put(t, y, noon.Add(time.Hour), pushOf(File{"y.yaml", []byte("y")}))
+	put(t, y, noon.Add(time.Hour), pushOf(File{Name: "y.yaml", Text: []byte("y")}))
 	number(x, 4, false)
 	number(y, 2, false)
 	compare(t, noon, x, y)
@@ -42,14 +42,14 @@ func TestPushesHaveNumbers(t *testing.T) {
 			t.Errorf("Policies() after the network partition = %+v; want the push of y", r)
 		}
 	}
-	put(t, x, noon, pushOf(File{"z.yaml", []byte("z")}))
+	put(t, x, noon, pushOf(File{Name: "z.yaml", Text: []byte("z")}))
 	number(x, 5, false)
 	put(t, x, noon, Record{Kind: Policies, Key: PoliciesKey, Removed: true})
 	number(x, 5, true)
 	if _, err := x.Put(noon, Record{Kind: Policies, Key: PoliciesKey, Removed: true}); !errors.Is(err, ErrNone) {
 		t.Errorf("second removal: %v; want ErrNone", err)
 	}
-	put(t, x, noon, pushOf(File{"z.yaml", []byte("z")}))
+	put(t, x, noon, pushOf(File{Name: "z.yaml", Text: []byte("z")}))
 	number(x, 6, false)
 	if list := x.List(noon); len(list) != 0 {
 		t.Errorf("List() = %+v; want no record of policies", list)
@@ -60,20 +60,20 @@ func TestPushRefuses(t *testing.T) {
 	x := newTable(1)
 	many := make([]File, maxFiles+1)
 	for i := range many {
-		many[i] = File{fmt.Sprint(i, ".yaml"), nil}
+		many[i] = File{Name: fmt.Sprint(i, ".yaml"), Text: nil}
 	}
 	for want, r := range map[string]Record{
 		"no policy files":            pushOf(),
 		"the maximum is 100":         pushOf(many...),
-		"the maximum is 8388608":     pushOf(File{"a.yaml", make([]byte, MaxPolicies-5)}),
-		"duplicate policy file name": pushOf(File{"a.yaml", nil}, File{"a.yaml", nil}),
-		`"": want a name`:            pushOf(File{"", nil}),
-		`"../a.yaml": want a name`:   pushOf(File{"../a.yaml", nil}),
-		`"..\\a.yaml": want a name`:  pushOf(File{`..\a.yaml`, nil}),
-		`".profile": want a name`:    pushOf(File{".profile", nil}),
-		`"a\x1b[2J": want a name`:    pushOf(File{"a\x1b[2J", nil}),
+		"the maximum is 33554432":    pushOf(File{Name: "a.yaml", Text: make([]byte, MaxPolicies-5)}),
+		"duplicate policy file name": pushOf(File{Name: "a.yaml", Text: nil}, File{Name: "a.yaml", Text: nil}),
+		`"": want a name`:            pushOf(File{Name: "", Text: nil}),
+		`"../a.yaml": want a name`:   pushOf(File{Name: "../a.yaml", Text: nil}),
+		`"..\\a.yaml": want a name`:  pushOf(File{Name: `..\a.yaml`, Text: nil}),
+		`".profile": want a name`:    pushOf(File{Name: ".profile", Text: nil}),
+		`"a\x1b[2J": want a name`:    pushOf(File{Name: "a\x1b[2J", Text: nil}),
 		"the maximum is 256":         {Kind: Policies, Key: PoliciesKey, Reason: strings.Repeat("r", 300), Files: many[:1]},
-		`aaaaaaaaaa": want a name`:   pushOf(File{strings.Repeat("a", maxFileName+1), nil}),
+		`aaaaaaaaaa": want a name`:   pushOf(File{Name: strings.Repeat("a", maxFileName+1), Text: nil}),
 	} {
 		if _, err := x.Put(noon, r); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -91,8 +91,11 @@ func TestTheLargestPush(t *testing.T) {
 		files[i].Name = fmt.Sprintf("%02d%s", i, strings.Repeat("&", maxFileName-2))
 		size += maxFileName
 	}
-	files[7].Text = bytes.Repeat([]byte{'<'}, MaxPolicies-size)
+	files[7].Text = append(noise(maxCompressed-100_000), make([]byte, MaxPolicies-size-maxCompressed+100_000)...)
 	r := pushOf(files...)
+	if err := r.Files.CheckCompressed(); err != nil {
+		t.Fatal(err)
+	}
 	r.Reason, r.Author = strings.Repeat("<", maxReason), strings.Repeat("&", maxAuthor)
 	x, y := newTable(1), newTable(2)
 	fill(t, x, 100)
@@ -126,7 +129,7 @@ func TestATableOfHashesIsPushed(t *testing.T) {
 		table = fmt.Appendf(table, "sha256:%016x,%s\n", random.Uint64(), []string{"free", "pro", "enterprise"}[random.IntN(3)])
 	}
 	x, y := newTable(1), newTable(2)
-	put(t, x, noon, pushOf(File{"shop.yaml", []byte("name: shop")}, File{"customers.csv", table}))
+	put(t, x, noon, pushOf(File{Name: "shop.yaml", Text: []byte("name: shop")}, File{Name: "customers.csv", Text: table}))
 	compare(t, noon, y, x)
 	if got := y.Policies(); got == nil || !bytes.Equal(got.Files[1].Text, table) {
 		t.Error("the other member has no such table")
@@ -135,7 +138,7 @@ func TestATableOfHashesIsPushed(t *testing.T) {
 
 // A short message can have many files that decompress to a large size. Their total is bounded.
 func TestDecompressedFilesAreBounded(t *testing.T) {
-	half := File{"a.csv", make([]byte, MaxPolicies/2)}
+	half := File{Name: "a.csv", Text: make([]byte, MaxPolicies/2)}
 	for files, readable := range map[int]bool{2: true, 3: false} {
 		r := pushOf(slices.Repeat([]File{half}, files)...)
 		r.Stamp = noon.UnixMilli()

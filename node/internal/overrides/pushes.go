@@ -108,7 +108,9 @@ func (r *Record) Pushes() (p Pushes) {
 		for _, part := range r.Catalog.Parts {
 			v := Version{Part: part}
 			for _, name := range part.Names {
-				v.Files = append(v.Files, File{name, r.Files.Text(r.PathOf(part.Policy, name))})
+				f := r.Files.named(r.PathOf(part.Policy, name))
+				f.Name = name
+				v.Files = append(v.Files, f)
 			}
 			p.Versions = append(p.Versions, v)
 		}
@@ -140,7 +142,7 @@ func Split(files Files) (versions []Version) {
 		v := Version{Part: Part{Policy: nameOf(f)}}
 		_, named := policy.SplitFiles(append([]yamlfile.File{f}, tables...))
 		for _, own := range append([]yamlfile.File{f}, named...) {
-			v.Files = append(v.Files, File{path.Base(own.Name), files.Text(own.Name)})
+			v.Files = append(v.Files, File{Name: path.Base(own.Name), Text: files.Text(own.Name)})
 		}
 		v.Names = v.Files.Names()
 		versions = append(versions, v)

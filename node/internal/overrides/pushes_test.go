@@ -12,7 +12,7 @@ import (
 // pushOne pushes one policy, as a node without own files does.
 func (a *apart) pushOne(t *Table, name string, limit int) {
 	d := NewDraft(t.Policies(), map[string]*Node{"n0": {}})
-	d.Changes = Split(Files{{"policy.yaml", fmt.Appendf(nil, "name: %s\n# %d", name, limit)}})
+	d.Changes = Split(Files{{Name: "policy.yaml", Text: fmt.Appendf(nil, "name: %s\n# %d", name, limit)}})
 	a.store(t, d)
 }
 
@@ -106,7 +106,7 @@ func TestAnOldRecordRevivesNothingThatAWholePushHasEnded(t *testing.T) {
 
 func TestEachPolicyKeepsItsOwnFiles(t *testing.T) {
 	policyWith := func(name, rows string) Version {
-		return Split(Files{{name + ".yaml", []byte("name: " + name + "\ntables: { t: t.csv }")}, {"t.csv", []byte(rows)}})[0]
+		return Split(Files{{Name: name + ".yaml", Text: []byte("name: " + name + "\ntables: { t: t.csv }")}, {Name: "t.csv", Text: []byte(rows)}})[0]
 	}
 	versions := []Version{policyWith("a", "shared"), policyWith("b", "shared"), policyWith("c", "its own")}
 	var r Record
@@ -150,7 +150,7 @@ func TestEndedPoliciesTakeBoundedRoom(t *testing.T) {
 
 func TestAnOlderNodeLosesNoPolicyOfItsFiles(t *testing.T) {
 	d := NewDraft(nil, map[string]*Node{"n0": {Own: []string{"shop", "cms"}}})
-	d.Older, d.Changes = []string{"n1"}, Split(Files{{"cms.yaml", []byte("name: cms")}})
+	d.Older, d.Changes = []string{"n1"}, Split(Files{{Name: "cms.yaml", Text: []byte("name: cms")}})
 	d.Complete()
 	if err := d.CheckOlderNodes(); err != nil {
 		t.Errorf("CheckOlderNodes() = %v, want nil, because the push adds no policy", err)

@@ -113,7 +113,7 @@ const (
 	maxRecord = 16 << 10 // of an override or a block
 	// maxLargeRecord is for pushed policies, and for kinds of a later release. A record must fit
 	// peer.MaxQuery.
-	maxLargeRecord = MaxPolicies/3*4 + 256<<10
+	maxLargeRecord = maxCompressed/3*4 + 256<<10
 
 	maxReason = 256
 	maxAuthor = 64
@@ -262,17 +262,25 @@ func newEntry(r *Record) (*entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	return readEntry(raw)
+	return readEntry(raw, r.Files)
 }
 
 // readEntry decodes a record from a peer or from disk. It accepts kinds that this release does not
-// know.
-func readEntry(raw []byte) (*entry, error) {
+// know. known has files that the record may have too.
+func readEntry(raw []byte, known Files) (*entry, error) {
 	if len(raw) > maxLargeRecord {
 		return nil, fmt.Errorf("record of %d bytes; the maximum is %d", len(raw), maxLargeRecord)
 	}
 	e := &entry{raw: raw, sum: hashBytes(raw)}
-	if err := json.Unmarshal(raw, &e.Record); err != nil {
+	encoded := struct {
+		*Record
+		Files []listedFile `json:"files"` // in place of Record.Files
+	}{Record: &e.Record}
+	err := json.Unmarshal(raw, &encoded)
+	if err == nil {
+		e.Files, err = decodeFiles(encoded.Files, known)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("read record: %w", err)
 	}
 	if (e.Kind == Override || e.Kind == Block || e.Kind == Revocation) && len(raw) > maxRecord {

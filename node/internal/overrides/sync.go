@@ -70,7 +70,7 @@ func (t *Table) HandleRequest(now time.Time, q *Request) (r Response, accepted [
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if q.Sum != nil {
-		if *q.Sum != t.checksumLocked() {
+		if *q.Sum != t.Checksum() {
 			r.Sums = slices.Clone(t.sums[:])
 		}
 		return r, nil, nil
@@ -134,18 +134,15 @@ func (t *Table) winnerOver(raw []byte) *entry {
 	return nil
 }
 
-// Checksum returns a checksum of all records. Tables with the same checksum are taken to be equal.
-func (t *Table) Checksum() uint64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.checksumLocked()
-}
+// Checksum returns a checksum of all records. Tables with the same checksum are taken to be equal. It takes no
+// lock, because heartbeats must not wait for a large push.
+func (t *Table) Checksum() uint64 { return t.checksum.Load() }
 
-func (t *Table) checksumLocked() (sum uint64) {
-	for i, s := range t.sums {
-		sum += s * (2*uint64(i) + 1) // so that a record in another part counts differently
-	}
-	return sum
+// addToSums adds to the sum of a record's part. The caller holds t.mu.
+func (t *Table) addToSums(id, sum uint64) {
+	part := id % parts
+	t.sums[part] += sum
+	t.checksum.Add(sum * (2*part + 1)) // so that a record in another part counts differently
 }
 
 // Sync makes this table and a peer's equal, as far as a few messages allow. send delivers a request to

@@ -63,7 +63,8 @@ type Table struct {
 	overruled   []Record       // see Overruled
 	replaced    []replacedPush // see TakeReplacedPush; the oldest first
 
-	index atomic.Pointer[index] // written under mu
+	index    atomic.Pointer[index] // written under mu
+	checksum atomic.Uint64         // see Checksum; written under mu
 	// directEnded is when the last record with DirectPolicy ended, in Unix milliseconds, or 0. See HadDirect.
 	directEnded atomic.Int64
 	clockAhead  atomic.Int64 // a Duration; see SetClockAhead
@@ -129,15 +130,11 @@ func (t *Table) Newer(than json.RawMessage) *Record {
 // Merge stores records from a peer or from disk, and returns those that were new. The error is that
 // of the first unreadable record.
 func (t *Table) Merge(now time.Time, raws []json.RawMessage) (accepted []Record, err error) {
+	entries, err := t.readEntries(raws)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	purgedBefore := t.purgedThrough
-	for _, raw := range raws {
-		e, bad := readEntry(raw)
-		if bad != nil {
-			err = cmp.Or(err, bad)
-			continue
-		}
+	for _, e := range entries {
 		old := t.all[e.id]
 		joined := joinEntries(old, e)
 		if joined == nil && old != nil && !e.version().newer(old.version()) {
@@ -166,6 +163,23 @@ func (t *Table) Merge(now time.Time, raws []json.RawMessage) (accepted []Record,
 	return accepted, err
 }
 
+// readEntries decodes records without the lock, because large tables take long. The error is that of the first
+// unreadable one.
+func (t *Table) readEntries(raws []json.RawMessage) (entries []*entry, err error) {
+	var known Files
+	if r := t.Policies(); r != nil {
+		known = r.Files
+	}
+	for _, raw := range raws {
+		e, bad := readEntry(raw, known)
+		if bad == nil {
+			entries = append(entries, e)
+		}
+		err = cmp.Or(err, bad)
+	}
+	return entries, err
+}
+
 // store replaces old, which may be nil, with an entry of the same identity. The caller must publish.
 func (t *Table) store(old, e *entry) {
 	if old != nil {
@@ -173,7 +187,7 @@ func (t *Table) store(old, e *entry) {
 	}
 	t.all[e.id], e.inactive = e, e.Removed
 	t.byIndexKey[e.indexKey], t.touched = append(t.byIndexKey[e.indexKey], e), append(t.touched, e.indexKey)
-	t.sums[e.id%parts] += e.sum
+	t.addToSums(e.id, e.sum)
 	t.maxStamp, t.pushes = max(t.maxStamp, e.Stamp), max(t.pushes, e.Push)
 	t.count(e)
 	t.journal.add(e)
@@ -193,7 +207,7 @@ func (t *Table) remove(e *entry) {
 	delete(t.sent, e.id)
 	t.uncount(e)
 	t.touched = append(t.touched, e.indexKey)
-	t.sums[e.id%parts] -= e.sum
+	t.addToSums(e.id, -e.sum)
 	rest := slices.DeleteFunc(t.byIndexKey[e.indexKey], func(o *entry) bool { return o == e })
 	t.byIndexKey[e.indexKey] = rest
 	if len(rest) == 0 {

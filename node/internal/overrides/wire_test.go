@@ -24,7 +24,7 @@ func TestRecordedFileAndChecksum(t *testing.T) {
 		{Kind: Block, Key: "ip=203.0.113.0/24", Group: true},
 		{Kind: Revocation, Key: "user=7"},
 		{Kind: LinkEpoch, Key: "7"},
-		{Kind: Policies, Key: PoliciesKey, Files: Files{{"api.yaml", []byte("name: api")}}},
+		{Kind: Policies, Key: PoliciesKey, Files: Files{{Name: "api.yaml", Text: []byte("name: api")}}},
 	} {
 		table := NewTable(7, func() {})
 		if _, err := table.Put(now, r); err != nil {

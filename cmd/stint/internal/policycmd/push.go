@@ -21,6 +21,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
+	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/sys/textfile"
 )
@@ -117,10 +118,20 @@ func forPolicies(r *adminapi.Pushed) string {
 // readPush reads and validates files, and returns the names of their policies. It prints errors and
 // warnings as `stint policy check` does.
 func readPush(w io.Writer, p *adminapi.Push, paths []string) (names []string, err error) {
-	files, policies, problems, err := readPolicies(paths)
+	files, unread, err := readPolicyFiles(paths)
 	if err != nil {
 		return nil, err
 	}
+	size := 0
+	for i, f := range files {
+		files[i].Src = textfile.Decode(f.Src)
+		size += len(filepath.Base(f.Name)) + len(files[i].Src)
+	}
+	if size > adminapi.MaxPolicies {
+		return nil, fmt.Errorf("the policy files total %d bytes; the maximum is %d: %s", size, adminapi.MaxPolicies, adminapi.ShrinkAdvice)
+	}
+	policies, problems := policy.ParseAll(time.Now(), files)
+	problems = append(unread, problems...)
 	if problems.Err() {
 		return nil, exit.Failed.With(problems.WriteText(w))
 	}
@@ -130,18 +141,12 @@ func readPush(w io.Writer, p *adminapi.Push, paths []string) (names []string, er
 	for _, p := range policies {
 		names = append(names, p.Name)
 	}
-	size := 0
 	for i, f := range files {
 		name := filepath.Base(f.Name)
 		if i == 0 && paths[i] == "-" {
 			name = names[i] + ".yaml"
 		}
-		text := string(textfile.Decode(f.Src))
-		p.Files = append(p.Files, adminapi.PolicyFile{Name: name, Text: text})
-		size += len(name) + len(text)
-	}
-	if size > adminapi.MaxPolicies {
-		return nil, fmt.Errorf("the policy files total %d bytes; the maximum is %d", size, adminapi.MaxPolicies)
+		p.Files = append(p.Files, adminapi.PolicyFile{Name: name, Text: string(f.Src)})
 	}
 	return names, nil
 }

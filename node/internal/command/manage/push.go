@@ -146,7 +146,11 @@ func (s *Manager) PreparePush(ctx context.Context, d *overrides.Draft, review fu
 	if inClear, err = s.policies.Prepare(d, len(s.membersThat(isOlder)) > 0, review); err != nil {
 		return nil, overrides.RefusedError(s.node.Name() + ": " + err.Error())
 	}
-	if err := new(d.Record()).Valid(); err != nil {
+	stored := d.Record()
+	if err = stored.Valid(); err == nil {
+		err = stored.Files.CheckCompressed()
+	}
+	if err != nil {
 		return nil, fmt.Errorf("with each secret replaced by its hash, and with the other pushed policies, %w", err)
 	}
 	if err := d.CheckProxies(); err != nil {
@@ -256,7 +260,11 @@ func (s *Manager) tryAtPeers(ctx context.Context, t *overrides.Trial) error {
 	if len(others) == 0 {
 		return nil
 	}
-	question, err := json.Marshal(trial{Trial: *t})
+	q := trial{Trial: *t}
+	if len(s.membersThat(isOlder)) == 0 { // only those load the other teams' files too
+		q.Files = t.ChangedFiles()
+	}
+	question, err := json.Marshal(q)
 	if err != nil {
 		return err
 	}

@@ -45,8 +45,10 @@ func (s *Set) prepareTables(ctx context.Context, policies []*policy.Policy, isPu
 }
 
 // checkShrink returns an error if pushed policies lack many of the rows that the active ones have.
-func (s *Set) checkShrink(policies []*policy.Policy) error {
-	if err := tablesync.CheckShrink(policy.TablesOf(s.All()...), policy.TablesOf(policies...), namesOf(policies)); err != nil {
+func (s *Set) checkShrink(policies []*policy.Policy, ended []string) error {
+	// Another team's policy stays, so its table is no former name of a pushed one.
+	remaining := append(namesOf(without(s.All(), named(s.All(), ended...))), namesOf(policies)...)
+	if err := tablesync.CheckShrink(policy.TablesOf(s.All()...), policy.TablesOf(policies...), remaining); err != nil {
 		return fmt.Errorf("%w; if that is intended, push with --accept-shrink", err)
 	}
 	return nil

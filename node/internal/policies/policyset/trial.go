@@ -20,10 +20,7 @@ import (
 func (s *Set) Try(t *overrides.Trial) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	files, isWhole := t.Files, len(t.Changed) == 0
-	if !isWhole {
-		files = slices.DeleteFunc(slices.Clone(files), func(f overrides.File) bool { return !slices.Contains(t.Changed, f.Name) })
-	}
+	files, isWhole := t.ChangedFiles(), len(t.Changed) == 0
 	policies, err := s.readPushed(files, recordBytes(files))
 	if err != nil {
 		return err
@@ -102,7 +99,7 @@ func (s *Set) Prepare(d *overrides.Draft, forOlderNodes bool, review func([]*pol
 	if err := s.check(policies, ended); err != nil {
 		return nil, err
 	}
-	if err := s.checkShrink(policies); err != nil && !d.AcceptShrink {
+	if err := s.checkShrink(policies, ended); err != nil && !d.AcceptShrink {
 		return nil, err
 	}
 	d.Complete()
