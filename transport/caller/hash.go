@@ -77,10 +77,12 @@ func IsHashed(value string) bool { return value != "" && ShortHash(value) == val
 // ShortHash returns a hash in the form that keys use, or "" if value is not a hash. It also accepts
 // uppercase, and all 64 digits as sha256sum prints them.
 func ShortHash(value string) string {
-	value = strings.ToLower(strings.TrimSpace(value))
-	digits, hasPrefix := strings.CutPrefix(value, HashPrefix)
-	if hasPrefix && (len(digits) == 16 || len(digits) == 64) && isHex(digits) {
-		return value[:HashedLen]
+	value = strings.TrimSpace(value)
+	if digits := len(value) - len(HashPrefix); (digits != 16 && digits != 64) || !isHex(value[len(HashPrefix):]) {
+		return ""
+	}
+	if short := strings.ToLower(value[:HashedLen]); strings.HasPrefix(short, HashPrefix) {
+		return short
 	}
 	return ""
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy/table/tablefile"
 )
@@ -28,21 +30,35 @@ func yieldAll(s *tablefile.Set, yield func([]byte) bool) {
 // KeyOfHash returns the secret or the long key that has this hash. isSecret says whether the keys are secrets.
 func (c *Column) KeyOfHash(hash string, hasher *caller.Hasher, isSecret bool) (key []byte, ok bool) {
 	c.byHashOnce.Do(func() { c.indexByHash(hasher, isSecret) })
-	row, ok := c.byHash[hash]
-	if !ok {
-		return nil, false
+	wanted := fingerprintOf([]byte(hash))
+	first, _ := slices.BinarySearch(c.byHash, wanted)
+	for _, entry := range c.byHash[first:] {
+		if entry&^rowMask != wanted {
+			break
+		}
+		if key := c.keys.At(int(entry & rowMask)); hasher.Of(key) == hash {
+			return key, true
+		}
 	}
-	return c.keys.At(row), true
+	return nil, false
 }
 
+// rowMask has the bits for a row in an entry of keyIndex.byHash. It exceeds maxKeys.
+const rowMask = 1<<24 - 1
+
+// fingerprintOf returns the other bits of that entry. Several hashes can have the same.
+func fingerprintOf(hash []byte) uint64 { return xxh3.Hash(hash) &^ rowMask }
+
 func (x *keyIndex) indexByHash(hash *caller.Hasher, isSecret bool) {
-	x.byHash = map[string]int{}
+	var text []byte
 	for row := range x.keys.Len() {
 		key := x.keys.At(row)
 		if (isSecret || len(key) > caller.MaxPart) && (len(key) != caller.HashedLen || !caller.IsHashed(string(key))) {
-			x.byHash[hash.Of(key)] = row
+			text = hash.Append(append(text[:0], key...), 0)
+			x.byHash = append(x.byHash, fingerprintOf(text[len(key):])|uint64(row))
 		}
 	}
+	slices.Sort(x.byHash)
 }
 
 // A Conversion says how a source turns a cell into the value of its attribute.

@@ -51,7 +51,7 @@ type keyIndex struct {
 	// It is built when an operator first names a caller by such a hash, because the hash key is not known
 	// while the policy is read, and most nodes never need it.
 	byHashOnce sync.Once
-	byHash     map[string]int
+	byHash     []uint64 // sorted; see rowMask
 }
 
 // NoRow is the result of a lookup that has found nothing.

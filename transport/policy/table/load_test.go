@@ -44,3 +44,24 @@ func BenchmarkStart(b *testing.B) {
 		policies[0].Digest()
 	}
 }
+
+func TestAKeyIsFoundByItsHash(t *testing.T) {
+	policies, problems := policy.ParseAll(time.Now(), randomCustomers(10_000))
+	if problems.Err() {
+		t.Fatal(problems)
+	}
+	customers := policies[0].Tables()[0]
+	column, row := customers.Version().Column(0), 0
+	for key := range column.Keys {
+		if got, ok := column.KeyOfHash(customers.Hash.Of(key), customers.Hash, true); !ok || !bytes.Equal(got, key) {
+			t.Fatalf("KeyOfHash() = %q, %v; want %q", got, ok, key)
+		}
+		if got, want := string(column.Cell(column.RowOf(key))), fmt.Sprint("customer-", row); got != want {
+			t.Fatalf("the key %q has %q, want %q", key, got, want)
+		}
+		row++
+	}
+	if got, ok := column.KeyOfHash("sha256:0123456789abcdef", customers.Hash, true); ok || row != 10_000 {
+		t.Errorf("among %d keys, KeyOfHash() of an unknown hash = %q, %v; want none among 10000", row, got, ok)
+	}
+}
