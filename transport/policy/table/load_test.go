@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,5 +64,19 @@ func TestAKeyIsFoundByItsHash(t *testing.T) {
 	}
 	if got, ok := column.KeyOfHash("sha256:0123456789abcdef", customers.Hash, true); ok || row != 10_000 {
 		t.Errorf("among %d keys, KeyOfHash() of an unknown hash = %q, %v; want none among 10000", row, got, ok)
+	}
+}
+
+func TestALocalCopyIsRefusedIfItsSecretsCannotBeHashed(t *testing.T) {
+	fromURL := strings.Replace(ofCustomers, "customers.csv", `{ url: "https://example.com/customers" }`, 1)
+	for column, isRefused := range map[string]bool{"customer": false, "api_key": true} {
+		p, problems := policy.Parse("api.yaml", []byte(strings.Replace(fromURL, "column: customer", "column: "+column, 1)))
+		if p == nil {
+			t.Fatal(problems)
+		}
+		v, problems := p.Tables()[0].ReadLocalCopy("customers.csv", randomCustomers(2)[1].Src)
+		if (v == nil) != isRefused || strings.Contains(fmt.Sprint(problems), "cannot be stored as hashes") != isRefused {
+			t.Errorf("with the column %s as a value, ReadLocalCopy() reports %v; want a refusal: %v", column, problems, isRefused)
+		}
 	}
 }
