@@ -29,8 +29,8 @@ type Column struct {
 	// byValue has a *valueIndex for each cellForm in which the column was searched.
 	byValue sync.Map
 
-	digestOnce sync.Once
-	digest     uint64
+	// pending is nil unless the rows are read on demand.
+	pending *columnReader
 }
 
 // A keyIndex finds the rows of a table. Sources with the same keys share one.
@@ -51,7 +51,7 @@ type keyIndex struct {
 	// It is built when an operator first names a caller by such a hash, because the hash key is not known
 	// while the policy is read, and most nodes never need it.
 	byHashOnce sync.Once
-	byHash     map[string]int
+	byHash     []uint64 // sorted; see rowMask
 }
 
 // NoRow is the result of a lookup that has found nothing.

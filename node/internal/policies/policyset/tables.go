@@ -35,18 +35,20 @@ func (s *Set) Local() []*policy.Policy { return *s.local.Load() }
 func (s *Set) LocalTables() []*table.Table { return policy.TablesOf(s.Local()...) }
 
 // prepareTables loads the tables of policies ahead of their activation. The caller holds s.mu.
-func (s *Set) prepareTables(policies []*policy.Policy, isPushed bool, timeout time.Duration) error {
+func (s *Set) prepareTables(ctx context.Context, policies []*policy.Policy, isPushed bool, timeout time.Duration) error {
 	if s.tables == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return s.tables.Prepare(ctx, policy.TablesOf(policies...), isPushed)
 }
 
 // checkShrink returns an error if pushed policies lack many of the rows that the active ones have.
-func (s *Set) checkShrink(policies []*policy.Policy) error {
-	if err := tablesync.CheckShrink(policy.TablesOf(s.All()...), policy.TablesOf(policies...), namesOf(policies)); err != nil {
+func (s *Set) checkShrink(policies []*policy.Policy, ended []string) error {
+	// Another team's policy stays, so its table is no former name of a pushed one.
+	remaining := append(namesOf(without(s.All(), named(s.All(), ended...))), namesOf(policies)...)
+	if err := tablesync.CheckShrink(policy.TablesOf(s.All()...), policy.TablesOf(policies...), remaining); err != nil {
 		return fmt.Errorf("%w; if that is intended, push with --accept-shrink", err)
 	}
 	return nil

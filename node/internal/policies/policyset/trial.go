@@ -1,6 +1,7 @@
 package policyset
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,10 +20,7 @@ import (
 func (s *Set) Try(t *overrides.Trial) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	files, isWhole := t.Files, len(t.Changed) == 0
-	if !isWhole {
-		files = slices.DeleteFunc(slices.Clone(files), func(f overrides.File) bool { return !slices.Contains(t.Changed, f.Name) })
-	}
+	files, isWhole := t.ChangedFiles(), len(t.Changed) == 0
 	policies, err := s.readPushed(files, recordBytes(files))
 	if err != nil {
 		return err
@@ -48,7 +46,7 @@ func (s *Set) check(policies []*policy.Policy, ended []string) error {
 	if err := s.tryKeys(policies); err != nil {
 		return err
 	}
-	return s.prepareTables(policies, true, pushTableTimeout)
+	return s.prepareTables(context.Background(), policies, true, pushTableTimeout)
 }
 
 // checkDomains returns an error if a policy would take the Envoy domain of one that it does not replace.
@@ -101,7 +99,7 @@ func (s *Set) Prepare(d *overrides.Draft, forOlderNodes bool, review func([]*pol
 	if err := s.check(policies, ended); err != nil {
 		return nil, err
 	}
-	if err := s.checkShrink(policies); err != nil && !d.AcceptShrink {
+	if err := s.checkShrink(policies, ended); err != nil && !d.AcceptShrink {
 		return nil, err
 	}
 	d.Complete()

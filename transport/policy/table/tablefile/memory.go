@@ -34,6 +34,9 @@ func (b *Budget) Take(bytes int) error {
 	return nil
 }
 
+// Has reports whether Take would succeed.
+func (b *Budget) Has(bytes int) bool { return b == nil || b.Max == 0 || b.Used+int64(bytes) <= b.Max }
+
 // Release returns bytes that are no longer in use.
 func (b *Budget) Release(bytes int) {
 	if b != nil {
@@ -83,16 +86,12 @@ func (p *recordParser) release() {
 // viewOf returns bytes that do not change as a string. A copy could take 128 MiB.
 func viewOf(text []byte) string { return unsafe.String(unsafe.SliceData(text), len(text)) }
 
-// longestRun returns the length of the longest part of a text that has none of some characters.
-func longestRun(text, ends string) (longest int) {
-	for {
-		end := strings.IndexAny(text, ends)
-		if end < 0 {
-			return max(longest, len(text))
-		}
-		longest = max(longest, end)
-		text = text[end+1:]
+func longestLine(text string) (longest int) {
+	for text != "" {
+		end := endOfCell(text, '\n')
+		longest, text = max(longest, end), skipLineEnd(text[end:])
 	}
+	return longest
 }
 
 // YAMLBytes estimates the memory for parsing YAML, by counting the characters that introduce a node.
@@ -133,7 +132,7 @@ func csvBytes(text string, separators []byte) int {
 		cells = max(cells, strings.Count(text, string(separator)))
 	}
 	cells = min(cells, maxColumns)
-	line := longestRun(text, "\r\n")
+	line := longestLine(text)
 	return cellBytes*cells + wideCellBytes*min(cells, line) + longCopies*line
 }
 
