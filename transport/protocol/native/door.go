@@ -15,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/transport/admission/gate"
 	"github.com/stint-limiter/stint/transport/diagnosis/sentrules"
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/door/holders"
 	"github.com/stint-limiter/stint/transport/protocol/wire"
 	"github.com/stint-limiter/stint/transport/server/httpcall"
 )
@@ -45,7 +46,7 @@ type Door struct {
 	warnUnmatched rate.Sometimes
 	listeners     listeners
 	sessions      sessions
-	hotKeys       hotKeys
+	hints         holders.Hints
 }
 
 // New returns a Door. It panics if c.Checker is nil.

@@ -107,7 +107,7 @@ func (d *Door) begin(r *Request, from netip.Addr, timeout time.Duration) Verdict
 			return d.quotaPage(p, &request, timeout)
 		}
 	}
-	b := &beginning{call: admission.NewCall(), headers: r.Headers, warnings: d.warnings(r, &request, policies)}
+	b := &beginning{call: admission.NewCall(), headers: r.Headers, namesHolder: r.namesHolder, warnings: d.warnings(r, &request, policies)}
 	b.call.Request, b.call.Timeout = request, timeout
 	b.call.Integration = setupcheck.Middleware
 	d.setBody(b, r)
@@ -127,6 +127,8 @@ type beginning struct {
 	headers  Headers
 	warnings []string
 	received int64 // the least size of a body that is too long to send
+
+	namesHolder bool
 }
 
 var errStopping = errors.New("the node is shutting down")
@@ -242,6 +244,9 @@ func (d *Door) conclude(b *beginning) Verdict {
 		return Verdict{SendBody: d.gate.MaxBody}
 	}
 	v := verdictOf(c)
+	if b.namesHolder {
+		v.holder = d.holderOf(c.Round())
+	}
 	if c.Allowed {
 		v.RequestHeaders = b.requestHeaders()
 	}

@@ -37,6 +37,9 @@ type Callers struct {
 	ReadsHeaders []string `json:"reads_headers"`
 	ReadsQuery   bool     `json:"reads_query,omitempty"`
 
+	// Fingerprint names the parts of a request under which middleware remembers a caller's holder (holders.go).
+	Fingerprint []string `json:"fingerprint,omitempty"`
+
 	// Closed has the policies under which some requests fail closed. It is nil if the middleware has ClosedVersion.
 	Closed        []*policy.ClosedRoutes `json:"closed,omitzero"`
 	ClosedVersion string                 `json:"closed_version,omitempty"`
@@ -62,6 +65,9 @@ func (d *Door) withCallers(requests []Request, verdicts []Verdict) []Verdict {
 		}
 		v := &verdicts[i]
 		v.Callers = callersOf(policies)
+		if r.namesHolder {
+			v.Callers.Fingerprint = fingerprintOf(policies)
+		}
 		if known, asks := strings.CutPrefix(r.Headers.first(callersEntry), closedPrefix); asks {
 			v.Callers.describeClosed(policies, d.gate.FailureMode, known)
 			if v.Callers.Closed != nil {

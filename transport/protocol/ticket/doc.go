@@ -17,6 +17,7 @@
 //	door.go      the HTTP handlers
 //	parse.go     reads a batch and its attachments
 //	begin.go     decides a request
+//	holders.go   where a caller's next request should go
 //	resent.go    the verdicts of a call that middleware sends again
 //	queue.go     requests that wait under `delay`
 //	running.go   translates reports for a request's admission.Follower

@@ -19,6 +19,7 @@ import (
 	"github.com/stint-limiter/stint/transport/admission/gate"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/door/holders"
 	"github.com/stint-limiter/stint/transport/door/refusal"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy/request"
@@ -54,6 +55,7 @@ type Door struct {
 	heirs   sync.Map
 	started time.Time
 	recent  recentCalls
+	hints   holders.Hints
 
 	stopping                 chan struct{} // closed by Shutdown
 	warned                   sync.Map      // the warnings that were logged
@@ -153,6 +155,10 @@ func (d *Door) handleBegin(ctx *fasthttp.RequestCtx) {
 	if b == nil {
 		return
 	}
+	namesHolders := string(ctx.Request.Header.Peek(wire.HoldersHeader)) == "true"
+	for i := range b.items {
+		b.items[i].namesHolder = namesHolders
+	}
 	id := string(ctx.Request.Header.Peek(wire.CallHeader))
 	var verdicts []Verdict
 	switch {
@@ -166,7 +172,11 @@ func (d *Door) handleBegin(ctx *fasthttp.RequestCtx) {
 	default:
 		verdicts = d.beginAndRemember(ctx, b, id)
 	}
-	respond(ctx, "verdicts", d.withCallers(b.items, verdicts))
+	response := verdictList{Verdicts: d.withCallers(b.items, verdicts)}
+	if namesHolders {
+		response.Node, response.Holders = d.self.name, holdersOf(verdicts)
+	}
+	respond(ctx, &response)
 }
 
 // beginAndRemember decides the first attempt of a call.
@@ -225,7 +235,7 @@ func (d *Door) handleWait(ctx *fasthttp.RequestCtx) {
 	if b := read(ctx, "tickets", func(*string) error { return nil }, &d.gate.Count.Bad, nil); b != nil {
 		verdicts := d.await(b.items, b.timeout)
 		d.takeBackIfLeft(ctx, verdicts, b.timeout)
-		respond(ctx, "verdicts", verdicts)
+		respond(ctx, &verdictList{Verdicts: verdicts})
 	}
 }
 
@@ -241,7 +251,7 @@ func (d *Door) handleEnd(ctx *fasthttp.RequestCtx) {
 			n.Add(1)
 		}
 	})
-	respond(ctx, "results", results)
+	respond(ctx, &resultList{Results: results})
 }
 
 // read returns the batch of a call. If the call is invalid, it responds and returns nil.
@@ -270,9 +280,9 @@ func read[T any](ctx *fasthttp.RequestCtx, list string, validate func(*T) error,
 	return b
 }
 
-func respond[T any](ctx *fasthttp.RequestCtx, list string, items []T) {
+func respond(ctx *fasthttp.RequestCtx, response any) {
 	ctx.SetContentType("application/json")
-	_ = json.NewEncoder(ctx).Encode(map[string][]T{list: items}) // neither the types nor the writer can fail
+	_ = json.NewEncoder(ctx).Encode(response) // neither the types nor the writer can fail
 }
 
 // inParallel calls f for each index, and waits. A panic is repeated on the caller's goroutine, where

@@ -36,7 +36,8 @@ type Request struct {
 	// Policy names the policy to apply. Without it, all apply.
 	Policy string `json:"policy,omitempty"`
 
-	callback *request.Callback // from the entries of Attributes that describe it
+	callback    *request.Callback // from the entries of Attributes that describe it
+	namesHolder bool              // its call has wire.HoldersHeader
 }
 
 // These entries of Request.Attributes describe the application's function that supplies the others. Each
@@ -160,6 +161,22 @@ type Verdict struct {
 	Via       string   `json:"via,omitempty"`
 	Never     bool     `json:"never,omitempty"`
 	Shadow    []string `json:"shadow,omitempty"`
+
+	holder *string // its entry of verdictList.Holders
+}
+
+// A verdictList is the response of BeginPath and WaitPath.
+type verdictList struct {
+	Verdicts []Verdict `json:"verdicts"`
+	// Node and Holders answer wire.HoldersHeader. An entry of Holders is the node to which the caller's next
+	// request should go, or "" for any node. It is nil if the request says nothing about that.
+	Node    string    `json:"node,omitempty"`
+	Holders []*string `json:"holders,omitempty"`
+}
+
+// A resultList is the response of EndPath.
+type resultList struct {
+	Results []Result `json:"results"`
 }
 
 // A Report says how a request stands, or how it has ended.
