@@ -20,7 +20,6 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/door/refusal"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/inspect"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/response"
 	"github.com/stint-limiter/stint/transport/protocol/wire"
@@ -180,32 +179,6 @@ func (d *Door) requestOf(r *Request, policies []*policy.Policy) request.Request 
 
 func trustsLoopback(policies []*policy.Policy) bool {
 	return slices.ContainsFunc(policies, func(p *policy.Policy) bool { return p.TrustsPeer(loopback) })
-}
-
-// warnings names what has no effect on a request from middleware, and logs each of them once.
-func (d *Door) warnings(r *Request, request *request.Request, policies []*policy.Policy) (all []string) {
-	if _, hasIP := r.Attributes["ip"]; r.Peer == "" && !hasIP && !trustsLoopback(policies) {
-		all = append(all, "requests have no client address, as on a Unix socket, so rules that count by ip skip them: "+
-			"list 127.0.0.1 in the policy's client_ip.trusted_proxies, or supply ip as an attribute")
-	}
-	for _, p := range policies {
-		if text := p.CallbackWarning(request); text != "" {
-			p.NoteCallbackWarning(text, time.Now())
-			all = append(all, text)
-		}
-		if p.ReadsCertificate() {
-			all = append(all, fmt.Sprintf("policy %s reads client certificates, which middleware does not send: supply those attributes by name", p.Name))
-		}
-		if rules := inspect.MessageRules(p); len(rules) > 0 {
-			all = append(all, fmt.Sprintf("policy %s has rules that count messages, which only stint proxy applies: %s", p.Name, strings.Join(rules, ", ")))
-		}
-	}
-	for _, text := range all {
-		if _, isRepeat := d.warned.LoadOrStore(text, true); !isRepeat {
-			d.gate.Log.Warn("middleware cannot apply a part of a policy", "reason", text)
-		}
-	}
-	return all
 }
 
 func (d *Door) quotaPage(p *policy.Policy, r *request.Request, timeout time.Duration) Verdict {

@@ -14,9 +14,11 @@
 // enough for any node to renew and release the request's concurrency slots.
 //
 //	messages.go  the JSON of the routes
+//	headers.go   the JSON of HTTP headers
 //	door.go      the HTTP handlers
 //	parse.go     reads a batch and its attachments
 //	begin.go     decides a request
+//	warnings.go  what has no effect on middleware
 //	holders.go   where a caller's next request should go
 //	resent.go    the verdicts of a call that middleware sends again
 //	queue.go     requests that wait under `delay`

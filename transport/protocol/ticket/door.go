@@ -59,6 +59,7 @@ type Door struct {
 
 	stopping                 chan struct{} // closed by Shutdown
 	warned                   sync.Map      // the warnings that were logged
+	policyWarnings           sync.Map      // of *policyWarnings, by the name of the policy
 	warnExpired, warnRefused rate.Sometimes
 
 	reports             map[State]*gate.Counter
@@ -218,17 +219,22 @@ var errLeft = errors.New("the connection has closed, or has sent more, before th
 // takeBackIfLeft takes back the tickets that nobody would receive. They would hold their slots
 // until they expire, and then count whatever the outcome of their requests.
 func (d *Door) takeBackIfLeft(ctx *fasthttp.RequestCtx, verdicts []Verdict, timeout time.Duration) {
-	if hasLeft(ctx) {
-		inParallel(len(verdicts), func(i int) {
-			v := &verdicts[i]
-			if v.Ticket != "" {
-				d.report(&Report{Ticket: v.Ticket, Ending: lifetime.NotForwarded.String()}, timeout)
-			}
-			if isUndecided := v.Status == 0 && v.SendBody == 0; isUndecided || v.Ticket != "" {
-				*v = d.cannotDecide(errLeft)
-			}
-		})
+	isOpen := func(v Verdict) bool {
+		isUndecided := v.Status == 0 && v.SendBody == 0
+		return isUndecided || v.Ticket != ""
 	}
+	if !slices.ContainsFunc(verdicts, isOpen) || !hasLeft(ctx) { // the latter takes a system call
+		return
+	}
+	inParallel(len(verdicts), func(i int) {
+		v := &verdicts[i]
+		if v.Ticket != "" {
+			d.report(&Report{Ticket: v.Ticket, Ending: lifetime.NotForwarded.String()}, timeout)
+		}
+		if isOpen(*v) {
+			*v = d.cannotDecide(errLeft)
+		}
+	})
 }
 
 func (d *Door) handleWait(ctx *fasthttp.RequestCtx) {

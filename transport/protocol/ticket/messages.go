@@ -1,13 +1,6 @@
 package ticket
 
-import (
-	"encoding/json"
-	"errors"
-	"net/textproto"
-	"unicode"
-
-	"github.com/stint-limiter/stint/transport/policy/request"
-)
+import "github.com/stint-limiter/stint/transport/policy/request"
 
 // The paths of the routes.
 const (
@@ -62,60 +55,6 @@ type Content struct {
 
 func (c *Content) content() *Content { return c }
 func (c *Content) isGiven() bool     { return c.Body != nil || c.Attached != nil }
-
-// Headers has the values of each header by its canonical name. In JSON a name has any case, and a
-// value is a string or a list of strings.
-type Headers map[string][]string
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (h *Headers) UnmarshalJSON(text []byte) error {
-	var sent map[string]any
-	if err := json.Unmarshal(text, &sent); err != nil {
-		return errHeaders
-	}
-	*h = make(Headers, len(sent))
-	for name, value := range sent {
-		name = textproto.CanonicalMIMEHeaderKey(name)
-		values, isList := value.([]any)
-		if !isList {
-			values = []any{value}
-		}
-		for _, value := range values {
-			line, ok := headerLine(value)
-			if !ok {
-				return errHeaders
-			}
-			(*h)[name] = append((*h)[name], line)
-		}
-	}
-	return nil
-}
-
-// headerLine returns a string, or the bytes of {"latin1": TEXT}, which need not be UTF-8.
-func headerLine(value any) (line string, ok bool) {
-	wrapped, isWrapped := value.(map[string]any)
-	if !isWrapped {
-		line, ok = value.(string)
-		return line, ok
-	}
-	text, ok := wrapped["latin1"].(string)
-	raw := make([]byte, 0, len(text))
-	for _, c := range text {
-		raw, ok = append(raw, byte(c)), ok && c <= unicode.MaxLatin1
-	}
-	return string(raw), ok
-}
-
-var errHeaders = errors.New(`headers must be an object whose values are strings or lists of strings; other bytes are {"latin1":"…"}`)
-
-func (h Headers) values(name string) []string { return h[textproto.CanonicalMIMEHeaderKey(name)] }
-
-func (h Headers) first(name string) string {
-	if values := h.values(name); len(values) > 0 {
-		return values[0]
-	}
-	return ""
-}
 
 // A Verdict tells middleware what to do with a request.
 type Verdict struct {

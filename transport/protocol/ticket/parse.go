@@ -2,12 +2,15 @@ package ticket
 
 import (
 	"bytes"
-	"encoding/json"
+	jsonv1 "encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
@@ -23,12 +26,21 @@ type batch[T any] struct {
 	failed int
 }
 
+// callOptions accept what encoding/json accepts. Its way of reporting errors would take a second pass over each item.
+var callOptions = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false), json.RejectUnknownMembers(true))
+
+var decoders = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
+
 // parseBatch reads a batch whose items are in the field list.
 func parseBatch[T any](body []byte, list string, validate func(*T) error) (*batch[T], *transport.Problem) {
 	b := &batch[T]{timeout: transport.DefaultTimeout, failed: -1}
 	body = bytes.TrimPrefix(body, []byte("\uFEFF"))
-	decoder := json.NewDecoder(io.LimitReader(bytes.NewReader(body), transport.MaxRequest))
-	decoder.DisallowUnknownFields()
+	decoder := decoders.Get().(*jsontext.Decoder)
+	decoder.Reset(bytes.NewBuffer(body[:min(len(body), transport.MaxRequest)]), callOptions) // it reads a Buffer in place
+	defer func() {
+		decoder.Reset(http.NoBody) // the pool must not keep the body
+		decoders.Put(decoder)
+	}()
 	err := b.readObject(decoder, list)
 	if err == nil {
 		err = b.attach(body[decoder.InputOffset():])
@@ -55,45 +67,61 @@ func parseBatch[T any](body []byte, list string, validate func(*T) error) (*batc
 var errTooMany = fmt.Errorf("a call has at most %d items; send them in several calls", MaxBatch)
 
 func isTruncated(err error) bool {
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok { // Decoder.Token has no sentinel for this
-		return syntax.Error() == "unexpected end of JSON input"
-	}
 	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)
 }
 
 // describe returns the text of an error without the names of Go's types.
 func describe(err error) string {
-	var wrongType *json.UnmarshalTypeError
-	switch {
-	case isTruncated(err):
+	if isTruncated(err) {
 		return "the JSON is incomplete"
-	case errors.As(err, &wrongType):
-		field := wrongType.Field[strings.LastIndexByte(wrongType.Field, '.')+1:]
-		return strings.TrimPrefix(fmt.Sprintf("%s: unexpected %.40s; see /openapi.json for the type", field, wrongType.Value), ": ")
 	}
-	return fmt.Sprintf("%.300s", strings.TrimPrefix(err.Error(), "json: "))
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return fmt.Sprintf("%.300s", syntax.Err)
+	}
+	invalid, ok := errors.AsType[*json.SemanticError](err)
+	if !ok {
+		return fmt.Sprintf("%.300s", err)
+	}
+	field := invalid.JSONPointer.LastToken()
+	switch {
+	case errors.Is(err, errHeaders):
+		return errHeaders.Error()
+	case errors.Is(err, json.ErrUnknownName):
+		return "unknown field " + door.Quote(field)
+	}
+	found := strings.TrimSpace(kindNames[invalid.JSONKind] + " " + string(invalid.JSONValue))
+	problem := fmt.Sprintf("unexpected %.40s; see /openapi.json for the type", found)
+	if isItem := strings.Count(string(invalid.JSONPointer), "/") <= 2; isItem { // such as /tickets/0
+		return problem
+	}
+	return fmt.Sprintf("%.100s: %s", field, problem)
 }
 
-func (b *batch[T]) readObject(decoder *json.Decoder, list string) error {
-	if start, err := decoder.Token(); err != nil || start != json.Delim('{') {
+var kindNames = map[jsontext.Kind]string{
+	jsontext.KindString: "string", jsontext.KindNumber: "number", jsontext.KindTrue: "bool", jsontext.KindFalse: "bool",
+	jsontext.KindBeginObject: "object", jsontext.KindBeginArray: "array",
+}
+
+func (b *batch[T]) readObject(decoder *jsontext.Decoder, list string) error {
+	if start, err := decoder.ReadToken(); err != nil || start.Kind() != jsontext.KindBeginObject {
 		return fmt.Errorf(`the body must be a JSON object such as {"%s":[…]}`, list)
 	}
-	for decoder.More() {
-		name, err := decoder.Token()
+	for decoder.PeekKind() == jsontext.KindString {
+		name, err := decoder.ReadToken()
 		switch {
 		case err != nil:
-		case name == list:
+		case name.String() == list:
 			err = b.readItems(decoder, list)
-		case name == "timeout_ms":
+		case name.String() == "timeout_ms":
 			err = b.readTimeout(decoder)
 		default:
-			err = fmt.Errorf("unknown field %s; a call has %s and timeout_ms", door.Quote(fmt.Sprint(name)), list)
+			err = fmt.Errorf("unknown field %s; a call has %s and timeout_ms", door.Quote(name.String()), list)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if _, err := decoder.Token(); err != nil {
+	if _, err := decoder.ReadToken(); err != nil {
 		return err
 	}
 	if len(b.items) == 0 {
@@ -102,9 +130,9 @@ func (b *batch[T]) readObject(decoder *json.Decoder, list string) error {
 	return nil
 }
 
-func (b *batch[T]) readTimeout(decoder *json.Decoder) (err error) {
+func (b *batch[T]) readTimeout(decoder *jsontext.Decoder) (err error) {
 	var ms int64
-	if decoder.Decode(&ms) != nil {
+	if json.UnmarshalDecode(decoder, &ms) != nil {
 		return errors.New("timeout_ms must be an integer")
 	}
 	b.timeout, err = door.Timeout(ms)
@@ -112,22 +140,23 @@ func (b *batch[T]) readTimeout(decoder *json.Decoder) (err error) {
 }
 
 // readItems decodes one item at a time, so that a long list is refused before it takes memory.
-func (b *batch[T]) readItems(decoder *json.Decoder, list string) error {
-	if start, err := decoder.Token(); err != nil || start != json.Delim('[') {
+func (b *batch[T]) readItems(decoder *jsontext.Decoder, list string) error {
+	if start, err := decoder.ReadToken(); err != nil || start.Kind() != jsontext.KindBeginArray {
 		return fmt.Errorf("%s must be a list", list)
 	}
-	for decoder.More() {
-		if len(b.items) == MaxBatch {
+	for decoder.PeekKind() != jsontext.KindEndArray && decoder.PeekKind() != jsontext.KindInvalid {
+		at := len(b.items)
+		if at == MaxBatch {
 			return errTooMany
 		}
 		var item T
-		if err := decoder.Decode(&item); err != nil {
-			b.failed = len(b.items)
+		b.items = append(b.items, item)
+		if err := json.UnmarshalDecode(decoder, &b.items[at]); err != nil {
+			b.failed = at
 			return err
 		}
-		b.items = append(b.items, item)
 	}
-	_, err := decoder.Token()
+	_, err := decoder.ReadToken()
 	return err
 }
 
