@@ -101,6 +101,9 @@ func (d *Door) begin(r *Request, from netip.Addr, timeout time.Duration) Verdict
 		return d.cannotDecide(err)
 	}
 	request := d.requestOf(r, policies)
+	if r.Peek {
+		return d.peek(policies, &request, timeout)
+	}
 	for _, p := range policies {
 		if p.ShowsQuota(&request) {
 			return d.quotaPage(p, &request, timeout)

@@ -2,6 +2,7 @@ package ticket
 
 import (
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -34,6 +35,21 @@ func holdersOf(verdicts []Verdict) []*string {
 		all[i] = verdicts[i].holder
 	}
 	return all
+}
+
+// peek serves middleware that waits for a holder. Only a forward shows the cluster that a holder hangs, and a failover
+// that began with the retry would end too late. Each partition fails over by itself, so it takes the caller's own keys.
+func (d *Door) peek(policies []*policy.Policy, r *request.Request, timeout time.Duration) Verdict {
+	peeks := transport.Request{Deadline: time.Now().Add(timeout)}
+	for _, p := range policies {
+		plan := policy.Plan{Job: 1}              // middleware sees the response
+		_ = p.Plan(r, d.gate.Clock.Now(), &plan) // the checks that fit are enough
+		peeks.Checks = transport.AppendPeeks(peeks.Checks, plan.Checks)
+	}
+	if len(peeks.Checks) > 0 {
+		d.gate.Checker.Check(&peeks)
+	}
+	return Verdict{Status: http.StatusNoContent}
 }
 
 // The parts of a fingerprint that have no name.

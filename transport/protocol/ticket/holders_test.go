@@ -2,6 +2,7 @@ package ticket
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -52,6 +53,25 @@ rules:
 			}
 		}
 	})
+}
+
+func TestAPeekReachesTheKeyAndSpendsNothing(t *testing.T) {
+	var checks []string
+	counter := doortest.New()
+	counter.Answer = func(c *transport.Check, _ *transport.Decision) {
+		checks = append(checks, fmt.Sprintf("%s with %d hits", c.Key[c.Caller:], c.Hits))
+	}
+	policies := doortest.Policies(t, `name: api
+attributes: { user: { header: X-User-Id } }
+rules: { all: { key: [user], limits: [9/1m, 2 concurrent max=5m], outcomes: 401 } }`)
+	d := New(Config{Config: door.Config{Checker: counter, Policies: policies}})
+	_, response := post(d, BeginPath, `{"requests":[{"method":"GET","path":"/","peer":"127.0.0.1","headers":{"X-User-Id":"ann"},"peek":true}]}`)
+	if want := `{"verdicts":[{"allowed":false,"status":204}]}`; strings.TrimSpace(string(response)) != want {
+		t.Errorf("the response is %s, want %s", response, want)
+	}
+	if want := []string{"user=ann with 0 hits"}; !slices.Equal(slices.Compact(checks), want) {
+		t.Errorf("the checks are %q, want %q", checks, want)
+	}
 }
 
 func TestFingerprintHasWhatKeysAreMadeFrom(t *testing.T) {

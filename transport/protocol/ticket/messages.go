@@ -28,6 +28,8 @@ type Request struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
 	// Policy names the policy to apply. Without it, all apply.
 	Policy string `json:"policy,omitempty"`
+	// Peek asks for no verdict. The node only peeks at the caller's counters, which starts a failover if a holder hangs.
+	Peek bool `json:"peek,omitempty"`
 
 	callback    *request.Callback // from the entries of Attributes that describe it
 	namesHolder bool              // its call has wire.HoldersHeader
