@@ -4,6 +4,7 @@
 
 const { SuppliedAttributes, nameOfObject, valuesOf } = require("./attributes.cjs")
 const { Fallback } = require("./fallback.cjs")
+const { Fingerprint } = require("./fingerprint.cjs")
 const { headerObject } = require("./headers.cjs")
 const { Limits } = require("./limits.cjs")
 const { usesLimits, validateOptions } = require("./options.cjs")
@@ -42,6 +43,7 @@ const { Ticket } = require("./ticket.cjs")
  * @property {string} proxyHint how it learns the client's address behind a proxy
  */
 
+const ASKS_FOR_CALLERS = "(callers)" // the entry of the headers that asks a node to describe its policy
 const MAX_NEW_TURNS = 2 // how often a request begins again after it has lost its place in a queue
 const COMPRESSED_BYTES = 8 << 20 // what a compressed body is taken to weigh, because the node inflates it
 
@@ -54,6 +56,7 @@ class Admission {
   #policy
   #attributes
   #fallback
+  #fingerprint
   #supplied = new SuppliedAttributes()
 
   /**
@@ -76,6 +79,7 @@ class Admission {
     /** Is absent if the middleware applies policies. */
     this.declaration = this.#limits?.declaration
     this.#policy = policy
+    this.#fingerprint = new Fingerprint(policy)
     this.#attributes = attributes
     this.#fallback = this.#cluster && new Fallback(this.#cluster, fallback, fallbackBy, Boolean(attributes))
   }
@@ -122,10 +126,21 @@ class Admission {
     const object = nameOfObject(returned)
     if (object) cluster.warnOnce(`the attribute ${object} is an object or a promise, so all callers share it: return a string`)
     const attributes = this.#attributes ? this.#supplied.complete(returned) : undefined
-    let request = { ...describe(incoming, cluster.trace()), attributes, policy: this.#policy }
-    let content = {}
-    let verdict = await cluster.call("begin", { ...request, headers: { ...request.headers, ...this.#fallback?.asking() } })
-    this.#fallback?.noteCallers(verdict)
+    const { method, path, peer, size } = incoming
+    const headers = headersOf(incoming.headers, cluster.trace())
+    /** @type {object} */
+    let request = { method, path: escaped(path), headers, peer, size, attributes, policy: this.#policy }
+    const fingerprint = cluster.learnsHolders ? this.#fingerprint.of(incoming, attributes) : undefined
+    /** @type {object} */
+    let options = { fingerprint }
+    const asking = this.#fallback?.asking()
+    const first = asking ? { ...request, headers: { ...headers, [ASKS_FOR_CALLERS]: asking } } : request
+    let verdict = await cluster.call("begin", first, options)
+    if (verdict.callers) {
+      this.#fallback?.noteCallers(verdict.callers)
+      this.#fingerprint = new Fingerprint(this.#policy, verdict.callers)
+      delete verdict.callers
+    }
     const hasReadBody = Boolean(verdict.send_body)
     let body
     if (verdict.send_body) {
@@ -133,14 +148,14 @@ class Admission {
       if (!body) return undefined
       if (!body.bytes) cluster.warnOnce("a rule reads a body that other middleware has consumed: add rateLimit before it")
       const isTooLong = !body.bytes || body.bytes.length > verdict.send_body
-      request = { ...request, headers: { ...request.headers, ...body.headers }, ...(isTooLong && { too_long: true }) }
+      request = { ...request, headers: { ...headers, ...body.headers }, ...(isTooLong && { too_long: true }) }
       const weight = incoming.headers["content-encoding"] ? COMPRESSED_BYTES : undefined
-      if (!isTooLong) content = { attached: body.bytes, weight }
-      verdict = await cluster.call("begin", request, content)
+      if (!isTooLong) options = { fingerprint, attached: body.bytes, weight }
+      verdict = await cluster.call("begin", request, options)
     }
     for (let newTurns = 0; verdict.queued && !incoming.hasClientLeft(); ) {
       verdict = await cluster.call("wait", { ticket: verdict.ticket }, { first: verdict.owner })
-      if (verdict.error && newTurns++ < MAX_NEW_TURNS) verdict = await cluster.call("begin", request, content)
+      if (verdict.error && newTurns++ < MAX_NEW_TURNS) verdict = await cluster.call("begin", request, options)
     }
     if (verdict.unsupported) {
       cluster.warnOnce("/v1/begin is not found, so the policy sees no headers, bodies or responses: " +
@@ -169,14 +184,19 @@ class Admission {
   }
 }
 
+/** @param {string} path has the bytes of the request as Latin-1 */
+function escaped(path) {
+  return path.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`)
+}
+
 /**
- * Returns a request in the API's format.
- * @param {Incoming} incoming
+ * Returns the headers of a request in the API's format.
+ * @param {import("node:http").IncomingHttpHeaders} headers
  * @param {Record<string, string>} [trace]
  */
-function describe({ method, path, headers, peer, size }, trace) {
-  const escaped = path.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`)
-  return { method, path: escaped, headers: { ...headerObject({ ...headers, host: hostOf(headers) }), ...trace }, peer, size }
+function headersOf(headers, trace) {
+  const all = headerObject(":authority" in headers ? { ...headers, host: hostOf(headers) } : headers)
+  return trace ? { ...all, ...trace } : all
 }
 
 /** @param {import("node:http").IncomingHttpHeaders} headers */

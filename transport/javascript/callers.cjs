@@ -8,7 +8,7 @@ const { addressKey, isInNetwork, parseAddress, parseNetwork } = require("./keys.
 /** @typedef {import("./admission.cjs").Incoming} Incoming */
 /**
  * @typedef {{ trusted_proxies?: string[], trusted_hops?: number, proxy_headers?: string[], ipv6_prefix: number,
- *   keys?: string[][], reads_headers?: string[], reads_query?: boolean, fails_closed?: boolean,
+ *   keys?: string[][], reads_headers?: string[], reads_query?: boolean, fails_closed?: boolean, fingerprint?: string[],
  *   closed?: import("./closed-routes.cjs").ClosedPolicy[], closed_version?: string }} Described
  *   the field `callers` of a verdict
  */

@@ -9,7 +9,6 @@ const { ratesOf } = require("./code-keys.cjs")
 /** @typedef {import("./ticket.cjs").Cluster} Cluster */
 /** @typedef {import("./ticket.cjs").Verdict} Verdict */
 
-const ASKS_FOR_CALLERS = "(callers)" // the entry of the headers that asks a node to describe its policy
 const REFRESH_AFTER = 1000 // the policy may have changed
 
 let created = 0
@@ -44,22 +43,18 @@ class Fallback {
     }
   }
 
-  /**
-   * Returns the headers with which a request for /v1/begin asks a node to describe the policy, if that is due.
-   * @returns {Record<string, string>}
-   */
+  /** Returns the value of the entry that asks a node to describe the policy, if that is due. */
   asking() {
-    const isDue = this.#allowsInOutage && performance.now() >= this.#refreshAt
-    return isDue ? { [ASKS_FOR_CALLERS]: `closed:${this.#closedVersion}` } : {}
+    if (performance.now() < this.#refreshAt) return undefined
+    if (this.#allowsInOutage) return `closed:${this.#closedVersion}`
+    return this.#cluster.learnsHolders ? "1" : undefined // for the fingerprint
   }
 
-  /** @param {Verdict} verdict */
-  noteCallers(verdict) {
-    if (!verdict.callers) return
-    this.#noteClosed(verdict.callers)
-    this.#callers = new Callers(verdict.callers)
+  /** @param {import("./callers.cjs").Described} described */
+  noteCallers(described) {
+    if (this.#allowsInOutage) this.#noteClosed(described)
+    this.#callers = new Callers(described)
     this.#refreshAt = performance.now() + REFRESH_AFTER
-    delete verdict.callers
   }
 
   /** @param {import("./callers.cjs").Described} described */

@@ -20,6 +20,7 @@ const { headerObject } = require("./headers.cjs")
  * @property {(text: string) => void} warnOnce
  * @property {boolean} failsOpen
  * @property {boolean} hasOnError
+ * @property {boolean} learnsHolders
  * @property {string} [keyPrefix]
  * @property {boolean} isLocal
  * @property {Local} local

@@ -5,6 +5,7 @@
 const { Decision } = require("./decision.cjs")
 const { Failure, StaleConnection, Unreachable } = require("./errors.cjs")
 const { newID } = require("./id.cjs")
+const { encodeCall } = require("./item.cjs")
 const { ROUTES } = require("./routes.cjs")
 const { Wait } = require("./wait.cjs")
 
@@ -99,7 +100,7 @@ class Batch {
   /** @param {number} lookupsBefore */
   async #tryNodes(lookupsBefore) {
     const { first } = this.#options
-    const holder = this.#route === ROUTES.check && !first ? this.#cluster.holders.find(this.#items) : undefined
+    const holder = first ? undefined : this.#cluster.holders.find(this.#items)
     const all = this.#cluster.order(first ?? holder)
     const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now())
     this.#lacksRoute = nodes.length < all.length
@@ -122,13 +123,15 @@ class Batch {
   }
 
   /**
-   * Peeks at a key through another node. Only a forward shows the cluster that a holder hangs, and a failover that began
+   * Peeks at the keys through another node. Only a forward shows the cluster that a holder hangs, and a failover that began
    * with the retry would end too late.
    * @param {Node} other
    */
   #promptFailover(other) {
-    const { key, limits } = this.#items[0].fields
-    this.#cluster.peek(other, { key, limits })
+    const peeks = this.#items.filter((item) => !item.attached).map(({ json, fields: { key, limits } }) => {
+      return this.#route === ROUTES.begin ? `${json.slice(0, -1)},"peek":true}` : JSON.stringify({ key, limits, hits: 0 })
+    })
+    if (peeks.length > 0) this.#cluster.peek(other, this.#route, peeks)
   }
 
   /**
@@ -154,8 +157,7 @@ class Batch {
    */
   #encode(items, time) {
     const texts = items.map(({ wait, json }) => (wait instanceof Wait ? wait.encode() : json))
-    const timeout = Math.min(Math.max(Math.floor(time * 0.9), 1), 10_000) // the node must time out before the client
-    const text = `{"${this.#route.items}":[${texts.join(",")}],"timeout_ms":${timeout}}\n`
+    const text = encodeCall(this.#route, texts, time)
     if (!items.some((item) => item.attached)) return text
     return Buffer.concat([Buffer.from(text), ...items.flatMap((item) => item.attached ?? [])])
   }

@@ -8,9 +8,9 @@ const { textsOf } = require("./check.cjs")
 const { Decision, invalid, unanswered } = require("./decision.cjs")
 const { DNSNames } = require("./dns.cjs")
 const { Invalid } = require("./errors.cjs")
-const { Holders } = require("./holders.cjs")
+const { Holders, hashOfCheck } = require("./holders.cjs")
 const { newID } = require("./id.cjs")
-const { encodeCheck } = require("./item.cjs")
+const { encodeCall, encodeCheck } = require("./item.cjs")
 const { usageScope, withKeyPrefix } = require("./key-prefix.cjs")
 const { Local } = require("./local.cjs")
 const { Memory } = require("./memory.cjs")
@@ -29,7 +29,7 @@ const { warn } = require("./warn.cjs")
 
 const MAX_IN_FLIGHT = 4 // batches of one lane, each with at most one connection to a node
 const MAX_BATCH_BYTES = 256 * 1024
-const PROBE = { key: "stint-client-probe-0", limits: ["1/1s"] }
+const PROBE = { key: "stint-client-probe-0", limits: ["1/1s"], hits: 0 }
 const PROBE_PAUSE = 250 // between two probes of a node that has failed
 const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
 const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last given a place
@@ -71,7 +71,9 @@ class Cluster {
     this.holders = new Holders(this.dns)
     /** @type {Record<string, string>} */
     this.headers = { "Content-Type": "application/json", ...(token && { "Stint-Token": token }) }
-    if (nodes.length > 1 || this.dns.names.size > 0) this.headers["Stint-Holders"] = "true"
+    /** Says whether there may be a choice of nodes. */
+    this.learnsHolders = nodes.length > 1 || this.dns.names.size > 0
+    if (this.learnsHolders) this.headers["Stint-Holders"] = "true"
     this.timeout = timeout
     this.failsOpen = onError !== "deny" // "local" fails open where it knows no limit
     this.hasOnError = onError !== undefined // it then takes precedence over a policy's failure_mode
@@ -176,14 +178,15 @@ class Cluster {
    * Sends an item for the middleware.
    * @param {keyof typeof ROUTES} route
    * @param {Fields} fields
-   * @param {{ attached?: Buffer, weight?: number, first?: unknown, trace?: Record<string, string> }} options
+   * @param {{ attached?: Buffer, weight?: number, first?: unknown, trace?: Record<string, string>, fingerprint?: number }} options
    */
-  call(route, fields, { attached, weight = attached?.length ?? 0, first, trace } = {}) {
+  call(route, fields, { attached, weight = attached?.length ?? 0, first, trace, fingerprint } = {}) {
     fields = withKeyPrefix(this.keyPrefix, fields)
     const texts = fields.attributes && textsOf(fields.attributes)
     const sent = texts || attached ? { ...fields, attributes: texts, attached: attached?.length } : fields
     const json = route === "check" ? encodeCheck(sent) : JSON.stringify(route === "wait" ? fields.ticket : sent)
-    return this.submit(ROUTES[route], { fields, json, attached, weight }, { first, trace })
+    const hash = route === "check" ? hashOfCheck(fields) : fingerprint
+    return this.submit(ROUTES[route], { fields, json, attached, weight, hash }, { first, trace })
   }
 
   /**
@@ -237,7 +240,7 @@ class Cluster {
         if (count > 0 && size > MAX_BATCH_BYTES) break
       }
       const calls = lane.queue.splice(0, count).filter((call) => !call.options.signal?.aborted)
-      const parts = lane.route === ROUTES.check && !lane.first ? this.holders.divide(calls) : [calls]
+      const parts = lane.first ? [calls] : this.holders.divide(calls)
       const sending = parts.map((part) => this.#deliver(lane, part).catch((error) => part.forEach((call) => call.reject(error))))
       for (const delivery of sending) await delivery
     }
@@ -287,18 +290,19 @@ class Cluster {
     await batch.send()
     this.#closeIdleIfClosed()
     for (const node of this.nodes) if (node.failures > 0 && !node.isProbed) this.#probe(node)
-    if (this.holders.takeIdentification() && this.nodes.length > 1) for (const node of this.nodes) this.peek(node, PROBE)
+    if (this.holders.takeIdentification() && this.nodes.length > 1) for (const node of this.nodes) this.peek(node)
   }
 
   /**
-   * Sends a peek to one node, and returns whether that has responded. It does not keep the process alive.
+   * Sends peeks to one node, and returns whether that has responded. It does not keep the process alive.
    * @param {Node} node
-   * @param {Fields} check
+   * @param {Route} route
+   * @param {string[]} texts the JSON of items that spend nothing
    */
-  async peek(node, check) {
-    const body = JSON.stringify({ checks: [{ ...check, hits: 0 }] })
+  async peek(node, route = ROUTES.check, texts = [JSON.stringify(PROBE)]) {
+    const body = encodeCall(route, texts, this.timeout)
     try {
-      await node.ask(ROUTES.check, 1, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
+      await node.ask(route, texts.length, body, this.headers, { timeout: this.timeout, spent: 0, isBackground: true })
       return true
     } catch {
       return false
@@ -316,7 +320,7 @@ class Cluster {
     const isAwaited = () => this.#outages.arePending() || performance.now() - this.#lastCall < PROBE_FOR
     while (node.failures > 0 && isAwaited() && this.nodes.includes(node)) {
       this.dns.refresh()
-      if (await this.peek(node, PROBE)) {
+      if (await this.peek(node)) {
         node.recover()
       } else {
         if (node.failures > 0) node.downUntil = performance.now() + this.timeout + PROBE_PAUSE + 2000

@@ -1,6 +1,7 @@
 // Remembers which node holds a key, so that its next check needs no forward. It does no I/O.
 //
 // A response names the node that sent it, and the holder of each key that is not hot. A wrong entry costs one forward.
+// A request for /v1/begin has the fingerprint of its caller in place of a key.
 
 "use strict"
 
@@ -27,16 +28,15 @@ class Holders {
   }
 
   /**
-   * Returns the healthy node that holds the keys of all items, if there is one.
+   * Returns the holder of the first item, if that is healthy and all items have one. It forwards fewer than any other node.
    * @param {Item[]} items
    */
   find(items) {
-    if (!this.#slots) return undefined
     let position = 0
-    for (const item of items) {
-      const own = isRoutable(item) ? this.#slots[slotOfKey(item.fields.key)] : 0
-      if (own === 0 || (position > 0 && own !== position)) return undefined
-      position = own
+    for (const { hash } of items) {
+      const own = hash === undefined ? 0 : this.#slots?.[slotOf(hash)]
+      if (!own) return undefined
+      position ||= own
     }
     const node = this.#dns.positions[position - 1]
     return node?.isHealthy(performance.now()) ? node : undefined
@@ -50,9 +50,9 @@ class Holders {
    */
   divide(calls) {
     if (!this.#slots || calls.length < 2 * MIN_PART) return [calls]
-    if (!calls.every(({ item }) => isRoutable(item))) return [calls]
+    if (calls.some(({ item }) => item.hash === undefined)) return [calls]
     const slots = this.#slots
-    const byHolder = Map.groupBy(calls, ({ item }) => slots[slotOfKey(item.fields.key)])
+    const byHolder = Map.groupBy(calls, ({ item }) => slots[slotOf(item.hash ?? 0)])
     return byHolder.size <= calls.length / MIN_PART ? [...byHolder.values()] : [calls]
   }
 
@@ -63,11 +63,12 @@ class Holders {
   learn(items, names) {
     if (!Array.isArray(names)) return
     this.#slots ??= new Uint8Array(MAX_HOLDERS)
-    for (const [at, item] of items.entries()) {
-      if (!isRoutable(item)) continue
+    for (let at = 0; at < items.length; at++) {
+      const { hash } = items[at]
       const name = names[at]
+      if (hash === undefined || name === null) continue // null: no rule has counted the request
       const position = name ? this.#positionOf(name) : 0
-      this.#slots[slotOfKey(item.fields.key)] = position
+      this.#slots[slotOf(hash)] = position
       if (name && position === 0) this.#unknown++
     }
   }
@@ -90,23 +91,30 @@ class Holders {
 }
 
 /**
+ * Returns the hash by which a check finds its holder.
+ *
  * Other checks stay with the client's own node. A settlement must not overtake its reservation, a refund or a pause clears
  * what that node has cached, and a waiter would need a poll for wakes at every node.
- * @param {Item} item
+ * @param {import("./check.cjs").Fields} fields
  */
-function isRoutable({ fields, wait }) {
-  for (const name in fields) if (fields[name] !== undefined && !ROUTED_FIELDS.has(name)) return false
-  return !wait && typeof fields.key === "string" && (fields.hits ?? 1) >= 0
+function hashOfCheck(fields) {
+  for (const name in fields) if (fields[name] !== undefined && !ROUTED_FIELDS.has(name)) return undefined
+  return typeof fields.key === "string" && (fields.hits ?? 1) >= 0 ? hashOf(fields.key) : undefined
 }
 
 /**
  * Hashes with FNV-1a, so that the table keeps no keys.
- * @param {string} key
+ * @param {string} text
+ * @param {number} hash of the text before it
  */
-function slotOfKey(key) {
-  let hash = 0x811c9dc5
-  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
+function hashOf(text, hash = 0x811c9dc5) {
+  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
+  return hash
+}
+
+/** @param {number} hash */
+function slotOf(hash) {
   return (hash ^ (hash >>> 16)) & (MAX_HOLDERS - 1)
 }
 
-module.exports = { Holders }
+module.exports = { Holders, hashOf, hashOfCheck }

@@ -3,13 +3,15 @@
 "use strict"
 
 const { MAX_CHECK_ATTRIBUTES, hasReceipt, textOf, textsOf, wholeOf } = require("./check.cjs")
+const { hashOfCheck } = require("./holders.cjs")
 const { newID } = require("./id.cjs")
 
 /** @import { Check } from "../stint.cjs" */
 /** @import { Fields } from "./check.cjs" */
 
 // An item's weight is the bytes of a body to read. Its wait adds a turn to each attempt. Its JSON may have an automatic ID.
-/** @typedef {{ fields: Fields, json: string, attached?: Buffer, weight: number, wait?: unknown }} Item */
+// It has a hash if it may go to a holder.
+/** @typedef {{ fields: Fields, json: string, attached?: Buffer, weight: number, wait?: unknown, hash?: number }} Item */
 
 /**
  * Converts the values of a check to the API's types.
@@ -24,7 +26,7 @@ function itemOfCheck(check) {
   if (fields.attributes) fields.attributes = textsOf(fields.attributes)
   if (fields.charge) fields.id ??= newID() // so that a retry counts once
   if (hasReceipt(fields)) fields.id ||= newID()
-  return { fields, json: encodeCheck(fields), weight: 0 }
+  return { fields, json: encodeCheck(fields), weight: 0, hash: hashOfCheck(fields) }
 }
 
 const automaticID = () => `(auto)${newID()}`
@@ -43,4 +45,14 @@ function encodeCheck(fields) {
   return JSON.stringify(hasRoom ? { ...fields, attributes: { ...attributes, "(id)": automaticID() } } : fields)
 }
 
-module.exports = { itemOfCheck, encodeCheck }
+/**
+ * @param {import("./routes.cjs").Route} route
+ * @param {string[]} texts the JSON of its items
+ * @param {number} time how long the client waits
+ */
+function encodeCall(route, texts, time) {
+  const timeout = Math.min(Math.max(Math.floor(time * 0.9), 1), 10_000) // the node must time out before the client
+  return `{"${route.items}":[${texts.join(",")}],"timeout_ms":${timeout}}\n`
+}
+
+module.exports = { itemOfCheck, encodeCheck, encodeCall }

@@ -42,7 +42,7 @@ class Wait {
     /** @type {string} */
     this.id = item.fields.id || newID() // the checks of one job count once, so they share a place
     /** @type {Item} */
-    this.item = { ...item, wait: this }
+    this.item = { ...item, wait: this, hash: undefined }
     this.#cluster = cluster
     this.#deadline = this.#arrived + time
     cluster.waits.add(this)
@@ -119,7 +119,7 @@ class Wait {
     this.#cluster.waits.delete(this)
     if (this.#due === undefined) return
     const { key, limits, attributes, policy } = this.item.fields
-    this.item = { ...itemOfCheck({ key, limits, attributes, policy, hits: 0 }), wait: this }
+    this.item = { ...itemOfCheck({ key, limits, attributes, policy, hits: 0 }), wait: this, hash: undefined }
     this.#deadline = 0
     this.#cluster.submit(ROUTES.check, this.item, {}).catch((error) => warn(`cannot leave a queue: ${error}`))
   }
