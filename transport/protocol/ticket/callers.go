@@ -1,7 +1,9 @@
 package ticket
 
 import (
+	"encoding/json"
 	"fmt"
+	"hash/fnv"
 	"hash/maphash"
 	"slices"
 	"strconv"
@@ -69,8 +71,9 @@ func (d *Door) withCallers(requests []Request, verdicts []Verdict) []Verdict {
 			v.Callers.Fingerprint = fingerprintOf(policies)
 		}
 		if known, asks := strings.CutPrefix(r.Headers.first(callersEntry), closedPrefix); asks {
-			v.Callers.describeClosed(policies, d.gate.FailureMode, known)
-			if v.Callers.Closed != nil {
+			v.Callers.ClosedVersion = d.closedVersion(r.Policy, policies)
+			if v.Callers.ClosedVersion != known { // Closed grows with the policies
+				v.Callers.Closed = closedRoutesOf(policies, d.gate.FailureMode)
 				v.Warnings = slices.Concat(v.Warnings, doubtWarnings(policies, d.gate.FailureMode))
 			}
 		}
@@ -93,23 +96,38 @@ func doubtWarnings(policies []*policy.Policy, byDefault transport.Mode) (warning
 	return warnings
 }
 
-// describeClosed leaves Closed out if the middleware knows its version, because it grows with the policies.
-func (c *Callers) describeClosed(policies []*policy.Policy, byDefault transport.Mode, known string) {
-	var version maphash.Hash
-	version.SetSeed(closedSeed)
-	for _, p := range policies {
-		p.HashClosedRoutes(&version, byDefault)
-	}
-	c.ClosedVersion = strconv.FormatUint(version.Sum64(), 36)
-	if c.ClosedVersion == known {
-		return
-	}
-	c.Closed = []*policy.ClosedRoutes{}
+func closedRoutesOf(policies []*policy.Policy, byDefault transport.Mode) []*policy.ClosedRoutes {
+	all := []*policy.ClosedRoutes{}
 	for _, p := range policies {
 		if closed := p.ClosedRoutes(byDefault); closed != nil {
-			c.Closed = append(c.Closed, closed)
+			all = append(all, closed)
 		}
 	}
+	return all
+}
+
+// A closedVersion is a Callers.ClosedVersion, and a hash of what it was computed from.
+type closedVersion struct {
+	text   string
+	source uint64
+}
+
+// closedVersion returns a hash of the closed routes. It is the same at every node, because middleware asks whichever
+// holds the caller. name is the one that has selected the policies.
+func (d *Door) closedVersion(name string, policies []*policy.Policy) string {
+	var source maphash.Hash
+	source.SetSeed(closedSeed)
+	for _, p := range policies {
+		p.HashClosedRoutes(&source, d.gate.FailureMode)
+	}
+	if known, ok := d.closedVersions.Load(name); ok && known.(closedVersion).source == source.Sum64() {
+		return known.(closedVersion).text
+	}
+	hash := fnv.New64a()
+	_ = json.NewEncoder(hash).Encode(closedRoutesOf(policies, d.gate.FailureMode)) // neither the types nor the hash can fail
+	version := closedVersion{strconv.FormatUint(hash.Sum64(), 36), source.Sum64()}
+	d.closedVersions.Store(name, version)
+	return version.text
 }
 
 var closedSeed = maphash.MakeSeed()

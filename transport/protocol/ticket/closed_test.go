@@ -194,7 +194,7 @@ func TestClosedRoutes(t *testing.T) {
 		}
 		p := doortest.Policy(t, text)
 		callers := callersOf([]*policy.Policy{p})
-		callers.describeClosed([]*policy.Policy{p}, x.byDefault, "")
+		callers.Closed = closedRoutesOf([]*policy.Policy{p}, x.byDefault)
 		callers.ClosedVersion = "1"
 		closed := ""
 		for _, r := range exampleRequests[x.requests] {
@@ -273,6 +273,17 @@ func TestClosedRoutesAreSentWhenTheyChange(t *testing.T) {
 	isInShadow = true
 	if got := ask(t, d, closedPrefix+first.ClosedVersion).Callers; got.Closed == nil || len(got.Closed) > 0 {
 		t.Errorf("in shadow mode, the callers are %+v, want an empty list of closed routes", got)
+	}
+}
+
+func TestTheVersionOfClosedRoutesDependsOnlyOnThem(t *testing.T) {
+	versionOf := func(path, limit string) string {
+		d, _ := doorWith(t, "rules: { login: { match: "+path+", limits: "+limit+", failure_mode: deny } }")
+		return ask(t, d, closedPrefix).Callers.ClosedVersion
+	}
+	first, same, other := versionOf("/login", "9/1h"), versionOf("/login", "5/1h"), versionOf("/signup", "9/1h")
+	if first != same || first == other {
+		t.Errorf("the versions are %s, %s with another limit, and %s with another route; want only the last to differ", first, same, other)
 	}
 }
 

@@ -60,6 +60,7 @@ type Door struct {
 	stopping                 chan struct{} // closed by Shutdown
 	warned                   sync.Map      // the warnings that were logged
 	policyWarnings           sync.Map      // of *policyWarnings, by the name of the policy
+	closedVersions           sync.Map      // of closedVersion, by Request.Policy
 	warnExpired, warnRefused rate.Sometimes
 
 	reports             map[State]*gate.Counter
