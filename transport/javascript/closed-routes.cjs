@@ -3,6 +3,7 @@
 "use strict"
 
 const { Conditions } = require("./conditions.cjs")
+const { candidatesIn } = require("./route-index.cjs")
 const { matches, targetsOf } = require("./targets.cjs")
 
 /** @typedef {import("./admission.cjs").Incoming} Incoming */
@@ -26,8 +27,8 @@ function failsClosed(policies, incoming, supplied, callers, hasFallback) {
   const request = withSuppliedRoute(incoming, supplied)
   return policies.some((policy) => {
     const match = new Match(policy, request, new Conditions(policy.attributes, request, supplied, callers))
-    const rules = policy.rules.filter((rule) => !(hasFallback && rule.by_default))
-    return !match.isCovered(policy.exempt) && rules.some((rule) => match.applies(rule))
+    const applies = (/** @type {Rule} */ rule) => !(hasFallback && rule.by_default) && match.applies(rule)
+    return !match.isCovered(match.candidates(policy.exempt)) && match.candidates(policy.rules).some(applies)
   })
 }
 
@@ -63,11 +64,20 @@ class Match {
     this.#conditions = conditions
   }
 
+  /**
+   * Narrows one of the policy's lists to the entries whose routes may match.
+   * @template {Selection} S
+   * @param {S[]} [list]
+   */
+  candidates(list) {
+    return list ? candidatesIn(list, this.#targets) : []
+  }
+
   /** @param {Rule} rule */
   applies(rule) {
     if (rule.otherwise) {
-      const claims = this.#policy.claims?.filter((claim) => this.#mustCountOrExempt(claim))
-      if (this.isCovered(claims) || this.isCovered(this.#policy.otherwise_exempt)) return false
+      const claims = this.candidates(this.#policy.claims).filter((claim) => this.#mustCountOrExempt(claim))
+      if (this.isCovered(claims) || this.isCovered(this.candidates(this.#policy.otherwise_exempt))) return false
     }
     return this.#targets.some((target) => this.#hasRoute(rule, target, false)) &&
       this.#conditions.mayHold(rule.when) &&
@@ -78,7 +88,7 @@ class Match {
 
   /** A request that a rule names and counts for certain is no spelling of another route. */
   #hasOwnRoute() {
-    const { routes = [] } = this.#policy
+    const routes = this.candidates(this.#policy.routes)
     const mayExempt = (/** @type {Selection} */ entry) => this.#conditions.mayHold(entry.when) && this.#fitsExactly(entry)
     const hasOneMethod = this.#targets.every(({ method }) => method === this.#targets[0].method)
     return hasOneMethod &&

@@ -10,10 +10,11 @@ import { Client } from "stint-limiter"
 import { rateLimit } from "stint-limiter/express"
 import { PATIENCE, fakeNode, listen } from "./support.mjs"
 
+const requireInternal = createRequire(createRequire(import.meta.url).resolve("stint-limiter/express"))
+const { failsClosed } = requireInternal("./closed-routes.cjs")
+const { Callers } = requireInternal("./callers.cjs")
+
 test("requests match as at a node", () => {
-  const requireInternal = createRequire(createRequire(import.meta.url).resolve("stint-limiter/express"))
-  const { failsClosed } = requireInternal("./closed-routes.cjs")
-  const { Callers } = requireInternal("./callers.cjs")
   const { requests, examples } = JSON.parse(readFileSync("closed_routes.json", "utf8"))
   const mistakes = []
   for (const { policy, callers, closed, requests: name } of examples) {
@@ -24,6 +25,27 @@ test("requests match as at a node", () => {
     }
   }
   assert.deepEqual(mistakes, [])
+})
+
+test("a request visits only the rules of its route", () => {
+  const visited = new Set()
+  const ruleFor = (/** @type {string} */ name) => ({
+    get match() {
+      visited.add(name)
+      return [{ segments: [["v1"], ["", ""], [name]], end: "exact" }]
+    },
+  })
+  const rules = [...Array.from({ length: 1000 }, (_, n) => `r${n}`), "a.b", "οδοσ.x"].map(ruleFor)
+  const policies = [{ rules, routes: rules, attributes: {}, spellings: { any_case: true, assets: [] } }]
+  const isClosed = (/** @type {string} */ path) => {
+    return failsClosed(policies, { method: "GET", path: encodeURI(path), headers: {} }, {}, new Callers(), false)
+  }
+  assert.equal(isClosed("/"), false)
+  visited.clear()
+  const closed = ["/v1/7/r999", "/V1/7/R999.json", "/v1/7/a.b.json", "/v1/7/ΟΔΟΣ.X", "/v1/x/../7/r999/"]
+  const open = ["/v1/7/r1000", "/v1/7/r999/more", "/v1/7/a.c", "/v2/7/r999"]
+  assert.deepEqual([...closed, ...open].filter(isClosed), closed)
+  assert.deepEqual([...visited], ["r999", "a.b", "οδοσ.x"])
 })
 
 const closingAll = (rule = {}) => ({ closed_version: "1", closed: [{ rules: [rule], attributes: {} }] })
