@@ -66,10 +66,8 @@ function readerOf(part) {
       return (_, attributes) => attributes?.[name]
     case "header":
       return ({ headers }) => headers[name]
-    case "cookie": {
-      const cookie = new RegExp(`(?:^|;) *${RegExp.escape(name)}=([^;]*)`)
-      return ({ headers }) => cookie.exec(headers.cookie ?? "")?.[1]
-    }
+    case "cookie":
+      return ({ headers }) => headers.cookie?.split(/; */).find((pair) => pair.startsWith(`${name}=`))
     case "query":
       return (incoming) => queryValues(incoming, name)[0]
     case "path":
