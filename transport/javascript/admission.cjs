@@ -99,7 +99,7 @@ class Admission {
       const own = await this.#limits.decide(request, incoming, locate, response)
       return incoming.isAnswered() ? undefined : own
     }
-    const returned = await this.#attributes?.(request)
+    const returned = this.#attributes && (await this.#attributes(request))
     const cluster = this.#cluster
     const verdict = await (cluster ? this.#begin(cluster, incoming, returned) : this.#check(incoming, returned))
     if (!verdict) return undefined
@@ -123,7 +123,7 @@ class Admission {
    * @returns {Promise<Verdict | undefined>} nothing if the client leaves before its body is complete
    */
   async #begin(cluster, incoming, returned) {
-    const object = nameOfObject(returned)
+    const object = returned && nameOfObject(returned)
     if (object) cluster.warnOnce(`the attribute ${object} is an object or a promise, so all callers share it: return a string`)
     const attributes = this.#attributes ? this.#supplied.complete(returned) : undefined
     const { method, path, peer, size } = incoming
@@ -167,7 +167,7 @@ class Admission {
       if (incoming.isParsed?.()) body ??= await incoming.readAhead(0)
       incoming = { ...incoming, form: body?.bytes?.toString("latin1") }
     }
-    verdict = this.#fallback?.complete(incoming, valuesOf(returned), verdict, hasReadBody) ?? verdict
+    verdict = this.#fallback?.complete(incoming, returned ? valuesOf(returned) : {}, verdict, hasReadBody) ?? verdict
     return cluster.count({ policy: this.#policy }, verdict)
   }
 

@@ -33,7 +33,7 @@ function rateLimit(client, options = {}) {
     if (socket) res.once("finish", () => socket.destroy())
     const { verdict, ticket } = (await admission.decide(request, incoming, () => fastifyPlace(request), reply)) ?? {}
     if (!verdict) return false
-    Object.assign(request, { stint: verdict })
+    Reflect.set(request, "stint", verdict)
     if (!verdict.allowed && options.onDenied) {
       const { status, headers } = headOfDenial(verdict)
       const payload = await options.onDenied(/** @type {any} */ (request), reply.code(status).headers(headers), verdict)

@@ -2,20 +2,28 @@
 
 "use strict"
 
+const NOT_ASCII = /[\x80-\xff]/
+
 /**
  * Returns headers in the API's format, without the pseudo-headers of HTTP/2.
  * @param {import("node:http").OutgoingHttpHeaders} headers
  * @returns {Record<string, unknown>}
  */
 function headerObject(headers) {
-  const present = Object.entries(headers).filter(([name, value]) => name[0] !== ":" && value !== undefined && value !== null)
-  return Object.fromEntries(present.map(([name, value]) => [name, Array.isArray(value) ? value.map(utf8) : utf8(value)]))
+  /** @type {Record<string, unknown>} */
+  const all = { ...headers }
+  for (const name in all) {
+    const value = all[name]
+    if (name[0] === ":" || value === undefined || value === null) delete all[name]
+    else if (typeof value !== "string" || NOT_ASCII.test(value)) all[name] = Array.isArray(value) ? value.map(utf8) : utf8(value)
+  }
+  return all
 }
 
 /** @param {unknown} value */
 function utf8(value) {
   const text = String(value)
-  if (!/[\x80-\xff]/.test(text)) return text
+  if (!NOT_ASCII.test(text)) return text
   const bytes = Buffer.from(text, "latin1")
   return Buffer.from(bytes.toString()).equals(bytes) ? bytes.toString() : { latin1: bytes.toString("latin1") }
 }
@@ -56,7 +64,8 @@ function headOfDenial(verdict) {
  * @param {import("./ticket.cjs").Verdict} verdict
  */
 function replaceRequestHeaders(headers, verdict) {
-  for (const [name, value] of Object.entries(verdict.request_headers ?? {})) {
+  if (!verdict.request_headers) return
+  for (const [name, value] of Object.entries(verdict.request_headers)) {
     if (value) headers[name.toLowerCase()] = value
     else delete headers[name.toLowerCase()]
   }

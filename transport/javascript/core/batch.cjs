@@ -43,6 +43,7 @@ class Batch {
   #error
   /** @type {Record<string, string>} */
   #headers
+  #callID // by this, any node finds the verdicts of an attempt whose response was lost
 
   /**
    * @param {Cluster} cluster
@@ -56,8 +57,7 @@ class Batch {
     this.#items = items
     this.#options = options
     this.#headers = options.trace ? { ...options.trace, ...cluster.headers } : cluster.headers
-    // By this ID, any node finds the verdicts of an attempt whose response was lost.
-    if (route === ROUTES.begin) this.#headers = { ...this.#headers, "Stint-Call": newID() }
+    this.#callID = route === ROUTES.begin ? newID() : undefined
     this.#error = cluster.nodes[0]?.why
     /** The indexes of the items that may be sent. */
     this.pending = items.map((_, n) => n)
@@ -102,10 +102,14 @@ class Batch {
     const { first } = this.#options
     const holder = first ? undefined : this.#cluster.holders.find(this.#items)
     const all = this.#cluster.order(first ?? holder)
-    const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now())
-    this.#lacksRoute = nodes.length < all.length
-    this.#untried = nodes.filter((node) => node.hasAddress())
-    this.#lacksAddress = !this.#cluster.nodes.every((node) => node.hasAddress())
+    this.#lacksRoute = this.#lacksAddress = false
+    this.#untried = []
+    for (const node of this.#cluster.nodes) this.#lacksAddress ||= !node.hasAddress()
+    for (const node of all) {
+      const lacksRoute = this.#route === ROUTES.begin && node.lacksTickets()
+      this.#lacksRoute ||= lacksRoute
+      if (!lacksRoute && node.hasAddress()) this.#untried.push(node)
+    }
     for (let node = this.#untried.shift(); node; node = this.#untried.shift()) {
       if (!node.hasAddress()) continue // it has left its name meanwhile
       const isLast = this.#untried.length === 0 && !this.#lacksAddress
@@ -113,7 +117,7 @@ class Batch {
       if (this.pending.length === 0 || this.#timeLeft * share < 1) break
       const onLate = () => {
         if (node.dnsName) this.#cluster.dns.lookUp(lookupsBefore) // the name may have moved, and left the old address silent
-        if (node === holder && nodes.length > 1) this.#promptFailover(nodes[1])
+        if (node === holder && this.#untried.length > 0) this.#promptFailover(this.#untried[0])
       }
       const clock = { timeout: this.#timeLeft * share, spent: 0, onLate }
       if (this.#hasMetStale) node.closeIdle()
@@ -142,7 +146,7 @@ class Batch {
     const items = this.pending.map((n) => this.#items[n])
     const body = this.#encode(items, clock.timeout)
     try {
-      const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock)
+      const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock, this.#callID)
       this.#cluster.holders.learn(items, holders)
       this.#recordAnswers(node, answers)
     } catch (error) {

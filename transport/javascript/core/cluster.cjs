@@ -178,7 +178,8 @@ class Cluster {
    * Sends an item for the middleware.
    * @param {keyof typeof ROUTES} route
    * @param {Fields} fields
-   * @param {{ attached?: Buffer, weight?: number, first?: unknown, trace?: Record<string, string>, fingerprint?: number }} options
+   * @param {{ attached?: Buffer, weight?: number, first?: unknown, trace?: Record<string, string>,
+   *   fingerprint?: number }} options
    */
   call(route, fields, { attached, weight = attached?.length ?? 0, first, trace, fingerprint } = {}) {
     fields = withKeyPrefix(this.keyPrefix, fields)

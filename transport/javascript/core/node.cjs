@@ -73,6 +73,11 @@ class Node {
     return this.failures === 0 && this.drainingUntil <= now
   }
 
+  /** Says whether a gateway in front of it has lately passed only checks. */
+  lacksTickets() {
+    return this.lacksTicketsUntil > 0 && this.lacksTicketsUntil > performance.now()
+  }
+
   closeIdle() {
     this.#pool.closeIdle()
   }
@@ -84,10 +89,11 @@ class Node {
    * @param {string | Buffer} body
    * @param {Record<string, string>} headers
    * @param {Clock} clock
+   * @param {string} [callID]
    * @returns {Promise<{ answers: Fields[], holders: unknown }>}
    */
-  async ask(route, count, body, headers, clock) {
-    const { status, isJSON, closes, text } = await this.#pool.post(route.path, body, headers, clock)
+  async ask(route, count, body, headers, clock, callID) {
+    const { status, isJSON, closes, text } = await this.#pool.post(route.path, body, headers, clock, callID)
     let fields = {}
     try {
       if (isJSON) fields = JSON.parse(text) // or a proxy's error page

@@ -1,4 +1,8 @@
-// Sends requests to one node over kept connections. node:http would take longer for each than the node does.
+// Sends requests to one node over kept connections.
+//
+// With its own parser, a call takes this process 40 µs of CPU time. With node:http and a keep-alive agent it takes 170 µs,
+// which would double what the middleware adds to a request. tests/pool-benchmark.mjs measures both in turn against one
+// node on loopback; these are its medians with Node.js 26.
 
 "use strict"
 
@@ -77,10 +81,12 @@ class Pool {
    * @param {string | Buffer} body
    * @param {Record<string, string>} headers must not change afterward
    * @param {Clock} clock
+   * @param {string} [callID]
    */
-  post(path, body, headers, clock) {
+  post(path, body, headers, clock, callID) {
     if (headers !== this.#latest.headers) this.#latest = { headers, lines: this.#ownLines + linesOf(headers) }
-    const head = `POST ${path} HTTP/1.1\r\n${this.#latest.lines}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n`
+    const lines = callID ? `${this.#latest.lines}Stint-Call: ${callID}\r\n` : this.#latest.lines
+    const head = `POST ${path} HTTP/1.1\r\n${lines}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n`
     const connection = this.#reuse() ?? this.#connect()
     return connection.exchange(typeof body === "string" ? head + body : Buffer.concat([Buffer.from(head), body]), clock)
   }

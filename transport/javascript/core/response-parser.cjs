@@ -1,4 +1,5 @@
 // Parses the HTTP/1.1 response of a node, or of a proxy in front of it. It does no I/O.
+// pool.cjs says what it gains over node:http.
 
 "use strict"
 
