@@ -49,14 +49,17 @@ type contestant struct {
 	// These are sums, because the kernel reports the CPU time of another process in steps of 10 ms.
 	serverCPU time.Duration
 	requests  int
+	// forwards counts the checks that nodes have forwarded for those requests.
+	forwards float64
 }
 
-const contestRow = "%-9s %-30s %18s %9s %18s %18s %14s\n"
+const contestRow = "%-9s %-30s %18s %9s %18s %18s %18s %10s\n"
 
 func (c *contests) run(ctx context.Context, chosen []apps.Contest) {
 	c.startRedis(ctx)
-	fmt.Println("What each limiter adds to a request. The factors compare it with the usual limiter over one Redis.")
-	fmt.Printf(contestRow, "framework", "limiter", "median", "p99", "application's CPU", "servers' CPU", "32 connections")
+	fmt.Println("What each limiter adds to a request. The factors compare it with the usual limiter over one Redis,")
+	fmt.Println("with its default settings. Forwards are those of requests that come one after another.")
+	fmt.Printf(contestRow, "framework", "limiter", "median", "p99", "application's CPU", "servers' CPU", "32 connections", "forwarded")
 	for _, contest := range chosen {
 		all := c.contestants(ctx, contest)
 		for _, one := range all {
@@ -66,12 +69,14 @@ func (c *contests) run(ctx context.Context, chosen []apps.Contest) {
 			try.To(err)
 			fmt.Fprintf(os.Stderr, "warming up %s: %s\n", one.app.Name, one.name)
 			for i := range contest.WarmUp {
-				latencyOf(ctx, one.url+"/plain", one.limiter != apps.NoLimiter, i%appUsers)
+				latencyOf(ctx, one.url+"/plain", one.limiter.SetsHeaders(), i%appUsers)
 			}
 		}
 		for range c.rounds {
 			for _, one := range all {
+				before := c.forwards(ctx)
 				one.measureLatency(ctx, c.turn)
+				one.forwards += c.forwards(ctx) - before
 			}
 		}
 		for range c.rounds {
@@ -84,6 +89,15 @@ func (c *contests) run(ctx context.Context, chosen []apps.Contest) {
 			try.To(one.process.Stop(10 * time.Second))
 		}
 	}
+}
+
+// forwards returns how many checks the nodes have forwarded so far.
+func (c *contests) forwards(ctx context.Context) (sum float64) {
+	metrics := c.cluster.Sum(ctx)
+	for _, n := range c.cluster.Nodes {
+		sum += metrics[`stint_peer_asks_total{peer="`+n.Name+`"}`]
+	}
+	return sum
 }
 
 func (c *contests) startRedis(ctx context.Context) {
@@ -108,13 +122,18 @@ func (c *contests) contestants(ctx context.Context, contest apps.Contest) []*con
 		all = append(all, &contestant{name: name, app: app, limiter: limiter, servers: servers})
 	}
 	add("none (the whole request)", contest.App, apps.NoLimiter)
-	addRedis := func(name string, redis redisproc.Redis) {
-		add(name, contest.App, apps.UsualOverRedis, redis.Processes...)
+	addRedis := func(name string, limiter apps.Limiter, redis redisproc.Redis) {
+		add(name, contest.App, limiter, redis.Processes...)
 		all[len(all)-1].redisAddr = redis.Addrs[0]
 	}
 	if c.redis.Addrs != nil {
-		addRedis(contest.Middleware+" over Redis", c.redis)
-		addRedis("the same with a replica", c.replicated)
+		if contest.OmitsHeaders {
+			addRedis(contest.Middleware+" over Redis", apps.UsualByDefault, c.redis)
+			addRedis("the same with headers", apps.UsualOverRedis, c.redis)
+		} else {
+			addRedis(contest.Middleware+" over Redis", apps.UsualOverRedis, c.redis)
+		}
+		addRedis("the same with a replica", apps.UsualOverRedis, c.replicated)
 	}
 	if contest.HasStore {
 		add(contest.Middleware+" over Stint", contest.App, apps.UsualOverStint, nodes...)
@@ -133,7 +152,7 @@ func (c *contests) contestants(ctx context.Context, contest apps.Contest) []*con
 // measureLatency sends requests one after another for a turn.
 func (c *contestant) measureLatency(ctx context.Context, turn time.Duration) {
 	appBefore, serversBefore := c.cpu(ctx)
-	all := latencies(ctx, c.url+"/plain", c.limiter != apps.NoLimiter, turn)
+	all := latencies(ctx, c.url+"/plain", c.limiter.SetsHeaders(), turn)
 	appAfter, serversAfter := c.cpu(ctx)
 	slices.Sort(all)
 	c.medians = append(c.medians, medianOf(all))
@@ -154,7 +173,7 @@ func (c *contestant) rate(ctx context.Context, turn time.Duration) float64 {
 		connections.Go(func() {
 			defer try.Return(&failures[i])
 			for time.Since(began) < turn {
-				latencyOf(ctx, c.url+"/plain", c.limiter != apps.NoLimiter, int(requests.Add(1)%appUsers))
+				latencyOf(ctx, c.url+"/plain", c.limiter.SetsHeaders(), int(requests.Add(1)%appUsers))
 			}
 		})
 	}
@@ -189,6 +208,7 @@ func (c *contestant) addedTo(bare *contestant) requestCost {
 
 func printContest(all []*contestant) {
 	var overRedis requestCost // zero until its row is printed
+	var rateOverRedis float64
 	cell := func(own, reference time.Duration) string {
 		if reference <= 0 {
 			return fmt.Sprintf("%d µs", own.Microseconds())
@@ -201,10 +221,18 @@ func printContest(all []*contestant) {
 		if one == bare {
 			cost = requestCost{median: medianOf(bare.medians), p99: medianOf(bare.p99s), appCPU: medianOf(bare.appCPU)}
 		}
+		rate := fmt.Sprintf("%.0f/s", medianOf(one.rates))
+		if rateOverRedis > 0 {
+			rate = fmt.Sprintf("(%.2f×) %7s", medianOf(one.rates)/rateOverRedis, rate)
+		}
+		forwarded := ""
+		if one != bare && one.redisAddr == "" {
+			forwarded = fmt.Sprintf("%.1f %%", 100*one.forwards/float64(one.requests))
+		}
 		fmt.Printf(contestRow, one.app.Name, one.name, cell(cost.median, overRedis.median), cell(cost.p99, 0),
-			cell(cost.appCPU, overRedis.appCPU), cell(cost.serverCPU, overRedis.serverCPU), fmt.Sprintf("%.0f/s", medianOf(one.rates)))
-		if one.limiter == apps.UsualOverRedis && len(one.servers) == 1 {
-			overRedis = cost
+			cell(cost.appCPU, overRedis.appCPU), cell(cost.serverCPU, overRedis.serverCPU), rate, forwarded)
+		if one.redisAddr != "" && rateOverRedis == 0 {
+			overRedis, rateOverRedis = cost, medianOf(one.rates)
 		}
 	}
 }

@@ -10,16 +10,21 @@ import (
 )
 
 // A Limiter is what limits the application of a Contest. Each allows every X-User-Id a million
-// requests an hour, and sets the X-RateLimit headers.
+// requests an hour, and all but UsualByDefault set the X-RateLimit headers.
 type Limiter string
 
 const (
 	NoLimiter      Limiter = ""
 	UsualOverRedis Limiter = "redis"
+	// UsualByDefault is UsualOverRedis with its default settings, if those set no headers.
+	UsualByDefault Limiter = "defaults"
 	UsualOverStint Limiter = "store"
 	LimitsInCode   Limiter = "code"
 	Policy         Limiter = "policy"
 )
+
+// SetsHeaders reports whether a response has the X-RateLimit headers.
+func (l Limiter) SetsHeaders() bool { return l != NoLimiter && l != UsualByDefault }
 
 // A Contest is an application with a choice of limiters. /plain does nothing, and /stats has its
 // CPU time. Its Middleware names the framework's usual limiter.
@@ -27,6 +32,8 @@ type Contest struct {
 	App
 	// HasStore reports whether Stint can be the store of the usual limiter.
 	HasStore bool
+	// OmitsHeaders reports whether the usual limiter sets no headers by default.
+	OmitsHeaders bool
 	// WarmUp is how many requests it takes to reach its lasting speed.
 	WarmUp int
 }
@@ -42,8 +49,8 @@ const (
 var Contests = []Contest{
 	{App: App{"Express", "express-rate-limit", "node express_limiters.mjs PORT"}, HasStore: true, WarmUp: jitWarmUp},
 	{App: App{"Fastify", "@fastify/rate-limit", "node fastify_limiters.mjs PORT"}, WarmUp: jitWarmUp},
-	{App: App{"FastAPI", "slowapi", uvicorn + "fastapi_limiters:app"}, HasStore: true, WarmUp: warmUp},
-	{App: App{"Flask", "Flask-Limiter", gunicorn + "flask_limiters:app"}, HasStore: true, WarmUp: warmUp},
+	{App: App{"FastAPI", "slowapi", uvicorn + "fastapi_limiters:app"}, HasStore: true, OmitsHeaders: true, WarmUp: warmUp},
+	{App: App{"Flask", "Flask-Limiter", gunicorn + "flask_limiters:app"}, HasStore: true, OmitsHeaders: true, WarmUp: warmUp},
 	{App: Go, WarmUp: warmUp},
 }
 
