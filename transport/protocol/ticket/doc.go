@@ -17,6 +17,7 @@
 //	headers.go   the JSON of HTTP headers
 //	door.go      the HTTP handlers
 //	parse.go     reads a batch and its attachments
+//	parallel.go  handles the items of a batch concurrently
 //	begin.go     decides a request
 //	warnings.go  what has no effect on middleware
 //	holders.go   where a caller's next request should go

@@ -292,31 +292,6 @@ func respond(ctx *fasthttp.RequestCtx, response any) {
 	_ = json.NewEncoder(ctx).Encode(response) // neither the types nor the writer can fail
 }
 
-// inParallel calls f for each index, and waits. A panic is repeated on the caller's goroutine, where
-// the server recovers it.
-func inParallel(n int, f func(i int)) {
-	if n == 1 {
-		f(0)
-		return
-	}
-	panics := make([]string, n)
-	var all sync.WaitGroup
-	for i := range n {
-		all.Go(func() {
-			defer func() {
-				if p := recover(); p != nil {
-					panics[i] = fmt.Sprintf("%v\n%s", p, debug.Stack())
-				}
-			}()
-			f(i)
-		})
-	}
-	all.Wait()
-	if i := slices.IndexFunc(panics, func(p string) bool { return p != "" }); i >= 0 {
-		panic(panics[i])
-	}
-}
-
 // logPanic is deferred by goroutines that outlive their call. One request must not end the process.
 func (d *Door) logPanic() {
 	if p := recover(); p != nil {

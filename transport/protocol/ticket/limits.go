@@ -3,7 +3,7 @@ package ticket
 import "time"
 
 const (
-	// MaxBatch is the most requests, reports or tickets in one call. Each gets a goroutine.
+	// MaxBatch is the most requests, reports or tickets in one call. Each may take a goroutine.
 	MaxBatch = 256
 	// maxHead is the room for the JSON in a call that has the longest body.
 	maxHead = 128 << 10
