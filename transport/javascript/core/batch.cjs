@@ -5,6 +5,7 @@
 const { Decision } = require("./decision.cjs")
 const { Failure, StaleConnection, Unreachable } = require("./errors.cjs")
 const { newID } = require("./id.cjs")
+const { encodeCall } = require("./item.cjs")
 const { ROUTES } = require("./routes.cjs")
 const { Wait } = require("./wait.cjs")
 
@@ -42,6 +43,7 @@ class Batch {
   #error
   /** @type {Record<string, string>} */
   #headers
+  #callID // by this, any node finds the verdicts of an attempt whose response was lost
 
   /**
    * @param {Cluster} cluster
@@ -55,8 +57,7 @@ class Batch {
     this.#items = items
     this.#options = options
     this.#headers = options.trace ? { ...options.trace, ...cluster.headers } : cluster.headers
-    // By this ID, any node finds the verdicts of an attempt whose response was lost.
-    if (route === ROUTES.begin) this.#headers = { ...this.#headers, "Stint-Call": newID() }
+    this.#callID = route === ROUTES.begin ? newID() : undefined
     this.#error = cluster.nodes[0]?.why
     /** The indexes of the items that may be sent. */
     this.pending = items.map((_, n) => n)
@@ -99,12 +100,16 @@ class Batch {
   /** @param {number} lookupsBefore */
   async #tryNodes(lookupsBefore) {
     const { first } = this.#options
-    const holder = this.#route === ROUTES.check && !first ? this.#cluster.holders.find(this.#items) : undefined
+    const holder = first ? undefined : this.#cluster.holders.find(this.#items)
     const all = this.#cluster.order(first ?? holder)
-    const nodes = all.filter((node) => this.#route !== ROUTES.begin || node.lacksTicketsUntil <= performance.now())
-    this.#lacksRoute = nodes.length < all.length
-    this.#untried = nodes.filter((node) => node.hasAddress())
-    this.#lacksAddress = !this.#cluster.nodes.every((node) => node.hasAddress())
+    this.#lacksRoute = this.#lacksAddress = false
+    this.#untried = []
+    for (const node of this.#cluster.nodes) this.#lacksAddress ||= !node.hasAddress()
+    for (const node of all) {
+      const lacksRoute = this.#route === ROUTES.begin && node.lacksTickets()
+      this.#lacksRoute ||= lacksRoute
+      if (!lacksRoute && node.hasAddress()) this.#untried.push(node)
+    }
     for (let node = this.#untried.shift(); node; node = this.#untried.shift()) {
       if (!node.hasAddress()) continue // it has left its name meanwhile
       const isLast = this.#untried.length === 0 && !this.#lacksAddress
@@ -112,7 +117,7 @@ class Batch {
       if (this.pending.length === 0 || this.#timeLeft * share < 1) break
       const onLate = () => {
         if (node.dnsName) this.#cluster.dns.lookUp(lookupsBefore) // the name may have moved, and left the old address silent
-        if (node === holder && nodes.length > 1) this.#promptFailover(nodes[1])
+        if (node === holder && this.#untried.length > 0) this.#promptFailover(this.#untried[0])
       }
       const clock = { timeout: this.#timeLeft * share, spent: 0, onLate }
       if (this.#hasMetStale) node.closeIdle()
@@ -122,13 +127,15 @@ class Batch {
   }
 
   /**
-   * Peeks at a key through another node. Only a forward shows the cluster that a holder hangs, and a failover that began
+   * Peeks at the keys through another node. Only a forward shows the cluster that a holder hangs, and a failover that began
    * with the retry would end too late.
    * @param {Node} other
    */
   #promptFailover(other) {
-    const { key, limits } = this.#items[0].fields
-    this.#cluster.peek(other, { key, limits })
+    const peeks = this.#items.filter((item) => !item.attached).map(({ json, fields: { key, limits } }) => {
+      return this.#route === ROUTES.begin ? `${json.slice(0, -1)},"peek":true}` : JSON.stringify({ key, limits, hits: 0 })
+    })
+    if (peeks.length > 0) this.#cluster.peek(other, this.#route, peeks)
   }
 
   /**
@@ -139,7 +146,7 @@ class Batch {
     const items = this.pending.map((n) => this.#items[n])
     const body = this.#encode(items, clock.timeout)
     try {
-      const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock)
+      const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock, this.#callID)
       this.#cluster.holders.learn(items, holders)
       this.#recordAnswers(node, answers)
     } catch (error) {
@@ -154,8 +161,7 @@ class Batch {
    */
   #encode(items, time) {
     const texts = items.map(({ wait, json }) => (wait instanceof Wait ? wait.encode() : json))
-    const timeout = Math.min(Math.max(Math.floor(time * 0.9), 1), 10_000) // the node must time out before the client
-    const text = `{"${this.#route.items}":[${texts.join(",")}],"timeout_ms":${timeout}}\n`
+    const text = encodeCall(this.#route, texts, time)
     if (!items.some((item) => item.attached)) return text
     return Buffer.concat([Buffer.from(text), ...items.flatMap((item) => item.attached ?? [])])
   }

@@ -59,6 +59,8 @@ type Door struct {
 
 	stopping                 chan struct{} // closed by Shutdown
 	warned                   sync.Map      // the warnings that were logged
+	policyWarnings           sync.Map      // of *policyWarnings, by the name of the policy
+	closedVersions           sync.Map      // of closedVersion, by Request.Policy
 	warnExpired, warnRefused rate.Sometimes
 
 	reports             map[State]*gate.Counter
@@ -218,17 +220,22 @@ var errLeft = errors.New("the connection has closed, or has sent more, before th
 // takeBackIfLeft takes back the tickets that nobody would receive. They would hold their slots
 // until they expire, and then count whatever the outcome of their requests.
 func (d *Door) takeBackIfLeft(ctx *fasthttp.RequestCtx, verdicts []Verdict, timeout time.Duration) {
-	if hasLeft(ctx) {
-		inParallel(len(verdicts), func(i int) {
-			v := &verdicts[i]
-			if v.Ticket != "" {
-				d.report(&Report{Ticket: v.Ticket, Ending: lifetime.NotForwarded.String()}, timeout)
-			}
-			if isUndecided := v.Status == 0 && v.SendBody == 0; isUndecided || v.Ticket != "" {
-				*v = d.cannotDecide(errLeft)
-			}
-		})
+	isOpen := func(v Verdict) bool {
+		isUndecided := v.Status == 0 && v.SendBody == 0
+		return isUndecided || v.Ticket != ""
 	}
+	if !slices.ContainsFunc(verdicts, isOpen) || !hasLeft(ctx) { // the latter takes a system call
+		return
+	}
+	inParallel(len(verdicts), func(i int) {
+		v := &verdicts[i]
+		if v.Ticket != "" {
+			d.report(&Report{Ticket: v.Ticket, Ending: lifetime.NotForwarded.String()}, timeout)
+		}
+		if isOpen(*v) {
+			*v = d.cannotDecide(errLeft)
+		}
+	})
 }
 
 func (d *Door) handleWait(ctx *fasthttp.RequestCtx) {
@@ -283,31 +290,6 @@ func read[T any](ctx *fasthttp.RequestCtx, list string, validate func(*T) error,
 func respond(ctx *fasthttp.RequestCtx, response any) {
 	ctx.SetContentType("application/json")
 	_ = json.NewEncoder(ctx).Encode(response) // neither the types nor the writer can fail
-}
-
-// inParallel calls f for each index, and waits. A panic is repeated on the caller's goroutine, where
-// the server recovers it.
-func inParallel(n int, f func(i int)) {
-	if n == 1 {
-		f(0)
-		return
-	}
-	panics := make([]string, n)
-	var all sync.WaitGroup
-	for i := range n {
-		all.Go(func() {
-			defer func() {
-				if p := recover(); p != nil {
-					panics[i] = fmt.Sprintf("%v\n%s", p, debug.Stack())
-				}
-			}()
-			f(i)
-		})
-	}
-	all.Wait()
-	if i := slices.IndexFunc(panics, func(p string) bool { return p != "" }); i >= 0 {
-		panic(panics[i])
-	}
 }
 
 // logPanic is deferred by goroutines that outlive their call. One request must not end the process.
