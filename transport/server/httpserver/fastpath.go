@@ -21,13 +21,12 @@ import (
 // requests that match it byte for byte. This happens inside the Read in which fasthttp waits for
 // the next request, so fasthttp sees an idle connection.
 //
-// Only requests to /v1/check use this path. With one check per request on a single
-// node, it saves 10 to 25% of the node's CPU time: 16 instead of 18 to 21 µs per check on 2 shared
-// cores. On three nodes, which also forward checks, the gain was within the noise. To measure it,
-// build a second binary in which Keep returns immediately, run this command for both in turn, and
-// compare the CPU column:
+// Only requests to /v1/check use this path. With one check per request at full load, it saves a third
+// of a single node's CPU time, and 22% on three nodes. At 2,000 checks per second it saves 14% and 11%.
+// To measure it, build a second binary in which Keep returns immediately:
 //
-//	go run ./bench run -stint BINARY -servers stint -nodes 1 -workloads uniform
+//	go run ./bench run -baseline BINARY -servers stint -nodes 1,3 -rounds 7 \
+//		-workloads uniform,uniform@2000 -variant-workloads uniform,uniform@2000
 //
 // This file deliberately does not parse HTTP, because two parsers that disagree about one
 // connection allow request smuggling. A request goes to fasthttp unchanged if:

@@ -16,7 +16,12 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, // BenchmarkOneCallerOfFasthttp leaves these behind
+		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
+		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*HostClient).connsCleaner"),
+		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*TCPDialer).tcpAddrsClean"))
+}
 
 // A network is in memory. It has one listener, and may hand out connections with faults. It uses
 // net.Pipe, which has deadlines, and blocks in ways that synctest understands.
