@@ -23,18 +23,22 @@ var smallSize = size{rules: 10, tableRows: 10_000, callers: 1000, overrides: 20,
 type Dimension struct {
 	Name string
 	of   func(*size) *int
-	// only names the one work that gets this part of the input, or is "".
-	only string
+	// only names the one work that gets this part of the input, and except one that refuses so much of it. Both may be "".
+	only, except string
 }
 
 // Dimensions has them all.
 var Dimensions = []Dimension{
 	{Name: "rules", of: func(s *size) *int { return &s.rules }},
-	{Name: "table-rows", of: func(s *size) *int { return &s.tableRows }},
+	{Name: "table-rows", of: func(s *size) *int { return &s.tableRows }, except: "stint policy push --dry-run"},
 	{Name: "callers", of: func(s *size) *int { return &s.callers }},
 	{Name: "overrides", of: func(s *size) *int { return &s.overrides }},
 	{Name: "log-lines", of: func(s *size) *int { return &s.logLines }, only: "stint policy replay"},
 	{Name: "body-bytes", of: func(s *size) *int { return &s.bodyBytes }},
+}
+
+func (d Dimension) skips(w Work) bool {
+	return (d.only != "" && w.Name != d.only) || w.Name == d.except
 }
 
 func (d Dimension) large() size {

@@ -82,7 +82,9 @@ func forwardAuth(ctx context.Context, w *world, r request) {
 }
 
 func gubernatorCheck(ctx context.Context, w *world, r request) {
-	var answer struct{ Responses []struct{ Status, Error string } }
+	var answer struct {
+		Responses []struct{ Status, Error string }
+	}
 	sent := object{"name": "api", "unique_key": r.user, "hits": 1, "limit": 1_000_000, "duration": 3_600_000}
 	postJSON(ctx, "http://"+w.node.Checks()+"/v1/GetRateLimits", object{"requests": []object{sent}}, &answer)
 	require(len(answer.Responses) == 1 && answer.Responses[0].Status == "UNDER_LIMIT" && answer.Responses[0].Error == "", "GetRateLimits decided %+v", answer)

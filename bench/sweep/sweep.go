@@ -71,7 +71,7 @@ func Run(ctx context.Context, c Config) (rows []Row, err error) {
 	small := newWorld(ctx, &c, "small", smallSize)
 	defer small.close()
 	for _, d := range c.Dimensions {
-		affected := slices.DeleteFunc(slices.Clone(works), func(w Work) bool { return d.only != "" && w.Name != d.only })
+		affected := slices.DeleteFunc(slices.Clone(works), d.skips)
 		if len(affected) > 0 {
 			rows = append(rows, c.grow(ctx, small, d, affected)...)
 		}
