@@ -23,7 +23,7 @@ type logFields struct {
 	readsHost      bool              // some rule matches on the host
 	clientHeaders  []string          // headers in which trusted proxies name the client
 	found          map[string]bool   // fields of --map, and headers, that a line had
-	absentHeaders  map[string]int    // for each header that the policy read, how often it was absent
+	absentHeaders  map[string]int    // for each of clientHeaders, how often the policy read it in vain
 	sameNameFields map[string]bool   // unmapped attributes for which a line has a field of the same name
 
 	lines   int
@@ -152,10 +152,11 @@ func (f *logFields) header(name string) []string {
 	} else if value, ok := f.entry.Field(field); ok {
 		values, f.found[field] = []string{value}, true
 	}
-	if values == nil {
-		f.absentHeaders[name]++
-	} else if !f.found[name] {
+	switch {
+	case values != nil:
 		f.found[name] = true
+	case slices.Contains(f.clientHeaders, name):
+		f.absentHeaders[name]++
 	}
 	return values
 }
@@ -184,7 +185,7 @@ func (f *logFields) missing() (out notes) {
 		"If all requests went to one host, add --host NAME; if another field has it, add --map Host=FIELD")
 	for name, times := range f.absentHeaders {
 		// Health checks and the like come from inside, and have no such header.
-		often := slices.Contains(f.clientHeaders, name) && !known[name] && !f.found[name] && times > f.lines/100 && f.lists == 0
+		often := !known[name] && !f.found[name] && times > f.lines/100 && f.lists == 0
 		out.addIf(often, "%d requests came through trusted proxies, but no line has %s, "+
 			"so all callers behind a proxy were counted as one. If another field has the client address, add --map ip=FIELD", times, name)
 	}
