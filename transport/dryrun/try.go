@@ -218,7 +218,8 @@ func (t *Trial) sendAll(r *request.Request, o *TryOptions) (run *tryRun, err err
 		if o.N == 0 && run.denied.n > 0 {
 			break
 		}
-		if costIsKnown := o.Answer == nil || !run.settles; o.N == 0 && run.isOutOfReach && costIsKnown {
+		allAreAlike := o.Every == 0 && (o.Answer == nil || !run.settles) // an override may expire, and a response may cost more
+		if o.N == 0 && run.isOutOfReach && allAreAlike {
 			run.notes = append(run.notes, fmt.Sprintf("even %d of these requests would reach no limit; use -n to send several", MaxTry))
 			break
 		}

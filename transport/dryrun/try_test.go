@@ -179,6 +179,7 @@ func TestTryDoesNotLookForADenialThatCannotCome(t *testing.T) {
 	}{
 		{"limits: 1000000/1h", dryrun.TryOptions{}, "would reach no limit; use -n to send several\n# 1 sent, 1 allowed"},
 		{"limits: 1000000/1h", dryrun.TryOptions{N: 3}, "\n# 3 sent, 3 allowed"},
+		{"limits: 1/1d, overrides: [{ key: { ip: 192.0.2.1 }, limits: 1000000/1d, until: 2021-02-03 }]", dryrun.TryOptions{Every: time.Hour}, "the first denied"},
 		{"limits: [1000000/1h, 4/1m]", dryrun.TryOptions{}, "\n# 5 sent, 4 allowed"},
 		{"limits: 1000000/1h, cost: 250000", dryrun.TryOptions{}, "\n# 5 sent, 4 allowed"},
 		{"limits: 1000000/1h, cost: { default: 1, answer: { header: X-Cost } }", dryrun.TryOptions{Answer: costly}, "\n# 3 sent, 2 allowed"},
