@@ -74,6 +74,7 @@ func TestCheckStatesWhatTheFileDoesNot(t *testing.T) {
 				rules(matching("/api, /index.php/api/")),
 				rules(matching("/login, /login.json"), rest),
 				rules(matching("/report, /report.csv"), "b: { match: /report, limits: 1/1s }"),
+				rules(matching("/report, /report.csv"), "b: { match: POST /report.csv, limits: 1/1s }"),
 				rules("a: { match: [/health, /health.json], limits: unlimited }", "b: { limits: 1/1s }"),
 				"ignore_case: false\n" + rules(matching("/login, /Login")),
 			},

@@ -51,7 +51,7 @@ func (d *parser) noteListedSpellings(r *Rule) {
 }
 
 // isOnlySpelling reports whether the requests for q are spellings of r's other patterns. A route that another rule
-// would take for a spelling of its own must stay listed.
+// would take for a spelling of its own must stay listed. So must one that another rule names, which would then count it alone.
 func (d *parser) isOnlySpelling(r *Rule, q *pattern.Pattern, others []pattern.Pattern) bool {
 	methods := q.Methods
 	if len(methods) == 0 {
@@ -60,8 +60,11 @@ func (d *parser) isOnlySpelling(r *Rule, q *pattern.Pattern, others []pattern.Pa
 	return yamlfile.Every(methods, func(method *string) bool {
 		t := pattern.Target{Method: *method}
 		t.Parse(samplePath(q), q.Host, pattern.Standard)
-		respells := func(o *Rule) bool { return o != r && d.bestFit(o.Patterns, &t) == pattern.Respelled }
-		return d.bestFit(others, &t) == pattern.Respelled && !slices.ContainsFunc(d.p.rules, respells)
+		namesIt := func(m pattern.Pattern) bool { return !m.IsPrefix() && m.Overlaps(q) }
+		competes := func(o *Rule) bool {
+			return o != r && (d.bestFit(o.Patterns, &t) == pattern.Respelled || slices.ContainsFunc(o.Patterns, namesIt))
+		}
+		return d.bestFit(others, &t) == pattern.Respelled && !slices.ContainsFunc(d.p.rules, competes)
 	})
 }
 
