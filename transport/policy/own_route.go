@@ -12,9 +12,9 @@ import (
 // A policy with rules for both /report and /report.csv says that these are two routes. This file finds the requests
 // for such a route, which no rule takes for another spelling of its own.
 
-// hasOwnRoute reports whether an enforced rule names the route of the request, and counts it for certain. A POST
-// that names another method may be for any route.
-func (plan *Plan) hasOwnRoute() bool {
+// hasOwnRoute reports whether an enforced rule names the route of the request, and counts it for certain, so that
+// the request is no spelling of a route of spelled. A POST that names another method may be for any route.
+func (plan *Plan) hasOwnRoute(spelled *Rule) bool {
 	l := &plan.lookup
 	matched := l.Matched
 	defer func() { l.Matched = matched }()
@@ -22,7 +22,7 @@ func (plan *Plan) hasOwnRoute() bool {
 	for _, rule := range plan.rules().enforced {
 		for i := range rule.Patterns {
 			// A plan without the body can only deny. The plan that follows it decides.
-			if m := &rule.Patterns[i]; plan.namesRoute(m) && (plan.mustCount(rule, m) || l.Deferred()) {
+			if m := &rule.Patterns[i]; plan.namesRoute(m, spelled) && (plan.mustCount(rule, m) || l.Deferred()) {
 				return l.Request.Method != http.MethodPost || l.MethodOverride == yamlfile.Off || !l.HasOverride()
 			}
 		}
@@ -31,10 +31,20 @@ func (plan *Plan) hasOwnRoute() bool {
 }
 
 // namesRoute reports whether a pattern names one route, and fits every interpretation of the path exactly.
-func (plan *Plan) namesRoute(m *pattern.Pattern) bool {
+//
+// A pattern that ends in a wildcard usually does not, because /items/{id} also fits /items/search.json. It does beside
+// /items/{id}/, which then means only what lies below an item.
+func (plan *Plan) namesRoute(m *pattern.Pattern, spelled *Rule) bool {
 	l := &plan.lookup
 	for i := range l.Targets {
-		if t := &l.Targets[i]; !t.IsRespelled && (!m.IsWholeRoute() || m.Match(t, l.IgnoreCase) != pattern.Exact) {
+		t := &l.Targets[i]
+		if !t.IsRespelled && m.Match(t, l.IgnoreCase) != pattern.Exact {
+			return false
+		}
+		isToldApart := func(other *pattern.Pattern) bool {
+			return m.IsParentOf(other) || other.Match(t, l.IgnoreCase) == pattern.Unmatched
+		}
+		if !m.IsWholeRoute() && !yamlfile.Every(spelled.Patterns, isToldApart) {
 			return false
 		}
 	}

@@ -300,7 +300,7 @@ func (plan *Plan) matchesAny(rule *Rule) (m *pattern.Pattern, exact pathSet, ok 
 		}
 	}
 	l.Matched = matched
-	if best == pattern.Respelled && m != nil && plan.hasOwnRoute() {
+	if best == pattern.Respelled && m != nil && plan.hasOwnRoute(rule) {
 		return nil, 0, false
 	}
 	return m, exact, best != pattern.Unmatched

@@ -272,3 +272,17 @@ func TestOtherBodiesAreNotReadForAMethod(t *testing.T) {
 		}
 	}
 }
+
+func TestAnItemWithItsOwnRuleIsNotBelowItself(t *testing.T) {
+	const items = `rules:
+  item:  { match: "GET /items/{id}", limits: 600/1m }
+  below: { match: ["/items/{n}/", /items/search], limits: 10/1m }
+  pages: { match: "GET /{section}/{page}", limits: 900/1m }
+  files: { match: "/files/{name}/", limits: 10/1m }
+`
+	wantRules(t, items, map[string]string{
+		"GET /items/7": "item pages", "GET /items/7/parts": "below", "GET /items/7/": "item below pages",
+		"POST /items/7": "below", "GET /Items/7": "item below pages", "GET /items/search.json": "item below pages",
+		"GET /files/a": "pages files",
+	})
+}

@@ -3,6 +3,7 @@ package pattern
 import (
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -19,6 +20,13 @@ func (p *Pattern) IsPrefix() bool { return p.End == endSubtree || p.End == endRe
 // IsWholeRoute reports whether the pattern is no prefix, and ends in a literal segment.
 func (p *Pattern) IsWholeRoute() bool {
 	return !p.IsPrefix() && len(p.Segments) > 0 && !p.Segments[len(p.Segments)-1].Wild
+}
+
+// IsParentOf reports whether the other pattern has the same path with a final slash, as /items/{id}/ has for /items/{n}.
+func (p *Pattern) IsParentOf(other *Pattern) bool {
+	isAlike := func(a, b segment) bool { return a.covers(&b) && b.covers(&a) }
+	endsInSlash := other.End == endSubtree || other.End == endSlash
+	return p.End == endExact && endsInSlash && slices.EqualFunc(p.Segments, other.Segments, isAlike)
 }
 
 // HasFewerWildcards reports whether p is more specific than another pattern for the same path.

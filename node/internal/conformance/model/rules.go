@@ -130,7 +130,7 @@ func (r evaluation) chargesOfRules(hasRule bool) []charge {
 	}
 	for _, method := range r.allMethods() {
 		for _, rule := range r.requestRules() {
-			if len(rule.Match) > 0 && r.hasOwnRoute() {
+			if len(rule.Match) > 0 && r.hasOwnRoute(rule, method) {
 				continue
 			}
 			if selected, ok := r.selectedInAnySpelling(rule, method); ok && !rule.Otherwise && !rule.Unlimited && selected.mayApply(rule) {

@@ -2,6 +2,7 @@ package model
 
 import (
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -26,21 +27,31 @@ func (r evaluation) matchesSpelling(p Pattern, method string) (Fields, bool) {
 	return nil, false
 }
 
-// hasOwnRoute reports whether a rule names the route and counts the request, which is then no spelling of another route.
-func (r evaluation) hasOwnRoute() bool {
+// hasOwnRoute reports whether a rule names the route and counts the request, which is then no spelling of a route
+// of spelled.
+func (r evaluation) hasOwnRoute(spelled *Rule, method string) bool {
 	if slices.ContainsFunc(r.allMethods(), func(method string) bool { return method != r.request.Method }) {
 		return false
 	}
 	return slices.ContainsFunc(r.requestRules(), func(rule *Rule) bool {
 		named := *rule
 		named.Match = slices.DeleteFunc(slices.Clone(rule.Match), func(p Pattern) bool {
-			return strings.HasSuffix(p.Path, "/") || strings.HasSuffix(p.Path, "}")
+			isOtherRoute := func(other Pattern) bool {
+				_, matches := r.matchesSpelling(other, method)
+				return matches && shapeOf(other.Path) != shapeOf(p.Path)+"/"
+			}
+			return strings.HasSuffix(p.Path, "/") || (strings.HasSuffix(p.Path, "}") && slices.ContainsFunc(spelled.Match, isOtherRoute))
 		})
 		selected, ok := r.selectedBy(&named, r.request.Method)
 		isEnforced := !rule.Unlimited && !r.isInShadow(rule)
 		return ok && len(named.Match) > 0 && isEnforced && selected.mustApply(rule) && !r.isExempt(rule.Exempt) && !selected.maySkip(rule)
 	})
 }
+
+var wildcardName = regexp.MustCompile(`\{\w+\}`)
+
+// shapeOf returns the path of a pattern without the names of its wildcards.
+func shapeOf(path string) string { return wildcardName.ReplaceAllString(path, "{}") }
 
 // allMethods adds the method in the form to [evaluation.methods], if the form is read.
 func (r evaluation) allMethods() []string {
