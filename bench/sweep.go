@@ -60,7 +60,7 @@ func dimensionNames() (names []string) {
 
 func dimensionNamed(name string) sweep.Dimension {
 	at := slices.Index(dimensionNames(), name)
-	usageErrorIf(at < 0, "--grow takes "+strings.Join(dimensionNames(), ", "))
+	usageErrorIf(at < 0, "--grow takes %s", strings.Join(dimensionNames(), ", "))
 	return sweep.Dimensions[at]
 }
 
