@@ -7,7 +7,7 @@ second counter. So the function is called again, to see whether it takes the res
 import base64
 import contextlib
 import re
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 from urllib.parse import unquote, unquote_plus
 
@@ -63,6 +63,22 @@ def concealing_declared(declared: set[tuple[str, str]], request: Any, result: An
     """Is `concealing` for a function to which its framework passes parts of the request, each with a place and a name."""
     is_secret = any((found.place, found.name) in declared for found in _credentials_in(result, _raw(request)))
     return Secret(result) if is_secret else result
+
+
+async def concealing_repeated(repeats: Iterable[Callable[[Any], Awaitable[bool]]], request: Any, result: Any) -> Any:
+    """Is `concealing` for a result that several functions have produced. Each of `repeats` calls one of them again.
+
+    It returns False if it cannot. That function may have read the credential, so the result is then a Secret.
+    """
+    for repeat in repeats:
+        probe = None if isinstance(result, Secret) else _Probe.of(request, result)
+        if not probe:
+            break
+        with probe:
+            if not await repeat(probe.request):
+                return Secret(_text(result) or "")
+        result = probe.verdict()
+    return result
 
 
 class _Probe:

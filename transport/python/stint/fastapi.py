@@ -8,20 +8,18 @@
 
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Unpack
 
 from fastapi import Depends, HTTPException
-from fastapi.dependencies.utils import get_dependant
 from fastapi.requests import HTTPConnection
-from fastapi.security.base import SecurityBase
 
 from stint import Decision
 from stint._channel import Application, Channel, Send
-from stint._credentials import QUERY, concealing_declared
+from stint._fastapi_dependencies import KeyDependency, limits_below
 from stint._incoming import Receive
 from stint._limits import Terms, signature_of
-from stint._names import Declaration, Place, limits_on, mark
+from stint._names import Place, mark
 from stint._options import SKIPPED, MiddlewareOptions, Options
 from stint._scope import PROXY_HINT, Scope, included_route, root_path_of, route_of
 from stint.aio import Client
@@ -114,6 +112,12 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
 
     FastAPI takes about as long for each further dependency as a node for a check. So plain functions are called directly.
     """
+    function = options.function
+    key_dependency = KeyDependency(function) if options.declaration and function and not _is_plain(function) else None
+
+    async def concealed(connection: HTTPConnection, result: Any) -> Any:
+        return await key_dependency.conceal(connection, result) if key_dependency else result
+
     async def admit_key(connection: HTTPConnection, key: Any) -> Decision:
         has_terms = options.declaration and key is not SKIPPED
         return await admit(connection, await options.await_terms(key, connection, _call) if has_terms else key)
@@ -126,8 +130,7 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
         return await admit_key(connection, await options.await_result(connection, _call))
 
     async def with_dependencies(connection: HTTPConnection, result: Any = Depends(_functions_of(options))) -> Decision:
-        key = concealing_declared(declared(), connection, result) if options.declaration else result
-        return await admit_key(connection, key)
+        return await admit_key(connection, await concealed(connection, result))
 
     async def with_dependent_terms(
         connection: HTTPConnection,
@@ -137,12 +140,8 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
     ) -> Decision:
         if result is SKIPPED:
             return await admit(connection, SKIPPED)
-        key = concealing_declared(declared(), connection, result)
+        key = await concealed(connection, result)
         return await admit(connection, Terms(key, limits, cost if callable(options.cost) else options.cost))
-
-    @functools.cache  # at first, the types in the function's signature may not be defined yet
-    def declared() -> set[tuple[str, str]]:
-        return set(_parts_read_by(get_dependant(path="", call=_as_dependency(options.function or _no_function))))
 
     if not all(map(_is_plain, filter(callable, (options.limits_for, options.cost)))):
         return with_dependent_terms
@@ -151,20 +150,6 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
         vars(calling_functions)["__signature__"] = inspect.Signature([_CONNECTION])  # or `result` would come from the query
         return calling_functions
     return with_dependencies
-
-
-def _parts_read_by(dependant: Any) -> Iterator[tuple[str, str]]:
-    """Yields the headers, cookies and query parameters that FastAPI passes to a function, as in `concealing_declared`."""
-    parts = [("header", field.alias) for field in dependant.header_params]
-    parts += [("cookie", field.alias) for field in dependant.cookie_params]
-    parts += [("query", field.alias) for field in dependant.query_params]
-    if isinstance(dependant.call, SecurityBase):
-        model: Any = dependant.call.model
-        parts.append((model.in_.value, model.name) if hasattr(model, "in_") else ("header", "authorization"))
-    for kind, name in parts:
-        yield (name.lower(), name.lower()) if kind == "header" else (QUERY if kind == "query" else kind, name)
-    for inner in dependant.dependencies:
-        yield from _parts_read_by(inner)
 
 
 def _functions_of(options: Options) -> Callable[..., Any]:
@@ -187,14 +172,7 @@ def _functions_of(options: Options) -> Callable[..., Any]:
 
 def _place_of(scope: Scope) -> Place:
     dependant = getattr(included_route(scope), "dependant", None) or getattr(scope.get("route"), "dependant", None)
-    return Place(route_of(scope), list(dict.fromkeys(_limits_below(dependant))))
-
-
-def _limits_below(dependant: Any) -> Iterator[Declaration]:
-    """Yields the limits among dependencies, in the order in which FastAPI calls them."""
-    for inner in getattr(dependant, "dependencies", ()):
-        yield from _limits_below(inner)
-        yield from limits_on(inner.call)
+    return Place(route_of(scope), list(dict.fromkeys(limits_below(dependant))))
 
 
 def _is_plain(function: Callable[..., Any]) -> bool:

@@ -6,6 +6,7 @@ import hashlib
 import json
 import pathlib
 import unittest
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import fastapi
@@ -125,6 +126,49 @@ class CredentialsTest(unittest.TestCase):
             return x_user
 
         self.assertEqual([self.in_fastapi(key) for key in (by_header, by_scheme, by_user)], [HASHED, HASHED, SHOWN])
+
+    def fastapi_forms_of(self, read: Any) -> list[Any]:
+        def annotated(request: Request) -> Any:
+            return read(request)
+
+        async def awaitable(request: fastapi.requests.HTTPConnection) -> Any:
+            return read(request)
+
+        def nested(key: str = fastapi.Depends(annotated)) -> str:
+            return key
+
+        def with_others(request: Request, prefix: str = fastapi.Depends(lambda: "")) -> Any:
+            return prefix.lower() + read(request)
+
+        def generator(request: Request) -> Iterator[Any]:
+            yield read(request)
+
+        async def async_generator(request: Request) -> AsyncIterator[Any]:
+            yield read(request)
+
+        return [annotated, awaitable, nested, with_others, generator, async_generator]
+
+    def test_a_fastapi_dependency_that_takes_the_request(self) -> None:
+        for name, read in FROM_CREDENTIALS.items():
+            for key in self.fastapi_forms_of(read):
+                self.assertEqual(self.in_fastapi(key), HASHED, (name, key))
+
+    def test_a_fastapi_dependency_that_reads_a_user_stays_plain(self) -> None:
+        def from_state(request: Request) -> Any:
+            request.scope.setdefault("state", {"user": SECRET})
+            return request.state.user
+
+        for read in (from_state, lambda request: request.headers["X-User"]):
+            for key in self.fastapi_forms_of(read):
+                self.assertEqual(self.in_fastapi(key), SHOWN, key)
+
+    def test_a_limit_below_a_fastapi_key_counts_once(self) -> None:
+        inner = stint.fastapi.rate_limit(stint.aio.Client("memory://"), "1/1h", name="inner")
+
+        def key(request: Request, _: object = fastapi.Depends(inner)) -> str:
+            return request.headers["X-Api-Key"]
+
+        self.assertEqual(self.in_fastapi(key), HASHED)
 
     def test_basic_authentication(self) -> None:
         def basic(text: str) -> dict[str, str]:
