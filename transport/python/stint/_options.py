@@ -111,7 +111,8 @@ class Options:
         self.limits_for = given.get("limits_for")
         self.cost = given.get("cost")
         self.on_denied = given.get("on_denied")
-        self._counting = Counting(cluster, given.get("count_if"), given.get("reset_if"))
+        self.count_if = given.get("count_if")
+        self._counting = Counting(cluster, self.count_if, given.get("reset_if"))
         self.reads_status = bool(self._counting.count_if or self._counting.reset_if)
         self._cluster = cluster
         self._limits = None

@@ -25,6 +25,7 @@ from django.views import View
 
 from stint import Client, Decision, _environ, _scope
 from stint._blocking import Reporter, cancel, correct, decide
+from stint._django_errors import is_failed_authentication, observe_rest_framework, status_in_django
 from stint._django_routes import place_of
 from stint._django_streams import observe_stream
 from stint._middleware import (
@@ -58,13 +59,25 @@ def rate_limit[V: Callable[..., Any]](
     def decorate(view: V) -> V:
         def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
             exchange = _Exchange(client, reporter, request)
-            refusal = exchange.admit(options, functools.partial(place_of, request, view))
-            return refusal or exchange.respond(view(request, *args, **kwargs))
+            if refusal := exchange.admit(options, functools.partial(place_of, request, view)):
+                return refusal
+            try:
+                response = view(request, *args, **kwargs)
+            except Exception as error:
+                exchange.note_error(error, options)
+                raise
+            return exchange.respond(response)
 
         async def limited_async(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
             exchange = _Exchange(client, reporter, request)
-            refusal = await sync_to_async(exchange.admit)(options, functools.partial(place_of, request, view))
-            return refusal or await exchange.respond_async(await view(request, *args, **kwargs))
+            if refusal := await sync_to_async(exchange.admit)(options, functools.partial(place_of, request, view)):
+                return refusal
+            try:
+                response = await view(request, *args, **kwargs)
+            except Exception as error:
+                await sync_to_async(exchange.note_error)(error, options)
+                raise
+            return await exchange.respond_async(response)
 
         wrapper: Callable[..., Any] = limited_async if _is_async(view) else limited
         if options.declaration and (misuse := _misuse_of(view)):
@@ -117,8 +130,8 @@ def _for_ninja(limited: Any) -> Any:
 
 def _adding_headers(run: Callable[..., Any]) -> Callable[..., Any]:
     def with_headers(request: Any, response: HttpResponseBase) -> HttpResponseBase:
-        for exchange in vars(request).pop("_stint_uncorrected", ()):
-            exchange.respond(response)
+        for respond in vars(request).pop("_stint_uncorrected", ()):
+            respond(response)
         if verdict := getattr(request, "_stint_innermost", None):
             _add_headers(response, verdict)
         return response
@@ -288,7 +301,7 @@ class _Exchange:
         if self._admission and isinstance(response, HttpResponseBase):
             correct(self._client, self._admission, response.status_code)
         elif self._admission:  # an operation of Django Ninja returns data, and gets its status later
-            vars(self._request).setdefault("_stint_uncorrected", []).append(self)
+            vars(self._request).setdefault("_stint_uncorrected", []).append(self.respond)
         if ticket := self.ticket:
             self._look_for_client()
             ticket.start(response.status_code, list(response.items()))
@@ -307,6 +320,21 @@ class _Exchange:
     async def respond_async(self, response: Any) -> HttpResponseBase:
         """Is `respond` for a request without a ticket. It takes a thread only if it may call a node."""
         return await sync_to_async(self.respond)(response) if self._admission else self.respond(response)
+
+    def note_error(self, error: Exception, options: Options) -> None:
+        """Applies count_if and reset_if to a view's exception. If its status never becomes known, the hits stay spent."""
+        if not self._admission or (is_failed_authentication(error) and options.count_if and options.count_if(401)):
+            return
+        if observe_rest_framework(self._request, self._respond_to_error):
+            return
+        if status := status_in_django(error):
+            correct(self._client, self._admission, status)
+        else:  # Django Ninja may have a handler for it
+            vars(self._request).setdefault("_stint_uncorrected", []).append(self._respond_to_error)
+
+    def _respond_to_error(self, response: HttpResponseBase) -> None:
+        if response.status_code != 500:  # which a catch-all handler gives to an unknown exception
+            self.respond(response)
 
     def leave(self) -> None:
         self._has_client_left = True

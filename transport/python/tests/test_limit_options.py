@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import importlib
 import json
 import os
 import pathlib
@@ -18,7 +19,8 @@ import stint.fastapi
 import stint.flask
 import stint.wsgi
 import test_frameworks  # noqa: F401 (it configures Django)
-from django.http import HttpResponse
+from django.core.exceptions import BadRequest, PermissionDenied
+from django.http import Http404, HttpResponse
 from django.test import Client as DjangoClient, override_settings
 from django.urls import path
 from fastapi import Depends, FastAPI, HTTPException, Request, Response
@@ -175,6 +177,53 @@ class NinjaTest(DjangoTest):
             return ninja.Status(status_for(request), "")
 
         return self.serve_patterns([path("", api.urls)])
+
+
+class DjangoErrorsTest(unittest.TestCase):
+    """Each view raises an error under a limit of 1. The status of the second request shows whether the first has counted."""
+
+    def second_status(self, framework: str, error: Exception, **options: Any) -> int:
+        def view(request: Any) -> Any:
+            raise error
+
+        async def async_view(request: Any) -> Any:
+            raise error
+
+        limit = stint.django.rate_limit(stint.Client("memory://"), "1/1h", name="login", **options)
+        limited: Any = limit(async_view if "async" in framework else view)
+        if "ninja" in framework:
+            api = ninja.NinjaAPI(urls_namespace=unique())
+            api.add_exception_handler(KeyError, lambda request, error: HttpResponse(status=500))
+            api.get("/")(limited)
+            limited = api.urls
+        elif framework == "rest":
+            limited = importlib.import_module("rest_framework.decorators").api_view(["GET"])(limited)
+        with override_settings(ROOT_URLCONF=(path("", limited),), MIDDLEWARE=[]):
+            return [DjangoClient(raise_request_exception=False).get("/").status_code for _ in range(2)][1]
+
+    def setUp(self) -> None:
+        self.enterContext(override_settings(REST_FRAMEWORK={"DEFAULT_AUTHENTICATION_CLASSES": [], "UNAUTHENTICATED_USER": None}))
+        self.rest = importlib.import_module("rest_framework.exceptions")
+
+    def test_a_known_status_reaches_the_conditions(self) -> None:
+        cases: list[tuple[str, Exception, int]] = [("rest", self.rest.ValidationError(), 400), ("rest", Http404(), 404)]
+        for framework in ("django", "async django", "ninja", "async ninja"):
+            cases += [(framework, Http404(), 404), (framework, PermissionDenied(), 403), (framework, BadRequest(), 400)]
+        cases += [(framework, ninja.errors.HttpError(409, ""), 409) for framework in ("ninja", "async ninja")]
+        for framework, error, status in cases:
+            conditions = [{"count_if": (401).__eq__}, {"count_if": status.__eq__}, {"reset_if": status.__eq__}]
+            got = [self.second_status(framework, error, **condition) for condition in conditions]
+            self.assertEqual(got, [status, 429, status], (framework, error))
+
+    def test_an_unknown_status_counts(self) -> None:
+        for framework in ("django", "async django", "ninja", "rest"):
+            for error in (ValueError(), KeyError()):
+                self.assertEqual(self.second_status(framework, error, count_if=lambda status: False), 429, (framework, error))
+
+    def test_a_wrong_password_counts_as_401_and_as_the_403_that_is_sent(self) -> None:
+        error = self.rest.AuthenticationFailed
+        got = [self.second_status("rest", error(), count_if=status.__eq__) for status in (401, 403, 200)]
+        self.assertEqual(got, [429, 429, 403])
 
 
 class FastAPITest(FlaskTest):
