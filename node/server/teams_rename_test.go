@@ -95,6 +95,19 @@ func TestARollbackUndoesTheRenameOfAWholePush(t *testing.T) {
 	})
 }
 
+func TestARollbackOfANewPolicyRevivesNothingThatAWholePushHasReplaced(t *testing.T) {
+	t.Parallel()
+	withCompany(t, 1, []string{writeTeamFiles(t, t.TempDir(), "api", 10)}, func(c *company) {
+		c.pushWhole("web", 20)
+		cms := adminapi.PolicyFile{Name: "cms.yaml", Text: "name: cms\nrules: { all: { key: [ip], limits: 30/1h } }"}
+		c.order(0, "PUT /v1/policies", adminapi.Push{Files: append(teamFiles("web", 21), cms)}, http.StatusOK)
+		c.rollBack("")
+		c.wantLimits("after a rollback", map[string]int{"": 20, "web": 20, "api": 0, "cms": 0})
+		c.rollBack("")
+		c.wantLimits("after another", map[string]int{"": 10, "web": 0, "api": 10, "cms": 0})
+	})
+}
+
 func TestAnUndoneFirstPushLeavesNoDefault(t *testing.T) {
 	t.Parallel()
 	withCompany(t, 1, nil, func(c *company) {

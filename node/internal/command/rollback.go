@@ -115,9 +115,11 @@ func toRollBack(o *adminapi.Rollback, d *overrides.Draft, store PushHistory) (ac
 	}
 	for _, v := range d.Before.Versions {
 		previous := previousOf(&v.Part)
-		// What a whole push has replaced returns only with the state before that push.
+		// What a whole push has replaced returns only with the state before that push. The first push of a later
+		// policy also follows the nodes' own files, but undoing it does not undo the whole push.
 		isOfLast := slices.ContainsFunc(last, func(c overrides.Version) bool {
-			return c.Policy == v.Policy || (isLeftOutByWhole(d, &v.Part) && previousOf(&c.Part) == previous)
+			return c.Policy == v.Policy ||
+				(isLeftOutByWhole(d, &v.Part) && previousOf(&c.Part) == previous && stepOf(&c.Part, store) <= d.Before.Base)
 		})
 		if isOfLast && (v.Push > 0 || previous != noPrevious) {
 			actives = append(actives, v.Part)
