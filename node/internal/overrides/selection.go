@@ -70,12 +70,22 @@ func (p *Pushes) Select(n *Node, active []string) (s Selection) {
 		s.Defaults = active
 	}
 	if n.IsProxy {
-		// A whole push may have replaced the proxy's files with a policy of another name.
-		if s.Proxy = among(n.Given(), active); len(s.Proxy) == 0 {
-			s.Proxy = s.Defaults
-		}
+		s.Proxy = p.ofProxy(among(n.Given(), active), s.Defaults)
 	}
 	return s
+}
+
+// ofProxy returns what a proxy applies. given has the active policies among those that it was given.
+func (p *Pushes) ofProxy(given, defaults []string) []string {
+	// A whole push may have replaced the proxy's files with a policy of another name.
+	if len(given) == 0 {
+		return defaults
+	}
+	// It may also have added policies beside them. Those became defaults too, and an upgrade must not lift their limits.
+	if p.Base != 0 && len(among(given, defaults)) > 0 {
+		return append(given, without(defaults, given)...)
+	}
+	return given
 }
 
 // LeftByProxy names the default policies that have replaced a file on all nodes, and that a proxy no longer applies.
