@@ -13,7 +13,8 @@ import (
 // Validate checks the settings and the policy files, and returns the error that [Start] would
 // return for them. It opens no port, leaves Config.Data alone, and reads no token or certificate file.
 // Only one check depends on the machine: without a secret, the seeds must be on this host.
-func Validate(c Config) error {
+// It also returns the names of the policies in the files.
+func Validate(c Config) (policyNames []string, err error) {
 	isHTTPS := func(backend string) bool { return strings.HasPrefix(strings.ToLower(backend), "https://") }
 	if c.Proxy != nil && slices.ContainsFunc(c.Proxy.Backends, isHTTPS) {
 		withoutCA := *c.Proxy
@@ -21,24 +22,24 @@ func Validate(c Config) error {
 		c.Proxy = &withoutCA
 	}
 	if err := c.fill(); err != nil {
-		return err
+		return nil, err
 	}
 	if err := c.validateGossip(); err != nil {
-		return err
+		return nil, err
 	}
 	if err := certificate.CheckSettings(c.TLSCert, c.TLSKey, c.TLSClientCA, c.apiClients()); err != nil {
-		return configError("%w", err)
+		return nil, configError("%w", err)
 	}
 	noOverride := func(*transport.Check) {}
 	policies, err := policyset.New(c.Policies, c.HashKey, noOverride, nil, c.Proxy != nil, c.Log, c.InlinePolicies...)
-	if err != nil || c.Proxy == nil {
-		return err
+	if err != nil {
+		return nil, err
 	}
 	policies.SetDefaults(c.DefaultPolicies)
 	for _, p := range policies.OfProxy() {
 		c.warnOfUnseenAttributes(p)
 	}
-	return nil
+	return policies.Names(), nil
 }
 
 func (c *Config) validateGossip() error {

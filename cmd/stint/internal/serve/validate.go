@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
@@ -22,7 +23,7 @@ func (f *serveFlags) validateConfig(out io.Writer) error {
 	if f.secretFile != "" {
 		f.Secret = []byte("stands in for the cluster secret") // other settings require one
 	}
-	err := server.Validate(f.Config)
+	policies, err := server.Validate(f.Config)
 	if invalid, ok := errors.AsType[*server.PolicyError](err); ok {
 		_ = invalid.Problems.WriteText(os.Stderr) // if that fails, so does the error below
 		return exit.Failed.With(errors.New("the policy has errors"))
@@ -30,15 +31,15 @@ func (f *serveFlags) validateConfig(out io.Writer) error {
 	if err != nil {
 		return startError(err)
 	}
-	_, err = fmt.Fprintln(out, strings.Join(append([]string{"the settings and policies are valid"}, f.notes()...), "\n  note: "))
+	_, err = fmt.Fprintln(out, strings.Join(append([]string{"the settings and policies are valid"}, f.notes(policies)...), "\n  note: "))
 	return err
 }
 
-// notes says what follows from the flags that are not set, where the operator may have to act.
-func (f *serveFlags) notes() (notes []string) {
+// notes says what follows from the flags, where the operator may have to act. policies names those of the files.
+func (f *serveFlags) notes(policies []string) (notes []string) {
 	isOpen := func(bind string) bool { return !f.Insecure && !cli.IsLoopback(strings.Trim(bind, "[]")) }
 	failsClosed := f.FailureMode == transport.Deny
-	data := f.dataNote()
+	data, unknownDefault := f.dataNote(), f.unknownDefaultNote(policies)
 	for _, note := range []struct {
 		applies bool
 		text    string
@@ -72,12 +73,23 @@ func (f *serveFlags) notes() (notes []string) {
 			len(f.Policies) > 1 && len(f.DefaultPolicies) == 0 && f.Proxy == nil,
 			"without --default-policy, /v1/auth, /v1/check and ext_authz reject requests that name none of the policies",
 		},
+		{unknownDefault != "", unknownDefault},
 	} {
 		if note.applies {
 			notes = append(notes, note.text)
 		}
 	}
 	return notes
+}
+
+// unknownDefaultNote names the default policies that no file has, or returns "". That is no error, because a push may bring them.
+func (f *serveFlags) unknownDefaultNote(policies []string) string {
+	unknown := slices.DeleteFunc(slices.Clone(f.DefaultPolicies), func(name string) bool { return slices.Contains(policies, name) })
+	if len(unknown) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("--default-policy names %s, which limits nothing unless it is pushed; the policies of this node's files are: %s",
+		strings.Join(unknown, " and "), cmp.Or(strings.Join(policies, ", "), "none"))
 }
 
 // dataNote says where a node without --data keeps its state. It returns "" if the operator has chosen.

@@ -88,6 +88,10 @@ func TestValidateSaysWhatUnsetFlagsMean(t *testing.T) {
 		"--policy a.yaml,b.yaml --default-policy a":                                    nothing,
 		"--policy b.yaml --listen :8080 --leave-timeout 20s":                           "proxy cannot see an application's attributes",
 		"--policy a.yaml,b.yaml --default-policy a --listen :8080 --leave-timeout 20s": nothing,
+
+		"--policy a.yaml --default-policy aa --listen :8080 --leave-timeout 20s": "names aa, which limits nothing unless it is pushed",
+		"--policy a.yaml,b.yaml --default-policy a,c":                            "files are: a, b",
+		"--default-policy later":                                                 "files are: none",
 	} {
 		out, err := validate(t, "--data off "+args)
 		extra := strings.Replace(out, "the settings and policies are valid\n", "", 1)
