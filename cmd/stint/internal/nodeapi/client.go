@@ -12,6 +12,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -232,6 +233,14 @@ func statusError(path string, status int, response []byte) error {
 	}
 }
 
+var errNoResponse = errors.New("no response")
+
+// MayHaveArrived reports whether a request has timed out or lost its connection, so that the node may have acted on it.
+func MayHaveArrived(err error) bool {
+	causes := []error{errNoResponse, context.DeadlineExceeded, io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}
+
 // connectionError explains why a request got no response, and what to do.
 func connectionError(page *url.URL, wait time.Duration, err error) error {
 	var outer *url.Error
@@ -248,7 +257,7 @@ func connectionError(page *url.URL, wait time.Duration, err error) error {
 				"a node listens on loopback only)"
 		}
 	case outer != nil && outer.Timeout():
-		err, hint = fmt.Errorf("no response within %v", wait.Round(time.Millisecond)),
+		err, hint = fmt.Errorf("%w within %v", errNoResponse, wait.Round(time.Millisecond)),
 			" (the node may be stalled, or a firewall may be dropping packets)"
 	case errors.As(err, &unknown):
 		hint = " (pass the CA certificate with --tls-ca)"

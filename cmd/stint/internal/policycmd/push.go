@@ -155,7 +155,7 @@ const dryRunHelp = "Validate on all nodes and show the effect, but change nothin
 
 // sendPush sends a change of policies, and prints its confirmation.
 func sendPush(w io.Writer, p *adminapi.Push, method string, confirmation func(*adminapi.Pushed) string) error {
-	response, err := replacePolicies(method, "/v1/policies", p)
+	response, err := replacePolicies(method, "/v1/policies", p, p.DryRun)
 	if err != nil {
 		return err
 	}
@@ -166,11 +166,14 @@ func sendPush(w io.Writer, p *adminapi.Push, method string, confirmation func(*a
 	return nil
 }
 
-func replacePolicies(method, path string, request any) (*adminapi.Pushed, error) {
+func replacePolicies(method, path string, request any, isDryRun bool) (*adminapi.Pushed, error) {
 	slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for a node that has not responded yet") })
 	defer slow.Stop()
 	var response adminapi.Pushed
 	if _, err := nodeapi.JSON(nodeapi.LongWait, method, path, request, &response); err != nil {
+		if !isDryRun && nodeapi.MayHaveArrived(err) { // a repeated rollback would go two steps back
+			return nil, nodeapi.Unavailable("the change may have been applied, so look at stint policy history before you repeat it: %w", err)
+		}
 		return nil, err
 	}
 	if response.Newer != "" {

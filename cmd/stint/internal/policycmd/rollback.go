@@ -91,7 +91,7 @@ Exit status:
 				}
 			}
 			o.Author = nodeapi.AuthorOr(o.Author)
-			response, err := replacePolicies(http.MethodPost, "/v1/policies/rollback", &o)
+			response, err := replacePolicies(http.MethodPost, "/v1/policies/rollback", &o, o.DryRun)
 			if err != nil {
 				return err
 			}
