@@ -162,7 +162,7 @@ func TestAMachineIsLostInMidDeploy(t *testing.T) {
 		inWeek(t, 1, 3, false, func(w *week) {
 			w.during(&w.mainMayFail, 4*noticeTime, func() {
 				newest := w.replaceBoth("a", "b")
-				w.wantWarning(w.get(newest), "missing-members", "Limits are off")
+				w.wantWarning(w.get(newest), "missing-members", "count nothing")
 				w.forget(newest, "b")
 			})
 		})
@@ -175,7 +175,7 @@ func TestANamesakeMakesNoSecondMajority(t *testing.T) {
 			w.partition("a")
 			w.addNamesake("b")
 			w.checkLimits()
-			w.wantWarning(w.get("a"), "missing-members", "Limits are off", "The new b", "stint forget b c")
+			w.wantWarning(w.get("a"), "missing-members", "count nothing", "The new b", "stint forget b c")
 			w.repair()
 		})
 	})
@@ -307,7 +307,7 @@ func (w *week) startWithJoin(join string, hosts ...string) {
 }
 
 func TestSomeNodesReturnFromAFullStop(t *testing.T) {
-	for join, outlook := range map[string]string{"ab": "Start those nodes", "abcde": "Limits are off"} {
+	for join, outlook := range map[string]string{"ab": "Start those nodes", "abcde": "count nothing"} {
 		t.Run("--join "+join, func(t *testing.T) {
 			inWeek(t, 1, 5, true, func(w *week) {
 				w.mayLoseCounters = true

@@ -149,6 +149,6 @@ func (lp *loop) noHolderWarning(tooFar bool) string {
 	if tooFar {
 		remedy = "The members are too far apart: raise --patience on all nodes."
 	}
-	return fmt.Sprintf("%d of %d partitions have no holder. Limits are off for their keys, so failure_mode decides their checks. %s",
+	return fmt.Sprintf("%d of %d partitions have no holder. Their keys are not counted, so failure_mode allows or denies all their checks. %s",
 		unheld, ring.Partitions, remedy)
 }

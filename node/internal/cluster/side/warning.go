@@ -38,8 +38,8 @@ func Outlook(r roster.Removal) string {
 	return r.Name + " will be removed in " + in.String() + ", or sooner if a new node joins"
 }
 
-// limitsAreOff is what a minority means for limits.
-const limitsAreOff = "Limits are off for rules with on_split deny, whose checks failure_mode decides. " +
+// limitsInMinority is what a minority means for limits.
+const limitsInMinority = "Rules with on_split deny count nothing, so failure_mode allows or denies all their checks. " +
 	"Rules with on_split share admit only a fraction of each limit."
 
 // MissingWarning returns "" unless members are missing, or may be.
@@ -73,7 +73,7 @@ func (m *Machine) describeMissing() string {
 		return text + "Each rule's on_split applies. Restart or replace the missing nodes, or repair the network. " +
 			textlist.Join(outlooks, 3, "; ") + "."
 	}
-	text += "It is in the minority. " + limitsAreOff
+	text += "It is in the minority. " + limitsInMinority
 	if len(namesakes) > 0 {
 		text += " The new " + textlist.Names(namesakes) + " cannot count while an earlier node of that name may be running."
 	}
@@ -90,14 +90,14 @@ func (m *Machine) describeGuess() string {
 	switch s := m.findSplit(); {
 	case s != nil && s.Whole == 0:
 		return "This node has found no other node through --join, and has no roster that says how many there are. " +
-			"Limits are off for rules with on_split deny or share, whose checks failure_mode decides." + remedy
+			"Rules with on_split deny or share count nothing, so failure_mode allows or denies all their checks." + remedy
 	case s != nil && m.IsAlone():
-		return "This node has reached no other node in --join, so it counts as the minority of a network partition. " + limitsAreOff + remedy
+		return "This node has reached no other node in --join, so it counts as the minority of a network partition. " + limitsInMinority + remedy
 	case s != nil && m.cfg.Stored.FormerSeats > 0:
 		return fmt.Sprintf("Under its last host name, this node was one of %d members. ", m.cfg.Stored.FormerSeats) +
-			"The nodes that have started count as the minority of a network partition. " + limitsAreOff + remedy
+			"The nodes that have started count as the minority of a network partition. " + limitsInMinority + remedy
 	case s != nil:
-		return silent + "The nodes that have started count as the minority of a network partition. " + limitsAreOff + remedy
+		return silent + "The nodes that have started count as the minority of a network partition. " + limitsInMinority + remedy
 	}
 	return m.describeProvisional()
 }
