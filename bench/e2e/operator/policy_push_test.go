@@ -130,7 +130,6 @@ func TestTwoApplicationsShareACluster(t *testing.T) {
 		}
 	}
 	section := manual.Section(t, "docs/guides/policy-commands.md", "Several applications on one cluster")
-	section = section[strings.Index(section, "The team of"):]
 	runPage(t, section, n, map[string]string{"cms.yaml": policyFile("cms", "60/1m")}, func(command string) { wantLimits("after "+command, "100") })
 
 	kit.Expect(t, kit.ExitOK, "this changes the proxy on n0", "policy", "push", kit.TempFile(t, "cms.yaml", policyFile("shop", "200/1h")), at)
