@@ -46,7 +46,7 @@ process.exit()
 
 func TestExpressSendsRequestsToTheirHolders(t *testing.T) {
 	t.Parallel()
-	_, policy, _ := strings.Cut(manual.Section(t, "README.md", "Write a policy"), "```yaml\n")
+	_, policy, _ := strings.Cut(manual.Section(t, "README.md", "Policies, plans and quotas"), "```yaml\n")
 	policy, _, _ = strings.Cut(policy, "```")
 	byKey := strings.Replace(policy, "key: [ip]", "attributes: { api_key: { header: X-Api-Key } }\nkey: [api_key, ip]", 1)
 	_, dir := installApps(t)
