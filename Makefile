@@ -95,9 +95,9 @@ race-simulated:
 race-compiled:
 	@CGO_ENABLED=1 $(GO) list $(LESS_GC) -race -export -deps -test $(CONCURRENT) >/dev/null
 
-# Opening what each release has stored would take minutes here.
+# Opening what each release has stored would take minutes here, and so would pushing large tables.
 race-concurrent:
-	@CGO_ENABLED=1 $(GO) test $(LESS_GC) -vet=off -race -skip OfReleases -timeout 30m $(CONCURRENT)
+	@CGO_ENABLED=1 $(GO) test $(LESS_GC) -vet=off -race -skip 'OfReleases|PushLargeTables' -timeout 30m $(CONCURRENT)
 
 lint: ## golangci-lint on source and tests, linters and type checkers on the Python and JavaScript clients, then govulncheck (5 min, the first time)
 	@.ci/lint
