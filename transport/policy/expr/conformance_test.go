@@ -3,6 +3,7 @@
 package expr
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,6 +21,9 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 )
 
+// suitesModule has the files of the suites. The version in go.mod has left them to another repository.
+const suitesModule = "cel.dev/expr@v0.25.3"
+
 // suites are cel-spec's files for the core language and for the extensions that policies have.
 var suites = []string{"basic", "comparisons", "conversions", "fields", "fp_math", "integer_math", "lists", "logic", "macros",
 	"math_ext", "network_ext", "optionals", "parse", "plumbing", "string", "string_ext", "timestamps"}
@@ -29,13 +33,17 @@ var usesProtobuf = regexp.MustCompile(`TestAllTypes|google\.protobuf|cel\.expr\.
 // The results of cel-spec's simple tests are those that the manual states. Run it with -v to see
 // each difference.
 func TestConformance(t *testing.T) {
-	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "cel.dev/expr").Output()
+	out, err := exec.Command("go", "mod", "download", "-json", suitesModule).Output()
 	if err != nil {
-		t.Fatalf("go list -m cel.dev/expr: %v", err)
+		t.Fatalf("go mod download %s: %v: %s", suitesModule, err, out)
+	}
+	var module struct{ Dir string }
+	if err := json.Unmarshal(out, &module); err != nil {
+		t.Fatal(err)
 	}
 	counts := map[string]int{}
 	for _, suite := range suites {
-		src, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(dir)), "tests/simple/testdata", suite+".textproto"))
+		src, err := os.ReadFile(filepath.Join(module.Dir, "tests/simple/testdata", suite+".textproto"))
 		if err != nil {
 			t.Fatal(err)
 		}
