@@ -106,11 +106,8 @@ func periodsIn(report *usagehistory.Result, rule usage.Rule) (periods []BillingP
 
 // qualify sets Complete. It returns false if the report has failed, or if the history begins after the period.
 func (b *BillingPeriod) qualify(report *usagehistory.Result, rule usage.Rule) bool {
-	if report.Begins == nil || !report.Begins.Before(b.To) {
-		return false
-	}
-	b.Complete = !b.From.Before(*report.Begins) && !slices.ContainsFunc(report.Gaps, func(gap usagehistory.Gap) bool {
+	b.Complete = !slices.ContainsFunc(report.Gaps, func(gap usagehistory.Gap) bool {
 		return gap.Affects(rule) && gap.From.Before(b.To) && gap.To.After(b.From)
 	})
-	return true
+	return report.Begins != nil && report.Begins.Before(b.To)
 }

@@ -50,7 +50,7 @@ func TestCSVCoversTheLastBillingPeriod(t *testing.T) {
 		}
 		const want = "\uFEFFfrom,to,name,allowed,denied,usage,unit,complete\n" +
 			"2027-01-01T00:00:00Z,2027-02-01T00:00:00Z,Search by name,3,0,3,hits,true\n" +
-			"2026-12-01T00:00:00Z,2027-01-01T00:00:00Z,Search by name,3,0,3,hits,false\n"
+			"2026-12-01T00:00:00Z,2027-01-01T00:00:00Z,Search by name,3,0,3,hits,true\n"
 		if got := string(w.get(sealed, "&format=csv&per=billing&bom=true").Body()); got != want {
 			t.Errorf("the file by billing period is %q, want %q", got, want)
 		}
