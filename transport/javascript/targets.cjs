@@ -113,7 +113,8 @@ function respelled(pattern, path, assets) {
   if (segments.length === pattern.segments.length && pattern.segments[at]?.length === 1) {
     const [{ length }, last] = [pattern.segments[at][0], segments[at]]
     const isAsset = assets.includes(last.slice(last.lastIndexOf(".") + 1).toLowerCase())
-    if (last.slice(length, -1).startsWith(".") && !isAsset) segments[at] = last.slice(0, length)
+    const isVersion = /\d\.\d/.test(last.slice(length - 1, length + 2)) // gpt-4.1 is no format of gpt-4
+    if (last.slice(length, -1).startsWith(".") && !isAsset && !isVersion) segments[at] = last.slice(0, length)
   }
   return { ...path, segments, hasFinalSlash: true }
 }

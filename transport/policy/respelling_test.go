@@ -48,6 +48,8 @@ func TestARuleCountsEverySpellingOnce(t *testing.T) {
 		},
 		"POST /signup/":     {"/signup /Signup /signup.json /index.php/signup /SIGNUP/x", "/signups /signup.json/x"},
 		"POST /signup/{$}":  {"/signup /signup.json", "/signup/x"},
+		"POST /gpt-4":       {"/gpt-4.json /GPT-4", "/gpt-4.1 /gpt-4.1-mini /gpt-4.1.json"},
+		"POST /login":       {"/login.1", ""},
 		"POST /keys":        {"/Keys /%E2%84%AAeys", "/+eys"},
 		"POST /{$}":         {"/index.php /index.php/", "/index.html /.json"},
 		"POST /{id}:run":    {"/7:RUN", "/7:run.json"},
@@ -142,11 +144,15 @@ rules:
 	}
 }
 
-func TestASpellingNeverLowersACost(t *testing.T) {
+func TestTheCostOfASpelling(t *testing.T) {
 	for cost, want := range map[string]map[string]int64{
 		"{ /cheap: 1, /dear: 50, /index.php/own: 2, default: 10 }": {
 			"GET /cheap": 1, "GET /Cheap": 10, "GET /cheap.json": 10, "GET /index.php/cheap": 10, "GET /index.php/own": 2,
 			"GET /Dear": 50, "GET /dear.json": 50, "GET /index.php/dear": 50,
+		},
+		`{ /: 2, /report: 40, /report.csv: 20, /Report: 5, /veo3: 30, "/{name}.xml": 3 }`: {
+			"GET /report.csv": 20, "GET /Report": 5, "GET /report": 40, "GET /REPORT": 40, "GET /report.xml": 40, "GET /veo3.1": 2,
+			"GET /index.php/report": 40,
 		},
 		"{ POST /cheap: 1, DELETE /dear: 50, default: 10 }": {"POST /cheap": 1, "POST /cheap?_method=PUT": 10, "POST /dear?_method=DELETE": 50},
 		`{ expr: 'request.method == "GET" ? 1 : request.method == "POST" ? 10 : 50' }`: {

@@ -139,18 +139,26 @@ func (c *Cost) read(l *callers.Lookup, m *pattern.Pattern) (hits uint32, ok, par
 }
 
 // ofPath returns the highest cost over all interpretations of the path. A respelled path keeps the cost that it has
-// as it was sent, unless that of the pattern is higher.
+// as it was sent, unless that of the pattern is higher. A route with a price of its own is no spelling of another.
 func (c *Cost) ofPath(l *callers.Lookup) (highest uint32) {
 	for r := range l.Targets {
 		t := &l.Targets[r]
-		hasDefault := !t.IsRespelled
+		var exact, respelled uint32
+		hasOwnPrice := false
 		for i := range c.ByPattern {
-			if fit := c.ByPattern[i].Pattern.Match(t, l.IgnoreCase); fit != pattern.Unmatched {
-				highest = max(highest, c.ByPattern[i].Hits)
-				hasDefault = hasDefault && fit != pattern.Exact
+			switch price := &c.ByPattern[i]; price.Pattern.Match(t, l.IgnoreCase) {
+			case pattern.Exact:
+				exact, hasOwnPrice = max(exact, price.Hits), hasOwnPrice || price.Pattern.IsWholeRoute()
+			case pattern.Respelled:
+				respelled = max(respelled, price.Hits)
+			case pattern.Unmatched:
 			}
 		}
-		if hasDefault {
+		highest = max(highest, exact)
+		if !hasOwnPrice {
+			highest = max(highest, respelled)
+		}
+		if exact == 0 && !t.IsRespelled {
 			highest = max(highest, c.HitsOrOne())
 		}
 	}

@@ -38,7 +38,7 @@ var AssetSuffixes = []string{
 // hasFormat reports whether the last segment of a request has a format suffix after its first n bytes. Rails accepts
 // any suffix. Static files are only read, so POST /login.js is a login.
 func hasFormat(segment string, n int, method string) bool {
-	if len(segment) <= n+1 || segment[n] != '.' {
+	if len(segment) <= n+1 || segment[n] != '.' || isInNumber(segment, n) {
 		return false
 	}
 	if !strings.EqualFold(method, "GET") && !strings.EqualFold(method, "HEAD") {
@@ -46,6 +46,12 @@ func hasFormat(segment string, n int, method string) bool {
 	}
 	suffix := segment[strings.LastIndexByte(segment, '.')+1:]
 	return !slices.ContainsFunc(AssetSuffixes, func(asset string) bool { return strings.EqualFold(suffix, asset) })
+}
+
+// isInNumber reports whether a dot stands between two digits. gpt-4.1 is another version, and no format of gpt-4.
+func isInNumber(segment string, dot int) bool {
+	isDigit := func(c byte) bool { return '0' <= c && c <= '9' }
+	return dot > 0 && isDigit(segment[dot-1]) && isDigit(segment[dot+1])
 }
 
 // script is the front controller of a PHP application. It need not be the first segment, because the application may

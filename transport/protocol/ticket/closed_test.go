@@ -80,7 +80,7 @@ var exampleRequests = map[string][]exampleRequest{
 			/reset/1.DO /reset/help.do /caf%C3%A9 /CAF%C3%89 /static/a /static/../login /static/a;x /static/%2e%2e%2fx
 			/login.json /Login.JSON/ /login.js /login.min.JS /login. /login.json/x /logins.json /admin.json /admin.css /docs.xml /HEALTHZ /healthz.json
 			/static /Static/a /Files/7 /index.php /index.php/login /index.phplogin /INDEX.PHP/Login.json /admin/index.php/help /index.php/healthz
-			/index.php/files/7 /index.html/login /index.php/admin/help /files/index.php
+			/files/7.1 /files/7.json /login.1 /index.php/files/7 /index.html/login /index.php/admin/help /files/index.php
 			http://api.test/pay http://u@api.test:80/pay?x http://other.test/pay http://api.test`),
 		each("_ /login", "POST HEAD PUT post OPTIONS"),
 		each("_ /login.js", "POST HEAD"),

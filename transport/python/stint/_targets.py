@@ -142,7 +142,8 @@ def _respelled(pattern: Pattern, path: _Path, assets: Sequence[str]) -> _Path:
     segments = path.segments
     if segments and len(segments) == len(pattern["segments"]) and len(pattern["segments"][-1]) == 1:
         length, last = len(pattern["segments"][-1][0]), segments[-1]
-        if last[length:-1].startswith(".") and last.rpartition(".")[2].lower() not in assets:
+        is_version = re.fullmatch(r"[0-9]\.[0-9]", last[length - 1:length + 2])  # gpt-4.1 is no format of gpt-4
+        if last[length:-1].startswith(".") and last.rpartition(".")[2].lower() not in assets and not is_version:
             segments = [*segments[:-1], last[:length]]
     return path._replace(segments=segments, has_final_slash=True)
 

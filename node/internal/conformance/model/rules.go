@@ -342,9 +342,17 @@ func (r evaluation) costOf(rule *Rule, limits []Limit) int64 {
 
 func (r evaluation) costByPattern(entries []PatternCost) int64 {
 	highest := int64(1)
-	for _, entry := range entries {
-		for _, method := range r.allMethods() {
-			if _, ok := r.matchesSpelling(entry.Pattern, method); ok {
+	for _, method := range r.allMethods() {
+		hasOwnPrice := slices.ContainsFunc(entries, func(entry PatternCost) bool {
+			_, ok := r.matches(entry.Pattern, method)
+			return ok && !strings.HasSuffix(entry.Pattern.Path, "/") && !strings.HasSuffix(entry.Pattern.Path, "}")
+		})
+		matches := r.matchesSpelling
+		if hasOwnPrice {
+			matches = r.matches
+		}
+		for _, entry := range entries {
+			if _, ok := matches(entry.Pattern, method); ok {
 				highest = max(highest, entry.Hits)
 			}
 		}

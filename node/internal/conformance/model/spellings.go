@@ -11,12 +11,15 @@ import (
 
 const script = "/index.php"
 
+var endsInVersion = regexp.MustCompile(`\d\.\d[^./]*$`)
+
 // matchesSpelling is like matches, for any spelling that a framework serves.
 func (r evaluation) matchesSpelling(p Pattern, method string) (Fields, bool) {
 	sent := r.request.Path
 	paths := []string{sent, strings.TrimPrefix(sent, script)}
 	suffix := path.Ext(paths[1])
-	if isAsset := suffix == ".js" && (method == "GET" || method == "HEAD"); !isAsset && !strings.HasSuffix(p.Path, "}") {
+	isAsset := suffix == ".js" && (method == "GET" || method == "HEAD")
+	if !isAsset && !endsInVersion.MatchString(sent) && !strings.HasSuffix(p.Path, "}") {
 		paths = append(paths, strings.TrimSuffix(paths[1], suffix))
 	}
 	for _, spelling := range paths {

@@ -189,6 +189,7 @@ func (g *generator) cost() *model.Cost {
 	case g.chance(20):
 		return &model.Cost{ByPattern: []model.PatternCost{
 			{Pattern: model.Pattern{Path: "/a"}, Hits: 2},
+			{Pattern: model.Pattern{Path: "/a.json"}, Hits: 1},
 			{Pattern: model.Pattern{Method: pick(g, "POST", "DELETE"), Path: "/"}, Hits: 3}}}
 	}
 	sources := slices.Concat(from(model.FromHeader, "X-Cost"), from(model.FromQuery, "count"), from(model.FromJSON, "n"),
