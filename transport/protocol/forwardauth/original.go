@@ -80,7 +80,6 @@ func readCommon(ctx *fasthttp.RequestCtx, r *request.Request) {
 		r.ContentLength, r.HasContentLength = int64(n), true
 	}
 	r.Peer = httpcall.Peer(ctx)
-	r.Edge = request.IsPublic(r.Peer) // any other peer is taken for a gateway
 }
 
 // headerNames implements request.HeaderNames.

@@ -10,7 +10,7 @@ func (r evaluation) isFromUntrustedClient() bool {
 	if r.hasSilentCallback() {
 		return true
 	}
-	mayBeClient := r.via == Proxy || r.via == Middleware || r.via == BeginEnd || (r.via == ForwardAuth && r.hasPublicPeer())
+	mayBeClient := r.via == Proxy || r.via == Middleware || r.via == BeginEnd
 	return mayBeClient && !r.policy.ClientIP.trusts(r.request.Peer, 1)
 }
 
