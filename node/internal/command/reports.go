@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
+	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/billing"
 )
@@ -28,7 +29,31 @@ func (st *State) KeyInHistory(q usagehistory.Query) (string, error) {
 	if s.Group {
 		return "", fmt.Errorf("%s matches several callers, but usage is recorded per caller: specify a single caller", s.Keys[0])
 	}
-	return st.soleKey(s, cmp.Or(unresolved, st.checkNamedIsListed(s)), q)
+	key, err := st.soleKey(s, cmp.Or(unresolved, st.checkNamedIsListed(s)), q)
+	if err != nil {
+		return "", err
+	}
+	return st.keyBeforeHashing(s, key, q)
+}
+
+var errHashedMeanwhile = errors.New("the caller's key became secret at about this time, so its usage is in two rows: " +
+	"report all keys to see both, or specify the hash to see only the later one")
+
+// keyBeforeHashing returns the key in plain text, if the period's usage is from before the attribute became secret.
+// Otherwise it returns the key that it is given.
+func (st *State) keyBeforeHashing(s *subject, key string, period usagehistory.Query) (string, error) {
+	hasUsage := func(key string) bool {
+		period.Key = key
+		return st.HasUsage(period)
+	}
+	plain := s.typedKey()
+	switch {
+	case !strings.Contains(key, caller.HashPrefix) || strings.Contains(plain, caller.HashPrefix) || !hasUsage(plain):
+		return key, nil
+	case hasUsage(key):
+		return "", errHashedMeanwhile
+	}
+	return plain, nil
 }
 
 // soleKey returns the one key of a subject that a report or a link is about. unresolved is the error of resolve.
