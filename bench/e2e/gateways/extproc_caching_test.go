@@ -1,0 +1,38 @@
+//go:build e2e
+
+package gateways
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"testing"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+)
+
+// Under a plain rule, Stint does not see the response. Only the recipe's Lua filter does.
+func TestExtProcKeepsACallersCountsOutOfSharedCaches(t *testing.T) {
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if caching := r.FormValue("caching"); caching != "" {
+			w.Header().Set("Cache-Control", caching)
+		}
+	}))
+	defer api.Close()
+	_, node := kit.StartProxy(t, api.URL, "--grpc", "--patience", "10", "--limit", "100/1h")
+	kit.BecomesReady(t, node)
+	envoy, _ := kit.StartExtProc(t, api.URL, []string{node.GRPC()})
+	for caching, wantsCounts := range map[string]bool{
+		"": true, "max-age=60": true, "private, max-age=60": true, "public, max-age=0": true, "public, max-age=60, s-maxage=0": true,
+		"public": false, "Public, Max-Age=60": false, "max-age=0, s-maxage=60": false,
+	} {
+		response, err := http.Get(envoy + "/?caching=" + url.QueryEscape(caching))
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		if remaining := response.Header.Get("X-RateLimit-Remaining"); response.StatusCode != http.StatusOK || (remaining != "") != wantsCounts {
+			t.Errorf("with Cache-Control %q, the status is %d and %q remain, want counts: %t", caching, response.StatusCode, remaining, wantsCounts)
+		}
+	}
+}
