@@ -25,6 +25,9 @@ func (st *State) PlanLink(body adminapi.ChangeRequest) (key string, until time.T
 		return "", until, several
 	}
 	key, err = st.soleKey(s, unresolved, usagehistory.Query{From: st.Now().Add(-rememberedUsage), To: st.Now()})
+	if s.ofPolicy && s.place == anywhere && len(s.Own) > 0 && key == s.text && hasHash(s.Keys[0]) {
+		key = s.Keys[0] // its usage in plain text is from before the attribute became secret, and will not grow
+	}
 	hasOtherSpellings := func(r subject) bool {
 		spellings := slices.Concat(r.Keys, r.PlainKeys)
 		return len(spellings) > 1 && slices.Contains(spellings, key)

@@ -36,8 +36,9 @@ func (st *State) KeyInHistory(q usagehistory.Query) (string, error) {
 	return st.keyBeforeHashing(s, key, q)
 }
 
-var errHashedMeanwhile = errors.New("the caller's key became secret at about this time, so its usage is in two rows: " +
-	"report all keys to see both, or specify the hash to see only the later one")
+var errHashedMeanwhile = errors.New("the caller's key became secret at about this time, so its usage is in two rows")
+
+func hasHash(key string) bool { return strings.Contains(key, caller.HashPrefix) }
 
 // keyBeforeHashing returns the key in plain text, if the period's usage is from before the attribute became secret.
 // Otherwise it returns the key that it is given.
@@ -48,10 +49,10 @@ func (st *State) keyBeforeHashing(s *subject, key string, period usagehistory.Qu
 	}
 	plain := s.typedKey()
 	switch {
-	case !strings.Contains(key, caller.HashPrefix) || strings.Contains(plain, caller.HashPrefix) || !hasUsage(plain):
+	case !hasHash(key) || hasHash(plain) || !hasUsage(plain):
 		return key, nil
 	case hasUsage(key):
-		return "", errHashedMeanwhile
+		return "", fmt.Errorf("%w: report all keys to see both, or specify %s for the later one", errHashedMeanwhile, key)
 	}
 	return plain, nil
 }
