@@ -24,6 +24,7 @@ func TestExtProcKeepsACallersCountsOutOfSharedCaches(t *testing.T) {
 	envoy, _ := kit.StartExtProc(t, api.URL, []string{node.GRPC()})
 	for caching, wantsCounts := range map[string]bool{
 		"": true, "max-age=60": true, "private, max-age=60": true, "public, max-age=0": true, "public, max-age=60, s-maxage=0": true,
+		"public, no-store": true, "public, no-cache": true, "private, s-maxage=60": true,
 		"public": false, "Public, Max-Age=60": false, "max-age=0, s-maxage=60": false,
 	} {
 		response, err := http.Get(envoy + "/?caching=" + url.QueryEscape(caching))
