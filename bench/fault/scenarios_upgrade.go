@@ -77,15 +77,22 @@ func killMixed(s *Harness) {
 // State other than counters: an override, a block, webhook events and secrets. The scenario checks
 // that it stays active on all nodes.
 
-// prepareOperatorState gives the nodes a webhook for denied keys, and each its own secret files.
+// prepareOperatorState gives the nodes a webhook for denied keys, and secrets.
 func prepareOperatorState(s *Harness) {
 	s.hook = newWebhook()
 	s.later(s.awaitEvents)
 	s.withPolicy(fmt.Sprintf("notify: [{ url: %q, at: [denied] }]\n", s.hook.URL))
+	s.flags = append(s.flags, "--notify-private")
+	giveSecrets(s)
+}
+
+// giveSecrets gives each node its own secret files. A rollback needs them, because release 0.11.0 cannot adopt the
+// random hash key of a cluster that began without a secret.
+func giveSecrets(s *Harness) {
 	for i := range s.row.Nodes {
 		s.writeSecrets("n"+strconv.Itoa(i), firstSecret, "")
 	}
-	s.flags = append(s.flags, "--notify-private", "--secret-file", "DIR.secret", "--accept-secret-file", "DIR.accept")
+	s.flags = append(s.flags, "--secret-file", "DIR.secret", "--accept-secret-file", "DIR.accept")
 }
 
 // A webhook counts the events that it receives.
