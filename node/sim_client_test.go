@@ -46,7 +46,11 @@ func (s *sim) think() time.Duration {
 func (s *sim) clients() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup
-	for id := range simClients {
+	clients := simClients
+	if s.class == "hotdelay" { // each waits so long for its responses that a few make no key hot
+		clients *= 3
+	}
+	for id := range clients {
 		c := &simClient{s: s, r: rand.New(rand.NewPCG(s.seed, uint64(100+id))), spent: map[*simKey][]simSpent{}}
 		all.Go(func() {
 			for {
