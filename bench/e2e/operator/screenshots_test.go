@@ -57,7 +57,7 @@ func stage(t *testing.T, incident checksBody) (*proc.Cluster, *browser) {
 	}
 	policy := kit.TempFile(t, "maps.yaml", scenePolicy)
 	kit.WriteFile(t, filepath.Join(filepath.Dir(policy), "customers.csv"), table+"leaked-secret,acme\n")
-	c := kit.StartCluster(t, 3, "--policy", policy)
+	c := kit.StartWithDisks(t, 3, "--policy", policy)
 	sendTraffic(t, c.Nodes[1], calm)
 	time.Sleep(calmTime)
 	b := openBrowser(t, c.Nodes[0].AdminURL())
