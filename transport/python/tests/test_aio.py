@@ -226,7 +226,9 @@ class AsyncTest(unittest.IsolatedAsyncioTestCase):
         limiter = self.client(node.address)
         for _ in range(3):
             self.assertEqual((await limiter.allow("a", "1/1m", hits=-1))["via"], "holder")
-            self.assertTrue(await asyncio.to_thread(node.closed.acquire, timeout=PATIENCE))
+            self.assertTrue(node.closed.acquire(timeout=PATIENCE))
+            await asyncio.sleep(0)  # the event loop polls, and finds the end of the connection
+            await asyncio.sleep(0)  # it tells the client
 
     async def test_tls(self) -> None:
         node = FakeNode(self, lambda _: response(ALLOWED), tls=True)
