@@ -139,6 +139,9 @@ func (r *run) command(command model.Command, nodeIndex int) error {
 			if strings.Contains(refusal.Error(), "no rule counts by the key") {
 				r.model.Undetermined = "a node accepts a key that an earlier scenario has used, and the twin had other traffic"
 			}
+			if strings.Contains(refusal.Error(), "has the window of") && len(r.policy.WithoutShadowRules().Rules) < len(r.policy.Rules) {
+				r.model.Undetermined = "a shadow rule, which the twin lacks, may make an override ambiguous"
+			}
 			return fmt.Errorf("the command is accepted only by the twin: %w", refusal)
 		}
 		accepted = accepted || err == nil
