@@ -90,10 +90,17 @@ func TestAFloodNeedsTimeoutsThatAdapt(t *testing.T) {
 			s := newSim(t, "flood", 1, false)
 			defer s.end()
 			s.resize(3)
-			s.hasCPU, s.hasFixedTimers, s.cpuQuota = true, hasFixedTimers, 10*time.Millisecond
+			const quota = 10 * time.Millisecond
+			s.hasCPU, s.hasFixedTimers, s.cpuQuota = true, hasFixedTimers, quota
+			if hasFixedTimers {
+				s.cpuQuota = simPeriod // otherwise even its start may collapse
+			}
 			s.boot()
+			for _, x := range s.live() {
+				x.cpu.limit(quota, s.span(1, simPeriod))
+			}
 			const d = 10 * time.Second
-			best := 3 * float64(d/simPeriod) * float64(s.cpuQuota/costOfFloodCheck)
+			best := 3 * float64(d/simPeriod) * float64(quota/costOfFloodCheck)
 			share = float64(s.flood(d)) / best
 		})
 		return share
