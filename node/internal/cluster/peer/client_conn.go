@@ -212,6 +212,15 @@ func (s *connSlot) interrupt() {
 	s.current.close()
 }
 
+// interruptRequest is like interrupt, but spares an idle connection.
+func (s *connSlot) interruptRequest() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current != nil && s.current.inFlight.Load() {
+		s.current.close()
+	}
+}
+
 // close closes the connection. If a request is in flight, it resets the connection so that the
 // kernel stops retransmitting. Otherwise:
 //

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"time"
 	"weak"
 
@@ -35,6 +36,8 @@ type controlStream struct {
 
 	timeouts    int   // packets that have timed out since the member last responded
 	heardBefore int64 // Client.lastHeard before the first of them
+
+	interruptions atomic.Uint64 // calls of resend
 }
 
 func newControlStream(c *Client, id ControlStream) *controlStream {
@@ -133,6 +136,7 @@ func (s *controlStream) deliver(n int) error {
 	case err == nil && !stalled:
 		c.closeCircuit()
 		c.recordResponse(c.now())
+		s.endSilence()
 		return nil
 	case c.ctx.Err() != nil:
 		return ErrClosed
@@ -162,6 +166,22 @@ func (s *controlStream) recordTimeout(err error) {
 	}
 }
 
+// endSilence runs after each response. If the member has been unresponsive, the bulk packet in flight was probably
+// lost. Its long timeout would hold up the returns for which checks wait after a network partition.
+func (s *controlStream) endSilence() {
+	// A member that is short of CPU is late although no packet was lost.
+	if s.timeouts >= silentAfter && ControlStream(s.stream) == ControlUrgent && s.client.timeoutFactor() == 1 {
+		s.client.control[ControlBulk].resend()
+	}
+	s.timeouts = 0
+}
+
+// resend closes the connection of the packet in flight, so that send retries it. Any goroutine may call it.
+func (s *controlStream) resend() {
+	s.interruptions.Add(1)
+	s.conn.interruptRequest()
+}
+
 // send sends the packet in the buffer and reads the response. stalls is the value of Client.stalls
 // from before the packet was sent.
 //
@@ -169,7 +189,7 @@ func (s *controlStream) recordTimeout(err error) {
 //
 //   - The connection closed without a response. The server may have closed it while it was idle, or
 //     the member may have died. A new connection shows which. If the member already has the packet,
-//     it rejects the duplicate by its sequence number.
+//     it rejects the duplicate by its sequence number. See also resend.
 //   - The member stalled, and requests a retry.
 func (s *controlStream) send(until time.Time, stalls uint64) error {
 	s.buf = s.finish(s.buf)
@@ -180,9 +200,9 @@ func (s *controlStream) send(until time.Time, stalls uint64) error {
 	}
 	retryable := errors.Is(err, errConnBroken) || errors.Is(err, errAgain)
 	if retryable && s.client.stalls.Load() == stalls && s.client.ctx.Err() == nil {
-		reconnects := s.conn.current == nil
+		reconnects, interruptions := s.conn.current == nil, s.interruptions.Load()
 		err = s.roundTrip(s.buf, 0, until).err
-		if reconnects && errors.Is(err, errConnBroken) {
+		if reconnects && errors.Is(err, errConnBroken) && s.interruptions.Load() == interruptions {
 			return fmt.Errorf("%w: %w", ErrHungUp, err)
 		}
 	}
