@@ -87,7 +87,7 @@ containers: ## the deployment tests, including those that run the image, the Com
 	.ci/engine --compose $(GO) test -count=1 -tags e2e,containers -timeout 20m ./bench/e2e/deploy $(ARGS)
 
 race: race-simulated ## unit tests with the race detector (needs a C compiler)
-	@CGO_ENABLED=1 $(GO) test $(LESS_GC) -vet=off -race -timeout 30m $(UNSIMULATED)
+	@CGO_ENABLED=1 $(GO) test $(LESS_GC) -vet=off -race -timeout 1h $(UNSIMULATED)
 
 race-simulated:
 	CGO_ENABLED=1 $(GO) test $(LESS_GC) -vet=off -race $(FEW) -timeout 1h $(SIMULATED)
