@@ -116,3 +116,30 @@ func TestAnInterruptedRetryIsNoHangUp(t *testing.T) {
 		}
 	})
 }
+
+func TestOneSilenceSendsOneBulkPacketAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newCutPair(t, 1)
+		defer x.close()
+		x.cutFor(silentAfter, "entries")
+		x.in.got()
+		x.cutFor(0, "late")
+		if got := x.in.got(); !slices.Equal(got, []string{"ping"}) {
+			t.Errorf("%q have arrived, want only the ping", got)
+		}
+	})
+}
+
+func TestAProxyWithoutItsNodeHangsUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newControlPair(t, func(c *ClientConfig, _ *ServerConfig) {
+			c.Dial = func(context.Context, string) (net.Conn, error) {
+				conn, proxy := net.Pipe()
+				return conn, proxy.Close()
+			}
+		})
+		defer x.close()
+		x.out.put(x.client, ControlBulk, "entries")
+		expectOneFailure(t, "each connection closes", x.out.failures(), ErrHungUp)
+	})
+}
