@@ -12,7 +12,7 @@ import (
 )
 
 // releasedCommit is the release that the tests upgrade from, and roll back to.
-const releasedCommit = "1e7d7152"
+const releasedCommit = "55cca6e4"
 
 // The charts, as the container sees them, and the images on its nodes.
 const (

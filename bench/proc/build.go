@@ -93,7 +93,7 @@ func ModuleRoot(ctx context.Context) (string, error) {
 
 // Released is the commit of the latest release. Its nodes must interoperate with current ones, and
 // each must be replaceable by the other under load.
-const Released = "1e7d7152"
+const Released = "55cca6e4"
 
 var ErrNoRelease = errors.New("no released build here")
 

@@ -16,7 +16,7 @@ import (
 )
 
 // tooOld is the release before the last, and the latest that has no peer protocol in common with this one.
-const tooOld = "2fbc6eb8"
+const tooOld = "1e7d7152"
 
 // One node of three gets a binary that skips a release. It stays unready and says why, the others say so
 // too and keep all counters, and it joins again with its former binary.

@@ -5,8 +5,8 @@ import "fmt"
 // Versions of the peer protocol, which covers batches, control messages and queries.
 //
 //	version  what a member understands
-//	17       everything that release 0.11.0 sends
 //	18       everything that release 0.12.0 sends
+//	19       everything that release 0.13.0 sends
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -17,11 +17,11 @@ import "fmt"
 //
 // Each release needs a version of its own, even if no message has changed.
 const (
-	oldestWire = 17
-	newestWire = 18
+	oldestWire = 18
+	newestWire = 19
 
 	// oldestRelease is the oldest release that this one works with.
-	oldestRelease = "0.11.0"
+	oldestRelease = "0.12.0"
 )
 
 // WireVersions encodes the versions that this build supports. The low five bits are the newest
