@@ -34,3 +34,39 @@ rules: { jobs: { limits: { from: quota, at_most: 9 concurrent max=1m, else: 2 co
 		t.Errorf("a request with a quota of 0 got status %d and error %v, want a denial", trial.Answer.Status, err)
 	}
 }
+
+// A customer's ID can be a number. It must not stand in for a limit or a weight that cannot be read.
+func TestAnUnreadableValueIsNotThatOfAnotherAttribute(t *testing.T) {
+	p, problems := policytest.LoadNamedTable(`name: p
+client_ip: { trusted_proxies: [0.0.0.0/0] }
+tables: { plans: plans.csv }
+attributes:
+  customer: { header: X-Customer }
+  plan:     { header: X-Plan }
+  calls:    { table: plans, by: plan, column: calls }
+rules:
+  calls:    { key: [customer], limits: { from: calls, at_most: 100000/1h, else: 10/1h } }
+  capacity: { match: /shared, key: [everyone], limits: 900/1s, fair: { by: customer, weight: calls } }
+`, "plans.csv", "plan,calls\nfree,10\npro,50\n")
+	if p == nil {
+		t.Fatal(problems)
+	}
+	for name, c := range map[string]struct {
+		plans  []string
+		limit  string
+		weight uint16
+	}{
+		"one plan":     {[]string{"X-Plan: pro"}, "50/1h", 50},
+		"no plan":      {nil, "10/1h", 1},
+		"unknown plan": {[]string{"X-Plan: gold"}, "10/1h", 1},
+		"two plans":    {[]string{"X-Plan: free", "X-Plan: pro"}, "10/1h", 1},
+	} {
+		var plan Plan
+		if err := p.Plan(policytest.NewRequest(t, "GET /shared", append(c.plans, "X-Customer: 42")...), policytest.Now, &plan); err != nil {
+			t.Fatal(err)
+		}
+		if limit, weight := plan.Checks[0].Limits[0].Text, plan.Checks[1].Tenant.Weight; limit != c.limit || weight != c.weight {
+			t.Errorf("with %s, customer 42 has the limit %s and the weight %d, want %s and %d", name, limit, weight, c.limit, c.weight)
+		}
+	}
+}

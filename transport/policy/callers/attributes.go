@@ -121,13 +121,16 @@ func (l *Lookup) End() {
 }
 
 // Value returns an attribute's value, and whether it is present. m is the pattern of the rule that
-// matched, or nil if the rule has none. The text is valid until the next call.
+// matched, or nil if the rule has none. The text is valid until the next call. An absent value is empty.
 func (l *Lookup) Value(attribute int, m *pattern.Pattern) (text []byte, asIs, ok bool) {
 	v := &l.Values[attribute]
 	if v.State == request.Unread || (l.Attributes[attribute].DependsOnPath && !v.assumed) {
 		*v = AttributeValue{State: request.Absent}
 		l.ReadAttribute(v, &l.Attributes[attribute], m)
 		v.to = len(l.Text)
+	}
+	if v.State != request.Present { // if no source was read, From would be 0, where the values of other attributes begin
+		v.raw, v.From = v.to, v.to
 	}
 	return l.Text[v.From:v.to], v.asIs, v.State == request.Present
 }
