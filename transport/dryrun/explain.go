@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/request"
 )
 
-// This file explains a request: it prints the reasons that its plan has recorded (reasons.go), the
+// This file explains a request: it prints the reasons that its plan has recorded (policy.Reasons), the
 // checks and the response. Secrets are shown as hashes.
 
 // Explain writes whether and why each rule matches the sample request, followed by the resulting

@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/response"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/protocol/frames"
 )
 
@@ -104,7 +105,7 @@ func streamEnd(a *response.Answer) string {
 func (t *Trial) explainMessages(r *request.Request, size int64, ofRule []string) string {
 	plan, reasons := t.planOfMessage(r, size)
 	for _, rule := range t.policy.RequestRules() {
-		if rule.Per == policy.PerMessage {
+		if rule.Per == spec.PerMessage {
 			ofRule[rule.Index] = strings.Replace(reasons.OfRule[rule.Index], "; counted by ", "; each message is counted by ", 1)
 		}
 	}

@@ -4,9 +4,13 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/response"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 )
 
 // This file lets the views and tools read a policy and a plan. They must not modify what they get.
+
+// Spec returns what the policy says, for code that needs no plan.
+func (p *Policy) Spec() *spec.Policy { return &p.spec }
 
 // Identity returns how the policy identifies callers.
 func (p *Policy) Identity() *callers.Config { return &p.identity }
@@ -16,6 +20,9 @@ func (p *Policy) Rules() []*Rule { return p.rules }
 
 // RequestRules returns the rules that have limits and no descriptor.
 func (p *Policy) RequestRules() []*Rule { return p.requestRules }
+
+// EnforcedRules returns those of RequestRules that count requests, and are not shadow rules in the file.
+func (p *Policy) EnforcedRules() []*Rule { return p.rulesPer[spec.PerRequest].enforced }
 
 // RuleNamed returns the rule of this name, or nil.
 func (p *Policy) RuleNamed(name string) *Rule { return p.byName[name] }

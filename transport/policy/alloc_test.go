@@ -82,7 +82,7 @@ func TestTableLookupsDoNotAllocate(t *testing.T) {
 
 // Each request is in the sample, and is evidence for several findings.
 func TestWatchingAllocatesNothing(t *testing.T) {
-	w := watchRules(t, `attributes: { api_key: { header: Api-Key, secret: true }, plan: { header: X-Plan } }
+	w := policytest.WatchRules(t, `attributes: { api_key: { header: Api-Key, secret: true }, plan: { header: X-Plan } }
 client_ip: { trusted_proxies: [private] }
 rules:
   all: { key: [api_key, ip], outcomes: 401, limits: 9/1m }
@@ -93,11 +93,11 @@ rules:
 	request.SetHeaderNames(r, request.HeaderMap(lines))
 	plan := Plan{Job: 1}
 	n := testing.AllocsPerRun(100, func() {
-		w.now = w.now.Add(time.Second)
-		_ = w.Plan(r, w.now, &plan)
+		w.Now = w.Now.Add(time.Second)
+		_ = w.Plan(r, w.Now, &plan)
 		plan.Count(400)
 	})
-	if found := len(w.report().Findings); n > 0 || found != 4 {
+	if found := len(w.Report().Findings); n > 0 || found != 4 {
 		t.Errorf("%v allocations and %d findings, want 0 and 4", n, found)
 	}
 }

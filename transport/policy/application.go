@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/policy/request"
-	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
 // This file explains where a policy and an application disagree about who supplies an attribute.
@@ -64,14 +63,4 @@ func (p *Policy) suppliesOnlyOthers(r *request.Request, names []string) bool {
 	}
 	known := p.identity.AttributeNames()
 	return slices.ContainsFunc(returned, func(name string) bool { return !slices.Contains(known, name) })
-}
-
-// lintApplication notes the attributes that only an application can supply.
-func (d *parser) lintApplication() {
-	for i := range d.p.identity.Attributes {
-		if a := &d.p.identity.Attributes[i]; a.ComesFromApplication() {
-			d.At(yamlfile.Note, d.Reader.NameAt[i], "", "%s comes from the middleware's attributes or from a check; "+
-				"at stint proxy, /v1/auth and ext_proc it is absent", a.Name)
-		}
-	}
 }

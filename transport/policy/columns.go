@@ -47,7 +47,7 @@ func (d *parser) unusedAttributes() (unused []int) {
 
 func (p *Policy) compileColumns() {
 	for _, a := range p.usageKeys() {
-		isAddress := len(a.Parts) == 1 && p.IsNetwork(a.Parts[0])
+		isAddress := len(a.Parts) == 1 && p.identity.IsNetwork(a.Parts[0])
 		if isAddress || p.columnsOf(a.Parts) != nil {
 			continue
 		}
@@ -62,7 +62,7 @@ func (p *Policy) findColumns(key callers.Key) keyColumns {
 	all := p.identity.Attributes
 	columns := keyColumns{key: key}
 	for _, part := range key {
-		if sources := all[part].Sources; len(sources) == 1 && isTable(sources[0]) {
+		if sources := all[part].Sources; len(sources) == 1 && request.IsTable(sources[0]) {
 			for _, by := range sources[0].Of {
 				columns.selectors = append(columns.selectors, by.Attribute)
 			}
@@ -71,7 +71,7 @@ func (p *Policy) findColumns(key callers.Key) keyColumns {
 	known := slices.Concat([]int(key), columns.selectors)
 	var fromTables []int
 	readsTable := func(s request.Source) bool {
-		return isTable(s) || slices.ContainsFunc(s.Of, func(in request.Source) bool { return slices.Contains(fromTables, in.Attribute) })
+		return request.IsTable(s) || slices.ContainsFunc(s.Of, func(in request.Source) bool { return slices.Contains(fromTables, in.Attribute) })
 	}
 	for before := 0; before < len(known); {
 		before = len(known)
@@ -120,12 +120,10 @@ func (p *Policy) addComputed(columns *keyColumns) {
 	}
 }
 
-func isTable(s request.Source) bool { return s.Kind == request.FromTable }
-
 // followsFrom reports whether an attribute reads nothing but tables and some other attributes.
 func followsFrom(a *callers.Attribute, known []int) bool {
 	for _, s := range a.Sources {
-		if !isTable(s) && s.Kind != request.FromExpr {
+		if !request.IsTable(s) && s.Kind != request.FromExpr {
 			return false
 		}
 		for _, in := range s.Of {

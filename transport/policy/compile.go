@@ -12,20 +12,23 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/cost"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/response"
+	"github.com/stint-limiter/stint/transport/policy/spec"
+	"github.com/stint-limiter/stint/transport/policy/watch"
 )
 
 // compiled holds what compile derives from the parsed file for evaluating requests: resolved names,
 // merged header lists and indexes. Only the blocks and the combination cache change once the policy
 // is in use.
 type compiled struct {
+	spec             spec.Policy // what lint and watch read
 	renderer         response.Renderer
 	applyOverrides   func(*transport.Check)        // set by SetOverrides, or nil
 	inShadow         func(*transport.Limit) bool   // set by SetShadows, or nil
 	blocks           atomic.Pointer[Blocks]        // set by SetBlocks
 	senders          atomic.Pointer[SenderSampler] // set by SetSenderSampler
-	watch            atomic.Pointer[watch]         // set by Watch
+	watch            atomic.Pointer[watch.Watch]   // set by Watch
 	requestRules     []*Rule                       // the rules that have limits and no descriptor
-	rulesPer         [subjects]indexedRules        // partitions requestRules
+	rulesPer         [spec.Subjects]indexedRules   // partitions requestRules
 	hasMonthlyLimits bool                          // one of requestRules has
 	billingRules     []*Rule                       // see compileBilling
 	// byName includes the pseudo-rule transport.Inline, for limits that come with a request whose
@@ -76,7 +79,7 @@ func (p *Policy) compile() {
 	if p.identity.JWT != nil {
 		p.identity.JWT.Compile()
 	}
-	inline := &Rule{Name: transport.Inline, Mode: p.mode, onSplit: p.onSplit, Alternatives: []callers.Alternative{{Whole: true}}}
+	inline := &Rule{Name: transport.Inline, Mode: p.mode, OnSplit: p.onSplit, Alternatives: []callers.Alternative{{Whole: true}}}
 	p.byName = map[string]*Rule{transport.Inline: inline}
 	p.renderer.Rules = map[string]response.RuleResponse{transport.Inline: {Denied: &p.denied}}
 	p.allExempt = slices.Clone(p.exempt)
@@ -87,11 +90,11 @@ func (p *Policy) compile() {
 	for i, r := range p.rules {
 		r.Index, p.byName[r.Name] = i, r
 		for _, k := range r.Keys {
-			r.Alternatives = append(r.Alternatives, callers.Alternative{Parts: k, Spoofable: slices.ContainsFunc(k, p.spoofable)})
+			r.Alternatives = append(r.Alternatives, callers.Alternative{Parts: k, Spoofable: slices.ContainsFunc(k, p.identity.IsSpoofable)})
 			p.identity.MarkIdentifying(k)
 		}
 		if r.Fair != nil {
-			p.identity.MarkIdentifying(r.Fair.by.Parts)
+			p.identity.MarkIdentifying(r.Fair.By.Parts)
 		}
 		if len(r.Descriptor) > 0 {
 			if r.Keys == nil {
@@ -112,10 +115,7 @@ func (p *Policy) compile() {
 		r.settling = p.settlingOf(r)
 		r.isNarrow = sync.OnceValue(func() bool { return p.hasWiderRule(r) })
 		r.limitSets = r.newLimitSets(r.Limits)
-		for j := range r.Overrides {
-			r.Overrides[j].limitSets = r.newLimitSets(r.Overrides[j].limits)
-		}
-		r.sortedOverrides = sortBySpecificity(r.Overrides)
+		r.sortedOverrides = sortBySpecificity(r.compileOverrides())
 		if r.Denied != nil {
 			p.compileDenial(r.Denied)
 		}
@@ -125,6 +125,30 @@ func (p *Policy) compile() {
 	p.compileColumns()
 	p.compileMethodOverride()
 	p.compileFirstSegments()
+	p.compileSpec()
+}
+
+func (r *Rule) compileOverrides() (list []override) {
+	for i := range r.Overrides {
+		list = append(list, override{r.Overrides[i], r.newLimitSets(r.Overrides[i].Limits)})
+	}
+	return list
+}
+
+func (p *Policy) compileSpec() {
+	p.spec = spec.Policy{
+		Name:        p.Name,
+		Identity:    &p.identity,
+		Exempt:      p.exempt,
+		AllExempt:   p.allExempt,
+		CallerKeys:  p.unlimitedKeys,
+		Denied:      &p.denied,
+		CountDenied: p.countDenied,
+		TimeZone:    p.timeZone,
+	}
+	for _, r := range p.rules {
+		p.spec.Rules = append(p.spec.Rules, &r.Rule)
+	}
 }
 
 func (p *Policy) DenialOf(r *Rule) *response.Denied { return cmp.Or(r.Denied, &p.denied) }

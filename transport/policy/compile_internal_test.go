@@ -75,20 +75,20 @@ denied: { headers: { X-Why: because }, body: sorry }
 	is("one's keys", one.Keys, []callers.Key{{3}, {1}, {callers.IPAttribute}})
 	is("two's keys", two.Keys, []callers.Key{{callers.IPAttribute}})
 	is("one's condition", fmt.Sprint(len(one.When), one.When[0].Attribute, one.When[0].Values), "1 1 [ann@example.com]")
-	is("one's modes", fmt.Sprint(one.Mode, one.onSplit), fmt.Sprint(transport.Allow, transport.SplitDeny))
-	is("two's modes", fmt.Sprint(two.Mode, two.onSplit), fmt.Sprint(transport.Deny, transport.SplitShare))
+	is("one's modes", fmt.Sprint(one.Mode, one.OnSplit), fmt.Sprint(transport.Allow, transport.SplitDeny))
+	is("two's modes", fmt.Sprint(two.Mode, two.OnSplit), fmt.Sprint(transport.Deny, transport.SplitShare))
 	is("otherwise", fmt.Sprint(one.Otherwise, two.Otherwise), "false true")
-	for _, l := range append(append([]transport.Limit{}, one.Limits...), one.Overrides[0].limits...) {
+	for _, l := range append(append([]transport.Limit{}, one.Limits...), one.Overrides[0].Limits...) {
 		is("one's limit "+l.Text, fmt.Sprint(l.Policy, l.Rule, l.Shadow, l.CountDenied), "allonetrue true")
 		if l.Scope != transport.NewLimit("all", "one", l.Limit).Scope {
 			t.Errorf("limit %s has another scope", l.Text)
 		}
 	}
 	is("two's limit", fmt.Sprint(two.Limits[0].Text, two.Limits[0].Shadow, two.Limits[0].CountDenied), "1/1s token_bucket burst=3false true")
-	is("overrides", p.identity.ConditionsText(one.Overrides[0].match), "email is bob@example.com and ip is 192.0.2.1")
-	is("until a day", one.Overrides[0].until, time.Date(2027, 7, 1, 0, 0, 0, 0, time.UTC))
-	is("until an instant", one.Overrides[1].until.UTC(), time.Date(2027, 6, 30, 8, 0, 0, 0, time.UTC))
-	is("unlimited", fmt.Sprint(len(one.Overrides[0].limits) > 0, len(one.Overrides[1].limits)), "true 0")
+	is("overrides", p.identity.ConditionsText(one.Overrides[0].Match), "email is bob@example.com and ip is 192.0.2.1")
+	is("until a day", one.Overrides[0].Until, time.Date(2027, 7, 1, 0, 0, 0, 0, time.UTC))
+	is("until an instant", one.Overrides[1].Until.UTC(), time.Date(2027, 6, 30, 8, 0, 0, 0, time.UTC))
+	is("unlimited", fmt.Sprint(len(one.Overrides[0].Limits) > 0, len(one.Overrides[1].Limits)), "true 0")
 
 	show := func(hs []response.HeaderTemplate) (s string) {
 		for _, h := range hs {

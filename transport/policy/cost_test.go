@@ -13,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/dryrun"
 	. "github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -154,7 +155,7 @@ rules: { points: { cost: { GET /search: 5, "POST,DELETE /": 2, POST /exports/: 2
 	s.send(3, policytest.NewRequest(t, "POST /exports/"))
 	s.send(30, policytest.NewRequest(t, "GET /"))
 	s.admits(2, policytest.NewRequest(t, "GET /search"))
-	if got := p.Summary(); !strings.Contains(got, "100/1m; costs 5 for GET /search, 2 for POST,DELETE /, 20 for POST /exports/, else 1\n") {
+	if got := summary.Of(p); !strings.Contains(got, "100/1m; costs 5 for GET /search, 2 for POST,DELETE /, 20 for POST /exports/, else 1\n") {
 		t.Errorf("Summary() = %s\nwant the cost of each pattern", got)
 	}
 }
@@ -230,7 +231,7 @@ X-RateLimit-Limit: 60
 X-RateLimit-Remaining: 59
 X-RateLimit-Reset: 1612196961
 `)
-	policytest.Diff(t, p.Summary(), `  rule      applies to      counted by  limits
+	policytest.Diff(t, summary.Of(p), `  rule      applies to      counted by  limits
   requests  every request   ip          60/1m
   tokens    every request   ip          100000/1m; costs the value of json max_tokens, else 1000
   searches  /search         ip          100/1m; costs 5

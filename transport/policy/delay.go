@@ -24,7 +24,7 @@ func readDelay(d *parser, r *Rule, key, val *yaml.Node) {
 	r.Delay, err = time.ParseDuration(s)
 	if ok && (err != nil || r.Delay < time.Millisecond || r.Delay > MaxDelay) {
 		d.Errorf(val, "delay: 2s", "delay: %s is not a duration from 1ms to %v", yamlfile.Quote(s), MaxDelay)
-	} else if ok && r.lockout != (bucket.Lockout{}) {
+	} else if ok && r.Lockout != (bucket.Lockout{}) {
 		d.Errorf(key, "", "delay and lockout are mutually exclusive: a caller that is locked out cannot be queued")
 	} else if ok && (r.Blocked || len(r.Descriptor) > 0) {
 		d.Errorf(key, "", "delay cannot be used with a descriptor or with limits: blocked")

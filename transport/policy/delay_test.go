@@ -7,6 +7,7 @@ import (
 	"github.com/stint-limiter/stint/transport/dryrun"
 	. "github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/publish"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -34,7 +35,7 @@ func TestDelayAndQuotaPageAreExplained(t *testing.T) {
 	if err := publish.WriteMarkdown(&b, p); err != nil {
 		t.Fatal(err)
 	}
-	b.WriteString(p.Summary())
+	b.WriteString(summary.Of(p))
 	got := b.String()
 	for _, want := range []string{
 		"# request 3: the first queued, delayed by 100ms\nHTTP/1.1 200 OK",

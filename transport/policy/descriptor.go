@@ -155,15 +155,15 @@ func readDescriptor(d *parser, r *Rule, key, val *yaml.Node) {
 		}
 		r.Descriptor = append(r.Descriptor, p)
 	}
-	r.at.descriptor = val
-	if len(r.at.match) > 0 || r.Otherwise {
+	r.At.Descriptor = val
+	if len(r.At.Match) > 0 || r.Otherwise {
 		d.Errorf(key, "move the descriptor to a separate rule", "match and descriptor are mutually exclusive")
 	}
 }
 
 func readReplaces(d *parser, r *Rule, key, val *yaml.Node) {
 	for n, s := range d.Texts(val, "replaces") {
-		r.Replaces, r.at.replaces = append(r.Replaces, s), append(r.at.replaces, n)
+		r.Replaces, r.At.Replaces = append(r.Replaces, s), append(r.At.Replaces, n)
 	}
 	if len(r.Descriptor) == 0 {
 		d.Errorf(key, "", "replaces requires a rule with a descriptor")
@@ -183,7 +183,7 @@ func readEnvoyName(d *parser, r *Rule, key, val *yaml.Node) {
 	case len(r.Descriptor) == 0:
 		d.Errorf(key, "", "envoy_name requires a rule with a descriptor")
 	}
-	r.envoyName = name
+	r.EnvoyName = name
 }
 
 // indexDescriptors indexes the rules by descriptor, and validates `replaces`.
@@ -196,8 +196,8 @@ func (d *parser) indexDescriptors() {
 		}
 		if at := d.p.identity.AddDescriptor(r.Descriptor, i); at > 0 {
 			before := d.p.rules[at-1]
-			d.Errorf(r.at.descriptor, "", "rule %s has the same descriptor as rule %s on line %d",
-				yamlfile.Quote(r.Name), yamlfile.Quote(before.Name), before.at.name.Line)
+			d.Errorf(r.At.Descriptor, "", "rule %s has the same descriptor as rule %s on line %d",
+				yamlfile.Quote(r.Name), yamlfile.Quote(before.Name), before.At.Name.Line)
 		}
 	}
 	for _, r := range d.p.rules {
@@ -205,11 +205,11 @@ func (d *parser) indexDescriptors() {
 			switch of := named[name]; {
 			case of == nil:
 				hint := yamlfile.DidYouMean(name, slices.Sorted(maps.Keys(named)))
-				d.Errorf(r.at.replaces[i], hint, "replaces: unknown rule %s", yamlfile.Quote(name))
+				d.Errorf(r.At.Replaces[i], hint, "replaces: unknown rule %s", yamlfile.Quote(name))
 			case of == r:
-				d.Errorf(r.at.replaces[i], "", "replaces: a rule cannot replace itself")
+				d.Errorf(r.At.Replaces[i], "", "replaces: a rule cannot replace itself")
 			case len(of.Descriptor) == 0:
-				d.Errorf(r.at.replaces[i], "", "replaces: rule %s has no descriptor", yamlfile.Quote(name))
+				d.Errorf(r.At.Replaces[i], "", "replaces: rule %s has no descriptor", yamlfile.Quote(name))
 			}
 		}
 	}
@@ -218,9 +218,4 @@ func (d *parser) indexDescriptors() {
 // Unlimited reports whether the plan's descriptor matches a rule with `limits: unlimited`.
 func (plan *Plan) Unlimited() bool {
 	return plan.descriptorRule != nil && plan.descriptorRule.Unlimited
-}
-
-// DescriptorText returns a text such as `descriptor message_type=marketing, to_number`.
-func (r *Rule) DescriptorText() string {
-	return "descriptor " + yamlfile.Join(r.Descriptor, ", ", (*callers.DescriptorPart).Text)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/response"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -131,12 +132,12 @@ func (m *canonicalWriter) ruleWithoutDenial(p *Policy, r *Rule) {
 		m.pattern(&r.Patterns[i])
 	}
 	m.flag(" otherwise", r.Otherwise)
-	m.unlessDefault(" per", r.Per.String(), PerRequest.String())
+	m.unlessDefault(" per", r.Per.String(), spec.PerRequest.String())
 	for i := range r.Descriptor {
 		m.line(" entry", r.Descriptor[i].Name, r.Descriptor[i].Value)
 		m.flag("  together", r.Descriptor[i].Together)
 	}
-	m.unlessDefault(" envoy_name", r.envoyName, "")
+	m.unlessDefault(" envoy_name", r.EnvoyName, "")
 	for _, name := range r.Replaces {
 		m.line(" replaces", name)
 	}
@@ -177,24 +178,24 @@ func (m *canonicalWriter) ruleWithoutDenial(p *Policy, r *Rule) {
 	m.flag("  not reserved", r.Outcomes.NoReserve)
 	m.unlessDefault(" cleared", strings.Join(r.Outcomes.Clear, " "), "")
 	m.flag(" delay "+r.Delay.String(), r.Delay > 0)
-	m.flag(" on_disconnect: wait", r.OnDisconnect == WaitOnDisconnect)
+	m.flag(" on_disconnect: wait", r.OnDisconnect == spec.WaitOnDisconnect)
 	for _, a := range r.Fair.Attributes() {
 		m.line(" fair", p.identity.Attributes[a].Name)
 	}
 	if r.Fair != nil {
-		m.unlessDefault(" headroom", r.Fair.headroom.String(), "")
+		m.unlessDefault(" headroom", r.Fair.Headroom.String(), "")
 	}
 	m.flag(" shadow", r.Shadow)
 	m.flag(" shared", r.Shared)
-	m.flag(" regions: local", r.Regions == LocalRegion)
+	m.flag(" regions: local", r.Regions == spec.LocalRegion)
 	m.unlessDefault(" failure_mode", r.Mode.String(), transport.ByDefault.String())
-	m.unlessDefault(" on_split", r.onSplit.String(), transport.SplitDefault.String())
+	m.unlessDefault(" on_split", r.OnSplit.String(), transport.SplitDefault.String())
 	for _, o := range r.Overrides {
 		m.line(" override")
-		m.conditions(p, "  ", o.match)
-		m.limits("  limit", o.limits)
-		m.flag("  unlimited", len(o.limits) == 0)
-		m.unlessDefault("  until", o.until.UTC().Format(time.RFC3339), time.Time{}.Format(time.RFC3339))
+		m.conditions(p, "  ", o.Match)
+		m.limits("  limit", o.Limits)
+		m.flag("  unlimited", len(o.Limits) == 0)
+		m.unlessDefault("  until", o.Until.UTC().Format(time.RFC3339), time.Time{}.Format(time.RFC3339))
 	}
 }
 

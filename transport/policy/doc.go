@@ -6,8 +6,7 @@
 //
 // [Parse] compiles one file into a [Policy], and [Load] reads several. Both report all problems
 // in a single pass, each with its position and, where possible, a suggested fix. Constructs that
-// are valid but probably unintended produce warnings. [WriteCheck] prints a summary of a valid
-// policy, so that its author can confirm what it does.
+// are valid but probably unintended produce warnings. Every function that parses a policy runs package lint.
 //
 // # Evaluating requests
 //
@@ -31,16 +30,29 @@
 // events: a node sends them to the webhooks that [Policy.Notify] returns. Nor does it fetch the keys
 // for JSON Web Tokens; see [Policy.FetchKeys].
 //
-// # Where things are
+// # From a file to a response
 //
-//	bytes → yamlfile → parse*.go → compile.go → lint*.go → Policy
-//	Request → pattern, request, callers → candidates.go → plan*.go → Plan → (a Checker) → render.go → Answer
+// The files of this package are named after these steps:
 //
-// The field tables (policyFields in parse.go, ruleFields in parse_rules.go, …) define the file format,
-// and docs/policy.schema.json is tested against them.
+//	load*.go    reads policy files with their tables, within a memory limit
+//	parse*.go   fills in the policy and its rules, and reports errors
+//	compile.go  derives what every request needs, such as indexes and merged limits
+//	            (package lint then adds warnings and notes)
+//	plan*.go    matches a request against the rules, and builds its checks
+//	            (a Checker then decides them)
+//	render.go   turns the decisions into a response
 //
-// Each larger feature has a package below this one, with its parsing, evaluation and messages:
+// Begin with parser.read in parse.go, and then [Policy.Plan] in plan.go. The tables of fields (policyFields in parse.go,
+// ruleFields in parse_rules.go, …) define the file format, and docs/policy.schema.json is tested against them.
 //
+// A file with the name of a setting, such as fair.go, delay.go or descriptor.go, has all steps for that setting.
+// view*.go and resolve.go plan for a caller instead of a request. digest*.go tell whether two policies mean the same.
+//
+// # Packages
+//
+// This package builds on the larger features. Each has its own parsing, evaluation and messages:
+//
+//	yamlfile  YAML with positions, tables of fields, and the problems of a file
 //	pattern   `match`
 //	request   the sources of attributes: headers, cookies, the query, the body and the address
 //	callers   attributes, keys, conditions and exemptions
@@ -50,6 +62,17 @@
 //	cost      `cost` and `outcomes`; work settles them
 //	response  `headers` and `denied`
 //
-// The other packages are tools on top of the language, such as inspect, billing, publish and envoyimport.
-// Package dryrun sends requests through a policy in simulated time.
+// Package spec has the parsed rules as data. Two packages read only that, and this package calls them:
+//
+//	lint   finds what is valid, but probably a mistake
+//	watch  counts what the rules do to traffic, for `stint rules`
+//
+// The others are tools that take a [Policy]:
+//
+//	summary       the table that `stint policy check` prints
+//	publish       the page for the users of an API
+//	closedroutes  what middleware in other languages denies while no node responds
+//	inspect       what a policy needs of its deployment, and how two versions differ
+//
+// billing, accesslog and envoyimport are further tools. Package dryrun sends requests through a policy in simulated time.
 package policy

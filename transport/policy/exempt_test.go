@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/dryrun"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -114,7 +115,7 @@ key ip=192.0.2.1
 	if got := peeked(p, "203.0.113.9"); got != "ip=203.0.113.9: login unlimited; ip=203.0.113.9: all unlimited" {
 		t.Errorf("an exempt caller stands at %s", got)
 	}
-	policytest.Diff(t, p.Summary(), `  rule      applies to                         counted by      limits
+	policytest.Diff(t, summary.Of(p), `  rule      applies to                         counted by      limits
             GET /healthz                       not counted     exempt
             OPTIONS /
             when ip is 203.0.113.0/24

@@ -12,32 +12,19 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/cost"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
-// A Fairness divides the limits of a rule among the tenants that share a key:
-//
-//	fair: { by: tenant, weight: weight, headroom: 25% }
-//
-// The policy only names the tenant of a check. The key's holder decides (package table).
-type Fairness struct {
-	by       callers.Alternative // of one attribute
-	weight   int                 // the attribute with the weight, or noWeight
-	headroom bucket.Headroom
-}
+const fairHint = "fair: { by: tenant }"
 
-const (
-	noWeight = -1
-	fairHint = "fair: { by: tenant }"
-)
-
-var fairFields = []yamlfile.Field[*parser, *Fairness]{
-	yamlfile.TextKey("by", func(d *parser, f *Fairness, val *yaml.Node, _ string) {
+var fairFields = []yamlfile.Field[*parser, *spec.Fairness]{
+	yamlfile.TextKey("by", func(d *parser, f *spec.Fairness, val *yaml.Node, _ string) {
 		if a, found := d.Attribute(val, "by"); found {
-			f.by.Parts = callers.Key{a}
+			f.By.Parts = callers.Key{a}
 		}
 	}),
-	yamlfile.TextKey("weight", func(d *parser, f *Fairness, val *yaml.Node, name string) {
+	yamlfile.TextKey("weight", func(d *parser, f *spec.Fairness, val *yaml.Node, name string) {
 		if _, isNumber := cost.ParseHits([]byte(name)); isNumber {
 			d.Errorf(val, "look it up in a table, such as weight: { table: customers, by: tenant, column: weight }",
 				"weight must name the attribute that has the tenant's weight")
@@ -51,11 +38,11 @@ var fairFields = []yamlfile.Field[*parser, *Fairness]{
 			d.Errorf(val, "", "weight: %s is secret, so its value cannot be read as a number", name)
 		}
 		d.p.identity.Attributes[a].Compared = true
-		f.weight = a
+		f.Weight = a
 	}),
-	yamlfile.TextKey("headroom", func(d *parser, f *Fairness, val *yaml.Node, text string) {
+	yamlfile.TextKey("headroom", func(d *parser, f *spec.Fairness, val *yaml.Node, text string) {
 		var err error
-		if f.headroom, err = bucket.ParseHeadroom(text); err != nil {
+		if f.Headroom, err = bucket.ParseHeadroom(text); err != nil {
 			d.Errorf(val, "headroom: 25%", "headroom: %v", err)
 		}
 	}),
@@ -66,11 +53,11 @@ func readFair(d *parser, r *Rule, key, val *yaml.Node) {
 		d.Errorf(val, fairHint, "fair must be a map with the fields: by, weight, headroom")
 		return
 	}
-	f := &Fairness{weight: noWeight}
+	f := &spec.Fairness{Weight: spec.NoWeight}
 	if seen := yamlfile.Fields(d, val, "fair", fairFields, f); seen["by"] == nil {
 		d.Errorf(key, fairHint, "fair is missing by, the attribute that identifies a tenant")
 	}
-	if len(f.by.Parts) > 0 {
+	if len(f.By.Parts) > 0 {
 		r.Fair = f
 	}
 }
@@ -80,7 +67,7 @@ func (d *parser) checkFair(r *Rule, at *yaml.Node) {
 	if r.Fair == nil || r.Unlimited || d.Problems.Err() {
 		return
 	}
-	limits, by := r.AllLimits(), r.Fair.by.Parts[0]
+	limits, by := r.AllLimits(), r.Fair.By.Parts[0]
 	canBeFair := func(l transport.Limit) bool { return l.CanBeFair() }
 	switch {
 	case r.Blocked:
@@ -101,19 +88,19 @@ func (d *parser) checkFair(r *Rule, at *yaml.Node) {
 			if !l.CanBeFair() {
 				d.At(yamlfile.Note, at, "", "rule %s: %s is not shared fairly, because fair applies only to concurrency limits "+
 					"and to rates with a window of up to %v", yamlfile.Quote(r.Name), l.Text, bucket.MaxFairWindow)
-			} else if headroom := r.Fair.headroom; int64(headroom) > int64(l.Max()/2) {
+			} else if headroom := r.Fair.Headroom; int64(headroom) > int64(l.Max()/2) {
 				d.At(yamlfile.Warning, at, "lower it, or write a percentage such as headroom: 25%",
 					"rule %s: a headroom of %v is more than half of %s, so it is %d", yamlfile.Quote(r.Name), headroom, l.Text, headroom.Of(&l.Limit))
 			}
 		}
-		d.lintFairAttributes(r.Fair, at)
+		d.checkFairAttributes(r.Fair, at)
 	}
 }
 
-// lintFairAttributes warns if callers can get a larger share by inventing tenants or weights.
-func (d *parser) lintFairAttributes(f *Fairness, at *yaml.Node) {
+// checkFairAttributes warns if callers can get a larger share by inventing tenants or weights.
+func (d *parser) checkFairAttributes(f *spec.Fairness, at *yaml.Node) {
 	const hint = "take it from a verified token or certificate, from a table, or from a header that your gateway sets"
-	by, ip := &d.p.identity.Attributes[f.by.Parts[0]], &d.p.identity.ClientIP
+	by, ip := &d.p.identity.Attributes[f.By.Parts[0]], &d.p.identity.ClientIP
 	switch {
 	case by.Spoofable:
 		d.At(yamlfile.Warning, at, hint, "%s is not verified: a caller gets another share for each %[1]s that it invents", by.Name)
@@ -121,33 +108,22 @@ func (d *parser) lintFairAttributes(f *Fairness, at *yaml.Node) {
 		d.At(yamlfile.Warning, at, "add your gateway to client_ip.trusted_proxies, and have it strip "+by.GatewayHeader()+" from client requests",
 			"%s is not verified: there are no trusted proxies, so a caller can invent tenants with %s", by.Name, by.GatewayHeader())
 	}
-	if f.weight != noWeight && d.p.spoofable(f.weight) {
-		d.At(yamlfile.Warning, at, hint, "any caller can spoof %s and choose its own weight", d.p.identity.Attributes[f.weight].Name)
+	if f.Weight != spec.NoWeight && d.p.identity.IsSpoofable(f.Weight) {
+		d.At(yamlfile.Warning, at, hint, "any caller can spoof %s and choose its own weight", d.p.identity.Attributes[f.Weight].Name)
 	}
-}
-
-// Attributes returns the attributes that f reads. f may be nil.
-func (f *Fairness) Attributes() []int {
-	switch {
-	case f == nil:
-		return nil
-	case f.weight == noWeight:
-		return f.by.Parts
-	}
-	return []int{f.by.Parts[0], f.weight}
 }
 
 // FairText returns a text such as `fair by tenant, weighted by seats`, or "" for a rule without fair.
-func (p *Policy) FairText(f *Fairness) string {
+func (p *Policy) FairText(f *spec.Fairness) string {
 	if f == nil {
 		return ""
 	}
-	text := "fair by " + p.identity.KeyText(f.by.Parts)
-	if f.weight != noWeight {
-		text += ", weighted by " + p.identity.Attributes[f.weight].Name
+	text := "fair by " + p.identity.KeyText(f.By.Parts)
+	if f.Weight != spec.NoWeight {
+		text += ", weighted by " + p.identity.Attributes[f.Weight].Name
 	}
-	if f.headroom != 0 {
-		text += ", with a headroom of " + f.headroom.String()
+	if f.Headroom != 0 {
+		text += ", with a headroom of " + f.Headroom.String()
 	}
 	return text
 }
@@ -157,50 +133,50 @@ func (p *Policy) FairText(f *Fairness) string {
 //
 // Requests whose attribute is absent, unclear or from an untrusted header are all one tenant, such as
 // tenant=?, so that omitting or spoofing it gains nothing. Their weight is 1.
-func (plan *Plan) tenant(f *Fairness, m *pattern.Pattern) *transport.Tenant {
+func (plan *Plan) tenant(f *spec.Fairness, m *pattern.Pattern) *transport.Tenant {
 	l := &plan.lookup
-	by := f.by.Parts[0]
+	by := f.By.Parts[0]
 	from := len(plan.keyText)
 	isKnown := false
 	if !l.KeyIsUntrusted(by) {
-		plan.keyText, isKnown = l.AppendKey(plan.keyText, &f.by, m, false)
+		plan.keyText, isKnown = l.AppendKey(plan.keyText, &f.By, m, false)
 	}
 	weight := uint32(1)
 	if !isKnown {
 		plan.keyText = append(append(plan.keyText, l.Attributes[by].Name...), "=?"...)
-	} else if f.weight != noWeight && !l.IsUntrusted(&l.Attributes[f.weight]) {
-		if text, _ := l.PlainValue(f.weight, m); len(text) > 0 { // a failure to parse would allocate
+	} else if f.Weight != spec.NoWeight && !l.IsUntrusted(&l.Attributes[f.Weight]) {
+		if text, _ := l.PlainValue(f.Weight, m); len(text) > 0 { // a failure to parse would allocate
 			weight, _ = cost.ParseHits(text)
 		}
 	}
 	plan.tenants = append(plan.tenants, transport.Tenant{
 		Name:     slices.Clip(plan.keyText[from:]),
 		Weight:   uint16(min(max(weight, 1), bucket.MaxWeight)),
-		Headroom: f.headroom,
+		Headroom: f.Headroom,
 	})
 	return &plan.tenants[len(plan.tenants)-1]
 }
 
 // knownTenant returns a copy of the tenant of a view's check, or nil if the view's caller does not
 // identify one.
-func (plan *Plan) knownTenant(f *Fairness, t *transport.Tenant) *transport.Tenant {
-	if f == nil || plan.lookup.IsUnknown(f.by.Parts[0]) {
+func (plan *Plan) knownTenant(f *spec.Fairness, t *transport.Tenant) *transport.Tenant {
+	if f == nil || plan.lookup.IsUnknown(f.By.Parts[0]) {
 		return nil
 	}
 	clone := t.Clone()
-	clone.Probe = f.weight != noWeight && plan.lookup.IsUnknown(f.weight) // the holder knows the weight
+	clone.Probe = f.Weight != spec.NoWeight && plan.lookup.IsUnknown(f.Weight) // the holder knows the weight
 	return clone
 }
 
 // explainTenant says as which tenant a request counts.
-func (plan *Plan) explainTenant(f *Fairness, m *pattern.Pattern) string {
+func (plan *Plan) explainTenant(f *spec.Fairness, m *pattern.Pattern) string {
 	t := plan.tenant(f, m)
 	text := fmt.Sprintf("shared fairly as %s with weight %d", t.Name, t.Weight)
-	if f.headroom != 0 {
-		text += " and a headroom of " + f.headroom.String()
+	if f.Headroom != 0 {
+		text += " and a headroom of " + f.Headroom.String()
 	}
 	if bytes.HasSuffix(t.Name, []byte("=?")) {
-		text += ", like all requests without a trusted " + plan.lookup.Attributes[f.by.Parts[0]].Name
+		text += ", like all requests without a trusted " + plan.lookup.Attributes[f.By.Parts[0]].Name
 	}
 	return text
 }

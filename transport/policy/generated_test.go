@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/dryrun"
 	. "github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -57,7 +58,7 @@ func TestGeneratedPolicies(t *testing.T) {
 		}
 		used++
 		again := policytest.Parse(t, src)
-		if again.Digest() != p.Digest() || again.Summary() != p.Summary() {
+		if again.Digest() != p.Digest() || summary.Of(again) != summary.Of(p) {
 			t.Fatalf("%s\nhas another meaning when it is read again", src)
 		}
 		header := http.Header{"X-User": {[]string{"corp-7", "free", ""}[r.IntN(3)]}, "Authorization": {"Bearer abc"}, "Content-Type": {"application/json"}}

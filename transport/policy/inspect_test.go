@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	. "github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -30,7 +30,7 @@ rules:
 	}
 	rules := ""
 	for _, r := range p.Rules() {
-		rules += fmt.Sprint(r.Name, " ", LimitTexts(r.Limits), " ", r.Shadow, "; ")
+		rules += fmt.Sprint(r.Name, " ", spec.LimitTexts(r.Limits), " ", r.Shadow, "; ")
 	}
 	if want := "health  false; all 5/1m true; login 5/1m, 9/1h false; "; rules != want {
 		t.Errorf("the rules are %s, want %s", rules, want)

@@ -2,18 +2,15 @@ package policy
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/jwt"
 	"github.com/stint-limiter/stint/transport/policy/jwt/jwks"
 	"github.com/stint-limiter/stint/transport/policy/request"
-	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
-// This file connects a policy's `jwt` section to its keys, and reports on it.
+// This file connects a policy's `jwt` section to its keys.
 
 // SetTokenCache replaces the cache that all policies of a process share by default. It is safe for
 // concurrent use.
@@ -80,61 +77,6 @@ func (m *canonicalWriter) issuers(p *Policy) {
 		}
 		if i.File != "" {
 			m.line(" key set", fmt.Sprintf("%x", i.Keys().Fingerprint))
-		}
-	}
-}
-
-// lintJWT reports a `jwt` section that has no effect or merges callers, and tokens that are counted
-// instead of their users.
-func (d *parser) lintJWT() {
-	config := d.p.identity.JWT
-	if config == nil {
-		d.lintBearerKeys()
-		return
-	}
-	if len(config.Claims) == 0 {
-		d.At(yamlfile.Warning, d.JWTAt, "attributes: { user: { claim: sub } }", "jwt has no effect: no attribute reads a claim")
-		return
-	}
-	d.lintClaimKeys()
-	isOther := func(i *callers.Issuer) bool {
-		sharesTenants := strings.Contains(i.Location.Issuer, jwks.TenantID) && !slices.Contains(config.Claims, "tid")
-		return sharesTenants || i.Location.Issuer != config.Issuers[0].Location.Issuer
-	}
-	if slices.ContainsFunc(config.Issuers, isOther) && !slices.Contains(config.Claims, "iss") {
-		d.At(yamlfile.Note, d.JWTAt, "add issuer: { claim: iss } to attributes, and count by issuer+user",
-			"callers of different issuers share their counters if their claims are equal")
-	}
-}
-
-// lintClaimKeys reports the rules that count only requests with a valid token.
-func (d *parser) lintClaimKeys() {
-	id := &d.p.identity
-	onlyFromClaims := func(attribute int) bool {
-		return yamlfile.Every(id.Attributes[attribute].LeafSources, func(s *request.Source) bool { return s.Kind == request.FromClaim })
-	}
-	needsToken := func(k *callers.Key) bool {
-		return slices.ContainsFunc(*k, func(part int) bool { return id.ReadsClaim(part) && onlyFromClaims(part) })
-	}
-	selectsByClaim := func(c callers.Condition) bool { return id.ReadsClaim(c.Attribute) && c.Absent == c.Not }
-	for _, r := range d.p.rules {
-		if len(r.Keys) > 0 && !r.Unlimited && yamlfile.Every(r.Keys, needsToken) && !slices.ContainsFunc(r.When, selectsByClaim) {
-			d.At(yamlfile.Warning, r.at.name, "end its key with ip", "rule %s counts only by claims, so it does not limit requests "+
-				"without a valid token, nor any request while the issuer's keys are missing", yamlfile.Quote(r.Name))
-		}
-	}
-}
-
-func (d *parser) lintBearerKeys() {
-	isBearer := func(s request.Source) bool {
-		return s.Kind == request.FromBearer || (s.Kind == request.FromHeader && strings.EqualFold(s.Scheme, "Bearer"))
-	}
-	for index := range d.p.identity.Attributes {
-		a := &d.p.identity.Attributes[index]
-		isKey := slices.ContainsFunc(d.p.rules, func(r *Rule) bool { return r.KeyWith(index) >= 0 })
-		if isKey && slices.ContainsFunc(a.Sources, isBearer) {
-			d.At(yamlfile.Note, d.NameAt[index], "for JWTs, add a jwt section and count by user: { claim: sub }",
-				"%s is a bearer token, so a refreshed token starts a new count", a.Name)
 		}
 	}
 }

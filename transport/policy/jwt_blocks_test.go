@@ -27,7 +27,7 @@ func (b keyBlock) Blocked(key []byte) bool { return string(key) == string(b) }
 
 // The API may read the valid token and ignore the other one.
 func TestASecondTokenDoesNotLiftABlock(t *testing.T) {
-	p := mustParseWithKeys(t, `name: api
+	p := policytest.ParseWithKeys(t, `name: api
 jwt:
   - { issuer: id, audience: api, jwks_file: jwks.json }
   - { issuer: id, audience: api, jwks_file: jwks.json, cookie: session }
@@ -35,9 +35,9 @@ attributes: { user: { claim: sub, lower: true } }
 rules: { all: { key: [user, ip], limits: 9/1m } }
 `)
 	p.SetBlocks(keyBlock("user=ann"))
-	ann, bob := signedToken(t, issuersKey, "k1", `{"sub":"Ann"}`), signedToken(t, issuersKey, "k1", `{"sub":"bob"}`)
-	forged := signedToken(t, forgersKey, "k1", `{"sub":"ann"}`)
-	unknownKey := signedToken(t, forgersKey, "k2", `{}`)
+	ann, bob := policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"sub":"Ann"}`), policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"sub":"bob"}`)
+	forged := policytest.SignedToken(t, policytest.ForgersKey, "k1", `{"sub":"ann"}`)
+	unknownKey := policytest.SignedToken(t, policytest.ForgersKey, "k2", `{}`)
 	const bearer = "Authorization: Bearer "
 	for name, c := range map[string]struct {
 		request *request.Request
@@ -80,8 +80,8 @@ rules: { all: { key: [groups, ip], limits: 9/1m } }
 `
 
 func TestBlocksMatchItemsAndEveryToken(t *testing.T) {
-	ann := bearerWith(t, `{"sub":"ann@a.example","groups":["Contractors","former staff"],"scope":"read write"}`)
-	bob := "Cookie: session=" + signedToken(t, issuersKey, "k1", `{"sub":"bob@b.example","groups":["guests","x"]}`)
+	ann := policytest.BearerWith(t, `{"sub":"ann@a.example","groups":["Contractors","former staff"],"scope":"read write"}`)
+	bob := "Cookie: session=" + policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"sub":"bob@b.example","groups":["guests","x"]}`)
 	for key, want := range map[string]bool{
 		"groups=contractors":             true,
 		`groups="former staff"`:          true,
@@ -92,7 +92,7 @@ func TestBlocksMatchItemsAndEveryToken(t *testing.T) {
 		"domain=b.example":               true,
 		"groups=guests,scope=write":      false, // no single token has both
 	} {
-		p := mustParseWithKeys(t, groupsPolicy)
+		p := policytest.ParseWithKeys(t, groupsPolicy)
 		p.SetBlocks(keyBlock(key))
 		var plan Plan
 		r := policytest.NewRequest(t, "GET /", ann, bob)
@@ -109,7 +109,7 @@ func TestBlocksMatchItemsAndEveryToken(t *testing.T) {
 }
 
 func TestOperatorsOverridesAndViewsMatchItems(t *testing.T) {
-	p := mustParseWithKeys(t, groupsPolicy)
+	p := policytest.ParseWithKeys(t, groupsPolicy)
 	p.SetBlocks(keyBlock("groups=guests"))
 	p.SetOverrides(func(c *transport.Check) {
 		if string(c.Key) == "groups=staff" {
@@ -120,7 +120,7 @@ func TestOperatorsOverridesAndViewsMatchItems(t *testing.T) {
 	})
 	for groups, want := range map[string]uint32{`["a","staff"]`: 99, `["a","former staff"]`: 9} {
 		var plan Plan
-		if err := p.Plan(policytest.NewRequest(t, "GET /", bearerWith(t, `{"groups":`+groups+`}`)), policytest.Now, &plan); err != nil {
+		if err := p.Plan(policytest.NewRequest(t, "GET /", policytest.BearerWith(t, `{"groups":`+groups+`}`)), policytest.Now, &plan); err != nil {
 			t.Fatal(err)
 		}
 		key := string(plan.Checks[0].Key)
@@ -137,7 +137,7 @@ func TestOperatorsOverridesAndViewsMatchItems(t *testing.T) {
 }
 
 func TestAClaimForBlocksIsNoWarning(t *testing.T) {
-	_, problems := parseWithKeys(groupsPolicy, keySetOf(issuersKey))
+	_, problems := policytest.ParseAllWithKeys(groupsPolicy, policytest.KeySetOf(policytest.IssuersKey))
 	if text := fmt.Sprint(problems); strings.Contains(text, "not used by any key") || !strings.Contains(text, "only for blocks") {
 		t.Errorf("the problems are %s, want only notes about the unused claims", text)
 	}

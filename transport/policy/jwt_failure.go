@@ -61,11 +61,11 @@ func (plan *Plan) checkTokenKey() error {
 	var modes []transport.Mode
 	for _, r := range plan.rules().enforced {
 		if plan.needsClaims(r) && (!r.Otherwise || plan.isLeftToOtherwise()) && plan.matchesPath(r) {
-			modes = append(modes, plan.policy.currentMode(r))
+			modes = append(modes, plan.policy.CurrentMode(r))
 		}
 	}
 	if r := plan.descriptorRule; r != nil && !r.Shadow && plan.needsClaims(r) {
-		modes = append(modes, plan.policy.currentMode(r))
+		modes = append(modes, plan.policy.CurrentMode(r))
 	}
 	if len(modes) == 0 {
 		return nil

@@ -28,8 +28,8 @@ rules:
 func TestAMissingKeyFollowsTheFailureMode(t *testing.T) {
 	const allow, deny = transport.Allow, transport.Deny
 	tokens := map[string]string{
-		"an unknown kid": signedToken(t, forgersKey, "k2", `{"sub":"ann"}`),
-		"no keys":        signedToken(t, issuersKey, "k1", `{"iss":"down","sub":"ann"}`),
+		"an unknown kid": policytest.SignedToken(t, policytest.ForgersKey, "k2", `{"sub":"ann"}`),
+		"no keys":        policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"iss":"down","sub":"ann"}`),
 	}
 	for _, c := range []struct {
 		setting, request string
@@ -42,7 +42,7 @@ func TestAMissingKeyFollowsTheFailureMode(t *testing.T) {
 		{"failure_mode: allow", "GET /api/pay", allow, deny},
 		{"failure_mode: deny", "GET /login", deny, 0},
 	} {
-		p := mustParseWithKeys(t, fmt.Sprintf(suspendedByClaim, c.setting))
+		p := policytest.ParseWithKeys(t, fmt.Sprintf(suspendedByClaim, c.setting))
 		var anonymous, plan Plan
 		if err := p.Plan(policytest.NewRequest(t, c.request), policytest.Now, &anonymous); err != nil {
 			t.Fatal(err)
@@ -62,8 +62,8 @@ func TestAMissingKeyFollowsTheFailureMode(t *testing.T) {
 
 // A suspended user hides a valid token behind a second one, and adds an invented kid elsewhere.
 func TestAnInventedKeyDoesNotClearUnclearClaims(t *testing.T) {
-	p := mustParseWithKeys(t, fmt.Sprintf(suspendedByClaim, ""))
-	r := policytest.NewRequest(t, "GET /api/items", bearerWith(t, `{"plan":"suspended"}`)+" a.b.c", "Cookie: session="+signedToken(t, forgersKey, "k2", `{}`))
+	p := policytest.ParseWithKeys(t, fmt.Sprintf(suspendedByClaim, ""))
+	r := policytest.NewRequest(t, "GET /api/items", policytest.BearerWith(t, `{"plan":"suspended"}`)+" a.b.c", "Cookie: session="+policytest.SignedToken(t, policytest.ForgersKey, "k2", `{}`))
 	var plan Plan
 	if err := p.Plan(r, policytest.Now, &plan); err != nil || len(plan.Checks) == 0 || !hasBlocked(plan.Checks[0].Limits) {
 		t.Errorf("planned %s (%v), want the rule suspended", policytest.PlanText(&plan), err)
@@ -71,19 +71,19 @@ func TestAnInventedKeyDoesNotClearUnclearClaims(t *testing.T) {
 }
 
 func TestABlockedRuleSeesEveryValidToken(t *testing.T) {
-	p := mustParseWithKeys(t, fmt.Sprintf(suspendedByClaim, ""))
+	p := policytest.ParseWithKeys(t, fmt.Sprintf(suspendedByClaim, ""))
 	isBlocked := func(c transport.Check) bool { return hasBlocked(c.Limits) }
 	for _, c := range []struct {
 		request, cookie string
 		want            bool
 	}{
-		{"GET /api/items", signedToken(t, issuersKey, "k1", `{"sub":"sue","plan":"suspended"}`), true},
-		{"GET /login", signedToken(t, issuersKey, "k1", `{"sub":"sue","plan":"suspended"}`), false},
-		{"GET /api/items", signedToken(t, forgersKey, "k1", `{"sub":"sue","plan":"suspended"}`), false},
-		{"GET /api/items", signedToken(t, issuersKey, "k1", `{"sub":"sue","plan":"pro"}`), false},
+		{"GET /api/items", policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"sub":"sue","plan":"suspended"}`), true},
+		{"GET /login", policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"sub":"sue","plan":"suspended"}`), false},
+		{"GET /api/items", policytest.SignedToken(t, policytest.ForgersKey, "k1", `{"sub":"sue","plan":"suspended"}`), false},
+		{"GET /api/items", policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"sub":"sue","plan":"pro"}`), false},
 	} {
 		var plan Plan
-		r := policytest.NewRequest(t, c.request, bearerWith(t, `{"sub":"ann","plan":"free"}`), "Cookie: session="+c.cookie)
+		r := policytest.NewRequest(t, c.request, policytest.BearerWith(t, `{"sub":"ann","plan":"free"}`), "Cookie: session="+c.cookie)
 		if err := p.Plan(r, policytest.Now, &plan); err != nil || slices.ContainsFunc(plan.Checks, isBlocked) != c.want {
 			t.Errorf("%+v: planned %s (%v)", c, policytest.PlanText(&plan), err)
 		}

@@ -13,15 +13,15 @@ import (
 )
 
 func TestOnlyRealTokensAreMissed(t *testing.T) {
-	const src = "name: api\nclient_ip: { trusted_proxies: [] }\n" + testIssuer +
+	const src = "name: api\nclient_ip: { trusted_proxies: [] }\n" + policytest.Issuer +
 		"attributes: { user: { claim: sub } }\nrules: { api: { key: [user, ip], limits: 2/1m } }\n"
-	keys := keySetOf(issuersKey)
+	keys := policytest.KeySetOf(policytest.IssuersKey)
 	for name, before := range map[string]struct {
 		src, keys string
 		flood     int
 	}{
 		"a new kid":        {src, strings.Replace(keys, "k1", "k0", 1), 0},
-		"the same kid":     {src, keySetOf([]byte(strings.Repeat("another key.....", 4))), 0},
+		"the same kid":     {src, policytest.KeySetOf([]byte(strings.Repeat("another key.....", 4))), 0},
 		"a wrong audience": {strings.Replace(src, "audience: api", "audience: other", 1), keys, 0},
 		"after a flood":    {src, strings.Replace(keys, "k1", "k0", 1), 5000},
 	} {
@@ -30,7 +30,7 @@ func TestOnlyRealTokensAreMissed(t *testing.T) {
 			cache := new(jwt.Cache)
 			jwt.ReportMisses(cache, func(since, until time.Time) { missed = append(missed, until.Sub(since)) })
 			load := func(src, keys string) *Policy {
-				policies, problems := parseWithKeys(src, keys)
+				policies, problems := policytest.ParseAllWithKeys(src, keys)
 				if problems.Err() {
 					t.Fatal(problems)
 				}
@@ -50,17 +50,17 @@ func TestOnlyRealTokensAreMissed(t *testing.T) {
 					t.Errorf("%s, %s: the missed periods are %s, want %s", name, when, got, want)
 				}
 			}
-			send("Authorization: Bearer " + signedToken(t, forgersKey, "k1", `{"sub":"eve"}`))
+			send("Authorization: Bearer " + policytest.SignedToken(t, policytest.ForgersKey, "k1", `{"sub":"eve"}`))
 			want("with a forged token that names the real key", right, "[]")
 
-			invented := signedToken(t, forgersKey, "invented", `{}`)
+			invented := policytest.SignedToken(t, policytest.ForgersKey, "invented", `{}`)
 			for i := range before.flood {
 				send(fmt.Sprintf("Authorization: Scheme%d %s", i, invented))
 			}
 			time.Sleep(time.Second)
-			send(bearerWith(t, `{"sub":"ann"}`))
+			send(policytest.BearerWith(t, `{"sub":"ann"}`))
 			time.Sleep(14 * time.Second)
-			send(bearerWith(t, `{"sub":"ann"}`))
+			send(policytest.BearerWith(t, `{"sub":"ann"}`))
 			time.Sleep(time.Hour)
 			want("before the correction", wrong, "[]")
 			if before.flood > 0 {

@@ -11,13 +11,14 @@ import (
 	"github.com/stint-limiter/stint/transport/dryrun"
 	. "github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
 const plansByClaim = `name: api
 client_ip: { trusted_proxies: [] }
-` + testIssuer + `attributes:
+` + policytest.Issuer + `attributes:
   user: { claim: sub }
   plan: { claim: org.plan }
   groups: { claim: groups, lower: true }
@@ -30,7 +31,7 @@ rules:
 `
 
 func TestClaimsIdentifyCallers(t *testing.T) {
-	p := mustParseWithKeys(t, plansByClaim)
+	p := policytest.ParseWithKeys(t, plansByClaim)
 	const (
 		pro       = `{"sub":"ann","org":{"plan":"pro"},"groups":["a"]}`
 		anonymous = "ip=192.0.2.1: rest 2/1m"
@@ -40,17 +41,17 @@ func TestClaimsIdentifyCallers(t *testing.T) {
 		headers []string
 		want    string
 	}{
-		"valid":            {[]string{bearerWith(t, pro)}, "user=ann: pro 9/1m, export 1/1m"},
+		"valid":            {[]string{policytest.BearerWith(t, pro)}, "user=ann: pro 9/1m, export 1/1m"},
 		"no token":         {nil, anonymous},
 		"an API key":       {[]string{"Authorization: Bearer sk_1"}, anonymous},
-		"forged":           {[]string{"Authorization: Bearer " + signedToken(t, forgersKey, "k1", pro)}, anonymous},
-		"expired":          {[]string{bearerWith(t, `{"sub":"ann","exp":1}`)}, anonymous},
-		"just expired":     {[]string{bearerWith(t, fmt.Sprintf(`{"sub":"ann","exp":%d}`, policytest.Now/1e6-299))}, "user=ann: rest 2/1m, export 1/1m"},
-		"two tokens":       {[]string{bearerWith(t, pro), bearerWith(t, `{"sub":"bob"}`)}, unclear},
-		"an exempt group":  {[]string{bearerWith(t, `{"sub":"ann","groups":["x","Staff"]}`)}, ""},
-		"a similar group":  {[]string{bearerWith(t, `{"sub":"ann","groups":["former staff"]}`)}, "user=ann: rest 2/1m, export 1/1m"},
-		"a missing claim":  {[]string{bearerWith(t, `{"org":{"plan":"pro"}}`)}, "ip=192.0.2.1: pro 9/1m"},
-		"a numeric caller": {[]string{bearerWith(t, `{"sub":42}`)}, "user=42: rest 2/1m, export 1/1m"},
+		"forged":           {[]string{"Authorization: Bearer " + policytest.SignedToken(t, policytest.ForgersKey, "k1", pro)}, anonymous},
+		"expired":          {[]string{policytest.BearerWith(t, `{"sub":"ann","exp":1}`)}, anonymous},
+		"just expired":     {[]string{policytest.BearerWith(t, fmt.Sprintf(`{"sub":"ann","exp":%d}`, policytest.Now/1e6-299))}, "user=ann: rest 2/1m, export 1/1m"},
+		"two tokens":       {[]string{policytest.BearerWith(t, pro), policytest.BearerWith(t, `{"sub":"bob"}`)}, unclear},
+		"an exempt group":  {[]string{policytest.BearerWith(t, `{"sub":"ann","groups":["x","Staff"]}`)}, ""},
+		"a similar group":  {[]string{policytest.BearerWith(t, `{"sub":"ann","groups":["former staff"]}`)}, "user=ann: rest 2/1m, export 1/1m"},
+		"a missing claim":  {[]string{policytest.BearerWith(t, `{"org":{"plan":"pro"}}`)}, "ip=192.0.2.1: pro 9/1m"},
+		"a numeric caller": {[]string{policytest.BearerWith(t, `{"sub":42}`)}, "user=42: rest 2/1m, export 1/1m"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := policytest.NewRequest(t, "GET /export?sub=eve&groups=staff", c.headers...)
@@ -64,7 +65,7 @@ func TestClaimsIdentifyCallers(t *testing.T) {
 }
 
 func TestTokensInHeadersCookiesAndAttributes(t *testing.T) {
-	p := mustParseWithKeys(t, `name: api
+	p := policytest.ParseWithKeys(t, `name: api
 jwt:
   - { issuer: id, audience: api, jwks_file: jwks.json, header: x-token }
   - { issuer: id, audience: api, jwks_file: jwks.json, cookie: session }
@@ -72,7 +73,7 @@ jwt:
 attributes: { user: { claim: sub } }
 rules: { all: { key: [user], limits: 1/1m } }
 `)
-	token := signedToken(t, issuersKey, "k1", `{"sub":"ann"}`)
+	token := policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"sub":"ann"}`)
 	const ann = "user=ann: all 1/1m"
 	policytest.WantPlan(t, p, policytest.NewRequest(t, "GET /", "X-Token: "+token), ann)
 	policytest.WantPlan(t, p, policytest.NewRequest(t, "GET /", "X-Token: a.b.c", "Cookie: a=b; session="+token), ann)
@@ -88,17 +89,17 @@ rules: { all: { key: [user], limits: 1/1m } }
 }
 
 func TestListsInExpressions(t *testing.T) {
-	p := mustParseWithKeys(t, "name: api\n"+testIssuer+`attributes: { groups: { claim: groups } }
+	p := policytest.ParseWithKeys(t, "name: api\n"+policytest.Issuer+`attributes: { groups: { claim: groups } }
 rules: { all: { when: '"admin" in groups.split(" ")', key: everyone, limits: 1/1m } }
 `)
-	policytest.WantPlan(t, p, policytest.NewRequest(t, "GET /", bearerWith(t, `{"groups":["b","admin"]}`)), "everyone: all 1/1m")
-	policytest.WantPlan(t, p, policytest.NewRequest(t, "GET /", bearerWith(t, `{"groups":["not admin"]}`)), "")
+	policytest.WantPlan(t, p, policytest.NewRequest(t, "GET /", policytest.BearerWith(t, `{"groups":["b","admin"]}`)), "everyone: all 1/1m")
+	policytest.WantPlan(t, p, policytest.NewRequest(t, "GET /", policytest.BearerWith(t, `{"groups":["not admin"]}`)), "")
 	policytest.WantPlan(t, p, policytest.NewRequest(t, "GET /"), "")
 }
 
 func TestCachedTokenDoesNotAllocate(t *testing.T) {
-	p := mustParseWithKeys(t, plansByClaim)
-	r := policytest.NewRequest(t, "GET /", bearerWith(t, `{"sub":"ann","groups":["a","b"]}`))
+	p := policytest.ParseWithKeys(t, plansByClaim)
+	r := policytest.NewRequest(t, "GET /", policytest.BearerWith(t, `{"sub":"ann","groups":["a","b"]}`))
 	var plan Plan
 	if n := testing.AllocsPerRun(100, func() { _ = p.Plan(r, policytest.Now, &plan) }); n != 0 {
 		t.Errorf("Plan with a cached token allocates %v times, want 0", n)
@@ -106,17 +107,17 @@ func TestCachedTokenDoesNotAllocate(t *testing.T) {
 }
 
 func TestDryRunsSayWhyATokenHasNoClaims(t *testing.T) {
-	p := mustParseWithKeys(t, plansByClaim)
+	p := policytest.ParseWithKeys(t, plansByClaim)
 	withToken := func(token string) dryrun.TryOptions {
 		return dryrun.TryOptions{Header: http.Header{"Authorization": {"Bearer " + token}}}
 	}
 	for want, o := range map[string]dryrun.TryOptions{
 		"no token in header Authorization":                                            {},
-		"header Authorization: valid":                                                 withToken(signedToken(t, issuersKey, "k1", `{}`)),
-		"bad-signature: its signature does not":                                       withToken(signedToken(t, forgersKey, "k1", `{}`)),
-		"keys, so failure_mode applies":                                               withToken(signedToken(t, forgersKey, "k2", `{}`)),
-		"have passed, so all claims are absent":                                       withToken(signedToken(t, issuersKey, "k1", `{"exp":1}`)),
-		`it has iss "other" and aud "a b"; the policy expects iss "id" and aud "api"`: withToken(signedToken(t, issuersKey, "k1", `{"iss":"other","aud":["a","b"]}`)),
+		"header Authorization: valid":                                                 withToken(policytest.SignedToken(t, policytest.IssuersKey, "k1", `{}`)),
+		"bad-signature: its signature does not":                                       withToken(policytest.SignedToken(t, policytest.ForgersKey, "k1", `{}`)),
+		"keys, so failure_mode applies":                                               withToken(policytest.SignedToken(t, policytest.ForgersKey, "k2", `{}`)),
+		"have passed, so all claims are absent":                                       withToken(policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"exp":1}`)),
+		`it has iss "other" and aud "a b"; the policy expects iss "id" and aud "api"`: withToken(policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"iss":"other","aud":["a","b"]}`)),
 
 		"the given claims stand for a valid tok": {Claims: []byte(`{"sub":"ann"}`)},
 	} {
@@ -135,8 +136,8 @@ func TestDryRunsSayWhyATokenHasNoClaims(t *testing.T) {
 }
 
 func TestTestFilesTakeClaimsAndTokens(t *testing.T) {
-	header := `{ Authorization: "Bearer ` + signedToken(t, issuersKey, "k1", `{"sub":"ann","org":{"plan":"pro"}}`) + `" }`
-	tests, problems := dryrun.ParseTests(mustParseWithKeys(t, plansByClaim), yamlfile.File{Name: "t.yaml", Src: []byte(`start: 2021-02-01T16:30
+	header := `{ Authorization: "Bearer ` + policytest.SignedToken(t, policytest.IssuersKey, "k1", `{"sub":"ann","org":{"plan":"pro"}}`) + `" }`
+	tests, problems := dryrun.ParseTests(policytest.ParseWithKeys(t, plansByClaim), yamlfile.File{Name: "t.yaml", Src: []byte(`start: 2021-02-01T16:30
 tests:
   claims and a token are one caller, until the token expires:
     - { request: /, claims: { sub: ann, org: { plan: pro } }, times: 4, expect: { allowed: 4, rules: [pro] } }
@@ -175,32 +176,32 @@ func TestJWTMessages(t *testing.T) {
 		"from 0s to 24h":                             "jwt: [{ issuer: a, audience: a, secret_file: s, leeway: -1s }]\n" + rest,
 		"signer must be the ARN":                     "jwt: [{ issuer: a, audience: a, signer: b }]\n" + rest,
 		"any of them can sign":                       `jwt: [{ issuer: a, audience: a, jwks_url: "https://a/{kid}" }]` + "\n" + rest,
-		"counts only by claims":                      testIssuer + rest,
-		"jwt has no effect":                          testIssuer + "attributes: { user: { header: X-User } }\n",
+		"counts only by claims":                      policytest.Issuer + rest,
+		"jwt has no effect":                          policytest.Issuer + "attributes: { user: { header: X-User } }\n",
 		"count by user: { claim: sub }":              "attributes: { user: { bearer: Authorization } }\n",
 	} {
 		_, problems := Parse("p.yaml", []byte("name: a\n"+src+"rules: { all: { key: [user], limits: 1/1m } }\n"))
 		if strings.Contains(src, "jwks_file: jwks.json") {
-			_, problems = parseWithKeys("name: a\n"+src+"rules: { all: { key: [user], limits: 1/1m } }\n", keySetOf(issuersKey))
+			_, problems = policytest.ParseAllWithKeys("name: a\n"+src+"rules: { all: { key: [user], limits: 1/1m } }\n", policytest.KeySetOf(policytest.IssuersKey))
 		}
 		if got := policytest.ProblemsText(problems); !strings.Contains(got, want) {
 			t.Errorf("%s\nhas the problems:\n%s\nwant %q", src, got, want)
 		}
 	}
-	if _, problems := parseWithKeys(strings.Replace(plansByClaim, "key: [user], ", "", 1), keySetOf(issuersKey)); problems.Count(yamlfile.Warning) > 0 {
+	if _, problems := policytest.ParseAllWithKeys(strings.Replace(plansByClaim, "key: [user], ", "", 1), policytest.KeySetOf(policytest.IssuersKey)); problems.Count(yamlfile.Warning) > 0 {
 		t.Errorf("a policy that counts by claims has warnings, want none:\n%s", policytest.ProblemsText(problems))
 	}
 }
 
 func TestKeySetWithASecretIsRejected(t *testing.T) {
-	_, problems := parseWithKeys(plansByClaim, `{"keys":[{"kty":"oct","k":"c2VjcmV0LW1hcmtlcg"}]}`)
+	_, problems := policytest.ParseAllWithKeys(plansByClaim, `{"keys":[{"kty":"oct","k":"c2VjcmV0LW1hcmtlcg"}]}`)
 	if got := policytest.ProblemsText(problems); !problems.Err() || strings.Contains(got, "c2VjcmV0") {
 		t.Errorf("the problems are:\n%s\nwant an error that does not quote the secret", got)
 	}
 }
 
 func TestJWTCountsForTheDigest(t *testing.T) {
-	was := mustParseWithKeys(t, plansByClaim).Digest()
+	was := policytest.ParseWithKeys(t, plansByClaim).Digest()
 	for _, c := range [][2]string{
 		{"issuer: id", "issuer: other"},
 		{"audience: api", "audience: [api, web]"},
@@ -211,15 +212,15 @@ func TestJWTCountsForTheDigest(t *testing.T) {
 		{"audience: api", "audience: api, query: t"},
 		{"claim: sub", "claim: oid"},
 	} {
-		if mustParseWithKeys(t, strings.Replace(plansByClaim, c[0], c[1], 1)).Digest() == was {
+		if policytest.ParseWithKeys(t, strings.Replace(plansByClaim, c[0], c[1], 1)).Digest() == was {
 			t.Errorf("%q for %q does not change the digest", c[1], c[0])
 		}
 	}
-	if rotated, _ := parseWithKeys(plansByClaim, keySetOf(forgersKey)); rotated[0].Digest() == was {
+	if rotated, _ := policytest.ParseAllWithKeys(plansByClaim, policytest.KeySetOf(policytest.ForgersKey)); rotated[0].Digest() == was {
 		t.Error("another key in jwks_file does not change the digest")
 	}
 	defaults := strings.Replace(plansByClaim, "audience: api", "audience: [api], header: authorization, algorithm: RS256, leeway: 300s", 1)
-	if mustParseWithKeys(t, defaults).Digest() != was {
+	if policytest.ParseWithKeys(t, defaults).Digest() != was {
 		t.Error("explicit defaults change the digest")
 	}
 }
@@ -231,7 +232,7 @@ attributes: { user: { claim: sub } }
 rules: { all: { key: [user, ip], limits: 1/1m } }
 `)
 	const want = "in header X-Amzn-Oidc-Data, with keys from https://public-keys.auth.elb.eu-west-1.amazonaws.com"
-	if got := p.Summary(); !strings.Contains(got, want+"\n") {
+	if got := summary.Of(p); !strings.Contains(got, want+"\n") {
 		t.Errorf("the summary is %q, want a line that ends in %q", got, want)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	. "github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/response"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -23,7 +24,7 @@ rules:
 
 func TestLockoutAndDistinctAreExplained(t *testing.T) {
 	p := policytest.Parse(t, remembering)
-	policytest.Diff(t, p.Summary(), `  rule      applies to       counted by  limits
+	policytest.Diff(t, summary.Of(p), `  rule      applies to       counted by  limits
   box       GET /box         ip          3/5s lockout=1m/1h
   accounts  POST /accounts   ip          2/1h distinct; counts distinct values of email
   login     POST /login      ip          3/1d; counts only status 401; reset by status 2xx

@@ -26,6 +26,6 @@ func (p *Policy) hasWiderRule(r *Rule) bool {
 	}
 	return slices.ContainsFunc(p.requestRules, func(other *Rule) bool {
 		counts := !other.Shadow && !other.Blocked && slices.ContainsFunc(other.Keys, isOwnKey)
-		return counts && (other.Otherwise || (coversRoutes(other, r) && !coversRoutes(r, other)))
+		return counts && (other.Otherwise || (other.CoversRoutes(&r.Rule) && !r.CoversRoutes(&other.Rule)))
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/dryrun"
 	"github.com/stint-limiter/stint/transport/policy/publish"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -44,7 +45,7 @@ rules:
   exports: { match: POST /exports, limits: [2 concurrent max=5m, 50/1d], failure_mode: deny }
 headers: { Policy: "${ratelimit_policy}" }
 `)
-	policytest.Diff(t, p.Summary(), `  rule     applies to      counted by  limits
+	policytest.Diff(t, summary.Of(p), `  rule     applies to      counted by  limits
   login    POST /login     ip          5/15m; counts only status 401, 403
   tokens   POST /chat      ip          100000/1m, 60/1m requests; final cost from response json usage.total_tokens; initially costs 1000; counts every status except 5xx
   exports  POST /exports   ip          2 concurrent max=5m, 50/1d; fails closed

@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/cost"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -116,7 +117,7 @@ func unlimitedInPlaceOf(rule []transport.Limit) []transport.Limit {
 	if !yamlfile.Every(rule, func(l *transport.Limit) bool { return cost.IsConcurrencyLimit(*l) }) {
 		like := &rule[0]
 		// The rule's own counters must not be spent, so the scope is one that no rule can have.
-		limits = append(limits, transport.Limit{Limit: rate, Policy: like.Policy, Rule: like.Rule, Scope: rate.Scope(like.Policy, like.Rule+" "+Unlimited)})
+		limits = append(limits, transport.Limit{Limit: rate, Policy: like.Policy, Rule: like.Rule, Scope: rate.Scope(like.Policy, like.Rule+" "+spec.Unlimited)})
 	}
 	for _, l := range rule {
 		if cost.IsConcurrencyLimit(l) {
@@ -125,7 +126,7 @@ func unlimitedInPlaceOf(rule []transport.Limit) []transport.Limit {
 		}
 	}
 	for i := range limits {
-		limits[i].Text, limits[i].Shadow = Unlimited, true
+		limits[i].Text, limits[i].Shadow = spec.Unlimited, true
 		limits[i].Role = transport.RoleUnlimited
 		limits[i].Origin = rule[0].Origin
 	}
@@ -210,18 +211,18 @@ func sortBySpecificity(list []override) []*override {
 }
 
 func (o *override) hasWildcard() bool {
-	return slices.ContainsFunc(o.match, func(c callers.Condition) bool {
+	return slices.ContainsFunc(o.Match, func(c callers.Condition) bool {
 		return slices.ContainsFunc(c.Matchers, func(m callers.Matcher) bool { return len(m.Pattern) > 1 })
 	})
 }
 
 func (o *override) within(other *override) bool {
-	return len(other.match) <= len(o.match) && yamlfile.Every(other.match, func(wider *callers.Condition) bool {
-		return slices.ContainsFunc(o.match, func(c callers.Condition) bool { return c.Within(wider) })
+	return len(other.Match) <= len(o.Match) && yamlfile.Every(other.Match, func(wider *callers.Condition) bool {
+		return slices.ContainsFunc(o.Match, func(c callers.Condition) bool { return c.Within(wider) })
 	})
 }
 
-var overrideFields = []yamlfile.Field[*parser, *override]{
+var overrideFields = []yamlfile.Field[*parser, *spec.Override]{
 	yamlfile.MapKey(callers.OverridesKey, readOverrideKey),
 	yamlfile.MapKey("limits", readOverrideLimits),
 	yamlfile.TextKey("until", readUntil),
@@ -233,31 +234,31 @@ func readOverrides(d *parser, r *Rule, key, val *yaml.Node) {
 		return
 	}
 	for _, n := range d.Items(val, "overrides") {
-		var o override
+		var o spec.Override
 		seen := yamlfile.Fields(d, n, "an override", overrideFields, &o)
 		if n.Kind != yaml.MappingNode {
 			continue
 		}
 		if at := seen["key"]; at != nil {
-			d.lintOverrideKey(at, &o)
+			d.checkOverrideKey(at, &o)
 		} else {
 			d.Errorf(yamlfile.FirstOf(n), "key: { user: 42 }", "the override is missing key, which selects its callers")
 		}
 		if seen["limits"] == nil {
 			d.Errorf(yamlfile.FirstOf(n), "limits: 1000/1m, or limits: unlimited", "the override is missing limits")
 		}
-		r.applyOptions(o.limits, d.p.countDenied)
+		r.applyOptions(o.Limits, d.p.countDenied)
 		r.Overrides = append(r.Overrides, o)
 	}
 }
 
-func readOverrideKey(d *parser, o *override, key, val *yaml.Node) {
+func readOverrideKey(d *parser, o *spec.Override, key, val *yaml.Node) {
 	if val.Kind != yaml.MappingNode || len(val.Content) == 0 {
 		d.Errorf(val, "key: "+callers.SuggestCondition(val, "{ user: 42 }"), "an override's key must be a map of attributes to values")
 		return
 	}
-	o.match = d.Conditions(val, callers.OverridesKey)
-	for _, c := range o.match {
+	o.Match = d.Conditions(val, callers.OverridesKey)
+	for _, c := range o.Match {
 		if c.Absent && !c.Not {
 			d.Errorf(val, "", "this override never applies: a key that includes %s is only used when that attribute is present",
 				d.p.identity.Attributes[c.Attribute].Name)
@@ -265,23 +266,23 @@ func readOverrideKey(d *parser, o *override, key, val *yaml.Node) {
 	}
 }
 
-// lintOverrideKey warns about an override that no caller can get, or that any caller can claim. It
+// checkOverrideKey warns about an override that no caller can get, or that any caller can claim. It
 // is skipped if the file has errors, because a misspelled key would look missing.
-func (d *parser) lintOverrideKey(at *yaml.Node, o *override) {
+func (d *parser) checkOverrideKey(at *yaml.Node, o *spec.Override) {
 	if d.Problems.Err() {
 		return
 	}
 	keys := d.rule.Keys
-	if d.rule.at.keys == nil {
+	if d.rule.At.Keys == nil {
 		keys = d.defaultKey
 	}
 	held := func(k callers.Key) bool {
-		return yamlfile.Every(o.match, func(c *callers.Condition) bool { return slices.Contains(k, c.Attribute) })
+		return yamlfile.Every(o.Match, func(c *callers.Condition) bool { return slices.Contains(k, c.Attribute) })
 	}
 	byIP := func(c callers.Condition) bool { return c.Attribute == callers.IPAttribute }
 	if len(keys) > 0 && !slices.ContainsFunc(keys, held) {
 		d.At(yamlfile.Warning, at, "", "this override never applies: no key of rule %s includes all of its attributes", yamlfile.Quote(d.rule.Name))
-	} else if len(keys) > 0 && len(o.limits) == 0 && !held(keys[0]) && slices.ContainsFunc(o.match, byIP) {
+	} else if len(keys) > 0 && len(o.Limits) == 0 && !held(keys[0]) && slices.ContainsFunc(o.Match, byIP) {
 		d.At(yamlfile.Note, at, "to exempt every request from an address, use exempt: [{ ip: … }]",
 			"this override only applies to callers without %s; all others are counted by that key", d.Callers.KeyText(keys[0]))
 	}
@@ -291,8 +292,8 @@ func (d *parser) lintOverrideKey(at *yaml.Node, o *override) {
 		a := &d.p.identity.Attributes[c.Attribute]
 		return a.Spoofable && !a.Secret && !a.DependsOnPath
 	}
-	if len(o.match) > 0 && yamlfile.Every(o.match, spoofable) {
-		first, be := o.match[0], "be"
+	if len(o.Match) > 0 && yamlfile.Every(o.Match, spoofable) {
+		first, be := o.Match[0], "be"
 		if first.Not {
 			be = "be anything but"
 		}
@@ -301,12 +302,12 @@ func (d *parser) lintOverrideKey(at *yaml.Node, o *override) {
 	}
 }
 
-func readOverrideLimits(d *parser, o *override, key, val *yaml.Node) {
+func readOverrideLimits(d *parser, o *spec.Override, key, val *yaml.Node) {
 	var at []*yaml.Node
-	o.limits, at, _ = d.readLimitsOrUnlimited(val)
+	o.Limits, at, _ = d.readLimitsOrUnlimited(val)
 	// The rule's limits are already parsed, because `limits` precedes `overrides` in ruleFields.
-	for i := range o.limits {
-		l := &o.limits[i]
+	for i := range o.Limits {
+		l := &o.Limits[i]
 		if kept := Override(d.rule.Limits, l.Limit); kept != l.Limit {
 			l.Limit = kept
 			l.Text = kept.String()
@@ -324,10 +325,10 @@ func readOverrideLimits(d *parser, o *override, key, val *yaml.Node) {
 			d.At(yamlfile.Warning, at[i], "", "override %s: the rule has %s; a different %s starts a new counter", l.Text, windows, other)
 		}
 	}
-	o.limits = withRuleConcurrency(o.limits, d.rule.Limits)
+	o.Limits = withRuleConcurrency(o.Limits, d.rule.Limits)
 }
 
-func readUntil(d *parser, o *override, val *yaml.Node, s string) {
+func readUntil(d *parser, o *spec.Override, val *yaml.Node, s string) {
 	// A date is inclusive: "until 30 June" lasts to the end of the 30th.
 	t, err := time.ParseInLocation(time.DateOnly, s, d.p.timeZone.Location())
 	if err == nil {
@@ -336,7 +337,7 @@ func readUntil(d *parser, o *override, val *yaml.Node, s string) {
 		d.Errorf(val, "until: 2027-06-30", "until: %s is not a date", yamlfile.Quote(s))
 		return
 	}
-	o.until = t
+	o.Until = t
 	if !t.After(d.now) {
 		d.At(yamlfile.Warning, val, "", "this override expired on %s", s)
 	}

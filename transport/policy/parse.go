@@ -13,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy/callers"
+	"github.com/stint-limiter/stint/transport/policy/lint"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/response"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
@@ -94,9 +95,24 @@ func (d *parser) read(src []byte) yamlfile.Problems {
 	d.p.version = maphash.Bytes(versionSeed, src)
 	d.p.bytes = int64(compiledPerByte*len(src) + len(src) + d.TableBytes)
 	for _, r := range d.p.rules {
-		r.at = nil
+		r.At = nil
 	}
 	return d.Finish()
+}
+
+// lint adds the warnings and notes that need the whole compiled policy.
+func (d *parser) lint() {
+	file := lint.File{
+		Reader:         d.Reader,
+		Policy:         &d.p.spec,
+		TemplateValues: d.responses.Uses,
+		RulesAt:        d.rulesAt,
+		TimeZoneAt:     d.timeZoneAt,
+		DefaultKeyAt:   d.defaultKeyAt,
+		IsBooked:       d.p.IsBooked,
+		DroppedKeys:    d.p.droppedKeys,
+	}
+	file.Check()
 }
 
 // policyFields defines the top level of the format. Fields are read in this order, so that

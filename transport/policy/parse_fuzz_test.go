@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	. "github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/sys/textfile"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
@@ -79,8 +80,8 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		again, _ := ParseAt(policytest.Day, "f.yaml", src)
-		if again == nil || again.Summary() != p.Summary() {
-			t.Errorf("read again it means something else:\n%s", p.Summary())
+		if again == nil || summary.Of(again) != summary.Of(p) {
+			t.Errorf("read again it means something else:\n%s", summary.Of(p))
 		}
 	})
 }

@@ -14,12 +14,13 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/cost"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
 func (d *parser) readLimitsOrUnlimited(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node, unlimited bool) {
 	list := d.Items(n, "limits")
-	unlimited = len(list) == 1 && list[0].Kind == yaml.ScalarNode && list[0].Value == Unlimited
+	unlimited = len(list) == 1 && list[0].Kind == yaml.ScalarNode && list[0].Value == spec.Unlimited
 	if !unlimited {
 		limits, list = d.readLimits(n)
 	}
@@ -33,14 +34,14 @@ var (
 
 // limitHint returns a hint for an invalid limit that was meant to deny everything, allow everything
 // or count bytes. Otherwise it returns "".
-func limitHint(limit string, per Subject) string {
+func limitHint(limit string, per spec.Subject) string {
 	count, _, _ := strings.Cut(limit, "/")
 	switch word := strings.ToLower(limit); {
 	case count == "0" || slices.Contains([]string{"deny", "block", transport.Blocked}, word):
 		return "to deny every request, use limits: " + transport.Blocked
 	case slices.Contains([]string{"none", "off", "infinite", "infinity", "-1", "disabled"}, word):
-		return "limits: " + Unlimited
-	case len(count) > 9 && strings.Trim(count, "0123456789") == "" && per == PerMessage:
+		return "limits: " + spec.Unlimited
+	case len(count) > 9 && strings.Trim(count, "0123456789") == "" && per == spec.PerMessage:
 		return "to limit bytes, count in KB: cost: { expr: (message.size + 999) / 1000 }"
 	case len(count) > 9 && strings.Trim(count, "0123456789") == "":
 		return "to limit bytes, count in MB: cost: { answer: { size: MB } }"
@@ -102,8 +103,8 @@ func (r *Rule) applyOptions(limits []transport.Limit, countDenied bool) {
 		if r.Shared {
 			l.Share()
 		}
-		if r.lockout != (bucket.Lockout{}) && !l.LocksOut() && !cost.IsConcurrencyLimit(*l) {
-			l.Lockout = r.lockout
+		if r.Lockout != (bucket.Lockout{}) && !l.LocksOut() && !cost.IsConcurrencyLimit(*l) {
+			l.Lockout = r.Lockout
 			l.Text = l.Limit.String()
 		}
 	}
@@ -117,7 +118,7 @@ func (d *parser) checkSharedRules() {
 		for _, o := range shared[:i] {
 			sameKey := anyEqual(r.Keys, o.Keys, slices.Equal[callers.Key])
 			if sameKey && anyEqual(r.AllLimits(), o.AllLimits(), func(a, b transport.Limit) bool { return a.Scope == b.Scope }) {
-				d.Errorf(r.at.name, "", "shared rules %s and %s have the same key, window and algorithm, "+
+				d.Errorf(r.At.Name, "", "shared rules %s and %s have the same key, window and algorithm, "+
 					"so they would share one counter: merge them, or change one window",
 					yamlfile.Quote(o.Name), yamlfile.Quote(r.Name))
 			}
@@ -127,14 +128,6 @@ func (d *parser) checkSharedRules() {
 
 func anyEqual[T any](a, b []T, equal func(a, b T) bool) bool {
 	return slices.ContainsFunc(a, func(x T) bool { return slices.ContainsFunc(b, func(y T) bool { return equal(x, y) }) })
-}
-
-func (r *Rule) AllLimits() []transport.Limit {
-	all := slices.Clone(r.Limits)
-	for i := range r.Overrides {
-		all = append(all, r.Overrides[i].limits...)
-	}
-	return all
 }
 
 // distinctWord precedes the attribute whose distinct values a limit counts.

@@ -6,6 +6,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -19,19 +20,19 @@ var quotaFields = []yamlfile.Field[*parser, *Rule]{
 }
 
 func readQuota(d *parser, r *Rule, val *yaml.Node) {
-	r.Quota = new(Quota)
-	r.at.limits = []*yaml.Node{}
+	r.Quota = new(spec.Quota)
+	r.At.Limits = []*yaml.Node{}
 	if seen := yamlfile.Fields(d, val, "limits", quotaFields, r); len(seen) < len(quotaFields) {
 		d.Errorf(val, "limits: { from: quota, at_most: 10000/1m, else: 100/1m }", "a limit taken from the request requires from, at_most and else")
 		return
 	}
-	if len(r.Limits) == 1 && r.Quota.hasValidMax() {
+	if len(r.Limits) == 1 && hasValidMax(r.Quota) {
 		d.inheritOptions(&r.Limits[0], &r.Quota.AtMost)
 	}
 }
 
 // hasValidMax is false if `at_most` is missing or has an error, which is reported already.
-func (q *Quota) hasValidMax() bool { return q.AtMost.Count > 0 }
+func hasValidMax(q *spec.Quota) bool { return q.AtMost.Count > 0 }
 
 func readQuotaMax(d *parser, r *Rule, _, val *yaml.Node) {
 	r.Quota.AtMost = d.readOneLimit(r, val)
@@ -41,7 +42,7 @@ func readQuotaElse(d *parser, r *Rule, _, val *yaml.Node) {
 	fallback, atMost := d.readOneLimit(r, val), r.Quota.AtMost
 	r.Limits = []transport.Limit{fallback}
 	isSameCounter := fallback.Window == atMost.Window && fallback.Scope == atMost.Scope
-	if r.Quota.hasValidMax() && !isSameCounter {
+	if hasValidMax(r.Quota) && !isSameCounter {
 		d.Errorf(val, "", "else: %s must have the same window and algorithm as at_most: %s", fallback.Text, atMost.Text)
 	}
 }
@@ -50,7 +51,7 @@ func readQuotaAttribute(d *parser, r *Rule, _, val *yaml.Node) {
 	a, found := d.Attribute(val, "limits")
 	d.p.identity.Attributes[a].Compared = true
 	r.Quota.From = a
-	if found && d.p.spoofable(a) {
+	if found && d.p.identity.IsSpoofable(a) {
 		d.At(yamlfile.Warning, val, "take it from a header that your gateway sets",
 			"any caller can spoof %s and get up to %s", val.Value, r.Quota.AtMost.Text)
 	}
@@ -58,7 +59,7 @@ func readQuotaAttribute(d *parser, r *Rule, _, val *yaml.Node) {
 
 func (d *parser) readOneLimit(r *Rule, n *yaml.Node) transport.Limit {
 	limits, at := d.readLimits(n)
-	r.at.limits = at
+	r.At.Limits = at
 	if len(limits) == 0 {
 		return transport.Limit{}
 	} else if len(limits) > 1 {

@@ -9,25 +9,27 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/cost"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
 var ruleFields = []yamlfile.Field[*parser, *Rule]{
 	yamlfile.MapKey("match", readMatch),
-	yamlfile.WordKey[*parser]("per", func(r *Rule) *Subject { return &r.Per }, PerRequest, PerMessage),
+	yamlfile.WordKey[*parser]("per", func(r *Rule) *spec.Subject { return &r.Per }, spec.PerRequest, spec.PerMessage),
 	yamlfile.MapKey("descriptor", readDescriptor),
 	yamlfile.MapKey("replaces", readReplaces),
 	yamlfile.MapKey("envoy_name", readEnvoyName),
 	yamlfile.MapKey("when", func(d *parser, r *Rule, key, val *yaml.Node) { r.When = d.When(val) }),
 	yamlfile.MapKey("exempt", func(d *parser, r *Rule, key, val *yaml.Node) { r.Exempt = d.Exemptions(val) }),
-	yamlfile.MapKey("key", func(d *parser, r *Rule, key, val *yaml.Node) { r.Keys, r.at.keys = d.Keys(val) }),
+	yamlfile.MapKey("key", func(d *parser, r *Rule, key, val *yaml.Node) { r.Keys, r.At.Keys = d.Keys(val) }),
 	yamlfile.FlagKey[*parser]("shadow", func(r *Rule) *bool { return &r.Shadow }),
 	yamlfile.FlagKey[*parser]("shared", func(r *Rule) *bool { return &r.Shared }),
-	yamlfile.WordKey[*parser]("regions", func(r *Rule) *Reach { return &r.Regions }, allRegions, LocalRegion),
+	yamlfile.WordKey[*parser]("regions", func(r *Rule) *spec.Reach { return &r.Regions }, spec.AllRegions, spec.LocalRegion),
 	yamlfile.WordKey[*parser]("failure_mode", func(r *Rule) *transport.Mode { return &r.Mode }, transport.Allow, transport.Deny),
-	yamlfile.WordKey[*parser]("on_split", func(r *Rule) *transport.OnSplit { return &r.onSplit },
+	yamlfile.WordKey[*parser]("on_split", func(r *Rule) *transport.OnSplit { return &r.OnSplit },
 		transport.SplitFull, transport.SplitShare, transport.SplitDeny),
 	yamlfile.MapKey("limits", func(d *parser, r *Rule, key, val *yaml.Node) {
 		if list := d.Items(val, "limits"); len(list) == 1 && list[0].Value == transport.Blocked {
@@ -35,7 +37,7 @@ var ruleFields = []yamlfile.Field[*parser, *Rule]{
 			MakeBlock(&limit)
 			limit.PolicyZone = d.p.timeZone // an override inherits the zone
 			r.Limits = []transport.Limit{limit}
-			r.at.limits = list
+			r.At.Limits = list
 			r.Blocked = true
 			r.Cost = blockedCost
 			return
@@ -43,16 +45,16 @@ var ruleFields = []yamlfile.Field[*parser, *Rule]{
 			readQuota(d, r, val)
 			return
 		}
-		r.Limits, r.at.limits, r.Unlimited = d.readLimitsOrUnlimited(val)
+		r.Limits, r.At.Limits, r.Unlimited = d.readLimitsOrUnlimited(val)
 	}),
 	yamlfile.MapKey("renews_on", readRenewsOn),
 	yamlfile.MapKey("lockout", readLockout),
 	yamlfile.MapKey("cost", func(d *parser, r *Rule, key, val *yaml.Node) {
-		r.Cost.Read(d.Reader, r.Per.costKind(), r.Limits, key, val)
+		r.Cost.Read(d.Reader, r.Per.CostKind(), r.Limits, key, val)
 	}),
 	yamlfile.MapKey("outcomes", func(d *parser, r *Rule, key, val *yaml.Node) { r.Outcomes.Read(d.Reader, val) }),
 	yamlfile.MapKey("delay", readDelay),
-	yamlfile.WordKey[*parser]("on_disconnect", func(r *Rule) *OnDisconnect { return &r.OnDisconnect }, CancelOnDisconnect, WaitOnDisconnect),
+	yamlfile.WordKey[*parser]("on_disconnect", func(r *Rule) *spec.OnDisconnect { return &r.OnDisconnect }, spec.CancelOnDisconnect, spec.WaitOnDisconnect),
 	yamlfile.MapKey("fair", readFair),
 	yamlfile.MapKey("overrides", readOverrides),
 	yamlfile.MapKey("denied", func(d *parser, r *Rule, key, val *yaml.Node) {
@@ -76,7 +78,7 @@ func readRules(d *parser, p *Policy, key, val *yaml.Node) {
 	d.rulesAt = key
 	d.Entries(val, "rules", "rule ", func(name, val *yaml.Node) {
 		d.checkName(name, "rule")
-		r := &Rule{Name: name.Value, at: &rulePositions{name: name}, Mode: p.mode, onSplit: p.onSplit}
+		r := &Rule{Name: name.Value, At: &spec.Positions{Name: name}, Mode: p.mode, OnSplit: p.onSplit}
 		what := "rule " + yamlfile.Quote(name.Value)
 		if yamlfile.IsNull(val) {
 			val = &yaml.Node{Kind: yaml.MappingNode, Line: name.Line, Column: name.Column}
@@ -95,14 +97,14 @@ func readRules(d *parser, p *Policy, key, val *yaml.Node) {
 		case r.Unlimited:
 			d.checkUnlimited(r, seen)
 			p.defaultKey = d.defaultKey
-		case r.at.keys != nil:
+		case r.At.Keys != nil:
 		case seen["descriptor"] != nil: // it counts by the whole descriptor
 		case d.defaultKeyAt != nil:
 			r.Keys = d.defaultKey
 		default:
 			d.Errorf(name, "key: [ip]", "%s has no key, and the policy has no default key", what)
 		}
-		if r.at.limits == nil {
+		if r.At.Limits == nil {
 			d.Errorf(name, "", "%s has no limits", what)
 		}
 		d.checkWildcards(r)
@@ -132,16 +134,9 @@ func readMatch(d *parser, r *Rule, key, val *yaml.Node) {
 				d.At(yamlfile.Warning, n, "when: { ip: "+yamlfile.PlainOrQuoted(s)+" }",
 					"match: %s is parsed as a path; write an address as a condition", yamlfile.Quote(s))
 			}
-			r.Patterns, r.at.match = append(r.Patterns, p), append(r.at.match, n)
+			r.Patterns, r.At.Match = append(r.Patterns, p), append(r.At.Match, n)
 		}
 	}
-}
-
-func (r *Rule) keyAt(i int) *yaml.Node {
-	if r.at.keys == nil {
-		return r.at.name
-	}
-	return r.at.keys[i]
 }
 
 // checkWildcards checks that a rule's patterns define the path wildcards that it uses. A wildcard
@@ -160,24 +155,24 @@ func (d *parser) checkWildcards(r *Rule) {
 		for i := range r.Patterns {
 			p := &r.Patterns[i]
 			if !slices.ContainsFunc(names, p.HasWildcard) {
-				d.Errorf(r.at.match[i], "", "rule %s: %s uses {%s}, but match %s has no {%s}",
+				d.Errorf(r.At.Match[i], "", "rule %s: %s uses {%s}, but match %s has no {%s}",
 					yamlfile.Quote(r.Name), what, names[0], yamlfile.Quote(p.Text), names[0])
 			}
 		}
 	}
 	for i, k := range r.Keys {
-		if r.at.keys == nil && i+1 < len(r.Keys) {
+		if r.At.Keys == nil && i+1 < len(r.Keys) {
 			continue
 		}
 		for _, a := range k {
-			check("key", a, r.keyAt(i))
+			check("key", a, r.KeyAt(i))
 		}
 	}
 	for _, a := range r.Fair.Attributes() {
-		check("fair", a, r.at.name)
+		check("fair", a, r.At.Name)
 	}
 	for _, c := range r.When {
-		check("when", c.Attribute, r.at.name)
+		check("when", c.Attribute, r.At.Name)
 	}
 }
 
@@ -206,5 +201,26 @@ func (d *parser) checkTotals(key *yaml.Node) {
 	if len(lists) > MaxKeys {
 		d.Errorf(key, "", "the rules that match every request count by %d keys: %s; the maximum is %d",
 			len(lists), strings.Join(lists, ", "), MaxKeys)
+	}
+}
+
+// unlimitedFields are the fields that have an effect in a rule with `limits: unlimited`.
+var unlimitedFields = []string{"match", "descriptor", "replaces", "when", "limits"}
+
+func (d *parser) checkUnlimited(r *Rule, seen map[string]*yaml.Node) {
+	for i := range ruleFields {
+		if name := ruleFields[i].Name; seen[name] != nil && !slices.Contains(unlimitedFields, name) {
+			d.Errorf(seen[name], "", "%s has no effect: a request that matches a rule with limits: unlimited is exempt from all limits", name)
+		}
+	}
+	if len(r.When) > 0 && len(r.Descriptor) == 0 {
+		d.Exempt[r.At.Name] = r.When
+	}
+}
+
+// checkOnDisconnect rejects `on_disconnect: wait` in a rule without slots. at is its key.
+func (d *parser) checkOnDisconnect(r *Rule, at *yaml.Node) {
+	if r.OnDisconnect == spec.WaitOnDisconnect && !r.Unlimited && r.At.Limits != nil && !cost.HasConcurrencyLimit(r.AllLimits()) {
+		d.Errorf(at, "limits: 2 concurrent max=5m", "on_disconnect: wait keeps a concurrency slot, and rule %s has no concurrency limit", yamlfile.Quote(r.Name))
 	}
 }

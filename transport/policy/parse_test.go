@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	. "github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/examples"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
@@ -39,6 +40,33 @@ func TestAWrongIndentationIsNamedAsTheCause(t *testing.T) {
 		_, problems := Parse("p.yaml", []byte("name: p\n"+text))
 		if errors := problems.Of(yamlfile.Error); len(errors) != 1 || errors[0].Message != want {
 			t.Errorf("%s\nhas the errors %v, want only %s", text, errors, want)
+		}
+	}
+}
+
+// The policy that `stint policy init` prints has no warnings.
+func TestInitPassesTheCheck(t *testing.T) {
+	_, ps := Parse("init.yaml", examples.Init())
+	if len(ps) > 0 {
+		t.Errorf("want no problems, got:\n%s", policytest.ProblemsText(ps))
+	}
+}
+
+func TestExamples(t *testing.T) {
+	for _, name := range examples.Names() {
+		src, ok := examples.Policy(name)
+		p, ps := ParseAt(policytest.Day, name, src)
+		if !ok || p == nil || p.Name != name || ps.Err() {
+			t.Errorf("Example(%s): found %v, want a valid policy of that name\n%s", name, ok, policytest.ProblemsText(ps))
+		}
+		src[0] = 'X' // this changes only a copy, so the next caller gets the original
+		if again, _ := examples.Policy(name); again[0] == 'X' {
+			t.Errorf("Example(%s) shares its bytes between calls, want a copy", name)
+		}
+	}
+	for _, name := range []string{"", "init", "../policy", "ipto.yaml"} {
+		if _, ok := examples.Policy(name); ok {
+			t.Errorf("there is an example %q", name)
 		}
 	}
 }

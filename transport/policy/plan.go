@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/response"
+	"github.com/stint-limiter/stint/transport/policy/watch"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -79,7 +80,7 @@ type Plan struct {
 	scratch        []byte
 	finder         blockFinder
 	sender         sender
-	sample         sample
+	sample         watch.Sample
 	exemptBy       *callers.Exemption // of the whole request, or nil
 	withoutKey     []*Rule            // they match, but the request has none of their keys
 	route          route
@@ -263,7 +264,7 @@ func (plan *Plan) Begin(p *Policy, r *request.Request, seesResponse int) {
 	plan.route = route{method: r.Method, uri: r.URI, alias: request.AliasOf(r)}
 	plan.descriptorRule, plan.stream = nil, nil
 	plan.claimed = 0
-	plan.sample.reset()
+	plan.sample.Reset()
 	plan.exemptBy, plan.withoutKey = nil, plan.withoutKey[:0]
 	plan.IsPeek = false
 	plan.Checks = plan.Checks[:0]
@@ -344,12 +345,12 @@ func (plan *Plan) apply(rule *Rule, m *pattern.Pattern, paths pathSet, now bucke
 
 // add adds a contribution, unless an override has removed its limits.
 func (plan *Plan) add(c contribution, m *pattern.Pattern) {
-	if c.concurrencyErr != nil && !plan.policy.isInShadow(c.rule) {
+	if c.concurrencyErr != nil && !plan.policy.IsInShadow(c.rule) {
 		plan.concurrencyErr = moreSevere(plan.concurrencyErr, c.concurrencyErr)
 	}
 	if len(c.limits) == 0 {
 		o := c.override()
-		if isUnlimited := o != nil && len(o.limits) == 0; isUnlimited && !c.rule.Shadow {
+		if isUnlimited := o != nil && len(o.Limits) == 0; isUnlimited && !c.rule.Shadow {
 			plan.meter(c.rule.Name, plan.keys[c.key].text, plan.keys[c.key].columns)
 		}
 		return
@@ -419,7 +420,7 @@ func (plan *Plan) contribution(rule *Rule, m *pattern.Pattern, now bucket.Instan
 			c.settling = rule.settling
 		}
 		for j, o := range rule.sortedOverrides {
-			if plan.overrideApplies(o, a, m) && (o.until.IsZero() || now < bucket.Instant(o.until.UnixMicro())) {
+			if plan.overrideApplies(o, a, m) && (o.Until.IsZero() || now < bucket.Instant(o.Until.UnixMicro())) {
 				c.source = limitSource{kind: fromOverride, override: uint32(j)}
 				c.combination = o.limitSets[plan.seesResponse]
 				break
@@ -439,7 +440,7 @@ func (plan *Plan) contribution(rule *Rule, m *pattern.Pattern, now bucket.Instan
 // overrideApplies reports whether the key in use has all attributes of an override, with matching
 // values.
 func (plan *Plan) overrideApplies(o *override, a *callers.Alternative, m *pattern.Pattern) bool {
-	return len(o.match) > 0 && yamlfile.Every(o.match, func(c *callers.Condition) bool {
+	return len(o.Match) > 0 && yamlfile.Every(o.Match, func(c *callers.Condition) bool {
 		return slices.Contains(a.Parts, c.Attribute) && !plan.lookup.KeyIsUntrusted(c.Attribute) && plan.lookup.HoldsAsSent(c, m, callers.Certainly)
 	})
 }

@@ -25,7 +25,7 @@ func (plan *Plan) assumedChoice(r *Rule, m *pattern.Pattern) lifetime.Cause {
 	isChosen := l.HasTestedBodyField(r.When) || l.BodyFieldMayExempt(r.Exempt) || l.BodyFieldMayExempt(p.allExempt)
 	if r.Otherwise && !isChosen {
 		mayClaim := func(other *Rule) bool {
-			return other.displacesOtherwise() && l.BodyFieldDecides(other.Patterns, other.When)
+			return other.DisplacesOtherwise() && l.BodyFieldDecides(other.Patterns, other.When)
 		}
 		isChosen = slices.ContainsFunc(plan.rules().enforced, mayClaim) || l.BodyFieldMayExempt(p.otherwiseExempt)
 	}

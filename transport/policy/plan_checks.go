@@ -65,6 +65,21 @@ func dropExcessKeys(keys []plannedKey) (err error) {
 	return err
 }
 
+// droppedKeys returns the keys that a plan drops if enforced rules count a request by all of these.
+func (p *Policy) droppedKeys(keys []callers.Key) (dropped []callers.Key) {
+	planned := make([]plannedKey, len(keys))
+	for i, k := range keys {
+		planned[i] = plannedKey{rules: 1, enforced: true, spoofable: slices.ContainsFunc(k, p.identity.IsSpoofable)}
+	}
+	_ = dropExcessKeys(planned) // the result says more than the error
+	for i, k := range keys {
+		if planned[i].rules == 0 {
+			dropped = append(dropped, k)
+		}
+	}
+	return dropped
+}
+
 func (plan *Plan) buildChecks() error {
 	err := dropExcessKeys(plan.keys)
 	for k := range plan.keys {

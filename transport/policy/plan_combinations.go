@@ -127,7 +127,7 @@ func (r *Rule) failureMode() transport.Mode {
 func (r *Rule) newCombination(limits []transport.Limit) *combination {
 	c := &combination{limits: limits, mode: r.failureMode()}
 	if !r.Shadow {
-		c.onSplit = r.onSplit
+		c.onSplit = r.OnSplit
 	}
 	if len(r.Outcomes.Statuses) > 0 {
 		c.statusRules = r.Name

@@ -6,6 +6,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 )
 
 // A Head says how complete the plan from [Policy.PlanHead] is. With several policies, use the greatest.
@@ -97,7 +98,7 @@ func (plan *Plan) dependsOnBody(c *contribution) bool {
 	if slices.ContainsFunc(r.Distinct.Parts, l.DependsOnBody) || (r.Quota != nil && l.DependsOnBody(r.Quota.From)) {
 		return true
 	}
-	if f := r.Fair; f != nil && (l.DependsOnBody(f.by.Parts[0]) || (f.weight != noWeight && l.DependsOnBody(f.weight))) {
+	if f := r.Fair; f != nil && (l.DependsOnBody(f.By.Parts[0]) || (f.Weight != spec.NoWeight && l.DependsOnBody(f.Weight))) {
 		return true
 	}
 	if r.Renewal != nil && l.DependsOnBody(r.Renewal.From) {

@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/expr"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 )
 
 // This file plans the messages of a stream. The rules with `per: message` are matched against the
@@ -37,17 +38,17 @@ type matchedRule struct {
 }
 
 // subject returns what the plan is for.
-func (plan *Plan) subject() Subject {
+func (plan *Plan) subject() spec.Subject {
 	if plan.stream != nil {
-		return PerMessage
+		return spec.PerMessage
 	}
-	return PerRequest
+	return spec.PerRequest
 }
 
 // MayLimitMessages reports whether such a rule matches the path of a request. It ignores conditions
 // and exemptions, because they can change while the request's stream is open.
 func (p *Policy) MayLimitMessages(r *request.Request) bool {
-	rules := &p.rulesPer[PerMessage]
+	rules := &p.rulesPer[spec.PerMessage]
 	if rules.isEmpty() {
 		return false
 	}
@@ -104,7 +105,7 @@ func (plan *Plan) matchStream(p *Policy, r *request.Request, s *MessageStream, n
 	plan.stream = match
 	l := &plan.lookup
 	l.Now, l.MessageSize = now, s.Size
-	if p.rulesPer[PerMessage].isEmpty() {
+	if p.rulesPer[spec.PerMessage].isEmpty() {
 		return
 	}
 	if by := l.ExemptBy(p.allExempt); by != nil {

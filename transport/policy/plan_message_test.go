@@ -13,6 +13,7 @@ import (
 	. "github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/publish"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -126,10 +127,10 @@ func TestAnOpenStreamFollowsChanges(t *testing.T) {
 }
 
 func TestAStreamKeepsTheClaimsOfItsToken(t *testing.T) {
-	const src = "name: a\n" + testIssuer + "attributes: { user: { claim: sub } }\nrules: { chat: { per: message, key: [user], limits: 1/1h } }"
-	s := newTestStream(policytest.NewRequest(t, "GET /ws", bearerWith(t, `{"sub":"ann"}`)))
-	rotated, _ := parseWithKeys(src, keySetOf(forgersKey))
-	for i, p := range []*Policy{mustParseWithKeys(t, src), rotated[0]} {
+	const src = "name: a\n" + policytest.Issuer + "attributes: { user: { claim: sub } }\nrules: { chat: { per: message, key: [user], limits: 1/1h } }"
+	s := newTestStream(policytest.NewRequest(t, "GET /ws", policytest.BearerWith(t, `{"sub":"ann"}`)))
+	rotated, _ := policytest.ParseAllWithKeys(src, policytest.KeySetOf(policytest.ForgersKey))
+	for i, p := range []*Policy{policytest.ParseWithKeys(t, src), rotated[0]} {
 		if got, want := s.costs(t, p, policytest.Now.Add(48*time.Hour), 1), "user=ann chat 1/1h: 1"; got != want {
 			t.Errorf("policy %d: got %q, want %q", i+1, got, want)
 		}
@@ -162,7 +163,7 @@ func TestCheckSaysWhereAMessageRuleCannotApply(t *testing.T) {
 	} {
 		var out strings.Builder
 		p, problems := Parse("p.yaml", []byte(head+rule))
-		if err := WriteCheck(&out, p, problems); err != nil || !strings.Contains(out.String(), want) || strings.Contains(out.String(), "never denies") {
+		if err := summary.WriteCheck(&out, p, problems); err != nil || !strings.Contains(out.String(), want) || strings.Contains(out.String(), "never denies") {
 			t.Errorf("%s: got\n%s\nwant %q", rule, &out, want)
 		}
 	}

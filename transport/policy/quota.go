@@ -9,24 +9,6 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 )
 
-// A Quota is a limit whose COUNT comes with the request, because the gateway knows it:
-//
-//	limits: { from: quota, at_most: 10000/1m, else: 100/1m }
-//
-//	the request says    its limit is  if its header is not trusted
-//	nothing, or "many"  100/1m        100/1m
-//	50                  50/1m         50/1m
-//	5000                5000/1m       100/1m
-//	50000               10000/1m      100/1m
-//	0                   blocked       blocked
-//
-// `else` is the rule's own limit. It has the same window and algorithm, so the counter carries over
-// when a caller's COUNT changes. parse_quota.go reads a Quota from the file.
-type Quota struct {
-	From   int             // the attribute with the COUNT
-	AtMost transport.Limit // `at_most`
-}
-
 // quotaElse returns the limit of a request that has no COUNT, under a rule with a Quota.
 func (r *Rule) quotaElse() *transport.Limit { return &r.Limits[0] }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -103,7 +104,7 @@ func (p *Policy) renderQuota(checks []transport.Check, decisions []transport.Dec
 			case l.Unit == bucket.Hits && of.Cost > 1:
 				line.Cost = of.Cost
 			}
-			if per := p.RuleNamed(l.Rule).Per; per != PerRequest {
+			if per := p.RuleNamed(l.Rule).Per; per != spec.PerRequest {
 				line.Per = per.String()
 			}
 			if blocked {

@@ -71,7 +71,7 @@ func (plan *Plan) Standing(decisions []transport.Decision, undone bool) Standing
 	if by.IsBlock() {
 		state.Limit, state.Remaining = 0, 0
 	}
-	return Standing{Allowed: d.Allowed, Never: d.Never && !d.Allowed, By: by, State: state, Name: plan.policy.byName[by.Rule].envoyName}
+	return Standing{Allowed: d.Allowed, Never: d.Never && !d.Allowed, By: by, State: state, Name: plan.policy.byName[by.Rule].EnvoyName}
 }
 
 // shadowStanding returns the result of a plan that has only shadow limits: allowed, by the limit
@@ -90,7 +90,7 @@ func (plan *Plan) shadowStanding(decisions []transport.Decision, undone bool) St
 		}
 	}
 	if is.By != nil {
-		is.Name = plan.policy.byName[is.By.Rule].envoyName
+		is.Name = plan.policy.byName[is.By.Rule].EnvoyName
 	}
 	return is
 }

@@ -11,19 +11,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/table"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
-
-// A Renewal makes the monthly limits of a rule start on each caller's billing day:
-//
-//	renews_on: billing_day
-//
-// The day is not part of a counter's identity, and a counter stores when its window ends. So a
-// change of the day neither loses the count nor moves the end of the current window.
-type Renewal struct {
-	From int // the attribute that has the day
-}
 
 func readRenewsOn(d *parser, r *Rule, _, val *yaml.Node) {
 	name, ok := d.Text(val, "renews_on")
@@ -43,7 +34,7 @@ func readRenewsOn(d *parser, r *Rule, _, val *yaml.Node) {
 		d.Errorf(val, "", "renews_on: %s is secret, so its value cannot be read as a day", name)
 	}
 	d.p.identity.Attributes[attribute].Compared = true
-	r.Renewal = &Renewal{From: attribute}
+	r.Renewal = &spec.Renewal{From: attribute}
 }
 
 // checkRenewal checks renews_on against the rule's limits and keys.

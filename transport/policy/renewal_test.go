@@ -8,6 +8,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/dryrun"
 	. "github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
@@ -113,7 +114,7 @@ func TestOperatorOverrideKeepsBillingDay(t *testing.T) {
 	}
 	override := bucket.Limit{Count: 7, Window: bucket.Month, Algorithm: bucket.FixedWindow}
 	limits, _ := Overridden(plan.Checks[0].Limits, []bucket.Limit{override}, false)
-	if got, want := LimitTexts(limits), "7/month fixed_window renews_on=15"; got != want {
+	if got, want := spec.LimitTexts(limits), "7/month fixed_window renews_on=15"; got != want {
 		t.Errorf("Overridden returned %s, want %s", got, want)
 	}
 }

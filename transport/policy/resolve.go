@@ -158,7 +158,7 @@ func (p *Policy) bareValueAttributes() (names []string) {
 			switch k := &rule.Alternatives[j]; {
 			case k.Whole && len(rule.Descriptor) == 1 && rule.Descriptor[0].Name != "remote_address":
 				names = yamlfile.AppendUnique(names, rule.Descriptor[0].Name)
-			case !k.Whole && len(k.Parts) == 1 && !p.IsNetwork(k.Parts[0]):
+			case !k.Whole && len(k.Parts) == 1 && !p.identity.IsNetwork(k.Parts[0]):
 				names = yamlfile.AppendUnique(names, p.Identity().Attributes[k.Parts[0]].Name)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	. "github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
@@ -32,7 +33,7 @@ func TestNotesOnWaysAroundALimit(t *testing.T) {
 
 func TestSummaryOfAnUnlimitedDescriptor(t *testing.T) {
 	p, _ := Parse("edge.yaml", []byte("name: edge\nrules: { staff: { descriptor: [role=staff], limits: unlimited } }\n"))
-	if got, want := p.Summary(), "unlimited; the call's other descriptors still count"; !strings.Contains(got, want) {
+	if got, want := summary.Of(p), "unlimited; the call's other descriptors still count"; !strings.Contains(got, want) {
 		t.Errorf("Summary() = %s, want it to say %q", got, want)
 	}
 }

@@ -23,8 +23,8 @@ func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *response.A
 	if a.By != nil && !a.Allowed {
 		rule := p.byName[a.By.Rule]
 		rule.Counters.Denied.Add(1)
-		if watched := p.watchOf(rule); watched != nil {
-			watched.denied.Add(1)
+		if w := p.watchOf(rule); w != nil {
+			w.CountDenied(&rule.Rule)
 		}
 	}
 	for i := range decisions[:min(len(decisions), len(plan.Checks))] {
@@ -38,14 +38,14 @@ func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *response.A
 		}
 	}
 	plan.eachRule(decisions, func(rule string, shadowed bool) {
-		switch t := &p.byName[rule].Counters; {
+		switch r := p.byName[rule]; {
 		case shadowed:
-			t.WouldDeny.Add(1)
-			if watched := p.watchOf(p.byName[rule]); watched != nil {
-				watched.wouldDeny.Add(1)
+			r.Counters.WouldDeny.Add(1)
+			if w := p.watchOf(r); w != nil {
+				w.CountWouldDeny(&r.Rule)
 			}
 		case a.Allowed:
-			t.Allowed.Add(1)
+			r.Counters.Allowed.Add(1)
 		}
 	})
 }

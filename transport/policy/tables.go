@@ -9,6 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/jwt/jwks"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/table"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
@@ -94,7 +95,7 @@ func (p *Policy) usesOf(attribute int) table.Uses {
 			addConditions(e.When)
 		}
 		for _, o := range r.Overrides {
-			addConditions(o.match)
+			addConditions(o.Match)
 		}
 		if slices.ContainsFunc(r.Keys, func(k callers.Key) bool { return slices.Contains(k, attribute) }) {
 			uses.Identifies = true
@@ -102,7 +103,7 @@ func (p *Policy) usesOf(attribute int) table.Uses {
 		if r.Renewal != nil && p.takesValueOf(r.Renewal.From, attribute) {
 			uses.BillingDay = true
 		}
-		if r.Fair != nil && r.Fair.weight != noWeight && p.takesValueOf(r.Fair.weight, attribute) {
+		if r.Fair != nil && r.Fair.Weight != spec.NoWeight && p.takesValueOf(r.Fair.Weight, attribute) {
 			uses.Weight = true
 		}
 		if r.Quota != nil && p.takesValueOf(r.Quota.From, attribute) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -48,8 +49,8 @@ func TestTimeZoneOfAPolicy(t *testing.T) {
 func TestTimeZoneIsExplained(t *testing.T) {
 	p := policytest.Parse(t, inShanghai)
 	for _, want := range []string{"3/1d fixed_window time_zone=Asia/Shanghai\n", "5/month fixed_window time_zone=Europe/Berlin, 100/1m\n"} {
-		if !strings.Contains(p.Summary(), want) {
-			t.Errorf("the summary has no %q:\n%s", want, p.Summary())
+		if !strings.Contains(summary.Of(p), want) {
+			t.Errorf("the summary has no %q:\n%s", want, summary.Of(p))
 		}
 	}
 	for _, want := range []string{"3 per day (fixed window, Asia/Shanghai)", "its window starts at midnight in that zone"} {

@@ -9,6 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 )
 
 // Operator commands, the quota page and the customer page all show how a caller's next request
@@ -95,7 +96,7 @@ func (plan *Plan) view(rule *Rule, now bucket.Instant) *View {
 	v := &View{Rule: rule, Parts: c.by.Parts, Terms: Terms{Policy: p.Name, Rule: rule.Name, Key: string(key.text)}}
 	v.override = c.override()
 	if v.override != nil {
-		v.Until = v.override.until
+		v.Until = v.override.Until
 	}
 	v.Fair, v.AfterAddress = rule.Fair != nil, p.prefersAddress(rule, c.by)
 	v.Conditional = slices.ContainsFunc(rule.When, func(c callers.Condition) bool { return l.IsUnknown(c.Attribute) })
@@ -133,7 +134,7 @@ func (plan *Plan) view(rule *Rule, now bucket.Instant) *View {
 
 // prefersAddress reports whether a rule lists a key before by that needs only the client's address.
 func (p *Policy) prefersAddress(rule *Rule, by *callers.Alternative) bool {
-	needsMore := func(attribute int) bool { return attribute != callers.IPAttribute && !p.IsNetwork(attribute) }
+	needsMore := func(attribute int) bool { return attribute != callers.IPAttribute && !p.identity.IsNetwork(attribute) }
 	for i := range rule.Alternatives {
 		key := &rule.Alternatives[i]
 		if key == by {
@@ -165,7 +166,7 @@ func (v *View) AppendPeeks(all []transport.Check) []transport.Check {
 		}
 		return all
 	}
-	none := transport.Limit{Policy: v.Policy, Rule: v.Terms.Rule, Text: Unlimited, Shadow: v.Rule.Shadow}
+	none := transport.Limit{Policy: v.Policy, Rule: v.Terms.Rule, Text: spec.Unlimited, Shadow: v.Rule.Shadow}
 	none.Role = transport.RoleUnlimited
 	return append(all, transport.Check{Key: v.Check.Key, Limits: []transport.Limit{none}})
 }
@@ -198,10 +199,6 @@ func (p *Policy) Assume(name []callers.NamePart, anySource bool, now bucket.Inst
 	return plan, plan.lookup.Assume(name, anySource)
 }
 
-// Unlimited is the text of a limit that an override has removed for a caller. Such a limit has no
-// counter.
-const Unlimited = "unlimited"
-
 // DescriptorView returns the view of the rule for a key that is a descriptor, or nil.
 func (p *Policy) DescriptorView(text string, now bucket.Instant) *View {
 	entries, err := ParseDescriptor(text)
@@ -222,7 +219,7 @@ func (p *Policy) DescriptorView(text string, now bucket.Instant) *View {
 
 func AppendPeeks(all []transport.Check, rule *Rule, key []byte, limits []transport.Limit) []transport.Check {
 	for i := range limits {
-		all = append(all, transport.Check{Key: key, Limits: limits[i : i+1], Unavailable: rule.failureMode(), OnSplit: rule.onSplit})
+		all = append(all, transport.Check{Key: key, Limits: limits[i : i+1], Unavailable: rule.failureMode(), OnSplit: rule.OnSplit})
 	}
 	return all
 }

@@ -17,7 +17,7 @@ func (plan *Plan) ReasonOf(v *View, named *callers.Assumed) string {
 		texts = append(texts, plan.describeValue(v.Rule.When[i].Attribute, named))
 	}
 	if v.override != nil {
-		texts = append(texts, "the policy has an override for "+plan.lookup.ConditionsText(v.override.match))
+		texts = append(texts, "the policy has an override for "+plan.lookup.ConditionsText(v.override.Match))
 	} else if v.Rule.Quota != nil {
 		texts = append(texts, "its limit follows from "+plan.describeValue(v.Rule.Quota.From, named))
 	}

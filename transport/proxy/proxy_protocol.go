@@ -299,6 +299,6 @@ func (p *Proxy) hasUntrustedPeer(r *http.Request) bool {
 		return false
 	}
 	peer := caller.ParseAddr(r.RemoteAddr)
-	listsPeer := func(one *policy.Policy) bool { return one.ListsPeer(peer) }
+	listsPeer := func(one *policy.Policy) bool { return one.Identity().ClientIP.Lists(peer) }
 	return !header.isNamed || !slices.ContainsFunc(p.door.Policies(), listsPeer)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/enforce"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // A Backend issues links, and supplies a Door with the node's limits, labels and revocations.
@@ -30,13 +31,13 @@ type Backend struct {
 }
 
 // Labels returns the names that a policy shows to the customer with this key.
-func (s *Backend) Labels(policyName, key string) policy.Labels {
+func (s *Backend) Labels(policyName, key string) inspect.Labels {
 	for _, p := range s.Policies() {
 		if p.Name == policyName {
-			return p.LabelsFor(key)
+			return inspect.LabelsFor(p, key)
 		}
 	}
-	return policy.Labels{}
+	return inspect.Labels{}
 }
 
 // Epoch implements Config.Epoch.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/usage/customers"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
-	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // Path is where the page is. The query has the link: ?link=…, and optionally &format=json or
@@ -36,7 +36,7 @@ type Config struct {
 	// Limits returns what applies to a key now.
 	Limits func(key string) Standing
 	// Labels returns the names that a policy wants a customer to see.
-	Labels func(policy, key string) policy.Labels
+	Labels func(policy, key string) inspect.Labels
 	// Customers and Export are for billing periods. Both may be nil.
 	Customers func() customers.Lookup
 	Export    func(context.Context, *usagehistory.Export) (usagehistory.Result, error)

@@ -15,7 +15,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
-	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 var (
@@ -43,7 +43,7 @@ func newFixture(secret string) *fixture {
 				{Rule: usage.Rule{Policy: "shop", Rule: "other-plan"}, Limits: []Limit{{Limit: "9/1h", Max: 9, Left: 9}}, Conditional: true},
 			}}
 		},
-		Labels: func(string, string) policy.Labels { return policy.Labels{} },
+		Labels: func(string, string) inspect.Labels { return inspect.Labels{} },
 		History: func(_ context.Context, q *usagehistory.Query) usagehistory.Result {
 			w.queries, w.key = w.queries+1, q.Key
 			r := usagehistory.Result{}

@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // newProvider returns a fixture with a budget in dollars, and with two overlapping gaps at gapStart.
@@ -27,9 +28,9 @@ func newProvider(t *testing.T, gapStart time.Time) *fixture {
 		limit := Limit{Parsed: budget, Max: budget.Count, Used: 12_500_000, Left: 37_500_000, ResetsAt: reset}
 		return Standing{Rules: []Terms{{Rule: search, Limits: []Limit{limit}}}, Shadows: []usage.Rule{trial}}
 	}
-	w.Labels = func(string, string) policy.Labels {
+	w.Labels = func(string, string) inspect.Labels {
 		label := policy.RuleLabel{Title: "=Models, <all>", Unit: "USD", HitsPerUnit: 1_000_000}
-		return policy.Labels{Provider: "Acme Maps", Customer: "Globex Inc.", Rules: map[string]policy.RuleLabel{search.Rule: label}}
+		return inspect.Labels{Provider: "Acme Maps", Customer: "Globex Inc.", Rules: map[string]policy.RuleLabel{search.Rule: label}}
 	}
 	complete := w.History
 	w.History = func(ctx context.Context, q *usagehistory.Query) usagehistory.Result {

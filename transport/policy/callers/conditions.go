@@ -271,3 +271,6 @@ func (l *Lookup) IsUnclear(attribute int) bool {
 	}
 	return v.sent == request.Present
 }
+
+// HoldsIfAbsent reports whether the condition holds for a request that lacks its attribute.
+func (c *Condition) HoldsIfAbsent() bool { return c.Absent != c.Not }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/table"
 )
 
@@ -41,7 +42,7 @@ func partsOf(policies []*policy.Policy) map[partName]part {
 			parts[partName{p.Name, name}] = part{text: text}
 		}
 		for _, r := range p.Rules() {
-			summary := cmp.Or(policy.LimitTexts(r.Limits), policy.Unlimited)
+			summary := cmp.Or(spec.LimitTexts(r.Limits), spec.Unlimited)
 			var keys []string
 			for _, key := range r.Keys {
 				keys = append(keys, p.Identity().KeyText(key))

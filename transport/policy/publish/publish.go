@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/describe"
 	"github.com/stint-limiter/stint/transport/policy/expr"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
+	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -150,7 +151,7 @@ func (p page) describeKeys(r *policy.Rule) string {
 func (p page) describeAttribute(a int) string {
 	if a == callers.IPAttribute {
 		return "IP address"
-	} else if s := p.Identity().Attributes[a].Sizes; p.IsNetwork(a) {
+	} else if s := p.Identity().Attributes[a].Sizes; p.Identity().IsNetwork(a) {
 		return fmt.Sprintf("network of the IP address (IPv4 /%d, IPv6 /%d)", s.IPv4, s.IPv6)
 	}
 	return describe.Name(p.Identity().Attributes[a].Name)
@@ -318,7 +319,7 @@ func lockoutWords(r *policy.Rule, l bucket.Limit) string {
 		return text + ", after which only the exceeded limit starts at zero, so another may still deny you"
 	case l.Lockout.Resets():
 		return text + ", after which the count starts at zero"
-	case policy.OutlastsLockout(l):
+	case spec.OutlastsLockout(l):
 		return text + ", or until the limit allows requests again if that is later"
 	}
 	return text

@@ -74,7 +74,7 @@ func (p page) exampleRules(r *policy.Rule) []*policy.Rule {
 			}
 			for _, other := range p.publicRules() {
 				if hasLimit(other, part.Of) &&
-					!slices.ContainsFunc(rules, func(r *policy.Rule) bool { return !policy.Covers(r, other) && !policy.Covers(other, r) }) {
+					!slices.ContainsFunc(rules, func(r *policy.Rule) bool { return !r.Covers(&other.Rule) && !other.Covers(&r.Rule) }) {
 					rules = append(rules, other)
 					break
 				}

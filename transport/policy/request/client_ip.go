@@ -186,3 +186,8 @@ func AddressesIn(r *Request, header string, maxAddresses int) (all []netip.Addr)
 	slices.Reverse(all)
 	return all
 }
+
+// Lists is like Trusts, but ignores `private` and a number of proxies.
+func (c *ClientIP) Lists(peer netip.Addr) bool {
+	return slices.ContainsFunc(c.Listed, func(listed netip.Prefix) bool { return listed.Contains(caller.PlainAddr(peer)) })
+}

@@ -333,3 +333,9 @@ func CheckHeaderName(d *yamlfile.Decoder, n *yaml.Node) bool {
 // MaxKeptText is the largest buffer that a lookup keeps for the next request. A large body field
 // may have grown it beyond that.
 const MaxKeptText = 64 << 10
+
+// IsTable reports whether a source looks its value up in a table.
+func IsTable(s Source) bool { return s.Kind == FromTable }
+
+// IsOfBody reports whether a source reads the body, or its size.
+func IsOfBody(s Source) bool { return s.Kind == FromJSON || s.Kind == FromForm || s.Kind == FromSize }

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/sys/textfile"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
@@ -43,8 +44,8 @@ func TestSpreadsheetFilesEqualTheCleanTable(t *testing.T) {
 			if p == nil || problems != "" || p.Digest() != want.Digest() {
 				t.Fatalf("%q differs from the clean table; problems: %s", table, problems)
 			}
-			if line := "table customers: 2 rows from customers.csv"; !strings.Contains(p.Summary(), line) {
-				t.Errorf("the summary lacks %q:\n%s", line, p.Summary())
+			if line := "table customers: 2 rows from customers.csv"; !strings.Contains(summary.Of(p), line) {
+				t.Errorf("the summary lacks %q:\n%s", line, summary.Of(p))
 			}
 			pushed, _ := policytest.LoadTable(withQuotas, string(textfile.Decode([]byte(table))))
 			if pushed == nil || pushed.Digest() != want.Digest() {

@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/callers"
+	"github.com/stint-limiter/stint/transport/policy/closedroutes"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
 )
@@ -43,8 +44,8 @@ type Callers struct {
 	Fingerprint []string `json:"fingerprint,omitempty"`
 
 	// Closed has the policies under which some requests fail closed. It is nil if the middleware has ClosedVersion.
-	Closed        []*policy.ClosedRoutes `json:"closed,omitzero"`
-	ClosedVersion string                 `json:"closed_version,omitempty"`
+	Closed        []*closedroutes.Description `json:"closed,omitzero"`
+	ClosedVersion string                      `json:"closed_version,omitempty"`
 
 	// FailsClosed says that a rule has failure_mode: deny.
 	FailsClosed bool `json:"fails_closed,omitempty"`
@@ -83,7 +84,7 @@ func (d *Door) withCallers(requests []Request, verdicts []Verdict) []Verdict {
 
 func doubtWarnings(policies []*policy.Policy, byDefault transport.Mode) (warnings []string) {
 	for _, p := range policies {
-		for _, rule := range p.ClosedInDoubt(byDefault) {
+		for _, rule := range closedroutes.InDoubt(p, byDefault) {
 			where := "every path"
 			if !pattern.CoverEveryPath(rule.Patterns) {
 				where = "all of " + pattern.Texts(rule.Patterns)
@@ -96,10 +97,10 @@ func doubtWarnings(policies []*policy.Policy, byDefault transport.Mode) (warning
 	return warnings
 }
 
-func closedRoutesOf(policies []*policy.Policy, byDefault transport.Mode) []*policy.ClosedRoutes {
-	all := []*policy.ClosedRoutes{}
+func closedRoutesOf(policies []*policy.Policy, byDefault transport.Mode) []*closedroutes.Description {
+	all := []*closedroutes.Description{}
 	for _, p := range policies {
-		if closed := p.ClosedRoutes(byDefault); closed != nil {
+		if closed := closedroutes.Of(p, byDefault); closed != nil {
 			all = append(all, closed)
 		}
 	}
@@ -118,7 +119,7 @@ func (d *Door) closedVersion(name string, policies []*policy.Policy) string {
 	var source maphash.Hash
 	source.SetSeed(closedSeed)
 	for _, p := range policies {
-		p.HashClosedRoutes(&source, d.gate.FailureMode)
+		closedroutes.Hash(&source, p, d.gate.FailureMode)
 	}
 	if known, ok := d.closedVersions.Load(name); ok && known.(closedVersion).source == source.Sum64() {
 		return known.(closedVersion).text

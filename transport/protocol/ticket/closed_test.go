@@ -15,6 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/closedroutes"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/testing/doortest"
 )
 
@@ -308,10 +310,10 @@ func TestAGuessDoesNotCloseEveryPath(t *testing.T) {
   format: { query: format }
   kind:   { expr: 'request.method == "POST" ? "write" : "read"' }
 rules: { a: { limits: 9/1h, failure_mode: deny, `+rule+" } }")
-		if got := p.Summary(); strings.Contains(got, "fails closed, but open in Python and JavaScript") != isOmitted {
+		if got := summary.Of(p); strings.Contains(got, "fails closed, but open in Python and JavaScript") != isOmitted {
 			t.Errorf("with %s, the summary is %s, want it to say that middleware leaves the rule open: %v", rule, got, isOmitted)
 		}
-		if got := p.ClosedRoutes(transport.Deny); (len(got.Omitted) == 1) != isOmitted || (len(got.Rules) == 1) == isOmitted {
+		if got := closedroutes.Of(p, transport.Deny); (len(got.Omitted) == 1) != isOmitted || (len(got.Rules) == 1) == isOmitted {
 			t.Errorf("with %s, the closed routes are %+v, want omitted to be %v", rule, got, isOmitted)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/examples"
+	"github.com/stint-limiter/stint/transport/policy/summary"
 	"github.com/stint-limiter/stint/transport/policy/table/tablesync"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/sys/textfile"
@@ -83,7 +84,7 @@ Exit status:
 						fmt.Fprintln(w)
 					}
 					others := func(problem yamlfile.Problem) bool { return problem.File != p.File }
-					if err = policy.WriteCheck(w, p, slices.DeleteFunc(slices.Clone(problems), others)); err != nil {
+					if err = summary.WriteCheck(w, p, slices.DeleteFunc(slices.Clone(problems), others)); err != nil {
 						break
 					}
 				}

@@ -1,0 +1,161 @@
+package lint_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/summary"
+	"github.com/stint-limiter/stint/transport/policy/yamlfile"
+	"github.com/stint-limiter/stint/transport/testing/policytest"
+)
+
+// Each finding is followed by policies that only look like it.
+func TestCheckStatesWhatTheFileDoesNot(t *testing.T) {
+	const (
+		start  = "name: p\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\n"
+		user   = "attributes: { user: { application: true } }\n"
+		rest   = "rest: { match: otherwise, limits: 9/1m }"
+		all    = "rules: { all: { limits: 9/1m } }\n"
+		byKey  = "rules: { a: { key: [k], limits: 9/1m } }\n"
+		cors   = "denied: { cors: [https://app.example.com] }\n"
+		toPage = "denied: { status: 302, headers: { Location: '/plans?by=${rule}' } }\n"
+		plans  = "tables: { customers: customers.csv }\nattributes:\n  api_key: { header: X-Api-Key }\n" +
+			"  plan: { table: customers, by: api_key, column: plan }\n"
+		free = "free: { when: { plan: free }, key: [api_key], limits: 5/1m }"
+	)
+	rules := func(rules ...string) string { return "rules: { " + strings.Join(rules, ", ") + " }\n" }
+	matching := func(patterns string) string { return "a: { match: [" + patterns + "], limits: 5/1m }" }
+	outcomes := func(text string) string { return rules("a: { limits: 5/1m, outcomes: " + text + " }") }
+	for _, c := range []struct {
+		text          string
+		isWarning     bool
+		with, without []string
+	}{
+		{
+			text: "k is a known credential, so it is counted by its hash",
+			with: []string{"attributes: { k: { query: token } }\n" + rules("a: { key: [k], limits: 9/1m }", "b: { limits: 9/1s }")},
+			without: []string{
+				"attributes: { k: { header: X-Api-Key, secret: true } }\n" + byKey,
+				"attributes: { k: { header: X-Api-Key, secret: false } }\n" + byKey,
+				"attributes: { k: { header: X-Tenant } }\n" + byKey,
+			},
+		},
+		{
+			text: "rest also counts the requests that lack the key of a\n",
+			with: []string{user + rules("a: { match: /a, key: [user], limits: 5/1m }", rest)},
+			without: []string{
+				user + rules("a: { match: /a, key: [user, ip], limits: 5/1m }", rest),
+				user + rules(`a: { when: { user: "*" }, key: [user], limits: 5/1m }`, rest),
+				user + rules("a: { match: /a, key: [user], limits: 5/1m }", "rest: { match: otherwise, key: [user], limits: 9/1m }"),
+				plans + rules(strings.Replace(free, "free:", "a:", 1), rest),
+			},
+		},
+		{
+			text:    "the minority side of a network partition denies under all\n",
+			with:    []string{"failure_mode: deny\n" + all},
+			without: []string{all, "failure_mode: deny\non_split: full\n" + all},
+		},
+		{
+			text:    "exempts 503 but counts 502",
+			with:    []string{outcomes("{ not: 503 }")},
+			without: []string{outcomes("{ not: [502, 503] }"), outcomes("{ not: 5xx }"), outcomes("502")},
+		},
+		{
+			text: "so it need not list POST /Login, POST /login.{format}, POST /index.php/login\n",
+			with: []string{rules(matching(`POST /login, POST /Login, "POST /login.{format}", POST /index.php/login`))},
+		},
+		{
+			text: "so it need not list",
+			with: []string{rules(matching("/api/, /index.php/api/")), rules(matching("/report, /report.csv"))},
+			without: []string{
+				rules(matching("POST /login, GET /login.json")),
+				rules(matching("POST /login, /login.json")),
+				rules(matching(`GET /app, "GET /app.{format}"`)),
+				rules(matching("/api, /index.php/api/")),
+				rules(matching("/login, /login.json"), rest),
+				rules(matching("/report, /report.csv"), "b: { match: /report, limits: 1/1s }"),
+				rules(matching("/report, /report.csv"), "b: { match: POST /report.csv, limits: 1/1s }"),
+				rules("a: { match: [/health, /health.json], limits: unlimited }", "b: { limits: 1/1s }"),
+				"ignore_case: false\n" + rules(matching("/login, /Login")),
+			},
+		},
+		{
+			text: "also denies a browser's preflight request",
+			with: []string{cors + all, cors + rules(matching("/api/"))},
+			without: []string{
+				all, cors + all + "exempt: OPTIONS /\n", cors + rules(matching("POST /login")),
+				cors + user + rules("a: { key: [user], limits: 5/1m }"),
+			},
+		},
+		{
+			text: "redirects a denied browser to /plans, and denies it there too",
+			with: []string{toPage + all, "denied: { accept: { text/html: { status: 302, headers: { Location: /plans } } } }\n" + all},
+			without: []string{
+				toPage + all + "exempt: GET /plans\n", toPage + rules(matching("/api/")),
+				strings.Replace(toPage, "/plans", "https://example.com/plans", 1) + all,
+			},
+		},
+		{
+			text:      "a caller can evade it",
+			isWarning: true,
+			with: []string{
+				plans + rules(free),
+				plans + rules(free, "rest: { match: otherwise, limits: 9/1m, shadow: true }"),
+				plans + rules(free, "rest: { match: otherwise, key: [api_key], limits: 9/1m }"),
+				plans + rules("a: { when: { plan: { not: pro } }, key: [api_key], limits: 5/1m }", rest),
+			},
+			without: []string{plans + rules(free, rest), plans + rules(free, "unknown: { when: { plan: ~ }, limits: 1/1m }")},
+		},
+	} {
+		check := func(src string, want bool) {
+			files := []yamlfile.File{{Name: "p.yaml", Src: []byte(start + src)}}
+			if strings.HasPrefix(src, plans) {
+				files = append(files, yamlfile.File{Name: "customers.csv", Src: []byte("api_key,plan\nkey-1,free\nkey-2,pro\n")})
+			}
+			policies, problems := policy.ParseAll(policytest.Day, files)
+			if problems.Err() {
+				t.Errorf("%s\nis invalid:\n%s", src, policytest.ProblemsText(problems))
+				return
+			}
+			var out strings.Builder
+			if err := summary.WriteCheck(&out, policies[0], problems); err != nil {
+				t.Fatal(err)
+			}
+			isWarning := strings.Contains(policytest.ProblemsText(problems.Of(yamlfile.Warning)), strings.TrimSpace(c.text))
+			if strings.Contains(out.String(), c.text) != want || isWarning != (want && c.isWarning) {
+				t.Errorf("%s\nwant %q: %v, as a warning: %v; got\n%s", src, c.text, want, c.isWarning, &out)
+			}
+		}
+		for _, src := range c.with {
+			check(src, true)
+		}
+		for _, src := range c.without {
+			check(src, false)
+		}
+	}
+}
+
+func TestNotesOnExemptions(t *testing.T) {
+	const plan = "attributes: { plan: { application: true } }\nkey: [ip]\nrules: { big: { when: { plan: big }, limits: unlimited }, "
+	exempting := func(entry string) string {
+		return "exempt: [" + entry + "]\nrules: { all: { key: [ip], limits: 9/1m } }"
+	}
+	for text, want := range map[string]string{
+		exempting("GET /"):        `"GET /" exempts every GET request, whatever its path (for the home page alone, write "GET /{$}")`,
+		exempting("OPTIONS /"):    "",
+		exempting(`"GET /{$}"`):   "",
+		exempting("GET /static/"): "",
+		"key: [ip]\nrules: { all: { limits: 9/1m }, home: { match: GET /, limits: unlimited } }":      `"GET /" exempts every GET`,
+		plan + "login: { match: POST /login, limits: 1/1m }, old: { match: /v0/, limits: blocked } }": `rule "big" is unlimited, so it also switches off login, old`,
+		plan + "all: { limits: 1/1m }, small: { match: /a, when: { plan: small }, limits: 1/1m } }":   "",
+	} {
+		p, problems := policy.Parse("p.yaml", []byte("name: p\nclient_ip: { trusted_proxies: [] }\n"+text))
+		var out strings.Builder
+		_ = summary.WriteCheck(&out, p, problems)
+		hasNote := strings.Contains(out.String(), "exempts every") || strings.Contains(out.String(), "switches off")
+		if p == nil || problems.Count(yamlfile.Warning) > 0 || hasNote != (want != "") || !strings.Contains(out.String(), want) {
+			t.Errorf("%s\nhas the summary\n%s\nwant no warning, and the note %q", text, &out, want)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package policy
+
+import (
+	"github.com/stint-limiter/stint/transport/lifetime"
+	"github.com/stint-limiter/stint/transport/policy/pattern"
+	"github.com/stint-limiter/stint/transport/policy/request"
+)
+
+// This file provides what access logs and traces may say about a request.
+
+// Record returns what the policy read from r, which must be the request that was just planned.
+func (plan *Plan) Record(r *request.Request) request.Recorded {
+	out := plan.lookup.Record(r, plan.policy.spec.CountsBy)
+	for i := range plan.applied {
+		c := &plan.applied[i]
+		if c.rule.Cost.From.Name == "" || hasBlocked(c.limits) {
+			continue
+		}
+		if out.Costs == nil {
+			out.Costs = map[string]uint32{}
+		}
+		out.Costs[c.rule.Name] = c.cost
+	}
+	return out
+}
+
+// RecordedAttributes returns the attributes that an access log must have recorded, because they
+// follow from neither the client's address nor the path.
+func (p *Policy) RecordedAttributes() (names []string) {
+	for i := range p.identity.Attributes {
+		if a := &p.identity.Attributes[i]; !a.Computed && p.identity.IsRecorded(i, p.spec.CountsBy) {
+			names = append(names, a.Name)
+		}
+	}
+	return names
+}
+
+// costOf returns the cost of the request under a rule, and why it is assumed, if it is.
+func (plan *Plan) costOf(c *contribution, m *pattern.Pattern) (uint32, lifetime.Assumption) {
+	if recorded := plan.lookup.Request.Recorded; recorded != nil && c.rule.Cost.From.Name != "" {
+		_, isGiven := plan.lookup.Request.Given(c.rule.Cost.From.Name)
+		if hits := recorded.Costs[c.rule.Name]; hits > 0 && !isGiven {
+			return hits, lifetime.Assumption{}
+		}
+	}
+	hits, isRead := c.rule.Cost.Assess(&plan.lookup, c.limits, m)
+	var assumed lifetime.Assumption
+	switch {
+	case plan.seesResponse == 0 && c.rule.Cost.Response.Known():
+		assumed.Cause = lifetime.ResponseUnseen
+	case !isRead:
+		assumed.Cause = lifetime.CostUnreadable
+	case c.rule.Cost.From.Name != "" && !c.rule.Cost.Response.Known():
+		assumed = c.rule.Cost.AssumedInput(&plan.lookup, m)
+	}
+	return hits, assumed
+}
+
+// PathForLog returns an escaped path, with a hash in place of each secret that the policy reads
+// from it.
+func (p *Policy) PathForLog(path string) string {
+	id := &p.identity
+	if !id.HasPathSecrets() {
+		return path
+	}
+	if id.HasSecretOfWholePath() {
+		return "/" + id.Hash.Of([]byte(path))
+	}
+	var target pattern.Target
+	for _, as := range [...]pattern.Interpretation{pattern.Standard, pattern.Lenient, pattern.Unresolved} {
+		target.Parse(path, "", as)
+		for _, r := range p.rules {
+			for i := range r.Patterns {
+				if redacted, ok := r.Patterns[i].Redact(&target, id.IgnoreCase, id.HashWildcard); ok {
+					path = redacted
+					target.Parse(path, "", as)
+				}
+			}
+		}
+	}
+	return path
+}
