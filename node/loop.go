@@ -72,7 +72,6 @@ type loop struct {
 	maxSilence    time.Duration        // a member that is silent for longer is missing
 	side          *side.Machine        // side.go
 	observedLinks map[string]side.Link // reused by observe
-	rosterFile    *rosterFile          // nil without Config.Data
 	reachability  reachability         // reachability.go
 	catchUpRound  *catchUpRound        // nil: none is in flight
 	mergeRound    mergeRound           // merges.go

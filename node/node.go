@@ -69,6 +69,8 @@ type Node struct {
 	leases *lease.Cache
 	ends   *backlog.Backlog // ends of jobs that no holder has decided yet: see ends.go
 	saver  *snapshot.Saver  // nil without Config.Data
+	// rosterFile is nil without Config.Data.
+	rosterFile *rosterFile
 
 	returning chan struct{}  // semaphore, held while unused hits are returned
 	unused    []lease.Unused // guarded by returning

@@ -2,7 +2,6 @@ package node
 
 import (
 	"log/slog"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -22,7 +21,7 @@ type rosterFile struct {
 
 // openRosterFile also returns the stored roster, if there is one that can be read.
 func openRosterFile(dir, name string, log *slog.Logger) (*rosterFile, roster.Stored) {
-	path := filepath.Join(dir, name+datafile.Roster)
+	path := datafile.Roster.Path(dir, name)
 	stored, err := roster.Load(path)
 	if err != nil {
 		aside, _ := datafile.SetAside(path, "damaged", time.Now()) // if that fails, the next save reports the disk
@@ -54,6 +53,14 @@ func (f *rosterFile) save(r roster.Stored) {
 
 func (f *rosterFile) close() {
 	if f != nil {
-		f.saver.Stop(saver.StopTimeout)
+		_ = f.saver.Stop(saver.StopTimeout) // it logs a failure
 	}
+}
+
+// RosterSaveFailure returns why the latest save of the roster has failed, or nil.
+func (n *Node) RosterSaveFailure() error {
+	if n.rosterFile == nil {
+		return nil
+	}
+	return n.rosterFile.saver.Failure()
 }

@@ -52,6 +52,9 @@ func (n *Node) Decided() (checks int64) {
 // SaveSnapshot brings the snapshot up to date. It requires Config.Data.
 func (n *Node) SaveSnapshot() error { return n.saver.SaveNow() }
 
+// SnapshotSaveFailure returns why the latest snapshot has failed, or nil. It requires Config.Data.
+func (n *Node) SnapshotSaveFailure() error { return n.saver.Stats().Failure }
+
 // MergeSnapshot adds the counters that a stopped node has left under Config.Data. This node must be ready, and the only member.
 func (n *Node) MergeSnapshot(name string) {
 	if loss := n.saver.Merge(name); loss != "" {

@@ -168,8 +168,6 @@ type Stats struct {
 	Control *control.Stats
 	// Snapshot is nil if the node keeps none.
 	Snapshot *snapshot.Stats
-	// RosterSaveFailure says why the latest save of the roster has failed, or is nil.
-	RosterSaveFailure error
 	// Peers has the stats of the client of each other member, by name.
 	Peers map[string]PeerStats
 	// Slow lists the members that often responded late in the last seconds. A response is late
@@ -210,9 +208,6 @@ func (lp *loop) publishStats() {
 	s.Visible = s.Whole
 	if x := lp.split.Load(); x != nil {
 		s.Visible, s.Whole = x.Visible, x.Whole
-	}
-	if f := lp.rosterFile; f != nil {
-		s.RosterSaveFailure = f.saver.Failure()
 	}
 	lp.published.Store(&s)
 }

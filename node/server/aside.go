@@ -3,22 +3,42 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/command"
+	"github.com/stint-limiter/stint/node/internal/command/manage"
 	"github.com/stint-limiter/stint/node/internal/datadir"
 	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/policies/policyset"
 	"github.com/stint-limiter/stint/node/internal/sys/textlist"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
-// This file tells the operator what a merge of two sides has set aside, and applies it on request.
+// A sideMerger acts when two sides merge that have served apart. It sets aside the rules that lose, and tells the operator.
+type sideMerger struct {
+	manager  *manage.Manager
+	policies *policyset.Set
+	dataDir  datadir.Dir
+	started  time.Time // when the node did
+	tasks    *wait.Tasks
+	log      *slog.Logger
+
+	overruled struct {
+		sync.Mutex
+		saved int // how many records setOverruledAside has saved
+	}
+	takenOver atomic.Pointer[takenOver] // nil until this node takes over another side's rules
+}
 
 // planAside returns what the node must give up for a verdict.
-func (s *Server) planAside(verdict *members.SetAsideError) datadir.Aside {
+func (s *sideMerger) planAside(verdict *members.SetAsideError) datadir.Aside {
 	a := datadir.Aside{
 		KeepsCounters: !verdict.HasOtherHashKey && !(verdict.IsForeign && s.dataDir.HasLeftEstablishedCluster()),
 		KeepsPast:     !verdict.IsForeign,
@@ -42,7 +62,7 @@ func (s *Server) planAside(verdict *members.SetAsideError) datadir.Aside {
 }
 
 // keepYieldedBlocks waits for the cluster's blocks, so that it shortens none.
-func (s *Server) keepYieldedBlocks() {
+func (s *sideMerger) keepYieldedBlocks() {
 	for _, yielded := range s.dataDir.Yielded() {
 		rules, err := s.manager.KeepUnopposed(yielded.Overrides())
 		if err == nil {
@@ -55,7 +75,7 @@ func (s *Server) keepYieldedBlocks() {
 }
 
 // hasAllRules reports whether these very records apply. A node may have yielded rules that it had from a member.
-func (s *Server) hasAllRules(rules []overrides.Record) bool {
+func (s *sideMerger) hasAllRules(rules []overrides.Record) bool {
 	type version struct {
 		key   string
 		node  uint64
@@ -83,34 +103,18 @@ func describeRules(rules []overrides.Record) string {
 	return textlist.Join(parts, maxRulesNamed, ", ")
 }
 
-// applyAside adds files that were set aside to the cluster's data.
-func (s *Server) applyAside(files datadir.ToApply) error {
-	for _, name := range files.Usage {
-		if err := s.history.Import(files.Dir, name); err != nil {
-			return err
-		}
-	}
-	if files.Overrides != "" {
-		if err := s.manager.ApplyFile(s.tasks.Running, files.Overrides); err != nil {
-			return err
-		}
-	}
-	s.log.Info("applied the files that were set aside")
-	return s.manager.SaveNow()
-}
-
 // prevail implements members.Config.Prevail.
-func (s *Server) prevail() { s.manager.Table().Prevail(time.Now()) }
+func (s *sideMerger) prevail() { s.manager.Table().Prevail(time.Now()) }
 
 // yield implements members.Config.Yield.
-func (s *Server) yield() {
+func (s *sideMerger) yield() {
 	s.manager.Table().Yield(time.Now())
 	s.takenOver.Store(nil) // the rules that arrive from now on are those of the cluster, whoever has joined before
 	s.tasks.Go(func() { s.policies.Follow(s.manager.Table().Policies) })
 }
 
 // setOverruledAside saves the rules that have lost in a merge without a restart. It requires Config.Data.
-func (s *Server) setOverruledAside() error {
+func (s *sideMerger) setOverruledAside() error {
 	s.overruled.Lock()
 	defer s.overruled.Unlock()
 	table := s.manager.Table()
@@ -121,7 +125,7 @@ func (s *Server) setOverruledAside() error {
 	// They arrive in any order.
 	slices.SortFunc(rules, func(a, b overrides.Record) int { return cmp.Compare(a.Stamp, b.Stamp) })
 	save := func(path string) error { return table.SaveOverruled(path, time.Now()) }
-	err := s.dataDir.SetAsideOverruled(time.Unix(0, int64(s.startID)), "what was set on one of the sides: "+describeRules(rules), save)
+	err := s.dataDir.SetAsideOverruled(s.started, "what was set on one of the sides: "+describeRules(rules), save)
 	if err == nil {
 		s.overruled.saved = len(rules)
 	}
@@ -129,7 +133,7 @@ func (s *Server) setOverruledAside() error {
 }
 
 // overruledFaults reports the pushes that a merge has moved into the history.
-func (s *Server) overruledFaults(now time.Time) (findings []health.Finding) {
+func (s *sideMerger) overruledFaults(now time.Time) (findings []health.Finding) {
 	for _, p := range s.manager.Table().OverruledPushes(now) {
 		text := fmt.Sprintf("Push %d was made on nodes that have since merged with others, whose policies apply. "+
 			"To apply it, run: stint policy rollback %[1]d. Otherwise this warning ends after a day.", p.Push)

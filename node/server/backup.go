@@ -13,15 +13,13 @@ func (s *Server) backUp(w io.Writer) error {
 		return errors.New("this node has no files to back up: start it with a directory for --data")
 	case !s.node.Ready():
 		return errors.New("this node is not ready, so its files may be incomplete: see stint health")
-	case len(s.overlapping()) > 0:
+	case len(s.dataWatch.Overlapping()) > 0:
 		return errors.New("another node has a part of the data in the same --data: stop one of them first")
 	}
-	// The first two give up on a disk that hangs, so the snapshot is not tried on one.
-	for _, save := range []func() error{s.manager.Flush, s.history.SaveNow, s.node.SaveSnapshot} {
-		if err := save(); err != nil {
-			return fmt.Errorf("save the files under --data: %w; check the node's disk", err)
-		}
+	stores := s.parts.Stores()
+	if err := stores.Flush(); err != nil {
+		return fmt.Errorf("save the files under --data: %w; check the node's disk", err)
 	}
 	s.recordPlace()
-	return s.dataDir.Backup(w, s.history.CopyFile)
+	return s.dataDir.Backup(w, stores)
 }

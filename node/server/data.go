@@ -11,6 +11,8 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/datadir"
+	"github.com/stint-limiter/stint/node/internal/datadir/datawatch"
+	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
 const (
@@ -37,10 +39,6 @@ func PrepareData(dir string, log *slog.Logger) error {
 	})
 }
 
-// reserveData creates and locks the data directory, and fails if starting would lose the counters
-// stored there.
-func (s *Server) reserveData() error { return awaitDisk(s.c.Data, s.c.Log, s.openData) }
-
 // awaitDisk waits for as long as the disk takes to do the work, and logs that.
 func awaitDisk[T any](dir string, log *slog.Logger, work func() T) T {
 	done := make(chan T, 1)
@@ -56,14 +54,43 @@ func awaitDisk[T any](dir string, log *slog.Logger, work func() T) T {
 	}
 }
 
-func (s *Server) openData() (err error) {
-	c := &s.c
-	if err := snapshot.PrepareDir(c.Data); err != nil {
-		return configError("data: %w", err)
-	}
+// openData creates and locks the data directory, and fails if starting would lose the counters
+// stored there.
+func (c *Config) openData() (dir datadir.Dir, err error) {
 	self := datadir.Node{Name: c.Name, IsNamed: !c.hasDefaultName, Port: c.Port, DefaultPort: DefaultPort, Join: c.joinEntries(), HasData: c.hasDataOf}
-	s.dataDir, err = datadir.Open(c.Data, self, c.Log, c.reserveSnapshot)
-	return err
+	err = awaitDisk(c.Data, c.Log, func() (err error) {
+		if err := snapshot.PrepareDir(c.Data); err != nil {
+			return configError("data: %w", err)
+		}
+		dir, err = datadir.Open(c.Data, self, c.Log, c.reserveSnapshot)
+		return err
+	})
+	return dir, err
+}
+
+// inspectData finds what other nodes and earlier merges have left under Config.Data. The operator's state must be loaded.
+func (s *Server) inspectData() {
+	c, started := &s.c, time.Unix(0, int64(s.startID))
+	s.sides = &sideMerger{manager: s.manager, policies: s.policies, dataDir: s.dataDir, started: started, tasks: s.tasks, log: s.log}
+	s.dataWatch = datawatch.New(datawatch.Config{
+		Name:              c.Name,
+		Data:              c.Data,
+		Dir:               s.dataDir,
+		Stores:            s.parts.Stores(),
+		UnreadData:        c.UnreadData,
+		Started:           started,
+		IsReady:           func() bool { return s.node.Ready() },
+		IsAlone:           s.Alone,
+		SetOverruledAside: s.sides.setOverruledAside,
+		Log:               s.log,
+	})
+	for _, name := range s.dataDir.OverlappedAtStart {
+		s.log.Info("another container of this node is running", "name", name, "hint", "its counters and usage are taken over when it stops")
+		// Blocks and pushed policies must apply from the first request.
+		if err := s.manager.MergeFile(datafile.Overrides.Path(c.Data, name)); err != nil {
+			s.log.Error("cannot read its overrides and blocks", "name", name, "error", err)
+		}
+	}
 }
 
 // rememberFiles gives up on a disk that hangs, because the next start can do without the update.
@@ -75,9 +102,7 @@ func (s *Server) rememberFiles(ctx context.Context) {
 	s.tasks.Go(func() {
 		defer close(done)
 		s.recordPlace()
-		if s.c.Data != "" {
-			_ = s.setOverruledAside() // the log has them too
-		}
+		_ = s.sides.setOverruledAside() // the log has them too
 		s.dataDir.Remember()
 	})
 	select {

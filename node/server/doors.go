@@ -30,6 +30,7 @@ type doorSet struct {
 	door.Config // shared by all doors
 	telemetry   *telemetry
 	refusals    *refusals.Monitor
+	hasTokens   bool // callers need a token
 
 	check *native.Door
 	auth  *forwardauth.Door
@@ -114,8 +115,8 @@ func (d *doorSet) envoyStats() []door.Stats {
 }
 
 // doorStats returns the counters of all doors except the proxy.
-func (s *Server) doorStats() []metrics.DoorStats {
-	d := s.doors
+func (p *clientPorts) doorStats() []metrics.DoorStats {
+	d := p.doors
 	all := []metrics.DoorStats{batchStats("check", d.check.Stats()), requestStats("auth", d.auth.Stats())}
 	all = append(all, requestStats("begin", d.begin.Stats()), metrics.DoorStats{Door: "end", Responses: d.begin.Reports()})
 	if d.guber != nil {
@@ -129,8 +130,8 @@ func (s *Server) doorStats() []metrics.DoorStats {
 	if d.portal != nil {
 		all = append(all, metrics.DoorStats{Door: "customer", Responses: d.portal.Stats()})
 	}
-	if s.resp != nil {
-		all = append(all, requestStats("resp", s.resp.Stats().Stats))
+	if p.resp != nil {
+		all = append(all, requestStats("resp", p.resp.Stats().Stats))
 	}
 	return all
 }

@@ -37,7 +37,7 @@ func TestOnlyALongWaitOfAGatewayIsAGap(t *testing.T) {
 				}
 				defer s.Close()
 				time.Sleep(time.Minute)
-				s.noteGivenUp(c.waited)
+				s.givenUp.Note(c.waited)
 				time.Sleep(10 * time.Second)
 				if r := lastHour(t, s); len(r.Gaps) != c.gaps || len(r.Accepted) != c.accepted {
 					t.Errorf("the gaps are %q, and the accepted ones %q; want %d and %d", reasonsOf(r.Gaps), reasonsOf(r.Accepted), c.gaps, c.accepted)

@@ -2,12 +2,11 @@ package server
 
 import (
 	"cmp"
-	"context"
 	"net"
 	"path"
 	"strconv"
-	"time"
 
+	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
 	"github.com/stint-limiter/stint/transport"
@@ -25,8 +24,8 @@ func (s *Server) openGRPC(l net.Listener) {
 		Connections:  s.budgets.Of(resources.GRPC, resources.Connections),
 		Requests:     s.budgets.Of(resources.GRPC, resources.Requests),
 		Messages:     s.budgets.Of(resources.GRPC, resources.Messages),
-		Unauthorized: s.reportUnauthorized,
-		Shed:         s.noteShed,
+		Unauthorized: s.doors.reportUnauthorized,
+		Shed:         s.givenUp.NoteShed,
 		TLS:          s.cert.Settings(resources.GRPC),
 	}
 	// Without tokens no guard is needed, because a web page cannot make a browser send gRPC.
@@ -37,35 +36,20 @@ func (s *Server) openGRPC(l net.Listener) {
 			return refusal
 		}
 	}
-	s.grpc = grpcserver.New(c)
+	s.clients.grpc = grpcserver.New(c)
 	s.serve("gRPC", func() error {
 		s.awaitStartup()
-		return s.grpc.Serve(acceptqueue.Listen(l, s.cert != nil))
+		return s.clients.grpc.Serve(acceptqueue.Listen(l, s.cert != nil))
 	})
 }
 
-// stopGRPC ends the calls that are left. It closes Envoy's streams first, which lets their requests go on.
-func (s *Server) stopGRPC() error {
-	if s.grpc == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), min(closeStreamsTime, s.c.handoffTime()/8))
-	defer cancel()
-	s.doors.proc.CloseStreams()
-	return s.grpc.Shutdown(ctx)
-}
-
-// closeStreamsTime is enough to settle the requests of the streams, and for Envoy to learn that they are closed.
-const closeStreamsTime = time.Second
-
-// healthForGubernator returns the response to gubernator's health check.
-func (s *Server) healthForGubernator() gubernator.Health {
-	own := hostPort(s.c.ChecksBind, s.c.Port+GRPCOffset)
+// healthForGubernator returns the response to gubernator's health check. own is the address of the gRPC port.
+func healthForGubernator(n *node.Node, own string) gubernator.Health {
 	h := gubernator.Health{Address: own}
-	if obstacles := s.node.Obstacles(); len(obstacles) > 0 {
+	if obstacles := n.Obstacles(); len(obstacles) > 0 {
 		h.Problem = obstacles[0].Text
 	}
-	view := s.node.Gossip().View()
+	view := n.Gossip().View()
 	for i := range view.Members {
 		m := &view.Members[i]
 		at := grpcAddress(m.DataAddr)

@@ -50,7 +50,7 @@ func TestEveryMethodRequiresAToken(t *testing.T) {
 	s := start(t, Config{Name: "a", Port: freeBasePort(t), GRPC: true, TokenFile: file})
 	defer s.Close()
 	client := dialGRPC(t, s, nil)
-	for _, method := range s.grpc.Methods() {
+	for _, method := range s.clients.grpc.Methods() {
 		route, listed := access.Routes[path.Dir(method)]
 		if !listed {
 			t.Errorf("%s is not in access.Routes", path.Dir(method))

@@ -18,19 +18,21 @@ func (s *Server) watchHealth() {
 	s.health = health.NewAccount(s.logger("health"))
 	s.health.Watch(
 		s.nodeFaults,
+		s.saveFaults,
 		s.lossFaults,
-		s.dataFaults,
-		s.overruledFaults,
-		s.takenOverFaults,
+		s.dataWatch.Faults,
+		s.sides.overruledFaults,
+		s.sides.takenOverFaults,
 		func(time.Time) []health.Finding { return diagnose.Provisional(s.node.Gossip().View()) },
 		func(time.Time) []health.Finding { return diagnose.Regions(s.regionStatus()) },
-		func(time.Time) []health.Finding { return diagnose.Backends(s.proxyStats()) },
+		func(time.Time) []health.Finding { return diagnose.Backends(s.clients.proxyStats()) },
 		s.policyFaults,
 		s.reloadFaults,
-		s.refusalFaults,
+		s.doors.refusalFaults,
 		s.budgetFaults,
-		s.usageFaults,
-		s.certificateFaults,
+		func(time.Time) []health.Finding { return diagnose.AssumedCosts(s.history.CostFaults()) },
+		func(now time.Time) []health.Finding { return diagnose.UsageKeys(s.history.Overflow(), now) },
+		func(now time.Time) []health.Finding { return diagnose.Certificate(s.cert, s.c.TLSCert, now) },
 	)
 	s.tasks.Every(health.PollEvery, func() { s.faults() })
 }
@@ -58,7 +60,18 @@ func (s *Server) nodeFaults(time.Time) []health.Finding {
 	for _, n := range results {
 		totals.EventsLost += n["undelivered"] + n["dropped"]
 	}
-	return slices.Concat(s.node.Warnings(), cluster.Findings(), totals.Findings(), s.saveFaults(&stats))
+	return slices.Concat(s.node.Warnings(), cluster.Findings(), totals.Findings())
+}
+
+// saveFaults returns what keeps the node's state from the disk.
+func (s *Server) saveFaults(time.Time) []health.Finding {
+	switch {
+	case s.c.DataFailure != nil:
+		return []health.Finding{diagnose.NoDataDirectory(s.c.DataFailure)}
+	case s.c.Data == "":
+		return nil
+	}
+	return diagnose.Saves(s.parts.Stores())
 }
 
 // policyFaults returns what keeps the policy files or an operator's changes from applying as written.
@@ -104,32 +117,10 @@ func (s *Server) reloadFaults(time.Time) (findings []health.Finding) {
 }
 
 // budgetFaults returns a fault for each budget that has refused something.
-func (s *Server) budgetFaults(now time.Time) (findings []health.Finding) {
+func (s *Server) budgetFaults(now time.Time) []health.Finding {
 	derived := []*budget.Share{s.doors.begin.Tickets()}
 	if s.doors.proc != nil {
 		derived = append(derived, s.doors.proc.Streams(), s.doors.proc.Uploads())
 	}
-	for _, r := range s.watch.Refusals(now, derived...) {
-		if r.Fact != "" && s.node.WasShortOfCPU(r.LastAt) { // more memory would only hold a longer queue
-			r.Text = r.Fact + " The node was short of CPU then. " + health.ShortOfCPU.Advice
-		}
-		findings = append(findings, health.Budget.Happened(r.LastAt, r.Text).Times(r.Count))
-	}
-	return findings
-}
-
-func (s *Server) usageFaults(now time.Time) []health.Finding {
-	findings := diagnose.AssumedCosts(s.history.CostFaults())
-	overflow := s.history.Overflow()
-	if text := overflow.Warning(now); text != "" {
-		findings = append(findings, health.UsageKeys.Holds(text).Times(overflow.Count))
-	}
-	return findings
-}
-
-func (s *Server) certificateFaults(now time.Time) []health.Finding {
-	if text := diagnose.CertificateWarning(s.cert, s.c.TLSCert, now); text != "" {
-		return []health.Finding{health.Certificate.Holds(text)}
-	}
-	return nil
+	return diagnose.Budgets(s.watch.Refusals(now, derived...), s.node.WasShortOfCPU)
 }

@@ -11,8 +11,8 @@ const joinHintEvery = time.Second
 
 // warnOfMissingJoin warns once if a peer joins a node that has no --join. After a restart that node
 // would start alone, with empty counters.
-func (s *Server) warnOfMissingJoin(seeds []string) {
-	if len(seeds) > 0 || !wait.Until(s.tasks.Running, joinHintEvery, s.hasPeers) {
+func (s *Server) warnOfMissingJoin() {
+	if len(s.seeds) > 0 || !wait.Until(s.tasks.Running, joinHintEvery, s.hasPeers) {
 		return
 	}
 	for _, m := range s.members.View().Members {

@@ -92,6 +92,13 @@ func (c *Config) listen() (listeners, error) {
 	return l, nil
 }
 
+// take returns a listener, which its server must then close.
+func (l listeners) take(name string) net.Listener {
+	ln := l[name]
+	delete(l, name)
+	return ln
+}
+
 func (l listeners) close() {
 	for _, ln := range l {
 		ln.Close()

@@ -29,6 +29,7 @@ const loneStartTimeout = 10 * time.Second
 // awaitLoneStart waits until the node decides. A program calls Allow right after Start, and on a
 // busy machine those first checks would otherwise fail open.
 func (s *Server) awaitLoneStart() {
+	s.startTables(s.tasks.Running)
 	ctx, cancel := context.WithTimeout(context.Background(), loneStartTimeout)
 	defer cancel()
 	if err := s.WaitReady(ctx); err != nil {

@@ -20,8 +20,8 @@ func (s *Server) metricsHandler() http.Handler {
 		Tokens:          s.access.tokens,
 		Guards:          s.access.guards,
 		HistoryOverflow: s.history.Overflow,
-		Doors:           s.doorStats,
-		Proxy:           s.proxyStats,
+		Doors:           s.clients.doorStats,
+		Proxy:           s.clients.proxyStats,
 		TokenCacheBytes: s.tokens.Cache.Bytes,
 		HistoryStats:    s.history.Stats,
 		ReloadFailed:    s.policies.Failed,
@@ -30,6 +30,6 @@ func (s *Server) metricsHandler() http.Handler {
 		Telemetry:       s.telemetry.stats,
 		Version:         s.c.Version,
 		Shares:          s.budgetStats,
-		RefusedChecks:   s.refusedChecks,
+		RefusedChecks:   func() []metrics.RefusedChecks { return s.doors.refusedChecks(s.c.TLSClientCA != "") },
 	}, s.access.guards[resources.Admin].IsRestricted)
 }

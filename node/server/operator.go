@@ -142,14 +142,13 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 	return nil
 }
 
-// startChecker wraps the node in the checker that integrations call, and starts to record usage.
+// startChecker wraps the node in the checker that integrations call, and that records their usage.
 func (s *Server) startChecker() {
 	c := &s.c
 	s.usage = usage.NewRecorder(time.Now(), usagehistory.Capacity(c.UsageKeys).Customers)
 	var collector *charges.Collector
-	var otherRegions func(context.Context) []historyservice.Region
 	if s.regions != nil {
-		collector, otherRegions = s.regions.Collector(), s.regions.Usage
+		collector = s.regions.Collector()
 	}
 	s.checker = enforce.New(enforce.Config{
 		Node:       s.node,
@@ -162,6 +161,14 @@ func (s *Server) startChecker() {
 		LogDenials: c.LogDenials,
 		Log:        s.logger("usage"),
 	})
+}
+
+func (s *Server) startHistory() {
+	c := &s.c
+	var otherRegions func(context.Context) []historyservice.Region
+	if s.regions != nil {
+		otherRegions = s.regions.Usage
+	}
 	replicas := c.Replicas
 	if c.NoReplication {
 		replicas = 0
@@ -174,7 +181,7 @@ func (s *Server) startChecker() {
 		Keys:         c.UsageKeys,
 		Replicas:     replicas,
 		Data:         c.Data,
-		Overlapping:  s.overlapping,
+		Overlapping:  s.dataWatch.Overlapping,
 		Files:        s.dataDir.Memory,
 		LivePeers:    s.manager.LivePeers,
 		Customers:    s.activeCustomers,
@@ -184,20 +191,21 @@ func (s *Server) startChecker() {
 		Memberships:  s.manager.Table().Memberships,
 		Log:          s.logger("usage"),
 	})
+	s.checker.OnOutage = s.history.RecordOutage
+}
+
+func (s *Server) startDenials() {
+	c := &s.c
 	s.denials = denialservice.Start(denialservice.Config{
 		Name:       c.Name,
 		Store:      s.denialStore,
 		Data:       c.Data,
-		Replicates: replicas > 0,
+		Replicates: !c.NoReplication,
 		View:       s.node.Gossip().View,
 		Query:      s.node.Query,
 		Tasks:      s.tasks,
 		Log:        s.logger("usage"),
 	})
-	s.checker.OnOutage = s.history.RecordOutage
-	if s.regions != nil {
-		s.regions.Start(s.history)
-	}
 }
 
 // activeCustomers implements usagehistory.Config.Customers.
@@ -224,7 +232,7 @@ func (s *Server) newReporter() *status.Reporter {
 // reload of the certificate or of the backends' CAs failed. Without a certificate the time is zero.
 func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
 	end, soon = s.cert.Expiry(time.Now())
-	return end, soon, s.cert.Failed() || (s.proxy != nil && s.proxy.ReloadFailed())
+	return end, soon, s.cert.Failed() || (s.clients.proxy != nil && s.clients.proxy.ReloadFailed())
 }
 
 // handlePeerQueries must be called before the peer port is served.

@@ -2,11 +2,14 @@ package server
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/lifecycle"
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
 // Supervisors kill a process 10 to 90 s after SIGTERM, and a response may take minutes. So a node hands off its
@@ -30,40 +33,49 @@ const (
 	overtimeLogInterval = 10 * time.Second
 )
 
-// unfinishedRequests returns the number of requests that are worth waiting for. Call it only after finishDoors,
-// because it closes Envoy's other streams.
-func (s *Server) unfinishedRequests() (n int) {
-	if s.proxy != nil {
-		n += s.proxy.Unfinished()
-	}
-	if s.grpc != nil {
-		n += s.doors.proc.CloseSettledStreams()
-	}
-	return n
+// overtime extends a shutdown, unless Config.LeaveTimeout is set.
+type overtime struct {
+	c       *Config
+	node    *node.Node
+	clients *clientPorts
+	parts   *lifecycle.List
+	tasks   *wait.Tasks
+	log     *slog.Logger
 }
 
-// runOvertime hands off the counters within ctx, and then waits for the unfinished requests. The shutdown has
+// endRequests waits for the forwarded requests that are unfinished, and cuts the rest.
+func (o *overtime) endRequests(stop *lifecycle.Shutdown) error {
+	if !o.c.hasDefaultLeaveTimeout || o.clients.unfinished() == 0 {
+		return o.clients.cut(0)
+	}
+	o.awaitRequests(stop.Context(), stop.Began)
+	err := o.clients.cut(lastResponseWait)
+	stop.SetDeadline(time.Now().Add(o.c.handoffTime()))
+	return err
+}
+
+// awaitRequests hands off the counters within ctx, and then waits for the unfinished requests. The shutdown has
 // started at began.
-func (s *Server) runOvertime(ctx context.Context, began time.Time) {
+func (o *overtime) awaitRequests(ctx context.Context, began time.Time) {
 	interrupted := context.Background()
-	if s.c.InterruptWait != nil {
+	if o.c.InterruptWait != nil {
 		var release context.CancelFunc
-		interrupted, release = s.c.InterruptWait()
+		interrupted, release = o.c.InterruptWait()
 		defer release()
 	}
-	if s.proxy != nil {
-		s.proxy.EndSubscriptions()
+	if o.clients.proxy != nil {
+		o.clients.proxy.EndSubscriptions()
 	}
-	s.history.Checkpoint()
-	s.node.HandOff(ctx)
+	o.parts.StartCheckpoint()
+	o.node.HandOff(ctx)
 
 	checkpoints, stopCheckpoints := make(chan struct{}, 1), make(chan struct{})
 	defer close(stopCheckpoints)
-	s.tasks.Go(func() { s.takeCheckpoints(checkpoints, stopCheckpoints) })
+	o.tasks.Go(func() { o.takeCheckpoints(checkpoints, stopCheckpoints) })
 
 	var loggedAt time.Time
 	aloneSince, before := began, 0
-	for left := s.unfinishedRequests(); left > 0; before, left = left, s.unfinishedRequests() {
+	for left := o.clients.unfinished(); left > 0; before, left = left, o.clients.unfinished() {
 		if left != before {
 			select {
 			case checkpoints <- struct{}{}:
@@ -71,7 +83,7 @@ func (s *Server) runOvertime(ctx context.Context, began time.Time) {
 			}
 		}
 		timeLeft := maxOvertime - time.Since(began)
-		if s.hasServingPeer() {
+		if o.hasServingPeer() {
 			aloneSince = time.Now()
 		} else {
 			timeLeft = min(timeLeft, maxLoneOvertime-time.Since(aloneSince))
@@ -81,46 +93,48 @@ func (s *Server) runOvertime(ctx context.Context, began time.Time) {
 		}
 		if time.Since(loggedAt) >= overtimeLogInterval {
 			loggedAt = time.Now()
-			s.log.Info("waiting for requests in flight", "requests", left, "at_most", timeLeft.Round(time.Second).String(),
+			o.log.Info("waiting for requests in flight", "requests", left, "at_most", timeLeft.Round(time.Second).String(),
 				"hint", "send a second signal to cut them")
 		}
 		time.Sleep(overtimePollInterval)
 	}
 }
 
-// prolongHandoff hands off the counters, also beyond ctx while their transfer advances. It reports whether it needed that
-// time. The shutdown has started at began.
-func (s *Server) prolongHandoff(ctx context.Context, began time.Time) (wasLate bool) {
-	if s.node.Phase() != node.Leaving {
-		s.node.HandOff(ctx)
+// prolongHandoff hands off the counters, also beyond the deadline while their transfer advances.
+func (o *overtime) prolongHandoff(stop *lifecycle.Shutdown) {
+	if !o.c.hasDefaultLeaveTimeout {
+		return
 	}
+	if o.node.Phase() != node.Leaving {
+		o.node.HandOff(stop.Context())
+	}
+	wasLate := false
 	var loggedAt time.Time
-	for held, isAdvancing := s.node.IsHandingOff(); isAdvancing && time.Since(began) < maxOvertime; held, isAdvancing = s.node.IsHandingOff() {
-		if !wasLate && s.c.Data != "" { // the supervisor may not wait for the final snapshot
-			s.tasks.Go(func() { _ = s.node.SaveSnapshot() }) // it logs a failure
+	for held, isAdvancing := o.node.IsHandingOff(); isAdvancing && time.Since(stop.Began) < maxOvertime; held, isAdvancing = o.node.IsHandingOff() {
+		if !wasLate && o.c.Data != "" { // the supervisor may not wait for the final snapshot
+			o.tasks.Go(func() { _ = o.node.SaveSnapshot() }) // it logs a failure
 		}
 		wasLate = true
 		if time.Since(loggedAt) >= overtimeLogInterval {
 			loggedAt = time.Now()
-			s.log.Info("waiting for the handoff of counters", "holds", held, "hint", "a second signal ends the process, and may lose them")
+			o.log.Info("waiting for the handoff of counters", "holds", held, "hint", "a second signal ends the process, and may lose them")
 		}
 		time.Sleep(overtimePollInterval)
 	}
-	return wasLate
+	if wasLate {
+		stop.SetDeadline(time.Now().Add(o.c.handoffTime()))
+	}
 }
 
-// takeCheckpoints saves the usage and the counters whenever that is due. It has its own goroutine, because a disk may hang.
-func (s *Server) takeCheckpoints(due, stop <-chan struct{}) {
+// takeCheckpoints takes one whenever it is due. It has its own goroutine, because a disk may hang.
+func (o *overtime) takeCheckpoints(due, stop <-chan struct{}) {
 	for {
 		select {
 		case <-due:
 		case <-stop:
 			return
 		}
-		s.history.Checkpoint()
-		if s.c.Data != "" {
-			_ = s.node.SaveSnapshot() // it logs a failure
-		}
+		o.parts.Checkpoint()
 		select {
 		case <-time.After(checkpointInterval):
 		case <-stop:
@@ -130,8 +144,8 @@ func (s *Server) takeCheckpoints(due, stop <-chan struct{}) {
 }
 
 // hasServingPeer reports whether another member can take this node's clients.
-func (s *Server) hasServingPeer() bool {
-	view := s.node.Gossip().View()
+func (o *overtime) hasServingPeer() bool {
+	view := o.node.Gossip().View()
 	return slices.ContainsFunc(view.Members, func(m members.Member) bool {
 		return m.Name != view.Self && m.Live() && m.Serving && !m.Leaving
 	})

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -11,13 +12,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/provenance"
 	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
+	"github.com/stint-limiter/stint/node/internal/command/manage"
 	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/node/internal/usage/historyservice"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 )
 
@@ -111,9 +115,17 @@ func (s *Server) isMergingWith(peer string) bool {
 	return s.members != nil && s.members.IsMergingWith(peer)
 }
 
-// gossipData tells the members once this node has data, and then how much it has served.
-func (s *Server) gossipData(isStandalone bool) {
-	running, began := s.tasks.Running, time.Now()
+// dataGossip tells the members once this node has data, and then how much it has served.
+type dataGossip struct {
+	c       *Config
+	members *members.Members
+	node    *node.Node
+	manager *manage.Manager
+	history *historyservice.Service
+}
+
+func (s *dataGossip) run(running context.Context, isStandalone bool) {
+	began := time.Now()
 	hasData := func() bool {
 		// The checks that a node has got while it was waiting to join are in its usage, but it has not served them.
 		hasDecidedUsage := s.history.HasUsage() && s.node.Decided() > 0
@@ -158,7 +170,7 @@ func (s *Server) gossipData(isStandalone bool) {
 	}
 }
 
-func (s *Server) tenure() provenance.Tenure {
+func (s *dataGossip) tenure() provenance.Tenure {
 	traffic, isKnown := s.history.Traffic(time.Now().Add(-provenance.Recent))
 	if !isKnown {
 		return provenance.Unknown
@@ -197,7 +209,7 @@ func (s *Server) prepareRestart(fatal error) error {
 	if !is {
 		return recordLaterStart(s.c.Name, fatal)
 	}
-	if err := s.dataDir.SetAsideAtNextStart(s.planAside(verdict)); err != nil {
+	if err := s.dataDir.SetAsideAtNextStart(s.sides.planAside(verdict)); err != nil {
 		return fmt.Errorf("%w; start with an empty --data, because they cannot be set aside: %w", fatal, err)
 	}
 	return taggedError{fatal, ErrStartAgain}

@@ -94,7 +94,7 @@ func (s *Server) openProxy() {
 	if s.telemetry.accessLog != nil {
 		own.AccessLog = s.telemetry.accessLog
 	}
-	s.proxy = proxy.New(own, s.telemetry.instrument("proxy", middleware.Config{
+	s.clients.proxy = proxy.New(own, s.telemetry.instrument("proxy", middleware.Config{
 		Checker:     s.checker,
 		Policies:    s.policies.OfProxy,
 		Clock:       s.clock,
@@ -113,9 +113,9 @@ func (s *Server) openProxy() {
 			return err
 		}
 		s.node.SetOpening(false)
-		s.warnOfTrust(l.Addr())
+		s.c.warnOfTrust(s.policies.OfProxy(), l.Addr())
 		s.log.Info("proxy listening", "listen", l.Addr().String(), "backends", s.c.Proxy.Backends, "policies", s.policies.Selection().Proxy)
-		return s.proxy.Serve(acceptqueue.Listen(l, s.cert != nil), s.cert.Settings(resources.API))
+		return s.clients.proxy.Serve(acceptqueue.Listen(l, s.cert != nil), s.cert.Settings(resources.API))
 	})
 }
 
@@ -140,12 +140,12 @@ var samplePrivateAddress = netip.MustParseAddr("172.31.254.253")
 
 // warnOfTrust warns if clients on a private network, or behind NAT, can spoof their IP address. It
 // also warns if a header that selects limits has no trusted source.
-func (s *Server) warnOfTrust(at net.Addr) {
+func (c *Config) warnOfTrust(policies []*policy.Policy, at net.Addr) {
 	tcp, ok := at.(*net.TCPAddr)
-	for _, p := range s.policies.OfProxy() {
-		s.c.warnOfUnseenAttributes(p)
+	for _, p := range policies {
+		c.warnOfUnseenAttributes(p)
 		if ok && !tcp.IP.IsLoopback() && p.TrustsPeer(samplePrivateAddress) {
-			s.log.Warn("policy trusts all private addresses as proxies",
+			c.Log.Warn("policy trusts all private addresses as proxies",
 				"policy", p.Name, "listen", at.String(),
 				"hint", "clients on a private network can spoof their IP address; list your proxies in client_ip.trusted_proxies, or set it to [] if there are none")
 		}
@@ -163,37 +163,4 @@ func (s *Server) canDecide() bool {
 	defer cancel()
 	wait.Until(ready, pollInterval, s.node.MayOpen)
 	return s.tasks.Running.Err() == nil
-}
-
-// finishProxy keeps serving for the drain period, and then waits for the requests in flight until ctx is done.
-func (s *Server) finishProxy(ctx context.Context, drain time.Duration) {
-	if s.proxy == nil {
-		return
-	}
-	draining, cancel := context.WithTimeout(ctx, max(drain, min(lastResponseWait, s.c.LeaveTimeout/5)))
-	defer cancel()
-	s.proxy.Drain(draining)
-	_ = s.proxy.Finish(ctx) // stopProxy reports what is left
-}
-
-// stopProxy cuts the requests that still run when ctx is done.
-func (s *Server) stopProxy(ctx context.Context) error {
-	if s.proxy == nil {
-		return nil
-	}
-	err := s.proxy.Shutdown(ctx)
-	if err != nil {
-		s.log.Warn("shutdown has cut running requests", "error", err,
-			"hint", "they cost what they have delivered; to wait longer, set --leave-timeout above the longest response")
-	}
-	return err
-}
-
-// proxyStats returns the counters of the proxy, or nil without one.
-func (s *Server) proxyStats() *proxy.Stats {
-	if s.proxy == nil {
-		return nil
-	}
-	stats := s.proxy.Stats()
-	return &stats
 }

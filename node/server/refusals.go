@@ -27,25 +27,25 @@ var doorOfRoute = map[string]string{
 }
 
 // reportUnauthorized reports a request that a port's guard has rejected, if it is a check.
-func (s *Server) reportUnauthorized(route string, from netip.Addr, problem *transport.Problem) {
+func (d *doorSet) reportUnauthorized(route string, from netip.Addr, problem *transport.Problem) {
 	// Without tokens, a guard rejects only the requests of web pages.
-	if door, isCheck := doorOfRoute[route]; isCheck && s.access.tokens != nil {
-		s.doors.refusals.Door(door)(refusal.Check{Cause: refusal.Token, From: from, Reason: problem.Detail})
+	if door, isCheck := doorOfRoute[route]; isCheck && d.hasTokens {
+		d.refusals.Door(door)(refusal.Check{Cause: refusal.Token, From: from, Reason: problem.Detail})
 	}
 }
 
 // refusalFaults returns a fault for each ongoing streak of refused checks.
-func (s *Server) refusalFaults(time.Time) (findings []health.Finding) {
-	for _, w := range s.doors.refusals.Warnings() {
+func (d *doorSet) refusalFaults(time.Time) (findings []health.Finding) {
+	for _, w := range d.refusals.Warnings() {
 		findings = append(findings, health.Refused.Holds(w.Text).Of(w.Kind).Times(w.Count))
 	}
 	return findings
 }
 
-// refusedChecks returns the counts of refused checks.
-func (s *Server) refusedChecks() (all []metrics.RefusedChecks) {
-	callersAuthenticate := s.access.tokens != nil || s.c.TLSClientCA != ""
-	for _, c := range s.doors.refusals.Counts() {
+// refusedChecks returns the counts of refused checks. hasClientCA says that callers need a certificate.
+func (d *doorSet) refusedChecks(hasClientCA bool) (all []metrics.RefusedChecks) {
+	callersAuthenticate := d.hasTokens || hasClientCA
+	for _, c := range d.refusals.Counts() {
 		all = append(all, metrics.RefusedChecks{
 			Door: c.Door, Cause: c.Cause.String(), Authenticated: callersAuthenticate && c.Cause != refusal.Token, Count: c.Total,
 		})

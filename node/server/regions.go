@@ -9,6 +9,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/regions"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
@@ -56,12 +57,12 @@ func (c *Config) readRegions() (*regions.Config, error) {
 	return &regions.Config{Region: c.Region, Others: c.otherRegions, Credentials: credentials, Data: c.Data}, nil
 }
 
-// joinRegions creates the links to other regions. settings may be nil.
-func (s *Server) joinRegions(settings *regions.Config) {
-	if settings == nil {
+// joinRegions creates the links to other regions.
+func (s *Server) joinRegions() {
+	if s.regionSettings == nil {
 		return
 	}
-	c := *settings
+	c := *s.regionSettings
 	c.Node, c.Manager, c.Log = s.node, s.manager, s.logger("regions")
 	c.Certificate, c.FreeBytes = s.cert.ForClient, s.stateBudget.Free
 	c.IsLocal = (&localRules{policies: s.policies.All}).has
@@ -69,7 +70,7 @@ func (s *Server) joinRegions(settings *regions.Config) {
 	c.Parts = func(withFetchedRows bool) map[string]inspect.Part {
 		return inspect.Parts(s.policies.All(), withFetchedRows)
 	}
-	c.Unshared = s.unsharedClasses
+	c.Unshared = func() []charges.Class { return unsharedClasses(s.policies.All(), s.node) }
 	c.Uncompared = func() []string { return inspect.UncomparedQuotas(s.policies.All()) }
 	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -81,13 +82,13 @@ func (s *Server) joinRegions(settings *regions.Config) {
 	s.manager.JoinRegions(s.regions)
 }
 
-// withRegionRoutes adds the route for other regions to the check port, if there are any.
-func (s *Server) withRegionRoutes(c httpserver.Config) httpserver.Config {
-	if s.regions == nil {
+// withRegionRoutes adds the route for other regions to the check port. links may be nil.
+func withRegionRoutes(links *regions.Service, c httpserver.Config) httpserver.Config {
+	if links == nil {
 		return c
 	}
-	c.Routes[regions.Path] = s.regions.Handle
-	c.Below[regions.Path] = s.regions.Handle // pushed policies exceed the body of an ordinary route
+	c.Routes[regions.Path] = links.Handle
+	c.Below[regions.Path] = links.Handle // pushed policies exceed the body of an ordinary route
 	screen := c.Screen
 	c.Screen = func(ctx *fasthttp.RequestCtx) bool {
 		return !bytes.HasPrefix(ctx.Request.Header.RequestURI(), []byte(regions.Path)) && screen(ctx)
@@ -97,7 +98,7 @@ func (s *Server) withRegionRoutes(c httpserver.Config) httpserver.Config {
 
 // beforeReady fetches what a starting node needs from other regions and from its peers.
 func (s *Server) beforeReady(ctx context.Context) {
-	s.keepYieldedBlocks()
+	s.sides.keepYieldedBlocks()
 	if s.regions != nil {
 		s.regions.AwaitRecords(ctx)
 	}
@@ -134,11 +135,11 @@ func (s *Server) reloadRegions() {
 }
 
 // unsharedClasses implements regions.Config.Unshared.
-func (s *Server) unsharedClasses() (classes []charges.Class) {
-	for _, l := range inspect.UnsharedLimits(s.policies.All()) {
+func unsharedClasses(policies []*policy.Policy, n *node.Node) (classes []charges.Class) {
+	for _, l := range inspect.UnsharedLimits(policies) {
 		c := charges.Class{Window: l.Window, Algorithm: l.Algorithm}
 		if l.OnlyKey != "" {
-			c.Key = s.node.HashKey([]byte(l.OnlyKey)).Key
+			c.Key = n.HashKey([]byte(l.OnlyKey)).Key
 		}
 		classes = append(classes, c)
 	}

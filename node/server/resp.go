@@ -30,10 +30,10 @@ func (s *Server) openRESP(l net.Listener) {
 			return problem
 		}
 	}
-	s.resp = resp.New(c)
+	s.clients.resp = resp.New(c)
 	s.log.Info("redis port listening", "resp", l.Addr().String())
 	s.serve("Redis clients", func() error {
 		s.awaitStartup()
-		return s.resp.Serve(s.cert.Listen(acceptqueue.Listen(l, s.cert != nil), resources.RESP))
+		return s.clients.resp.Serve(s.cert.Listen(acceptqueue.Listen(l, s.cert != nil), resources.RESP))
 	})
 }

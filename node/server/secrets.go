@@ -49,12 +49,12 @@ func (s *Server) SetSecrets(secret, accept []byte) error {
 	s.secrets.sent = secret
 	s.secrets.accepted = accept
 	s.secrets.isOwn = false
-	s.log.Info("cluster secret changed", "secrets_accepted", s.secretsAccepted())
+	s.log.Info("cluster secret changed", "secrets_accepted", s.secrets.count())
 	return nil
 }
 
-// hasCredentials implements policyset.Set.HasCredentials. It is also true for a file that cannot be read.
-func (s *Server) hasCredentials(path string) bool {
+// areIn implements policyset.Set.HasCredentials. It is also true for a file that cannot be read.
+func (s *currentSecrets) areIn(path string, c *Config) bool {
 	file, err := os.Open(path)
 	if err != nil {
 		return true
@@ -65,15 +65,15 @@ func (s *Server) hasCredentials(path string) bool {
 	if statErr != nil || err != nil {
 		return true
 	}
-	for _, own := range []string{s.c.TokenFile, s.c.RegionTokenFile, s.c.TLSCert, s.c.TLSKey} {
+	for _, own := range []string{c.TokenFile, c.RegionTokenFile, c.TLSCert, c.TLSKey} {
 		if ownInfo, err := os.Stat(own); err == nil && os.SameFile(info, ownInfo) {
 			return true
 		}
 	}
 	// These are found by their contents, because systemd gives the node a copy of the operator's file.
-	s.secrets.Lock()
-	defer s.secrets.Unlock()
-	return slices.ContainsFunc([][]byte{s.secrets.sent, s.secrets.accepted, s.c.HashKey}, func(secret []byte) bool {
+	s.Lock()
+	defer s.Unlock()
+	return slices.ContainsFunc([][]byte{s.sent, s.accepted, c.HashKey}, func(secret []byte) bool {
 		return len(secret) > 0 && bytes.Contains(text, secret)
 	})
 }
@@ -84,7 +84,7 @@ func (s *Server) hasPeers() bool { return len(s.manager.LivePeers()) > 0 }
 // peerStats returns the counters of the peer port.
 func (s *Server) peerStats() metrics.PeerStats {
 	s.secrets.Lock()
-	accepted := s.secretsAccepted()
+	accepted := s.secrets.count()
 	s.secrets.Unlock()
 	st := s.peers.Stats()
 	return metrics.PeerStats{
@@ -97,10 +97,10 @@ func (s *Server) peerStats() metrics.PeerStats {
 	}
 }
 
-// secretsAccepted returns how many secrets the node accepts. The caller holds s.secrets.
-func (s *Server) secretsAccepted() int {
+// count returns how many secrets the node accepts. The caller holds the lock.
+func (s *currentSecrets) count() int {
 	n := 0
-	for _, secret := range [][]byte{s.secrets.sent, s.secrets.accepted} {
+	for _, secret := range [][]byte{s.sent, s.accepted} {
 		if len(secret) > 0 {
 			n++
 		}

@@ -19,14 +19,15 @@ import (
 )
 
 // open serves the ports.
-func (s *Server) open(ports listeners) {
-	s.checks = httpserver.New(s.withRegionRoutes(httpserver.Config{
+func (s *Server) open() {
+	s.handlePeerQueries()
+	s.clients.checks = httpserver.New(withRegionRoutes(s.regions, httpserver.Config{
 		Routes:       s.doors.routes(),
 		Below:        s.doors.below(),
 		Screen:       s.doors.auth.Screen,
 		MaxBody:      int(s.c.MaxBody),
 		Guard:        s.access.guards[resources.Checks].Check,
-		Unauthorized: s.reportUnauthorized,
+		Unauthorized: s.doors.reportUnauthorized,
 		IdleTimeout:  s.c.IdleTimeout,
 		Log:          s.logger("doors"),
 		Connections:  s.budgets.Of(resources.Checks, resources.Connections),
@@ -72,25 +73,26 @@ func (s *Server) open(ports listeners) {
 	if s.cert != nil {
 		s.tasks.Go(func() { s.cert.Watch(s.tasks.Running) })
 	}
+	checksPort, peerPort, adminPort := s.listeners.take(resources.Checks), s.listeners.take(resources.Peers), s.listeners.take(resources.Admin)
 	s.serve("checks", func() error {
 		s.awaitStartup()
-		return s.checks.Serve(s.cert.Listen(acceptqueue.Listen(ports[resources.Checks], s.cert != nil), resources.Checks))
+		return s.clients.checks.Serve(s.cert.Listen(acceptqueue.Listen(checksPort, s.cert != nil), resources.Checks))
 	})
 	if s.c.GRPC {
-		s.openGRPC(ports[resources.GRPC])
+		s.openGRPC(s.listeners.take(resources.GRPC))
 	}
 	if s.c.RESP {
-		s.openRESP(ports[resources.RESP])
+		s.openRESP(s.listeners.take(resources.RESP))
 	}
 	s.serve("peers", func() error {
-		port := ports[resources.Peers]
+		port := peerPort
 		if s.c.hasOnlyLocalPeers() {
 			port = ownhost.Listen(port)
 		}
 		return s.peers.Serve(port)
 	})
 	s.serve("admin", func() error {
-		port := ports[resources.Admin]
+		port := adminPort
 		if s.c.Proxy != nil {
 			port = s.c.Proxy.SkipProxyHeaders(port)
 		}
@@ -109,6 +111,9 @@ func (s *Server) open(ports listeners) {
 		case <-s.tasks.Running.Done():
 		}
 	})
+	gossip := &dataGossip{c: &s.c, members: s.members, node: s.node, manager: s.manager, history: s.history}
+	s.tasks.Go(func() { gossip.run(s.tasks.Running, len(s.seeds) == 0) })
+	s.tasks.Go(s.warnOfMissingJoin)
 }
 
 // maxStartupWait, times Config.Patience, is how long the first clients wait for the node to start.

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/node"
@@ -16,9 +15,11 @@ import (
 	"github.com/stint-limiter/stint/node/internal/command"
 	"github.com/stint-limiter/stint/node/internal/command/manage"
 	"github.com/stint-limiter/stint/node/internal/datadir"
+	"github.com/stint-limiter/stint/node/internal/datadir/datawatch"
 	"github.com/stint-limiter/stint/node/internal/enforce"
 	"github.com/stint-limiter/stint/node/internal/events/notify"
 	"github.com/stint-limiter/stint/node/internal/health/status"
+	"github.com/stint-limiter/stint/node/internal/lifecycle"
 	"github.com/stint-limiter/stint/node/internal/overrides/knownrules"
 	"github.com/stint-limiter/stint/node/internal/policies/fetched"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
@@ -30,15 +31,12 @@ import (
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/node/internal/usage/denials"
 	"github.com/stint-limiter/stint/node/internal/usage/denialservice"
+	"github.com/stint-limiter/stint/node/internal/usage/gaps"
 	"github.com/stint-limiter/stint/node/internal/usage/historyservice"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/table/tablesync"
-	"github.com/stint-limiter/stint/transport/protocol/resp"
-	"github.com/stint-limiter/stint/transport/proxy"
-	"github.com/stint-limiter/stint/transport/server/grpcserver"
-	"github.com/stint-limiter/stint/transport/server/httpserver"
 )
 
 // A Server is a running node with all its listeners. It implements transport.Checker, so you can
@@ -48,6 +46,10 @@ type Server struct {
 	log *slog.Logger
 	// startID identifies this run of the node.
 	startID uint64
+	// seeds and regionSettings follow from c. The latter is nil without Config.Regions.
+	seeds          []string
+	regionSettings *regions.Config
+	parts          *lifecycle.List
 
 	clock       *transport.Clock
 	limits      *transport.LimitCache
@@ -77,24 +79,20 @@ type Server struct {
 	stateBudget *resources.State
 	watch       *resources.Watch
 	cert        *certificate.Certificate // nil without TLS
+	clients     *clientPorts
+	requests    *requestFiles
+	givenUp     *gaps.GivenUp
+	sentRules   *sentRules
+	overtime    *overtime
 
 	// Nil with Config.NoNetwork.
-	members *members.Members
-	checks  *httpserver.Server
-	resp    *resp.Server // nil without Config.RESP
-	peers   *peer.Server
-	auth    *peer.Auth // nil without a secret
-	admin   *http.Server
-	proxy   *proxy.Proxy       // nil without Config.Proxy
-	grpc    *grpcserver.Server // nil without Config.GRPC
+	listeners listeners // those that no server has taken yet
+	members   *members.Members
+	peers     *peer.Server
+	auth      *peer.Auth // nil without a secret
+	admin     *http.Server
 
-	saving sync.WaitGroup // the last save of the usage history
-	// unsavedUsage is why that save or the handover failed. It is valid after Stop.
-	unsavedUsage error
-	secrets      currentSecrets
-
-	tableGaps     tableGaps
-	givenUp       givenUp
+	secrets       currentSecrets
 	tablesStarted sync.Once
 	blockWatchers enforce.BlockWatchers
 
@@ -102,15 +100,9 @@ type Server struct {
 	// tasks has every goroutine that runs until Stop, except those that a component ends by itself.
 	tasks *wait.Tasks
 
-	dataDir    datadir.Dir
-	dataReport atomic.Pointer[dataReport]
-	overruled  struct {
-		sync.Mutex
-		saved int // how many records setOverruledAside has saved
-	}
-	takenOver atomic.Pointer[takenOver] // nil until this node takes over another side's rules
-	// mergedSnapshots names the nodes whose takeover has failed after their counters were added. Only watchData uses it.
-	mergedSnapshots []string
+	dataDir   datadir.Dir
+	dataWatch *datawatch.Watch
+	sides     *sideMerger
 }
 
 // pollInterval is how often the node's startup and readiness are polled.
@@ -152,17 +144,12 @@ func (s *Server) reload(running context.Context) {
 	}
 	s.access.reload(s.log)
 	s.reloadRegions()
-	if s.checks != nil {
-		s.checks.Forget()
-	}
-	if s.resp != nil {
-		s.resp.Forget()
-	}
+	s.clients.forgetTokens()
 	if s.cert != nil {
 		s.cert.Reload()
 	}
-	if s.proxy != nil {
-		s.proxy.Reload()
+	if s.clients.proxy != nil {
+		s.clients.proxy.Reload()
 	}
 }
 
@@ -195,7 +182,7 @@ func (s *Server) WaitReady(ctx context.Context) error {
 
 // Check decides a request. See transport.Checker.
 func (s *Server) Check(r *transport.Request) {
-	s.rememberPrograms(r.Checks)
+	s.sentRules.noteChecks(r.Checks)
 	saved := s.checker.SaveLimits(r)
 	s.checker.Check(r)
 	enforce.RestoreLimits(r, saved, true)

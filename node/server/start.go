@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
@@ -10,14 +9,18 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/node/internal/cluster/provenance"
 	"github.com/stint-limiter/stint/node/internal/cluster/side"
-	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
+	"github.com/stint-limiter/stint/node/internal/datadir/datawatch"
 	"github.com/stint-limiter/stint/node/internal/enforce"
+	"github.com/stint-limiter/stint/node/internal/lifecycle"
+	"github.com/stint-limiter/stint/node/internal/overrides/knownrules"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/node/internal/usage/gaps"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/protocol/gubernator"
 )
 
 // Start starts a node. Before it contacts any peer, it validates the settings and policies, loads
@@ -27,20 +30,34 @@ import (
 //
 // An invalid setting returns an error that wraps [ErrConfig]. Invalid policy files return a
 // [*PolicyError].
-func Start(c Config) (_ *Server, err error) {
+func Start(c Config) (*Server, error) {
+	s, err := newServer(c)
+	if err != nil {
+		return nil, err
+	}
+	s.parts = lifecycle.NewList(partsOf(s)...)
+	if err := s.parts.Start(func() *lifecycle.Shutdown { return s.beginShutdown(0) }); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// newServer validates the settings, and reads the files that they name. It starts nothing.
+func newServer(c Config) (_ *Server, err error) {
 	if err := c.fill(); err != nil {
 		return nil, err
 	}
 	if err := c.tryProxyPort(); err != nil {
 		return nil, err
 	}
-	seeds, err := c.seeds()
+	s := &Server{c: c, log: c.Log, clock: transport.NewClock(), limits: transport.NewLimitCache(), failed: make(chan error, 4)}
+	s.seeds, err = c.seeds()
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{c: c, log: c.Log, clock: transport.NewClock(), limits: transport.NewLimitCache(), failed: make(chan error, 4)}
 	s.secrets = currentSecrets{sent: c.Secret, accepted: c.AcceptSecret, isOwn: c.ownSecret}
 	s.tasks = wait.NewTasks()
+	s.clients = &clientPorts{c: &s.c, tasks: s.tasks, log: s.log}
 	override := func(c *transport.Check) { s.checker.Override(c) }
 	s.directory = &enforce.Directory{HashKey: c.HashKey} // loadOperatorState completes it
 	s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.directory, c.Proxy != nil, c.Log, c.InlinePolicies...)
@@ -49,7 +66,7 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	s.policies.SetDefaults(c.DefaultPolicies)
 	s.policies.Region = c.Region
-	s.policies.HasCredentials = s.hasCredentials
+	s.policies.HasCredentials = func(path string) bool { return s.secrets.areIn(path, &s.c) }
 	s.access, err = c.newAccess()
 	if err != nil {
 		return nil, err
@@ -58,30 +75,17 @@ func Start(c Config) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
-	regionSettings, err := c.readRegions()
+	s.regionSettings, err = c.readRegions()
 	if err != nil {
 		return nil, err
 	}
-	if c.Data != "" {
-		if err := s.reserveData(); err != nil {
-			return nil, err
-		}
-		defer func() {
-			if err != nil {
-				snapshot.Release(c.Data, c.Name)
-			}
-		}()
-	}
-	s.telemetry, err = c.newTelemetry()
-	if err != nil {
-		return nil, err
-	}
-	defer func() {
-		if err != nil {
-			_ = s.telemetry.close() // nothing was logged
-		}
-	}()
-	watch := resources.NewWatch(&resources.Config{
+	return s, nil
+}
+
+// planBudgets divides the memory and the file descriptors of the process.
+func (s *Server) planBudgets() {
+	c := &s.c
+	s.watch = resources.NewWatch(&resources.Config{
 		Open:           c.isOpen,
 		MaxBody:        c.MaxBody,
 		MaxEntries:     c.MaxLines,
@@ -91,26 +95,12 @@ func Start(c Config) (_ *Server, err error) {
 		OwnsProcess:    c.OwnsProcess,
 		Log:            c.Log,
 	})
-	s.budgets, s.stateBudget, s.watch = watch.Shares, watch.State, watch
-	var ports listeners
-	if !c.NoNetwork {
-		ports, err = c.listen()
-		if err != nil {
-			return nil, err
-		}
-		s.access.warn(c.Log)
-	}
-	s.startTokens()
-	s.openTables()
-	if err := s.startNode(seeds, watch.MaxEntries()); err != nil {
-		s.tokens.Close()
-		s.tables.Close()
-		ports.close()
-		return nil, err
-	}
-	s.policies.Subscribe(s.node.SetPolicies)
-	s.joinRegions(regionSettings)
-	s.startChecker()
+	s.budgets, s.stateBudget = s.watch.Shares, s.watch.State
+}
+
+// openDoors creates the integrations. No port serves them yet.
+func (s *Server) openDoors() {
+	c := &s.c
 	s.doors = newDoors(door.Config{
 		Checker:     s.checker,
 		Policies:    s.policies.All,
@@ -120,57 +110,53 @@ func Start(c Config) (_ *Server, err error) {
 		Log:         s.logger("doors"),
 		MaxBody:     c.MaxBody,
 	}, s.node.Missing, s.budgets.Of(resources.Checks, resources.Connections), s.telemetry)
-	s.doors.check.Node = s.c.Name
-	s.doors.auth.GaveUp = s.noteGivenUp
+	s.clients.doors = s.doors
+	s.givenUp = &gaps.GivenUp{
+		History:     s.history,
+		RecentStall: s.node.RecentStall,
+		AuthStats:   s.doors.auth.Stats,
+		EnvoyStats:  s.doors.envoyStats,
+		Log:         s.logger("usage"),
+	}
+	s.doors.hasTokens = s.access.tokens != nil
+	s.doors.check.Node = c.Name
+	s.doors.auth.GaveUp = s.givenUp.Note
 	s.doors.check.AutoIDs.HasRoom = s.node.IsHalfEmpty
 	s.openTickets()
 	if c.GRPC {
-		s.doors.openGRPC(s.healthForGubernator, s.budgets.Of(resources.GRPC, resources.Requests))
-		s.doors.envoy.GaveUp, s.doors.proc.GaveUp = s.noteGivenUp, s.noteGivenUp
+		own := hostPort(c.ChecksBind, c.Port+GRPCOffset)
+		health := func() gubernator.Health { return healthForGubernator(s.node, own) }
+		s.doors.openGRPC(health, s.budgets.Of(resources.GRPC, resources.Requests))
+		s.doors.envoy.GaveUp, s.doors.proc.GaveUp = s.givenUp.Note, s.givenUp.Note
 		s.doors.rls.OnOwnLimit = s.checker.RememberLimit
 	}
-	s.keepSentRules()
+	s.sent = &knownrules.Catalog{Rules: s.doors.check.SentRules, Direct: s.checker.SentLimits(), Table: s.manager.Table()}
+	s.sentRules = &sentRules{sent: s.sent, manager: s.manager, log: s.logger("steering")}
 	s.status = s.newReporter()
-	s.watchTableGaps()
+}
+
+// startWatchers starts the tasks that have nothing to hand over.
+func (s *Server) startWatchers() {
 	s.watchMovedCallers()
-	s.watchGivenUp()
 	s.watchClocks()
-	watch.Follow(s.node, func() int { return s.node.Gossip().View().CountLive() }, s.tasks)
-	s.keys.Start(s.node.Query, s.manager.LivePeers)
+	s.watch.Follow(s.node, func() int { return s.node.Gossip().View().CountLive() }, s.tasks)
 	s.tasks.Go(func() { s.dataDir.Watch(s.tasks.Running, s.isMember) })
-	s.watchData()
-	s.tasks.Go(func() { s.keys.Run(s.tasks.Running) })
-	s.tasks.Go(func() { s.manager.Run(s.tasks.Running, s.beforeReady) })
-	s.notifier.Start(s.node, s.node.Gossip().View)
-	if c.NoNetwork {
-		s.startTables(s.tasks.Running)
-		s.awaitLoneStart()
-		s.watchHealth()
-		return s, nil
+	if s.c.Data != "" {
+		s.tasks.Every(datawatch.PollEvery, func() {
+			s.recordPlace()
+			s.dataWatch.Poll()
+		})
 	}
-	s.saveRandomHashKey()
-	s.handlePeerQueries()
-	s.openPortal()
-	s.openProxy() // before the admin port, which reports on it
-	s.watchHealth()
-	s.open(ports)
-	s.tasks.Go(func() { s.gossipData(len(seeds) == 0) })
-	s.tasks.Go(func() { s.warnOfMissingJoin(seeds) })
-	return s, nil
+	s.tasks.Go(func() { s.manager.Run(s.tasks.Running, s.beforeReady) })
 }
 
 // startNode starts gossip and the node.
-func (s *Server) startNode(seeds []string, maxCounters int) (err error) {
+func (s *Server) startNode() (err error) {
 	c := &s.c
-	self := peer.Member{Name: c.Name, StartID: newStartID(c.Name, time.Now())}
-	s.startID = self.StartID
-	if err := s.loadOperatorState(self.StartID); err != nil {
-		return err
-	}
-	s.inspectData()
+	self := peer.Member{Name: c.Name, StartID: s.startID}
 	stored, data := s.storedRoster(), s.storedData()
 	isInUse := data.Content != provenance.Empty || (stored.Cluster != 0 && !stored.IsProvisional)
-	hashKey := c.initialHashKey(self.StartID, isInUse, s.overlapping())
+	hashKey := c.initialHashKey(self.StartID, isInUse, s.dataWatch.Overlapping())
 	var gossip node.Gossip = newLoneGossip(self)
 	if !c.NoNetwork {
 		sockets, err := c.gossipTransport()
@@ -183,16 +169,16 @@ func (s *Server) startNode(seeds []string, maxCounters int) (err error) {
 			StartID:       self.StartID,
 			Identity:      side.IdentityOf(stored),
 			Data:          data,
-			Prevail:       s.prevail,
-			Yield:         s.yield,
-			TakeOver:      s.noteTakeOver,
+			Prevail:       s.sides.prevail,
+			Yield:         s.sides.yield,
+			TakeOver:      s.sides.noteTakeOver,
 			FormerMembers: stored.HoldersByID(),
 			BindAddr:      c.GossipBind,
 			BindPort:      uint16(c.Port + GossipOffset),
 			AdvertiseAddr: c.Advertise,
 			PeerPort:      uint16(c.Port + PeersOffset),
 			DataPort:      uint16(c.Port),
-			Seeds:         seeds,
+			Seeds:         s.seeds,
 			Secret:        c.Secret,
 			AcceptSecret:  c.AcceptSecret,
 			AllowsHost:    c.allowedPeerHosts(),
@@ -218,10 +204,10 @@ func (s *Server) startNode(seeds []string, maxCounters int) (err error) {
 		Name:          c.Name,
 		StartID:       self.StartID,
 		Gossip:        gossip,
-		First:         c.First || len(seeds) == 0,
+		First:         c.First || len(s.seeds) == 0,
 		JoinWait:      c.JoinWait,
 		HashKey:       hashKey,
-		MaxEntries:    maxCounters,
+		MaxEntries:    s.watch.MaxEntries(),
 		FailureMode:   c.FailureMode,
 		OnFull:        c.OnFull,
 		NoReplication: c.NoReplication,
@@ -235,7 +221,7 @@ func (s *Server) startNode(seeds []string, maxCounters int) (err error) {
 		Data:          c.Data,
 		HasMoved:      s.dataDir.Past().IsNewcomer,
 		MissingFiles:  s.dataDir.Missing(),
-		UnreadFiles:   s.unreadFiles,
+		UnreadFiles:   s.dataWatch.UnreadFiles,
 		NewClient: func(p peer.ClientConfig) (*peer.Client, error) {
 			p.Auth, p.Log = s.auth, s.logger("peer")
 			if c.Network != nil {
@@ -256,10 +242,6 @@ func (s *Server) startNode(seeds []string, maxCounters int) (err error) {
 		gossip.Close()
 		return err
 	}
-	s.manager.Start(s.node)
-	if c.NoNetwork {
-		return nil
-	}
-	s.node.SetObstacle(node.CauseOverrides, "this node has not yet synchronized overrides and blocks with its peers")
+	s.overtime = &overtime{c: c, node: s.node, clients: s.clients, parts: s.parts, tasks: s.tasks, log: s.log}
 	return nil
 }

@@ -28,7 +28,7 @@ func testFilesSetAsideIn(t *testing.T, directory string) {
 	}
 	withStoredNode(t, directory, Config{Data: data}, func(t *testing.T, s *Server) {
 		const contents = "has set aside push 1 by ann; any blocks; its usage."
-		if got := s.dataReport.Load().aside; len(got) != 1 || !strings.Contains(got[0], contents) {
+		if got := s.dataWatch.Aside(); len(got) != 1 || !strings.Contains(got[0], contents) {
 			t.Errorf("the node warns %q, want one warning with %q", got, contents)
 		}
 		if err := os.Rename(aside, filepath.Join(data, "apply")); err != nil {
@@ -58,7 +58,7 @@ func TestRulesThatAReleaseHasOverruledApply(t *testing.T) {
 	}
 	withStoredNode(t, directory, Config{Data: data}, func(t *testing.T, s *Server) {
 		const contents = "what was set on the others: an override to 9/24h, push 1"
-		if got := s.dataReport.Load().aside; len(got) != 1 || !strings.Contains(got[0], contents) {
+		if got := s.dataWatch.Aside(); len(got) != 1 || !strings.Contains(got[0], contents) {
 			t.Errorf("the node warns %q, want one warning with %q", got, contents)
 		}
 		if err := os.Rename(aside, filepath.Join(data, "apply")); err != nil {

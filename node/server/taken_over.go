@@ -27,7 +27,7 @@ type takenOver struct {
 }
 
 // noteTakeOver implements members.Config.TakeOver.
-func (s *Server) noteTakeOver(from string) {
+func (s *sideMerger) noteTakeOver(from string) {
 	if !s.manager.Synchronized() { // the rules that arrive now may be those of its own cluster
 		return
 	}
@@ -41,7 +41,7 @@ func (s *Server) noteTakeOver(from string) {
 }
 
 // broughtRules returns the active rules that have come with the last merge, if that was recent.
-func (s *Server) broughtRules(now time.Time) []overrides.Record {
+func (s *sideMerger) broughtRules(now time.Time) []overrides.Record {
 	t := s.takenOver.Load()
 	if t == nil || now.Sub(t.at) > reportTakenOverFor {
 		return nil
@@ -52,7 +52,7 @@ func (s *Server) broughtRules(now time.Time) []overrides.Record {
 	})
 }
 
-func (s *Server) takenOverFaults(now time.Time) []health.Finding {
+func (s *sideMerger) takenOverFaults(now time.Time) []health.Finding {
 	brought := s.broughtRules(now)
 	if len(brought) == 0 {
 		return nil

@@ -94,7 +94,7 @@ func TestAnEmptyClusterNamesTheRulesThatItTakesOver(t *testing.T) {
 			t.Errorf("health says %s, want %q in it", health, want)
 		}
 		for host, n := range r.nodes {
-			if findings := n.takenOverFaults(time.Now().Add(time.Hour)); len(findings) > 0 {
+			if findings := n.sides.takenOverFaults(time.Now().Add(time.Hour)); len(findings) > 0 {
 				t.Errorf("after an hour, host %c reports %v", host, findings)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
@@ -33,28 +34,35 @@ func DescribeAside(data string) (texts []string) {
 	return texts
 }
 
-// ToApply names the files that an operator wants applied.
+// ToApply has the files that an operator wants applied.
 type ToApply struct {
-	Dir       string
-	Overrides string   // the path of the file, or ""
-	Usage     []string // the names of the nodes that have such a file
+	Dir     string
+	entries []os.DirEntry
+}
+
+// NodesWith returns the names whose file of a kind is to be applied. That file may not exist.
+func (a ToApply) NodesWith(kind datafile.Kind) (names []string) {
+	if slices.Contains(inheritedFiles, kind) {
+		if sets := listOthers(a.Dir, ""); len(sets) > 0 { // an older one is the predecessor of the first
+			return []string{sets[0].name}
+		}
+		return nil
+	}
+	for _, entry := range a.entries {
+		if name, found := strings.CutSuffix(entry.Name(), kind.Suffix); found {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // Apply calls f if an operator has asked for it, and reports whether that was so. If f fails, the files count as
 // set aside again.
 func Apply(data string, f func(ToApply) error) (wasAsked bool, err error) {
 	files := ToApply{Dir: filepath.Join(data, applyDir)}
-	entries, err := os.ReadDir(files.Dir)
+	files.entries, err = os.ReadDir(files.Dir)
 	if err != nil {
 		return false, nil
-	}
-	for _, entry := range entries {
-		if name, isUsage := strings.CutSuffix(entry.Name(), datafile.Usage); isUsage {
-			files.Usage = append(files.Usage, name)
-		}
-	}
-	if sets := listOthers(files.Dir, ""); len(sets) > 0 { // an older one is the predecessor of the first
-		files.Overrides = sets[0].path(datafile.Overrides)
 	}
 	if err := f(files); err != nil {
 		return true, errors.Join(err, os.Rename(files.Dir, filepath.Join(data, failedDir)))

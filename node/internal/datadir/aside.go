@@ -75,18 +75,18 @@ func (n Node) setAside(own fileSet, now time.Time) (dir string, err error) {
 	}
 
 	next := own.record
-	suffixes := []string{datafile.Overrides, datafile.Snapshot}
+	kinds := stateFiles
 	if !a.KeepsPast {
 		next = record{IsNamed: n.IsNamed, Port: n.Port, place: n.place(a.Origin)}
-		suffixes = slices.Clone(datafile.Inherited)
-		if err := moveUsage(own, dir); err != nil {
+		kinds = inheritedFiles
+		if err := movePast(own, dir); err != nil {
 			return dir, err
 		}
 	}
 	if a.KeepsCounters {
-		suffixes = slices.DeleteFunc(suffixes, func(suffix string) bool { return suffix == datafile.Snapshot })
+		kinds = slices.DeleteFunc(slices.Clone(kinds), func(k datafile.Kind) bool { return k == datafile.Snapshot })
 	}
-	if err := own.moveTo(dir, suffixes); err != nil {
+	if err := own.moveTo(dir, kinds); err != nil {
 		return dir, err
 	}
 	next.MustSetAside, next.Aside = false, Aside{}
@@ -117,14 +117,15 @@ func listAside(data string) (dirs []string) {
 	return dirs
 }
 
-// moveUsage moves the usage and the running requests that a node would read.
-func moveUsage(own fileSet, dir string) error {
+// movePast moves the histories and the leftovers that a node would read.
+func movePast(own fileSet, dir string) error {
 	files, err := os.ReadDir(own.dir)
 	for _, file := range files {
-		name, isUsage := strings.CutSuffix(file.Name(), datafile.Usage)
-		isOwnUsage := isUsage && (name == own.name || fileSet{dir: own.dir, name: name}.hasOnlyUsage())
-		isOwnRequests := strings.HasPrefix(file.Name(), own.name+".") && strings.HasSuffix(file.Name(), datafile.Requests)
-		if isOwnUsage || isOwnRequests {
+		name, isHistory := cutSuffix(file.Name(), historyFiles)
+		isOwnHistory := isHistory && (name == own.name || fileSet{dir: own.dir, name: name}.hasOnlyHistory())
+		_, isLeftover := cutSuffix(file.Name(), leftoverFiles)
+		isOwnLeftover := isLeftover && strings.HasPrefix(file.Name(), own.name+".")
+		if isOwnHistory || isOwnLeftover {
 			err = errors.Join(err, os.Rename(filepath.Join(own.dir, file.Name()), filepath.Join(dir, file.Name())))
 		}
 	}
@@ -132,9 +133,9 @@ func moveUsage(own fileSet, dir string) error {
 }
 
 // moveTo moves some files of a set to a directory, in the given order.
-func (s fileSet) moveTo(dir string, suffixes []string) error {
-	for _, suffix := range suffixes {
-		if err := os.Rename(s.path(suffix), filepath.Join(dir, s.name+suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func (s fileSet) moveTo(dir string, kinds []datafile.Kind) error {
+	for _, kind := range kinds {
+		if err := os.Rename(s.path(kind), kind.Path(dir, s.name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

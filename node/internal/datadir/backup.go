@@ -7,34 +7,28 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/lifecycle"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// Backup writes the node's files as a tar archive. It omits the queues, because the node will send what they have.
-//
-// Only the usage file changes in place, so copyUsage must supply it. It calls begin with the size, and then writes.
-func (m *Memory) Backup(w io.Writer, copyUsage func(begin func(size int64) (io.Writer, error)) error) error {
+// Backup writes the files of the node's stores as a tar archive, as far as their roles belong in one.
+func (m *Memory) Backup(w io.Writer, stores lifecycle.Stores) error {
 	a := archive{tar.NewWriter(w), os.DirFS(m.own.dir)}
-	for _, suffix := range datafile.Inherited {
-		if slices.Contains(datafile.Queues, suffix) {
-			continue
+	for _, kind := range backupFiles {
+		if store, found := stores.Of(kind); found {
+			if err := a.addStore(m.own.name+kind.Suffix, store); err != nil {
+				return err
+			}
 		}
-		if err := fs.WalkDir(a.source, m.own.name+suffix, a.addEntry); err != nil {
-			return err
-		}
-	}
-	if err := copyUsage(func(size int64) (io.Writer, error) { return a, a.begin(m.own.name+datafile.Usage, size) }); err != nil {
-		return err
 	}
 	text, err := json.Marshal(m.recordOfBackup())
 	if err != nil {
 		return err
 	}
-	if err := a.begin(m.own.name+datafile.Record, int64(len(text))); err != nil {
+	if err := a.begin(m.own.name+datafile.Record.Suffix, int64(len(text))); err != nil {
 		return err
 	}
 	if _, err := a.Write(text); err != nil {
@@ -61,6 +55,13 @@ type archive struct {
 
 func (a archive) begin(name string, size int64) error {
 	return a.WriteHeader(&tar.Header{Name: name, Size: size, Mode: 0o600, ModTime: time.Now().Truncate(time.Second), Uid: os.Getuid(), Gid: os.Getgid()})
+}
+
+func (a archive) addStore(name string, store lifecycle.Store) error {
+	if store.Copy == nil {
+		return fs.WalkDir(a.source, name, a.addEntry)
+	}
+	return store.Copy(func(size int64) (io.Writer, error) { return a, a.begin(name, size) })
 }
 
 // addEntry is an fs.WalkDirFunc.

@@ -14,7 +14,6 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
-	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
 // A volume is a --data directory. A node's state in it is one word, as the content of NAME.steering.
@@ -145,7 +144,8 @@ func TestEveryKindOfFileIsInherited(t *testing.T) {
 	for _, path := range stored {
 		suffix := filepath.Ext(strings.TrimSuffix(path, ".gz"))
 		isArchive := suffix == ".tar" // of stint backup
-		if !isArchive && !slices.Contains(datafile.Inherited, suffix) && !slices.Contains([]string{".usage", ".requests", datafile.Record}, suffix) {
+		_, isInherited := cutSuffix(suffix, inheritedFiles)
+		if !isArchive && !isInherited && !slices.Contains([]string{".usage", ".requests", ".node"}, suffix) {
 			t.Errorf("a node does not inherit files like %s", path)
 		}
 	}

@@ -7,9 +7,7 @@ import (
 	"hash/fnv"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
@@ -72,7 +70,7 @@ type fileSet struct {
 	isRunning bool
 }
 
-func (s fileSet) path(suffix string) string { return filepath.Join(s.dir, s.name+suffix) }
+func (s fileSet) path(kind datafile.Kind) string { return kind.Path(s.dir, s.name) }
 
 func (s fileSet) hasState() bool { return !s.written.IsZero() && !s.record.IsPartial }
 
@@ -81,9 +79,8 @@ func listOthers(dir, self string) (sets []fileSet) {
 	files, _ := os.ReadDir(dir) // the snapshot reports a directory that cannot be read
 	seen := map[string]bool{self: true}
 	for _, file := range files {
-		suffix := filepath.Ext(file.Name())
-		name := strings.TrimSuffix(file.Name(), suffix)
-		if seen[name] || !slices.Contains(datafile.State, suffix) {
+		name, isState := cutSuffix(file.Name(), stateFiles)
+		if seen[name] || !isState {
 			continue
 		}
 		seen[name] = true
@@ -100,7 +97,7 @@ func listOthers(dir, self string) (sets []fileSet) {
 func LastWritten(dir string) (last time.Time) {
 	files, _ := os.ReadDir(dir) // whoever uses the directory reports the error
 	for _, file := range files {
-		if suffix := filepath.Ext(file.Name()); suffix != datafile.Usage && !slices.Contains(datafile.State, suffix) {
+		if _, isKept := cutSuffix(file.Name(), slices.Concat(stateFiles, historyFiles)); !isKept {
 			continue
 		}
 		if info, err := file.Info(); err == nil && info.Size() > 0 && info.ModTime().After(last) {
@@ -116,16 +113,16 @@ func readSet(dir, name string) fileSet {
 		s.hasRecord = json.Unmarshal(text, &s.record) == nil
 	}
 	checksum := fnv.New64a()
-	for _, suffix := range datafile.State {
-		info, err := os.Stat(s.path(suffix))
+	for _, kind := range stateFiles {
+		info, err := os.Stat(s.path(kind))
 		if err != nil || !info.Mode().IsRegular() || info.Size() == 0 { // an empty snapshot is only a lock
 			continue
 		}
 		if info.ModTime().After(s.written) {
 			s.written = info.ModTime()
 		}
-		fmt.Fprint(checksum, suffix, info.Size())
-		checksum.Write(readHead(s.path(suffix)))
+		fmt.Fprint(checksum, kind.Suffix, info.Size())
+		checksum.Write(readHead(s.path(kind)))
 	}
 	s.version = version{Name: name, Checksum: checksum.Sum64()}
 	if s.hasState() {
@@ -154,16 +151,16 @@ func (s fileSet) saveRecord(r record) error {
 	return datafile.Replace(s.path(datafile.Record), func(w io.Writer) error { return json.NewEncoder(w).Encode(r) })
 }
 
-func (s fileSet) remove(suffixes []string) (err error) {
-	for _, suffix := range suffixes {
-		err = errors.Join(err, os.RemoveAll(s.path(suffix)))
+func (s fileSet) remove(kinds ...datafile.Kind) (err error) {
+	for _, kind := range kinds {
+		err = errors.Join(err, os.RemoveAll(s.path(kind)))
 	}
 	return err
 }
 
 // removeAll removes the record last, because it may say that the files are partial.
 func (s fileSet) removeAll() error {
-	if err := s.remove(datafile.Inherited); err != nil {
+	if err := s.remove(inheritedFiles...); err != nil {
 		return err
 	}
 	return os.RemoveAll(s.path(datafile.Record))

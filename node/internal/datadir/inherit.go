@@ -20,14 +20,14 @@ func inherit(own, from fileSet, n Node) error {
 	if err := own.saveRecord(record{Port: n.Port, IsPartial: true}); err != nil {
 		return err
 	}
-	err := errors.Join(own.remove(datafile.Inherited), copySet(own, from))
+	err := errors.Join(own.remove(inheritedFiles...), copySet(own, from))
 	if err == nil {
 		err = own.saveRecord(record{Port: n.Port, place: n.placeOfCopy(from), Predecessor: from.version})
 	}
 	if err != nil {
 		return errors.Join(err, own.removeAll())
 	}
-	_ = from.remove(datafile.Queues) // they matter only if the old name returns
+	_ = from.remove(queueFiles...) // they matter only if the old name returns
 	return nil
 }
 
@@ -49,12 +49,12 @@ func removePredecessor(s fileSet) error {
 }
 
 func copySet(to, from fileSet) error {
-	for _, suffix := range datafile.Inherited {
+	for _, kind := range inheritedFiles {
 		copyOne := copyPath
-		if suffix == datafile.Roster {
+		if kind == datafile.Roster {
 			copyOne = copyRoster
 		}
-		if err := copyOne(to.path(suffix), from.path(suffix)); err != nil {
+		if err := copyOne(to.path(kind), from.path(kind)); err != nil {
 			return err
 		}
 	}

@@ -28,8 +28,8 @@ type Memory struct {
 const nameSeparator = " "
 
 // hasContent reports whether a file exists and is not empty.
-func (s fileSet) hasContent(suffix string) bool {
-	info, err := os.Stat(s.path(suffix))
+func (s fileSet) hasContent(kind datafile.Kind) bool {
+	info, err := os.Stat(s.path(kind))
 	return err == nil && info.Size() > 0
 }
 
@@ -42,7 +42,7 @@ func (n Node) lastRun(own fileSet) fileSet {
 	files, _ := os.ReadDir(own.dir) // the snapshot reports a directory that cannot be read
 	var sets []fileSet
 	for _, file := range files {
-		if name, isRecord := strings.CutSuffix(file.Name(), datafile.Record); isRecord {
+		if name, isRecord := strings.CutSuffix(file.Name(), datafile.Record.Suffix); isRecord {
 			sets = append(sets, readSet(own.dir, name))
 		}
 	}

@@ -70,7 +70,7 @@ func (m *Memory) TakeOver(name string, merge func() error) error {
 	if err := errors.Join(os.RemoveAll(kept), os.Mkdir(kept, 0o700)); err != nil {
 		return err
 	}
-	return other.moveTo(kept, slices.Concat(datafile.Inherited, []string{datafile.Usage, datafile.Record}))
+	return other.moveTo(kept, slices.Concat(inheritedFiles, historyFiles, []datafile.Kind{datafile.Record}))
 }
 
 // lockDir keeps nodes that share a directory from taking the same files.

@@ -88,7 +88,7 @@ func (n Node) arrive(own fileSet) (Past, place, error) {
 	case !past.IsNewcomer:
 		return past, n.place(past.Origin), nil
 	case n.isStandalone() && own.hasContent(datafile.Roster): // the copy of a member becomes a single node
-		return Past{IsNewcomer: true}, n.place(0), own.remove([]string{datafile.Roster})
+		return Past{IsNewcomer: true}, n.place(0), own.remove(datafile.Roster)
 	case n.isStandalone():
 		return past, n.place(past.Origin), nil
 	}

@@ -20,14 +20,14 @@ func (m *Memory) MayImport(name string) bool {
 // DropImported deletes a usage file of which the node has saved a whole copy, if nothing else is left of that name.
 func (m *Memory) DropImported(name string) {
 	old := fileSet{dir: m.own.dir, name: name}
-	if m.node.IsNamed || !old.hasOnlyUsage() {
+	if m.node.IsNamed || !old.hasOnlyHistory() {
 		return
 	}
-	if err := old.remove([]string{datafile.Usage}); err != nil {
+	if err := old.remove(datafile.Usage); err != nil {
 		m.log.Warn("cannot delete the usage history of an earlier host name", "error", err, "hint", "this node has a copy, so you can delete it")
 	}
 }
 
-func (s fileSet) hasOnlyUsage() bool {
-	return !s.hasContent(datafile.Record) && !slices.ContainsFunc(datafile.State, s.hasContent)
+func (s fileSet) hasOnlyHistory() bool {
+	return !s.hasContent(datafile.Record) && !slices.ContainsFunc(stateFiles, s.hasContent)
 }

@@ -14,6 +14,8 @@ import (
 // yieldedSuffix is that of a marker file beside the yielded ones.
 const yieldedSuffix = ".yielded"
 
+func (s fileSet) yieldedMarker() string { return filepath.Join(s.dir, s.name+yieldedSuffix) }
+
 // Yielded is a set of files that were set aside, from which the node must take back what overrules nothing.
 type Yielded struct{ files fileSet }
 
@@ -28,7 +30,7 @@ func (m *Memory) Yielded() []Yielded {
 func (s fileSet) yielded() (list []Yielded) {
 	for _, dir := range listAside(s.dir) {
 		files := fileSet{dir: dir, name: s.name}
-		if _, err := os.Stat(files.path(yieldedSuffix)); err == nil {
+		if _, err := os.Stat(files.yieldedMarker()); err == nil {
 			list = append(list, Yielded{files})
 		}
 	}
@@ -47,13 +49,13 @@ func (y Yielded) Finish(hasOtherRules bool) error {
 	return os.RemoveAll(y.files.dir)
 }
 
-func (y Yielded) leaveToOperator() error { return os.Remove(y.files.path(yieldedSuffix)) }
+func (y Yielded) leaveToOperator() error { return os.Remove(y.files.yieldedMarker()) }
 
 // updateYielded records whether the node will take its blocks back after it has set files aside in dir. If it will
 // not, that also holds for the blocks that it has yielded before.
 func (s fileSet) updateYielded(dir string, keepsBlocks bool) (err error) {
 	if keepsBlocks {
-		return writeText(filepath.Join(dir, s.name+yieldedSuffix), "")
+		return writeText(fileSet{dir: dir, name: s.name}.yieldedMarker(), "")
 	}
 	for _, earlier := range s.yielded() {
 		err = errors.Join(err, earlier.leaveToOperator())

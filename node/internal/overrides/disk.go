@@ -9,7 +9,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -28,7 +27,7 @@ type fileHeader struct {
 }
 
 // Path returns the name of a node's file in a directory.
-func Path(dir, node string) string { return filepath.Join(dir, node+datafile.Overrides) }
+func Path(dir, node string) string { return datafile.Overrides.Path(dir, node) }
 
 // A journal has the records that have changed since the file was written.
 type journal struct {

@@ -144,7 +144,7 @@ func TestRefundsWaitForTheHitsOfOtherNodes(t *testing.T) {
 		us.wantSpent("k", rate, 7)
 
 		eu.spend("k", rate, -1)
-		eu.service.Stop(charges.RefundDelay / 2)
+		eu.service.HandOver(charges.RefundDelay / 2)
 		us.wantSpent("k", rate, 6)
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"math"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -33,11 +32,11 @@ type savedBlock struct {
 }
 
 func (s *Service) path() string {
-	return filepath.Join(s.config.Data, s.config.Node.Name()+datafile.Regions)
+	return datafile.Regions.Path(s.config.Data, s.config.Node.Name())
 }
 
-// handOver empties the queues. All calls have ended.
-func (s *Service) handOver(timeout time.Duration) {
+// emptyQueues gives their blocks to other members, and saves the rest. All calls have ended.
+func (s *Service) emptyQueues(timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var blocks []savedBlock

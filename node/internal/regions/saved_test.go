@@ -40,7 +40,7 @@ func TestAStoppingNodeHandsOverItsQueue(t *testing.T) {
 		`may be lost" charges=3 member=d`:                               func(query []byte) bool { return bytes.Contains(query, []byte("unsent")) },
 	} {
 		whenJoined(t, func(w *world, eu, us *member) {
-			w.eu.start("b").service.Stop(0)
+			w.eu.start("b").service.HandOver(0)
 			w.eu.start("c")
 			heir := w.eu.start("d")
 			w.eu.start("e")
@@ -49,7 +49,7 @@ func TestAStoppingNodeHandsOverItsQueue(t *testing.T) {
 			began := time.Now()
 			eu.stop()
 			if took := time.Since(began); took > time.Second {
-				w.Errorf("Stop has waited %v for a region that is away", took)
+				w.Errorf("HandOver has waited %v for a region that is away", took)
 			}
 			w.run(nil, 3*time.Second)
 			us.wantSpent("k", rate, 111)

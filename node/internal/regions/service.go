@@ -68,10 +68,10 @@ type Service struct {
 	// isRestoring holds back the links until restore has seen what the last run has saved. savedAt is when that was.
 	savedAt     bucket.Instant
 	isRestoring atomic.Bool
-	adopting    sync.RWMutex // Stop locks it to set isStopping, after which adopt takes nothing
+	adopting    sync.RWMutex // HandOver locks it to set isStopping, after which adopt takes nothing
 
 	isStopping atomic.Bool
-	running    context.Context // until Stop has sent what it can
+	running    context.Context // until HandOver has sent what it can
 	end        context.CancelFunc
 	working    sync.WaitGroup
 }
@@ -179,8 +179,9 @@ func (s *Service) AwaitRecords(ctx context.Context) {
 	})
 }
 
-// Stop sends what the node has admitted, for at most timeout, and then hands over or saves the rest.
-func (s *Service) Stop(timeout time.Duration) {
+// HandOver ends the links. It sends what the node has admitted, for at most timeout. The rest goes to another member, or
+// into the file.
+func (s *Service) HandOver(timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	s.adopting.Lock()
@@ -194,7 +195,7 @@ func (s *Service) Stop(timeout time.Duration) {
 	for _, l := range s.links {
 		l.closeIdleConnections()
 	}
-	s.handOver(timeout)
+	s.emptyQueues(timeout)
 }
 
 func (s *Service) link(region string) *link {

@@ -243,7 +243,7 @@ func (m *member) crash() {
 }
 
 func (m *member) stop() {
-	m.service.Stop(2 * time.Second)
+	m.service.HandOver(2 * time.Second)
 	m.crash()
 }
 

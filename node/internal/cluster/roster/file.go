@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
@@ -61,7 +60,7 @@ func Peek(dir, node string) Stored {
 	if dir == "" {
 		return Stored{}
 	}
-	stored, _ := Load(filepath.Join(dir, node+datafile.Roster))
+	stored, _ := Load(datafile.Roster.Path(dir, node))
 	return stored
 }
 

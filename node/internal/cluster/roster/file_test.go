@@ -2,7 +2,6 @@ package roster
 
 import (
 	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -14,7 +13,7 @@ const format1 = `{"format":1,"origin":7,"seats":[{"term":1,"handovers":2,"holder
 	`"proposals":[{"index":1,"term":1,"holder":"b"}]}` + "\n"
 
 func TestTheFile(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "a"+datafile.Roster)
+	path := datafile.Roster.Path(t.TempDir(), "a")
 	if r, err := Load(path); err != nil || r.Exists() {
 		t.Errorf("without a file: %+v, %v; want no roster", r, err)
 	}
@@ -38,7 +37,7 @@ func TestABadFileIsRefused(t *testing.T) {
 		strings.Replace(format1, `"format":1`, `"format":2`, 1): "format 2",
 		strings.Replace(format1, `"index":1`, `"index":2`, 1):   "inconsistent",
 	} {
-		path := filepath.Join(t.TempDir(), "a"+datafile.Roster)
+		path := datafile.Roster.Path(t.TempDir(), "a")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -49,7 +48,7 @@ func TestABadFileIsRefused(t *testing.T) {
 }
 
 func TestTheFileKeepsIdentities(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "a"+datafile.Roster)
+	path := datafile.Roster.Path(t.TempDir(), "a")
 	r := Roster{Origin: 7, Seats: []Seat{{Term: 1, Holder: "b", ID: 1<<63 + 1, Departures: 1}}}
 	want := Stored{Roster: r, Cluster: 5, Node: 6, Peers: []string{"b"}}
 	if err := Save(path, want); err != nil {
@@ -61,7 +60,7 @@ func TestTheFileKeepsIdentities(t *testing.T) {
 }
 
 func TestLoadSortsProposals(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "a"+datafile.Roster)
+	path := datafile.Roster.Path(t.TempDir(), "a")
 	want := rosterOf(7, "ab").propose(map[int]string{0: "c", 1: "d"}, nil)
 	unsorted := want
 	unsorted.Proposals = []Proposal{want.Proposals[1], want.Proposals[0]}

@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"path/filepath"
 
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
 // Path returns the file name of a node's snapshot in a directory. Several nodes may share a directory.
-func Path(dir, node string) string { return filepath.Join(dir, node+datafile.Snapshot) }
+func Path(dir, node string) string { return datafile.Snapshot.Path(dir, node) }
 
 // Create puts a snapshot of some partitions at path.
 func Create(path string, h Header, all ...Partition) error {

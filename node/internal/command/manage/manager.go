@@ -148,7 +148,7 @@ func (s *Manager) Stop() {
 	if began := s.savingSince.Load(); began != nil && time.Since(*began) > 2*saver.StopTimeout {
 		timeout /= 10
 	}
-	s.saver.Stop(timeout)
+	_ = s.saver.Stop(timeout) // it logs a failure
 }
 
 // SaveFailure returns why the latest save of the table has failed, or nil.

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -65,7 +64,7 @@ func (m *Machine) requeueRestored(now time.Time) {
 }
 
 // Path returns the name of a node's file in a directory.
-func Path(dir, node string) string { return filepath.Join(dir, node+datafile.Events) }
+func Path(dir, node string) string { return datafile.Events.Path(dir, node) }
 
 // Write replaces the file.
 func (s *Saved) Write(path string) error {

@@ -306,8 +306,8 @@ func (n *Notifier) peekUsage(list []eventqueue.Delivery) (used []uint32, recover
 	return used, recovered
 }
 
-// Stop hands off all events to the peers. Without peers, they stay in the file until the next start.
-func (n *Notifier) Stop(leave context.Context) {
+// HandOver ends the notifier, and gives all events to the peers. Without peers, they stay in the file until the next start.
+func (n *Notifier) HandOver(leave context.Context) {
 	close(n.ended)
 	n.running.Wait()
 	n.enqueueObserved(time.Now(), n.watch.Swap(nil))
@@ -338,7 +338,7 @@ func (n *Notifier) Stop(leave context.Context) {
 		}
 		return
 	}
-	n.saver.Stop(maxWait)
+	_ = n.saver.Stop(maxWait) // it logs a failure
 	if len(rest) > 0 {
 		n.c.Log.Info("saved pending webhook events", "notices", len(rest), "file", n.path,
 			"hint", "no other node has them; they are sent after the next start")

@@ -271,7 +271,7 @@ func TestNodeFaultEvent(t *testing.T) {
 	n.faults = faults{live: map[string]uint64{"b": 7}, since: map[[2]string]time.Time{{"b", missing}: time.Now().Add(-missingAfter)}}
 	view := &members.View{Self: "a", Members: []members.Member{{Name: "a"}, {Name: "b", StartID: 7, State: members.Dead}}}
 	n.Start(lone{StartNode(t)}, func() *members.View { return view })
-	defer n.Stop(t.Context())
+	defer n.HandOver(t.Context())
 	select {
 	case body := <-got:
 		if !strings.Contains(body, `"type":"node.fault"`) || !strings.Contains(body, `"node":"b","cause":"missing"`) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -24,7 +23,7 @@ type Undelivered struct {
 
 // NewUndelivered returns the file of a node.
 func NewUndelivered(dir, node string) *Undelivered {
-	return &Undelivered{path: filepath.Join(dir, node+datafile.Undelivered), max: maxFile}
+	return &Undelivered{path: datafile.Undelivered.Path(dir, node), max: maxFile}
 }
 
 // Path returns where the file is.

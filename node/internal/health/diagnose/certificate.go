@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/sys/certificate"
 	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 )
@@ -19,4 +20,12 @@ func CertificateWarning(cert *certificate.Certificate, path string, now time.Tim
 	default:
 		return fmt.Sprintf("This node's certificate expires in %s. Clients will then reject the node. Renew %s.", textlist.Roughly(end.Sub(now)), path)
 	}
+}
+
+// Certificate returns CertificateWarning as a finding.
+func Certificate(cert *certificate.Certificate, path string, now time.Time) []health.Finding {
+	if text := CertificateWarning(cert, path, now); text != "" {
+		return []health.Finding{health.Certificate.Holds(text)}
+	}
+	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -75,7 +74,7 @@ func OpenKeys(c KeysConfig) *Keys {
 	if c.Data == "" {
 		return k
 	}
-	k.path = filepath.Join(c.Data, c.Name+datafile.Keys)
+	k.path = datafile.Keys.Path(c.Data, c.Name)
 	var saved keySets
 	text, err := os.ReadFile(k.path)
 	if err == nil {
@@ -97,8 +96,8 @@ func (k *Keys) Start(query peerjson.Client, livePeers func() []string) {
 	}
 }
 
-// Stop saves the keys for the last time.
-func (k *Keys) Stop() { k.saver.Stop(saver.StopTimeout) }
+// Stop saves the keys for the last time. It logs a failure.
+func (k *Keys) Stop() { _ = k.saver.Stop(saver.StopTimeout) }
 
 // SaveFailure returns why the latest save of the keys has failed, or nil.
 func (k *Keys) SaveFailure() error { return k.saver.Failure() }

@@ -20,7 +20,7 @@ type TableDisk string
 
 // TableDiskOf returns the directory of a node under --data.
 func TableDiskOf(data, node string) TableDisk {
-	return TableDisk(filepath.Join(data, node+datafile.Tables))
+	return TableDisk(datafile.Tables.Path(data, node))
 }
 
 const (

@@ -166,17 +166,14 @@ func (s *Saver) Flush(timeout time.Duration) error {
 	}
 }
 
-// Stop triggers the final save, and waits for it up to timeout. s may be nil.
-func (s *Saver) Stop(timeout time.Duration) { _ = s.Finish(timeout) }
-
 // Abandon is Stop without the wait.
 func (s *Saver) Abandon() { close(s.stopping) }
 
 // progressEvery is how often a slow final save is logged.
 const progressEvery = 2 * time.Second
 
-// Finish is like Stop, and also returns the failure that it has logged.
-func (s *Saver) Finish(timeout time.Duration) error {
+// Stop triggers the final save, and waits for it up to timeout. It logs a failure, and returns it. s may be nil.
+func (s *Saver) Stop(timeout time.Duration) error {
 	if s == nil {
 		return nil
 	}

@@ -4,7 +4,6 @@ package denialservice
 
 import (
 	"log/slog"
-	"path/filepath"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
@@ -50,7 +49,7 @@ type Service struct {
 func Start(c Config) *Service {
 	s := &Service{config: c}
 	if c.Data != "" {
-		s.file = &file{path: filepath.Join(c.Data, c.Name+datafile.Denials), store: c.Store, log: c.Log, loaded: make(chan struct{})}
+		s.file = &file{path: datafile.Denials.Path(c.Data, c.Name), store: c.Store, log: c.Log, loaded: make(chan struct{})}
 		s.saver = saver.Start(saver.Config{What: "recent denials", Every: saveInterval, Save: s.file.save, Log: c.Log})
 	}
 	c.Tasks.Every(expiryInterval, func() { c.Store.Expire(time.Now()) })
@@ -60,8 +59,11 @@ func Start(c Config) *Service {
 	return s
 }
 
-// Stop saves the denials for the last time.
-func (s *Service) Stop() { s.saver.Stop(saver.StopTimeout) }
+// Stop saves the denials for the last time. It logs a failure.
+func (s *Service) Stop() { _ = s.saver.Stop(saver.StopTimeout) }
+
+// SaveFailure returns why the latest save of the denials has failed, or nil.
+func (s *Service) SaveFailure() error { return s.saver.Failure() }
 
 // A request is a peer.QueryDenials. It has either copies to keep, or the callers to search for.
 type request struct {

@@ -19,8 +19,8 @@ func (h *Service) Traffic(since time.Time) (_ usagehistory.Traffic, isKnown bool
 	return h.history.Traffic(since)
 }
 
-// SaveNow saves all that the node has counted so far, and waits for the disk unless that hangs. It requires Config.Data.
-func (h *Service) SaveNow() error {
+// Flush saves all that the node has counted so far, and waits for the disk unless that hangs. It requires Config.Data.
+func (h *Service) Flush() error {
 	h.history.Rotate(time.Now())
 	return h.saver.Flush(saver.HangsAfter + h.writeTime())
 }

@@ -46,6 +46,8 @@ type Service struct {
 
 	end     context.CancelFunc
 	working sync.WaitGroup // counting and replicating
+	// unsaved is why HandOver or Stop has failed.
+	unsaved error
 }
 
 // A Config says for which node a Service works.
@@ -245,9 +247,9 @@ func (h *Service) Checkpoint() {
 }
 
 // HandOver ends the history and sends it to the remaining members. Call it once the node serves no
-// more checks. It exceeds the timeout only to send hours and days that no other node has, and returns
-// an error if that fails.
-func (h *Service) HandOver(timeout time.Duration) error {
+// more checks. It exceeds the timeout only to send hours and days that no other node has, and Unsaved
+// reports if that fails.
+func (h *Service) HandOver(timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	h.end()
@@ -258,12 +260,10 @@ func (h *Service) HandOver(timeout time.Duration) error {
 	const hint = "reports name what is missing until this node returns with its --data"
 	if errors.Is(err, usagehistory.ErrBacklog) {
 		h.log.Error("cannot hand over usage history", "error", err, "hint", hint)
-		return err
-	}
-	if err != nil {
+		h.unsaved = err
+	} else if err != nil {
 		h.log.Info("usage history not handed over", "reason", err, "hint", hint)
 	}
-	return nil
 }
 
 // slowestDisk is the speed, in bytes per second, below which the last save takes the disk to hang.
@@ -275,18 +275,22 @@ func (h *Service) writeTime() time.Duration {
 }
 
 // Stop saves the history for the last time, and closes its file. It waits for the timeout, and longer
-// if there is much to write.
+// if there is much to write. It returns Unsaved.
 func (h *Service) Stop(timeout time.Duration) error {
-	err := h.saver.Finish(max(timeout, saver.StopTimeout) + h.writeTime())
+	err := h.saver.Stop(max(timeout, saver.StopTimeout) + h.writeTime())
 	if err == nil {
-		return nil
+		return h.unsaved
 	}
 	lost := "all usage since this node started"
 	if saved := h.Stats().Saved; !saved.IsZero() { // a save has only the slices that have ended
 		lost = "usage since " + saved.Add(-usage.SliceTime).Truncate(usage.SliceTime).UTC().Format(time.RFC3339)
 	}
-	return fmt.Errorf("%w; lost unless another node keeps it: %s", err, lost)
+	h.unsaved = errors.Join(h.unsaved, fmt.Errorf("%w; lost unless another node keeps it: %s", err, lost))
+	return h.unsaved
 }
+
+// Unsaved returns, after Stop, what was not handed over or not saved.
+func (h *Service) Unsaved() error { return h.unsaved }
 
 // RecordUnidentified names a gap for requests whose tokens could not be verified.
 func (h *Service) RecordUnidentified(since, until time.Time) {

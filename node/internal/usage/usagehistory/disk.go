@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"runtime/debug"
 	"sync"
 	"syscall"
@@ -44,7 +43,7 @@ type disk struct {
 }
 
 // Path returns the name of a node's file in a directory.
-func Path(dir, node string) string { return filepath.Join(dir, node+datafile.Usage) }
+func Path(dir, node string) string { return datafile.Usage.Path(dir, node) }
 
 // errNotOpen is returned before the first attempt to open the file.
 var errNotOpen = errors.New("the file is not open yet")

@@ -38,7 +38,7 @@ func (h *History) importOthers(own *fileIndex, now time.Time) (hasLost bool, err
 	dir := filepath.Dir(h.Path)
 	files, _ := os.ReadDir(dir) // the node's own file has just been opened there
 	for _, file := range files {
-		node, isUsage := strings.CutSuffix(file.Name(), datafile.Usage)
+		node, isUsage := strings.CutSuffix(file.Name(), datafile.Usage.Suffix)
 		if !isUsage || file.Name() == filepath.Base(h.Path) {
 			continue
 		}

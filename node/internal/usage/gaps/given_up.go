@@ -1,10 +1,13 @@
-package server
+package gaps
 
 import (
+	"log/slog"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/sys/wait"
+	"github.com/stint-limiter/stint/node/internal/usage/historyservice"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/sys/socket"
@@ -24,9 +27,17 @@ const (
 	envoyMemory = time.Minute
 )
 
-// givenUp has the requests on which gateways have timed out since the last call of recordGivenUp.
-type givenUp struct {
-	mu       sync.Mutex // protects the following fields
+// GivenUp records the requests on which gateways have timed out.
+type GivenUp struct {
+	History *historyservice.Service
+	// RecentStall returns how long the node has just stalled.
+	RecentStall func() time.Duration
+	// AuthStats returns the counters of the door for forward auth, and EnvoyStats those of the doors that Envoy calls over gRPC.
+	AuthStats  func() door.Stats
+	EnvoyStats func() []door.Stats
+	Log        *slog.Logger
+
+	mu       sync.Mutex // protects the following fields, which have the requests since the last call of Record
 	requests int64
 	from, to time.Time
 }
@@ -45,13 +56,13 @@ func (w *envoyWatch) hasRecentCalls(calls uint64, before time.Duration) bool {
 	return time.Since(w.calledAt) <= before+envoyMemory
 }
 
-// noteGivenUp is the function GaveUp of the gateways' doors.
-func (s *Server) noteGivenUp(waited time.Duration) {
-	waited = max(waited, s.node.RecentStall()) // gRPC does not tell when a call has arrived
+// Note is the function GaveUp of the gateways' doors.
+func (g *GivenUp) Note(waited time.Duration) {
+	waited = max(waited, g.RecentStall()) // gRPC does not tell when a call has arrived
 	if waited < shortestTimeout {
 		return
 	}
-	g, now := &s.givenUp, time.Now()
+	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if from := now.Add(-waited); g.requests == 0 || from.Before(g.from) {
@@ -61,24 +72,24 @@ func (s *Server) noteGivenUp(waited time.Duration) {
 	g.requests++
 }
 
-// noteShed is told of a gRPC call that was refused in a flood. Envoy treats it like a timeout.
-func (s *Server) noteShed(method string) {
+// NoteShed is told of a gRPC call that was refused in a flood. Envoy treats it like a timeout.
+func (g *GivenUp) NoteShed(method string) {
 	if strings.HasPrefix(method, "/envoy.") {
-		s.noteGivenUp(shortestTimeout)
+		g.Note(shortestTimeout)
 	}
 }
 
-func (s *Server) recordGivenUp() {
-	if decisionsOf(s.doors.auth.Stats())+decisionsOf(s.doors.envoyStats()...) > 0 {
-		s.history.NoteGateway()
+// Record adds the requests since its last call to the history.
+func (g *GivenUp) Record() {
+	if decisionsOf(g.AuthStats())+decisionsOf(g.EnvoyStats()...) > 0 {
+		g.History.NoteGateway()
 	}
-	g := &s.givenUp
 	g.mu.Lock()
 	requests, from, to := g.requests, g.from, g.to
 	g.requests = 0
 	g.mu.Unlock()
 	if requests > 0 {
-		s.history.RecordGivenUp(from, to, requests)
+		g.History.RecordGivenUp(from, to, requests)
 	}
 }
 
@@ -89,22 +100,22 @@ func decisionsOf(doors ...door.Stats) (n uint64) {
 	return n
 }
 
-func (s *Server) watchGivenUp() {
+// Watch calls Record until the tasks end. It also logs the requests that any caller has given up.
+func (g *GivenUp) Watch(tasks *wait.Tasks) {
 	var envoy envoyWatch
-	s.tasks.Every(givenUpInterval, func() {
+	tasks.Every(givenUpInterval, func() {
 		// Envoy resets the connection to a node that fails its health check, so the node may never read the calls in it.
-		stall := s.node.RecentStall()
-		if envoy.hasRecentCalls(decisionsOf(s.doors.envoyStats()...), stall) && stall > usagehistory.MaxHiccup {
-			s.noteGivenUp(stall)
+		stall := g.RecentStall()
+		if envoy.hasRecentCalls(decisionsOf(g.EnvoyStats()...), stall) && stall > usagehistory.MaxHiccup {
+			g.Note(stall)
 		}
-		s.recordGivenUp()
+		g.Record()
 	})
-	log := s.logger("usage")
 	last := socket.Abandoned.Load()
-	s.tasks.Every(givenUpLogInterval, func() {
+	tasks.Every(givenUpLogInterval, func() {
 		total := socket.Abandoned.Load()
 		if total > last {
-			log.Warn("callers gave up requests before this node read them", "requests", total-last,
+			g.Log.Warn("callers gave up requests before this node read them", "requests", total-last,
 				"hint", "their charges, refunds and pauses apply, but their checks spend nothing; in a flood, gRPC calls are refused unread; "+
 					"stint usage has a gap if a gateway may have served them uncounted")
 		}
