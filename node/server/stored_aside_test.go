@@ -15,7 +15,7 @@ import (
 // In its trial, the node took a push of 3 requests for each user, blocked eve, and allowed ann two requests.
 // An operator may apply such files long after an upgrade.
 func TestFilesThatAReleaseHasSetAsideApply(t *testing.T) {
-	for _, directory := range []string{"2fbc6eb8-aside", "1e7d7152-aside"} {
+	for _, directory := range []string{"2fbc6eb8-aside", "1e7d7152-aside", "55cca6e4-aside"} {
 		t.Run(directory, func(t *testing.T) { testFilesSetAsideIn(t, directory) })
 	}
 }
@@ -50,14 +50,21 @@ func testFilesSetAsideIn(t *testing.T, directory string) {
 // A node has overruled an override and a push of newer nodes. That takes an hour of service, so these files are not from
 // record.sh. The release has written them in TestANodeThatHasServedForLongSetsTheRulesOfNewNodesAside.
 func TestRulesThatAReleaseHasOverruledApply(t *testing.T) {
-	const directory = "1e7d7152-overruled"
+	for directory, contents := range map[string]string{
+		"1e7d7152-overruled": "what was set on the others: an override to 9/24h, push 1",
+		"55cca6e4-overruled": "what was set on one of the sides: an override to 9/24h, push 1",
+	} {
+		t.Run(directory, func(t *testing.T) { testOverruledRulesIn(t, directory, contents) })
+	}
+}
+
+func testOverruledRulesIn(t *testing.T, directory, contents string) {
 	data := t.TempDir()
 	aside := filepath.Join(data, "set-aside-20270105T190100Z-overruled")
 	if err := os.Rename(unpackStored(t, directory), aside); err != nil {
 		t.Fatal(err)
 	}
 	withStoredNode(t, directory, Config{Data: data}, func(t *testing.T, s *Server) {
-		const contents = "what was set on the others: an override to 9/24h, push 1"
 		if got := s.dataWatch.Aside(); len(got) != 1 || !strings.Contains(got[0], contents) {
 			t.Errorf("the node warns %q, want one warning with %q", got, contents)
 		}

@@ -1,9 +1,6 @@
 package server
 
 import (
-	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -11,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/overrides"
 )
 
-var storedHistories = []string{"4bc29363-history", "c3398d46-history", "2fbc6eb8-history", "1e7d7152-history"}
+var storedHistories = []string{"4bc29363-history", "c3398d46-history", "2fbc6eb8-history", "1e7d7152-history", "55cca6e4-history"}
 
 // Push N allows a user N requests, and an API key of its table N+5. The fourth push is a rollback of the third.
 func TestPushHistoriesOfReleasesOpen(t *testing.T) {
@@ -23,21 +20,21 @@ func TestPushHistoriesOfReleasesOpen(t *testing.T) {
 func testPushHistoryIn(t *testing.T, directory string) {
 	withStoredNode(t, directory, Config{}, func(t *testing.T, s *Server) {
 		type push struct {
-			number         int64
+			number         int
 			author, reason string
 		}
 		var got []push
-		for _, p := range s.manager.Table().History() {
+		for _, p := range storedPushes(t, s) {
 			got = append(got, push{p.Push, p.Author, p.Reason})
 		}
-		want := []push{{4, "bob", "too generous"}, {3, "ann", "price list 3"}, {2, "ann", "price list 2"}, {1, "ann", "price list 1"}, {}}
+		want := []push{{4, "bob", "too generous"}, {3, "ann", "price list 3"}, {2, "ann", "price list 2"}, {1, "ann", "price list 1"}}
 		if !slices.Equal(got, want) {
-			t.Errorf("History() = %+v, want %+v", got, want)
+			t.Errorf("the history is %+v, want %+v", got, want)
 		}
 		if passed := passing(s, "X-User", "7"); passed != 2 {
 			t.Errorf("under the stored rollback, %d requests of a user pass, want 2", passed)
 		}
-		callStored(t, s, http.MethodPost, "http://10.0.0.1:7073/v1/policies/rollback", "{}", new(any))
+		rollBackStored(t, s, "{}")
 		if ofUser, ofKey := passing(s, "X-User", "8"), passing(s, "X-Api-Key", "sk-live-1"); ofUser != 1 || ofKey != 6 {
 			t.Errorf("after another rollback, %d requests of a user pass and %d of the API key, want 1 and 6", ofUser, ofKey)
 		}
@@ -46,11 +43,12 @@ func testPushHistoryIn(t *testing.T, directory string) {
 
 // Since 0.10.0, a push stores which policy files the nodes had. These had none, so any file is from a later deploy.
 func TestPushesOfReleasesKnowTheFilesThatTheyReplaced(t *testing.T) {
-	for _, directory := range storedHistories[2:] {
-		c := Config{Policies: []string{filepath.Join(t.TempDir(), "api.yaml")}}
-		if err := os.WriteFile(c.Policies[0], []byte("name: api\nkey: [ip]\nrules: { all: { limits: 5/1m } }\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+	for directory, replaced := range map[string]string{
+		"2fbc6eb8-history": "api",
+		"1e7d7152-history": "api",
+		"55cca6e4-history": "shop", // since then, a push replaces only its own policy
+	} {
+		c := Config{Policies: []string{writeStoredPolicy(t, replaced, "name: "+replaced+"\nkey: [ip]\nrules: { all: { limits: 5/1m } }\n")}}
 		withStoredNode(t, directory, c, func(t *testing.T, s *Server) {
 			if s.policies.IgnoredEdit() == "" {
 				t.Errorf("with %s, the node does not warn that the push overrules its new policy file", directory)
@@ -61,7 +59,7 @@ func TestPushesOfReleasesKnowTheFilesThatTheyReplaced(t *testing.T) {
 
 // One node took a push of 2 requests. The other never saw it, and later took a push of 4.
 func TestOverruledPushesOfReleasesOpen(t *testing.T) {
-	for _, directory := range []string{"2fbc6eb8-apart", "1e7d7152-apart"} {
+	for _, directory := range []string{"2fbc6eb8-apart", "1e7d7152-apart", "55cca6e4-apart"} {
 		t.Run(directory, func(t *testing.T) { testOverruledPushIn(t, directory) })
 	}
 }

@@ -8,15 +8,18 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
+	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 )
 
 // releasesWithBackups each have the directories COMMIT-known and COMMIT-backup.
-var releasesWithBackups = []string{"c3398d46", "2fbc6eb8", "1e7d7152"}
+var releasesWithBackups = []string{"c3398d46", "2fbc6eb8", "1e7d7152", "55cca6e4"}
 
 // withKnownAndRestored starts a node on the files that a stopped node has left, and another on the backup that was
 // made just before. Both must have the same.
@@ -147,9 +150,23 @@ func testGapOfBackupOf(t *testing.T, commit string) {
 			time.Sleep(10 * time.Second)
 			var usage adminapi.History
 			callStored(t, s, http.MethodGet, "http://10.0.0.1:7073/v1/usage", "", &usage)
-			if len(usage.Gaps) != c.wantGaps {
-				t.Errorf("the usage of %s has the gaps %+v, want %d", directory, usage.Gaps, c.wantGaps)
+			if len(slices.DeleteFunc(slices.Clone(usage.Gaps), isDowntime)) != c.wantGaps {
+				t.Errorf("the usage of %s has the gaps %+v, want %d besides any downtime", directory, usage.Gaps, c.wantGaps)
 			}
 		})
 	}
+}
+
+func isDowntime(g usagehistory.Gap) bool { return strings.Contains(g.ID, ":down@") }
+
+// Since 0.12.0, a node stores that it has served a gateway, which may have let requests pass until the next start.
+func TestTheDowntimeAfterAReleaseIsAGap(t *testing.T) {
+	withStoredNode(t, "55cca6e4-known", Config{}, func(t *testing.T, s *Server) {
+		time.Sleep(10 * time.Second)
+		var usage adminapi.History
+		callStored(t, s, http.MethodGet, "http://10.0.0.1:7073/v1/usage", "", &usage)
+		if !slices.ContainsFunc(usage.Gaps, isDowntime) {
+			t.Errorf("the usage has the gaps %+v, want one for the time without a node", usage.Gaps)
+		}
+	})
 }

@@ -62,7 +62,7 @@ func callStored(t *testing.T, s *Server, method, url, body string, into any) {
 	}
 }
 
-var storedRosters = []string{"3430809e-roster", "bf2cc478-roster", "4bc29363-roster", "c3398d46-roster", "2fbc6eb8-roster", "1e7d7152-roster"}
+var storedRosters = []string{"3430809e-roster", "bf2cc478-roster", "4bc29363-roster", "c3398d46-roster", "2fbc6eb8-roster", "1e7d7152-roster", "55cca6e4-roster"}
 
 func TestRostersOfReleasesOpen(t *testing.T) {
 	for _, directory := range storedRosters {
@@ -77,6 +77,7 @@ func TestClusterIDsOfReleasesOpen(t *testing.T) {
 		"c3398d46-roster": {Cluster: 1798970661637053441, Node: 13040774757546950715},
 		"2fbc6eb8-roster": {Cluster: 1799074840158002579, Node: 13040774757546950715},
 		"1e7d7152-roster": {Cluster: 1799175518833662977, Node: 13040774757546950715},
+		"55cca6e4-roster": {Cluster: 1799511752439421953, Node: 13040774757546950715},
 	} {
 		if got := side.IdentityOf(roster.Peek(unpackStored(t, directory), "n0")); got != want {
 			t.Errorf("the identity in %s is %+v, want %+v", directory, got, want)
@@ -120,6 +121,7 @@ func TestTablesTicketsAndBillingPeriodsOfReleasesOpen(t *testing.T) {
 		"c3398d46-billing": "E0HMHGzw4vqggQzUECPwHAI4YyIY9zmw5tmpXQACbjA",
 		"2fbc6eb8-billing": "w2KRheYsnfpjOT53Yi1lLcTUVh4Y95kNCGUyLAACbjA",
 		"1e7d7152-billing": "xflfxaRjwuXTipm_xlJ7bIRwL2AY9_SeDKJq1QACbjA",
+		"55cca6e4-billing": "Hk5APqCbTJ7yiY7ZrmlS-z8QsMcY-SZrpaaXrwACbjA",
 	} {
 		t.Run(directory, func(t *testing.T) { testBillingIn(t, directory, ticket) })
 	}
@@ -163,7 +165,11 @@ func testBillingIn(t *testing.T, directory, ticket string) {
 				hits[period.From.Format(time.DateOnly)] += e.Hits
 			}
 		}
-		if want := map[string]int{"2026-12-15": 300, "2026-12-07": 42}; !maps.Equal(hits, want) || !usage.Complete {
+		secondBegins := "2026-12-07"
+		if storedAt[directory].After(time.Date(2027, 1, 7, 0, 0, 0, 0, time.UTC)) {
+			secondBegins = "2027-01-07"
+		}
+		if want := map[string]int{"2026-12-15": 300, secondBegins: 42}; !maps.Equal(hits, want) || !usage.Complete {
 			t.Errorf("the hits by the start of their period are %v, complete=%t; want %v and no gap", hits, usage.Complete, want)
 		}
 	})
@@ -180,7 +186,7 @@ rules: { calls: { limits: 1000/month fixed_window } }
 
 // One customer changed its subscription after three of five requests. A client let requests of the other pass uncounted.
 func TestColumnsAndNarrowGapsOfReleasesOpen(t *testing.T) {
-	for _, directory := range []string{"bf2cc478-columns", "4bc29363-columns", "c3398d46-columns", "2fbc6eb8-columns", "1e7d7152-columns"} {
+	for _, directory := range []string{"bf2cc478-columns", "4bc29363-columns", "c3398d46-columns", "2fbc6eb8-columns", "1e7d7152-columns", "55cca6e4-columns"} {
 		t.Run(directory, func(t *testing.T) { testColumnsIn(t, directory) })
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // storedRegions are the directories of a node in the region eu, which stopped while the region us was
 // away. It had fetched the keys of storedIssuerPolicy.
-var storedRegions = []string{"add7aed7-region", "3430809e-region", "bf2cc478-region", "4bc29363-region", "c3398d46-region", "2fbc6eb8-region", "1e7d7152-region"}
+var storedRegions = []string{"add7aed7-region", "3430809e-region", "bf2cc478-region", "4bc29363-region", "c3398d46-region", "2fbc6eb8-region", "1e7d7152-region", "55cca6e4-region"}
 
 const storedIssuerPolicy = `name: api
 jwt: [{ issuer: "https://id.example.com/", audience: api, jwks_url: "http://127.0.0.1:7930/keys.json" }]

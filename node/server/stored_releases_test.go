@@ -84,6 +84,12 @@ var storedReleases = []storedRelease{
 		revokedLink: "BleO1FB7YLBMNBBCdySl4d5inUuguAO9sBR99EqE3eduabWXvIahVBP3-rLCybNS7HhBS73lZ3Ujuw",
 		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
 	},
+	{ // It added the pushes of each policy, the extents of overrides, denials and random hash keys.
+		commit:      "55cca6e4",
+		validLink:   "BleO1FB7YLAl3HTXqfEwf39JzlISWLiBEo4aAYYTfuysnt0WhRhfY95OHDQOfEj3QwtcJ4yII2Xxwg",
+		revokedLink: "BleO1FB7YLDU4uCjOfMuoVcc6j7TKaeEPSiq0TvWRUHjZDBKlhi4tm_ewedRjvZmA7mKpvHWufNHTA",
+		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
+	},
 }
 
 func withDataOf(t *testing.T, commit string, test func(t *testing.T, s *Server)) {

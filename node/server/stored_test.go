@@ -40,6 +40,7 @@ var storedAt = map[string]time.Time{
 	"c3398d46": time.Date(2027, 1, 3, 10, 2, 0, 0, time.UTC),
 	"2fbc6eb8": time.Date(2027, 1, 4, 15, 17, 0, 0, time.UTC),
 	"1e7d7152": time.Date(2027, 1, 5, 19, 17, 0, 0, time.UTC),
+	"55cca6e4": time.Date(2027, 1, 9, 16, 32, 0, 0, time.UTC),
 
 	"add7aed7-region":    time.Date(2026, 12, 29, 13, 7, 0, 0, time.UTC),
 	"3430809e-region":    time.Date(2026, 12, 31, 15, 43, 0, 0, time.UTC),
@@ -80,6 +81,19 @@ var storedAt = map[string]time.Time{
 	"1e7d7152-aside":     time.Date(2027, 1, 5, 19, 21, 0, 0, time.UTC),
 	"1e7d7152-apart":     time.Date(2027, 1, 5, 19, 1, 0, 0, time.UTC),
 	"1e7d7152-overruled": time.Date(2027, 1, 5, 19, 5, 0, 0, time.UTC),
+	"55cca6e4-region":    time.Date(2027, 1, 9, 16, 23, 0, 0, time.UTC),
+	"55cca6e4-roster":    time.Date(2027, 1, 9, 16, 23, 0, 0, time.UTC),
+	"55cca6e4-billing":   time.Date(2027, 1, 9, 16, 24, 0, 0, time.UTC),
+	"55cca6e4-columns":   time.Date(2027, 1, 9, 16, 24, 0, 0, time.UTC),
+	"55cca6e4-history":   time.Date(2027, 1, 9, 16, 23, 0, 0, time.UTC),
+	"55cca6e4-known":     time.Date(2027, 1, 9, 16, 23, 0, 0, time.UTC),
+	"55cca6e4-backup":    time.Date(2027, 1, 9, 16, 23, 0, 0, time.UTC),
+	"55cca6e4-aside":     time.Date(2027, 1, 9, 16, 23, 0, 0, time.UTC),
+	"55cca6e4-apart":     time.Date(2027, 1, 9, 16, 24, 0, 0, time.UTC),
+	"55cca6e4-overruled": time.Date(2027, 1, 9, 16, 5, 0, 0, time.UTC),
+	"55cca6e4-teams":     time.Date(2027, 1, 9, 16, 23, 0, 0, time.UTC),
+	"55cca6e4-upgraded":  time.Date(2027, 1, 9, 16, 23, 0, 0, time.UTC),
+	"55cca6e4-default":   time.Date(2027, 1, 9, 16, 23, 0, 0, time.UTC),
 }
 
 // openStored starts a node on the files of a format, on the day on which they were written.

@@ -147,7 +147,7 @@ func TestTheGuidesJobRefundsWhatAnInterruptedRunHasSent(t *testing.T) {
 	})
 }
 
-const release080, release090, release0100, release0110 = "4bc29363", "c3398d46", "2fbc6eb8", "1e7d7152"
+const release080, release090, release0100, release0110, release0120 = "4bc29363", "c3398d46", "2fbc6eb8", "1e7d7152", "55cca6e4"
 
 // jobOf returns the path of a released commit's script.
 func jobOf(t *testing.T, commit string) string {
@@ -162,7 +162,7 @@ func jobOf(t *testing.T, commit string) string {
 
 // Each job takes over from the other, after a run that has succeeded and after one whose last response was lost.
 func TestTheGuidesJobSharesItsStateWithReleasedJobs(t *testing.T) {
-	for _, commit := range []string{release080, release090, release0100, release0110} {
+	for _, commit := range []string{release080, release090, release0100, release0110, release0120} {
 		t.Run(commit, func(t *testing.T) { takeTurnsWithJobOf(t, commit) })
 	}
 }

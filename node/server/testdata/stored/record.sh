@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# record.sh BINARY COMMIT lets the binary of a release write the files that stored*_test.go open:
+# record.sh BINARY COMMIT [PART...] lets the binary of a release write the files that stored*_test.go open:
 #
 #   COMMIT/          a single node with counters, usage and operators' records
 #   COMMIT-region/   a node whose other region is away
@@ -11,7 +11,11 @@
 #   COMMIT-backup/   what stint backup has saved of that node while it ran
 #   COMMIT-aside/    the directory that a node has set aside when it joined a cluster after a trial
 #   COMMIT-apart/    one of two nodes that have each taken a push while the other was away
+#   COMMIT-teams/    a node with the pushes of several teams, overrides of each extent, blocks and denials
+#   COMMIT-upgraded/ a node with a push of one policy, after pushes of 0.11.0 that have replaced all
+#   COMMIT-default/  the default data directory of a node without a secret
 #
+# A PART is the suffix of a directory, or "single" for the first. The default is all. "known" also writes the backup.
 # It does not write COMMIT-overruled/: see stored_aside_test.go.
 #
 # It prints what the tests need to know. It runs until the quarter of an hour has ended, so that the
@@ -177,10 +181,10 @@ END
   operate policy rollback --reason "too generous" --author bob > /dev/null
   for user in acme globex; do
     operate override set "user=$user" 4/30d > /dev/null
-    operate override set "user=$user" 8/30d --for 1h --on-top > /dev/null
+    operate override set "user=$user" 8/30d --for 1h > /dev/null
   done
   operate block user=eve --reason fraud > /dev/null
-  operate block user=eve --for 1h --on-top --reason flood > /dev/null
+  operate block user=eve --for 1h --reason flood > /dev/null
   stop "$node"
   keep history "$commit-history"
 }
@@ -269,6 +273,109 @@ record_apart() {
   keep apart0 "$commit-apart"
 }
 
+# write_policy NAME LIMIT writes a policy that allows each user so many requests.
+write_policy() {
+  cat > "$1.yaml" << END
+name: $1
+attributes: { user: { header: X-User } }
+rules: { users: { key: [user], limits: $2/30d } }
+END
+}
+
+# push_cms LIMIT KEY... pushes a policy that allows each user so many requests, and each listed API key five more.
+push_cms() {
+  { echo api_key,plan && printf '%s,pro\n' "${@:2}"; } > cms-keys.csv
+  cat > cms.yaml << END
+name: cms
+tables: { keys: cms-keys.csv }
+attributes:
+  user: { header: X-User }
+  api_key: { header: X-Api-Key }
+  plan: { table: keys, by: api_key, column: plan }
+rules:
+  users: { key: [user], limits: $1/30d }
+  pro: { when: { plan: pro }, key: [api_key], limits: $(($1 + 5))/30d }
+  unknown: { when: { plan: { not: pro } }, key: [api_key], limits: 1/30d }
+END
+  operate policy push cms.yaml --author bob --reason "cms $1" > /dev/null
+}
+
+# request_to POLICY ATTRIBUTE VALUE sends a check that names a policy.
+request_to() { check "\"policy\":\"$1\",\"attributes\":{\"method\":\"GET\",\"path\":\"/\",\"$2\":\"$3\"}"; }
+
+record_teams() {
+  mkdir own
+  (cd own && write_policy shop 2 && write_policy legacy 1)
+  serve teams "$port" --policy own/shop.yaml --policy own/legacy.yaml
+  write_policy shop 3
+  operate policy push shop.yaml --reason "sale" > /dev/null
+  push_cms 1 sk-live-1 sk-live-2 sk-live-3
+  write_policy blog 4
+  operate policy push blog.yaml --author cat --reason "new blog" > /dev/null
+  push_cms 2 sk-live-1 sk-live-2 sk-live-3
+  push_cms 3 sk-live-1 sk-live-3 sk-live-4
+  push_cms 4 sk-live-1 sk-live-3 sk-live-4
+  operate policy rollback cms --author bob --reason "too generous" > /dev/null
+  write_policy news 5
+  operate policy push news.yaml --remove blog --author cat --reason "renamed" > /dev/null
+  write_policy wiki 6
+  cat > search.yaml << END
+name: search
+attributes: { user: { header: X-User } }
+key: [user]
+rules:
+  all: { limits: [3/1d, 7/30d] }
+  export: { match: /export, limits: 1/1d }
+END
+  operate policy push wiki.yaml search.yaml --author dan --reason "two at once" > /dev/null
+  operate policy remove legacy --reason "retired" > /dev/null
+  operate policy push --own-files shop --reason "back to git" > /dev/null
+
+  operate override set user=same-window 9/1d --policy search > /dev/null
+  operate override set user=replace-all 9/1h --policy search --replace-all > /dev/null
+  operate override set user=only-limit 8/1h --policy news > /dev/null
+  operate override set user=everywhere 1/30d --reason "a trial" > /dev/null
+  operate override set api_key=sk-live-3 2/30d --policy cms --author bob > /dev/null
+  operate block user=eve --reason fraud > /dev/null
+  operate block api_key=sk-live-4 --author bob --reason leaked > /dev/null
+
+  for _ in {1..5}; do request_to cms user ann; done
+  for _ in {1..8}; do request_to news user ann; done
+  request_to shop user eve
+  sleep 12 # until they are booked
+  stop "$node"
+  keep teams "$commit-teams"
+}
+
+record_upgraded() {
+  cp -r "$out/1e7d7152-history" upgraded
+  gunzip upgraded/*.gz
+  serve upgraded "$port"
+  write_policy news 5
+  operate policy push news.yaml --author cat --reason "a second team" > /dev/null
+  stop "$node"
+  keep upgraded "$commit-upgraded"
+}
+
+record_default() {
+  local key
+  mkdir project
+  cat > project/api.yaml << END
+name: api
+attributes: { api_key: { header: X-Api-Key } }
+rules: { calls: { key: [api_key], limits: 3/30d } }
+END
+  STATE_DIRECTORY='' XDG_STATE_HOME=$work/state "$stint" serve --name n0 --port "$port" --policy project/api.yaml 2> default.log &
+  node=$!
+  operate health --wait 60s > /dev/null
+  operate override set api_key=sk-live-3 7/30d > /dev/null
+  operate block api_key=sk-live-4 > /dev/null
+  for key in 1 1 1 1 2; do request api_key "sk-live-$key"; done
+  sleep 12 # until they are booked
+  stop "$node"
+  keep state/stint/project-*-"$port" "$commit-default"
+}
+
 record_counters() {
   local key limit
   while read -r key limit; do
@@ -343,22 +450,21 @@ record_gap() {
   operate usage accept "$(operate usage --json | grep -o -m1 'n0@[0-9-]*' | head -1)" --reason "kernel panic" > /dev/null
 }
 
+record_single() {
+  record_gap --notify-private --customer-pages https://limits.example.com
+  local began quarter
+  began=$(date +%s)
+  record_counters
+  record_operator_data
+  quarter=$((began / 900 * 900))
+  ((quarter + 900 > $(date +%s))) || { echo "the requests fell into two quarters of an hour: run this again" >&2 && exit 1; }
+  echo "the quarter began at $(date -u -d "@$quarter" +%FT%TZ); waiting for its end"
+  sleep $((quarter + 900 + 30 - $(date +%s)))
+  stop "$node"
+  keep single "$commit"
+}
+
+parts=("${@:3}")
+((${#parts[@]} > 0)) || parts=(region roster billing columns history known aside apart teams upgraded default single)
 start_provider
-record_region
-record_roster
-record_billing
-record_columns
-record_history
-record_known
-record_aside
-record_apart
-record_gap --notify-private --customer-pages https://limits.example.com
-began=$(date +%s)
-record_counters
-record_operator_data
-quarter=$((began / 900 * 900))
-((quarter + 900 > $(date +%s))) || { echo "the requests fell into two quarters of an hour: run this again" >&2 && exit 1; }
-echo "the quarter began at $(date -u -d "@$quarter" +%FT%TZ); waiting for its end"
-sleep $((quarter + 900 + 30 - $(date +%s)))
-stop "$node"
-keep single "$commit"
+for part in "${parts[@]}"; do "record_$part"; done
