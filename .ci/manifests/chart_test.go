@@ -117,7 +117,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// An image of 0.11.0 would take --data=off for a directory, and the flag would override a STINT_DATA in extraEnv.
+// The flag --data=off would override a STINT_DATA in extraEnv.
 func TestWithoutPersistenceOnlyTheDefaultIsOff(t *testing.T) {
 	for values, want := range map[string]bool{"": false, "persistence: { enabled: false }": true} {
 		m := mustRender(t, release{values: values})

@@ -185,10 +185,8 @@ func (cl *Cluster) start(n *Node, first bool) (err error) {
 	if cl.c.Proxy {
 		args[0] = "proxy"
 	}
-	env := cl.c.Env
 	if cl.c.Hosts != nil {
-		args = append(args, "--admin-bind", n.Host)           // this process is on another host
-		env = append([]string{"STINT_INSECURE=true"}, env...) // no flag, because the last release would reject it
+		args = append(args, "--admin-bind", n.Host, "--insecure") // this process is on another host
 	}
 	if first {
 		args = append(args, "--first")
@@ -207,7 +205,7 @@ func (cl *Cluster) start(n *Node, first bool) (err error) {
 		args = append(args, cl.c.ArgsOf(n.Name)...)
 	}
 	words := slices.Concat(n.prefix, []string{cmp.Or(n.Binary, cl.c.Binary)}, args, n.Args)
-	n.Process, err = cl.group.Start(Spec{Name: n.Name, Path: words[0], Args: words[1:], Env: env})
+	n.Process, err = cl.group.Start(Spec{Name: n.Name, Path: words[0], Args: words[1:], Env: cl.c.Env})
 	return err
 }
 

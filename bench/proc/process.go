@@ -41,7 +41,7 @@ func init() {
 }
 
 // A node without --data must not write to the user's state directory. STINT_DATA=off would override
-// a settings file, and 0.11.0 would take it for a directory.
+// a settings file.
 func init() { os.Setenv("STATE_DIRECTORY", "off") }
 
 // StateIn returns the variables with which a node keeps its state by default, as it does for a user

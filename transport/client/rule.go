@@ -36,14 +36,16 @@ func appendRule(b []byte, mapStart int, limits []transport.Limit, hits int64) []
 	}
 	hasNameInKey := !l.Shared || origin == transport.FromClientRule
 	needsNames := !hasNameInKey && transport.ValidID(l.Policy) == nil && transport.ValidID(l.Rule) == nil
-	// A node of 0.11.0 presumes that such a check is a block, unless it has "blocked": false.
-	needsRole := len(limits) == 1 && transport.LooksLikeBlock(&l.Limit, hits)
+	needsRole := len(limits) == 1 && isBlock(l) && transport.LooksLikeBlock(&l.Limit, hits)
 	if !needsNames && !needsRole {
 		return b
 	}
 	b = appendField(b, mapStart, "\xa4rule")
 	ruleStart := len(b)
-	b = msgpack.AppendBool(append(b, "\x81\xa7blocked"...), isBlock(l))
+	b = msgpack.AppendMap(b, 0)
+	if needsRole {
+		b = msgpack.AppendBool(appendField(b, ruleStart, "\xa7blocked"), true)
+	}
 	if needsNames {
 		b = msgpack.AppendString(appendField(b, ruleStart, "\xa6shared\x82\xa6policy"), l.Policy)
 		b = msgpack.AppendString(append(b, "\xa4rule"...), l.Rule)

@@ -42,8 +42,6 @@ type Config struct {
 	// Stopping is closed when the server shuts down. Requests that are queued by rules with `delay`
 	// then get a 503. It may be nil.
 	Stopping <-chan struct{}
-	// Deprecated: Edge has no effect. The middleware believes a header such as X-Plan only from a trusted proxy.
-	Edge bool
 	// MaxBody is the maximum number of body bytes read to find the fields that a policy uses. Zero
 	// means request.DefaultMaxBody.
 	MaxBody int64

@@ -17,6 +17,9 @@ const schemaFile = "gubernator.proto"
 const schemaPackage = "pb.gubernator"
 
 // schema describes the service and its messages, with the names and numbers that gubernator gives them.
+//
+// It is not generated from a .proto file. Generated code registers its names at startup, and that panics in a program
+// that embeds a node and also links gubernator's client.
 var schema = sync.OnceValue(func() protoreflect.FileDescriptor {
 	file := &descriptorpb.FileDescriptorProto{
 		Name: proto.String(schemaFile), Package: proto.String(schemaPackage), Syntax: proto.String("proto3"),

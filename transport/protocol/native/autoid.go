@@ -21,7 +21,6 @@ func (c *call) takeIDAttribute() bucket.JobID {
 	if id == "" {
 		return 0
 	}
-	c.hasAutoID = true
 	delete(c.attrs, wire.AutoIDAttribute)
 	return bucket.NewJobID([]byte(id))
 }

@@ -31,7 +31,6 @@ type call struct {
 	lacksKeys  bool          // an item's token has a pending key, so the item has no checks yet
 	hasTurn    bool          // a check has a turn
 	hasPause   bool          // a check has pause_ms
-	hasAutoID  bool          // a check has an automatic ID
 	listened   []listenedTurn
 	tenants    []transport.Tenant // of the checks that name one
 
@@ -111,7 +110,7 @@ func (c *call) release() {
 	c.policies = nil
 	c.namesHolders, c.isResent, c.undecided, c.modes = false, false, "", ""
 	c.client, c.hasClientLeft, c.hasGivenUp = nil, false, false
-	c.now, c.lacksKeys, c.hasPause, c.hasAutoID = 0, false, false, false
+	c.now, c.lacksKeys, c.hasPause = 0, false, false
 	c.wait, c.hasTurn, c.listened, c.waited = 0, false, nil, nil
 	c.items, c.texts = c.items[:0], c.texts[:0]
 	c.out = c.out[:0]

@@ -277,7 +277,6 @@ func (c *call) readCheck(s source) error {
 			}
 		case hasID:
 			hasAutoID, err = readJobID(s, &check)
-			c.hasAutoID = c.hasAutoID || hasAutoID
 		default:
 			err = readJob(s, bit, &check)
 		}

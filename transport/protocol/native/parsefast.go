@@ -70,7 +70,6 @@ func (c *call) readCheckFast(s *msgpackSource) bool {
 	c.round.Checks = append(c.round.Checks, transport.Check{Key: key, Limits: limits, Hits: hits})
 	c.attributeToRule(&c.round.Checks[len(c.round.Checks)-1], &statedRule{})
 	if id != nil {
-		c.hasAutoID = true
 		c.countOnce(c.round.Checks[len(c.round.Checks)-1:], bucket.NewJobID(id))
 	}
 	return true

@@ -9,7 +9,6 @@ import (
 	"github.com/stint-limiter/stint/transport/admission/gate"
 	"github.com/stint-limiter/stint/transport/policy/response"
 	"github.com/stint-limiter/stint/transport/protocol/msgpack"
-	"github.com/stint-limiter/stint/transport/protocol/wire"
 )
 
 // A view is one decision as the API presents it. The comments say when appendDecision omits a field.
@@ -82,9 +81,6 @@ func (c *call) writeResponse(json bool) int {
 		if c.namesHolders {
 			fields = 3
 		}
-		if c.hasAutoID {
-			fields++
-		}
 		c.out = msgpack.AppendMap(c.out, fields)
 		c.out = msgpack.AppendString(c.out, "decisions")
 		c.out = msgpack.AppendArray(c.out, len(c.items))
@@ -134,11 +130,6 @@ func (c *call) writeResponse(json bool) int {
 	}
 	if c.namesHolders {
 		c.writeHolders(json)
-	}
-	if c.hasAutoID {
-		w := writer{out: c.out, json: json, fields: 1}
-		w.boolean(wire.AutoIDsField, true)
-		c.out = w.out
 	}
 	if json {
 		c.out = append(c.out, '}')

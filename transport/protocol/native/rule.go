@@ -15,8 +15,7 @@ import (
 // "rule" where that is not enough:
 //
 //	"rule": {"shared": {"policy": "shop", "rule": "exports"}}   the key must be that of a direct check
-//	"rule": {"blocked": true}                                   2 hits under a limit of 1 are a block
-//	"rule": {"blocked": false}                                  they are a real cost
+//	"rule": {"blocked": true}                                   2 hits under a limit of 1 are a block, not a real cost
 
 // A statedRule is the field "rule" of a check. The zero value stands for a check without it.
 type statedRule struct {

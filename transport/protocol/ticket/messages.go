@@ -36,7 +36,7 @@ type Request struct {
 }
 
 // These entries of Request.Attributes describe the application's function that supplies the others. Each
-// has names, separated by spaces. Clients of 0.11.0 send them there, and not as fields.
+// has names, separated by spaces. The Python and JavaScript packages send them.
 const (
 	// LeftOutEntry has the names that the function has returned only for earlier requests. Middleware with
 	// such a function always sends it.

@@ -7,7 +7,7 @@ import (
 )
 
 // ModesHeader has the failure_mode and the on_split of rules that a client applies itself, as one [ModeDigit] for
-// each check. It is a header because older nodes refuse unknown fields.
+// each check.
 const ModesHeader = "Stint-Modes"
 
 const (

@@ -11,8 +11,6 @@ const (
 	AutoIDPrefix = "(auto)"
 	// AutoIDAttribute has the automatic ID of a check with attributes, which takes no field "id".
 	AutoIDAttribute = "(id)"
-	// AutoIDsField is true in the response to a call with an automatic ID. Without it, a client of 0.11.0 sends none for a minute.
-	AutoIDsField = "auto_ids"
 	// CallHeader has the ID of a call to /v1/begin.
 	CallHeader = "Stint-Call"
 	// ResentHeader, with the value "true", says that a node may have decided the call before.

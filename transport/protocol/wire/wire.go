@@ -26,8 +26,7 @@ var RefundableNames = [...]string{"hits", "nothing", "all"}
 // WakesPath is the path of the long poll for the turns that have come early.
 const WakesPath = "/v1/wakes"
 
-// HoldersHeader, with the value "true", requests the Node and Holders of an [Answer]. It is a header because
-// older nodes refuse unknown fields.
+// HoldersHeader, with the value "true", requests the Node and Holders of an [Answer].
 const HoldersHeader = "Stint-Holders"
 
 // Media types of requests and responses.
@@ -118,8 +117,6 @@ type Answer struct {
 	Node string `json:"node,omitempty"`
 	// Holders names, for each check, the node that decides it without a forward. "" means any node.
 	Holders []string `json:"holders,omitempty"`
-	// AutoIDs says that a check had an automatic ID, and that the node has a budget for those.
-	AutoIDs bool `json:"auto_ids,omitempty"`
 }
 
 // A Decision is the result of one check.

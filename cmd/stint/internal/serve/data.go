@@ -43,7 +43,7 @@ const justStopped = time.Hour
 // namedData returns the directory that --data or the service names, dataOff, or "".
 func (f *serveFlags) namedData() string {
 	// systemd separates several directories with colons. The image and the chart set the variable too.
-	// The chart may set it to off, because releases that would take that for a directory ignore it.
+	// The chart may set it to off, which --data and STINT_DATA still override.
 	ofService, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
 	return cmp.Or(f.data, ofService)
 }

@@ -93,7 +93,7 @@ spec:
               value: "false"
             {{- end }}
             {{- if not .Values.persistence.enabled }}
-            - name: STATE_DIRECTORY    # unlike --data=off, this yields to STINT_DATA, and older images ignore it
+            - name: STATE_DIRECTORY    # unlike --data=off, this yields to STINT_DATA
               value: "off"
             {{- end }}
             {{- $execToken := dig "execToken" "ops" .Values.auth }}

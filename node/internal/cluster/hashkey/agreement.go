@@ -99,13 +99,12 @@ func (a *Agreement) ConflictsWith(c Proposal) bool {
 	if own.Fingerprint == c.Fingerprint {
 		return false
 	}
-	return own.Priority == Configured || c.adoptable().Priority == Configured
+	return own.Priority == Configured || c.Priority == Configured
 }
 
 // Observe merges the proposal of a live member. It reports whether this node's own proposal has
 // changed.
 func (a *Agreement) Observe(c Proposal) (changed bool) {
-	c = c.adoptable()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.own.Priority == Configured || c.Priority == Configured || !c.outranks(a.own) {

@@ -81,24 +81,6 @@ func TestMeeting(t *testing.T) {
 	}
 }
 
-// A node of 0.11.0 without a secret gossips the public key as configured, and never adopts another.
-func TestNodesAdoptTheKeyOfTheLastRelease(t *testing.T) {
-	released := FromGossip(Configured, 0, Public, Public.Hasher().Fingerprint())
-	prevailing := Random(2)
-	prevailing.Prevail()
-	for name, a := range map[string]*Agreement{"new": Random(2), "alone": alone(Random(2)), "in force": inForce(Random(2)), "prevailing": prevailing} {
-		if a.ConflictsWith(released) || !a.Observe(released) || a.Choice().Key != Public {
-			t.Errorf("%s: the proposal is %+v, want the public key", name, a.Proposal())
-		}
-	}
-	if !Fixed(file).ConflictsWith(released) {
-		t.Error("a node with --hash-key-file admits one with the public key")
-	}
-	if !Random(2).ConflictsWith(FromGossip(Configured, 0, Public, file.Fingerprint())) {
-		t.Error("a node without --hash-key-file admits one that has it")
-	}
-}
-
 // TestAllAgree has nodes that start with any keys, and observe each other in any order.
 func TestAllAgree(t *testing.T) {
 	for seed := range uint64(300) {

@@ -19,11 +19,8 @@ const (
 	Configured
 )
 
-// The highest ranks of Active.
-const (
-	immovableRank  = math.MaxUint64
-	prevailingRank = immovableRank - 1
-)
+// prevailingRank is the rank that Agreement.Prevail gives. All releases must agree on it.
+const prevailingRank = math.MaxUint64 - 1
 
 // decides reports whether some node counts hits under the key.
 func (s Priority) decides() bool { return s != Derived && s != Stored }
@@ -47,15 +44,6 @@ func FromGossip(priority Priority, rank uint64, key Key, fingerprint uint64) Pro
 		return Proposal{Priority: Configured, Fingerprint: fingerprint}
 	}
 	return Proposal{Priority: priority, Rank: rank, Key: key, Fingerprint: key.Hasher().Fingerprint()}
-}
-
-// adoptable returns a member's proposal as the others can adopt it. Without a secret, a node of release 0.11.0
-// gossips the public key as Configured. It adopts no other, so its key must outrank all.
-func (c Proposal) adoptable() Proposal {
-	if c.Priority == Configured && c.Fingerprint == Public.Hasher().Fingerprint() {
-		return Proposal{Priority: Active, Rank: immovableRank, Key: Public, Fingerprint: c.Fingerprint}
-	}
-	return c
 }
 
 // Accepts reports whether a node with the proposal c may list one with o as a member: that has the

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/affiliation"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
@@ -33,14 +32,12 @@ type meta struct {
 
 // A member may send fewer fields than a metaTail has. The others are then zero.
 type metaTail struct {
-	Affiliation affiliation.State
-	// HasListedRule is always true. Without it, release 0.11.0 would judge the member's data by another rule.
-	HasListedRule bool
-	Origin        uint64
-	Content       provenance.Content
-	Tenure        provenance.Tenure
-	// Checks is always the maximum. Release 0.11.0 takes a side with few checks for an empty one.
-	Checks                   uint16
+	Affiliation              affiliation.State
+	_                        [1]byte // unused, and keeps the offsets of the later fields
+	Origin                   uint64
+	Content                  provenance.Content
+	Tenure                   provenance.Tenure
+	_                        [2]byte // unused too
 	HasEdits, WasMeantToJoin bool
 }
 
@@ -107,8 +104,8 @@ func (m meta) encode() []byte {
 	b = appendText(b, m.zone, MaxZone)
 	b = appendText(b, m.tzdata, maxTZData)
 	b, _ = binary.Append(b, binary.BigEndian, metaTail{
-		Affiliation: m.State, HasListedRule: true, Checks: math.MaxUint16,
-		Origin: m.data.Origin, Content: m.data.Content, Tenure: m.data.Tenure, HasEdits: m.data.HasEdits, WasMeantToJoin: m.data.WasMeantToJoin,
+		Affiliation: m.State,
+		Origin:      m.data.Origin, Content: m.data.Content, Tenure: m.data.Tenure, HasEdits: m.data.HasEdits, WasMeantToJoin: m.data.WasMeantToJoin,
 	})
 	return append(b, make([]byte, m.pad())...)
 }

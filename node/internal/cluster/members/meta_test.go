@@ -104,8 +104,8 @@ func TestMetaStays(t *testing.T) {
 		"0000000a" + "0b" + "0000000000000005" + "03" + "0000000000000006" + "07000000000000000000000000000008" + "017a" +
 		"0174" + // the tzdata release
 		"000000000000000c" + "000000000000000d" + "000000000000000e" + "000000000000000f" + "0000000000000010" + "02" + // the affiliation
-		"01" + // HasListedRule
-		"0000000000000011" + "03" + "02" + "ffff" + "01" + "01" // the provenance
+		"00" + // unused
+		"0000000000000011" + "03" + "02" + "0000" + "01" + "01" // the provenance
 	if got := fmt.Sprintf("%x", m.encode()); got != want+strings.Repeat("00", m.pad()) {
 		t.Errorf("encode() =\n%s, want\n%s and padding", got, want)
 	}

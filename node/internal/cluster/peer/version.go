@@ -54,12 +54,6 @@ func HidesCredentials(versions uint8) bool {
 	return newest >= 18
 }
 
-// KeepsDenials reports whether a member with these WireVersions handles QueryDenials.
-func KeepsDenials(versions uint8) bool {
-	_, newest := versionRange(versions)
-	return newest >= 18
-}
-
 // WireVersionsText returns a member's versions in words: "version 1", "versions 1 to 3".
 func WireVersionsText(versions uint8) string {
 	oldest, newest := versionRange(versions)

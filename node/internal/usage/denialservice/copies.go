@@ -19,7 +19,7 @@ func (s *Service) successors() []members.Member {
 	byName := func(a, b members.Member) int { return cmp.Compare(a.Name, b.Name) }
 	for _, m := range slices.SortedFunc(slices.Values(s.config.View().Members), byName) {
 		switch {
-		case !m.Live() || m.Leaving || !peer.KeepsDenials(m.Wire):
+		case !m.Live() || m.Leaving:
 		case m.Name > s.config.Name:
 			after = append(after, m)
 		case m.Name < s.config.Name:

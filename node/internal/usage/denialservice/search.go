@@ -25,14 +25,12 @@ func (s *Service) Search(ctx context.Context, of []overrides.Record) *denials.Re
 		q.Callers, keys = append(q.Callers, caller{Key: of[i].Key, IsGroup: of[i].Group}), append(keys, of[i].Key)
 	}
 
-	var asked, older, silent []string
+	var asked, silent []string
 	for _, m := range s.config.View().Members {
 		switch {
 		case m.Name == s.config.Name:
-		case m.Live() && peer.KeepsDenials(m.Wire):
-			asked = append(asked, m.Name)
 		case m.Live():
-			older = append(older, m.Name)
+			asked = append(asked, m.Name)
 		case m.State == members.Dead:
 			silent = append(silent, m.Name)
 		}
@@ -53,9 +51,6 @@ func (s *Service) Search(ctx context.Context, of []overrides.Record) *denials.Re
 	}
 
 	report := denials.NewReport(keys, batches, time.Now())
-	if len(older) > 0 {
-		report.Lacks = append(report.Lacks, "denials at nodes of an older release are missing: "+strings.Join(older, ", "))
-	}
 	if len(silent) > 0 {
 		report.Lacks = append(report.Lacks, "denials at nodes that did not respond may be missing: "+strings.Join(silent, ", "))
 	}

@@ -37,15 +37,15 @@ func startCluster(t *testing.T, view *members.View, names ...string) map[string]
 	return services
 }
 
-func member(name string, startID uint64, wire uint8) members.Member {
-	return members.Member{Name: name, StartID: startID, Wire: wire, State: members.Alive}
+func member(name string, startID uint64) members.Member {
+	return members.Member{Name: name, StartID: startID, State: members.Alive}
 }
 
 var ann = []overrides.Record{{Key: "user=ann"}}
 
 func TestAnotherMemberKeepsACopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		view := &members.View{Members: []members.Member{member("a", 1, peer.WireVersions), member("b", 2, peer.WireVersions)}}
+		view := &members.View{Members: []members.Member{member("a", 1), member("b", 2)}}
 		services := startCluster(t, view, "a", "b")
 		for want := range int64(3) {
 			services["b"].config.Store.Add([]byte("user=ann"), []denials.Denial{{Key: []byte("ip=192.0.2.1")}}, time.Now())
@@ -60,10 +60,9 @@ func TestAnotherMemberKeepsACopy(t *testing.T) {
 }
 
 func TestAReportNamesTheNodesThatItLacks(t *testing.T) {
-	const lastRelease = 17
-	view := &members.View{Members: []members.Member{member("a", 1, peer.WireVersions), member("old", 2, lastRelease), member("down", 3, peer.WireVersions)}}
+	view := &members.View{Members: []members.Member{member("a", 1), member("down", 3)}}
 	got := startCluster(t, view, "a")["a"].Search(t.Context(), ann).Lacks
-	want := []string{"denials at nodes of an older release are missing: old", "denials at nodes that did not respond may be missing: down"}
+	want := []string{"denials at nodes that did not respond may be missing: down"}
 	if !slices.Equal(got, want) {
 		t.Errorf("the report lacks %q, want %q", got, want)
 	}

@@ -48,7 +48,7 @@ class _Probe(_Peek):
 
 def _as_peek(route: _Route, fields: dict[str, Any]) -> _Item:
     if route is _BEGIN:
-        return _Item.of({**fields, "peek": True})  # a node of 0.11.0 refuses that field, and so spends nothing either
+        return _Item.of({**fields, "peek": True})
     return _Item.of({name: value for name, value in fields.items() if name != "id"} | {"hits": 0})
 
 
