@@ -125,7 +125,7 @@ func (l *Lookup) findLookalike(s *Search) (what string, name []byte) {
 	}
 	l.names = l.AppendCookieNames(l.names[:0])
 	for line := range bytes.Lines(l.names) { // a site has many cookies, so only the very name counts
-		if name = line[:len(line)-1]; !s.inCookie && isEqualFold(s.names[0], name) && !l.isReadByOther(s.attribute, request.FromCookie, name) {
+		if name = line[:len(line)-1]; !s.inCookie && bytes.EqualFold([]byte(s.names[0]), name) && !l.isReadByOther(s.attribute, request.FromCookie, name) {
 			return sourceNouns[request.FromCookie], name
 		}
 	}
@@ -168,7 +168,7 @@ func (s *Search) isPathMisspelled(kind request.SourceKind, path []byte) bool {
 func (s *Search) resembles(kind request.SourceKind, name []byte) bool {
 	isOwn := s.reads(kind, name)
 	name = leafOf(kind, name)
-	isName := func(other string) bool { return isEqualFold(other, name) }
+	isName := func(other string) bool { return bytes.EqualFold([]byte(other), name) }
 	switch {
 	case kind == request.FromHeader && s.isCredential && slices.ContainsFunc(credentialHeaders, isName):
 		return true
@@ -199,7 +199,9 @@ func (l *Lookup) isReadByOther(own *Attribute, kind request.SourceKind, name []b
 			return true
 		}
 	}
-	isCarrier := func(c *Carrier) bool { return kind == request.FromHeader && isEqualFold(c.From.Header, name) }
+	isCarrier := func(c *Carrier) bool {
+		return kind == request.FromHeader && bytes.EqualFold([]byte(c.From.Header), name)
+	}
 	return l.JWT != nil && slices.ContainsFunc(l.JWT.Carriers, isCarrier)
 }
 
@@ -222,7 +224,7 @@ func readsName(sources []request.Source, kind request.SourceKind, name []byte) b
 	for i := range sources {
 		switch s := &sources[i]; {
 		case kind == request.FromHeader:
-			if isEqualFold(s.Header, name) {
+			if bytes.EqualFold([]byte(s.Header), name) {
 				return true
 			}
 		case s.Kind == kind, kind == request.FromApplication && s.Kind == request.FromDescriptor:
@@ -232,18 +234,6 @@ func readsName(sources []request.Source, kind request.SourceKind, name []byte) b
 		}
 	}
 	return false
-}
-
-func isEqualFold(a string, b []byte) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i, c := range b {
-		if a[i]|0x20 != c|0x20 {
-			return false
-		}
-	}
-	return true
 }
 
 // SourcesText says where an attribute is read, such as "the header X-Plan or the query parameter plan".

@@ -3,64 +3,50 @@ package tablefile
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	"errors"
+	"io"
 	"iter"
 )
 
-// This file takes JSON apart without copying it. json.Decoder would hold each level twice.
+// This file takes JSON apart without copying it.
 
 const jsonSpace = " \t\r\n"
 
-// splitJSON returns the top-level values of a text. ok is false unless all are valid lists or objects.
-func splitJSON(text []byte) (values []json.RawMessage, ok bool) {
-	for text = bytes.TrimLeft(text, jsonSpace); len(text) > 0; text = bytes.TrimLeft(text, jsonSpace) {
-		var value json.RawMessage
-		value, text = cutValue(text)
-		if !json.Valid(value) || (value[0] != '[' && value[0] != '{') {
-			return nil, false
-		}
-		values = append(values, value)
-	}
-	return values, true
+// newDecoder returns a decoder that reads text in place. An export may repeat a name, or have text in another encoding.
+func newDecoder(text []byte) *jsontext.Decoder {
+	return jsontext.NewDecoder(bytes.NewBuffer(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
 
-// cutValue returns the value with which a text begins, and the rest. It does not validate the value.
-func cutValue(text []byte) (value json.RawMessage, rest []byte) {
-	depth, isQuoted := 0, false
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case isQuoted && c == '\\':
-			i++
-		case c == '"':
-			isQuoted = !isQuoted
-			if !isQuoted && depth == 0 {
-				return text[:i+1], text[i+1:]
-			}
-		case isQuoted:
-		case c == '[' || c == '{':
-			depth++
-		case depth == 0 && (c == ',' || c == ']' || c == '}' || c <= ' '):
-			return text[:i], text[i:]
-		case c == ']' || c == '}':
-			depth--
-			if depth == 0 {
-				return text[:i+1], text[i+1:]
-			}
+// nextValue returns the next value of a decoder that reads text. Unlike that of ReadValue, it stays valid.
+func nextValue(d *jsontext.Decoder, text []byte) (json.RawMessage, error) {
+	value, err := d.ReadValue()
+	end := int(d.InputOffset())
+	return text[end-len(value) : end], err
+}
+
+// splitJSON returns the top-level values of a text. ok is false unless all are valid lists or objects.
+func splitJSON(text []byte) (values []json.RawMessage, ok bool) {
+	for d := newDecoder(text); ; {
+		switch value, err := nextValue(d, text); {
+		case errors.Is(err, io.EOF):
+			return values, true
+		case err != nil || (value[0] != '[' && value[0] != '{'):
+			return nil, false
+		default:
+			values = append(values, value)
 		}
 	}
-	return text, nil
 }
 
 // itemsOf returns the items of a valid list. For an object, it returns each name and each value.
 func itemsOf(container json.RawMessage) iter.Seq[json.RawMessage] {
 	return func(yield func(json.RawMessage) bool) {
-		for rest := []byte(container[1 : len(container)-1]); ; {
-			rest = bytes.TrimLeft(rest, jsonSpace+",:")
-			if len(rest) == 0 {
-				return
-			}
-			var item json.RawMessage
-			item, rest = cutValue(rest)
-			if !yield(item) {
+		d := newDecoder(container)
+		_, _ = d.ReadToken() // the opening bracket
+		for d.PeekKind() != ']' && d.PeekKind() != '}' {
+			item, err := nextValue(d, container)
+			if err != nil || !yield(item) {
 				return
 			}
 		}
