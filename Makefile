@@ -158,8 +158,9 @@ gubernator: build ## call a node through gubernator's own client, and compare it
 everything: ## run all checks that a release needs, or those in TARGETS; the same command resumes. DEEP=1 runs the long suites at full size, which takes a night (needs root)
 	@.ci/all $(or $(TARGETS),$(RELEASE_CHECKS))
 
-reference: ## regenerate the manual's tables of health warnings, alerts, routes and sizes
+reference: ## regenerate the manual's tables of health warnings, alerts, routes and sizes, and the policy schema
 	STINT_REFERENCE=write $(GO) test -count=1 -p 1 -run 'TestReference|TestPlanIsDocumented|TestCapacityIsDocumented' ./cmd/stint ./node/internal/sys/resources
+	STINT_REFERENCE=write $(GO) test -count=1 -run TestTheSchemaFileIsCurrent ./transport/policy
 
 screenshots: ## retake the dashboard's pictures in docs/images, and put every scene into out/screenshots in both themes and at 390 px (5 min, needs Chromium)
 	$(GO) test -count=1 -tags e2e,screenshots -parallel 3 -run Screenshots ./bench/e2e/operator

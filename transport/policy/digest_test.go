@@ -8,6 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/cost"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/response"
+	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
 // everything uses each field of the format except notify, with a value that is not its default.
@@ -177,4 +178,12 @@ func TestDigestOfCostsIsTheSameInEveryRelease(t *testing.T) {
 	if got := string(p.canonicalText()); !strings.Contains(got, want) {
 		t.Errorf("canonicalText() =\n%s\nwant it to contain\n%s", got, want)
 	}
+}
+
+func names[D, T any](table []yamlfile.Field[D, T]) []string {
+	var list []string
+	for i := range table {
+		list = append(list, table[i].Name)
+	}
+	return list
 }

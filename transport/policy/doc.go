@@ -43,7 +43,7 @@
 //	render.go   turns the decisions into a response
 //
 // Begin with parser.read in parse.go, and then [Policy.Plan] in plan.go. The tables of fields (policyFields in parse.go,
-// ruleFields in parse_rules.go, …) define the file format, and docs/policy.schema.json is tested against them.
+// ruleFields in parse_rules.go, …) define the file format, and `make reference` writes docs/policy.schema.json from them.
 //
 // A file with the name of a setting, such as fair.go, delay.go or descriptor.go, has all steps for that setting.
 // view*.go and resolve.go plan for a caller instead of a request. digest*.go tell whether two policies mean the same.
@@ -53,6 +53,7 @@
 // This package builds on the larger features. Each has its own parsing, evaluation and messages:
 //
 //	yamlfile  YAML with positions, tables of fields, and the problems of a file
+//	schema    what a table of fields tells editors
 //	pattern   `match`
 //	request   the sources of attributes: headers, cookies, the query, the body and the address
 //	callers   attributes, keys, conditions and exemptions

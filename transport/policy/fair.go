@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/cost"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
@@ -23,7 +24,8 @@ var fairFields = []yamlfile.Field[*parser, *spec.Fairness]{
 		if a, found := d.Attribute(val, "by"); found {
 			f.By.Parts = callers.Key{a}
 		}
-	}),
+	}).Required().
+		Doc("The attribute that identifies a tenant."),
 	yamlfile.TextKey("weight", func(d *parser, f *spec.Fairness, val *yaml.Node, name string) {
 		if _, isNumber := cost.ParseHits([]byte(name)); isNumber {
 			d.Errorf(val, "look it up in a table, such as weight: { table: customers, by: tenant, column: weight }",
@@ -39,13 +41,16 @@ var fairFields = []yamlfile.Field[*parser, *spec.Fairness]{
 		}
 		d.p.identity.Attributes[a].Compared = true
 		f.Weight = a
-	}),
+	}).
+		Doc("The attribute with the tenant's weight, from 1 to 1000. Default: all tenants have weight 1."),
 	yamlfile.TextKey("headroom", func(d *parser, f *spec.Fairness, val *yaml.Node, text string) {
 		var err error
 		if f.Headroom, err = bucket.ParseHeadroom(text); err != nil {
 			d.Errorf(val, "headroom: 25%", "headroom: %v", err)
 		}
-	}),
+	}).Takes(schema.Schema{Type: schema.Types{"string", "integer"}, Pattern: `^([0-9]+|[0-9.]+ ?%)$`, Minimum: new(int64(0))}).
+		Doc("The part of each limit that stays free for the tenants within their share: a percentage such as `25%`, or a number of " +
+			"hits. At most half of the limit. Default: 5% of a large limit, and more of a small one."),
 }
 
 func readFair(d *parser, r *Rule, key, val *yaml.Node) {

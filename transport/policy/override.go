@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/cost"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
@@ -223,9 +224,13 @@ func (o *override) within(other *override) bool {
 }
 
 var overrideFields = []yamlfile.Field[*parser, *spec.Override]{
-	yamlfile.MapKey(callers.OverridesKey, readOverrideKey),
-	yamlfile.MapKey("limits", readOverrideLimits),
-	yamlfile.TextKey("until", readUntil),
+	yamlfile.MapKey(callers.OverridesKey, readOverrideKey).
+		Takes(callers.ConditionsSchema.WithEntries(1, schema.Unbounded)).Required().
+		Doc("The attribute values that identify the callers. For a secret attribute, use the hash that `stint policy key` prints."),
+	yamlfile.MapKey("limits", readOverrideLimits).Takes(schema.AnyOf(unlimitedSchema, limitsSchema)).Required().
+		Doc("The limits for these callers, or `unlimited`."),
+	yamlfile.TextKey("until", readUntil).
+		Doc("When the override expires: a date (inclusive, in the policy's `time_zone`) or an RFC 3339 timestamp."),
 }
 
 func readOverrides(d *parser, r *Rule, key, val *yaml.Node) {

@@ -16,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/lint"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/response"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/sys/textfile"
 )
@@ -123,36 +124,73 @@ var policyFields = []yamlfile.Field[*parser, *Policy]{
 		p.Line = val.Line
 		d.policyNameAt = val
 		d.checkName(val, "name")
-	}),
-	yamlfile.TextKey("domain", readDomain),
-	yamlfile.SwitchKey[*parser]("method_override", func(p *Policy) *yamlfile.Switch { return &p.identity.MethodOverride }),
-	yamlfile.SwitchKey[*parser]("ignore_case", func(p *Policy) *yamlfile.Switch { return &p.identity.IgnoreCase }),
-	yamlfile.FlagKey[*parser]("count_denied", func(p *Policy) *bool { return &p.countDenied }),
-	yamlfile.TextKey("time_zone", func(d *parser, p *Policy, val *yaml.Node, name string) { // where calendar days, weeks and months start
+	}).Takes(nameSchema).Required().
+		Doc("The policy's name: up to 32 lowercase letters, digits and hyphens. Renaming a policy resets its counters."),
+	yamlfile.TextKey("domain", readDomain).Takes(schema.TextOfLength(1, callers.MaxDomain)).
+		Doc("The domain that Envoy's rate limit filter sends for this policy. Default: the policy's name. See " +
+			"docs/guides/envoy-ratelimit.md."),
+	yamlfile.SwitchKey[*parser]("method_override", func(p *Policy) *yamlfile.Switch { return &p.identity.MethodOverride }).
+		Default(true).
+		Doc("A POST with `X-HTTP-Method-Override: DELETE`, or with `_method=DELETE` in its query or a small form, counts under the " +
+			"rules for both methods. Set `false` if your API obeys none of these."),
+	yamlfile.SwitchKey[*parser]("ignore_case", func(p *Policy) *yamlfile.Switch { return &p.identity.IgnoreCase }).
+		Doc("Without it, a path in another case counts under a rule, but is not exempt. With `false` it is another route, and with " +
+			"`true` the same route."),
+	yamlfile.FlagKey[*parser]("count_denied", func(p *Policy) *bool { return &p.countDenied }).Default(false).
+		Doc("Include denied requests in `${current}`. They still do not count against the limit."),
+	yamlfile.TextKey("time_zone", func(d *parser, p *Policy, val *yaml.Node, name string) {
 		var err error
 		p.timeZone, err = bucket.ParseTimeZone(name)
 		if bad := new(bucket.ParseError); errors.As(err, &bad) {
 			d.Errorf(val, bad.Hint, "time_zone: %s", bad.Msg)
 		}
 		d.timeZoneAt = val
-	}),
-	yamlfile.WordKey[*parser]("failure_mode", func(p *Policy) *transport.Mode { return &p.mode }, transport.Allow, transport.Deny),
+	}).
+		Doc("The time zone, such as `Asia/Shanghai`, for the days, weeks and months of `fixed_window` and for dates in `until`. " +
+			"Default: UTC."),
+	yamlfile.WordKey[*parser]("failure_mode", func(p *Policy) *transport.Mode { return &p.mode }, transport.Allow, transport.Deny).
+		Doc("What to do when no node can decide: `allow` (fail open) or `deny` (fail closed). Default: the value of --failure-mode."),
 	yamlfile.WordKey[*parser]("on_split", func(p *Policy) *transport.OnSplit { return &p.onSplit },
-		transport.SplitFull, transport.SplitShare, transport.SplitDeny),
-	yamlfile.MapKey("client_ip", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadClientIP(val) }),
-	yamlfile.MapKey("tables", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadTables(p.Name, val, d.tables) }),
-	yamlfile.MapKey("jwt", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadJWT(key, val, d.tables) }),
-	yamlfile.MapKey("attributes", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadAttributes(val) }),
-	yamlfile.MapKey("key", func(d *parser, p *Policy, key, val *yaml.Node) { d.defaultKey, d.defaultKeyAt = d.Keys(val) }),
+		transport.SplitFull, transport.SplitShare, transport.SplitDeny).
+		Doc("How much each side of a network partition may allow: `full`, `share` or `deny`. Default: the value of --on-split, or " +
+			"else it follows `failure_mode`. See docs/reference/node.md#network-partitions."),
+	yamlfile.MapKey("client_ip", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadClientIP(val) }).
+		Takes(callers.ClientIPSchema).
+		Doc("How the client IP address is determined."),
+	yamlfile.MapKey("tables", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadTables(p.Name, val, d.tables) }).
+		Takes(callers.TablesSchema).
+		Doc("Lookup tables, as a map from a name to a file next to the policy, such as `customers.csv`, or to `{ url: … }`. See " +
+			"docs/reference/tables.md."),
+	yamlfile.MapKey("jwt", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadJWT(key, val, d.tables) }).
+		Takes(callers.JWTSchema).
+		Doc("The issuers whose JSON Web Tokens are verified, at most 32. Attributes read their claims. See docs/guides/identity.md."),
+	yamlfile.MapKey("attributes", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadAttributes(val) }).
+		Takes(callers.AttributesSchema).
+		Doc("Named values to extract from each request. Each has one source, or a list of sources of which the first present is " +
+			"used. `ip` is built in. See docs/reference/callers.md#attributes."),
+	yamlfile.MapKey("key", func(d *parser, p *Policy, key, val *yaml.Node) { d.defaultKey, d.defaultKeyAt = d.Keys(val) }).
+		Takes(callers.KeySchema).
+		Doc("The default key, for rules that do not set their own."),
 	yamlfile.MapKey("headers", func(d *parser, p *Policy, key, val *yaml.Node) {
 		p.renderer.Headers = response.MergeHeaders(nil, d.responses.ReadHeaders(val))
-	}),
-	yamlfile.MapKey("denied", func(d *parser, p *Policy, key, val *yaml.Node) { d.responses.ReadDenied(&p.denied, val) }),
-	yamlfile.MapKey("exempt", func(d *parser, p *Policy, key, val *yaml.Node) { p.exempt = d.Exemptions(val) }),
-	yamlfile.MapKey("rules", readRules),
-	yamlfile.MapKey("notify", readNotify),
-	yamlfile.TextKey("quota_page", readQuotaPage),
-	yamlfile.MapKey("customer_page", readCustomerPage),
+	}).Takes(response.HeadersSchema).
+		Doc("Response headers for every request that a rule counts, as a map from name to template. Default: X-RateLimit-Limit, " +
+			"X-RateLimit-Remaining and X-RateLimit-Reset. See docs/reference/responses.md."),
+	yamlfile.MapKey("denied", func(d *parser, p *Policy, key, val *yaml.Node) { d.responses.ReadDenied(&p.denied, val) }).
+		Takes(response.DeniedSchema).
+		Doc("The response to a denied request: `status`, `headers`, `body` and `cors`. See docs/reference/responses.md."),
+	yamlfile.MapKey("exempt", func(d *parser, p *Policy, key, val *yaml.Node) { p.exempt = d.Exemptions(val) }).
+		Takes(callers.ExemptSchema).
+		Doc("Requests that bypass every rule."),
+	yamlfile.MapKey("rules", readRules).Takes(rulesSchema).Required().
+		Doc("The rules by name, at most 1,000. Every matching rule applies. If one denies a request, it counts against none of them."),
+	yamlfile.MapKey("notify", readNotify).Takes(schema.ListOf(yamlfile.Object(notifyFields), 0, schema.Unbounded)).
+		Doc("Webhooks to notify when a key approaches or exceeds a limit. See docs/guides/webhooks.md."),
+	yamlfile.TextKey("quota_page", readQuotaPage).Takes(schema.Matching(`^/[^ ?#{}%*]*$`)).
+		Doc("A path, such as `/rate_limit`, at which `stint proxy`, Envoy's `ext_proc` and the middleware serve the caller's limits " +
+			"as JSON. Requests to it are not counted. Default: none."),
+	yamlfile.MapKey("customer_page", readCustomerPage).Takes(yamlfile.Object(customerPageFields)).
+		Doc("The names that the customer page shows. See docs/guides/billing.md#the-customer-page."),
 }
 
 func (d *parser) readPolicy(root *yaml.Node) {

@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -33,15 +34,21 @@ type CustomerPage struct {
 const maxLabel = 80
 
 var customerPageFields = []yamlfile.Field[*parser, *CustomerPage]{
-	yamlfile.TextKey("provider", func(d *parser, c *CustomerPage, val *yaml.Node, text string) { c.Provider = d.checkLabel(val, text) }),
-	yamlfile.TextKey("customer", readCustomerName),
-	yamlfile.MapKey("rules", readRuleLabels),
+	yamlfile.TextKey("provider", func(d *parser, c *CustomerPage, val *yaml.Node, text string) { c.Provider = d.checkLabel(val, text) }).
+		Doc("The name of your company or API."),
+	yamlfile.TextKey("customer", readCustomerName).
+		Doc("The attribute with the customer's name, usually a column of a table. Default: the value of the key."),
+	yamlfile.MapKey("rules", readRuleLabels).Takes(schema.MapOf(yamlfile.Object(ruleLabelFields))).
+		Doc("A `title` for each rule, and optionally the `unit` of its hits and the number of `hits_per_unit`."),
 }
 
 var ruleLabelFields = []yamlfile.Field[*parser, *RuleLabel]{
-	yamlfile.TextKey("title", func(d *parser, l *RuleLabel, val *yaml.Node, text string) { l.Title = d.checkLabel(val, text) }),
-	yamlfile.TextKey("unit", func(d *parser, l *RuleLabel, val *yaml.Node, text string) { l.Unit = d.checkLabel(val, text) }),
-	yamlfile.TextKey("hits_per_unit", readHitsPerUnit),
+	yamlfile.TextKey("title", func(d *parser, l *RuleLabel, val *yaml.Node, text string) { l.Title = d.checkLabel(val, text) }).
+		Doc("The heading that replaces the rule's name."),
+	yamlfile.TextKey("unit", func(d *parser, l *RuleLabel, val *yaml.Node, text string) { l.Unit = d.checkLabel(val, text) }).
+		Doc("What the rule's hits stand for, such as `tokens` or `USD`."),
+	yamlfile.TextKey("hits_per_unit", readHitsPerUnit).Takes(schema.Schema{Type: schema.Types{"integer"}}).
+		Doc("The number of hits in one unit, a power of ten. Default: 1."),
 }
 
 func readCustomerPage(d *parser, p *Policy, _, val *yaml.Node) {

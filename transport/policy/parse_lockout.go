@@ -23,8 +23,11 @@ type lockoutNodes struct {
 }
 
 var lockoutFields = []yamlfile.Field[*parser, *lockoutNodes]{
-	yamlfile.MapKey("for", func(d *parser, l *lockoutNodes, key, val *yaml.Node) { l.durations = val }),
-	yamlfile.FlagKey[*parser]("reset", func(l *lockoutNodes) *bool { return &l.resets }),
+	yamlfile.MapKey("for", func(d *parser, l *lockoutNodes, key, val *yaml.Node) { l.durations = val }).
+		Takes(lockoutsSchema).Required().
+		Doc("How long the lockout lasts, or up to four increasing durations for repeated violations."),
+	yamlfile.FlagKey[*parser]("reset", func(l *lockoutNodes) *bool { return &l.resets }).
+		Doc("With `true`, the exceeded limit starts at zero when the lockout ends. Default: `false`."),
 }
 
 func readLockout(d *parser, r *Rule, key, val *yaml.Node) {

@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -49,13 +50,15 @@ var notifyFields = []yamlfile.Field[*parser, *Notification]{
 			d.Errorf(val, "", "url is redacted, as it is shown to tokens with the read role: use the full URL")
 		}
 		to.URL = s
-	}),
+	}).Takes(schema.Matching(`^https?://`)).Required().
+		Doc("The URL that receives webhook events."),
 	yamlfile.TextKey("secret_file", func(d *parser, to *Notification, val *yaml.Node, s string) {
 		to.SecretFile = s
 		if s == "" {
 			d.Errorf(val, "", "secret_file: the file name is empty")
 		}
-	}),
+	}).
+		Doc("A file with the secrets that sign webhook events, one per line."),
 	yamlfile.MapKey("at", func(d *parser, to *Notification, key, val *yaml.Node) {
 		to.Percent, to.Denied = nil, false // `at` replaces the defaults
 		for n, s := range d.Texts(val, "at") {
@@ -74,7 +77,8 @@ var notifyFields = []yamlfile.Field[*parser, *Notification]{
 		}
 		slices.Sort(to.Percent)
 		to.Percent = slices.Compact(to.Percent)
-	}),
+	}).Takes(schema.OneOrList(markSchema, schema.Unbounded)).
+		Doc("The usage thresholds and events that trigger the webhook. Default: [80%, denied]."),
 }
 
 type eventFlag struct {

@@ -6,17 +6,21 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
-// This file reads a [Quota] from a policy file.
+// This file reads a [spec.Quota] from a policy file.
 
 // quotaFields are read in this order, so `else` and `from` can refer to `at_most`.
 var quotaFields = []yamlfile.Field[*parser, *Rule]{
-	yamlfile.MapKey("at_most", readQuotaMax),
-	yamlfile.MapKey("else", readQuotaElse),
-	yamlfile.MapKey("from", readQuotaAttribute),
+	yamlfile.MapKey("at_most", readQuotaMax).Takes(limitSchema).Required().
+		Doc("The highest limit that the attribute can set. It also supplies the window and the algorithm."),
+	yamlfile.MapKey("else", readQuotaElse).Takes(limitSchema).Required().
+		Doc("The limit for requests that do not supply a COUNT."),
+	yamlfile.MapKey("from", readQuotaAttribute).Takes(schema.Text).Required().
+		Doc("The attribute that supplies COUNT. A value of 0 denies every request."),
 }
 
 func readQuota(d *parser, r *Rule, val *yaml.Node) {

@@ -9,59 +9,89 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/cost"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/response"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
 var ruleFields = []yamlfile.Field[*parser, *Rule]{
-	yamlfile.MapKey("match", readMatch),
-	yamlfile.WordKey[*parser]("per", func(r *Rule) *spec.Subject { return &r.Per }, spec.PerRequest, spec.PerMessage),
-	yamlfile.MapKey("descriptor", readDescriptor),
-	yamlfile.MapKey("replaces", readReplaces),
-	yamlfile.MapKey("envoy_name", readEnvoyName),
-	yamlfile.MapKey("when", func(d *parser, r *Rule, key, val *yaml.Node) { r.When = d.When(val) }),
-	yamlfile.MapKey("exempt", func(d *parser, r *Rule, key, val *yaml.Node) { r.Exempt = d.Exemptions(val) }),
-	yamlfile.MapKey("key", func(d *parser, r *Rule, key, val *yaml.Node) { r.Keys, r.At.Keys = d.Keys(val) }),
-	yamlfile.FlagKey[*parser]("shadow", func(r *Rule) *bool { return &r.Shadow }),
-	yamlfile.FlagKey[*parser]("shared", func(r *Rule) *bool { return &r.Shared }),
-	yamlfile.WordKey[*parser]("regions", func(r *Rule) *spec.Reach { return &r.Regions }, spec.AllRegions, spec.LocalRegion),
-	yamlfile.WordKey[*parser]("failure_mode", func(r *Rule) *transport.Mode { return &r.Mode }, transport.Allow, transport.Deny),
+	yamlfile.MapKey("match", readMatch).Takes(schema.OneOrMore(pattern.Schema, yamlfile.MaxItems)).
+		Doc("A pattern or a list of patterns. `otherwise` matches requests that no other rule matches, or that those rules skip for " +
+			"want of a key. Default: every request."),
+	yamlfile.WordKey[*parser]("per", func(r *Rule) *spec.Subject { return &r.Per }, spec.PerRequest, spec.PerMessage).
+		Doc("What the rule counts: each `request`, or each `message` that a client sends through `stint proxy` on a WebSocket or a " +
+			"gRPC stream. See docs/guides/messages.md. Default: request."),
+	yamlfile.MapKey("descriptor", readDescriptor).Takes(callers.DescriptorSchema).
+		Doc("The entries that a descriptor from Envoy's rate limit filter must have, in order. See docs/guides/envoy-ratelimit.md."),
+	yamlfile.MapKey("replaces", readReplaces).Takes(schema.OneOrList(nameSchema, schema.Unbounded)).
+		Doc("Other descriptor rules to skip in any request to which this rule applies."),
+	yamlfile.MapKey("envoy_name", readEnvoyName).Takes(schema.TextOfLength(0, maxEnvoyName)).
+		Doc("The name under which the limit of a descriptor rule is reported to Envoy."),
+	yamlfile.MapKey("when", func(d *parser, r *Rule, key, val *yaml.Node) { r.When = d.When(val) }).
+		Takes(schema.AnyOf(callers.ConditionsSchema, schema.Text)).
+		Doc("Conditions on attributes, all of which must match, or a CEL expression."),
+	yamlfile.MapKey("exempt", func(d *parser, r *Rule, key, val *yaml.Node) { r.Exempt = d.Exemptions(val) }).
+		Takes(callers.ExemptSchema).
+		Doc("Requests that bypass this rule."),
+	yamlfile.MapKey("key", func(d *parser, r *Rule, key, val *yaml.Node) { r.Keys, r.At.Keys = d.Keys(val) }).
+		Takes(callers.KeySchema),
+	yamlfile.FlagKey[*parser]("shadow", func(r *Rule) *bool { return &r.Shadow }).Default(false).
+		Doc("Dry run: the rule counts requests and reports what it would deny, but never denies."),
+	yamlfile.FlagKey[*parser]("shared", func(r *Rule) *bool { return &r.Shared }).Default(false).
+		Doc("Share counters with API clients that send the same key and limit directly."),
+	yamlfile.WordKey[*parser]("regions", func(r *Rule) *spec.Reach { return &r.Regions }, spec.AllRegions, spec.LocalRegion).
+		Default("all").
+		Doc("Whether joined regions count the rule's rates and quotas together (`all`), or each by itself (`local`). See " +
+			"docs/guides/regions.md."),
+	yamlfile.WordKey[*parser]("failure_mode", func(r *Rule) *transport.Mode { return &r.Mode }, transport.Allow, transport.Deny).
+		Doc("Overrides the policy's `failure_mode`."),
 	yamlfile.WordKey[*parser]("on_split", func(r *Rule) *transport.OnSplit { return &r.OnSplit },
-		transport.SplitFull, transport.SplitShare, transport.SplitDeny),
-	yamlfile.MapKey("limits", func(d *parser, r *Rule, key, val *yaml.Node) {
-		if list := d.Items(val, "limits"); len(list) == 1 && list[0].Value == transport.Blocked {
-			limit := transport.NewLimit(d.p.Name, r.Name, blockedLimit)
-			MakeBlock(&limit)
-			limit.PolicyZone = d.p.timeZone // an override inherits the zone
-			r.Limits = []transport.Limit{limit}
-			r.At.Limits = list
-			r.Blocked = true
-			r.Cost = blockedCost
-			return
-		} else if yamlfile.ValueOf(val, "from") != nil {
-			readQuota(d, r, val)
-			return
-		}
-		r.Limits, r.At.Limits, r.Unlimited = d.readLimitsOrUnlimited(val)
-	}),
-	yamlfile.MapKey("renews_on", readRenewsOn),
-	yamlfile.MapKey("lockout", readLockout),
+		transport.SplitFull, transport.SplitShare, transport.SplitDeny).
+		Doc("Overrides the policy's `on_split`."),
+	yamlfile.MapKey("limits", readRuleLimits).
+		Takes(schema.AnyOf(unlimitedSchema, blockedSchema, limitsSchema, yamlfile.Object(quotaFields))).Required().
+		Doc("A limit or a list of up to 16 limits. Also accepts `unlimited`, `blocked` (deny every request), or a limit whose COUNT " +
+			"comes from an attribute: `{ from: ATTRIBUTE, at_most: 10000/1m, else: 100/1m }`. See docs/reference/limits.md."),
+	yamlfile.MapKey("renews_on", readRenewsOn).Takes(schema.Text).
+		Doc("The attribute with the caller's billing day, as a number from 1 to 31 or a date such as 2027-01-15. The rule's monthly " +
+			"limits renew on that day. Default: the 1st. See docs/reference/limits.md#renews_on."),
+	yamlfile.MapKey("lockout", readLockout).Takes(schema.AnyOf(lockoutsSchema, yamlfile.Object(lockoutFields))).
+		Doc("How long to lock out a caller that exceeds one of the rule's limits: `1h`, or up to four increasing durations for " +
+			"repeated violations, such as `[2m, 1h, 3d]`. With `{ for: 15m, reset: true }`, the exceeded limit starts at zero; the " +
+			"others do not. See docs/reference/limits.md#lockout."),
 	yamlfile.MapKey("cost", func(d *parser, r *Rule, key, val *yaml.Node) {
 		r.Cost.Read(d.Reader, r.Per.CostKind(), r.Limits, key, val)
-	}),
-	yamlfile.MapKey("outcomes", func(d *parser, r *Rule, key, val *yaml.Node) { r.Outcomes.Read(d.Reader, val) }),
-	yamlfile.MapKey("delay", readDelay),
-	yamlfile.WordKey[*parser]("on_disconnect", func(r *Rule) *spec.OnDisconnect { return &r.OnDisconnect }, spec.CancelOnDisconnect, spec.WaitOnDisconnect),
-	yamlfile.MapKey("fair", readFair),
-	yamlfile.MapKey("overrides", readOverrides),
+	}).Takes(cost.Schema).
+		Doc("The number of hits that a request costs. Default: 1. See docs/reference/costs.md."),
+	yamlfile.MapKey("outcomes", func(d *parser, r *Rule, key, val *yaml.Node) { r.Outcomes.Read(d.Reader, val) }).
+		Takes(cost.OutcomesSchema).
+		Doc("The response status codes that count against the limit: `[401, 403]`, `4xx` or `{ not: 5xx }`. Default: all. With " +
+			"`{ count: 401, clear: 200 }`, a 200 clears the earlier 401s. See docs/reference/costs.md#costs-from-the-response."),
+	yamlfile.MapKey("delay", readDelay).Takes(schema.Matching(`^([0-9.]+(ms|s))+$`)).
+		Doc("How long a request over the limit may be queued, such as `2s`, up to 30s. `stint proxy`, Envoy's `ext_proc` and the " +
+			"middleware queue requests in order of arrival, across all nodes. Other integrations deny them immediately. A rule " +
+			"cannot have both `delay` and `lockout`. Default: 0."),
+	yamlfile.WordKey[*parser]("on_disconnect", func(r *Rule) *spec.OnDisconnect { return &r.OnDisconnect },
+		spec.CancelOnDisconnect, spec.WaitOnDisconnect).
+		Doc("What `stint proxy` does if a client leaves before its response starts, in a rule with a concurrency limit: `cancel` the " +
+			"request and free the slot, or `wait` for the backend's response and keep the slot until then. See " +
+			"docs/guides/concurrency.md. Default: cancel."),
+	yamlfile.MapKey("fair", readFair).Takes(yamlfile.Object(fairFields)).
+		Doc("Shares the rule's limits fairly among the tenants of a key, so that a loud tenant cannot starve a quiet one: " +
+			"`{ by: ATTRIBUTE, weight: ATTRIBUTE, headroom: 25% }`. See docs/guides/fair-share.md."),
+	yamlfile.MapKey("overrides", readOverrides).Takes(schema.ListOf(yamlfile.Object(overrideFields), 0, schema.Unbounded)).
+		Doc("Different limits for specific callers."),
 	yamlfile.MapKey("denied", func(d *parser, r *Rule, key, val *yaml.Node) {
 		own := d.p.denied // omitted fields are inherited from the policy
 		d.responses.ReadDenied(&own, val)
 		r.Denied = &own
-	}),
+	}).Takes(response.DeniedSchema).
+		Doc("Overrides the policy's `denied`. Headers are merged by name."),
 }
 
 func readRules(d *parser, p *Policy, key, val *yaml.Node) {
@@ -117,6 +147,23 @@ func readRules(d *parser, p *Policy, key, val *yaml.Node) {
 	})
 	d.indexDescriptors()
 	d.checkTotals(key)
+}
+
+func readRuleLimits(d *parser, r *Rule, key, val *yaml.Node) {
+	if list := d.Items(val, "limits"); len(list) == 1 && list[0].Value == transport.Blocked {
+		limit := transport.NewLimit(d.p.Name, r.Name, blockedLimit)
+		MakeBlock(&limit)
+		limit.PolicyZone = d.p.timeZone // an override inherits the zone
+		r.Limits = []transport.Limit{limit}
+		r.At.Limits = list
+		r.Blocked = true
+		r.Cost = blockedCost
+		return
+	} else if yamlfile.ValueOf(val, "from") != nil {
+		readQuota(d, r, val)
+		return
+	}
+	r.Limits, r.At.Limits, r.Unlimited = d.readLimitsOrUnlimited(val)
 }
 
 func readMatch(d *parser, r *Rule, key, val *yaml.Node) {

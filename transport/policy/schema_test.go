@@ -3,6 +3,7 @@ package policy_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -105,6 +106,37 @@ func TestSchemaAndCheckAgree(t *testing.T) {
 	}
 }
 
+// A field whose table does not describe it would accept any value in an editor, and explain nothing.
+func TestTheSchemaDescribesEveryField(t *testing.T) {
+	root := policySchema(t)
+	var walk func(path string, part any)
+	walk = func(path string, part any) {
+		if list, isList := part.([]any); isList {
+			for _, item := range list {
+				walk(path, item)
+			}
+		}
+		s, _ := part.(schema)
+		properties, _ := s["properties"].(schema)
+		for name, property := range properties {
+			field := maps.Clone(property.(schema))
+			if ref, isRef := field["$ref"].(string); isRef {
+				maps.Copy(field, root["definitions"].(schema)[strings.TrimPrefix(ref, "#/definitions/")].(schema))
+			}
+			if field["description"] == nil {
+				t.Errorf("%s/%s has no description: add Doc to its field", path, name)
+			}
+			if !slices.ContainsFunc([]string{"type", "enum", "const", "anyOf"}, func(word string) bool { return field[word] != nil }) {
+				t.Errorf("%s/%s accepts every value: add Takes to its field", path, name)
+			}
+		}
+		for word, inner := range s {
+			walk(path+"/"+word, inner)
+		}
+	}
+	walk("", root)
+}
+
 func tree(t *testing.T, src []byte) any {
 	var v any
 	if err := yaml.Unmarshal(src, &v); err != nil {
@@ -128,7 +160,7 @@ func validate(root, s schema, v any, path string) (faults []string) {
 	number, isNumber := v.(float64)
 	for word, arg := range s {
 		switch word {
-		case "$schema", "title", "description", "default", "definitions":
+		case "$schema", "$comment", "title", "description", "default", "definitions":
 		case "$ref":
 			def := root["definitions"].(schema)[strings.TrimPrefix(arg.(string), "#/definitions/")]
 			faults = append(faults, validate(root, def.(schema), v, path)...)

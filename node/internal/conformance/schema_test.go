@@ -64,7 +64,7 @@ func hasKey(document any, parts []string) bool {
 	return false
 }
 
-// A test of package policy keeps the schema equal to the keys that the parser accepts.
+// The schema is generated from the tables of fields, so it has all keys that the parser accepts.
 func TestGeneratorCoversSchema(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/policy.schema.json")
 	if err != nil {

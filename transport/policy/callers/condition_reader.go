@@ -17,7 +17,9 @@ import (
 //	plan: { not: free }    it is anything else, or absent
 
 var NotFields = []yamlfile.Field[*Reader, *conditionNodes]{
-	yamlfile.MapKey("not", func(d *Reader, c *conditionNodes, key, val *yaml.Node) { c.Not = true; d.conditionValues(c, val) }),
+	yamlfile.MapKey("not", func(d *Reader, c *conditionNodes, key, val *yaml.Node) { c.Not = true; d.conditionValues(c, val) }).
+		Takes(valuesSchema).Required().
+		Doc("Matches if the attribute has none of these values."),
 }
 
 type conditionNodes struct {
@@ -248,7 +250,9 @@ func (d *Reader) networkValue(n *yaml.Node, name string) (string, bool) {
 const OverridesKey = "key"
 
 var TogetherFields = []yamlfile.Field[*Reader, *DescriptorPart]{
-	yamlfile.MapKey("together", func(d *Reader, p *DescriptorPart, key, val *yaml.Node) { d.Entry(val, p); p.Together = true }),
+	yamlfile.MapKey("together", func(d *Reader, p *DescriptorPart, key, val *yaml.Node) { d.Entry(val, p); p.Together = true }).
+		Takes(entrySchema).Required().
+		Doc("All matching values share one counter."),
 }
 
 func (d *Reader) Entry(n *yaml.Node, into *DescriptorPart) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/jwt"
 	"github.com/stint-limiter/stint/transport/policy/jwt/jwks"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/sys/textfile"
 )
@@ -25,36 +26,44 @@ const (
 	issuerExample = `{ issuer: "https://id.example.com/", audience: api }`
 )
 
-// IssuerFields defines an entry of `jwt`.
-var IssuerFields = []yamlfile.Field[*Reader, *Issuer]{
+// issuerFields defines an entry of `jwt`.
+var issuerFields = []yamlfile.Field[*Reader, *Issuer]{
 	yamlfile.TextKey("issuer", func(d *Reader, i *Issuer, val *yaml.Node, s string) {
 		i.Location.Issuer = s
 		d.checkJWTText(val, "issuer")
 		if strings.Contains(strings.ReplaceAll(s, jwks.TenantID, ""), "{") {
 			d.At(yamlfile.Warning, val, "the only placeholder is "+jwks.TenantID, "issuer is compared literally, including its braces")
 		}
-	}),
+	}).Takes(schema.TextOfLength(1, schema.Unbounded)).Required().
+		Doc("The exact `iss` claim of the tokens, including any trailing slash. `{tenantid}` stands for the `tid` claim. `\"*\"` " +
+			"accepts every issuer and tokens without one, and needs keys of its own. Required."),
 	yamlfile.MapKey("audience", func(d *Reader, i *Issuer, _, val *yaml.Node) {
 		for n, s := range d.Texts(val, "audience", "audience: api") {
 			d.checkJWTText(n, "audience")
 			i.Audiences = append(i.Audiences, s)
 		}
 		slices.Sort(i.Audiences)
-	}),
+	}).Takes(schema.Schema{Type: schema.Types{"string", "array"}, MinItems: 1, Items: &schema.Text}).Required().
+		Doc("The `aud` claim of the tokens, or a list of which a token needs one. In a token without `aud`, `client_id` is compared. " +
+			"`\"*\"` accepts every audience. Required."),
 	yamlfile.TextKey("jwks_url", func(d *Reader, i *Issuer, val *yaml.Node, s string) {
 		i.URL = s
 		if d.checkJWTText(val, "jwks_url") && !d.checkKeyURL(val) {
 			d.Errorf(val, "jwks_url: https://id.example.com/keys", "jwks_url must be an http or https URL")
 		}
-	}),
+	}).Takes(schema.Matching(`^https?://`)).
+		Doc("The URL of the issuer's JSON Web Key Set. Default: the one that OpenID Connect discovery finds at `issuer`. With " +
+			"`{kid}`, it is the URL of one key in PEM format."),
 	yamlfile.TextKey("jwks_file", func(d *Reader, i *Issuer, val *yaml.Node, s string) {
 		i.File = s
 		d.checkJWTText(val, "jwks_file")
-	}),
+	}).
+		Doc("A file next to the policy with the issuer's JSON Web Key Set."),
 	yamlfile.TextKey("secret_file", func(d *Reader, i *Issuer, val *yaml.Node, s string) {
 		i.SecretFile = s
 		d.checkJWTText(val, "secret_file")
-	}),
+	}).
+		Doc("A file on each node with the issuer's shared secrets, one per line."),
 	yamlfile.TextKey("algorithm", func(d *Reader, i *Issuer, val *yaml.Node, s string) {
 		allowed, keys := jwks.RSAAlgorithms, "RSA keys without alg"
 		if i.SecretFile != "" {
@@ -66,33 +75,39 @@ var IssuerFields = []yamlfile.Field[*Reader, *Issuer]{
 		} else if s != allowed[0] { // the default has one spelling, so that it does not change the digest
 			i.Algorithm = s
 		}
-	}),
+	}).Takes(schema.Words(slices.Concat(jwks.RSAAlgorithms, jwks.HMACAlgorithms)...)).
+		Doc("The algorithm of RSA keys that have no `alg`, or of the secrets. Default: RS256, or HS256 with `secret_file`."),
 	yamlfile.TextKey("header", func(d *Reader, i *Issuer, val *yaml.Node, s string) {
 		i.From = request.Source{Kind: request.FromHeader, Name: s}
 		d.SourceName(&i.From, val)
-	}),
+	}).
+		Doc("The header with the token, with or without a scheme such as `Bearer`. Default: Authorization."),
 	yamlfile.TextKey("cookie", func(d *Reader, i *Issuer, val *yaml.Node, s string) {
 		i.From = request.Source{Kind: request.FromCookie, Name: s}
 		d.SourceName(&i.From, val)
-	}),
+	}).
+		Doc("The cookie with the token, instead of a header."),
 	yamlfile.TextKey("query", func(d *Reader, i *Issuer, val *yaml.Node, s string) {
 		i.From = request.Source{Kind: request.FromQuery, Name: s}
 		d.SourceName(&i.From, val)
-	}),
+	}).
+		Doc("The query parameter with the token, instead of a header. Browsers cannot set headers on a WebSocket."),
 	yamlfile.TextKey("leeway", func(d *Reader, i *Issuer, val *yaml.Node, s string) {
 		var err error
 		i.Leeway, err = time.ParseDuration(s)
 		if err != nil || i.Leeway < 0 || i.Leeway > jwt.MaxLeeway {
 			d.Errorf(val, "leeway: 5m", "leeway %s must be a duration from 0s to 24h", yamlfile.Quote(s))
 		}
-	}),
+	}).
+		Doc("How long a token keeps its claims after `exp`, from 0s to 24h. Use at least what your API allows. Default: 5m."),
 	yamlfile.TextKey("signer", func(d *Reader, i *Issuer, val *yaml.Node, s string) {
 		i.Signer = s
 		if !loadBalancerARN.MatchString(s) {
 			d.Errorf(val, "signer: arn:aws:elasticloadbalancing:REGION:ACCOUNT:loadbalancer/app/NAME/ID",
 				"signer must be the ARN of an Application Load Balancer")
 		}
-	}),
+	}).Takes(schema.Matching(`^arn:`)).
+		Doc("The ARN of the AWS Application Load Balancer that signs the tokens. It sets the defaults of `header` and `jwks_url`."),
 }
 
 // loadBalancerARN has the partition and the region as its groups.
@@ -161,7 +176,7 @@ func (d *Reader) ReadJWT(key, val *yaml.Node, files []yamlfile.File) {
 func (d *Reader) issuer(n *yaml.Node, files []yamlfile.File) *Issuer {
 	i := &Issuer{From: request.Source{Kind: request.FromHeader, Name: "Authorization", Header: "Authorization"}}
 	i.Leeway = jwt.DefaultLeeway
-	seen := yamlfile.Fields(d, n, "an issuer", IssuerFields, i)
+	seen := yamlfile.Fields(d, n, "an issuer", issuerFields, i)
 	if n.Kind != yaml.MappingNode {
 		return i
 	}

@@ -12,12 +12,16 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/expr"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/table"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
 var ClientIPFields = []yamlfile.Field[*Reader, *request.ClientIP]{
-	yamlfile.MapKey("trusted_proxies", readTrusted),
+	yamlfile.MapKey("trusted_proxies", readTrusted).
+		Takes(schema.AnyOf(schema.Text, schema.Between(0, maxHops), schema.ListOf(schema.Text, 0, yamlfile.MaxItems))).
+		Doc("The proxies that are trusted to report the client IP address: addresses, CIDR ranges, `private`, or a number of hops. " +
+			"Default: none. See docs/reference/callers.md#client_iptrusted_proxies."),
 	yamlfile.MapKey("headers", func(d *Reader, c *request.ClientIP, key, val *yaml.Node) {
 		c.Headers = nil
 		for n, s := range d.Texts(val, "headers") {
@@ -25,7 +29,9 @@ var ClientIPFields = []yamlfile.Field[*Reader, *request.ClientIP]{
 				c.Headers = append(c.Headers, pattern.CanonicalHeader(s))
 			}
 		}
-	}),
+	}).Takes(schema.OneOrList(schema.Text, yamlfile.MaxItems)).
+		Doc("The headers in which trusted proxies report the client IP address. The first one present is used. Default: " +
+			"X-Forwarded-For."),
 	yamlfile.TextKey("ipv6_prefix", func(d *Reader, c *request.ClientIP, val *yaml.Node, s string) {
 		n, err := strconv.Atoi(strings.TrimPrefix(s, "/"))
 		if err != nil || n < 0 || n > 128 {
@@ -33,7 +39,8 @@ var ClientIPFields = []yamlfile.Field[*Reader, *request.ClientIP]{
 			return
 		}
 		d.Callers.SetIPv6Prefix(n)
-	}),
+	}).Takes(schema.Between(0, 128)).Default(64).
+		Doc("The prefix length that identifies one IPv6 caller."),
 }
 
 func (d *Reader) ReadClientIP(val *yaml.Node) {
@@ -140,8 +147,6 @@ func (d *Reader) attributeName(n *yaml.Node) bool {
 	}
 	return ok
 }
-
-var SourceFlags = []string{"secret", "lower", "scheme", "by", "column"}
 
 func (d *Reader) source(n *yaml.Node, of string) (s request.Source, ok bool) {
 	what := "attribute " + yamlfile.Quote(of) + ": "

@@ -16,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/expr"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -191,23 +192,35 @@ type costNodes struct {
 
 // CostFields is the map form of `cost`. It omits bearer and cookie, which are secret.
 var CostFields = []yamlfile.Field[*callers.Reader, *costNodes]{
-	costSource(request.FromHeader),
-	costSource(request.FromQuery),
-	costSource(request.FromJSON),
-	costSource(request.FromForm),
-	costSource(request.FromExpr),
+	costSource(request.FromHeader).
+		Doc("A request header that your gateway sets."),
+	costSource(request.FromQuery).
+		Doc("A query parameter."),
+	costSource(request.FromJSON).
+		Doc("A field of a JSON request body: `email`, or `meta.key` for a nested field."),
+	costSource(request.FromForm).
+		Doc("A field of a URL-encoded or multipart form."),
+	costSource(request.FromExpr).
+		Doc("A CEL expression that computes the cost, such as `size(items(request.json.to))`."),
 	yamlfile.MapKey("default", func(d *callers.Reader, c *costNodes, key, val *yaml.Node) {
 		c.hits, c.hasZeroDefault = val, val.Kind == yaml.ScalarNode && val.Value == "0"
 		if !c.hasZeroDefault {
 			c.Cost.Hits = readHits(d, val, "default")
 		}
-	}),
-	yamlfile.MapKey("max", func(d *callers.Reader, c *costNodes, key, val *yaml.Node) { c.Max = readHits(d, val, "max") }),
-	yamlfile.MapKey("answer", readResponseCost),
+	}).Takes(schema.AnyOf(hitsSchema, schema.Exactly(0))).
+		Doc("The cost if the value is absent or 0. With `answer: { header: … }`, 0 makes a response without that header free. " +
+			"Default: 1."),
+	yamlfile.MapKey("max", func(d *callers.Reader, c *costNodes, key, val *yaml.Node) { c.Max = readHits(d, val, "max") }).
+		Takes(hitsSchema).
+		Doc("The maximum cost of a request. An unreadable value costs `max`, or the rule's entire limit if `max` is not set."),
+	yamlfile.MapKey("answer", readResponseCost).Takes(yamlfile.Object(responseCostFields).WithEntries(1, 1)).
+		Doc("Where to read the actual cost in your API's response: a `header`, a `json` field, the body's `size` in B, KB, KiB, MB " +
+			"or MiB, or an `expr`. The other fields provide the estimate that is reserved until then."),
 }
 
 func costSource(kind request.SourceKind) yamlfile.Field[*callers.Reader, *costNodes] {
-	return yamlfile.MapKey(request.SourceKinds[kind], func(d *callers.Reader, c *costNodes, key, val *yaml.Node) { c.readSource(d, kind, key, val) })
+	read := func(d *callers.Reader, c *costNodes, key, val *yaml.Node) { c.readSource(d, kind, key, val) }
+	return yamlfile.MapKey(request.SourceKinds[kind], read).Takes(schema.Text)
 }
 
 func (cost *Cost) Read(d *callers.Reader, kind expr.Kind, limits []transport.Limit, key, val *yaml.Node) {

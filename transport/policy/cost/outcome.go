@@ -18,6 +18,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/expr"
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/sys/grpcstatus"
 )
@@ -166,7 +167,7 @@ func WithoutConcurrencyLimits(limits []transport.Limit) (left []transport.Limit,
 func (o *Outcomes) Read(d *callers.Reader, val *yaml.Node) {
 	if val.Kind != yaml.MappingNode {
 		o.readStatuses(d, val, &o.Statuses)
-	} else if seen := yamlfile.Fields(d, val, "outcomes", OutcomeFields, o); len(seen) == 0 && !d.Problems.Err() {
+	} else if seen := yamlfile.Fields(d, val, "outcomes", outcomeFields, o); len(seen) == 0 && !d.Problems.Err() {
 		d.Errorf(val, "outcomes: { not: 5xx }", "outcomes must specify which response statuses count")
 	}
 	if o.NoReserve && len(o.Statuses) == 0 && !d.Problems.Err() {
@@ -185,21 +186,27 @@ func (o *Outcomes) Read(d *callers.Reader, val *yaml.Node) {
 	}
 }
 
-var OutcomeFields = []yamlfile.Field[*callers.Reader, *Outcomes]{
-	yamlfile.MapKey("count", func(d *callers.Reader, o *Outcomes, key, val *yaml.Node) { o.readStatuses(d, val, &o.Statuses) }),
+var outcomeFields = []yamlfile.Field[*callers.Reader, *Outcomes]{
+	yamlfile.MapKey("count", func(d *callers.Reader, o *Outcomes, key, val *yaml.Node) { o.readStatuses(d, val, &o.Statuses) }).
+		Takes(statusesSchema).
+		Doc("Count responses with these status codes."),
 	yamlfile.MapKey("not", func(d *callers.Reader, o *Outcomes, key, val *yaml.Node) {
 		if len(o.Statuses) > 0 {
 			d.Errorf(key, "", "outcomes: count and not are mutually exclusive")
 		}
 		o.Not = true
 		o.readStatuses(d, val, &o.Statuses)
-	}),
-	yamlfile.MapKey("clear", func(d *callers.Reader, o *Outcomes, key, val *yaml.Node) { o.readStatuses(d, val, &o.Clear) }),
+	}).Takes(statusesSchema).
+		Doc("Count all responses except those with these status codes."),
+	yamlfile.MapKey("clear", func(d *callers.Reader, o *Outcomes, key, val *yaml.Node) { o.readStatuses(d, val, &o.Clear) }).
+		Takes(statusesSchema).
+		Doc("Responses with these status codes reset the caller's counters for this rule."),
 	yamlfile.MapKey("reserve", func(d *callers.Reader, o *Outcomes, key, val *yaml.Node) {
 		reserves := true
 		d.Flag(val, "reserve", &reserves)
 		o.NoReserve = !reserves
-	}),
+	}).Takes(schema.Flag).
+		Doc("With `false`, a request counts only after its response, so requests in flight use none of the limit. Default: `true`."),
 }
 
 func (o *Outcomes) readStatuses(d *callers.Reader, n *yaml.Node, to *[]string) {
@@ -221,12 +228,13 @@ var statuses = regexp.MustCompile(`^[2-5](\d\d|[xX][xX])$`)
 
 func isStatus(s *string) bool { return statuses.MatchString(*s) }
 
-var ResponseCostFields = []yamlfile.Field[*callers.Reader, *responseCost]{
+var responseCostFields = []yamlfile.Field[*callers.Reader, *responseCost]{
 	yamlfile.TextKey("header", func(d *callers.Reader, c *responseCost, val *yaml.Node, name string) {
 		if s := (request.Source{Kind: request.FromHeader, Name: name}); d.SourceName(&s, val) {
 			c.Header = s.Name
 		}
-	}),
+	}).
+		Doc("A response header."),
 	yamlfile.MapKey("json", func(d *callers.Reader, c *responseCost, key, val *yaml.Node) {
 		for n, s := range d.Texts(val, "json", "json: usage.total_tokens") {
 			isName := func(name *string) bool { return *name != "" && len(*name) <= callers.MaxFieldName }
@@ -242,21 +250,26 @@ var ResponseCostFields = []yamlfile.Field[*callers.Reader, *responseCost]{
 				c.Fields = append(c.Fields, s)
 			}
 		}
-	}),
+	}).Takes(schema.OneOrMore(schema.Text, schema.Unbounded)).
+		Doc("A field of a JSON response or of the events in a stream, such as usage.total_tokens. The values of a list of fields are " +
+			"summed."),
 	yamlfile.MapKey("size", func(d *callers.Reader, c *responseCost, key, val *yaml.Node) {
 		units := slices.Sorted(maps.Keys(sizes))
 		if i := d.OneOf(val, "size", units...); i >= 0 {
 			c.Size = units[i]
 		}
-	}),
+	}).Takes(schema.Words("B", "KB", "KiB", "MB", "MiB")).
+		Doc("The unit in which to count the bytes sent. A partial unit is rounded up."),
 	yamlfile.MapKey("expr", func(d *callers.Reader, c *responseCost, key, val *yaml.Node) {
 		c.Expr, _ = d.Expression(val, "expr", expr.ResponseHits)
 		c.requestInputs = requestPart(d, c.Expr)
-	}),
+	}).Takes(schema.Text).
+		Doc("A CEL expression that can use response.code, response.headers, response.json, response.tokens, the request and " +
+			"attributes."),
 }
 
 func readResponseCost(d *callers.Reader, c *costNodes, key, val *yaml.Node) {
-	seen := yamlfile.Fields(d, val, "answer", ResponseCostFields, &c.Cost.Response)
+	seen := yamlfile.Fields(d, val, "answer", responseCostFields, &c.Cost.Response)
 	if len(seen) > 1 {
 		d.Errorf(cmp.Or(seen["json"], seen["size"], seen["expr"]), "",
 			"%s are mutually exclusive: a cost has one source", strings.Join(slices.Sorted(maps.Keys(seen)), " and "))

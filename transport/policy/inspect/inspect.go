@@ -1,6 +1,6 @@
 // Package inspect finds the parts of a policy that need something of their deployment: a proxy that
 // sees messages, joined regions, an application that supplies attributes, or an API that reports its
-// tokens.
+// tokens. It also compares two versions of a policy, and describes a caller to operators and on the customer page.
 package inspect
 
 import (

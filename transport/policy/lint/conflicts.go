@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
-// This file warns about features that conflict. These are not errors, because released versions
-// accept them.
+// This file warns about features that conflict. Released versions accept them, so only the one of
+// checkUnreservedUnits is an error.
 
 func (f *File) checkConflicts() {
 	for _, r := range f.Policy.Rules {

@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/transport/policy/pattern"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -30,8 +31,15 @@ var mediaType = regexp.MustCompile(`^[a-z0-9][a-z0-9.+-]*/[a-z0-9][a-z0-9.+-]*$`
 // maxAlternatives bounds the work of choosing one.
 const maxAlternatives = 8
 
-// AlternativeFields are those of an entry of `accept`.
-var AlternativeFields = []yamlfile.Field[*Reader, *Denied]{headersField, statusField, bodyField}
+// alternativeFields are those of an entry of `accept`.
+var alternativeFields = []yamlfile.Field[*Reader, *Denied]{
+	headersField.Takes(HeadersSchema).
+		Doc("Headers to add to those of the denial."),
+	statusField.Takes(schema.Between(302, 599)).
+		Doc("The HTTP status. Default: that of the denial."),
+	bodyField.Takes(schema.Text).
+		Doc("The response body, as a template. Only a redirect can omit it."),
+}
 
 // readAccept adds the entries to the inherited ones. A ~ removes one.
 func readAccept(d *Reader, r *Denied, _, val *yaml.Node) {
@@ -60,7 +68,7 @@ func (d *Reader) alternative(key, val *yaml.Node) Alternative {
 	}
 	own := Denied{Headers: []HeaderTemplate{{Name: "Content-Type", Value: builtinTemplate(contentType)}}}
 	known := len(d.Problems)
-	seen := yamlfile.Fields(d, val, key.Value, AlternativeFields, &own)
+	seen := yamlfile.Fields(d, val, key.Value, alternativeFields, &own)
 	switch {
 	case len(d.Problems) > known:
 	case own.Status == statusGRPC:

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/transport/policy/request"
+	"github.com/stint-limiter/stint/transport/policy/schema"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
@@ -141,11 +142,21 @@ var (
 )
 
 var DeniedFields = []yamlfile.Field[*Reader, *Denied]{
-	headersField,
-	statusField, // after headers, because grpc-status permits status 200
-	yamlfile.MapKey("cors", readCORS),
-	bodyField, // after headers, because Content-Type determines how it is validated
-	yamlfile.MapKey("accept", readAccept),
+	headersField.Takes(HeadersSchema).
+		Doc("Headers to add to the policy's `headers`. A header with the same name replaces the policy's, and `~` removes it. " +
+			"Default: `Retry-After: ${retry_after}`."),
+	// After headers, because grpc-status permits status 200.
+	statusField.Takes(statusSchema).Default(429).
+		Doc("The HTTP status, from 400 to 599, or a redirect with a `Location` header: 302, 303 or 307. gRPC callers get their own " +
+			"denial instead; to write that one yourself, use 200 with a `grpc-status` header."),
+	yamlfile.MapKey("cors", readCORS).Takes(schema.OneOrList(originSchema, yamlfile.MaxItems)).
+		Doc("The origins whose scripts may read a denial: `https://app.example.com`, `https://*.example.com`, or `*` for all."),
+	// After headers, because Content-Type determines how it is validated.
+	bodyField.Takes(schema.Text).
+		Doc("The response body, as a template of at most 8 KiB. Default: an `application/problem+json` document."),
+	yamlfile.MapKey("accept", readAccept).Takes(acceptSchema).
+		Doc("Other denials for callers whose `Accept` header prefers another media type, such as `text/html`. Each has its own " +
+			"`status`, `headers` and `body`."),
 }
 
 // overlay merges two header lists. A header in over replaces one with the same name in under.

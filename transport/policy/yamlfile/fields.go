@@ -7,18 +7,20 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/stint-limiter/stint/transport/policy/schema"
 )
 
 // A Field is one key of a map, with the function that reads its value. Tables of fields define the
-// file format, and the JSON Schema is tested against them.
+// file format: [Fields] reads a map by one, and [Object] describes that map to editors.
 type Field[D, T any] struct {
-	Name string
-	read func(d D, into T, key, val *yaml.Node)
+	schema.Property // its Name, and what editors know of it
+	read            func(d D, into T, key, val *yaml.Node)
 }
 
 // MapKey returns a field whose value may be any node.
 func MapKey[D, T any](name string, read func(d D, into T, key, val *yaml.Node)) Field[D, T] {
-	return Field[D, T]{name, read}
+	return Field[D, T]{schema.Property{Name: name}, read}
 }
 
 // TextKey returns a field whose value must be a scalar.
@@ -27,12 +29,12 @@ func TextKey[D reader, T any](name string, read func(d D, into T, val *yaml.Node
 		if text, ok := d.base().Text(val, name); ok {
 			read(d, into, val, text)
 		}
-	})
+	}).Takes(schema.Text)
 }
 
 // FlagKey returns a boolean field.
 func FlagKey[D reader, T any](name string, of func(T) *bool) Field[D, T] {
-	return MapKey(name, func(d D, into T, _, val *yaml.Node) { d.base().Flag(val, name, of(into)) })
+	return MapKey(name, func(d D, into T, _, val *yaml.Node) { d.base().Flag(val, name, of(into)) }).Takes(schema.Flag)
 }
 
 // A Switch is a flag for which neither true nor false is the default.
@@ -54,16 +56,17 @@ func SwitchKey[D reader, T any](name string, of func(T) *Switch) Field[D, T] {
 		if isOn {
 			*of(into) = On
 		}
-	})
+	}).Takes(schema.Flag)
 }
 
 // WordKey returns a field whose value must be the String of one of values.
 func WordKey[D reader, T any, V fmt.Stringer](name string, of func(T) *V, values ...V) Field[D, T] {
+	words := TextsOf(values, func(v *V) string { return (*v).String() })
 	return MapKey(name, func(d D, into T, _, val *yaml.Node) {
-		if i := d.base().OneOf(val, name, TextsOf(values, func(v *V) string { return (*v).String() })...); i >= 0 {
+		if i := d.base().OneOf(val, name, words...); i >= 0 {
 			*of(into) = values[i]
 		}
-	})
+	}).Takes(schema.Words(words...))
 }
 
 type reader interface{ base() *Decoder }
