@@ -35,11 +35,15 @@ func Start(c Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.parts = lifecycle.NewList(partsOf(s)...)
-	if err := s.parts.Start(func() *lifecycle.Shutdown { return s.beginShutdown(0) }); err != nil {
+	if err := s.start(partsOf(s)); err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+func (s *Server) start(parts []lifecycle.Part) error {
+	s.parts = lifecycle.NewList(parts...)
+	return s.parts.Start(func() *lifecycle.Shutdown { return s.beginShutdown(0) })
 }
 
 // newServer validates the settings, and reads the files that they name. It starts nothing.

@@ -53,7 +53,7 @@ rules: { all: { limits: 1/1h } }
 	}
 	kit.Within(t, time.Minute, func() error {
 		out := health()
-		for _, file := range []string{"the snapshot", "the roster", "the usage history", "overrides", "pending webhook events", "JWT keys"} {
+		for _, file := range []string{"the snapshot", "the roster", "the usage history", "overrides", "pending webhook events", "JWT keys", "recent denials"} {
 			_, rest, _ := strings.Cut(out, "\nwarning: disk: This node cannot save "+file)
 			if line, _, _ := strings.Cut(rest, "\n"); !strings.Contains(line, "no space left") {
 				return fmt.Errorf("health printed %s; want a warning that there is no space for %s", out, file)
