@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/datadir"
 	"github.com/stint-limiter/stint/node/internal/datadir/datawatch"
+	"github.com/stint-limiter/stint/node/internal/lifecycle"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
@@ -56,8 +57,8 @@ func awaitDisk[T any](dir string, log *slog.Logger, work func() T) T {
 
 // openData creates and locks the data directory, and fails if starting would lose the counters
 // stored there.
-func (c *Config) openData() (dir datadir.Dir, err error) {
-	self := datadir.Node{Name: c.Name, IsNamed: !c.hasDefaultName, Port: c.Port, DefaultPort: DefaultPort, Join: c.joinEntries(), HasData: c.hasDataOf}
+func (c *Config) openData(stores lifecycle.Stores) (dir datadir.Dir, err error) {
+	self := datadir.Node{Name: c.Name, IsNamed: !c.hasDefaultName, Port: c.Port, DefaultPort: DefaultPort, Join: c.joinEntries(), HasData: stores.HasData}
 	err = awaitDisk(c.Data, c.Log, func() (err error) {
 		if err := snapshot.PrepareDir(c.Data); err != nil {
 			return configError("data: %w", err)

@@ -29,7 +29,7 @@ func partsOf(s *Server) []lifecycle.Part {
 			Name:  "data directory",
 			IsOff: !hasData,
 			Start: func() (err error) {
-				s.dataDir, err = c.openData()
+				s.dataDir, err = c.openData(s.parts.Stores())
 				return err
 			},
 			Stop: stops(func(*lifecycle.Shutdown) {
@@ -118,6 +118,7 @@ func partsOf(s *Server) []lifecycle.Part {
 					Failure:   func() error { return s.node.SnapshotSaveFailure() },
 					Unsaved:   func() error { return errors.Join(s.node.LeaveLoss(), s.node.FinalSnapshotError()) },
 					Flush:     func() error { return s.node.SaveSnapshot() },
+					HasData:   c.hasCountersOf,
 					MergeOnce: func(name string) { s.node.MergeSnapshot(name) },
 				},
 				{File: datafile.Roster, Failure: func() error { return s.node.RosterSaveFailure() }},
@@ -149,6 +150,7 @@ func partsOf(s *Server) []lifecycle.Part {
 				File:    datafile.Overrides,
 				Failure: func() error { return s.manager.SaveFailure() },
 				Flush:   func() error { return s.manager.Flush() },
+				HasData: c.hasOverridesOf,
 				Merge:   func(name string) error { return s.manager.MergeFile(datafile.Overrides.Path(c.Data, name)) },
 				Apply: func(dir, name string) error {
 					if err := s.manager.ApplyFile(s.tasks.Running, datafile.Overrides.Path(dir, name)); err != nil {
@@ -198,6 +200,7 @@ func partsOf(s *Server) []lifecycle.Part {
 				Unsaved: func() error { return s.history.Unsaved() },
 				Flush:   func() error { return s.history.Flush() },
 				Copy:    func(begin func(size int64) (io.Writer, error)) error { return s.history.CopyFile(begin) },
+				HasData: c.hasUsageOf,
 				Merge:   func(name string) error { return s.history.Import(c.Data, name) },
 				Apply:   func(dir, name string) error { return s.history.Import(dir, name) },
 			}},

@@ -69,7 +69,7 @@ func (s *Server) storedData() provenance.State {
 	c := &s.c
 	last, _ := s.dataDir.LastUsage()
 	usageOf := cmp.Or(last.Node, c.Name)
-	if c.Data == "" || !(s.manager.HasChanges() || c.hasCountersOrUsage(c.Name, usageOf)) {
+	if c.Data == "" || !(s.manager.HasChanges() || c.hasCountersOf(c.Name) || c.hasUsageOf(usageOf)) {
 		return provenance.State{Content: provenance.Empty}
 	}
 	past := s.dataDir.Past()
@@ -96,15 +96,16 @@ func (s *Server) storedData() provenance.State {
 	return state
 }
 
-func (c *Config) hasCountersOrUsage(countersOf, usageOf string) bool {
-	return snapshot.HasEntries(snapshot.Path(c.Data, countersOf), time.Now()) || usagehistory.FileHasUsage(c.Data, usageOf)
+func (c *Config) hasCountersOf(name string) bool {
+	return snapshot.HasEntries(snapshot.Path(c.Data, name), time.Now())
 }
 
-// hasDataOf implements datadir.Node.HasData.
-func (c *Config) hasDataOf(name string) bool {
+func (c *Config) hasUsageOf(name string) bool { return usagehistory.FileHasUsage(c.Data, name) }
+
+func (c *Config) hasOverridesOf(name string) bool {
 	stored := overrides.NewTable(0, func() {})
 	_, stale, err := stored.Load(overrides.Path(c.Data, name), time.Now())
-	return err != nil || len(stale) > 0 || stored.HasChanges() || c.hasCountersOrUsage(name, name)
+	return err != nil || len(stale) > 0 || stored.HasChanges()
 }
 
 func (s *Server) isDataUnchecked() bool {

@@ -25,6 +25,9 @@ type Store struct {
 	// needs it.
 	Copy func(begin func(size int64) (io.Writer, error)) error
 
+	// HasData reports whether the file that a node has left in the same directory has anything to lose. A file with such
+	// data is inherited before one without, and health reports it if it stays unread. It may be called before the part starts.
+	HasData func(node string) bool
 	// Merge adds the file that a stopped node has left in the same directory. Repeating it must count nothing twice.
 	Merge func(node string) error
 	// MergeOnce is Merge for a file that would count twice. It is called after each Merge has succeeded.
@@ -86,6 +89,11 @@ func (stores Stores) Flush() error {
 		}
 	}
 	return nil
+}
+
+// HasData reports whether any file of a node has something to lose.
+func (stores Stores) HasData(node string) bool {
+	return slices.ContainsFunc(stores, func(s Store) bool { return s.HasData != nil && s.HasData(node) })
 }
 
 // Merge calls each Store.Merge, also if one fails.

@@ -67,3 +67,13 @@ func TestApplyTakesTheFilesOfEachNameUntilOneFails(t *testing.T) {
 	}
 	c.want(t, "apply apply/a.usage", "apply apply/b.usage", "apply apply/a.steering")
 }
+
+func TestOneFileWithDataIsEnough(t *testing.T) {
+	onlyOf := func(name string) Store { return Store{HasData: func(node string) bool { return node == name }} }
+	stores := Stores{onlyOf("a"), {}, onlyOf("b")}
+	for node, want := range map[string]bool{"a": true, "b": true, "c": false} {
+		if got := stores.HasData(node); got != want {
+			t.Errorf("HasData(%q) = %v, want %v", node, got, want)
+		}
+	}
+}

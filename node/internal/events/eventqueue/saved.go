@@ -63,9 +63,6 @@ func (m *Machine) requeueRestored(now time.Time) {
 	m.restored = Saved{}
 }
 
-// Path returns the name of a node's file in a directory.
-func Path(dir, node string) string { return datafile.Events.Path(dir, node) }
-
 // Write replaces the file.
 func (s *Saved) Write(path string) error {
 	return datafile.Replace(path, func(w io.Writer) error { return json.NewEncoder(w).Encode(s) })

@@ -30,6 +30,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/events/eventqueue"
 	"github.com/stint-limiter/stint/node/internal/events/webhook"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
+	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport"
@@ -105,7 +106,7 @@ func New(c Config) *Notifier {
 	n.sending, n.cancel = context.WithCancel(context.Background())
 	if c.Data != "" {
 		n.undelivered = webhook.NewUndelivered(c.Data, c.Self.Name)
-		n.restore(eventqueue.Path(c.Data, c.Self.Name))
+		n.restore(datafile.Events.Path(c.Data, c.Self.Name))
 	}
 	return n
 }
