@@ -96,7 +96,7 @@ func TestScenariosAreUniqueAndComplete(t *testing.T) {
 // Planned membership changes must not lose leased hits.
 func TestPlannedChangesLoseNoLeases(t *testing.T) {
 	inOrder := []string{"calm", "join-leave", "rolling", "rolling-late", "rolling-nginx", "replace", "data", "upgrade",
-		"rollback", "upgrade-data", "memory-join", "jobs-upgrade"}
+		"rollback", "upgrade-rollback", "upgrade-data", "memory-join", "jobs-upgrade"}
 	for _, s := range Scenarios() {
 		nobodyGoes := slices.Contains(inOrder, s.Name) || (strings.HasPrefix(s.Name, "unreached-") && s.Name != "unreached-member")
 		if b := s.bounds(); b.Under != 1 || (b.Leased == 0) != nobodyGoes {

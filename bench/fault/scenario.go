@@ -111,10 +111,12 @@ func Scenarios() (all []Scenario) {
 
 	// Clusters with two builds (scenarios_upgrade.go).
 	add("upgrade", "a rolling upgrade of three nodes from the released build, with overrides, "+
-		"a block and webhook events; then the cluster secret is rotated",
+		"a block, pushes and webhook events; then the cluster secret is rotated",
 		Scenario{Nodes: 3, Old: true, fromOld: true, Lasts: span(90, 55), prepare: prepareOperatorState, run: upgrade})
+	add("upgrade-rollback", "the same upgrade, and then a rolling rollback; the overrides, the block, the pushes and their history stay",
+		Scenario{Nodes: 3, Old: true, fromOld: true, Lasts: span(140, 85), prepare: prepareOperatorState, run: upgradeAndRollBack})
 	add("rollback", "three nodes of this build are replaced, one after the other, by nodes of the released one",
-		Scenario{Nodes: 3, Old: true, Lasts: span(75, 50), prepare: giveSecrets, run: func(s *Harness) { s.replaceAll(s.Old) }})
+		Scenario{Nodes: 3, Old: true, Lasts: span(75, 50), run: func(s *Harness) { s.replaceAll(s.Old) }})
 	add("upgrade-kill", "two of four nodes are upgraded, then one of this build is killed, and one of the released build",
 		Scenario{Nodes: 4, Old: true, fromOld: true, losesLeases: true, Lasts: span(60, 50), run: killMixed})
 	add("upgrade-data", "the whole cluster of the released build is stopped by SIGTERM and restarted as this build, with --data",

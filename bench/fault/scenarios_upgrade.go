@@ -27,8 +27,16 @@ import (
 
 func upgrade(s *Harness) {
 	s.setOverrides()
+	s.pushForTeams()
 	s.replaceAll(s.Binary)
 	s.rotateSecret()
+}
+
+func upgradeAndRollBack(s *Harness) {
+	s.setOverrides()
+	s.pushForTeams()
+	s.replaceAll(s.Binary)
+	s.replaceAll(s.Old)
 }
 
 func upgradeData(s *Harness) {
@@ -55,6 +63,7 @@ func (s *Harness) replace(n *proc.Node, binary string) {
 	s.agree()
 	if s.hook != nil {
 		s.checkOverrides()
+		s.checkPushes()
 	}
 	s.settle()
 }
@@ -74,7 +83,7 @@ func killMixed(s *Harness) {
 	s.sleep(time.Second)
 }
 
-// State other than counters: an override, a block, webhook events and secrets. The scenario checks
+// State other than counters: an override, a block, pushes, webhook events and secrets. The scenario checks
 // that it stays active on all nodes.
 
 // prepareOperatorState gives the nodes a webhook for denied keys, and secrets.
@@ -83,12 +92,6 @@ func prepareOperatorState(s *Harness) {
 	s.later(s.awaitEvents)
 	s.withPolicy(fmt.Sprintf("notify: [{ url: %q, at: [denied] }]\n", s.hook.URL))
 	s.flags = append(s.flags, "--notify-private")
-	giveSecrets(s)
-}
-
-// giveSecrets gives each node its own secret files. A rollback needs them, because release 0.11.0 cannot adopt the
-// random hash key of a cluster that began without a secret.
-func giveSecrets(s *Harness) {
 	for i := range s.row.Nodes {
 		s.writeSecrets("n"+strconv.Itoa(i), firstSecret, "")
 	}
@@ -138,7 +141,7 @@ func (s *Harness) awaitEvents() {
 		s.row.fail("%v", err)
 		return
 	}
-	s.row.check(true, "overrides and a block active, %d webhook events", len(s.Keys))
+	s.row.check(true, "overrides, a block and pushes active, %d webhook events", len(s.Keys))
 }
 
 const (

@@ -28,7 +28,7 @@ rules:
     limits: 9000/1h
     cost: { answer: { expr: 'double(price.orValue("9")) * response.tokens.total' } }
 `
-	c := startCluster(t, 2, "--data", t.TempDir(), "--patience", "5")
+	c := kit.StartCluster(t, 2, "--data", t.TempDir(), "--patience", "5")
 	a, b := c.Nodes[0], c.Nodes[1]
 	restartAs(t, c, b, binaryOf(t, proc.Released))
 	for _, n := range c.Nodes {

@@ -17,7 +17,7 @@ import (
 func TestChecksCrossReleases(t *testing.T) {
 	t.Parallel()
 	released := binaryOf(t, proc.Released)
-	c := startCluster(t, 2)
+	c := kit.StartCluster(t, 2)
 	current, old := c.Nodes[0], c.Nodes[1]
 	restartAs(t, c, old, released)
 	for name, test := range map[string]func(t *testing.T, at *proc.Node, key string){

@@ -10,50 +10,38 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// 0.11.0 kept no state without --data. Its cluster gets disks node by node, with what it had in memory. A node that is
-// scaled down and up again then brings back nothing stale.
-func TestAClusterWithoutDataGetsDisksInAnUpgrade(t *testing.T) {
+// The nodes have neither --data nor a secret. All stop at once, so each build must find the directories of the other.
+func TestBothReleasesUseTheSameDefaultDataDirectory(t *testing.T) {
 	t.Parallel()
+	released := binaryOf(t, proc.Released)
 	c, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{
-		Binary: binaryOf(t, "1e7d7152"), Nodes: 3, Args: []string{"--patience", "5"}, Env: proc.StateIn(t.TempDir()),
+		Binary: released, Nodes: 3, Args: []string{"--patience", "5"}, Env: proc.StateIn(t.TempDir()),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	first, last := c.Nodes[0], c.Nodes[2]
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
+	const keys = 60
+	if got := kit.CheckManyKeys(t, c, first, "quota", keys, "1/24h"); got != keys {
+		t.Fatalf("%d new keys are allowed, want %d", got, keys)
+	}
+	kit.Expect(t, kit.ExitOK, "is blocked", "block", "mallory", "--admin", first.Admin())
+
+	for _, binary := range []string{kit.Binary, released} {
+		for _, n := range c.Nodes {
+			n.Binary = binary
+		}
+		kit.RestartAll(t, c)
+		if err := c.Agree(t.Context()); err != nil {
 			t.Fatal(err, c.Tails(20))
 		}
-	}
-	const keys = 60
-	wantAllowed := func(when string, want int) {
-		t.Helper()
-		if got := kit.CheckManyKeys(t, c, first, "quota", keys, "1/24h"); got != want {
-			t.Errorf("%s, %d of %d keys have their hit, want %d", when, got, keys, want)
+		if got := kit.CheckManyKeys(t, c, first, "quota", keys, "1/24h"); got != 0 {
+			t.Errorf("after a restart with %s, %d exhausted keys are allowed", binary, got)
+		}
+		kit.Expect(t, kit.ExitDenied, "denied", "check", "mallory", "5/1h", "--addr", last.Checks())
+		report, _ := kit.Stint(t, "usage", "--csv", "--admin", last.Admin())
+		if got := strings.Count(report, ",inline,1,"); got != keys {
+			t.Errorf("after a restart with %s, the report has %d keys with one allowed request, want %d:\n%s", binary, got, keys, report)
 		}
 	}
-	wantAllowed("at first", keys)
-	kit.Expect(t, kit.ExitOK, "is blocked", "block", "mallory", "--admin", first.Admin())
-	for _, n := range c.Nodes {
-		must(n.Stop(proc.StopTimeout))
-		n.Binary = kit.Binary
-		must(c.Restart(n))
-		must(c.Agree(t.Context()))
-	}
-	kit.RestartAll(t, c)
-	must(c.Agree(t.Context()))
-	wantAllowed("after an upgrade and a restart of all nodes", 0)
-	kit.Expect(t, kit.ExitDenied, "denied", "check", "mallory", "5/1h", "--addr", last.Checks())
-	if report, _ := kit.Stint(t, "usage", "--csv", "--admin", last.Admin()); strings.Count(report, ",inline,1,1,1,") != keys {
-		t.Errorf("the report is\n%s\nwant %d keys", report, keys)
-	}
-
-	must(last.Stop(proc.StopTimeout))
-	kit.Expect(t, kit.ExitOK, "mallory", "unblock", "mallory", "--admin", first.Admin())
-	must(c.Restart(last))
-	must(c.Agree(t.Context()))
-	wantAllowed("after scaling down and up", 0)
-	kit.Expect(t, kit.ExitOK, "allowed", "check", "mallory", "5/1h", "--addr", last.Checks())
 }

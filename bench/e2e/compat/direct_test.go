@@ -12,7 +12,7 @@ import (
 // Overrides and shadow mode for direct checks apply on both releases, whichever gets the command.
 func TestControlsOfDirectChecksBesideARelease(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 2, "--data", t.TempDir())
+	c := kit.StartCluster(t, 2, "--data", t.TempDir())
 	current, other := c.Nodes[0], c.Nodes[1]
 	kit.Expect(t, kit.ExitOK, "in direct checks", "override", "set", "user=ann", "50/1h", "--direct", "--admin="+current.Admin())
 

@@ -38,10 +38,6 @@ func TestDocumentedFieldsOfRoutes(t *testing.T) {
 	expectDocumentedNames(t, documentAt(released.Admin()), documentAt(today.Admin()))
 }
 
-// namesake matches the fields that 0.11.0's docs do not show, although they have the word: in callers.fails_closed,
-// and in Caddy's directive route.
-var namesake = regexp.MustCompile(` verdicts (fails_closed|route)$`)
-
 // expectDocumentedNames compares two versions of an OpenAPI document or a JSON schema. A name must keep its place
 // if the code in the released user docs has it.
 func expectDocumentedNames(t *testing.T, released, today string) {
@@ -55,7 +51,7 @@ func expectDocumentedNames(t *testing.T, released, today string) {
 	}
 	before, now := namesIn(t, released), namesIn(t, today)
 	for _, path := range slices.Sorted(maps.Keys(before)) {
-		if _, exists := now[path]; !exists && isShown[before[path]] && !namesake.MatchString(path) {
+		if _, exists := now[path]; !exists && isShown[before[path]] {
 			t.Errorf("the release documents this, and it is gone: %s", path)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/stint-limiter/stint/transport/protocol/wire"
 )
 
-// The last release shares temporary changes and the history of pushes with this one.
+// An upgrade is abandoned after one node, and later completed. The temporary changes and the pushes of both attempts stay.
 func TestLayersAndPushesSurviveARollbackToTheRelease(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 2, "--data", t.TempDir())
+	c := startReleased(t, 2, "--data", t.TempDir())
 	a, b := c.Nodes[0], c.Nodes[1]
 	run := func(status int, says string, args ...string) {
 		t.Helper()
@@ -28,11 +28,11 @@ func TestLayersAndPushesSurviveARollbackToTheRelease(t *testing.T) {
 			t.Errorf("%s gets %+v, want a limit of %d", user, d, limit)
 		}
 	}
-	restartAs(t, c, b, binaryOf(t, proc.Released))
 	push(11)
 	push(12)
 	run(kit.ExitOK, "push 1 is restored", "policy", "rollback")
-	has(b, "ann", 11)
+	restartAs(t, c, a, kit.Binary)
+	has(a, "ann", 11)
 	run(kit.ExitOK, "has 20/1h", "override", "set", "user=acme", "20/1h")
 	run(kit.ExitOK, "has 50/1h", "override", "set", "user=acme", "50/1h", "--for=1d")
 	run(kit.ExitOK, "key=eve", "block", "eve")
@@ -48,7 +48,9 @@ func TestLayersAndPushesSurviveARollbackToTheRelease(t *testing.T) {
 	kit.RestartAll(t, c)
 
 	restartAs(t, c, a, kit.Binary)
+	restartAs(t, c, b, kit.Binary)
 	has(a, "acme", 50)
+	has(b, "ann", 13)
 	run(kit.ExitOK, "new prices", "policy", "history")
 	run(kit.ExitOK, "is restored", "policy", "rollback")
 	has(b, "ann", 11)
@@ -58,10 +60,10 @@ func TestLayersAndPushesSurviveARollbackToTheRelease(t *testing.T) {
 	has(b, "ann", 13)
 }
 
-// The last release does not know narrow rules. Still, it keeps a quota and a login limit with another window.
+// Both releases read the extent of an override alike: it leaves a quota, and a narrow rule.
 func TestAnOverrideKeepsOtherLimitsDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 2, "--data", t.TempDir(), "--policy", kit.TempFile(t, "shop.yaml", `name: shop
+	c := kit.StartCluster(t, 2, "--data", t.TempDir(), "--policy", kit.TempFile(t, "shop.yaml", `name: shop
 attributes: { user: { header: X-User-Id } }
 key: [user]
 rules:

@@ -17,7 +17,7 @@ import (
 func TestClientFollowsHoldersBesideARelease(t *testing.T) {
 	t.Parallel()
 	const keys, limit = 120, 999 // too low for leases, so remaining is exact
-	cluster := startCluster(t, 3)
+	cluster := kit.StartCluster(t, 3)
 	c, err := client.New(client.Config{
 		Addrs: cluster.Checks(), Retry: client.RetryCounted, Timeout: time.Minute, Attempt: 2 * time.Second, MaxBackoff: time.Second,
 	})

@@ -9,14 +9,14 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The nodes have no --data, so an upgraded one starts with a random hash key, and must adopt the cluster's.
+// The nodes have no --data, so each starts with a random hash key, and must adopt the cluster's.
 func TestAClusterWithoutASecretUpgradesAndRollsBack(t *testing.T) {
 	t.Parallel()
 	const keys = 30
 	old := binaryOf(t, proc.Released)
 	c, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{
 		Binary: old, Nodes: 2, Hosts: kit.NewNet(t, 2).ClusterHosts(),
-		Env: []string{"STINT_INSECURE=true"}, Args: []string{"--patience", "5", "--drain", "0"},
+		Args: []string{"--patience", "5", "--drain", "0"},
 	})
 	if err != nil {
 		t.Fatal(err)

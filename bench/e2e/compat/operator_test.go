@@ -29,7 +29,7 @@ rules:
 func TestOperatorsBesideARelease(t *testing.T) {
 	t.Parallel()
 	released := binaryOf(t, proc.Released)
-	c := startCluster(t, 2, "--secret-file", kit.TempFile(t, "secret", "a secret of the whole cluster"),
+	c := startReleased(t, 2, "--secret-file", kit.TempFile(t, "secret", "a secret of the whole cluster"),
 		"--hash-key-file", kit.TempFile(t, "key", "a hash key of the whole cluster"), "--customer-pages", "https://limits.example.com")
 	current, other := c.Nodes[0], c.Nodes[1]
 	policyWith := func(rows string) string {
@@ -44,10 +44,10 @@ func TestOperatorsBesideARelease(t *testing.T) {
 		}
 	}
 	at := "--admin=" + current.Admin()
-	restartAs(t, c, other, released)
+	restartAs(t, c, current, kit.Binary)
 
 	hexKey := strings.Repeat("ab", 32)
-	kit.Expect(t, kit.ExitOK, "push 1 is active", "policy", "push", policyWith("k1,pro\n"+hexKey+",pro\n"), at)
+	kit.Expect(t, kit.ExitOK, "push 1 is active", "policy", "push", policyWith("k1,pro\n"+hexKey+",pro\n"), "--admin", other.Admin())
 	isPro("k1")
 	isPro(hexKey)
 
@@ -76,6 +76,6 @@ func TestOperatorsBesideARelease(t *testing.T) {
 		fmt.Fprintf(&digests, "%x,pro\n", sha256.Sum256(fmt.Append(nil, "key-", i)))
 	}
 	large := policyWith(digests.String())
-	kit.Expect(t, kit.ExitOK, "push 2 is active", "policy", "push", large, at)
+	kit.Expect(t, kit.ExitOK, "push 2 is active", "policy", "push", large, "--admin", other.Admin())
 	isPro("key-19999")
 }

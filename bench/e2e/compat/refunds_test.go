@@ -27,7 +27,7 @@ import (
 // Each client refunds 5 of 55 hits with a receipt, in a cluster with a node of either release.
 func TestARefundWithAReceiptAppliesOnceBesideARelease(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 2)
+	c := kit.StartCluster(t, 2)
 	current, released := c.Nodes[0], c.Nodes[1]
 	restartAs(t, c, released, binaryOf(t, proc.Released))
 	limits := []string{"100/1h"}

@@ -25,12 +25,20 @@ func binaryOf(t *testing.T, commit string) string {
 	return path
 }
 
-// startCluster starts nodes of this checkout that can be rolled back. They have a secret, because release 0.11.0
-// cannot adopt the random hash key of a cluster that began without one.
-func startCluster(t *testing.T, nodes int, args ...string) *proc.Cluster {
+// startReleased starts a cluster of the last release.
+func startReleased(t *testing.T, nodes int, args ...string) *proc.Cluster {
 	t.Helper()
-	secret := kit.TempFile(t, "secret", "the secret of a cluster with two releases")
-	return kit.StartCluster(t, nodes, append([]string{"--secret-file", secret}, args...)...)
+	config := proc.ClusterConfig{Binary: binaryOf(t, proc.Released), Nodes: nodes, Args: append([]string{"--patience", "5"}, args...)}
+	c, err := kit.NewGroup(t).StartCluster(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(c.Tails(20))
+		}
+	})
+	return c
 }
 
 // restartAs replaces the binary of a node, and waits until all nodes agree on the members.

@@ -19,7 +19,7 @@ func TestOpenReservationsSurviveAnUpgradeAndARollback(t *testing.T) {
 	released := binaryOf(t, proc.Released)
 	for _, nodes := range []int{1, 2} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
-			c := startCluster(t, nodes, "--data", t.TempDir(), "--leave-timeout", "10s")
+			c := kit.StartCluster(t, nodes, "--data", t.TempDir(), "--leave-timeout", "10s")
 			jobs := tokenJobs{t: t, node: c.Nodes[0], began: time.Now()}
 			restarts := 0
 			for _, binary := range []string{released, kit.Binary, released, kit.Binary} {

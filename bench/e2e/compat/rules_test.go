@@ -19,7 +19,7 @@ import (
 // The Go middleware names its shared rules and its blocks in a field that both releases must read alike.
 func TestTheGoMiddlewaresRulesHoldBesideARelease(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 2)
+	c := kit.StartCluster(t, 2)
 	restartAs(t, c, c.Nodes[1], binaryOf(t, proc.Released))
 	passed := map[string]int{}
 	for _, n := range c.Nodes {

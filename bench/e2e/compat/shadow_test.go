@@ -13,7 +13,7 @@ import (
 func TestSuspendedLimitsBesideARelease(t *testing.T) {
 	t.Parallel()
 	released := binaryOf(t, proc.Released)
-	c := startCluster(t, 2, "--data", t.TempDir(), "--policy", kit.TempFile(t, "shop.yaml", `name: shop
+	c := kit.StartCluster(t, 2, "--data", t.TempDir(), "--policy", kit.TempFile(t, "shop.yaml", `name: shop
 attributes: { user: { header: X-User }, team: { header: X-Team } }
 rules:
   users: { key: [user], limits: [1/1h, 5 concurrent max=1m] }

@@ -20,7 +20,7 @@ func TestSlotsOfRequestsSurviveARollback(t *testing.T) {
 	t.Parallel()
 	released := binaryOf(t, proc.Released)
 	policy := "name: api\nattributes: { user: { query: user } }\nrules: { slots: { key: [user], limits: 1 concurrent max=1h } }\n"
-	c := startCluster(t, 2, "--policy", kit.TempFile(t, "api.yaml", policy), "--leave-timeout", "3s")
+	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "api.yaml", policy), "--leave-timeout", "3s")
 	current := c.Nodes[0]
 	restartAs(t, c, c.Nodes[1], released)
 	users := []string{keyAt(t, current, "user="), keyAt(t, c.Nodes[1], "user=")}

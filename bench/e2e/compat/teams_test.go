@@ -4,60 +4,72 @@ package compat
 
 import (
 	"fmt"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/transport/protocol/wire"
 )
 
-func TestNoPolicyIsLostDuringAnUpgrade(t *testing.T) {
-	t.Parallel()
-	file := func(fileName, name string, limit int) string {
-		return kit.TempFile(t, fileName, fmt.Sprintf("name: %s\nkey: [ip]\nrules: { all: { limits: %d/1h } }\n", name, limit))
-	}
-	c := startCluster(t, 2, "--data", t.TempDir(), "--policy", file("shop.yaml", "shop", 10))
-	current, older := c.Nodes[0], c.Nodes[1]
-	push := func(at *proc.Node, status int, says string, files ...string) {
-		t.Helper()
-		kit.Expect(t, status, says, append([]string{"policy", "push", "--admin=" + at.Admin()}, files...)...)
-	}
-	wantLimits := func(shop, cms int) {
-		t.Helper()
-		for _, n := range c.Nodes {
-			for name, want := range map[string]int{"shop": shop, "cms": cms} {
-				if d := kit.Decide(t, n, wire.Check{Policy: name, Attributes: map[string]string{"ip": "203.0.113.9"}}); int(d.Limit) != want {
-					t.Errorf("at %s, %s gives %+v, want a limit of %d", n.Name, name, d, want)
-				}
+func teamFile(t *testing.T, name string, limit int) string {
+	return kit.TempFile(t, name+".yaml", fmt.Sprintf("name: %s\nkey: [ip]\nrules: { all: { limits: %d/1h } }\n", name, limit))
+}
+
+// wantLimits compares the limit of each policy at all nodes. The name "" stands for the default policy.
+func wantLimits(t *testing.T, c *proc.Cluster, limits map[string]int) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		for name, want := range limits {
+			peek := wire.Check{Policy: name, Attributes: map[string]string{"ip": "203.0.113.9"}, Hits: new(int64)}
+			if d := kit.Decide(t, n, peek); int(d.Limit) != want {
+				t.Errorf("at %s, the policy %q gives %+v, want a limit of %d", n.Name, name, d, want)
 			}
 		}
 	}
-	restartAs(t, c, older, binaryOf(t, proc.Released))
+}
 
-	// The older node has no default policy, and cannot keep a policy of its own files beside a push.
-	push(current, kit.ExitFailed, "finish the upgrade first", file("cms.yaml", "cms", 20))
-	push(current, kit.ExitFailed, "finish the upgrade first", file("shop.yaml", "shop", 11), file("cms.yaml", "cms", 20))
-	push(older, kit.ExitFailed, "would end the policy shop", file("cms.yaml", "cms", 20))
-	push(older, kit.ExitOK, "is active", file("shop.yaml", "shop", 11), file("cms.yaml", "cms", 20))
-	wantLimits(11, 20)
-
-	push(current, kit.ExitOK, "is active", file("shop.yaml", "cms", 21)) // under the name of the other team's file
-	wantLimits(11, 21)
-	push(older, kit.ExitFailed, "would end the policy cms", file("shop.yaml", "shop", 12))
-	push(current, kit.ExitOK, "rejects gateways and checks that name none", file("shop.yaml", "shop", 12))
-	kit.Expect(t, kit.ExitOK, "push 1 is restored", "policy", "rollback", "cms", "--admin="+current.Admin())
-	wantLimits(12, 20)
-
-	time.Sleep(5 * time.Second) // a node looks for an overruled push three seconds after it was replaced
+// The release takes the pushes. After the upgrade, each team can undo its own, and push again.
+func TestTeamsContinueAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
+	c := startReleased(t, 2, "--data", t.TempDir(), "--policy", teamFile(t, "shop", 10))
+	policy := func(says string, args ...string) {
+		t.Helper()
+		kit.Expect(t, kit.ExitOK, says, append([]string{"policy", "--admin=" + c.Nodes[0].Admin()}, args...)...)
+	}
+	policy("push 1 is active", "push", teamFile(t, "shop", 11))
+	policy("push 2 is active", "push", teamFile(t, "cms", 20), "--reason=launch")
+	policy("push 3 is active", "push", teamFile(t, "cms", 21))
+	policy("push 4 is active", "push", teamFile(t, "blog", 30))
+	policy("push 5 is active", "push", teamFile(t, "news", 31), "--remove=blog")
 	for _, n := range c.Nodes {
-		if health, _ := kit.Stint(t, "health", "--admin="+n.Admin()); strings.Contains(health, "set-aside") {
-			t.Errorf("no push was overruled, but %s says: %s", n.Name, health)
-		}
+		restartAs(t, c, n, kit.Binary)
+		wantLimits(t, c, map[string]int{"": 11, "cms": 21, "news": 31})
 	}
 
-	restartAs(t, c, current, binaryOf(t, proc.Released))
+	policy("launch", "history", "cms")
+	policy("push 2 is restored", "rollback", "cms")
+	policy("push 4 is restored", "rollback", "news")
+	policy("own policy files", "rollback", "shop")
+	wantLimits(t, c, map[string]int{"": 10, "cms": 20, "blog": 30})
+	policy("is active", "push", teamFile(t, "cms", 22))
 	kit.RestartAll(t, c)
-	wantLimits(12, 20)
+	wantLimits(t, c, map[string]int{"": 10, "cms": 22, "blog": 30})
+}
+
+// An upgrade can take long, and an operator may have to change a limit meanwhile.
+func TestAPushThroughTheReleaseAppliesOnUpgradedNodes(t *testing.T) {
+	t.Parallel()
+	c := startReleased(t, 2, "--data", t.TempDir(), "--policy", teamFile(t, "shop", 10))
+	atRelease := "--admin=" + c.Nodes[1].Admin()
+	kit.Expect(t, kit.ExitOK, "is active", "policy", "push", teamFile(t, "cms", 20), atRelease)
+	restartAs(t, c, c.Nodes[0], kit.Binary)
+
+	kit.Expect(t, kit.ExitOK, "is active", "policy", "push", teamFile(t, "shop", 11), teamFile(t, "cms", 21), atRelease)
+	wantLimits(t, c, map[string]int{"shop": 11, "cms": 21})
+	kit.Expect(t, kit.ExitOK, "push 1 is restored", "policy", "rollback", "cms", atRelease)
+	wantLimits(t, c, map[string]int{"shop": 11, "cms": 20})
+
+	restartAs(t, c, c.Nodes[1], kit.Binary)
+	kit.RestartAll(t, c)
+	wantLimits(t, c, map[string]int{"shop": 11, "cms": 20})
 }

@@ -22,6 +22,16 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
+// The cluster of the released build has pushes, overrides and a block. It keeps them through an upgrade and a rollback
+// under load. Without disks, each node gets them from nodes of the other build.
+func TestUpgradeAndRollback(t *testing.T) {
+	t.Parallel()
+	old := binaryOf(t, proc.Released)
+	for name, flags := range map[string][]string{"with disks": {"--data", "DIR"}, "without disks": nil} {
+		t.Run(name, func(t *testing.T) { runScenario(t, "upgrade-rollback", fault.Options{Old: old, Flags: flags}) })
+	}
+}
+
 // runScenario runs the short form of a scenario of bench/fault. The load is light, because other
 // tests run in parallel.
 func runScenario(t *testing.T, name string, o fault.Options) {
