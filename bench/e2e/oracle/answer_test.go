@@ -152,13 +152,7 @@ func (a *answer) addJSON(path string, value any) {
 var simulated = regexp.MustCompile(`(?m)^ *(HTTP/.*|[A-Z][\w-]+: .*|\{.*|# request \d+|\w+=\S+$|key \S+$|\w+ +(yes|no)\b)|got \d+|\d+ (allowed|denied|passed|failed)`)
 
 func (a *answer) readSimulation(text string) {
-	lines := simulated.FindAllString(text, -1)
-	// A header that only one release sends must not shift the numbers of the other lines.
-	isNoStore := func(line string) bool { return strings.TrimSpace(line) == "Cache-Control: no-store" }
-	if slices.ContainsFunc(lines, isNoStore) {
-		a.set("Cache-Control", "no-store")
-	}
-	for i, line := range slices.DeleteFunc(lines, isNoStore) {
+	for i, line := range simulated.FindAllString(text, -1) {
 		a.set(fmt.Sprintf("result %02d", i+1), line)
 	}
 	a.remark += text

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"strconv"
 	"testing"
 
@@ -79,13 +78,5 @@ func startApplications(t *testing.T, checkout fs.FS) map[integration]string {
 // install lays out the applications and the packages as pip and npm would.
 func install(dir string, checkout fs.FS) {
 	try.To(os.CopyFS(dir, os.DirFS("testdata")))
-	if _, err := fs.Stat(checkout, "docs/clients/stint.py"); err != nil {
-		try.To(apps.CopyPackages(dir, checkout))
-		return
-	}
-	// Up to 0.11.0, users installed generated copies.
-	clients := try.Get(fs.Sub(checkout, "docs/clients"))
-	try.To(os.CopyFS(filepath.Join(dir, "stint"), try.Get(fs.Sub(clients, "python"))))
-	try.To(os.WriteFile(filepath.Join(dir, "stint", "__init__.py"), try.Get(fs.ReadFile(clients, "stint.py")), 0o600))
-	try.To(os.CopyFS(filepath.Join(dir, "node_modules", "stint-limiter"), clients))
+	try.To(apps.CopyPackages(dir, checkout))
 }

@@ -118,7 +118,7 @@ func (p *player) run(args []string) (stdout, stderr string, code int) {
 	cmd.Dir = p.dir
 	switch args[0] {
 	case "policy":
-		if slices.Contains([]string{"push", "rollback", "history"}, args[1]) {
+		if slices.Contains([]string{"push", "rollback", "history", "remove", "list"}, args[1]) {
 			cmd.Args = append(cmd.Args, "--admin", p.node.Admin())
 		}
 	case "check":

@@ -196,6 +196,8 @@ var featureSets = []featureSet{
 	{(*generator).addFindings, findingTexts},
 	{(*generator).addReplay, replayTexts},
 	{(*generator).addSpellings, spellingTexts},
+	{(*generator).addExtents, extentTexts},
+	{(*generator).addTeams, teamTexts},
 }
 
 // generate returns the same scenario for the same seed and number. Only the periods of usage reports depend on now.
