@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// An Entry is a section of the reference whose heading names a policy key or a client option, as code.
+// An Entry is a section of the reference whose heading names a policy key, as code.
 type Entry struct {
-	// Names has the spellings in the heading, such as on_error and onError.
+	// Names has the keys in the heading.
 	Names []string
 	// Text is what follows the heading, up to the next one.
 	Text string
@@ -22,12 +22,7 @@ var (
 // Entries returns the entries of a page. Each must start with a paragraph and an example.
 func Entries(t testing.TB, path string) []Entry {
 	t.Helper()
-	return EntriesIn(t, path, Page(t, path))
-}
-
-// EntriesIn is Entries for the text of a page.
-func EntriesIn(t testing.TB, path, page string) []Entry {
-	t.Helper()
+	page := Page(t, path)
 	var entries []Entry
 	for _, at := range entryHeading.FindAllStringSubmatchIndex(page, -1) {
 		names := strings.Split(page[at[2]:at[3]], "`, `")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 func newAppsProject(t *testing.T) *project {
@@ -55,6 +56,11 @@ const server = app.listen(0, "127.0.0.1", async () => {
 
 func TestTheThreeCasesOfTheGuides(t *testing.T) {
 	t.Parallel()
+	runThreeCases(t, manual.Page(t, pythonGuide), manual.Page(t, javaScriptGuide))
+}
+
+// runThreeCases runs the examples in the texts of two guides.
+func runThreeCases(t *testing.T, pythonPage, javaScriptPage string) {
 	headings := []string{"### Send your own 429", "### Count only failed logins", "### Limit by plan"}
 	var urls, want string
 	for _, step := range []struct {
@@ -69,9 +75,10 @@ func TestTheThreeCasesOfTheGuides(t *testing.T) {
 		urls += strings.Repeat(" '"+step.url+"'", step.times)
 		want += strings.Repeat(step.status+"\n", step.times)
 	}
+	inPython := examplesIn(t, pythonPage, "python", append([]string{"### A Flask route"}, headings...)...)
 	for command, program := range map[string]string{
-		"venv/bin/python3 cases.py": pythonExample(t, append([]string{"### A Flask route"}, headings...)...) + threeCasesInPython,
-		"node cases.mjs":            strings.Replace(threeCasesInJavaScript, "EXAMPLES", examples(t, javaScriptGuide, "js", headings...), 1),
+		"venv/bin/python3 cases.py": withTestTimeout(inPython, "timeout=30") + threeCasesInPython,
+		"node cases.mjs":            strings.Replace(threeCasesInJavaScript, "EXAMPLES", examplesIn(t, javaScriptPage, "js", headings...), 1),
 	} {
 		p := newAppsProject(t)
 		p.write(strings.Fields(command)[1], program)

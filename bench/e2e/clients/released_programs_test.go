@@ -53,6 +53,11 @@ func (m releasedManual) javaScript(page string, headings ...string) string {
 	return javaScriptStubs + withTestTimeout(m.code(page, "js", headings...), "{ timeout: 30_000 }")
 }
 
+// javaScriptFile returns a program in docs/examples/clients.
+func (m releasedManual) javaScriptFile(name string) string {
+	return javaScriptStubs + withTestTimeout(kit.ReleasedFile(m.t, "docs/examples/clients/"+name), "{ timeout: 30_000 }")
+}
+
 const (
 	runPython     = "python3 -W error example.py"
 	runJavaScript = "node example.mjs"
@@ -84,7 +89,7 @@ func (m releasedManual) goPrograms() []program {
 		{
 			name: "Go server",
 			files: map[string]string{
-				"main.go":  kit.ReleasedFile(m.t, "docs/clients/server/main.go"),
+				"main.go":  kit.ReleasedFile(m.t, "docs/examples/server/main.go"),
 				"api.yaml": m.code(goGuide, "yaml", "## Go middleware"),
 			},
 			requests: []request{
@@ -112,6 +117,18 @@ func (m releasedManual) goPrograms() []program {
 			requests: []request{{"GET /", 2, http.StatusNotFound, nil}, {"GET /health", 2, http.StatusNotFound, nil}},
 			usage:    map[string]used{"api": allowed(2), "inline": allowed(1)},
 		},
+		{
+			name:     "Go failed logins",
+			files:    source(m.goClient(code("### Count only failed logins") + serve("failures(http.NotFoundHandler())"))),
+			requests: []request{{"POST /session", 2, http.StatusNotFound, nil}},
+			usage:    map[string]used{"session": allowed(2), "inline": allowed(1)},
+		},
+		{
+			name:     "Go plans",
+			files:    source(m.goClient(byUser + code("### Limit by plan") + serve("byPlan(http.NotFoundHandler())"))),
+			requests: []request{{"GET /?id=1&id=2&id=3", 40, http.StatusNotFound, nil}}, // more hits than a user without a plan has
+			usage:    map[string]used{"rows": {Allowed: 40, Hits: 120}, "inline": allowed(1)},
+		},
 	}
 	for i := range all {
 		all[i].setup, all[i].command = buildGo, "./example"
@@ -130,9 +147,11 @@ import (
 	"context"
 	"log"
 	"math"
+	"net"
 	"net/http"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
@@ -144,7 +163,9 @@ import (
 var (
 	_        pace.Transport
 	_        middleware.Config
+	_        net.IP
 	_        os.File
+	_        strings.Builder
 	w        http.ResponseWriter
 	ctx      = context.Background()
 	question = "How are you?"
@@ -155,9 +176,9 @@ type reply struct{ Tokens int64 }
 func ask(context.Context, string) (reply, error) { return reply{812}, nil }
 func export(context.Context) error               { return nil }
 
-type session struct{ UserID string }
+type session struct{ UserID, Plan string }
 
-func sessionOf(*http.Request) session { return session{"ann"} }
+func sessionOf(*http.Request) session { return session{"ann", "pro"} }
 
 func must(err error) {
 	if err != nil {
@@ -244,9 +265,9 @@ func (m releasedManual) javaScriptPrograms() []program {
 	all := []program{
 		{name: "JavaScript client", files: withPolicy(code("## The client", "## Jobs")), usage: clientUsage},
 		{name: "Express", files: withPolicy(code("## Express middleware")), requests: []request{pages, failedLogin}, usage: loginAndTwentyUsage},
-		{name: "Fastify", files: withPolicy(code("## Fastify")), requests: []request{pages}, usage: twenty},
-		{name: "Hono", files: withPolicy(code("## Hono")), requests: []request{pages}, usage: twenty},
-		{name: "WebSockets", files: withPolicy(code("## WebSockets")), requests: []request{handshakes}, usage: twenty},
+		{name: "Fastify", files: withPolicy(m.javaScriptFile("fastify.mjs")), requests: []request{pages}, usage: twenty},
+		{name: "Hono", files: withPolicy(m.javaScriptFile("hono.mjs")), requests: []request{pages}, usage: twenty},
+		{name: "WebSockets", files: withPolicy(m.javaScriptFile("websocket.mjs")), requests: []request{handshakes}, usage: twenty},
 		{name: "Express route", files: alone(code("## Limit a route")), requests: twoLogins, usage: twoLoginsUsage},
 		{name: "Fastify route", files: alone(fastifyRoute), requests: twoLogins, usage: twoLoginsUsage},
 		{name: "Hono route", files: alone(honoRoute), requests: twoLogins, usage: twoLoginsUsage},

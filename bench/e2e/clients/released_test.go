@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,9 +32,32 @@ func TestProgramsOfTheReleasedManual(t *testing.T) {
 	}
 }
 
-func TestOptionsOfTheReleasedManual(t *testing.T) { // not parallel, because it compiles
-	optionsPage := filepath.Join("docs/reference", "client-options.md") // only that release has it
-	runExamplesOfOptions(t, manual.EntriesIn(t, optionsPage, kit.ReleasedFile(t, optionsPage)))
+// Each option in a table of the last release's reference still exists.
+func TestOptionsOfTheReleasedManual(t *testing.T) {
+	t.Parallel()
+	today := slices.Concat(slices.Collect(maps.Values(optionsByLanguage(t)))...)
+	page := kit.ReleasedFile(t, clientsReference)
+	leadingNames := regexp.MustCompile("(?m)^\\|(?: `\\w+`(?:,| \\|))+")
+	for _, heading := range []string{
+		"The client", "Only in Go", "Options of a limit", "Options for a policy", "The Go middleware", "Outbound calls", "Outbound calls in Go",
+	} {
+		_, section, _ := strings.Cut(page, "# "+heading+"\n")
+		section, _, _ = strings.Cut(section, "\n##")
+		names := regexp.MustCompile(`\w+`).FindAllString(strings.Join(leadingNames.FindAllString(section, -1), " "), -1)
+		if len(names) == 0 {
+			t.Errorf("the released reference has no options under %q", heading)
+		}
+		for _, name := range names {
+			if !slices.Contains(today, name) {
+				t.Errorf("the option %s of %q is gone", name, heading)
+			}
+		}
+	}
+}
+
+func TestTheThreeCasesOfTheReleasedManual(t *testing.T) {
+	t.Parallel()
+	runThreeCases(t, kit.ReleasedFile(t, pythonGuide), kit.ReleasedFile(t, javaScriptGuide))
 }
 
 func TestGoTestRecipeOfTheReleasedManual(t *testing.T) {

@@ -31,6 +31,8 @@ type snippet struct {
 	timeout        string   // matches each timeout of one second, with the text before it as the first group
 	// withMain adds code that prints the function's result for the key in $KEY and each limit among the arguments.
 	withMain func(code string) string
+	// isReleased takes the file from the last release.
+	isReleased bool
 }
 
 const gson = "/usr/share/java/gson.jar"
@@ -122,6 +124,20 @@ func TestOtherLanguages(t *testing.T) { // not parallel, because it compiles Jav
 	}
 }
 
+func TestOtherLanguagesOfTheReleasedManual(t *testing.T) { // not parallel, because it compiles Java
+	node := kit.StartCluster(t, 1).Nodes[0]
+	for _, s := range snippets {
+		t.Run(s.name, func(t *testing.T) {
+			s.requireInstalled(t)
+			s.isReleased = true
+			results, log := s.run(t, snippetCase{addr: node.Checks(), limits: []string{"2/1h", "2/1h", "2/1h"}})
+			if !regexp.MustCompile(`^0 0 3[56]\d\d$`).MatchString(results) || log != "" {
+				t.Errorf("three checks under 2/1h wait for %q seconds and log %q, want that only the third waits for an hour", results, log)
+			}
+		})
+	}
+}
+
 func TestRubyTakesAnyKeyAndSurvivesAFork(t *testing.T) {
 	ruby := snippets[0]
 	ruby.requireInstalled(t)
@@ -134,6 +150,14 @@ func TestRubyTakesAnyKeyAndSurvivesAFork(t *testing.T) {
 	if want := "true false true false own"; got != want {
 		t.Errorf("the program printed %q, want %q: %s", got, want, log)
 	}
+}
+
+func (s snippet) code(t *testing.T) string {
+	path := "docs/examples/clients/" + s.file
+	if s.isReleased {
+		return kit.ReleasedFile(t, path)
+	}
+	return manual.Page(t, path)
 }
 
 func (s snippet) key() string { return s.language + `:"Zoë"\` }
@@ -150,7 +174,7 @@ func (s snippet) requireInstalled(t *testing.T) {
 
 func (s snippet) run(t *testing.T, c snippetCase) (results, log string) {
 	t.Helper()
-	code := manual.Page(t, "docs/examples/clients/"+s.file)
+	code := s.code(t)
 	code = replaceOnce(t, code, "127.0.0.1:7070", c.addr)
 	if c.failsClosed {
 		code = strings.NewReplacer("FAIL_OPEN = true", "FAIL_OPEN = false", "FAIL_OPEN = True", "FAIL_OPEN = False").Replace(code)
