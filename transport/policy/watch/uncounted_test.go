@@ -86,8 +86,8 @@ func TestResponsesAreCountedOnAllNodesOrNotAtAll(t *testing.T) {
 	}
 	outline, lucky := countsAfter("POST /login | 100x", "POST /login | 2x | status 0", "POST /login | 2x | status 499")
 	_, failing := countsAfter("POST /login | 3x | status 401", "POST /login | 4x")
-	_, released := countsAfter("POST /login | 3x | status 401")
-	released.Rules["login"] = evidence.Rule{By: released.Rules["login"].By} // as 0.11.0 reports it
+	_, stale := countsAfter("POST /login | 3x | status 401")
+	stale.Rules["login"] = evidence.Rule{By: stale.Rules["login"].By} // from a node whose rule has no outcomes yet
 
 	for _, c := range []struct {
 		name         string
@@ -97,8 +97,8 @@ func TestResponsesAreCountedOnAllNodesOrNotAtAll(t *testing.T) {
 	}{
 		{"a node without failures", []*evidence.Counts{lucky}, &evidence.Responses{Seen: 100}, 1},
 		{"beside one with failures", []*evidence.Counts{lucky, failing}, &evidence.Responses{Seen: 107, Counted: 3}, 0},
-		{"before one that reports no responses", []*evidence.Counts{lucky, released, lucky}, nil, 0},
-		{"after one that reports no responses", []*evidence.Counts{released, lucky}, nil, 0},
+		{"before one that reports no responses", []*evidence.Counts{lucky, stale, lucky}, nil, 0},
+		{"after one that reports no responses", []*evidence.Counts{stale, lucky}, nil, 0},
 	} {
 		report := findings.NewReport(outline, evidence.Merge(c.nodes...))
 		if got := report.Rules[0].Responses; !reflect.DeepEqual(got, c.want) || len(report.Findings) != c.wantFindings {

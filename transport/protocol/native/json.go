@@ -13,6 +13,8 @@ import (
 // parse.go.
 //
 // Escapes are decoded in place, which is safe because decoding never lengthens a string.
+//
+// Package jsontext does not replace it. That is slower, and cannot return the bytes that [jsonSource.value] keeps.
 type jsonSource struct {
 	b        []byte
 	i        int
