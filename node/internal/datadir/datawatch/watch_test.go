@@ -115,3 +115,43 @@ func TestFilesThatCannotBeAppliedAreSetAsideAgain(t *testing.T) {
 		t.Errorf("applied %q, and health says %q; want %q, and nothing", applied, got, want)
 	}
 }
+
+func TestAMemberTakesNoFilesOver(t *testing.T) {
+	data := t.TempDir()
+	open(t, data, "old")
+	write(t, datafile.Overrides.Path(data, "old"))
+	w := watch(t, data, lifecycle.Store{MergeOnce: func(string) { t.Error("a member has added counters that were handed off") }})
+	if got := w.Overlapping(); !slices.Equal(got, []string{"old"}) {
+		t.Errorf("Overlapping() = %q before the first poll, want old", got)
+	}
+	w.config.IsAlone = func() bool { return false }
+	snapshot.Release(data, "old")
+	w.Poll()
+	if got := w.Overlapping(); len(got) > 0 {
+		t.Errorf("Overlapping() = %q for a member, want none", got)
+	}
+}
+
+func TestANameThatReturnsIsTakenOverAgain(t *testing.T) {
+	data, added := t.TempDir(), 0
+	w := watch(t, data, lifecycle.Store{MergeOnce: func(string) { added++ }})
+	for range 2 {
+		open(t, data, "other")
+		write(t, datafile.Overrides.Path(data, "other"))
+		w.Poll()
+		snapshot.Release(data, "other")
+		w.Poll()
+	}
+	if added != 2 {
+		t.Errorf("the counters of two runs were added %d times, want 2", added)
+	}
+}
+
+func TestHealthSaysIfOverruledRulesCannotBeSaved(t *testing.T) {
+	w := watch(t, t.TempDir())
+	w.config.SetOverruledAside = func() error { return errors.New("no space") }
+	w.Poll()
+	if got, want := faults(w), "cannot set them aside: no space."; !strings.Contains(got, want) {
+		t.Errorf("health says %q, want it to contain %q", got, want)
+	}
+}
