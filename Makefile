@@ -9,7 +9,7 @@ VERSIONED = docs/deploy/chart/Chart.yaml pyproject.toml package.json
 PACKAGES = ./... ./bench/...
 # These packages simulate whole nodes, which is several times as fast with 127 partitions. The targets sim,
 # conformance and ledger also run them with the real number.
-SIMULATED = ./node ./node/internal/conformance ./node/internal/ledger
+SIMULATED = ./node ./node/internal/conformance ./node/internal/laws ./node/internal/ledger
 FEW = -tags fewpartitions
 UNSIMULATED = $(filter-out $(shell $(GO) list $(SIMULATED)),$(shell $(GO) list $(PACKAGES)))
 SKIP_LARGER = -skip '^($(shell grep ^Test .ci/larger-tests | paste -sd '|' -))$$'

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/command"
 	"github.com/stint-limiter/stint/node/internal/health/markers"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/node/internal/usage/denials"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport"
@@ -44,7 +45,7 @@ type Config struct {
 	// CompareRegions says what differs in each of them. It is required if Regions returns any.
 	CompareRegions func(context.Context) []adminapi.RegionComparison
 	// Memberships returns when each region has served. It may be nil.
-	Memberships func() map[string]overrides.Membership
+	Memberships func() map[string]facts.Membership
 	// LoadCapacity returns how much memory is free for loading policies. It may be nil.
 	LoadCapacity func() int64
 	// Policies returns the active policies.

@@ -11,7 +11,8 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/node/internal/usage/customers"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
@@ -81,9 +82,6 @@ func (a *api) checkRuleExists(ctx context.Context, q *usagehistory.Query, now ti
 	return fmt.Errorf("unknown %s: it is not active, and has no usage. The rules, as POLICY/RULE, are: %s", what, strings.Join(known, ", "))
 }
 
-// acceptedFor exceeds the retention of all usage.
-const acceptedFor = 3 * 365 * 24 * time.Hour
-
 // acceptGap returns the handler that accepts a gap of usage reports, or takes that back. The key of
 // the request is the ID of the gap.
 func (a *api) acceptGap(undo bool) jsonHandler {
@@ -95,12 +93,8 @@ func (a *api) acceptGap(undo bool) jsonHandler {
 		if err != nil {
 			return nil, err
 		}
-		record := overrides.Record{Kind: overrides.AcceptedGap, Key: o.Key, Reason: o.Reason, Author: o.Author, Removed: undo}
-		if !undo {
-			record.Expires = time.Now().Add(acceptedFor).UnixMilli()
-		}
-		result, err := a.Store.Put(record)
-		if errors.Is(err, overrides.ErrNone) {
+		result, err := a.Store.Write(facts.NewAcceptedGap(o.Key, facts.Order{Author: o.Author, Reason: o.Reason, IsUndo: undo}, time.Now()))
+		if errors.Is(err, replica.ErrNone) {
 			err = fmt.Errorf("the gap %s is not accepted", o.Key)
 		}
 		return adminapi.Revoked{Key: o.Key, Missed: append([]string{}, result.Missed...)}, err

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
@@ -21,20 +21,20 @@ import (
 // pushedPolicies responds with the active policies and the pushed files, as a LastPush. It streams the files,
 // so that concurrent requests do not each hold a copy.
 func (a *api) pushedPolicies(w http.ResponseWriter, request *http.Request) {
-	r := a.Store.Policies()
-	last := adminapi.LastPush{Policies: a.activePolicies(r), Files: []adminapi.PolicyFile{}}
-	var files overrides.Files
-	if r != nil {
-		last.Since = r.Stamp
-		last.Author = r.Author
-		last.Reason = r.Reason
-		if !r.Removed {
-			last.Push = r.Push
-		}
-		files = r.Files
-		if !a.Guard.May(request.Header, access.Steer) {
-			files = a.redacted.of(r)
-		}
+	snapshot := a.Store.Pushes()
+	policies, err := snapshot.PushedFiles()
+	if err != nil {
+		jsonHandler(func(*http.Request) (any, error) { return nil, problem(http.StatusInternalServerError, err.Error()) }).ServeHTTP(w, request)
+		return
+	}
+	files, step := pushes.Flatten(policies), snapshot.Last()
+	last := adminapi.LastPush{Since: step.Step.Stamp, Author: step.Author, Reason: step.Reason, Files: []adminapi.PolicyFile{}}
+	last.Policies = a.activePolicies(snapshot, files)
+	if len(files) > 0 {
+		last.Push = snapshot.LastPush
+	}
+	if !a.Guard.May(request.Header, access.Steer) {
+		files = a.redacted.of(snapshot, files)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	head, _ := json.Marshal(last) // strings and numbers always encode
@@ -54,27 +54,25 @@ func (a *api) pushedPolicies(w http.ResponseWriter, request *http.Request) {
 	fmt.Fprintln(w, "]}")
 }
 
-// activePolicies lists this node's policies. r is the record of pushes, or nil.
-func (a *api) activePolicies(r *overrides.Record) []adminapi.ActivePolicy {
+// activePolicies lists this node's policies. files are those of all that are pushed.
+func (a *api) activePolicies(snapshot *pushes.Snapshot, files pushes.Files) []adminapi.ActivePolicy {
 	list := []adminapi.ActivePolicy{}
-	selection := a.Store.Selection()
+	defaults, isProxy := a.Store.DefaultPolicies()
 	for _, p := range a.Policies() {
 		active := adminapi.ActivePolicy{Name: p.Name, Push: a.Store.PushOf(p.Name)}
-		if slices.Contains(selection.Proxy, p.Name) {
+		if isProxy && slices.Contains(defaults, p.Name) {
 			active.DefaultFor = append(active.DefaultFor, "proxy")
 		}
-		if slices.Contains(selection.Defaults, p.Name) {
+		if slices.Contains(defaults, p.Name) {
 			active.DefaultFor = append(active.DefaultFor, "middleware")
-			if len(selection.Defaults) == 1 {
+			if len(defaults) == 1 {
 				active.DefaultFor = append(active.DefaultFor, "gateways")
 			}
 		}
-		for _, part := range r.Parts() {
-			if part.Policy == p.Name && part.Push > 0 {
-				active.Since, active.Author, active.Reason = part.Stamp, part.Author, part.Reason
-				for _, name := range part.Names {
-					active.Files = append(active.Files, r.PathOf(p.Name, name))
-				}
+		if v := snapshot.Of(p.Name); v.State == pushes.Pushed {
+			active.Since, active.Author, active.Reason = v.Step.Stamp, v.Author, v.Reason
+			for _, name := range v.FileNames() {
+				active.Files = append(active.Files, files.PathOf(p.Name, name))
 			}
 		}
 		list = append(list, active)
@@ -101,30 +99,30 @@ func writeEscaped(w io.Writer, text []byte) error {
 
 // A redactedPush has the files of the last push as the read role sees them.
 type redactedPush struct {
-	mu     sync.Mutex
-	record weak.Pointer[overrides.Record] // does not keep a replaced push in memory
-	files  overrides.Files
+	mu       sync.Mutex
+	snapshot weak.Pointer[pushes.Snapshot] // does not keep a replaced push in memory
+	files    pushes.Files
 }
 
 // hiddenTable replaces a table. Columns that no policy reads may have secrets too, and so may a
 // push that an older release has stored.
 const hiddenTable = "# not shown: use a token with the steer role to see tables\n"
 
-func (c *redactedPush) of(r *overrides.Record) overrides.Files {
+func (c *redactedPush) of(snapshot *pushes.Snapshot, pushed pushes.Files) pushes.Files {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.record.Value() == r {
+	if c.snapshot.Value() == snapshot {
 		return c.files
 	}
-	_, tables := policy.SplitFiles(r.Files.Decoded())
-	var files overrides.Files
-	for _, f := range r.Files {
+	_, tables := policy.SplitFiles(pushed.Decoded())
+	var files pushes.Files
+	for _, f := range pushed {
 		text := hiddenTable
 		if !slices.ContainsFunc(tables, func(t yamlfile.File) bool { return t.Name == f.Name }) {
 			text = redactURLs(f.Text)
 		}
-		files = append(files, overrides.File{Name: f.Name, Text: []byte(text)})
+		files = append(files, pushes.File{Name: f.Name, Text: []byte(text)})
 	}
-	c.record, c.files = weak.Make(r), files
+	c.snapshot, c.files = weak.Make(snapshot), files
 	return files
 }

@@ -3,7 +3,7 @@ package admin
 import (
 	"net/http"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/transport"
 )

@@ -13,7 +13,9 @@ import (
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
 	"github.com/stint-limiter/stint/node/internal/command"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -37,13 +39,13 @@ func (a *api) push(toOwnFiles bool) jsonHandler {
 		d := a.draft(request, p.Author, p.Reason)
 		d.AcceptShrink = p.AcceptShrink
 		for _, f := range p.Files {
-			d.Files = append(d.Files, overrides.File{Name: f.Name, Text: []byte(f.Text)})
+			d.Files = append(d.Files, pushes.File{Name: f.Name, Text: []byte(f.Text)})
 		}
 		var err error
 		if toOwnFiles {
-			err = command.PlanOwnFiles(d, p.Policies)
+			err = d.UseOwnFiles(p.Policies)
 		} else {
-			err = command.PlanRemoval(d, p.Remove)
+			err = d.Remove(p.Remove)
 		}
 		if err != nil {
 			return nil, conflictIfRefused(err)
@@ -52,22 +54,22 @@ func (a *api) push(toOwnFiles bool) jsonHandler {
 	}
 }
 
-func (a *api) draft(request *http.Request, author, reason string) *overrides.Draft {
+func (a *api) draft(request *http.Request, author, reason string) *pushes.Draft {
 	d := a.Store.Draft(request.Context())
 	d.Author, d.Reason = cmp.Or(author, access.Owner(request)), reason
 	return d
 }
 
 func conflictIfRefused(err error) error {
-	if _, isRefused := errors.AsType[overrides.RefusedError](err); isRefused {
+	if _, isRefused := errors.AsType[pushes.RefusedError](err); isRefused {
 		return problem(http.StatusConflict, err.Error())
 	}
 	return err
 }
 
 // changePolicies applies a draft.
-func (a *api) changePolicies(ctx context.Context, d *overrides.Draft, isDryRun bool) (*adminapi.Pushed, error) {
-	response := &adminapi.Pushed{Missed: []string{}, Restores: d.Lineage.Restores}
+func (a *api) changePolicies(ctx context.Context, d *pushes.Draft, isDryRun bool) (*adminapi.Pushed, error) {
+	response := &adminapi.Pushed{Missed: []string{}, Restores: d.Restores}
 	changedRules := map[string][]string{} // by policy
 	inClear, err := a.Store.PreparePush(ctx, d, func(policies []*policy.Policy) {
 		response.Effect = a.state(ctx).EffectOfPush(d, policies)
@@ -75,12 +77,12 @@ func (a *api) changePolicies(ctx context.Context, d *overrides.Draft, isDryRun b
 			changedRules[p.Name] = command.ChangedRules(p, response.Effect.Differences)
 		}
 	})
-	var result overrides.PutResult
+	var result state.Receipt
 	if err == nil && !isDryRun {
 		usage := a.quickUsage(ctx, nil)
-		for _, v := range d.Changes {
-			v.Lineage.DeniedBefore, v.Lineage.ChangedRules = deniedFractions(usage, changedRules[v.Policy])
-			d.Lineage.DeniedBefore = v.Lineage.DeniedBefore
+		for _, c := range d.Changes {
+			ofAll, byRule := deniedFractions(usage, changedRules[c.Policy])
+			c.DeniedBefore, c.ChangedRules = &ofAll, byRule
 		}
 		result, err = a.Store.Push(d)
 	}
@@ -88,16 +90,18 @@ func (a *api) changePolicies(ctx context.Context, d *overrides.Draft, isDryRun b
 		return nil, conflictIfRefused(err)
 	}
 	active := d.Active(&d.After)
-	for _, v := range d.Changes {
+	for _, v := range d.Versions {
 		response.Policies = append(response.Policies, v.Policy)
 		if !slices.Contains(active, v.Policy) {
 			response.Ended = append(response.Ended, v.Policy)
 		}
 	}
-	response.Push = result.Push
+	if !isDryRun {
+		response.Push = d.LastPush()
+	}
 	response.Missed = append(response.Missed, result.Missed...)
 	if result.Newer != nil {
-		response.Newer, response.Effect = command.Describe(result.Newer), adminapi.Effect{}
+		response.Newer, response.Effect = result.Newer.(replica.Rule).Describe(), adminapi.Effect{}
 		return response, nil
 	}
 	if len(inClear) > 0 {
@@ -113,17 +117,17 @@ func (a *api) changePolicies(ctx context.Context, d *overrides.Draft, isDryRun b
 }
 
 // unrestorableNotes names the versions that a stored draft has replaced, if the history lacks their files.
-func (a *api) unrestorableNotes(d *overrides.Draft) (notes []string) {
-	for _, p := range a.Store.History() {
-		isReplaced := slices.ContainsFunc(d.Changes, func(v overrides.Version) bool { return v.Policy == p.Policy })
-		if isReplaced && d.Before.Of(p.Policy).Stamp == p.Stamp && !isRestorable(&p) {
+func (a *api) unrestorableNotes(d *pushes.Draft) (notes []string) {
+	history := a.Store.Pushes()
+	for _, v := range d.Versions {
+		if p := d.Before.Of(v.Policy); !history.HasFiles(p) {
 			notes = append(notes, fmt.Sprintf("no rollback can restore push %d, because the history has no room for its files", p.Push))
 		}
 	}
 	return notes
 }
 
-// maxChangedRules bounds Lineage.ChangedRules.
+// maxChangedRules bounds Circumstances.ChangedRules.
 const maxChangedRules = 200
 
 // deniedFractions returns the fraction of the last minute's requests that were denied: of all, and under each of
@@ -149,8 +153,8 @@ func deniedFractions(usage adminapi.Usage, rules []string) (ofAll float64, byRul
 // For some seconds after a push, gossip still reports the previous policies. So members that apply
 // the same pushes as this node, and no own files, are shown as equal.
 func (a *api) addRunningPolicies(r *http.Request, page *adminapi.Members) {
-	own, last := a.Store.Running(), a.Store.Policies()
-	pushed := (last != nil && !last.Removed) || own.Push > 0
+	own := a.Store.Running()
+	pushed := len(a.Store.Pushes().PushedPolicies()) > 0 || own.Push > 0
 	var self *adminapi.MemberPolicies
 	var others []string
 	for _, m := range page.Members {
@@ -163,7 +167,7 @@ func (a *api) addRunningPolicies(r *http.Request, page *adminapi.Members) {
 		case pushed:
 			others = append(others, m.Name)
 		default:
-			p.Running = &overrides.Running{}
+			p.Running = &pushes.Running{}
 		}
 	}
 	if len(others) == 0 {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -15,7 +16,10 @@ import (
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -23,9 +27,9 @@ import (
 // A fakeStore reports the policies that this node and other members apply.
 type fakeStore struct {
 	RecordStore
-	own    overrides.Running
-	last   *overrides.Record
-	others map[string]overrides.Running
+	own    pushes.Running
+	last   *pushes.Snapshot // nil: nothing was pushed
+	others map[string]pushes.Running
 }
 
 func (fakeStore) Rulings(checks []transport.Check, _ []overrides.Record) []overrides.Ruling {
@@ -34,42 +38,53 @@ func (fakeStore) Rulings(checks []transport.Check, _ []overrides.Record) []overr
 
 func (fakeStore) Now() time.Time { return time.Now() }
 
-func (s fakeStore) Running() overrides.Running  { return s.own }
-func (s fakeStore) Policies() *overrides.Record { return s.last }
+func (s fakeStore) Running() pushes.Running  { return s.own }
+func (s fakeStore) Pushes() *pushes.Snapshot { return cmp.Or(s.last, new(pushes.Snapshot)) }
 
-func (fakeStore) Selection() overrides.Selection { return overrides.Selection{} }
+// withPush returns the snapshot after one push.
+func withPush(t *testing.T, text string) *pushes.Snapshot {
+	log := state.New(replica.Config{}, nil).Pushes
+	d := pushes.NewDraft(log.Snapshot(), nil)
+	d.Push(pushes.Split(pushes.Files{{Name: "shop.yaml", Text: []byte(text)}})...)
+	if _, err := log.Commit(time.Now(), d); err != nil {
+		t.Fatal(err)
+	}
+	return log.Snapshot()
+}
+
+func (fakeStore) DefaultPolicies() ([]string, bool) { return nil, false }
 
 func (fakeStore) Find(string) ([]overrides.Record, *overrides.Record) { return nil, nil }
 
-func (s fakeStore) RunningAt(_ context.Context, names []string) map[string]overrides.Running {
-	queried := map[string]overrides.Running{}
+func (s fakeStore) RunningAt(_ context.Context, names []string) map[string]pushes.Running {
+	queried := map[string]pushes.Running{}
 	for _, name := range names {
 		queried[name] = s.others[name]
 	}
 	return queried
 }
 
-func (s fakeStore) Put(overrides.Record) (overrides.PutResult, error) {
-	return overrides.PutResult{Push: 4, Missed: []string{"n1"}}, nil
+func (s fakeStore) Put(overrides.Record) (state.Receipt, error) {
+	return state.Receipt{Missed: []string{"n1"}}, nil
 }
 
 // The list of members says what each applies. A member that cannot use the last push shows, also if
 // it applies the same as the node that was asked.
 func TestMembersShowTheirPush(t *testing.T) {
-	pushed := &overrides.Record{Push: 4}
-	refused := overrides.Running{Push: 3, Refused: "push 4: no"}
+	pushed := withPush(t, "name: shop")
+	refused := pushes.Running{Push: 3, Refused: "push 4: no"}
 	for name, c := range map[string]struct {
 		fakeStore
-		want map[string]overrides.Running // same has the digest of this node, and other has not
+		want map[string]pushes.Running // same has the digest of this node, and other has not
 	}{
-		"nothing was pushed":      {fakeStore{}, map[string]overrides.Running{"self": {}, "same": {}, "other": {}}},
-		"one member is behind":    {fakeStore{own: overrides.Running{Push: 4}, last: pushed, others: map[string]overrides.Running{"other": refused}}, map[string]overrides.Running{"self": {Push: 4}, "same": {Push: 4}, "other": refused}},
-		"two cannot use the push": {fakeStore{own: refused, last: pushed, others: map[string]overrides.Running{"same": refused, "other": {Push: 4}}}, map[string]overrides.Running{"self": refused, "same": refused, "other": {Push: 4}}},
+		"nothing was pushed":      {fakeStore{}, map[string]pushes.Running{"self": {}, "same": {}, "other": {}}},
+		"one member is behind":    {fakeStore{own: pushes.Running{Push: 4}, last: pushed, others: map[string]pushes.Running{"other": refused}}, map[string]pushes.Running{"self": {Push: 4}, "same": {Push: 4}, "other": refused}},
+		"two cannot use the push": {fakeStore{own: refused, last: pushed, others: map[string]pushes.Running{"same": refused, "other": {Push: 4}}}, map[string]pushes.Running{"self": refused, "same": refused, "other": {Push: 4}}},
 	} {
 		a := &api{Config: Config{Store: c.fakeStore}}
 		rows := []adminapi.Member{{Name: "self", Self: true, Policies: &adminapi.MemberPolicies{}}, {Name: "same", Policies: &adminapi.MemberPolicies{}}, {Name: "other", Policies: &adminapi.MemberPolicies{Other: true}}, {Name: "silent"}}
 		a.addRunningPolicies(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &adminapi.Members{Members: rows})
-		got := map[string]overrides.Running{}
+		got := map[string]pushes.Running{}
 		for _, row := range rows {
 			if row.Policies != nil && row.Policies.Running != nil {
 				got[row.Name] = *row.Policies.Running
@@ -94,7 +109,7 @@ func TestMembersThatFollowAPushAreTheSame(t *testing.T) {
 			{Policy: "api", Differ: []string{"late", "refuses"}}, {Policy: "shop", Lack: []string{"late"}},
 		},
 	}
-	a := &api{Config: Config{Store: fakeStore{own: overrides.Running{Push: 4}, others: map[string]overrides.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
+	a := &api{Config: Config{Store: fakeStore{own: pushes.Running{Push: 4}, others: map[string]pushes.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
 	a.addRunningPolicies(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &page)
 	if p := page.Members[1].Policies; p.Other || p.Digest != "new" || *p.Count != 2 {
 		t.Errorf("late: %+v; want this node's digest and 2 policies", p)
@@ -180,7 +195,7 @@ notify:
 	if err != nil {
 		t.Fatal(err)
 	}
-	pushed := &overrides.Record{Push: 1, Files: []overrides.File{{Name: "shop.yaml", Text: []byte(text)}}}
+	pushed := withPush(t, text)
 	h := Handler(withDefaults(Config{Store: fakeStore{last: pushed}, Guard: access.NewGuard(all, nil)}))
 	for role, withDefaults := range map[access.Role]bool{access.Read: false, access.Steer: true} {
 		r := httptest.NewRequest(http.MethodGet, "/v1/policies", nil)

@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 )
 
 func (a *api) compareRegions(r *http.Request) (any, error) {
@@ -33,8 +34,7 @@ func (a *api) admitRegion(r *http.Request) (any, error) {
 	if a.Regions().Link(o.Key) == nil {
 		return nil, problem(http.StatusConflict, fmt.Sprintf("%.64q is not another region in the --regions of this node", o.Key))
 	}
-	expires := time.Now().Add(consentLife).UnixMilli()
-	result, err := a.Store.Put(overrides.Record{Kind: overrides.RegionAdmitted, Key: o.Key, Reason: o.Reason, Author: o.Author, Expires: expires})
+	result, err := a.Store.Write(facts.NewAdmission(o.Key, facts.Order{Author: o.Author, Reason: o.Reason}, time.Now().Add(consentLife)))
 	return adminapi.Revoked{Key: o.Key, Missed: withoutRegion(result.Missed, o.Key)}, err
 }
 
@@ -48,11 +48,11 @@ func (a *api) retireRegion(undo bool) jsonHandler {
 		if err != nil {
 			return nil, err
 		}
-		result, err := a.Store.Put(overrides.Record{Kind: overrides.RegionRetired, Key: o.Key, Reason: o.Reason, Author: o.Author, Removed: undo})
-		if errors.Is(err, overrides.ErrNone) {
+		result, err := a.Store.Write(facts.NewRetirement(o.Key, facts.Order{Author: o.Author, Reason: o.Reason, IsUndo: undo}))
+		if errors.Is(err, replica.ErrNone) {
 			err = problem(http.StatusConflict, fmt.Sprintf("region %.64q is not retired", o.Key))
 		}
-		if result.Newer != nil && result.Newer.Removed != undo {
+		if result.Newer != nil && result.Newer.Meta().Removed != undo {
 			err = problem(http.StatusConflict, "not applied: another operator made the opposite change at the same time")
 		}
 		response := adminapi.Revoked{Key: o.Key, Missed: withoutRegion(result.Missed, o.Key)}
@@ -64,7 +64,7 @@ func (a *api) retireRegion(undo bool) jsonHandler {
 }
 
 func (a *api) checkRetirement(name string) error {
-	var known map[string]overrides.Membership
+	var known map[string]facts.Membership
 	if a.Memberships != nil {
 		known = a.Memberships()
 	}

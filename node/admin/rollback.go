@@ -8,30 +8,22 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/command"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 )
-
-func isRestorable(p *overrides.PastPush) bool { return p.Push == 0 || p.Archive != nil }
 
 func (a *api) pushHistory(request *http.Request) (any, error) {
 	history := adminapi.PushHistory{Pushes: []adminapi.PastPush{}}
-	actives := a.Store.Policies().Parts()
+	snapshot := a.Store.Pushes()
 	name := request.URL.Query().Get("policy")
-	for _, p := range a.Store.History() {
-		if name != "" && p.Policy != "" && p.Policy != name {
+	for _, v := range snapshot.History {
+		if name != "" && v.Policy != "" && v.Policy != name {
 			continue
 		}
-		past := adminapi.PastPush{
-			Policy: p.Policy, Push: p.Push, Since: p.Stamp, Author: p.Author, Reason: p.Reason, Files: p.Names, Removed: p.Removed,
-		}
-		past.Active = slices.ContainsFunc(actives, func(active overrides.Part) bool { return active.Policy == p.Policy && active.Stamp == p.Stamp })
-		past.Dropped = !past.Active && !isRestorable(&p)
-		if p.Lineage != nil {
-			past.Restores, past.DeniedBefore = p.Lineage.Restores, &p.Lineage.DeniedBefore
-			past.ChangedRules = p.Lineage.ChangedRules
-		}
-		history.Pushes = append(history.Pushes, past)
+		history.Pushes = append(history.Pushes, adminapi.PastPush{
+			Policy: v.Policy, Push: v.Push, Since: v.Step.Stamp, Author: v.Author, Reason: v.Reason, Files: v.FileNames(),
+			Active: snapshot.IsHead(v), Removed: v.State == pushes.Removed, Dropped: !snapshot.HasFiles(v),
+			Restores: v.Restores, DeniedBefore: v.DeniedBefore, ChangedRules: v.ChangedRules,
+		})
 	}
 	return history, nil
 }
@@ -43,8 +35,8 @@ func (a *api) rollback(request *http.Request) (any, error) {
 		return nil, err
 	}
 	d := a.draft(request, o.Author, o.Reason)
-	d.AcceptShrink = true
-	ownFiles, err := command.PlanRollback(&o, d, a.Store)
+	d.AcceptShrink, d.RestoresKeys = true, o.RestoreKeys
+	ownFiles, err := d.RollBack(pushes.Rollback{Policy: o.Policy, To: o.To, IfSince: o.IfSince})
 	if err == nil && len(ownFiles) > 0 {
 		err = a.checkOwnFiles(request.Context(), d, ownFiles)
 	}
@@ -55,14 +47,14 @@ func (a *api) rollback(request *http.Request) (any, error) {
 }
 
 // checkOwnFiles returns an error unless the nodes' own files would restore the policies from before a push.
-func (a *api) checkOwnFiles(ctx context.Context, d *overrides.Draft, want map[string]overrides.FileSums) (err error) {
+func (a *api) checkOwnFiles(ctx context.Context, d *pushes.Draft, want map[string]pushes.FileSums) (err error) {
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if err = a.Store.CheckOwnFiles(ctx, name, want[name]); err != nil {
 			break
 		}
 	}
 	if err == nil && len(want) == len(d.Changes) && a.Store.Running().Push > 0 {
-		err = a.state(ctx).CheckUndoes(a.Store.OwnPolicies(), d.Changes)
+		err = a.state(ctx).CheckUndoes(a.Store.OwnPolicies(), d)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot return to the nodes' own files: %w. Push the earlier version with stint policy push FILE. "+

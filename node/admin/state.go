@@ -9,7 +9,9 @@ import (
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/command"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/node/internal/usage/denials"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport"
@@ -26,24 +28,23 @@ type RecordStore interface {
 	// Now returns the time by which records expire.
 	Now() time.Time
 	// Draft begins a change of policies.
-	Draft(ctx context.Context) *overrides.Draft
-	// PreparePush returns an overrides.RefusedError if a member cannot use the files of a draft. It calls
+	Draft(ctx context.Context) *pushes.Draft
+	// PreparePush returns an pushes.RefusedError if a member cannot use the files of a draft. It calls
 	// review with the policies that would be active, and hashes their secrets, except for the columns in inClear.
-	PreparePush(ctx context.Context, d *overrides.Draft, review func([]*policy.Policy)) (inClear []string, err error)
+	PreparePush(ctx context.Context, d *pushes.Draft, review func([]*policy.Policy)) (inClear []string, err error)
 	// Push applies the draft on all members.
-	Push(d *overrides.Draft) (overrides.PutResult, error)
-	command.PushHistory
+	Push(d *pushes.Draft) (state.Receipt, error)
 	// OwnPolicies returns those of this node's own files. CheckOwnFiles returns an error if a node has other files
 	// for a policy than the wanted ones.
 	OwnPolicies() []*policy.Policy
-	CheckOwnFiles(ctx context.Context, name string, want overrides.FileSums) error
-	// Selection names this node's policies for traffic that names none. PushOf returns the push of an active policy, or 0.
-	Selection() overrides.Selection
+	CheckOwnFiles(ctx context.Context, name string, want pushes.FileSums) error
+	// DefaultPolicies names this node's policies for traffic that names none. PushOf returns the push of an active policy, or 0.
+	DefaultPolicies() (names []string, isProxy bool)
 	PushOf(name string) int64
 	// Running says which policies this node applies.
-	Running() overrides.Running
+	Running() pushes.Running
 	// RunningAt queries other members for theirs. It omits those that do not respond promptly.
-	RunningAt(ctx context.Context, members []string) map[string]overrides.Running
+	RunningAt(ctx context.Context, members []string) map[string]pushes.Running
 }
 
 const (

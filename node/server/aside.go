@@ -12,11 +12,12 @@ import (
 
 	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/command"
 	"github.com/stint-limiter/stint/node/internal/command/manage"
 	"github.com/stint-limiter/stint/node/internal/datadir"
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
@@ -45,7 +46,7 @@ func (s *sideMerger) planAside(verdict *members.SetAsideError) datadir.Aside {
 		Origin:        verdict.Cluster,
 	}
 	var parts []string
-	if rules := s.manager.Table().Rules(time.Now()); len(rules) > 0 {
+	if rules := s.manager.State().Rules(time.Now()); len(rules) > 0 {
 		parts = append(parts, describeRules(rules))
 	}
 	if verdict.IsForeign && s.manager.HasChanges() {
@@ -75,56 +76,59 @@ func (s *sideMerger) keepYieldedBlocks() {
 }
 
 // hasAllRules reports whether these very records apply. A node may have yielded rules that it had from a member.
-func (s *sideMerger) hasAllRules(rules []overrides.Record) bool {
+func (s *sideMerger) hasAllRules(rules []replica.Rule) bool {
 	type version struct {
 		key   string
 		node  uint64
 		stamp int64
 	}
 	applies := map[version]bool{}
-	for _, r := range s.manager.Table().Rules(time.Now()) {
-		applies[version{r.Key, r.Node, r.Stamp}] = true
+	versionOf := func(r replica.Rule) version { return version{r.Meta().Key, r.Meta().Node, r.Meta().Stamp} }
+	for _, r := range s.manager.State().Rules(time.Now()) {
+		applies[versionOf(r)] = true
 	}
-	return !slices.ContainsFunc(rules, func(r overrides.Record) bool { return !applies[version{r.Key, r.Node, r.Stamp}] })
+	return !slices.ContainsFunc(rules, func(r replica.Rule) bool { return !applies[versionOf(r)] })
 }
 
 const maxRulesNamed = 5
 
 // describeRules names no caller, because health needs no token.
-func describeRules(rules []overrides.Record) string {
+func describeRules(rules []replica.Rule) string {
 	var parts []string
 	for _, r := range rules {
-		text := command.Describe(&r)
-		if r.Kind == overrides.Override {
+		text := r.Describe()
+		if r.Meta().Kind == overrides.Override {
 			text = "an override to " + text
 		}
-		parts = append(parts, text)
+		if !pushes.IsPush(r) || !slices.Contains(parts, text) { // each policy of a push has a head
+			parts = append(parts, text)
+		}
 	}
 	return textlist.Join(parts, maxRulesNamed, ", ")
 }
 
 // prevail implements members.Config.Prevail.
-func (s *sideMerger) prevail() { s.manager.Table().Prevail(time.Now()) }
+func (s *sideMerger) prevail() { s.manager.State().Prevail(time.Now()) }
 
 // yield implements members.Config.Yield.
 func (s *sideMerger) yield() {
-	s.manager.Table().Yield(time.Now())
+	s.manager.State().Yield(time.Now())
 	s.takenOver.Store(nil) // the rules that arrive from now on are those of the cluster, whoever has joined before
-	s.tasks.Go(func() { s.policies.Follow(s.manager.Table().Policies) })
+	s.tasks.Go(func() { s.policies.Follow(s.manager.Pushes) })
 }
 
 // setOverruledAside saves the rules that have lost in a merge without a restart. It requires Config.Data.
 func (s *sideMerger) setOverruledAside() error {
 	s.overruled.Lock()
 	defer s.overruled.Unlock()
-	table := s.manager.Table()
-	rules := table.Overruled()
+	store := s.manager.State()
+	rules := store.Overruled()
 	if len(rules) == s.overruled.saved {
 		return nil
 	}
 	// They arrive in any order.
-	slices.SortFunc(rules, func(a, b overrides.Record) int { return cmp.Compare(a.Stamp, b.Stamp) })
-	save := func(path string) error { return table.SaveOverruled(path, time.Now()) }
+	slices.SortFunc(rules, replica.OlderFirst)
+	save := func(path string) error { return store.SaveOverruled(path, time.Now()) }
 	err := s.dataDir.SetAsideOverruled(s.started, "what was set on one of the sides: "+describeRules(rules), save)
 	if err == nil {
 		s.overruled.saved = len(rules)
@@ -134,7 +138,7 @@ func (s *sideMerger) setOverruledAside() error {
 
 // overruledFaults reports the pushes that a merge has moved into the history.
 func (s *sideMerger) overruledFaults(now time.Time) (findings []health.Finding) {
-	for _, p := range s.manager.Table().OverruledPushes(now) {
+	for _, p := range s.manager.Pushes().Overruled(now) {
 		text := fmt.Sprintf("Push %d was made on nodes that have since merged with others, whose policies apply. "+
 			"To apply it, run: stint policy rollback %[1]d. Otherwise this warning ends after a day.", p.Push)
 		findings = append(findings, health.SetAside.Holds(text).Of(fmt.Sprint("push ", p.Push)))

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -23,27 +25,27 @@ func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Config{Name: "n0", Data: t.TempDir(), NoNetwork: true}
 		before := time.Now().Add(-400 * 24 * time.Hour)
-		table := overrides.NewTable(1, func() {})
+		table := state.New(replica.Config{Node: 1}, nil)
 		for _, r := range []overrides.Record{{Kind: overrides.Block, Key: "k"}, {Kind: overrides.Override, Key: "k", Limits: []string{"7/1m"}}, {Kind: overrides.Block, Key: "short", Expires: before.Add(time.Hour).UnixMilli()}} {
-			if _, err := table.Put(before, r); err != nil {
+			if _, err := table.Overrides.Put(before, r); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := table.Save(overrides.Path(c.Data, c.Name), before); err != nil {
+		if err := table.Save(replica.Path(c.Data, c.Name), before); err != nil {
 			t.Fatal(err)
 		}
 		s := start(t, c)
-		for wait := time.Now().Add(10 * time.Second); len(s.manager.Table().List(time.Now())) != 2; time.Sleep(10 * time.Millisecond) {
+		for wait := time.Now().Add(10 * time.Second); len(s.manager.State().Overrides.List(time.Now())) != 2; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(wait) {
-				t.Fatalf("active records = %+v; want the two permanent ones", s.manager.Table().List(time.Now()))
+				t.Fatalf("active records = %+v; want the two permanent ones", s.manager.State().Overrides.List(time.Now()))
 			}
 		}
 
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		saved := overrides.NewTable(2, func() {})
-		if _, stale, err := saved.Load(overrides.Path(c.Data, c.Name), time.Now()); err != nil || len(stale) > 0 || len(saved.List(time.Now())) != 2 {
+		saved := state.New(replica.Config{Node: 2}, nil)
+		if _, stale, err := saved.Load(replica.Path(c.Data, c.Name), time.Now()); err != nil || len(stale) > 0 || len(saved.Overrides.List(time.Now())) != 2 {
 			t.Fatalf("Load() = %d stale records, %v; want a rewritten file with 2 active records", len(stale), err)
 		}
 	})

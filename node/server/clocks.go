@@ -9,7 +9,7 @@ func (s *Server) watchClocks() {
 	}
 	s.tasks.Every(time.Second, func() {
 		if ahead, known := s.members.AheadOfCluster(); known {
-			s.manager.Table().SetClockAhead(ahead)
+			s.manager.State().SetClockAhead(ahead)
 		}
 		skew, _ := s.members.ClockSkew()
 		s.history.RecordSkew(time.Now(), skew)

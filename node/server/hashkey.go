@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 )
 
 // initialHashKey returns the hash key with which the node starts.
@@ -68,7 +68,7 @@ func (c *Config) storedHashKey(name string) (_ snapshot.Header, hasKey bool) {
 
 // checkStoredHashes returns an error if the stored records would match nobody, because Config.HashKey has changed.
 func (s *Server) checkStoredHashes() error {
-	records, isPushed := s.manager.Table().WithHashes(time.Now())
+	records, isPushed := s.manager.State().Overrides.WithHashes(time.Now()), s.manager.Pushes().HasHashes()
 	if records == 0 && !isPushed {
 		return nil
 	}
@@ -89,11 +89,11 @@ func (s *Server) checkStoredHashes() error {
 	}
 	return configError("hash-key-file: in %s, %s have secrets that were hashed with another key, and may match nobody. "+
 		"Start with the previous file, or without one if there was none. To change the key, first remove them, and add them again from the plain secrets. "+
-		"Regions can join without the file if they have the same --secret-file", overrides.Path(s.c.Data, s.c.Name), strings.Join(stored, " and "))
+		"Regions can join without the file if they have the same --secret-file", replica.Path(s.c.Data, s.c.Name), strings.Join(stored, " and "))
 }
 
 func (s *Server) hasHashKeyChanged() (hasChanged, isKnown bool) {
-	if name := s.manager.Table().LoadedHashKeyName(); name != "" {
+	if name := s.manager.State().LoadedHashKeyName(); name != "" {
 		return name != s.directory.HashKeyName(), true
 	}
 	// The file of the records does not name their key, so only the snapshot tells.

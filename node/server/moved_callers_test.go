@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/command"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
 )

@@ -120,16 +120,16 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 	if err != nil {
 		return err
 	}
-	records := s.manager.Table()
-	s.directory.Table = records
+	records := s.manager.State()
+	s.directory.Table, s.directory.Facts = records.Overrides, records.Facts
 	s.directory.Policies = s.policies.All
-	s.policies.Follow(records.Policies)
+	s.policies.Follow(records.Pushes.Snapshot)
 	s.policies.WaitForKeys()
 	s.denialStore = denials.NewStore(startID, s.stateBudget.DenialBytes(), time.Now())
 	// What the node starts with is never rejected, so the budget applies only from here on.
 	s.stateBudget.Track(records.Bytes, s.policies.Bytes, s.tables.Bytes, s.tokens.Cache.Bytes, s.regionBytes, s.denialStore.Bytes)
-	records.SetBudget(s.stateBudget.Admit)
-	records.SetFreeBytes(s.stateBudget.Free)
+	records.Overrides.SetBudget(s.stateBudget.Admit, s.stateBudget.Free)
+	records.Pushes.SetFreeBytes(s.stateBudget.Free)
 	s.policies.SetBudget(s.stateBudget)
 	s.notifier = notify.New(notify.Config{
 		Self:               eventqueue.Member{Name: c.Name, StartID: startID},
@@ -185,10 +185,10 @@ func (s *Server) startHistory() {
 		Files:        s.dataDir.Memory,
 		LivePeers:    s.manager.LivePeers,
 		Customers:    s.activeCustomers,
-		AcceptedGaps: s.manager.Table().AcceptedGaps,
+		AcceptedGaps: s.manager.State().Facts.AcceptedGaps,
 		Region:       c.Region,
 		OtherRegions: otherRegions,
-		Memberships:  s.manager.Table().Memberships,
+		Memberships:  s.manager.State().Facts.Memberships,
 		Log:          s.logger("usage"),
 	})
 	s.checker.OnOutage = s.history.RecordOutage

@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/lifecycle"
-	"github.com/stint-limiter/stint/node/internal/overrides/knownrules"
+	"github.com/stint-limiter/stint/node/internal/state/knownrules"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 	"github.com/stint-limiter/stint/node/internal/usage/gaps"
 )

@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/simnet"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 )
 
 // Package side explores orders of starts for nodes without data. This file does so for whole nodes with files.

@@ -19,7 +19,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/command/manage"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/node/internal/usage/historyservice"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
@@ -76,13 +77,13 @@ func (s *Server) storedData() provenance.State {
 	// Without a cluster ID, a key that does not follow from the secret is the only sign of another past.
 	h, hasKey := c.storedHashKey(c.Name)
 	hasOtherKey := hasKey && len(c.Secret) > 0 && h.Key != hashkey.Derive(c.Secret) && s.storedRoster().Cluster == 0
-	hasEdits := s.manager.Table().HasEdits()
+	hasEdits := s.manager.State().HasEdits()
 	wasMeantToJoin := past.WasMeantToJoin && (hasEdits || hasOtherKey)
 	if !past.IsNewcomer && !hasOtherKey && !wasMeantToJoin {
 		return provenance.State{Origin: past.Origin, Content: provenance.Used}
 	}
 	traffic := usagehistory.FileTraffic(c.Data, usageOf, time.Now().Add(-provenance.Recent))
-	state := provenance.State{
+	data := provenance.State{
 		Origin:   cmp.Or(past.Origin, traffic.FirstRun, s.startID),
 		Content:  provenance.Unchecked,
 		Tenure:   provenance.TenureOf(traffic.Requests, traffic.Busy),
@@ -91,9 +92,9 @@ func (s *Server) storedData() provenance.State {
 		WasMeantToJoin: wasMeantToJoin,
 	}
 	if !past.IsNewcomer && hasOtherKey {
-		state.Origin = h.HashKey
+		data.Origin = h.HashKey
 	}
-	return state
+	return data
 }
 
 func (c *Config) hasCountersOf(name string) bool {
@@ -103,9 +104,9 @@ func (c *Config) hasCountersOf(name string) bool {
 func (c *Config) hasUsageOf(name string) bool { return usagehistory.FileHasUsage(c.Data, name) }
 
 func (c *Config) hasOverridesOf(name string) bool {
-	stored := overrides.NewTable(0, func() {})
-	_, stale, err := stored.Load(overrides.Path(c.Data, name), time.Now())
-	return err != nil || len(stale) > 0 || stored.HasChanges()
+	stored := state.New(replica.Config{}, nil)
+	_, stale, err := stored.Load(replica.Path(c.Data, name), time.Now())
+	return err != nil || len(stale) > 0 || stored.HasChanges(time.Now())
 }
 
 func (s *Server) isDataUnchecked() bool {
@@ -137,7 +138,7 @@ func (s *dataGossip) run(running context.Context, isStandalone bool) {
 	noteData := func() (hasEdits bool) {
 		noting.Lock()
 		defer noting.Unlock()
-		hasEdits = edits.hasAny(s.manager.Table())
+		hasEdits = edits.hasAny(s.manager.State())
 		s.members.NoteData(s.tenure(), hasEdits)
 		return hasEdits
 	}
@@ -179,13 +180,13 @@ func (s *dataGossip) tenure() provenance.Tenure {
 	return provenance.TenureOf(traffic.Requests, traffic.Busy)
 }
 
-// An editsWatch reads a table only when it has changed.
+// An editsWatch reads the state only when it has changed.
 type editsWatch struct {
 	checksum uint64
 	hasEdits bool
 }
 
-func (w *editsWatch) hasAny(t *overrides.Table) bool {
+func (w *editsWatch) hasAny(t *state.State) bool {
 	if checksum := t.Checksum(); checksum != w.checksum {
 		w.checksum, w.hasEdits = checksum, t.HasEdits()
 	}

@@ -96,7 +96,7 @@ func (s *Server) openProxy() {
 	}
 	s.clients.proxy = proxy.New(own, s.telemetry.instrument("proxy", middleware.Config{
 		Checker:     s.checker,
-		Policies:    s.policies.OfProxy,
+		Policies:    s.policies.Defaults,
 		Clock:       s.clock,
 		FailureMode: s.c.FailureMode,
 		Log:         s.logger("proxy"),
@@ -113,8 +113,8 @@ func (s *Server) openProxy() {
 			return err
 		}
 		s.node.SetOpening(false)
-		s.c.warnOfTrust(s.policies.OfProxy(), l.Addr())
-		s.log.Info("proxy listening", "listen", l.Addr().String(), "backends", s.c.Proxy.Backends, "policies", s.policies.Selection().Proxy)
+		s.c.warnOfTrust(s.policies.Defaults(), l.Addr())
+		s.log.Info("proxy listening", "listen", l.Addr().String(), "backends", s.c.Proxy.Backends, "policies", s.policies.DefaultNames())
 		return s.clients.proxy.Serve(acceptqueue.Listen(l, s.cert != nil), s.cert.Settings(resources.API))
 	})
 }

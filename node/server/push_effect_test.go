@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
@@ -83,7 +83,7 @@ rules: { all: { key: [customer], limits: 1/1h } }`
 		body := fmt.Sprintf(`{"files":[{"name":"api.yaml","text":%q},{"name":"customers.csv","text":%q}]}`, "name: api\n"+text, head+step.row+"\n")
 		x.order("PUT /v1/policies", body, "200 ", step.want)
 	}
-	x.order("POST /v1/policies/rollback", `{}`, "table customers")
+	x.order("POST /v1/policies/rollback", `{"restore_keys":true}`, "table customers")
 	x.passes(1, 2, "GET /", "X-Key: k2")
 }
 
@@ -98,11 +98,66 @@ rules: { all: { key: [customer], limits: 1/1h } }`
 	}
 	restored := "these keys of table customers in api work again: api_key=" + string(caller.AppendPlainHash(nil, []byte("leaked"))) + ` (customer=acme)"`
 	push(kept)
-	x.order("POST /v1/policies/rollback", `{"dry_run":true}`, restored, "not leaked") // from the node's own file
+	x.order("POST /v1/policies/rollback", `{"dry_run":true,"restore_keys":true}`, restored, "not leaked") // from the node's own file
 	push(kept + "leaked,acme\n")
 	x.order("POST /v1/policies/rollback", `{"dry_run":true}`, "200 ", "not work again")
 	push(kept)
-	x.order("POST /v1/policies/rollback", `{"dry_run":true}`, restored) // from a push
+	x.order("POST /v1/policies/rollback", `{"dry_run":true,"restore_keys":true}`, restored) // from a push
+}
+
+func TestARollbackRevivesNoKeyUnasked(t *testing.T) {
+	const text = `tables: { customers: customers.csv }
+attributes: { api_key: { header: X-Key, secret: true }, customer: { table: customers, by: api_key, column: customer } }
+rules: { all: { key: [customer], limits: 3/1h }, unknown: { match: otherwise, key: [ip], limits: blocked } }`
+	const head, rollback = "api_key,customer\n", "POST /v1/policies/rollback"
+	const withLeaked, rotated = head + "kept,globex\nleaked,acme\n", head + "kept,globex\nnew,acme\n"
+	push := func(x *site, limit, rows string) {
+		policy := "name: api\n" + strings.Replace(text, "3/1h", limit, 1)
+		x.push([]adminapi.PolicyFile{{Name: "api.yaml", Text: policy}, {Name: "customers.csv", Text: rows}}, "200 ")
+	}
+	t.Run("the limit returns, and the table stays", func(t *testing.T) {
+		x := newSite(t, text, withLeaked)
+		push(x, "5/1h", withLeaked)
+		push(x, "1/1h", rotated)
+		x.order(rollback, `{}`, "200 ", "the table stays as it is", "(customer=acme)", "not work again", "not leaked")
+		x.passes(0, 9, "GET /", "X-Key: leaked")
+		x.passes(5, 9, "GET /", "X-Key: new")
+		x.order(rollback, `{"to":1,"restore_keys":true}`, "200 ", "work again")
+		x.passes(0, 1, "GET /", "X-Key: new")
+	})
+	t.Run("a rename", func(t *testing.T) {
+		x := newSite(t, text, withLeaked)
+		push(x, "5/1h", withLeaked)
+		body := fmt.Sprintf(`{"remove":["api"],"files":[{"name":"shop.yaml","text":%q},{"name":"customers.csv","text":%q}]}`, "name: shop\n"+text, rotated)
+		x.order("PUT /v1/policies", body, "200 ")
+		x.order(rollback, `{}`, "200 ", "the table stays as it is")
+		x.passes(0, 9, "GET /", "X-Key: leaked")
+		x.passes(5, 9, "GET /", "X-Key: new")
+	})
+	t.Run("the push has only removed the key", func(t *testing.T) {
+		x := newSite(t, text, withLeaked)
+		push(x, "5/1h", withLeaked)
+		push(x, "5/1h", rotated)
+		x.order(rollback, `{}`, "409 ", "--restore-keys")
+		x.passes(0, 9, "GET /", "X-Key: leaked")
+		x.order(rollback, `{"restore_keys":true}`, "200 ")
+		x.passes(5, 9, "GET /", "X-Key: leaked")
+	})
+	t.Run("the own file has the key", func(t *testing.T) {
+		x := newSite(t, text, withLeaked)
+		push(x, "1/1h", rotated)
+		x.order(rollback, `{}`, "409 ", "--restore-keys")
+		x.passes(0, 9, "GET /", "X-Key: leaked")
+	})
+	t.Run("no key was removed", func(t *testing.T) {
+		x := newSite(t, text, withLeaked)
+		push(x, "5/1h", withLeaked)
+		push(x, "1/1h", head+"kept,initech\nleaked,acme\nnew,acme\n")
+		x.order(rollback, `{}`, "200 ", "not stays", "table customers")
+		x.passes(0, 9, "GET /", "X-Key: new")
+		x.order(rollback, `{}`, "200 ", `"restores":0`)
+		x.passes(3, 9, "GET /", "X-Key: leaked")
+	})
 }
 
 func TestAPushRecordsTheRulesThatItChanges(t *testing.T) {

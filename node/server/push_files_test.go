@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 )
 
 // The ways in which a policy names a file.
@@ -46,7 +46,7 @@ func TestAPushNamesOnlyOfferedFiles(t *testing.T) {
 	s := start(t, Config{NoNetwork: true, Policies: []string{beside + "/api.yaml"}, Secret: secret, HashKey: hashKey, TokenFile: beside + "/tokens"})
 	defer s.Close()
 	try := func(format, path string) error {
-		return s.policies.Try(&overrides.Trial{Files: overrides.Files{{Name: "api.yaml", Text: policyWithFile(format, path)}}})
+		return s.policies.Try(&pushes.Trial{Files: pushes.Files{{Name: "api.yaml", Text: policyWithFile(format, path)}}})
 	}
 
 	// Kubernetes mounts each file as a link.
@@ -75,10 +75,17 @@ func TestAPushNamesOnlyOfferedFiles(t *testing.T) {
 	}
 
 	// An earlier release has accepted any file.
-	s.policies.Follow(func() *overrides.Record {
-		return &overrides.Record{Push: 1, Files: overrides.Files{{Name: "api.yaml", Text: policyWithFile(jwtWithFile, elsewhere+"/jwt")}}}
-	})
+	storePush(t, s, pushes.Files{{Name: "api.yaml", Text: policyWithFile(jwtWithFile, elsewhere+"/jwt")}})
 	if running := s.policies.Running(); running.Push != 1 {
 		t.Errorf("after a stored push with a file elsewhere, the node runs %+v; want that push", running)
+	}
+}
+
+// storePush stores a push without a trial.
+func storePush(t *testing.T, s *Server, files pushes.Files) {
+	d := s.manager.Draft(t.Context())
+	d.Push(pushes.Split(files)...)
+	if _, err := s.manager.Push(d); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -46,7 +46,7 @@ func (s *Server) open() {
 		Hash:           s.directory.Hash,
 		Regions:        s.regionStatus,
 		CompareRegions: func(ctx context.Context) []adminapi.RegionComparison { return s.regions.Compare(ctx) },
-		Memberships:    s.manager.Table().Memberships,
+		Memberships:    s.manager.State().Facts.Memberships,
 		Policies:       s.policies.All,
 		RefreshTables:  s.tables.Refresh,
 		Store:          s.manager,

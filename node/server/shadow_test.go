@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport/client"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -156,8 +156,8 @@ func TestAnEditUnderAPushIsAWarning(t *testing.T) {
 func TestARejectedPushIsAWarning(t *testing.T) {
 	x := newSite(t, twoRules, "")
 	x.health("not pushed")
-	unknown := []overrides.File{{Name: "p.yaml", Text: []byte("name: p\nrules: { all: { limits: 1/1h, later: true } }\n")}}
-	x.s.policies.Follow(func() *overrides.Record { return &overrides.Record{Push: 1, Files: unknown} })
+	unknown := []pushes.File{{Name: "p.yaml", Text: []byte("name: p\nrules: { all: { limits: 1/1h, later: true } }\n")}}
+	storePush(t, x.s, unknown)
 	x.health("pushed: This node has rejected the latest policy push", "stint members")
 }
 

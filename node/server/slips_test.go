@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -95,7 +95,7 @@ func (r *rollout) push(host rune, owner string) {
 	text := "name: " + owner + "\nkey: [ip]\nrules:\n  all:\n    limits: [5/24h]\n"
 	manager := r.nodes[host].manager
 	d := manager.Draft(r.Context())
-	d.Files = overrides.Files{{Name: owner + ".yaml", Text: []byte(text)}}
+	d.Files = pushes.Files{{Name: owner + ".yaml", Text: []byte(text)}}
 	if _, err := manager.PreparePush(r.Context(), d, func([]*policy.Policy) {}); err != nil {
 		r.Fatal(err)
 	}
@@ -108,12 +108,10 @@ func (r *rollout) push(host rune, owner string) {
 func (r *rollout) wantRules(host rune) {
 	r.Helper()
 	var ruled []string
-	pushed := ""
-	for _, rule := range r.nodes[host].manager.Table().Rules(time.Now()) {
-		if rule.Kind == overrides.Policies {
-			pushed = strings.ReplaceAll(strings.Join(rule.Files.Names(), " "), ".yaml", "")
-		} else {
-			ruled = append(ruled, strings.TrimPrefix(rule.Key, "plan-of-"))
+	pushed := strings.Join(r.nodes[host].manager.Pushes().PushedPolicies(), " ")
+	for _, rule := range r.nodes[host].manager.State().Rules(time.Now()) {
+		if !pushes.IsPush(rule) {
+			ruled = append(ruled, strings.TrimPrefix(rule.Meta().Key, "plan-of-"))
 		}
 	}
 	slices.Sort(ruled)
@@ -360,7 +358,7 @@ func TestAChangeOnEachLoneNodeOutlastsTheirMerge(t *testing.T) {
 				r.network.Gossip.Link(func(_, _ netip.AddrPort) bool { return true })
 				r.run(60)
 				for host, n := range r.nodes {
-					if rules := n.manager.Table().Rules(time.Now()); len(rules) != 1 {
+					if rules := n.manager.State().Rules(time.Now()); len(rules) != 1 {
 						t.Errorf("host %c has the rules %+v, want the override", host, rules)
 					}
 					r.wantData('1', "host"+string(host), allData)

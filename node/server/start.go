@@ -12,8 +12,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/datadir/datawatch"
 	"github.com/stint-limiter/stint/node/internal/enforce"
 	"github.com/stint-limiter/stint/node/internal/lifecycle"
-	"github.com/stint-limiter/stint/node/internal/overrides/knownrules"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
+	"github.com/stint-limiter/stint/node/internal/state/knownrules"
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/node/internal/usage/gaps"
@@ -134,7 +134,8 @@ func (s *Server) openDoors() {
 		s.doors.envoy.GaveUp, s.doors.proc.GaveUp = s.givenUp.Note, s.givenUp.Note
 		s.doors.rls.OnOwnLimit = s.checker.RememberLimit
 	}
-	s.sent = &knownrules.Catalog{Rules: s.doors.check.SentRules, Direct: s.checker.SentLimits(), Table: s.manager.Table()}
+	s.sent = &knownrules.Catalog{Rules: s.doors.check.SentRules, Direct: s.checker.SentLimits(), Store: s.manager.State().Store}
+	s.sent.CounterKinds = s.manager.CounterKinds
 	s.sentRules = &sentRules{sent: s.sent, manager: s.manager, log: s.logger("steering")}
 	s.status = s.newReporter()
 }
@@ -240,7 +241,7 @@ func (s *Server) startNode() (err error) {
 			s.peers, err = peer.NewServer(p)
 			return s.peers, err
 		},
-		OverridesChecksum: s.manager.Table().Checksum,
+		OverridesChecksum: s.manager.State().Checksum,
 	})
 	if err != nil {
 		gossip.Close()

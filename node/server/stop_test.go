@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/simnet"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 )
 
 func TestHandoffTime(t *testing.T) {

@@ -76,7 +76,7 @@ func testOverruledRulesIn(t *testing.T, directory, contents string) {
 		if got := s.Policies(); len(got) != 1 || got[0].Name != "smoke" {
 			t.Errorf("Policies() = %v, want the pushed policy smoke", got)
 		}
-		if got := s.manager.Table().OfKey(time.Now(), "plan-of-smoke"); len(got) != 1 || !slices.Equal(got[0].Limits, []string{"9/24h"}) {
+		if got := s.manager.State().Overrides.OfKey(time.Now(), "plan-of-smoke"); len(got) != 1 || !slices.Equal(got[0].Limits, []string{"9/24h"}) {
 			t.Errorf("the records of plan-of-smoke are %+v, want an override to 9/24h", got)
 		}
 	})

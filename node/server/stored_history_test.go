@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 )
 
 var storedHistories = []string{"4bc29363-history", "c3398d46-history", "2fbc6eb8-history", "1e7d7152-history", "55cca6e4-history"}
@@ -69,7 +69,7 @@ func testOverruledPushIn(t *testing.T, directory string) {
 		if passed := passing(s, "X-User", "7"); passed != 4 {
 			t.Errorf("%d requests of a user pass, want the 4 of the later push", passed)
 		}
-		if got := s.manager.Table().OverruledPushes(time.Now()); len(got) != 1 || got[0].Push != 2 || got[0].Reason != "limit 2" {
+		if got := s.manager.Pushes().Overruled(time.Now()); len(got) != 1 || got[0].Push != 2 || got[0].Reason != "limit 2" {
 			t.Errorf("OverruledPushes() = %+v, want push 2 with the reason %q", got, "limit 2")
 		}
 	})
@@ -93,7 +93,7 @@ func testChangesOnTopIn(t *testing.T, directory string) {
 				r = r.At(time.Now())
 				return r.Key == "user=eve" && r.Top().Reason == wantReason
 			}
-			if records := s.manager.Table().List(time.Now()); !slices.ContainsFunc(records, isBlock) {
+			if records := s.manager.State().Overrides.List(time.Now()); !slices.ContainsFunc(records, isBlock) {
 				t.Errorf("the records are %+v, want a block of eve because of %s", records, wantReason)
 			}
 		}

@@ -118,14 +118,14 @@ func TestRegionRecordsOfReleasesOpen(t *testing.T) {
 		started := time.Now().Truncate(time.Minute)
 		time.Sleep(10 * time.Second)
 		for _, s := range []*Server{eu, us} {
-			all := s.manager.Table().Memberships()
+			all := s.manager.State().Facts.Memberships()
 			for region, isRetired := range map[string]bool{"eu": false, "us": false, "ap": true} {
 				if m, ok := all[region]; !ok || !m.Joined.Before(started) || m.Retired.IsZero() == isRetired {
 					t.Errorf("%s has %+v for %s, want a join before %v, and retired=%t", s.c.Region, m, region, started, isRetired)
 				}
 			}
 		}
-		if !eu.manager.Table().IsAdmitted("us", time.Now()) {
+		if !eu.manager.State().Facts.IsAdmitted("us", time.Now()) {
 			t.Error("the consent to a join with us is gone")
 		}
 	})

@@ -12,7 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/middleware"
@@ -153,7 +153,7 @@ func TestOperatorDataOfReleasesOpens(t *testing.T) {
 			t.Errorf("active policies: got %v, want the pushed policy shop, which has a table", policies)
 		}
 		blocks := map[string]string{}
-		for _, r := range s.manager.Table().List(time.Now()) {
+		for _, r := range s.manager.State().Overrides.List(time.Now()) {
 			if r.Kind == overrides.Block {
 				blocks[r.Key] = r.Reason
 			}
@@ -226,7 +226,7 @@ func testPolicyDataOf(t *testing.T, commit string) {
 		isOverride := func(r overrides.Record) bool {
 			return r.Key == "user=9" && r.Rule == "pro" && r.KeepOthers && slices.Equal(r.Limits, []string{"50/1m"})
 		}
-		if records := s.manager.Table().List(time.Now()); !slices.ContainsFunc(records, isOverride) {
+		if records := s.manager.State().Overrides.List(time.Now()); !slices.ContainsFunc(records, isOverride) {
 			t.Errorf("the records are %+v, want 50/1m for user=9 under the rule pro, with the others kept", records)
 		}
 	})

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 )
 
@@ -171,7 +171,7 @@ func TestDataOfFormat2Opens(t *testing.T) {
 			t.Errorf("Policies() = %v; want the pushed policy shop", p)
 		}
 		records := map[string]overrides.Record{}
-		for _, r := range s.manager.Table().List(time.Now()) {
+		for _, r := range s.manager.State().Overrides.List(time.Now()) {
 			records[r.Key] = r
 		}
 		for key, want := range map[string]overrides.Record{

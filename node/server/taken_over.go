@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/health"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 )
 
 // A node that joins may bring rules into a cluster that serves already. That is right for a single node that grows,
@@ -32,8 +32,8 @@ func (s *sideMerger) noteTakeOver(from string) {
 		return
 	}
 	t := &takenOver{from: from, at: time.Now()}
-	for _, rule := range s.manager.Table().Rules(t.at) {
-		t.own = append(t.own, rule.Stamp)
+	for _, rule := range s.manager.State().Rules(t.at) {
+		t.own = append(t.own, rule.Meta().Stamp)
 	}
 	if len(s.broughtRules(t.at)) == 0 { // otherwise the next node of the same side would end the warning
 		s.takenOver.Store(t)
@@ -41,14 +41,14 @@ func (s *sideMerger) noteTakeOver(from string) {
 }
 
 // broughtRules returns the active rules that have come with the last merge, if that was recent.
-func (s *sideMerger) broughtRules(now time.Time) []overrides.Record {
+func (s *sideMerger) broughtRules(now time.Time) []replica.Rule {
 	t := s.takenOver.Load()
 	if t == nil || now.Sub(t.at) > reportTakenOverFor {
 		return nil
 	}
-	return slices.DeleteFunc(s.manager.Table().Rules(now), func(rule overrides.Record) bool {
-		_, wasOwn := slices.BinarySearch(t.own, rule.Stamp)
-		return wasOwn || rule.Stamp > t.at.Add(-deliveryTime).UnixMilli()
+	return slices.DeleteFunc(s.manager.State().Rules(now), func(rule replica.Rule) bool {
+		_, wasOwn := slices.BinarySearch(t.own, rule.Meta().Stamp)
+		return wasOwn || rule.Meta().Stamp > t.at.Add(-deliveryTime).UnixMilli()
 	})
 }
 

@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/simnet"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 )
 
 // A company is a cluster that several teams share, on a simulated network.
@@ -214,7 +214,7 @@ func (m *team) push(c *company, node, limit int) {
 
 func (m *team) rollBack(c *company, node int) {
 	target := m.active.previous
-	if target == nil || m.changes-target.replacedAt >= overrides.MaxPastPushes || (target.limit == 0 && target.fileLimit != m.fileLimit) {
+	if target == nil || m.changes-target.replacedAt >= pushes.MaxPastPushes || (target.limit == 0 && target.fileLimit != m.fileLimit) {
 		c.order(node, "POST /v1/policies/rollback", adminapi.Rollback{Policy: m.name}, http.StatusConflict)
 		return
 	}
@@ -353,7 +353,9 @@ func TestRequestsWithoutAPolicyKeepTheFirstPush(t *testing.T) {
 		file := writeTeamFiles(c.T, c.TempDir(), "blog", 30)
 		c.configs[0].Policies, c.configs[1].Policies = []string{file}, []string{file}
 		c.restartAll()
-		c.wantLimits("beside a third team's file", map[string]int{"": 11, "blog": 30})
+		c.wantLimits("with a file", map[string]int{"": 30, "shop": 11})
+		c.configs[0].Policies, c.configs[1].Policies = nil, nil
+		c.restartAll()
 
 		rename := adminapi.Push{Files: teamFiles("store", 12), Remove: []string{"shop"}}
 		c.order(0, "PUT /v1/policies", rename, http.StatusOK, "requests that name no policy now get store")
@@ -370,7 +372,7 @@ func TestACommandWithoutANameDoesNotChooseBetweenTeams(t *testing.T) {
 	withCompany(t, 1, []string{writeTeamFiles(t, t.TempDir(), "shop", 10)}, func(c *company) {
 		c.push(0, "shop", 11)
 		c.push(0, "shop", 12)
-		for limit := range 2 * overrides.MaxPastPushes {
+		for limit := range 2 * pushes.MaxPastPushes {
 			c.push(0, "cms", 20+limit)
 		}
 		c.order(0, "POST /v1/policies/rollback", adminapi.Rollback{}, http.StatusConflict, "cms, shop were not pushed together")
@@ -387,7 +389,7 @@ func TestARemovalOutlastsTheFileUntilItIsUndone(t *testing.T) {
 	withCompany(t, 1, paths, func(c *company) {
 		c.order(0, "PUT /v1/policies", adminapi.Push{Remove: []string{"blog"}}, http.StatusBadRequest, "there is no policy")
 		c.order(0, "PUT /v1/policies", adminapi.Push{Remove: []string{"cms"}}, http.StatusOK, "checks that name the policy cms are now rejected")
-		c.nodes[0].manager.Table().Prune(time.Now().AddDate(1, 0, 0))
+		c.nodes[0].manager.State().Prune(time.Now().AddDate(1, 0, 0))
 		c.restartAll()
 		c.wantLimits("a year after the removal", map[string]int{"shop": 10, "cms": 0})
 		c.order(0, "POST /v1/policies/rollback", adminapi.Rollback{Policy: "cms"}, http.StatusOK)
@@ -395,7 +397,7 @@ func TestARemovalOutlastsTheFileUntilItIsUndone(t *testing.T) {
 	})
 }
 
-// Release 0.11.0 has replaced the node's file with a policy of another name.
+// A whole push has replaced the node's file with a policy of another name.
 func TestWhatAWholePushHasReplacedStaysReplaced(t *testing.T) {
 	t.Parallel()
 	withCompany(t, 1, []string{writeTeamFiles(t, t.TempDir(), "api", 10)}, func(c *company) {
@@ -475,7 +477,7 @@ func TestAFileThatAWholePushHidesIsReportedUntilItIsActive(t *testing.T) {
 			}
 		}
 		c.order(0, "DELETE /v1/policies", adminapi.Push{Policies: []string{"cms"}}, http.StatusOK)
-		c.wantLimits("in the end", map[string]int{"": 13, "cms": 20})
+		c.wantLimits("in the end", map[string]int{"shop": 13, "cms": 20})
 		if got := c.nodes[0].policies.IgnoredEdit(); got != "" {
 			c.Errorf("in the end, IgnoredEdit() = %q, want none", got)
 		}

@@ -36,7 +36,7 @@ func Validate(c Config) (policyNames []string, err error) {
 		return nil, err
 	}
 	policies.SetDefaults(c.DefaultPolicies)
-	for _, p := range policies.OfProxy() {
+	for _, p := range policies.Defaults() {
 		c.warnOfUnseenAttributes(p)
 	}
 	return policies.Names(), nil

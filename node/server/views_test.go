@@ -148,7 +148,7 @@ rules: { keys: { key: [api_key], limits: 9/1h }, tokens: { key: [token], limits:
 	x.order("PUT /v1/overrides", `{"key":"token=sk_raised","limits":["5/1h"]}`, "200 ")
 
 	path := t.TempDir() + "/records"
-	if err := x.s.manager.Table().Save(path, time.Now()); err != nil {
+	if err := x.s.manager.State().Save(path, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	stored, _ := os.ReadFile(path)

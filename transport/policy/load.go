@@ -19,9 +19,6 @@ type Loader struct {
 	MaxBytes int64
 	// Refused, if not nil, is called when files exceed MaxBytes.
 	Refused func()
-	// ForOlderNodes makes HashSecrets leave the columns that are only secret by default. Release 0.11.0 would
-	// find no row by their hashes.
-	ForOlderNodes bool
 	// Earlier and OnDemand are those of [table.Options]. HashSecrets takes neither.
 	Earlier  []*table.Table
 	OnDemand bool
@@ -53,9 +50,6 @@ func (l *Loader) HashSecrets(now time.Time, files []yamlfile.File, hashKey []byt
 	}
 	result := HashedFiles{Policies: policies}
 	for _, f := range files {
-		if l.ForOlderNodes {
-			table.SpareDefaultSecrets(uses[filepath.Base(f.Name)])
-		}
 		src, inClear := table.HashFile(uses[filepath.Base(f.Name)], hashKey)
 		if src != nil {
 			f.Src = src

@@ -38,6 +38,17 @@ func TestDocumentedFieldsOfRoutes(t *testing.T) {
 	expectDocumentedNames(t, documentAt(released.Admin()), documentAt(today.Admin()))
 }
 
+// isOnlyBetweenNodes reports whether a path is in a field of a record that no response of 0.12.0 has, although its
+// document lists it. Only a record has kept_ms.
+func isOnlyBetweenNodes(path string, names map[string]string) bool {
+	for _, field := range []string{"push", "files", "counters", "region", "catalog", "lineage", "sent", "past", "kind = policies"} {
+		if record, _, found := strings.Cut(path+" ", " "+field+" "); found && names[record+" kept_ms"] != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // expectDocumentedNames compares two versions of an OpenAPI document or a JSON schema. A name must keep its place
 // if the code in the released user docs has it.
 func expectDocumentedNames(t *testing.T, released, today string) {
@@ -51,7 +62,7 @@ func expectDocumentedNames(t *testing.T, released, today string) {
 	}
 	before, now := namesIn(t, released), namesIn(t, today)
 	for _, path := range slices.Sorted(maps.Keys(before)) {
-		if _, exists := now[path]; !exists && isShown[before[path]] {
+		if _, exists := now[path]; !exists && isShown[before[path]] && !isOnlyBetweenNodes(path, before) {
 			t.Errorf("the release documents this, and it is gone: %s", path)
 		}
 	}

@@ -3,7 +3,7 @@ package adminapi
 import (
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 )
 
 // A ChangeRequest is the body of a request that sets, removes or resets something.

@@ -3,7 +3,7 @@ package adminapi
 import (
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 )
 
 // Members is the response of /v1/members.
@@ -74,7 +74,7 @@ type MemberPolicies struct {
 	Count  *int   `json:"count,omitempty"` // left out: not known yet
 	Other  bool   `json:"other,omitempty"` // they differ from this node's
 	// Running says whether they were pushed. It is omitted if the member has not reported it.
-	*overrides.Running
+	*pushes.Running
 }
 
 // A RefusedPeer is a peer that this node did not accept as a member.

@@ -1,14 +1,14 @@
 package adminapi
 
 import (
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 )
 
 // MaxPolicies is the maximum total size of pushed policy files, including their names.
-const MaxPolicies = overrides.MaxPolicies
+const MaxPolicies = pushes.MaxPolicies
 
 // ShrinkAdvice says what to do about files that exceed it.
-const ShrinkAdvice = overrides.ShrinkAdvice
+const ShrinkAdvice = pushes.ShrinkAdvice
 
 // A Push is the body of a request that pushes policies or removes them.
 type Push struct {
@@ -52,7 +52,7 @@ type LastPush struct {
 	Since  int64  `json:"since_ms,omitempty"`
 	Author string `json:"author,omitempty"`
 	Reason string `json:"reason,omitempty"`
-	// Policies are those of the node that responds. Release 0.11.0 omits them.
+	// Policies are those of the node that responds.
 	Policies []ActivePolicy `json:"policies,omitzero"`
 	Files    []PolicyFile   `json:"files"`
 }
@@ -63,7 +63,7 @@ type ActivePolicy struct {
 	Push int64  `json:"push"` // 0: it comes from the node's own files
 	// DefaultFor has the traffic that gets the policy without naming it: proxy, middleware and gateways.
 	DefaultFor []string `json:"default_for,omitempty"`
-	// The rest describes its push, unless an older release has stored that.
+	// The rest describes its push.
 	Since  int64    `json:"since_ms,omitempty"`
 	Author string   `json:"author,omitempty"`
 	Reason string   `json:"reason,omitempty"`
@@ -77,7 +77,7 @@ type PushHistory struct {
 
 // A PastPush is a push of one policy, its removal, or a time in which it followed the nodes' own files.
 type PastPush struct {
-	// Policy is "" for a push of release 0.11.0 or earlier, which has replaced all policies.
+	// Policy is "" for a stored push of all policies whose files the history lacks.
 	Policy  string   `json:"policy,omitempty"`
 	Active  bool     `json:"active,omitempty"`
 	Removed bool     `json:"removed,omitempty"`
@@ -103,8 +103,10 @@ type Rollback struct {
 	// To is the number of that push. With 0, it is whatever preceded the active one.
 	To int64 `json:"to,omitempty" want:"the number of a push, such as 7"`
 	// IfSince refuses the rollback unless the active push has this since_ms.
-	IfSince int64  `json:"if_since_ms,omitempty" want:"the since_ms of the active push"`
-	DryRun  bool   `json:"dry_run,omitempty" want:"true or false"`
-	Reason  string `json:"reason,omitempty" want:"a string, such as \"denies paying customers\""`
-	Author  string `json:"author,omitempty" want:"a name, such as \"ann\""`
+	IfSince int64 `json:"if_since_ms,omitempty" want:"the since_ms of the active push"`
+	// RestoreKeys also brings back the secret keys that have since been removed from a table.
+	RestoreKeys bool   `json:"restore_keys,omitempty" want:"true or false"`
+	DryRun      bool   `json:"dry_run,omitempty" want:"true or false"`
+	Reason      string `json:"reason,omitempty" want:"a string, such as \"denies paying customers\""`
+	Author      string `json:"author,omitempty" want:"a name, such as \"ann\""`
 }

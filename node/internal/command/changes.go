@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 )
 
 // This file stores overrides and blocks, and removes them.
@@ -109,9 +109,9 @@ func (x *Executor) store(records []overrides.Record) (*adminapi.ChangeResult, er
 		r.Stamp = result.Stamp
 		caveat = cmp.Or(caveat, result.Caveat)
 		response.Missed = append(response.Missed, result.Missed...)
-		if result.Newer != nil && !hasSameEffect(r.Top(), result.Newer.Top()) {
+		if newer, isRaced := result.Newer.(*overrides.Record); isRaced && !hasSameEffect(r.Top(), newer.Top()) {
 			response.Superseded = true
-			response.Effect.Add("not applied: another operator changed it at the same time. Now active: " + Describe(result.Newer.Top()))
+			response.Effect.Add("not applied: another operator changed it at the same time. Now active: " + newer.Top().Describe())
 		}
 	}
 	response.Effect.Add(caveat)

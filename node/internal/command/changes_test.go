@@ -4,7 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 )
 
 // A racedStore loses every change to a newer one.
@@ -13,8 +14,8 @@ type racedStore struct {
 	newer overrides.Record
 }
 
-func (s racedStore) Put(overrides.Record) (overrides.PutResult, error) {
-	return overrides.PutResult{Newer: &s.newer}, nil
+func (s racedStore) Put(overrides.Record) (state.Receipt, error) {
+	return state.Receipt{Newer: &s.newer}, nil
 }
 
 func TestOnlyADifferentConcurrentChangeSupersedes(t *testing.T) {

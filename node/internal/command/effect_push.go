@@ -1,14 +1,14 @@
 package command
 
 import (
-	"bytes"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
 	"github.com/stint-limiter/stint/transport/policy/table"
@@ -17,25 +17,26 @@ import (
 // This file has the Effect of a push.
 
 const (
-	// maxUnmatched bounds the records that an Effect lists, and maxForms the forms in a Lineage.
+	// maxUnmatched bounds the records that an Effect lists, and maxForms the forms in a version.
 	maxUnmatched = 20
 	maxForms     = 64
 )
 
 // EffectOfPush returns the effect of a complete draft, after which these policies are active. It adds the forms of the
-// records that then match nothing to the draft's lineage.
-func (st *State) EffectOfPush(d *overrides.Draft, policies []*policy.Policy) (e adminapi.Effect) {
+// records that then match nothing to the draft.
+func (st *State) EffectOfPush(d *pushes.Draft, policies []*policy.Policy) (e adminapi.Effect) {
 	active := st.Policies
 	e.Differences = st.differencesOf(d, policies)
 	if len(active) > 0 {
 		e.Restarts = inspect.Restarts(active, policies)
 	}
-	if d.Lineage.Restores != nil && len(e.Restarts) > 0 {
+	if d.Restores != nil && len(e.Restarts) > 0 {
 		limits := firstDistinct(e.Restarts, func(r inspect.Restart) string { return r.Limit + " of " + r.Policy + "/" + r.Rule })
 		e.Add("these counters continue from where the restored policies left them, without the hits since: " + strings.Join(limits, ", "))
 		e.Restarts = nil
 	}
-	if d.Lineage.Restores != nil {
+	e.Add(d.Notes...)
+	if d.Files == nil {
 		e.Add(restoredKeys(active, policies, e.Differences)...)
 	}
 	before, after := NewMatcher(st.Store, active), NewMatcher(st.Store, policies)
@@ -50,8 +51,8 @@ func (st *State) EffectOfPush(d *overrides.Draft, policies []*policy.Policy) (e 
 			r.Unmatched = why
 			e.Unmatched = append(e.Unmatched, *r)
 		}
-		if forms := d.Lineage.Unmatched; !r.OfPolicy && len(forms) < maxForms && !slices.Contains(forms, formOf(r)) {
-			d.Lineage.Unmatched = append(forms, formOf(r))
+		if forms := d.Unmatched; !r.OfPolicy && len(forms) < maxForms && !slices.Contains(forms, formOf(r)) {
+			d.Unmatched = append(forms, formOf(r))
 		}
 	})
 	old, next := inspect.Snapshots(active), inspect.Snapshots(policies)
@@ -70,14 +71,14 @@ func (st *State) EffectOfPush(d *overrides.Draft, policies []*policy.Policy) (e 
 
 // differencesOf compares the policies. A table whose stored file stays the same has no changes, however its
 // secrets were hashed.
-func (st *State) differencesOf(d *overrides.Draft, policies []*policy.Policy) []inspect.Difference {
+func (st *State) differencesOf(d *pushes.Draft, policies []*policy.Policy) []inspect.Difference {
 	isInBoth := func(p *policy.Policy) bool { return slices.Contains(st.Policies, p) && slices.Contains(policies, p) }
 	changed := slices.DeleteFunc(slices.Clone(policies), isInBoth)
 	list := inspect.Differences(slices.DeleteFunc(slices.Clone(st.Policies), isInBoth), changed)
 	for _, p := range changed {
-		before, after := d.Before.Of(p.Name).Files, d.After.Of(p.Name).Files
+		before, after := d.Before.Of(p.Name), d.After.Of(p.Name)
 		for _, t := range p.TableInfos() {
-			if name := filepath.Base(t.File); before != nil && after != nil && bytes.Equal(before.Text(name), after.Text(name)) {
+			if name := filepath.Base(t.File); before.SumOf(name) != "" && before.SumOf(name) == after.SumOf(name) {
 				list = slices.DeleteFunc(list, func(d inspect.Difference) bool { return d.Policy == p.Name && d.Part == "table "+t.Name })
 			}
 		}
@@ -85,7 +86,7 @@ func (st *State) differencesOf(d *overrides.Draft, policies []*policy.Policy) []
 	return list
 }
 
-// restoredKeys names the keys that a rollback brings back into tables. One may have been removed because it has leaked.
+// restoredKeys names the keys that a rollback or the own files bring back into tables. One may have been removed because it has leaked.
 func restoredKeys(before, after []*policy.Policy, differences []inspect.Difference) (notes []string) {
 	for _, was := range before {
 		i := slices.IndexFunc(after, func(p *policy.Policy) bool { return p.Name == was.Name })
@@ -93,15 +94,11 @@ func restoredKeys(before, after []*policy.Policy, differences []inspect.Differen
 			continue
 		}
 		for _, rows := range table.CompareKeys(was.Tables(), after[i].Tables()) {
-			isOfTable := func(d inspect.Difference) bool { return d.Policy == was.Name && d.Part == "table "+rows.Table }
+			isOfTable := func(d inspect.Difference) bool { return d.Policy == was.Name && d.Part == "table "+rows.Table.Name }
 			if !slices.ContainsFunc(differences, isOfTable) {
 				continue
 			}
-			keys := rows.First
-			if more := rows.Count - len(keys); more > 0 {
-				keys = append(keys, fmt.Sprint(more, " more"))
-			}
-			notes = append(notes, fmt.Sprintf("these keys of table %s in %s work again: %s", rows.Table, was.Name, strings.Join(keys, ", ")))
+			notes = append(notes, fmt.Sprintf("these keys of table %s in %s work again: %s", rows.Table.Name, was.Name, rows.Keys()))
 		}
 	}
 	return notes
@@ -137,4 +134,18 @@ func refusedChecks(before, now []string) string {
 		return ""
 	}
 	return "checks that name the policy " + strings.Join(gone, " or ") + " are now rejected"
+}
+
+// CheckUndoes returns an error if a return to the own policies would leave the pushed ones as they are. That happens
+// if a node has reloaded the edited file before it was pushed.
+func (st *State) CheckUndoes(own []*policy.Policy, d *pushes.Draft) error {
+	isUnchanged := func(p *policy.Policy) bool {
+		return !slices.Contains(d.Named(pushes.OwnFiles), p.Name)
+	}
+	own = slices.DeleteFunc(slices.Clone(own), isUnchanged)
+	if len(own) == 0 || len(inspect.Differences(slices.DeleteFunc(slices.Clone(st.Policies), isUnchanged), own)) > 0 {
+		return nil
+	}
+	files := firstDistinct(own, func(p *policy.Policy) string { return p.File })
+	return fmt.Errorf("the pushed policy is also that in %s, so nothing would be undone", strings.Join(files, ", "))
 }

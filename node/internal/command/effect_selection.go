@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -14,7 +14,7 @@ import (
 // This file says what a push does to the traffic that names no policy.
 
 // byOutcome groups the members by what a function says about them. It leaves out those for which that is "".
-func byOutcome(d *overrides.Draft, outcome func(*overrides.Node) string) (outcomes []string, members map[string][]string) {
+func byOutcome(d *pushes.Draft, outcome func(*pushes.Node) string) (outcomes []string, members map[string][]string) {
 	members = map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(d.Nodes)) {
 		if text := outcome(d.Nodes[name]); text != "" {
@@ -25,9 +25,9 @@ func byOutcome(d *overrides.Draft, outcome func(*overrides.Node) string) (outcom
 }
 
 // defaultNotes names the default policies, if the nodes have others too, or the defaults change.
-func defaultNotes(d *overrides.Draft) (notes []string) {
-	outcomes, members := byOutcome(d, func(n *overrides.Node) string {
-		before, after, active := d.Before.SelectAt(n).Defaults, d.After.SelectAt(n).Defaults, d.After.ActiveAt(n)
+func defaultNotes(d *pushes.Draft) (notes []string) {
+	outcomes, members := byOutcome(d, func(n *pushes.Node) string {
+		before, after, active := d.Before.DefaultsAt(n), d.After.DefaultsAt(n), d.After.ActiveAt(n)
 		isSame := slices.Equal(before, after)
 		switch {
 		case len(active) == 0, len(active) == 1 && len(after) == 1 && (isSame || len(before) == 0):
@@ -40,14 +40,10 @@ func defaultNotes(d *overrides.Draft) (notes []string) {
 		return "requests that name no policy now get " + describeDefaults(after)
 	})
 	for _, text := range outcomes {
-		if len(members[text]) < len(d.Nodes)+len(d.Older) {
+		if len(members[text]) < len(d.Nodes) {
 			text = "on " + textlist.Names(members[text]) + ", " + text
 		}
 		notes = append(notes, text)
-	}
-	if len(d.Older) > 0 && len(d.Active(&d.After)) > 1 {
-		notes = append(notes, "on "+textlist.Names(d.Older)+", release 0.11.0 applies all policies to proxies and middleware, "+
-			"and rejects gateways and checks that name none")
 	}
 	return notes
 }
@@ -60,12 +56,12 @@ func describeDefaults(names []string) string {
 }
 
 // proxyNotes names the proxies that a push changes. It has nothing to say about a cluster without proxies.
-func proxyNotes(d *overrides.Draft) (notes []string) {
+func proxyNotes(d *pushes.Draft) (notes []string) {
 	isChanged := func(name string) bool {
-		return slices.ContainsFunc(d.Changes, func(v overrides.Version) bool { return v.Policy == name })
+		return slices.ContainsFunc(d.Versions, func(v *pushes.Version) bool { return v.Policy == name })
 	}
-	outcomes, members := byOutcome(d, func(n *overrides.Node) string {
-		before, after := d.Before.SelectAt(n).Proxy, d.After.SelectAt(n).Proxy
+	outcomes, members := byOutcome(d, func(n *pushes.Node) string {
+		before, after := d.Before.ProxyAt(n), d.After.ProxyAt(n)
 		if slices.Equal(before, after) && !slices.ContainsFunc(after, isChanged) {
 			return ""
 		}
@@ -77,7 +73,7 @@ func proxyNotes(d *overrides.Draft) (notes []string) {
 	if len(notes) > 0 {
 		return notes
 	}
-	outcomes, members = byOutcome(d, func(n *overrides.Node) string { return strings.Join(d.After.SelectAt(n).Proxy, " and ") })
+	outcomes, members = byOutcome(d, func(n *pushes.Node) string { return strings.Join(d.After.ProxyAt(n), " and ") })
 	for _, text := range outcomes {
 		notes = append(notes, fmt.Sprintf("that on %s keeps %s", textlist.Names(members[text]), text))
 	}
@@ -88,7 +84,7 @@ func proxyNotes(d *overrides.Draft) (notes []string) {
 }
 
 // limitFlagNote says how a new policy replaces that of --limit, which it usually should.
-func limitFlagNote(d *overrides.Draft, policies []*policy.Policy) string {
+func limitFlagNote(d *pushes.Draft, policies []*policy.Policy) string {
 	i := slices.IndexFunc(policies, func(p *policy.Policy) bool { return p.File == "--limit" })
 	if i < 0 || d.Files == nil || len(policies) != 2 {
 		return ""

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/overrides"
-	"github.com/stint-limiter/stint/node/internal/overrides/knownrules"
+	"github.com/stint-limiter/stint/node/internal/state/knownrules"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport"

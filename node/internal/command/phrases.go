@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -18,27 +18,6 @@ import (
 // joinNotes joins the notes that are not empty.
 func joinNotes(notes ...string) string {
 	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
-}
-
-// Describe says what a record does, and who has set it.
-func Describe(r *overrides.Record) string {
-	what := "the block"
-	switch {
-	case r.Kind == overrides.Policies && r.Removed:
-		what = "the removal of pushed policies"
-	case r.Kind == overrides.Policies:
-		what = fmt.Sprintf("push %d", r.Push)
-	case r.Removed:
-		what = "the removal"
-	case r.Kind == overrides.Shadow:
-		what = "shadow mode"
-	case r.Kind == overrides.Override:
-		what = strings.Join(r.Limits, ", ")
-	}
-	if r.Author != "" {
-		what += " by " + r.Author
-	}
-	return what
 }
 
 // firstDistinct returns the distinct non-empty texts of a list. It replaces all after the fifth

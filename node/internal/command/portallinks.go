@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 )
 
@@ -59,13 +59,7 @@ func (x *Executor) RevokeLinks(body adminapi.ChangeRequest) (*adminapi.Revoked, 
 		response.Key = s.Keys[0]
 	}
 	for _, key := range x.keysToRevoke(s) {
-		result, err := x.Writer.Put(overrides.Record{
-			Kind:    overrides.Revocation,
-			Key:     key,
-			Reason:  o.Reason,
-			Author:  o.Author,
-			Expires: x.Now().Add(maxLinkTTL).UnixMilli(),
-		})
+		result, err := x.Writer.Write(facts.NewRevocation(key, facts.Order{Author: o.Author, Reason: o.Reason}, x.Now().Add(maxLinkTTL)))
 		if err != nil {
 			return nil, err
 		}

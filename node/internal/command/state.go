@@ -6,7 +6,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/node/internal/usage/denials"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport"
@@ -60,8 +61,8 @@ type Reader interface {
 	Rulings(checks []transport.Check, pending []overrides.Record) []overrides.Ruling
 	// CounterKinds returns a limit for each kind of counter that overrides use or have used.
 	CounterKinds() []bucket.Limit
-	// Policies returns the last push or its removal, or nil.
-	Policies() *overrides.Record
+	// Pushes returns the pushed policies and their history.
+	Pushes() *pushes.Snapshot
 }
 
 func (st *State) ruleCount() (n int) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/health"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
@@ -68,7 +68,7 @@ func formOf(r *overrides.Record) string {
 type Matcher struct {
 	policies []*policy.Policy
 	reasons  map[string]string // by form
-	// leftByPushes is Lineage.Unmatched of the active push.
+	// leftByPushes is Unmatched of the last step.
 	leftByPushes []string
 	store        Reader
 
@@ -80,11 +80,7 @@ type Matcher struct {
 
 // NewMatcher returns a Matcher for the records of a store.
 func NewMatcher(store Reader, policies []*policy.Policy) *Matcher {
-	m := &Matcher{store: store, policies: policies, reasons: map[string]string{}}
-	if push := store.Policies(); push != nil && push.Lineage != nil {
-		m.leftByPushes = push.Lineage.Unmatched
-	}
-	return m
+	return &Matcher{store: store, policies: policies, reasons: map[string]string{}, leftByPushes: store.Pushes().Last().Unmatched}
 }
 
 func (m *Matcher) why(r *overrides.Record) string {

@@ -11,8 +11,10 @@ import (
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/command/manage"
 	"github.com/stint-limiter/stint/node/internal/enforce"
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport"
@@ -45,7 +47,7 @@ func newWorld(t *testing.T, source string) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	directory.Table = w.records.Table()
+	directory.Table = w.records.State().Overrides
 	directory.Policies = w.policies.All
 	return w
 }
@@ -53,7 +55,7 @@ func newWorld(t *testing.T, source string) *world {
 func (w *world) executor() *Executor {
 	policies := w.policies.All()
 	notPaused := func(keys []string) []transport.Decision { return make([]transport.Decision, len(keys)) }
-	state := &State{
+	st := &State{
 		Now:      time.Now,
 		Policies: policies,
 		Store:    w.records,
@@ -70,7 +72,7 @@ func (w *world) executor() *Executor {
 		Peek:          w.peek,
 		Pauses:        notPaused,
 	}
-	return &Executor{State: state, Writer: w, EndPauses: notPaused, Log: quiet}
+	return &Executor{State: st, Writer: w, EndPauses: notPaused, Log: quiet}
 }
 
 func (w *world) usageOf(records []overrides.Record) adminapi.Usage {
@@ -95,14 +97,19 @@ func (w *world) peek(checks []transport.Check) []transport.Decision {
 	return decisions
 }
 
-func (w *world) Put(r overrides.Record) (overrides.PutResult, error) {
+func (w *world) Put(r overrides.Record) (state.Receipt, error) {
 	what := "a removal"
 	if !r.Removed {
 		what = describeInFull(r.Top())
 	}
 	w.writes = append(w.writes, fmt.Sprintf("stores for %s%s: %s", r.Key, adminapi.OfRule(r.Policy, r.Rule), what))
-	_, err := w.records.Table().Put(time.Now(), r)
-	return overrides.PutResult{}, err
+	_, err := w.records.State().Overrides.Put(time.Now(), r)
+	return state.Receipt{}, err
+}
+
+func (w *world) Write(v replica.Value) (state.Receipt, error) {
+	_, err := w.records.State().Put(time.Now(), v)
+	return state.Receipt{}, err
 }
 
 func (w *world) Reset(peeks []transport.Check) []transport.Check { return w.change("resets", peeks) }

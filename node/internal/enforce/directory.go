@@ -5,7 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/caller/codekey"
@@ -17,6 +18,7 @@ import (
 // and the admin API share it. It implements policy.Blocks.
 type Directory struct {
 	Table    *overrides.Table
+	Facts    facts.Facts
 	Policies func() []*policy.Policy
 	HashKey  []byte
 }
@@ -107,7 +109,7 @@ func (d *Directory) HashKeyName() string { return d.Hash("the name of the hash k
 // Revocation returns the stamp of the newest revocation of a key's links, or 0.
 func (d *Directory) Revocation(key string) int64 {
 	beforeHashKey := policy.HashSecret(nil, []byte(key))
-	return max(d.Table.Revocation(key), d.Table.Revocation(d.Hash(key)), d.Table.Revocation(beforeHashKey))
+	return max(d.Facts.Revocation(key), d.Facts.Revocation(d.Hash(key)), d.Facts.Revocation(beforeHashKey))
 }
 
 func (d *Directory) Attributes() map[string][][]string { return d.Table.BlockedAttributes() }

@@ -2,8 +2,8 @@ package enforce
 
 import (
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/internal/overrides"
-	"github.com/stint-limiter/stint/node/internal/overrides/knownrules"
+	"github.com/stint-limiter/stint/node/internal/state/knownrules"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/transport"
 )
 

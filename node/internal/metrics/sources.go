@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/health"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport/budget"
@@ -22,7 +22,7 @@ type Sources struct {
 	Faults func() []health.Fault
 	// Policies returns the active policies, and Running says whether they were pushed.
 	Policies func() []*policy.Policy
-	Running  func() overrides.Running
+	Running  func() pushes.Running
 	// RuleTotals returns the usage under each rule since the node started.
 	RuleTotals func() []usage.RuleTotal
 	// Regions returns the state of the links to other regions, or nil without any.

@@ -43,21 +43,21 @@ func (s *Backend) Labels(policyName, key string) inspect.Labels {
 // Epoch implements Config.Epoch.
 func (s *Backend) Epoch() (stamp int64, synchronized bool) {
 	synchronized = s.NoNetwork || s.Manager.Synchronized()
-	return s.Manager.Table().LinkEpoch(), synchronized
+	return s.Manager.State().Facts.LinkEpoch(), synchronized
 }
 
 // NewLink returns a link to the page of a customer's key.
 func (s *Backend) NewLink(key string, ends time.Time) (string, error) {
-	table := s.Manager.Table()
+	known := s.Manager.State().Facts
 	var err error
 	s.linkEpochOnce.Do(func() {
-		if table.LinkEpoch() == 0 {
-			_, err = s.Manager.Put(table.NewLinkEpoch())
+		if known.LinkEpoch() == 0 {
+			_, err = s.Manager.Write(known.NewLinkEpoch())
 		}
 	})
 	if err != nil {
 		return "", err
 	}
-	l := Link{Key: key, ExpiresAt: ends, Revocation: max(s.Directory.Revocation(key), table.LinkEpoch()), InEpoch: true}
+	l := Link{Key: key, ExpiresAt: ends, Revocation: max(s.Directory.Revocation(key), known.LinkEpoch()), InEpoch: true}
 	return fmt.Sprintf("%s%s?link=%s", strings.TrimRight(s.BaseURL, "/"), Path, l.Seal(s.Sealer)), nil
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
@@ -88,17 +88,17 @@ func compareRules(self, other string, here, there map[string]string) (difference
 }
 
 // newerChanges describes the records that one region would get from another.
-func newerChanges(from, to string, source, target *overrides.Outline) (differences []string) {
-	identity := func(c overrides.Change) overrides.Change {
+func newerChanges(from, to string, source, target *Outline) (differences []string) {
+	identity := func(c Change) Change {
 		c.Stamp, c.Removed = 0, false
 		return c
 	}
-	stamps := map[overrides.Change]int64{}
+	stamps := map[Change]int64{}
 	for _, c := range slices.Concat(target.Changes, target.Policies) {
 		stamps[identity(c)] = c.Stamp
 	}
 	changes := source.Changes
-	isOfPolicies := func(c overrides.Change) bool { return c.Kind == overrides.Policies }
+	isOfPolicies := func(c Change) bool { return c.Kind == policiesKind }
 	if len(source.Policies) > 0 && len(target.Policies) > 0 { // they merge policy by policy
 		changes = slices.Concat(source.Policies, slices.DeleteFunc(slices.Clone(changes), isOfPolicies))
 	}
@@ -113,15 +113,15 @@ func newerChanges(from, to string, source, target *overrides.Outline) (differenc
 	return differences
 }
 
-func describeChange(c *overrides.Change) string {
+func describeChange(c *Change) string {
 	what := strings.TrimSpace(fmt.Sprintf("the %s of %s %s", c.Kind, c.Key, strings.Trim(c.Policy+"/"+c.Rule, "/")))
 	switch c.Kind {
-	case overrides.Policies:
+	case policiesKind:
 		what = "the pushed policies"
 		if c.Policy != "" {
 			what = "the pushed policy " + c.Policy
 		}
-	case overrides.Reset:
+	case facts.ResetKind:
 		what = "a reset"
 	}
 	if c.Removed {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer/peerjson"
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/server/httpcall"
 )
@@ -23,7 +23,7 @@ const Path = "/v1/region"
 // The routes below Path. All take POST. A later release may add routes and JSON fields.
 const (
 	chargesRoute = "/charges" // a charges.Block → blockResponse
-	recordsRoute = "/records" // overrides.Request → overrides.Response
+	recordsRoute = "/records" // replica.Request → replica.Response
 	trialRoute   = "/trial"   // trial → trialResponse
 	profileRoute = "/profile" // profileRequest → profile
 	pollRoute    = "/poll"    // poll → pollResult
@@ -58,7 +58,7 @@ func (s *Service) Handle(ctx *fasthttp.RequestCtx) {
 	case chargesRoute:
 		response, err = s.handleBlock(from, message)
 	case recordsRoute:
-		response, err = handleJSON(message, func(q *overrides.Request) (overrides.Response, error) {
+		response, err = handleJSON(message, func(q *replica.Request) (replica.Response, error) {
 			return s.config.Manager.HandleRegionRequest(from.Name, q)
 		})
 	case trialRoute:
@@ -111,7 +111,7 @@ func (s *Service) handleBlock(from *link, message []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	response := blockResponse{Records: s.config.Manager.Table().Checksum()}
+	response := blockResponse{Records: s.config.Manager.State().Checksum()}
 	if len(block.Charges) > 0 {
 		response.Result = charges.Apply(s.config.Node, block, from.now(), time.Now().Add(applyTimeout))
 		from.traffic.countReceived(&response.Result)

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
@@ -20,7 +19,7 @@ import (
 
 // A profile is what another region must know of this one.
 type profile struct {
-	overrides.Outline
+	Outline
 	Region string `json:"region,omitempty"`
 	// Since is when the first member of the region's group began to serve, in Unix seconds, if that was asked for.
 	Since int64 `json:"since,omitempty"`
@@ -55,13 +54,13 @@ const maxListedChanges = 1000
 // profileFor returns this region's profile for another one.
 func (s *Service) profileFor(region string, q *profileRequest) (profile, error) {
 	p := profile{Rules: s.config.SharedRules(), Parts: s.config.Parts(q.FetchedRows)}
-	table := s.config.Manager.Table()
+	known := s.config.Manager.State()
 	if q.RulesOnly {
 		return p, nil
 	}
-	p.Outline = table.Outline(min(max(q.Changes, 0), maxListedChanges))
-	p.Admits = table.IsAdmitted(region, time.Now())
-	group := table.Memberships()
+	p.Outline = outlineOf(known, min(max(q.Changes, 0), maxListedChanges))
+	p.Admits = known.Facts.IsAdmitted(region, time.Now())
+	group := known.Facts.Memberships()
 	p.HasRetired = !group[region].Retired.IsZero()
 	if !q.Since {
 		return p, nil

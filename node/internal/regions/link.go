@@ -173,7 +173,7 @@ var errUndecided = errors.New("its nodes could not decide all charges")
 
 // finish ends an attempt.
 func (l *link) finish(s *stream, response *blockResponse, err error) {
-	differs := response.Records != l.service.config.Manager.Table().Checksum()
+	differs := response.Records != l.service.config.Manager.State().Checksum()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now, sent := l.now(), len(s.block.Charges)

@@ -201,13 +201,13 @@ func TestAStartingNodeWaitsForItsCluster(t *testing.T) {
 		eu.wantLink(adminapi.RegionConnecting, "")
 		us.wantLink(adminapi.RegionUnreachable, "the node is starting")
 		w.wantLogged(0, "region is behind")
-		if got := w.eu.records.Memberships(); len(got) > 0 {
+		if got := w.eu.records.Facts.Memberships(); len(got) > 0 {
 			w.Errorf("the node knows the regions %v, want none yet", got)
 		}
 		w.change(func() { w.eu.lacksRecords = false })
 		began := time.Now()
 		eu.service.AwaitRecords(w.Context())
-		if _, isKnown := w.eu.records.Memberships()["us"]; !isKnown || time.Since(began) >= firstSyncTimeout {
+		if _, isKnown := w.eu.records.Facts.Memberships()["us"]; !isKnown || time.Since(began) >= firstSyncTimeout {
 			w.Errorf("AwaitRecords took %v, and has the record of us: %t; want it as soon as it has", time.Since(began), isKnown)
 		}
 	})

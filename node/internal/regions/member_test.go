@@ -13,8 +13,11 @@ import (
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/node/internal/usage/historyservice"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -57,7 +60,7 @@ func (m *member) Clock() *transport.Clock          { return m.clock }
 func (m *member) HashKey(key []byte) table.KeyHash { return hasher.Key(key) }
 func (m *member) HashKeyFingerprint() uint64       { return m.state().fingerprint }
 func (m *member) Stats() node.Stats                { return node.Stats{Missing: m.state().missing} }
-func (m *member) Table() *overrides.Table          { return m.records }
+func (m *member) State() *state.State              { return m.records }
 func (m *member) Synchronized() bool               { return !m.state().lacksRecords }
 func (m *member) Gossip() node.Gossip              { return gossip{of: m} }
 
@@ -175,34 +178,34 @@ func (m *member) decide(key table.KeyHash, c *transport.Check, job table.Job) (d
 	return d
 }
 
-func (m *member) Put(r overrides.Record) (overrides.PutResult, error) {
-	_, err := m.records.Put(time.Now(), r)
-	m.applyResets([]overrides.Record{r}, false)
-	return overrides.PutResult{}, err
+func (m *member) Write(v replica.Value) (state.Receipt, error) {
+	entries, err := m.records.Put(time.Now(), v)
+	m.applyResets(entries, false)
+	return state.Receipt{}, err
 }
 
-func (m *member) SyncWithRegion(_ string, send func(overrides.Request) (overrides.Response, error)) (bool, error) {
+func (m *member) SyncWithRegion(_ string, send func(replica.Request) (replica.Response, error)) (bool, error) {
 	accepted, _, err := m.records.Sync(time.Now(), send)
 	m.applyResets(accepted, true)
 	return false, err
 }
 
-func (m *member) HandleRegionRequest(_ string, q *overrides.Request) (overrides.Response, error) {
+func (m *member) HandleRegionRequest(_ string, q *replica.Request) (replica.Response, error) {
 	response, accepted, err := m.records.HandleRequest(time.Now(), q)
 	m.applyResets(accepted, true)
 	return response, err
 }
 
-func (m *member) applyResets(records []overrides.Record, isFromRegion bool) {
-	for _, r := range records {
-		if r.Kind == overrides.Reset {
-			m.service.ApplyReset(&r, isFromRegion)
+func (m *member) applyResets(records []*replica.Entry, isFromRegion bool) {
+	for _, e := range records {
+		if r, is := e.Value.(*facts.Reset); is {
+			m.service.ApplyReset(r, isFromRegion)
 		}
 	}
 }
 
-func (m *member) TryInRegion(context.Context, *overrides.Trial) string { return m.state().rejection }
-func (m *member) Since(context.Context) (int64, bool)                  { return m.state().since, m.state().since != 0 }
+func (m *member) TryInRegion(context.Context, *pushes.Trial) string { return m.state().rejection }
+func (m *member) Since(context.Context) (int64, bool)               { return m.state().since, m.state().since != 0 }
 
 func (m *member) Members() historyservice.Members {
 	return historyservice.Members{Live: append(m.LivePeers(), m.name)}
@@ -236,7 +239,7 @@ func (m *member) spend(key, limit string, hits int64) {
 func (m *member) reset(key, limit string) {
 	m.spendUnsent(key, limit, -bucket.MaxHits)
 	for _, r := range m.service.Resets([]transport.Check{checkOf(key, limit, 0)}) {
-		must(m.Put(r))
+		must(m.Write(r))
 	}
 }
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
@@ -15,13 +15,13 @@ func (s *Service) recordMembership() {
 	if !wait.Until(s.running, sendInterval, s.hasStarted) {
 		return
 	}
-	region, table := s.config.Region, s.config.Manager.Table()
-	if _, isKnown := table.Memberships()[region]; !isKnown {
+	region, known := s.config.Region, s.config.Manager.State().Facts
+	if _, isKnown := known.Memberships()[region]; !isKnown {
 		s.recordJoin(time.Now())
 	}
 	hasFirstDay := false
 	wait.Until(s.running, heartbeatInterval, func() bool {
-		isRetired := table.IsRetired(region) && !table.Memberships()[region].Retired.IsZero()
+		isRetired := known.IsRetired(region) && !known.Memberships()[region].Retired.IsZero()
 		switch {
 		case isRetired && slices.ContainsFunc(s.links, (*link).isConnected):
 			s.recordJoin(time.Now())
@@ -39,14 +39,14 @@ func (s *Service) recordFirstDay() bool {
 	if !isKnown || since == 0 {
 		return false
 	}
-	if since < s.config.Manager.Table().Memberships()[s.config.Region].Joined.Unix() {
+	if since < s.config.Manager.State().Facts.Memberships()[s.config.Region].Joined.Unix() {
 		s.recordJoin(time.Unix(since, 0))
 	}
 	return true
 }
 
 func (s *Service) recordJoin(since time.Time) {
-	if _, err := s.config.Manager.Put(overrides.NewJoin(s.config.Region, s.ownRun(), since)); err != nil {
+	if _, err := s.config.Manager.Write(facts.NewJoin(s.config.Region, s.ownRun(), since)); err != nil {
 		s.config.Log.Error("cannot record that the region has joined", "error", err)
 	}
 }

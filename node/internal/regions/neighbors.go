@@ -6,8 +6,10 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/node/internal/usage/historyservice"
 	"github.com/stint-limiter/stint/transport"
 )
@@ -35,15 +37,15 @@ type Node interface {
 
 // A Manager has the operators' records. *manage.Manager implements it.
 type Manager interface {
-	Table() *overrides.Table
-	Put(overrides.Record) (overrides.PutResult, error)
+	State() *state.State
+	Write(replica.Value) (state.Receipt, error)
 	Synchronized() bool
 	LivePeers() []string
 	RegionSettingsAt(ctx context.Context, member string) (string, error)
 
-	SyncWithRegion(region string, send func(overrides.Request) (overrides.Response, error)) (isStuck bool, err error)
-	HandleRegionRequest(region string, q *overrides.Request) (overrides.Response, error)
-	TryInRegion(ctx context.Context, t *overrides.Trial) (rejection string)
+	SyncWithRegion(region string, send func(replica.Request) (replica.Response, error)) (isStuck bool, err error)
+	HandleRegionRequest(region string, q *replica.Request) (replica.Response, error)
+	TryInRegion(ctx context.Context, t *pushes.Trial) (rejection string)
 }
 
 // A History has the usage of this region. *historyservice.Service implements it.

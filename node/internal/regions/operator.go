@@ -6,7 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/node/internal/usage/historyservice"
 )
@@ -14,7 +15,7 @@ import (
 // This file takes operators' changes and reports to the other regions.
 
 // callRecords sends one step of a comparison of records.
-func (l *link) callRecords(q overrides.Request) (r overrides.Response, err error) {
+func (l *link) callRecords(q replica.Request) (r replica.Response, err error) {
 	timeout := largeCallTimeout
 	if q.Sum != nil { // the first step, which must find out soon whether the region responds
 		timeout = callTimeout
@@ -30,10 +31,14 @@ func (s *Service) eachLink(f func(*link) string) []string {
 }
 
 // Push implements manage.Regions.
-func (s *Service) Push(raw []byte) (missed []string) {
-	timeout := min(callTimeout/2+time.Duration(len(raw))*time.Microsecond, largeCallTimeout) // a megabyte a second
+func (s *Service) Push(q replica.Request) (missed []string) {
+	size := 0
+	for _, raw := range q.Records {
+		size += len(raw)
+	}
+	timeout := min(callTimeout/2+time.Duration(size)*time.Microsecond, largeCallTimeout) // a megabyte a second
 	return s.eachLink(func(l *link) string {
-		if l.isCut() || !l.mayMerge.Load() || l.callJSON(s.running, recordsRoute, overrides.Push(raw), new(overrides.Response), timeout) != nil {
+		if l.isCut() || !l.mayMerge.Load() || l.callJSON(s.running, recordsRoute, q, new(replica.Response), timeout) != nil {
 			return "region " + l.Name
 		}
 		return ""
@@ -42,19 +47,21 @@ func (s *Service) Push(raw []byte) (missed []string) {
 
 type trialResponse struct {
 	Rejection string `json:"rejection,omitempty"`
-	// KeepsOwnFiles is false in the response of release 0.11.0.
+	// KeepsOwnFiles is always true. Without it, release 0.12.0 refuses some pushes.
 	KeepsOwnFiles bool `json:"keeps_own_files,omitempty"`
+	// ReadsVersions is false in the response of release 0.12.0.
+	ReadsVersions bool `json:"reads_versions,omitempty"`
 }
 
 // Try implements manage.Regions.
-func (s *Service) Try(ctx context.Context, t *overrides.Trial) (rejections []string) {
+func (s *Service) Try(ctx context.Context, t *pushes.Trial) (rejections []string) {
 	return s.eachLink(func(l *link) string {
 		var response trialResponse
 		if l.isCut() || l.callJSON(ctx, trialRoute, t, &response, largeCallTimeout) != nil {
 			return ""
 		}
-		if response.Rejection == "" && !response.KeepsOwnFiles {
-			response.Rejection = t.LossAtOlderNodes()
+		if !response.ReadsVersions {
+			return pushes.RejectionByOlder("region " + l.Name)
 		}
 		if response.Rejection == "" {
 			return ""
@@ -63,8 +70,8 @@ func (s *Service) Try(ctx context.Context, t *overrides.Trial) (rejections []str
 	})
 }
 
-func (s *Service) handleTrial(t *overrides.Trial) (trialResponse, error) {
-	return trialResponse{Rejection: s.config.Manager.TryInRegion(s.running, t), KeepsOwnFiles: true}, nil
+func (s *Service) handleTrial(t *pushes.Trial) (trialResponse, error) {
+	return trialResponse{Rejection: s.config.Manager.TryInRegion(s.running, t), KeepsOwnFiles: true, ReadsVersions: true}, nil
 }
 
 // Usage returns the other regions as sources of a usage report.

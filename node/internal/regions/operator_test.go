@@ -7,24 +7,29 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/transport"
 )
 
-func (r *region) put(record overrides.Record) []byte { return must(r.records.Put(time.Now(), record)) }
+func (r *region) put(v replica.Value) replica.Request {
+	return replica.Push(replica.Raws(must(r.records.Put(time.Now(), v)))...)
+}
 
-func (r *region) block(key string) []byte {
-	return r.put(overrides.Record{Kind: overrides.Block, Key: key})
+func (r *region) block(key string) replica.Request {
+	return r.put(&overrides.Record{Kind: overrides.Block, Key: key})
 }
 
 func (r *region) wantBlocked(key string, want bool) {
 	r.w.Helper()
-	if got := len(r.records.OfKey(time.Now(), key)) > 0; got != want {
+	if got := len(r.records.Overrides.OfKey(time.Now(), key)) > 0; got != want {
 		r.w.Errorf("%s is blocked in %s: %t, want %t", key, r.name, got, want)
 	}
 }
 
-func (m *member) wantPush(record []byte, wantMissed ...string) {
+func (m *member) wantPush(record replica.Request, wantMissed ...string) {
 	m.w.Helper()
 	if missed := m.service.Push(record); !slices.Equal(missed, wantMissed) {
 		m.w.Errorf("Push has missed %v, want %v", missed, wantMissed)
@@ -41,7 +46,7 @@ func TestOperatorsReachTheOtherRegion(t *testing.T) {
 
 		for rejection, want := range map[string][]string{"": nil, "a: no": {"region us: a: no"}} {
 			w.change(func() { w.us.rejection = rejection })
-			if got := eu.service.Try(w.Context(), &overrides.Trial{}); !slices.Equal(got, want) {
+			if got := eu.service.Try(w.Context(), &pushes.Trial{}); !slices.Equal(got, want) {
 				w.Errorf("Try = %q, want %q", got, want)
 			}
 		}
@@ -62,7 +67,7 @@ func TestOperatorsDoNotWaitForARegionThatIsAway(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		began := time.Now()
 		eu.wantPush(w.eu.block("user=2"), "region us")
-		rejections, usage := eu.service.Try(w.Context(), &overrides.Trial{}), eu.service.Usage(w.Context())
+		rejections, usage := eu.service.Try(w.Context(), &pushes.Trial{}), eu.service.Usage(w.Context())
 		if len(rejections) > 0 || len(usage[0].Members.Live) > 0 || time.Since(began) > 0 {
 			w.Errorf("Try = %q and Usage = %+v after %v, want nothing at once", rejections, usage, time.Since(began))
 		}
@@ -94,7 +99,7 @@ func TestAResetThatReturnsToItsRegionChangesNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		eu := w.eu.start("a")
 		eu.spend("k", rate, 3)
-		eu.applyResets(eu.service.Resets([]transport.Check{checkOf("k", rate, 0)}), true)
+		eu.service.ApplyReset(eu.service.Resets([]transport.Check{checkOf("k", rate, 0)})[0], true)
 		eu.wantSpent("k", rate, 3)
 	})
 }
@@ -112,7 +117,7 @@ func TestAFirstJoinNeedsConsentToChangeTheOlderRegion(t *testing.T) {
 			eu.wantDifferences("eu gets from us: the block of user=tried from 2000-01-01 12:00 UTC")
 
 			r := map[string]*region{"eu": w.eu, "us": w.us}[consenting]
-			r.put(overrides.Record{Kind: overrides.RegionAdmitted, Key: r.other, Expires: time.Now().Add(5 * time.Second).UnixMilli()})
+			r.put(facts.NewAdmission(r.other, facts.Order{}, time.Now().Add(5*time.Second)))
 			time.Sleep(3 * time.Second)
 			w.eu.wantBlocked("user=tried", true)
 			eu.wantLink(adminapi.RegionConnected, "")
@@ -141,14 +146,14 @@ func TestANewRegionGetsTheRecordsOnceItsAgeIsKnown(t *testing.T) {
 func TestARetiredRegionJoinsAgain(t *testing.T) {
 	whenJoined(t, func(w *world, eu, us *member) {
 		w.run(cut, 2*time.Second)
-		w.eu.put(overrides.Record{Kind: overrides.RegionRetired, Key: "us"})
+		w.eu.put(facts.NewRetirement("us", facts.Order{}))
 		w.us.block("user=1")
 		w.run(nil, 1500*time.Millisecond)
 		us.wantPush(w.us.block("user=1"), "region eu")
 		eu.wantLink(adminapi.RegionUnreachable, "stint region join")
-		w.eu.put(overrides.Record{Kind: overrides.RegionAdmitted, Key: "us", Expires: time.Now().Add(time.Minute).UnixMilli()})
+		w.eu.put(facts.NewAdmission("us", facts.Order{}, time.Now().Add(time.Minute)))
 		time.Sleep(10 * time.Second)
-		if m, joins := w.eu.records.Memberships()["us"], w.eu.records.Outline(0).Joins; !m.Retired.IsZero() || len(joins) != 3 {
+		if m, joins := w.eu.records.Facts.Memberships()["us"], w.eu.records.Facts.Joins(); !m.Retired.IsZero() || len(joins) != 3 {
 			w.Errorf("us is %+v with the joins %q, want it back with one more", m, joins)
 		}
 	})
@@ -174,10 +179,10 @@ func TestLastingDifferencesOfRulesAreReported(t *testing.T) {
 }
 
 func TestNewerChanges(t *testing.T) {
-	source := overrides.Outline{Count: 5, Changes: []overrides.Change{
-		{Kind: overrides.Block, Key: "k", Stamp: 1}, {Kind: overrides.Policies, Stamp: 2, Removed: true}, {Kind: overrides.Reset, Stamp: 1},
+	source := Outline{Count: 5, Changes: []Change{
+		{Kind: overrides.Block, Key: "k", Stamp: 1}, {Kind: policiesKind, Stamp: 2, Removed: true}, {Kind: facts.ResetKind, Stamp: 1},
 	}}
-	target := overrides.Outline{Changes: []overrides.Change{{Kind: overrides.Block, Key: "k", Stamp: 2, Removed: true}, {Kind: overrides.Policies, Stamp: 1}}}
+	target := Outline{Changes: []Change{{Kind: overrides.Block, Key: "k", Stamp: 2, Removed: true}, {Kind: policiesKind, Stamp: 1}}}
 	want := []string{
 		"us gets from eu: the removal of the pushed policies from 1970-01-01 00:00 UTC",
 		"us gets from eu: a reset from 1970-01-01 00:00 UTC",

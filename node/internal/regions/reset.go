@@ -3,11 +3,10 @@ package regions
 import (
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport"
 )
@@ -17,7 +16,7 @@ import (
 // block it is applied once in each region.
 
 // Resets implements manage.Regions.
-func (s *Service) Resets(peeks []transport.Check) (records []overrides.Record) {
+func (s *Service) Resets(peeks []transport.Check) (records []*facts.Reset) {
 	now := s.config.Node.Clock().Now()
 	for some := range slices.Chunk(peeks, charges.MaxCharges) {
 		block, ends := charges.Block{Stream: rand.Uint64(), Sealed: now}, now
@@ -26,19 +25,13 @@ func (s *Service) Resets(peeks []transport.Check) (records []overrides.Record) {
 			block.Charges, ends = append(block.Charges, reset), max(ends, reset.Expires)
 		}
 		charges.NewNumbering(rand.Uint64()).Assign(&block)
-		records = append(records, overrides.Record{
-			Kind:     overrides.Reset,
-			Key:      strconv.FormatUint(block.Stream, 16),
-			Region:   s.config.Region,
-			Counters: block.Encode(),
-			Expires:  time.Now().Add(ends.Sub(now)).UnixMilli(),
-		})
+		records = append(records, facts.NewReset(block.Stream, s.config.Region, block.Encode(), time.Now().Add(ends.Sub(now))))
 	}
 	return records
 }
 
 // ApplyReset implements manage.Regions.
-func (s *Service) ApplyReset(r *overrides.Record, isFromRegion bool) {
+func (s *Service) ApplyReset(r *facts.Reset, isFromRegion bool) {
 	block, err := charges.Decode(r.Counters)
 	if err != nil {
 		s.config.Log.Warn("cannot read the reset of another region", "region", r.Region, "error", err)

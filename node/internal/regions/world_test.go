@@ -15,9 +15,10 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/bucket/table"
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
 	"github.com/stint-limiter/stint/node/internal/simnet"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
@@ -77,7 +78,7 @@ type region struct {
 	w           *world
 	name, other string
 	counters    *table.Table
-	records     *overrides.Table
+	records     *state.State
 
 	members []*member // the first one gets the calls of the other region
 	regionState
@@ -119,7 +120,7 @@ func must[T any](value T, err error) T {
 }
 
 func (w *world) newRegion(name, other string) *region {
-	r := &region{w: w, name: name, other: other, records: overrides.NewTable(uint64(name[0]), func() {})}
+	r := &region{w: w, name: name, other: other, records: state.New(replica.Config{Node: uint64(name[0])}, nil)}
 	r.counters = table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: 1 << 18})
 	for p := range ring.Partitions {
 		r.counters.Partition(p).SetState(table.Open, 1)

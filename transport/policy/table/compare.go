@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy/request"
@@ -47,7 +48,7 @@ func filePairs(before, after []*Table) iter.Seq2[*Table, *Table] {
 
 // AddedRows describes the rows that only the later version of a table file has.
 type AddedRows struct {
-	Table string
+	Table *Table
 	// First has the keys of the first few of all Count rows, such as "api_key=sha256:… (customer=acme)".
 	First []string
 	Count int
@@ -56,6 +57,77 @@ type AddedRows struct {
 // maxAddedRows bounds AddedRows.First.
 const maxAddedRows = 5
 
+// Keys lists First, and counts the rest.
+func (a AddedRows) Keys() string {
+	keys := a.First
+	if more := a.Count - len(keys); more > 0 {
+		keys = append(slices.Clip(keys), fmt.Sprint(more, " more"))
+	}
+	return strings.Join(keys, ", ")
+}
+
+// AddedSecrets returns, for each table file after, the secret keys that no table before has. It compares keys and not
+// rows, because a row may have several, and because a table or a column may have another name by now. If no table
+// before has secret keys, nothing was removed from one, so it returns nothing.
+func AddedSecrets(before, after []*Table) (list []AddedRows) {
+	var known []*Column
+	for _, was := range before {
+		for _, column := range was.secretColumns {
+			known = append(known, column)
+		}
+	}
+	for _, is := range after {
+		if is.Origin != nil || len(known) == 0 {
+			continue
+		}
+		added, isNamed := AddedRows{Table: is}, map[string]bool{}
+		for source, column := range is.secretColumns {
+			for _, key := range column.keysNotIn(known, is.Hash) {
+				if isNamed[string(column.keys.At(key))] { // several sources may read by one key
+					continue
+				}
+				isNamed[string(column.keys.At(key))] = true
+				added.Count++
+				if len(added.First) < maxAddedRows {
+					added.First = append(added.First, describeRow(source, column, key, is.Hash))
+				}
+			}
+		}
+		if added.Count > 0 {
+			list = append(list, added)
+		}
+	}
+	return list
+}
+
+// secretColumns yields the sources that have a secret key, with their columns in the version in use.
+func (t *Table) secretColumns(yield func(*Source, *Column) bool) {
+	v := t.Version()
+	for i, source := range t.sources {
+		if v != nil && source.hasSecretKey() && !yield(source, v.columns[i]) {
+			return
+		}
+	}
+}
+
+// keysNotIn returns the places of the secret keys that none of some other columns has.
+func (c *Column) keysNotIn(others []*Column, hash *caller.Hasher) (places []int) {
+	isKnown := make([]bool, c.keys.Len())
+	for _, other := range others {
+		there := c.findAll(other, hash)
+		complete(there, other.findAll(c, hash))
+		for key, place := range there {
+			isKnown[key] = isKnown[key] || place != NoRow
+		}
+	}
+	for key := range isKnown {
+		if !isKnown[key] {
+			places = append(places, key)
+		}
+	}
+	return places
+}
+
 // CompareKeys is like CompareRows, and names the added rows. It shows a secret only as its hash.
 func CompareKeys(before, after []*Table) (list []AddedRows) {
 	for was, is := range filePairs(before, after) {
@@ -63,7 +135,7 @@ func CompareKeys(before, after []*Table) (list []AddedRows) {
 		if changes.Added == 0 {
 			continue
 		}
-		added := AddedRows{Table: is.Name, Count: changes.Added}
+		added := AddedRows{Table: is, Count: changes.Added}
 		source, column := is.sources[0], is.Version().columns[0]
 		for key := 0; key < column.keys.Len() && len(added.First) < maxAddedRows; key++ {
 			if row, isCompared := rows[column.numbers[key]]; isCompared && !row.isInBoth {

@@ -19,9 +19,8 @@ type ColumnUse struct {
 	column int
 	secret bool
 	// hashable reports that the cells are only compared with a hashed attribute.
-	hashable  bool
-	byDefault bool // see Attribute.SecretByDefault
-	lower     bool // the attribute is converted to lower case before it is hashed
+	hashable bool
+	lower    bool // the attribute is converted to lower case before it is hashed
 }
 
 func (r *reader) columnUses() (uses []ColumnUse) {
@@ -32,7 +31,7 @@ func (r *reader) columnUses() (uses []ColumnUse) {
 		for i, column := range c.keys {
 			a := c.part(i)
 			uses = append(uses, ColumnUse{
-				table: c.Table, column: column, secret: a.Secret, hashable: a.Secret && a.AlwaysSecret, byDefault: a.SecretByDefault, lower: a.Lower,
+				table: c.Table, column: column, secret: a.Secret, hashable: a.Secret && a.AlwaysSecret, lower: a.Lower,
 			})
 		}
 		if c.value != noColumn {
@@ -40,13 +39,6 @@ func (r *reader) columnUses() (uses []ColumnUse) {
 		}
 	}
 	return uses
-}
-
-// SpareDefaultSecrets keeps [HashFile] from hashing the columns that are only secret by default.
-func SpareDefaultSecrets(uses []ColumnUse) {
-	for i := range uses {
-		uses[i].hashable = uses[i].hashable && !uses[i].byDefault
-	}
 }
 
 // sharesLayout reports whether two uses have found the same table in a file.

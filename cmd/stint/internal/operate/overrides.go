@@ -216,7 +216,7 @@ func (o *change) call(method, path string, response any) error {
 		if err != nil {
 			return err
 		}
-		o.ForMS, o.OnTop = ms, true // a node of 0.11.0 needs OnTop
+		o.ForMS = ms
 	}
 	o.Author, o.Groups = nodeapi.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
 	slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for the nodes to apply the change") })

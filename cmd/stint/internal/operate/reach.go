@@ -51,7 +51,7 @@ func (o *change) preview(w io.Writer, kind string, query url.Values, limits []st
 	} else {
 		query.Set("kind", kind)
 		query["limit"] = limits
-		query.Set("on_top", strconv.FormatBool(o.OnTop || o.duration != ""))
+		query.Set("on_top", strconv.FormatBool(o.OnTop))
 	}
 	if o.KeepOthers != nil {
 		query.Set("keep_others", strconv.FormatBool(*o.KeepOthers))

@@ -2,7 +2,6 @@ package policycmd
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -28,9 +27,6 @@ and ext_proc, and gateways and checks.`,
 			var last adminapi.LastPush
 			if _, err := nodeapi.JSON(nodeapi.LongWait, http.MethodGet, "/v1/policies", nil, &last); err != nil {
 				return err
-			}
-			if last.Policies == nil {
-				return errors.New("the node runs an older release: use stint rules, or ask another node")
 			}
 			if nodeapi.AsJSON() {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(last.Policies)

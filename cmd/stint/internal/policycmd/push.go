@@ -110,7 +110,7 @@ Exit status:
 	return cmd
 }
 
-// forPolicies ends a confirmation with the changed policies. Release 0.11.0 names none, because it changes all.
+// forPolicies ends a confirmation with the changed policies.
 func forPolicies(r *adminapi.Pushed) string {
 	return show.If(len(r.Policies) > 0, " for "+show.Plain(strings.Join(r.Policies, ", ")))
 }

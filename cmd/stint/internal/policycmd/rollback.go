@@ -42,7 +42,7 @@ func writeHistory(history *adminapi.PushHistory, w io.Writer) error {
 		return nil
 	}
 	t := show.NewTable("PUSH", "POLICY", "FILES", "SINCE", "BY", "REASON")
-	for i, p := range history.Pushes {
+	for _, p := range history.Pushes {
 		number, files := "-", "own files"
 		if p.Push > 0 {
 			number, files = fmt.Sprint(p.Push), strings.Join(p.Files, ", ")
@@ -53,8 +53,7 @@ func writeHistory(history *adminapi.PushHistory, w io.Writer) error {
 			files += " (rollback" + show.If(*p.Restores > 0, fmt.Sprint(" to ", *p.Restores)) + ")"
 		}
 		files += show.If(p.Dropped, " (not kept)")
-		isActive := p.Active || (i == 0 && p.Policy == "") // release 0.11.0 does not say
-		t.Row(number+show.If(isActive, " (active)"), cmp.Or(p.Policy, "(all)"), files, show.If(p.Since > 0, show.Timestamp(p.Since)), p.Author, p.Reason)
+		t.Row(number+show.If(p.Active, " (active)"), cmp.Or(p.Policy, "(all)"), files, show.If(p.Since > 0, show.Timestamp(p.Since)), p.Author, p.Reason)
 	}
 	return t.Write(w)
 }
@@ -70,10 +69,12 @@ goes further back. PUSH selects a push by its number in "stint policy history".
 Without POLICY, it restores all policies of the push. That fails if the active policies were
 not pushed together, unless you give PUSH.
 
+An API key that you have removed from a table stays removed: that table is left as it is.
+
 Exit status:
   0  the earlier policies are active
-  1  the history lacks them, the nodes' own files have changed, a node rejected
-     them, or a concurrent push won
+  1  the history lacks them, they need --restore-keys, the nodes' own files have
+     changed, a node rejected them, or a concurrent push won
   2  usage error, or the token has the wrong role
   3  the node is unreachable or refused the request`,
 		Example: `  stint policy rollback shop --reason "denies paying customers"
@@ -101,6 +102,7 @@ Exit status:
 		},
 	}
 	nodeapi.ChangeFlags(cmd, &o.Reason, &o.Author)
+	cmd.Flags().BoolVar(&o.RestoreKeys, "restore-keys", false, "Also restore a table with secret keys that have since been removed. Those keys work again.")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, dryRunHelp)
 	return cmd
 }

@@ -48,10 +48,10 @@ func CommonWireVersion(local, remote uint8) (version int, err error) {
 		WireVersionsText(remote), WireVersionsText(local), remedy)
 }
 
-// HidesCredentials reports whether a member with these WireVersions takes known credentials for secrets by default.
-func HidesCredentials(versions uint8) bool {
+// ReadsPushVersions reports whether a member with these WireVersions applies the pushes that this release stores.
+func ReadsPushVersions(versions uint8) bool {
 	_, newest := versionRange(versions)
-	return newest >= 18
+	return newest >= 19
 }
 
 // WireVersionsText returns a member's versions in words: "version 1", "versions 1 to 3".

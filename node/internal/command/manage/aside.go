@@ -3,10 +3,11 @@ package manage
 import (
 	"context"
 	"fmt"
-	"strings"
-	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -14,74 +15,79 @@ import (
 
 // KeepUnopposed takes from a file that was set aside all that overrules nothing. Call it after the initial sync.
 // It returns the file's rules, which it does not take.
-func (s *Manager) KeepUnopposed(path string) ([]overrides.Record, error) {
-	accepted, rules, err := s.table.MergeUnopposed(path, s.Now())
-	s.activate(accepted, path)
+func (s *Manager) KeepUnopposed(path string) ([]replica.Rule, error) {
+	aside, err := s.mergeUnopposed(path)
 	if err != nil {
 		return nil, err
 	}
-	return rules, s.SaveNow()
+	return aside.Rules(s.Now()), s.SaveNow()
 }
 
-// ApplyFile applies all of a file that was set aside. Its pushed policies and its overrides count as made now.
-func (s *Manager) ApplyFile(ctx context.Context, path string) error {
-	accepted, rules, err := s.table.MergeUnopposed(path, s.Now())
+func (s *Manager) mergeUnopposed(path string) (aside *state.State, err error) {
+	if aside, err = s.state.ReadFile(path, s.Now()); err != nil {
+		return nil, err
+	}
+	accepted, err := s.state.MergeUnopposed(aside.Store, s.Now())
 	s.activate(accepted, path)
+	return aside, err
+}
+
+// ApplyFile applies all of a file that was set aside. Its pushed policies and its other rules count as made now.
+func (s *Manager) ApplyFile(ctx context.Context, path string) error {
+	aside, err := s.mergeUnopposed(path)
 	if err != nil {
 		return err
 	}
-	for _, r := range rules {
-		if r.Kind == overrides.Policies {
-			err = s.pushAgain(ctx, r)
-		} else {
-			_, err = s.Put(r)
+	if err := s.pushAgain(ctx, aside.Pushes.Snapshot()); err != nil {
+		return fmt.Errorf("pushed policies: %w", err)
+	}
+	for _, r := range aside.Rules(s.Now()) {
+		if override, is := r.(*overrides.Record); is {
+			_, err = s.Put(*override)
+		} else if !pushes.IsPush(r) {
+			_, err = s.Write(r)
 		}
 		if err != nil {
-			return fmt.Errorf("%s %s: %w", r.Kind, r.Key, err)
+			return fmt.Errorf("%s %s: %w", r.Meta().Kind, r.Meta().Key, err)
 		}
 	}
 	return nil
 }
 
-func (s *Manager) pushAgain(ctx context.Context, r overrides.Record) error {
-	d := s.Draft(ctx)
-	d.Author, d.Reason, d.AcceptShrink = r.Author, r.Reason, true
-	for _, v := range r.Pushes().Versions {
-		if v.Files != nil {
-			d.Changes = append(d.Changes, overrides.Version{Part: overrides.Part{Policy: v.Policy}, Files: v.Files})
-		}
+func (s *Manager) pushAgain(ctx context.Context, aside *pushes.Snapshot) error {
+	if len(aside.Awaited) > 0 {
+		return fmt.Errorf("the files of push %d are missing: push them again", aside.Awaited[0])
 	}
+	policies, err := aside.PushedFiles()
+	if err != nil || len(policies) == 0 {
+		return err
+	}
+	d := s.Draft(ctx)
+	d.Author, d.Reason, d.AcceptShrink = aside.Last().Author, aside.Last().Reason, true
+	d.Push(policies...)
 	if _, err := s.PreparePush(ctx, d, func([]*policy.Policy) {}); err != nil {
 		return err
 	}
-	_, err := s.Push(d)
+	_, err = s.Push(d)
 	return err
 }
 
-// historyDelay is how long after a push the record of the one that it has replaced may still arrive.
-const historyDelay = 3 * syncInterval
-
-// keepOverruledPush adds a push to the history if one from the other side of a merge has replaced it.
-func (s *Manager) keepOverruledPush(now time.Time) {
-	replaced := s.table.TakeReplacedPush(now.Add(-historyDelay))
-	if replaced == nil {
-		return
-	}
-	changes, err := s.table.KeepOverruled(replaced)
-	for i := 0; err == nil && i < len(changes); i++ {
-		_, err = s.Put(changes[i])
-	}
-	if err != nil {
-		s.log.Error("cannot add an overruled push to the history", "push", replaced.Push, "error", err)
+// notePushConflicts records the pushes that another has replaced without knowing them. Call it only while the state
+// equals those of the peers.
+func (s *Manager) notePushConflicts() {
+	for _, c := range s.state.Pushes.Snapshot().NewConflicts() {
+		if _, err := s.Write(c); err != nil {
+			s.log.Error("cannot note an overruled push", "policy", c.Meta().Policy, "error", err)
+		}
 	}
 }
 
 // logOverruled logs each rule that has lost in a merge.
 func (s *Manager) logOverruled() {
-	overruled := s.table.Overruled()
+	overruled := s.state.Overruled()
 	for _, r := range overruled[s.loggedOverruled:] {
-		s.log.Warn("overruled a change that was made outside this cluster", "kind", r.Kind, "key", r.Key,
-			"policy", r.Policy, "rule", r.Rule, "limits", strings.Join(r.Limits, ", "), "author", r.Author)
+		kind, args := s.logEntryOf(r)
+		s.log.Warn("overruled a change that was made outside this cluster", append([]any{"kind", kind}, args...)...)
 	}
 	s.loggedOverruled = len(overruled)
 }

@@ -3,7 +3,7 @@ package manage
 import (
 	"slices"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 )
 
 // A record from before its attribute was secret has the credential in its key. Commands, lists and the log get the
@@ -39,11 +39,11 @@ func (s *Manager) concealAll(list []overrides.Record) []overrides.Record {
 
 // concealedAs returns the active records that are shown with a key, but stored with another.
 func (s *Manager) concealedAs(key string) []overrides.Record {
-	plain := s.table.PlainKey(key)
+	plain := s.state.Overrides.PlainKey(key)
 	if plain == "" || s.concealedKey(plain) != key {
 		return nil
 	}
-	return s.table.OfKey(s.Now(), plain)
+	return s.state.Overrides.OfKey(s.Now(), plain)
 }
 
 // asStored returns a change with the key under which its caller already has records.
@@ -53,7 +53,7 @@ func (s *Manager) asStored(change overrides.Record) overrides.Record {
 	}
 	isOfCaller := change.Kind == overrides.Override || change.Kind == overrides.Block
 	earlier := s.concealedAs(change.Key)
-	if isOfCaller && len(earlier) > 0 && !slices.ContainsFunc(s.table.OfKey(s.Now(), change.Key), isReplaced) {
+	if isOfCaller && len(earlier) > 0 && !slices.ContainsFunc(s.state.Overrides.OfKey(s.Now(), change.Key), isReplaced) {
 		change.Key = earlier[0].Key
 	}
 	return change

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
@@ -20,9 +20,9 @@ const (
 // Synchronized reports whether the initial sync is complete, or has timed out.
 func (s *Manager) Synchronized() bool { return s.synchronized.Load() }
 
-// initialSync brings the table of a starting node up to date, and reports whether it has succeeded.
-// Nodes that start together may all have outdated files, so an equal table proves nothing unless the
-// peer has finished its own initial sync. If none has, the node compares its table with every peer's.
+// initialSync brings the state of a starting node up to date, and reports whether it has succeeded.
+// Nodes that start together may all have outdated files, so an equal state proves nothing unless the
+// peer has finished its own initial sync. If none has, the node compares its state with every peer's.
 func (s *Manager) initialSync(running context.Context) (isCurrent bool) {
 	// Until the node serves, it may not know all members. It is not ready anyway, so no timeout applies.
 	wait.Until(running, initialSyncInterval, func() bool {
@@ -39,7 +39,7 @@ func (s *Manager) initialSync(running context.Context) (isCurrent bool) {
 	return wait.Until(ctx, initialSyncInterval, func() bool { return s.catchUpWithAll(ctx) })
 }
 
-// catchUpWithAll syncs with one peer after another, and reports whether the table is up to date.
+// catchUpWithAll syncs with one peer after another, and reports whether the state is up to date.
 func (s *Manager) catchUpWithAll(ctx context.Context) bool {
 	peers := s.LivePeers()
 	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
@@ -57,16 +57,16 @@ func (s *Manager) catchUpWithAll(ctx context.Context) bool {
 	return equalsAll
 }
 
-// catchUp syncs with a peer. isCurrent says that the tables are equal, and that the peer's is up to date.
+// catchUp syncs with a peer. isCurrent says that the states are equal, and that the peer's is up to date.
 func (s *Manager) catchUp(member string) (isEqual, isCurrent bool) {
 	peerIsStarting := false
 	changed, differed, err := s.syncUntilEqual(
-		func(q overrides.Request) (overrides.Response, error) {
+		func(q replica.Request) (replica.Response, error) {
 			r, err := s.call(member, q)
 			peerIsStarting = peerIsStarting || r.Starting
 			return r, err
 		},
-		func(accepted []overrides.Record) { s.applyAccepted(accepted, member) })
+		func(accepted []*replica.Entry) { s.applyAccepted(accepted, member) })
 	isEqual = err == nil && (changed || !differed)
 	return isEqual, isEqual && !peerIsStarting
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer/peerjson"
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 )
 
 // A syncPeer is a member as a starting node sees it.
@@ -72,7 +72,7 @@ func TestInitialSync(t *testing.T) {
 				began := time.Now()
 				s := startAmong(t, c.peers, servesAfter)
 				isCurrent := s.initialSync(t.Context())
-				if blocks := len(s.table.List(time.Now())); isCurrent != c.wantCurrent || blocks != c.wantBlocks {
+				if blocks := len(s.state.Overrides.List(time.Now())); isCurrent != c.wantCurrent || blocks != c.wantBlocks {
 					t.Errorf("initialSync = %v with %d blocks, want %v with %d", isCurrent, blocks, c.wantCurrent, c.wantBlocks)
 				}
 				if took := time.Since(began); took < c.from || took >= c.before {
@@ -107,7 +107,7 @@ func startAmong(t *testing.T, peers []syncPeer, servesAfter time.Duration) *Mana
 		m := emptyManager(t, uint64(i)+2)
 		m.synchronized.Store(p.synchronized)
 		if p.hasBlock {
-			if _, err := m.table.Put(began, overrides.Record{Kind: overrides.Block, Key: "k"}); err != nil {
+			if _, err := m.state.Overrides.Put(began, overrides.Record{Kind: overrides.Block, Key: "k"}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -1,14 +1,15 @@
 package manage
 
 import (
-	"encoding/json"
 	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/overrides"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 )
 
 // A file older than 90 days is stale, because its tombstones may be pruned. So a running node
@@ -24,14 +25,14 @@ func TestAnUnchangedFileIsRewritten(t *testing.T) {
 	}
 	began := time.Now().Add(-100 * 24 * time.Hour)
 	s := open()
-	if _, err := s.table.Put(began, overrides.Record{Kind: overrides.Block, Key: "k"}); err != nil {
+	if _, err := s.state.Overrides.Put(began, overrides.Record{Kind: overrides.Block, Key: "k"}); err != nil {
 		t.Fatal(err)
 	}
 	for day := range 100 {
 		s.save(began.Add(time.Duration(day)*24*time.Hour), false)
 	}
 	s = open()
-	if len(s.table.List(time.Now())) != 1 {
+	if len(s.state.Overrides.List(time.Now())) != 1 {
 		t.Fatal("a block that was set 100 days ago is gone after a restart")
 	}
 	s.renewFile() // as after each start, once the node knows that it has what the others have
@@ -52,17 +53,17 @@ func TestAnOldFileIsIgnoredIfTheClusterKeptRunning(t *testing.T) {
 		records int
 	}{"with the others": {-time.Minute, 1}, "an hour after another one": {-time.Hour, 0}} {
 		now := time.Now()
-		raw, err := overrides.NewTable(3, func() {}).Put(before, overrides.Record{Kind: overrides.Block, Key: "k"})
+		entries, err := state.New(replica.Config{Node: 3}, nil).Overrides.Put(before, overrides.Record{Kind: overrides.Block, Key: "k"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		o := &Manager{policies: policies, log: slog.New(slog.DiscardHandler), table: overrides.NewTable(2, func() {}), stale: []json.RawMessage{raw}}
+		o := &Manager{policies: policies, log: slog.New(slog.DiscardHandler), state: state.New(replica.Config{Node: 2}, nil), stale: replica.Raws(entries)}
 		o.view = func() *members.View {
 			return &members.View{Self: "n0", Members: []members.Member{{Name: "n1", State: members.Alive, StartID: uint64(now.Add(x.started).UnixNano())}}}
 		}
 		o.finishStartup(now)
-		if len(o.table.List(time.Now())) != x.records {
-			t.Errorf("a node that starts %s has %d records, want %d", how, len(o.table.List(time.Now())), x.records)
+		if len(o.state.Overrides.List(time.Now())) != x.records {
+			t.Errorf("a node that starts %s has %d records, want %d", how, len(o.state.Overrides.List(time.Now())), x.records)
 		}
 	}
 }

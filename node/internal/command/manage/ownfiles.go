@@ -7,18 +7,18 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer/peerjson"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // CheckOwnFiles returns an error if a node's own files of a policy are not the wanted ones. A rollback is urgent, so
 // a member that does not respond promptly is left out.
-func (s *Manager) CheckOwnFiles(ctx context.Context, name string, want overrides.FileSums) error {
+func (s *Manager) CheckOwnFiles(ctx context.Context, name string, want pushes.FileSums) error {
 	if err := s.policies.CheckOwnFiles(name, want); err != nil {
 		return fmt.Errorf("on %s, %w", s.node.Name(), err)
 	}
 	if want == nil {
-		want = overrides.FileSums{}
+		want = pushes.FileSums{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownFilesTimeout)
 	defer cancel()
@@ -38,8 +38,10 @@ const ownFilesTimeout = 2 * time.Second
 // OwnPolicies returns the policies of this node's own files.
 func (s *Manager) OwnPolicies() []*policy.Policy { return s.policies.Local() }
 
-// Selection names the policies that this node applies to traffic that names none.
-func (s *Manager) Selection() overrides.Selection { return s.policies.Selection() }
+// DefaultPolicies names those that this node applies to traffic that names none, and says whether it has a proxy.
+func (s *Manager) DefaultPolicies() (names []string, isProxy bool) {
+	return s.policies.DefaultNames(), s.policies.Node().IsProxy
+}
 
 // PushOf is policyset.Set.PushOf.
 func (s *Manager) PushOf(name string) int64 { return s.policies.PushOf(name) }

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -15,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer/peerjson"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -23,9 +25,9 @@ import (
 // A policy push has two phases:
 //
 //	stint policy push ─► a node ── trial: can you load these files? ─► each peer   one rejection cancels the push
-//	                            ── the record with all files ────────► each peer   applies them before it responds
+//	                            ── its head, version and files ──────► each peer   applies them before it responds
 //
-// A member that was down gets the record with its next sync, like overrides and blocks. If it
+// A member that was down gets the records with its next sync, like overrides and blocks. If it
 // cannot load the files, it keeps its active policies.
 
 const (
@@ -45,27 +47,24 @@ const (
 // A trial asks a member whether it can load some files. Without files, it only asks which policies
 // are active.
 type trial struct {
-	overrides.Trial
-	// OwnFiles asks instead whether its own files are these. OwnFilesOf is their policy, or "" for all.
-	OwnFiles   overrides.FileSums `json:"own_files,omitzero"`
-	OwnFilesOf string             `json:"own_files_of,omitempty"`
+	pushes.Trial
+	// OwnFiles asks instead whether its own files are these. OwnFilesOf is their policy.
+	OwnFiles   pushes.FileSums `json:"own_files,omitzero"`
+	OwnFilesOf string          `json:"own_files_of,omitempty"`
 }
 
 // A trialResponse is the response to a trial.
 type trialResponse struct {
-	overrides.Running
+	pushes.Running
 	// Rejection says why the member cannot load the files. It is empty if it can.
 	Rejection string `json:"no,omitempty"`
 	// Regions is Regions.Settings, or empty if the member is not joined with other regions.
-	Regions string `json:"regions,omitempty"`
-	// OwnSum identifies the member's own files, for a whole push.
-	OwnSum string `json:"own_sum,omitempty"`
-	// Node is nil in the response of release 0.11.0.
-	Node *overrides.Node `json:"node,omitempty"`
+	Regions string       `json:"regions,omitempty"`
+	Node    *pushes.Node `json:"node,omitempty"`
 }
 
 func (s *Manager) handleTrial(_ peer.Member, q *trial) (trialResponse, error) {
-	a := trialResponse{Running: s.policies.Running(), OwnSum: s.policies.OwnSum(), Node: s.policies.Node()}
+	a := trialResponse{Running: s.policies.Running(), Node: s.policies.Node()}
 	if s.regions != nil {
 		a.Regions = s.regions.Settings()
 	}
@@ -74,13 +73,18 @@ func (s *Manager) handleTrial(_ peer.Member, q *trial) (trialResponse, error) {
 			a.Rejection = err.Error()
 		}
 	}
-	if len(q.Files) == 0 {
-		return a, nil
-	}
-	if err := s.trials.result(&q.Trial, s.policies.Try); err != nil {
+	if err := s.try(&q.Trial); err != nil {
 		a.Rejection = err.Error()
 	}
 	return a, nil
+}
+
+// try returns an error if this node cannot load the files of a trial.
+func (s *Manager) try(t *pushes.Trial) error {
+	if len(t.Files) == 0 {
+		return nil
+	}
+	return s.trials.result(t, s.policies.Try)
 }
 
 // A trialCache remembers the result of a slow trial. Reading a large table can take longer than a
@@ -95,7 +99,7 @@ type trialCache struct {
 // slowTrial is the time from which the result of a trial may have come too late for its sender.
 const slowTrial = 500 * time.Millisecond
 
-func (c *trialCache) result(t *overrides.Trial, try func(*overrides.Trial) error) error {
+func (c *trialCache) result(t *pushes.Trial, try func(*pushes.Trial) error) error {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q\n", t.Changed, t.Ended)
 	for _, f := range t.Files {
@@ -118,152 +122,74 @@ func (c *trialCache) result(t *overrides.Trial, try func(*overrides.Trial) error
 }
 
 // Draft begins a change of policies. A member that does not respond promptly is not among the draft's nodes.
-func (s *Manager) Draft(ctx context.Context) *overrides.Draft {
+func (s *Manager) Draft(ctx context.Context) *pushes.Draft {
 	ctx, cancel := context.WithTimeout(ctx, ownFilesTimeout)
 	defer cancel()
 	self, others := s.node.Name(), s.LivePeers()
-	nodes := map[string]*overrides.Node{self: s.policies.Node()}
+	nodes := map[string]*pushes.Node{self: s.policies.Node()}
 	responses, _ := peerjson.QueryAll[trialResponse](ctx, s.query, others, peer.QueryTrial, trial{}, maxTrialValues)
 	for i, r := range responses {
 		if r.Node != nil {
 			nodes[others[i]] = r.Node
 		}
 	}
-	d := overrides.NewDraft(s.table.Policies(), nodes)
-	d.Older = s.liveOlderMembers()
+	d := pushes.NewDraft(s.Pushes(), nodes)
+	d.LacksNodes = s.regions != nil || len(nodes) <= len(s.servingPeers())
 	return d
 }
 
 // PreparePush completes a draft, and returns an error unless all nodes can apply it. It hashes the secrets in
 // new files, and names the columns where it cannot. review gets the policies that would be active.
 // It must not keep them, because the memory budget has room for only one new version.
-func (s *Manager) PreparePush(ctx context.Context, d *overrides.Draft, review func([]*policy.Policy)) (inClear []string, err error) {
-	asSent := overrides.Record{Kind: overrides.Policies, Key: overrides.PoliciesKey, Author: d.Author, Reason: d.Reason, Files: d.Files}
-	asSent.Removed = d.Files == nil && d.Changes != nil // which needs no files
-	if err := asSent.Valid(); err != nil {
+func (s *Manager) PreparePush(ctx context.Context, d *pushes.Draft, review func([]*policy.Policy)) (inClear []string, err error) {
+	if err := d.Valid(); err != nil {
 		return nil, err
 	}
-	if inClear, err = s.policies.Prepare(d, len(s.membersThat(isOlder)) > 0, review); err != nil {
-		return nil, overrides.RefusedError(s.node.Name() + ": " + err.Error())
+	if older := s.olderMember(); older != "" {
+		return nil, pushes.RefusedError(pushes.RejectionByOlder(older))
 	}
-	stored := d.Record()
-	if err = stored.Valid(); err == nil {
-		err = stored.Files.CheckCompressed()
+	if inClear, err = s.policies.Prepare(d, review); err != nil {
+		return nil, pushes.RefusedError(s.node.Name() + ": " + err.Error())
 	}
-	if err != nil {
-		return nil, fmt.Errorf("with each secret replaced by its hash, and with the other pushed policies, %w", err)
-	}
-	if err := d.CheckProxies(); err != nil {
+	if err := cmp.Or(d.CheckSize(), d.CheckProxies()); err != nil {
 		return nil, err
 	}
-	if err := d.CheckOlderNodes(); err != nil {
-		return nil, err
-	}
-	t := d.Trial()
-	if loss := s.lossAtOlderMember(t); loss != "" {
-		return nil, overrides.RefusedError(loss)
-	}
-	if len(t.Changed) == 0 {
-		return nil, nil
-	}
-	if err := s.tryEverywhere(ctx, t); err != nil {
+	if err := s.tryEverywhere(ctx, d.Trial()); err != nil {
 		s.log.Warn("policy push rejected", "author", d.Author, "error", err)
 		return nil, err
 	}
 	return inClear, nil
 }
 
-// isOlder reports whether a member runs release 0.11.0.
-func isOlder(m members.Member) bool { return !peer.HidesCredentials(m.Wire) }
-
-func (s *Manager) liveOlderMembers() []string {
-	return s.membersThat(func(m members.Member) bool { return m.Live() && isOlder(m) })
+// olderMember names a live member that would not apply this release's pushes, or returns "".
+func (s *Manager) olderMember() string {
+	older := s.membersThat(func(m members.Member) bool { return m.Live() && !peer.ReadsPushVersions(m.Wire) })
+	if len(older) == 0 {
+		return ""
+	}
+	return older[0]
 }
 
-// lossAtOlderMember says which member would lose a policy of its own files through a push, or returns "".
-func (s *Manager) lossAtOlderMember(t *overrides.Trial) string {
-	older := s.liveOlderMembers()
-	if loss := t.LossAtOlderNodes(); loss != "" && len(older) > 0 {
-		return older[0] + ": " + loss
+// Push stores a draft that PreparePush has accepted, and sends it to all members.
+func (s *Manager) Push(d *pushes.Draft) (state.Receipt, error) {
+	entries, err := s.state.Pushes.Commit(s.Now(), d)
+	if err != nil {
+		return state.Receipt{}, err
 	}
-	return ""
+	return s.deliver(entries), nil
 }
 
-// Push stores a draft that PreparePush has accepted, and adds the versions that it replaces to the history.
-func (s *Manager) Push(d *overrides.Draft) (overrides.PutResult, error) {
-	var history []overrides.Record
-	for _, v := range s.replacedBy(d) {
-		records, err := s.table.Archive(v)
-		if err != nil {
-			return overrides.PutResult{}, fmt.Errorf("keep the active push for a rollback: %w", err)
-		}
-		history = append(history, records...)
-	}
-	var wg sync.WaitGroup // a member that does not respond must delay the push only once
-	defer wg.Wait()
-	for _, past := range history {
-		wg.Go(func() {
-			if _, err := s.Put(past); err != nil {
-				s.log.Error("cannot add a push to the history", "push", past.Past.Push, "error", err)
-			}
-		})
-	}
-	result, err := s.Put(d.Record())
-	if result.Newer != nil && result.Newer.Catalog != nil {
-		result.Newer = winnerOver(d, result.Stamp, new(result.Newer.Pushes()))
-	}
-	return result, err
-}
+// Pushes returns the pushed policies and their history.
+func (s *Manager) Pushes() *pushes.Snapshot { return s.state.Pushes.Snapshot() }
 
-// replacedBy returns the versions that a draft replaces now. Another push may have been stored since it was begun.
-func (s *Manager) replacedBy(d *overrides.Draft) (versions []overrides.Version) {
-	current, r := d.Before, s.table.Policies()
-	if r != nil && r.Catalog != nil {
-		current = r.Pushes()
-	}
-	// Release 0.11.0 sees only whole pushes in the history. It would report one that is missing there as overruled.
-	needsWhole := r != nil && !r.Removed && len(s.membersThat(isOlder)) > 0
-	if needsWhole || (r != nil && r.Removed && r.Catalog == nil) {
-		versions = append(versions, r.Whole())
-	}
-	for _, v := range d.Changes {
-		versions = append(versions, current.Of(v.Policy))
-	}
-	return versions
-}
-
-// winnerOver describes the concurrent change of one of a draft's policies, or returns nil. Pushes of other
-// policies replace the record too, but keep the draft's versions, which have this stamp.
-func winnerOver(d *overrides.Draft, stamp int64, active *overrides.Pushes) *overrides.Record {
-	for _, v := range d.Changes {
-		if now := active.Of(v.Policy); now.Stamp != stamp || !now.Files.Equal(v.Files) {
-			return &overrides.Record{Kind: overrides.Policies, Push: now.Push, Author: now.Author, Removed: now.Files == nil}
-		}
-	}
-	return nil
-}
-
-// History is overrides.Table.History.
-func (s *Manager) History() []overrides.PastPush { return s.table.History() }
-
-// HistoryOf is overrides.Table.HistoryOf.
-func (s *Manager) HistoryOf(active overrides.Part) []overrides.PastPush {
-	return s.table.HistoryOf(active)
-}
-
-// FilesOf is overrides.Table.FilesOf.
-func (s *Manager) FilesOf(p *overrides.PastPush) (overrides.Files, error) { return s.table.FilesOf(p) }
-
-// tryAtPeers returns an overrides.RefusedError if a live member cannot load the files.
-func (s *Manager) tryAtPeers(ctx context.Context, t *overrides.Trial) error {
+// tryAtPeers returns an pushes.RefusedError if a live member cannot load the files.
+func (s *Manager) tryAtPeers(ctx context.Context, t *pushes.Trial) error {
 	others := s.LivePeers()
-	if len(others) == 0 {
+	if len(others) == 0 || len(t.Files) == 0 {
 		return nil
 	}
 	q := trial{Trial: *t}
-	if len(s.membersThat(isOlder)) == 0 { // only those load the other teams' files too
-		q.Files = t.ChangedFiles()
-	}
+	q.Files = t.ChangedFiles()
 	question, err := json.Marshal(q)
 	if err != nil {
 		return err
@@ -278,7 +204,7 @@ func (s *Manager) tryAtPeers(ctx context.Context, t *overrides.Trial) error {
 	})
 	rejections = slices.DeleteFunc(rejections, func(s string) bool { return s == "" })
 	if len(rejections) > 0 {
-		return overrides.RefusedError(strings.Join(rejections[:min(len(rejections), 5)], "; "))
+		return pushes.RefusedError(strings.Join(rejections[:min(len(rejections), 5)], "; "))
 	}
 	return nil
 }
@@ -306,21 +232,18 @@ func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMes
 	return why
 }
 
-// Policies returns the record of the pushed policies, or nil.
-func (s *Manager) Policies() *overrides.Record { return s.table.Policies() }
-
 // Running says which policies are active on this node.
-func (s *Manager) Running() overrides.Running { return s.policies.Running() }
+func (s *Manager) Running() pushes.Running { return s.policies.Running() }
 
 // RunningAt queries the active policies of other members. It omits those that do not respond in time.
-func (s *Manager) RunningAt(ctx context.Context, members []string) map[string]overrides.Running {
+func (s *Manager) RunningAt(ctx context.Context, members []string) map[string]pushes.Running {
 	names := s.LivePeers()
 	members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return !slices.Contains(names, name) })
 	members = members[:min(len(members), maxRunningQueries)]
 	ctx, cancel := context.WithTimeout(ctx, runningTimeout)
 	defer cancel()
 	responses, errs := peerjson.QueryAll[trialResponse](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
-	running := map[string]overrides.Running{}
+	running := map[string]pushes.Running{}
 	for i, a := range responses {
 		if errs[i] == nil {
 			running[members[i]] = a.Running

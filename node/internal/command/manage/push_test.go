@@ -13,11 +13,11 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 )
 
-func shopFile(limit string) overrides.File {
-	return overrides.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
+func shopFile(limit string) pushes.File {
+	return pushes.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
 }
 
 // Every live member must accept a push. A crashed member does not block it.
@@ -55,8 +55,8 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 						return []byte(c.response), c.err
 					},
 				}
-				err := s.tryAtPeers(t.Context(), &overrides.Trial{Files: overrides.Files{shopFile("5/1m")}})
-				var refused overrides.RefusedError
+				err := s.tryAtPeers(t.Context(), &pushes.Trial{Files: pushes.Files{shopFile("5/1m")}})
+				var refused pushes.RefusedError
 				if (c.want != "") != errors.As(err, &refused) || !strings.Contains(string(refused), c.want) {
 					t.Errorf("got %v, want %q", err, c.want)
 				}
@@ -83,7 +83,7 @@ func TestRunningAtQueriesOnlyLiveMembers(t *testing.T) {
 		},
 	}
 	got := s.RunningAt(t.Context(), []string{"n1", "n2", "gone"})
-	if want := map[string]overrides.Running{"n1": {Push: 3, Refused: "push 4: no"}}; !maps.Equal(got, want) {
+	if want := map[string]pushes.Running{"n1": {Push: 3, Refused: "push 4: no"}}; !maps.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

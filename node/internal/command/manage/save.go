@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 )
 
@@ -24,7 +25,7 @@ func (s *Manager) finishStartup(began time.Time) {
 		s.log.Warn("stored overrides and blocks are older than 90 days", "file", s.path,
 			"hint", "those of the other nodes are used instead")
 	} else if len(old) > 0 {
-		accepted, err := s.table.Merge(s.Now(), old)
+		accepted, err := s.state.Merge(s.Now(), old)
 		if err != nil {
 			s.log.Error("cannot read some overrides and blocks", "file", s.path, "error", err)
 		}
@@ -41,7 +42,7 @@ func (s *Manager) clusterKeptRunning(began time.Time) bool {
 	})
 }
 
-// SaveNow writes the file, even for an empty table, and waits for the disk. It requires Config.Data.
+// SaveNow writes the file, even for an empty state, and waits for the disk. It requires Config.Data.
 func (s *Manager) SaveNow() error {
 	s.unsaved.Store(true)
 	return s.save(time.Now(), false)
@@ -70,15 +71,19 @@ func (s *Manager) secure() (caveat string) {
 
 // MergeFile adds the records that another node has stored.
 func (s *Manager) MergeFile(path string) error {
-	accepted, err := s.table.MergeFile(path, s.Now())
+	other, err := s.state.ReadFile(path, s.Now())
+	if err != nil {
+		return err
+	}
+	accepted, err := s.state.Merge(s.Now(), replica.Raws(other.Entries()))
 	s.activate(accepted, path)
 	return err
 }
 
-// HasChanges is overrides.Table.HasChanges.
-func (s *Manager) HasChanges() bool { return s.table.HasChanges() }
+// HasChanges is replica.Store.HasChanges.
+func (s *Manager) HasChanges() bool { return s.state.HasChanges(s.Now()) }
 
-// save writes the table to disk if it has changed, or if the file is gone or due for a rewrite.
+// save writes the state to disk if it has changed, or if the file is gone or due for a rewrite.
 func (s *Manager) save(now time.Time, last bool) error {
 	s.saving.Lock()
 	defer s.saving.Unlock()
@@ -92,9 +97,9 @@ func (s *Manager) save(now time.Time, last bool) error {
 	rewritten := true
 	switch {
 	case isOld, wasDeleted, last && changed:
-		err = s.table.Save(s.path, now)
+		err = s.state.Save(s.path, now)
 	case changed:
-		rewritten, err = s.table.SaveChanges(s.path, now)
+		rewritten, err = s.state.SaveChanges(s.path, now)
 	default:
 		return nil
 	}
@@ -108,7 +113,7 @@ func (s *Manager) save(now time.Time, last bool) error {
 	return nil
 }
 
-// renewFile schedules a save, which updates the file's date. Call it once the table is known to
+// renewFile schedules a save, which updates the file's date. Call it once the state is known to
 // equal the cluster's.
 func (s *Manager) renewFile() {
 	s.saving.Lock()

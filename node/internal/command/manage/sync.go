@@ -11,10 +11,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer/peerjson"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 )
 
-// Run synchronizes the table with the peers' and prunes it, until running ends. The node is not
+// Run synchronizes the state with the peers' and prunes it, until running ends. The node is not
 // ready before the initial sync, and before beforeReady has returned, which sees the pushed policies.
 func (s *Manager) Run(running context.Context, beforeReady func(context.Context)) {
 	began := time.Now()
@@ -23,7 +23,7 @@ func (s *Manager) Run(running context.Context, beforeReady func(context.Context)
 		return
 	}
 	s.finishStartup(began)
-	s.policies.Follow(s.table.Policies) // a push that a peer has just delivered may not be active yet
+	s.followPushes() // a push that a peer has just delivered may not be active yet
 	beforeReady(running)
 	s.node.SetObstacle(node.CauseOverrides, "")
 	if synced {
@@ -38,11 +38,10 @@ func (s *Manager) Run(running context.Context, beforeReady func(context.Context)
 		case <-running.Done():
 			return
 		case <-prune.C:
-			s.table.Prune(s.Now())
+			s.state.Prune(s.Now())
 			continue
 		case <-next.C:
 		}
-		s.keepOverruledPush(time.Now())
 		s.logOverruled()
 		switch changed, differed, err := s.syncWithPeer(); {
 		case err != nil:
@@ -51,6 +50,9 @@ func (s *Manager) Run(running context.Context, beforeReady func(context.Context)
 			idle++
 		default:
 			idle, pause = 0, syncInterval
+			if !differed {
+				s.notePushConflicts()
+			}
 		}
 		if idle > backOffAfter {
 			pause = min(2*pause, maxSyncInterval)
@@ -59,7 +61,7 @@ func (s *Manager) Run(running context.Context, beforeReady func(context.Context)
 	}
 }
 
-// syncWithPeer makes the table equal to that of a random peer, unless all heartbeats carry the same
+// syncWithPeer makes the state equal to that of a random peer, unless all heartbeats carry the same
 // checksum.
 func (s *Manager) syncWithPeer() (changed, differed bool, err error) {
 	others := slices.DeleteFunc(s.LivePeers(), s.node.HasSameOverrides)
@@ -68,17 +70,17 @@ func (s *Manager) syncWithPeer() (changed, differed bool, err error) {
 	}
 	with := others[rand.IntN(len(others))]
 	return s.syncUntilEqual(
-		func(q overrides.Request) (overrides.Response, error) { return s.call(with, q) },
-		func(accepted []overrides.Record) { s.applyAccepted(accepted, with) })
+		func(q replica.Request) (replica.Response, error) { return s.call(with, q) },
+		func(accepted []*replica.Entry) { s.applyAccepted(accepted, with) })
 }
 
 // syncUntilEqual repeats a sync until nothing changes, because one round transfers only a few messages.
 func (s *Manager) syncUntilEqual(
-	send func(overrides.Request) (overrides.Response, error), apply func(accepted []overrides.Record),
+	send func(replica.Request) (replica.Response, error), apply func(accepted []*replica.Entry),
 ) (changed, differed bool, err error) {
 	for {
 		taken := 0 // records that the peer accepted
-		accepted, differs, err := s.table.Sync(s.Now(), func(q overrides.Request) (overrides.Response, error) {
+		accepted, differs, err := s.state.Sync(s.Now(), func(q replica.Request) (replica.Response, error) {
 			r, err := send(q)
 			taken += r.Accepted
 			return r, err
@@ -98,7 +100,7 @@ func (s *Manager) mustWaitFor(member string) bool {
 	return s.isMergingWith != nil && s.isMergingWith(member)
 }
 
-func (s *Manager) call(member string, q overrides.Request) (r overrides.Response, err error) {
+func (s *Manager) call(member string, q replica.Request) (r replica.Response, err error) {
 	if s.mustWaitFor(member) {
 		return r, errMerging
 	}
@@ -106,12 +108,12 @@ func (s *Manager) call(member string, q overrides.Request) (r overrides.Response
 }
 
 // handleRequest responds to a peer's sync or push.
-func (s *Manager) handleRequest(from peer.Member, q *overrides.Request) (overrides.Response, error) {
+func (s *Manager) handleRequest(from peer.Member, q *replica.Request) (replica.Response, error) {
 	if s.mustWaitFor(from.Name) {
-		return overrides.Response{}, errMerging
+		return replica.Response{}, errMerging
 	}
-	starting := !s.Synchronized() // read first, because the table may be completed after this response
-	r, accepted, err := s.table.HandleRequest(s.Now(), q)
+	starting := !s.Synchronized() // read first, because the state may be completed after this response
+	r, accepted, err := s.state.HandleRequest(s.Now(), q)
 	r.Starting = starting
 	s.applyAccepted(accepted, from.Name)
 	return r, err
@@ -127,11 +129,11 @@ func (s *Manager) HandleQueries(server *peer.Server) {
 func (s *Manager) HandOver(ctx context.Context) {
 	for _, member := range s.membersThat(func(m members.Member) bool { return m.Live() && !m.Leaving }) {
 		_, _, err := s.syncUntilEqual(
-			func(q overrides.Request) (r overrides.Response, err error) {
+			func(q replica.Request) (r replica.Response, err error) {
 				err = s.query.Query(ctx, member, peer.QueryOverrides, q, &r, peerjson.MaxValues)
 				return r, err
 			},
-			func(accepted []overrides.Record) { s.applyAccepted(accepted, member) })
+			func(accepted []*replica.Entry) { s.applyAccepted(accepted, member) })
 		if err == nil || ctx.Err() != nil {
 			return
 		}

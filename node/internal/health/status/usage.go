@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer/peerjson"
-	"github.com/stint-limiter/stint/node/internal/overrides"
-	"github.com/stint-limiter/stint/node/internal/overrides/knownrules"
+	"github.com/stint-limiter/stint/node/internal/state/knownrules"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/node/internal/usage"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
@@ -16,40 +16,37 @@ import (
 
 // An activeSet is the policies that apply. It is immutable.
 type activeSet struct {
-	all, defaults, ofProxy []*policy.Policy
+	all, defaults []*policy.Policy
 	// pushed has those that do not come from the node's own files, by name.
 	pushed  map[string]pushedPolicy
-	running overrides.Running
-	// leftByProxy is overrides.Pushes.LeftByProxy.
-	leftByProxy []string
+	running pushes.Running
 }
 
 // A pushedPolicy is a version that this node has loaded.
 type pushedPolicy struct {
 	policy  *policy.Policy
-	version overrides.Version
+	version *pushes.Version
 }
 
 // All returns the active policies.
 func (s *Set) All() []*policy.Policy { return s.active.Load().all }
 
-// Defaults returns those for requests that name none. See overrides.Selection.
+// Defaults returns those for the proxy, and for other requests that name none. See pushes.Heads.DefaultsAt.
 func (s *Set) Defaults() []*policy.Policy { return s.active.Load().defaults }
 
-// OfProxy returns those that the node's proxy applies.
-func (s *Set) OfProxy() []*policy.Policy { return s.active.Load().ofProxy }
-
-// Selection names Defaults and OfProxy.
-func (s *Set) Selection() overrides.Selection {
-	a := s.active.Load()
-	return overrides.Selection{Defaults: namesOf(a.defaults), Proxy: namesOf(a.ofProxy)}
-}
+// DefaultNames names them.
+func (s *Set) DefaultNames() []string { return namesOf(s.Defaults()) }
 
 // PushOf returns the number of the push that an active policy comes from, or 0 for the node's own files.
-func (s *Set) PushOf(name string) int64 { return s.active.Load().pushed[name].version.Push }
+func (s *Set) PushOf(name string) int64 {
+	if p, isPushed := s.active.Load().pushed[name]; isPushed {
+		return p.version.Push
+	}
+	return 0
+}
 
 // Running says which policies are active.
-func (s *Set) Running() overrides.Running { return s.active.Load().running }
+func (s *Set) Running() pushes.Running { return s.active.Load().running }
 
 // apply activates the node's own policies and the pushed ones. If a push cannot be loaded, the active version of its
 // policy stays. Unless mustRead is set, a policy whose version has not changed is not read again. The caller holds s.mu.
@@ -58,19 +55,21 @@ func (s *Set) apply(mustRead bool) {
 	pushed := map[string]pushedPolicy{}
 	var fresh []*policy.Policy
 	refused := ""
+	if awaited := s.pushes.Awaited; len(awaited) > 0 {
+		refused = fmt.Sprintf("push %d: its files have not arrived", awaited[0])
+	}
 	for _, v := range s.pushes.Versions {
-		if v.Files == nil {
+		if v.State != pushes.Pushed {
 			continue
 		}
 		loaded, isLoaded := was.pushed[v.Policy]
 		if isLoaded {
 			pushed[v.Policy] = loaded
 		}
-		if isLoaded && !mustRead && loaded.version.Stamp == v.Stamp && loaded.version.Files.Equal(v.Files) {
-			pushed[v.Policy] = pushedPolicy{loaded.policy, v} // so that the files of the replaced record are freed
+		if isLoaded && !mustRead && loaded.version.Step == v.Step {
 			continue
 		}
-		policies, err := s.readPushed(v.Files, 0)
+		policies, err := s.readVersion(v)
 		if err != nil {
 			refused = fmt.Sprintf("push %d: %v", v.Push, err)
 			s.log.Error("cannot apply pushed policies", "push", v.Push, "error", err, "policies", s.Names(),
@@ -79,14 +78,14 @@ func (s *Set) apply(mustRead bool) {
 		}
 		pushed[v.Policy], fresh = pushedPolicy{policies[0], v}, append(fresh, policies[0])
 	}
-	if refused != "" && s.pushes.IsWhole { // without it, no policy would be left
+	if refused != "" && s.pushes.Whole != nil { // without it, no policy would be left
 		kept := *was
 		kept.running.Refused = refused
 		s.active.Store(&kept)
 		return
 	}
 	_ = s.prepareTables(context.Background(), fresh, true, followTableTimeout) // health reports what it lacks
-	next := s.combine(&s.pushes, pushed)
+	next := s.combine(&s.pushes.Heads, pushed)
 	next.running.Refused = refused
 	own, _ := next.bySource()
 	_ = s.prepareTables(context.Background(), without(own, was.all), false, followTableTimeout)
@@ -99,10 +98,18 @@ func (s *Set) apply(mustRead bool) {
 		"hint", "they replace this node's policies of the same names; see stint policy list")
 }
 
+func (s *Set) readVersion(v *pushes.Version) ([]*policy.Policy, error) {
+	files, err := s.pushes.FilesOf(v)
+	if err != nil {
+		return nil, err
+	}
+	return s.readPushed(files, 0)
+}
+
 // combine returns what is active with some pushed policies. The caller holds s.mu.
-func (s *Set) combine(pushes *overrides.Pushes, pushed map[string]pushedPolicy) *activeSet {
+func (s *Set) combine(heads *pushes.Heads, pushed map[string]pushedPolicy) *activeSet {
 	a := &activeSet{pushed: pushed}
-	for _, name := range pushes.ActiveAt(s.Node()) {
+	for _, name := range heads.ActiveAt(s.Node()) {
 		if p, isPushed := pushed[name]; isPushed {
 			a.all = append(a.all, p.policy)
 			a.running.Push = max(a.running.Push, p.version.Push)
@@ -111,9 +118,7 @@ func (s *Set) combine(pushes *overrides.Pushes, pushed map[string]pushedPolicy) 
 		}
 	}
 	a.running.AlsoOwnFiles = len(pushed) > 0 && len(a.all) > len(pushed)
-	selection := pushes.Select(s.Node(), namesOf(a.all))
-	a.defaults, a.ofProxy = named(a.all, selection.Defaults...), named(a.all, selection.Proxy...)
-	a.leftByProxy = pushes.LeftByProxy(selection)
+	a.defaults = named(a.all, heads.DefaultsAt(s.Node())...)
 	return a
 }
 
@@ -171,17 +176,14 @@ func (s *Set) logLoaded(p *policy.Policy) {
 func (s *Set) MissingDefault() string {
 	a, n := s.active.Load(), s.Node()
 	missing := slices.DeleteFunc(slices.Clone(n.Told), func(name string) bool { return len(named(a.all, name)) > 0 })
-	isFallback := len(n.Given()) > 0 && len(named(a.ofProxy, n.Given()...)) == 0
+	isFallback := len(n.Given()) > 0 && len(named(a.defaults, n.Given()...)) == 0
 	switch {
-	case n.IsProxy && len(a.ofProxy) == 0:
+	case n.IsProxy && len(a.defaults) == 0:
 		return "This node's proxy has no policy, so it limits nothing."
 	case len(missing) > 0:
 		return "--default-policy names " + strings.Join(missing, " and ") + ", which this node does not have."
-	case len(a.leftByProxy) > 0:
-		return fmt.Sprintf("This node's proxy applies %s, but other requests that name no policy get %s. "+
-			"If you have renamed it, run stint policy push FILE --remove %[2]s.", strings.Join(namesOf(a.ofProxy), " and "), strings.Join(a.leftByProxy, ","))
 	case n.IsProxy && isFallback && len(a.all) > 1:
-		return "The policies of this node's files are removed, so its proxy applies " + strings.Join(namesOf(a.ofProxy), " and ") + "."
+		return "The policies of this node's files are removed, so its proxy applies " + strings.Join(namesOf(a.defaults), " and ") + "."
 	}
 	return ""
 }

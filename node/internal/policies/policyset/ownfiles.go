@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
@@ -18,7 +18,7 @@ import (
 // ownFiles identifies local files as they were last loaded.
 type ownFiles struct {
 	sum  string // see sumOf
-	sums overrides.FileSums
+	sums pushes.FileSums
 }
 
 // filesOf returns the file of a policy among others, and its tables.
@@ -36,7 +36,7 @@ func filesOf(p *policy.Policy, files []yamlfile.File) []yamlfile.File {
 func (s *Set) setOwn(loaded *loadedFiles) {
 	before, policies, files := s.ownFiles, loaded.policies, loaded.files
 	s.ownFiles, s.known = map[string]ownFiles{"": identify(files, loaded.sumOf)}, loaded.known
-	n := &overrides.Node{Own: namesOf(policies), Sums: map[string]string{"": s.ownFiles[""].sum}, Told: s.told, IsProxy: s.isProxy}
+	n := &pushes.Node{Own: namesOf(policies), Sums: map[string]string{"": s.ownFiles[""].sum}, Told: s.told, IsProxy: s.isProxy}
 	for _, p := range policies {
 		s.ownFiles[p.Name] = identify(filesOf(p, files), loaded.sumOf)
 		n.Sums[p.Name] = s.ownFiles[p.Name].sum
@@ -44,17 +44,16 @@ func (s *Set) setOwn(loaded *loadedFiles) {
 	s.own = policies
 	s.local.Store(&policies)
 	s.node.Store(n)
-	s.ownSum.Store(new(s.ownFiles[""].sum))
 	s.ownBytes.Store(bytesOf(policies))
 	s.noteIgnoredEdits(before)
 }
 
 // Node returns what the node's settings say about its policies. The caller must not modify it.
-func (s *Set) Node() *overrides.Node { return s.node.Load() }
+func (s *Set) Node() *pushes.Node { return s.node.Load() }
 
 // replacedBy identifies the local files of a policy that a push replaces. It leaves out a table that the push does
 // not change, because a job may update that one meanwhile. The caller holds s.mu.
-func (s *Set) replacedBy(name string, pushed overrides.Files) overrides.FileSums {
+func (s *Set) replacedBy(name string, pushed pushes.Files) pushes.FileSums {
 	_, pushedTables := policy.SplitFiles(pushed.Decoded())
 	same := sumsOf(pushedTables)
 	sums := maps.Clone(s.ownFiles[name].sums)
@@ -63,19 +62,16 @@ func (s *Set) replacedBy(name string, pushed overrides.Files) overrides.FileSums
 }
 
 // CheckOwnFiles returns an error unless the local files of a policy are the wanted ones, both on disk and as they were
-// last loaded. If want lacks the policy's file, those two must agree. The name "" stands for all policies.
-func (s *Set) CheckOwnFiles(name string, want overrides.FileSums) error {
+// last loaded. If want lacks the policy's file, those two must agree.
+func (s *Set) CheckOwnFiles(name string, want pushes.FileSums) error {
 	s.mu.Lock()
 	own, loaded := s.own, s.ownFiles[name].sums
 	s.mu.Unlock()
-	paths, inline := s.paths, s.inline
-	if name != "" {
-		isOther := func(file string) bool {
-			return !slices.ContainsFunc(own, func(p *policy.Policy) bool { return p.Name == name && p.File == file })
-		}
-		paths = slices.DeleteFunc(slices.Clone(paths), isOther)
-		inline = slices.DeleteFunc(slices.Clone(inline), func(f yamlfile.File) bool { return isOther(f.Name) })
+	isOther := func(file string) bool {
+		return !slices.ContainsFunc(own, func(p *policy.Policy) bool { return p.Name == name && p.File == file })
 	}
+	paths := slices.DeleteFunc(slices.Clone(s.paths), isOther)
+	inline := slices.DeleteFunc(slices.Clone(s.inline), func(f yamlfile.File) bool { return isOther(f.Name) })
 	files, unread := policy.ReadFiles(paths...)
 	if len(unread) > 0 {
 		return fmt.Errorf("%s cannot be read", unread[0].File)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/table/tablesync"
@@ -39,11 +39,10 @@ type Set struct {
 
 	active                atomic.Pointer[activeSet]
 	local                 atomic.Pointer[[]*policy.Policy] // own, for readers without the lock
-	node                  atomic.Pointer[overrides.Node]
+	node                  atomic.Pointer[pushes.Node]
 	failed                atomic.Bool
 	ownBytes, pushedBytes atomic.Int64
-	ignored               atomic.Pointer[[]overrides.Part] // what overrules edits of the local files
-	ownSum                atomic.Pointer[string]           // see OwnSum
+	ignored               atomic.Pointer[[]*pushes.Version] // what overrules edits of the local files
 
 	mu       sync.Mutex                // protects the following fields, and writes to active
 	tokens   *Tokens                   // nil until SetTokens
@@ -51,8 +50,7 @@ type Set struct {
 	budget   Budget                    // nil: memory is not limited
 	own      []*policy.Policy          // from the local files
 	told     []string                  // see SetDefaults
-	record   *overrides.Record         // the last that Follow has seen; may be nil
-	pushes   overrides.Pushes          // its content
+	pushes   *pushes.Snapshot          // the last that Follow has seen
 	known    knownSums                 // of the local files
 	ownFiles map[string]ownFiles       // by policy; "" has those of all
 	onChange func([]peer.PolicyDigest) // nil until Subscribe
@@ -87,6 +85,7 @@ func New(
 	paths []string, hashKey []byte, override func(*transport.Check), operator Operator, isProxy bool, log *slog.Logger, inline ...yamlfile.File,
 ) (*Set, error) {
 	s := &Set{paths: paths, inline: inline, hashKey: hashKey, override: override, operator: operator, isProxy: isProxy, log: log}
+	s.pushes = new(pushes.Snapshot)
 	s.active.Store(&activeSet{})
 	loaded := s.load(s.loader(0), nil, nil)
 	s.logWarnings(loaded.problems)
@@ -94,7 +93,7 @@ func New(
 		return nil, &PolicyError{loaded.problems.Of(yamlfile.Error)}
 	}
 	s.setOwn(&loaded)
-	s.use(s.combine(&s.pushes, map[string]pushedPolicy{}))
+	s.use(s.combine(&s.pushes.Heads, map[string]pushedPolicy{}))
 	return s, nil
 }
 
@@ -105,7 +104,7 @@ func (s *Set) SetDefaults(names []string) {
 	n := *s.Node()
 	s.told, n.Told = names, names
 	s.node.Store(&n)
-	s.use(s.combine(&s.pushes, s.active.Load().pushed))
+	s.use(s.combine(&s.pushes.Heads, s.active.Load().pushed))
 }
 
 // SampleSenders makes the active policies, and all later ones, report to a sampler.
@@ -128,15 +127,15 @@ func (s *Set) attachSampler(policies []*policy.Policy) {
 // Failed reports whether the last Reload failed.
 func (s *Set) Failed() bool { return s.failed.Load() }
 
-// Follow activates the pushed policies. latest returns their record, or nil.
-func (s *Set) Follow(latest func() *overrides.Record) {
+// Follow activates the pushed policies.
+func (s *Set) Follow(latest func() *pushes.Snapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := latest() // under the lock, so that an earlier record never replaces a later one
-	if r == s.record {
+	was := s.pushes
+	s.pushes = latest() // under the lock, so that an earlier snapshot never replaces a later one
+	if s.pushes.HasSameHeads(was) {
 		return
 	}
-	s.record, s.pushes = r, r.Pushes()
 	s.noteIgnoredEdits(s.ownFiles)
 	s.apply(false)
 }

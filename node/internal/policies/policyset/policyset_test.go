@@ -7,13 +7,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
+	"github.com/stint-limiter/stint/node/internal/state/replica"
 )
 
-func shopFile(limit string) overrides.File {
-	return overrides.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
+func shopFile(limit string) pushes.File {
+	return pushes.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
 }
 
 // A subscriber gets the digests of the active policies at once, and after each successful reload.
@@ -51,32 +54,41 @@ func TestPushedPoliciesReplaceLocalFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write("name: own\nkey: ip\nrules: { all: { limits: 5/1m } }\n")
+	write("name: shop\nkey: ip\nrules: { all: { limits: 1/1m } }\n")
 	s, err := New([]string{path}, nil, nil, nil, false, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	follow := func(r *overrides.Record) { s.Follow(func() *overrides.Record { return r }) }
-	inForce := func(when, policy string, push int64, refused string) {
+	records := state.New(replica.Config{}, nil)
+	step := func(plan func(*pushes.Draft)) {
+		d := pushes.NewDraft(records.Pushes.Snapshot(), nil)
+		plan(d)
+		if _, err := records.Pushes.Commit(time.Now(), d); err != nil {
+			t.Fatal(err)
+		}
+		s.Follow(records.Pushes.Snapshot)
+	}
+	push := func(f pushes.File) { step(func(d *pushes.Draft) { d.Push(pushes.Split(pushes.Files{f})...) }) }
+	applies := func(when, limit string, push int64, refused string) {
 		t.Helper()
-		r := s.Running()
-		if names := s.Names(); len(names) != 1 || names[0] != policy || r.Push != push || (r.Refused == "") != (refused == "") || !strings.Contains(r.Refused, refused) {
-			t.Errorf("%s: %v of %+v, want %s of push %d, refused %q", when, names, r, policy, push, refused)
+		r, got := s.Running(), s.All()[0].Rules()[0].Limits[0].Text
+		if len(s.All()) != 1 || got != limit || r.Push != push || (r.Refused == "") != (refused == "") || !strings.Contains(r.Refused, refused) {
+			t.Errorf("%s: %v with %s of %+v, want %s of push %d, refused %q", when, s.Names(), got, r, limit, push, refused)
 		}
 	}
-	bad := overrides.File{Name: "bad.yaml", Text: []byte("name: bad\nrulez: 5\n")}
+	bad := pushes.File{Name: "bad.yaml", Text: []byte("name: shop\nrulez: 5\n")}
 
-	follow(nil)
-	inForce("at first", "own", 0, "")
-	follow(&overrides.Record{Push: 1, Files: []overrides.File{bad}})
-	inForce("after a push that it cannot use", "own", 0, "unknown field")
-	follow(&overrides.Record{Push: 2, Files: []overrides.File{shopFile("5/1m")}})
-	inForce("after a push", "shop", 2, "")
-	write("name: newer\nkey: ip\nrules: { all: { limits: 5/1m } }\n")
+	s.Follow(records.Pushes.Snapshot)
+	applies("at first", "1/1m", 0, "")
+	push(bad)
+	applies("after a push that it cannot use", "1/1m", 0, "unknown field")
+	push(shopFile("5/1m"))
+	applies("after a push", "5/1m", 2, "")
+	write("name: shop\nkey: ip\nrules: { all: { limits: 2/1m } }\n")
 	s.Reload(t.Context())
-	inForce("after a reload", "shop", 2, "")
-	follow(&overrides.Record{Push: 3, Files: []overrides.File{bad}})
-	inForce("after another push that it cannot use", "shop", 2, "push 3: bad.yaml")
-	follow(&overrides.Record{Push: 3, Removed: true})
-	inForce("after the push was taken back", "newer", 0, "")
+	applies("after a reload", "5/1m", 2, "")
+	push(bad)
+	applies("after another push that it cannot use", "5/1m", 2, "push 3: bad.yaml")
+	step(func(d *pushes.Draft) { d.UseOwnFiles([]string{"shop"}) })
+	applies("after the push was taken back", "2/1m", 0, "")
 }

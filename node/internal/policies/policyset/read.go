@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
@@ -46,8 +46,8 @@ func (s *Set) admit(bytes int64) error {
 	return s.budget.Admit(bytes)
 }
 
-// recordBytes estimates the memory of a record, which has its files both as text and encoded.
-func recordBytes(files overrides.Files) int64 { return 2 * int64(files.Size()) }
+// recordBytes estimates the memory of a version's files, which a node has both as text and encoded.
+func recordBytes(size int) int64 { return 2 * int64(size) }
 
 // loader returns a loader that leaves reserved bytes of the budget unused.
 func (s *Set) loader(reserved int64) *policy.Loader {
@@ -79,7 +79,7 @@ func (s *Set) read(l *policy.Loader, files []yamlfile.File) ([]*policy.Policy, y
 }
 
 // readPushed is read for pushed files.
-func (s *Set) readPushed(files overrides.Files, reserved int64) ([]*policy.Policy, error) {
+func (s *Set) readPushed(files pushes.Files, reserved int64) ([]*policy.Policy, error) {
 	policies, problems := s.read(s.reloader(reserved), files.Decoded())
 	if problems.Err() {
 		return nil, &PolicyError{problems.Of(yamlfile.Error)}

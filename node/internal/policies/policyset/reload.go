@@ -97,10 +97,7 @@ func (s *Set) prepareOwn(ctx context.Context, policies []*policy.Policy) error {
 	if err := s.admit(bytesOf(policies) - bytesOf(s.own)); err != nil {
 		return err
 	}
-	unpushed := slices.DeleteFunc(slices.Clone(policies), func(p *policy.Policy) bool {
-		v := s.pushes.Of(p.Name)
-		return s.pushes.IsWhole || !v.FollowsOwnFiles()
-	})
+	unpushed := slices.DeleteFunc(slices.Clone(policies), func(p *policy.Policy) bool { return !s.pushes.FollowsOwnFiles(p.Name) })
 	_, pushed := s.active.Load().bySource()
 	if err := checkDomains(unpushed, pushed); err != nil {
 		return err

@@ -112,9 +112,9 @@ func TestAReloadEqualsAStart(t *testing.T) {
 				if err != nil {
 					return
 				}
-				if reloaded.digests()[0] != started.digests()[0] || reloaded.OwnSum() != started.OwnSum() || reloaded.Bytes() != started.Bytes() {
+				if reloaded.digests()[0] != started.digests()[0] || reloaded.Node().Sums[""] != started.Node().Sums[""] || reloaded.Bytes() != started.Bytes() {
 					t.Errorf("the reload has the digest %v, the sum %s and %d bytes; want %v, %s and %d",
-						reloaded.digests(), reloaded.OwnSum(), reloaded.Bytes(), started.digests(), started.OwnSum(), started.Bytes())
+						reloaded.digests(), reloaded.Node().Sums[""], reloaded.Bytes(), started.digests(), started.Node().Sums[""], started.Bytes())
 				}
 				if got := versionOf(reloaded) == before; got != c.keepsRows {
 					t.Errorf("the reload has kept the rows: %v, want %v", got, c.keepsRows)

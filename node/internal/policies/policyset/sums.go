@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport/policy/table"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
@@ -36,7 +36,7 @@ func (k knownSums) of(files []yamlfile.File) (list []fileSum, next knownSums) {
 // identify returns the sums of some files. sumFor returns that of one.
 func identify(files []yamlfile.File, sumFor func(yamlfile.File) fileSum) ownFiles {
 	var sums []string
-	byName := overrides.FileSums{}
+	byName := pushes.FileSums{}
 	for _, f := range files {
 		sum := sumFor(f)
 		sums = append(sums, string(sum[:]))
@@ -52,4 +52,4 @@ func hashFile(f yamlfile.File) fileSum { return sha256.Sum256(f.Src) }
 // sumOf identifies the contents of some files, whatever their names and order.
 func sumOf(files []yamlfile.File) string { return identify(files, hashFile).sum }
 
-func sumsOf(files []yamlfile.File) overrides.FileSums { return identify(files, hashFile).sums }
+func sumsOf(files []yamlfile.File) pushes.FileSums { return identify(files, hashFile).sums }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 )
 
 // A table is reloaded with its policy. If it is invalid, the active one stays. A pushed table has
@@ -41,7 +41,7 @@ rules: { pro: { key: [api_key], when: { plan: pro }, limits: 5/1m } }
 	if first == second || digest() != second || !s.Failed() {
 		t.Errorf("digests %x, %x, then %x, Failed() = %v; want a change, then none, and true", first, second, digest(), s.Failed())
 	}
-	pushed, err := s.readPushed([]overrides.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\nk1,pro\n")}}, 0)
+	pushed, err := s.readPushed([]pushes.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\nk1,pro\n")}}, 0)
 	if err != nil || pushed[0].Digest() != first {
 		t.Errorf("a push: %v; want the digest of the local files", err)
 	}
@@ -49,16 +49,16 @@ rules: { pro: { key: [api_key], when: { plan: pro }, limits: 5/1m } }
 		"Windows-1252":          "api_key,plan,name\nk1,pro,M\xfcller\n",
 		"UTF-16 without a mark": strings.Join(strings.Split("api_key,plan\nk1,pro\n", ""), "\x00") + "\x00",
 	} {
-		pushed, err := s.readPushed([]overrides.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte(stored)}}, 0)
+		pushed, err := s.readPushed([]pushes.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte(stored)}}, 0)
 		if err != nil || pushed[0].Digest() != first {
 			t.Errorf("a stored push in %s: %v; want the digest of the local files", how, err)
 		}
 	}
-	if err = s.Try(&overrides.Trial{Files: overrides.Files{{Name: "a.yaml", Text: []byte(policy)}}}); err == nil {
+	if err = s.Try(&pushes.Trial{Files: pushes.Files{{Name: "a.yaml", Text: []byte(policy)}}}); err == nil {
 		t.Error("a push without the table is accepted")
 	}
-	emptied := []overrides.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\n")}}
-	if err := s.Try(&overrides.Trial{Files: emptied}); err != nil {
+	emptied := []pushes.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\n")}}
+	if err := s.Try(&pushes.Trial{Files: emptied}); err != nil {
 		t.Errorf("with an emptied table, Try() = %v, want nil: only the node that gets the push compares", err)
 	}
 }

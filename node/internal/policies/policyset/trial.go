@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
@@ -17,17 +16,13 @@ import (
 // another team's policy cannot reject it.
 
 // Try returns an error if this node could not apply a push.
-func (s *Set) Try(t *overrides.Trial) error {
+func (s *Set) Try(t *pushes.Trial) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	files, isWhole := t.ChangedFiles(), len(t.Changed) == 0
-	policies, err := s.readPushed(files, recordBytes(files))
+	files := t.ChangedFiles()
+	policies, err := s.readPushed(files, recordBytes(files.Size()))
 	if err != nil {
 		return err
-	}
-	if lost := without(s.All(), named(s.All(), namesOf(policies)...)); isWhole && len(lost) > 0 {
-		return fmt.Errorf("a node of release 0.11.0 has taken the push, which would end the policy %s: "+
-			"push that too, or send the push to an upgraded node", strings.Join(namesOf(lost), " and "))
 	}
 	if err := s.check(policies, t.Ended); err != nil {
 		return err
@@ -62,11 +57,11 @@ func checkDomains(policies, active []*policy.Policy) error {
 }
 
 // admitPush returns an error if pushed policies do not fit in place of their active versions, and of the ended ones.
-func (s *Set) admitPush(policies []*policy.Policy, files overrides.Files, ended []string) error {
-	growth := bytesOf(policies) + recordBytes(files)
+func (s *Set) admitPush(policies []*policy.Policy, files pushes.Files, ended []string) error {
+	growth := bytesOf(policies) + recordBytes(files.Size())
 	for name, old := range s.active.Load().pushed {
 		if len(named(policies, name)) > 0 || slices.Contains(ended, name) {
-			growth -= old.policy.Bytes() + recordBytes(old.version.Files)
+			growth -= old.policy.Bytes() + recordBytes(old.version.Size())
 		}
 	}
 	return s.admit(growth)
@@ -75,20 +70,18 @@ func (s *Set) admitPush(policies []*policy.Policy, files overrides.Files, ended 
 // Prepare is Try at the node that takes a push, and completes its draft. It replaces the secrets in the tables of new
 // files with hashes, and inClear names the columns where that is not possible. Unless the draft accepts it, Prepare
 // also refuses a table that has lost many of its rows. It calls review with all policies that would be active.
-func (s *Set) Prepare(d *overrides.Draft, forOlderNodes bool, review func([]*policy.Policy)) (inClear []string, err error) {
+func (s *Set) Prepare(d *pushes.Draft, review func([]*policy.Policy)) (inClear []string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var ended []string
-	for _, v := range d.Changes {
-		if v.Files == nil {
-			ended = append(ended, v.Policy)
-		}
-	}
+	ended := d.Named(pushes.OwnFiles, pushes.Removed)
 	var policies []*policy.Policy
-	if restored := overrides.Flatten(d.Changes); restored != nil {
-		policies, err = s.readPushed(restored, recordBytes(restored))
-	} else if d.Files != nil {
-		policies, inClear, err = s.hashSecrets(d, forOlderNodes)
+	switch {
+	case d.Restores != nil:
+		policies, err = s.readRestored(d)
+	case d.Files != nil:
+		policies, inClear, err = s.hashSecrets(d)
+	default:
+		policies, err = s.readChanges(d)
 	}
 	if err != nil {
 		return nil, err
@@ -102,52 +95,60 @@ func (s *Set) Prepare(d *overrides.Draft, forOlderNodes bool, review func([]*pol
 	if err := s.checkShrink(policies, ended); err != nil && !d.AcceptShrink {
 		return nil, err
 	}
-	d.Complete()
 	s.noteReplacedFiles(d)
+	d.Complete()
 	pushed := maps.Clone(s.active.Load().pushed)
 	maps.DeleteFunc(pushed, func(name string, _ pushedPolicy) bool { return slices.Contains(ended, name) })
 	for _, p := range policies {
-		pushed[p.Name] = pushedPolicy{policy: p}
+		pushed[p.Name] = pushedPolicy{p, d.After.Of(p.Name)}
 	}
 	review(s.combine(&d.After, pushed).all)
 	if len(policies) == 0 {
 		return nil, nil
 	}
-	return inClear, s.admitPush(policies, overrides.Flatten(d.Changes), ended)
+	return inClear, s.admitPush(policies, d.ChangedFiles(), ended)
+}
+
+// readChanges loads the files that the changes of a draft have.
+func (s *Set) readChanges(d *pushes.Draft) ([]*policy.Policy, error) {
+	files := d.ChangedFiles()
+	if files == nil {
+		return nil, nil
+	}
+	return s.readPushed(files, recordBytes(files.Size()))
 }
 
 // hashSecrets turns the files of a draft into changes. A table that two policies share has the secrets of both hashed.
-func (s *Set) hashSecrets(d *overrides.Draft, forOlderNodes bool) (policies []*policy.Policy, inClear []string, err error) {
-	loader := s.loader(recordBytes(d.Files))
-	loader.ForOlderNodes = forOlderNodes
+func (s *Set) hashSecrets(d *pushes.Draft) (policies []*policy.Policy, inClear []string, err error) {
+	loader := s.loader(recordBytes(d.Files.Size()))
 	result, problems := loader.HashSecrets(time.Now(), d.Files.Decoded(), s.hashKey)
 	if problems.Err() {
 		return nil, nil, &PolicyError{problems.Of(yamlfile.Error)}
 	}
-	var hashed overrides.Files
+	var hashed pushes.Files
 	for _, f := range result.Files {
-		hashed = append(hashed, overrides.File{Name: f.Name, Text: f.Src})
+		hashed = append(hashed, pushes.File{Name: f.Name, Text: f.Src})
 	}
-	d.Changes = append(d.Changes, overrides.Split(hashed)...)
+	d.Push(pushes.Split(hashed)...)
 	return result.Policies, result.InClear, nil
 }
 
 // noteReplacedFiles records in each change which own files it replaces. The caller holds s.mu.
-func (s *Set) noteReplacedFiles(d *overrides.Draft) {
-	for _, v := range d.Changes {
-		if v.FollowsOwnFiles() {
+func (s *Set) noteReplacedFiles(d *pushes.Draft) {
+	for _, c := range d.Changes {
+		if c.State == pushes.OwnFiles {
 			continue
 		}
-		sent := v.Files
+		sent := c.Files
 		if d.Files != nil {
-			sent = slices.DeleteFunc(slices.Clone(d.Files), func(f overrides.File) bool { return !slices.Contains(v.Names, f.Name) })
+			sent = slices.DeleteFunc(slices.Clone(d.Files), func(f pushes.File) bool { return !slices.Contains(c.Files.Names(), f.Name) })
 		}
-		v.Lineage.SeenFiles, v.Lineage.Region = d.SeenFiles(v.Policy), s.Region
-		if !v.Removed {
-			v.Lineage.SeenFiles = append(v.Lineage.SeenFiles, sumOf(sent.Decoded()))
+		c.SeenFiles, c.Region = d.SeenFiles(c.Policy), s.Region
+		if c.State == pushes.Pushed {
+			c.SeenFiles = append(c.SeenFiles, sumOf(sent.Decoded()))
 		}
-		if was := d.Before.Of(v.Policy); was.FollowsOwnFiles() {
-			v.Lineage.OwnFiles = s.replacedBy(v.Policy, sent)
+		if d.Before.Of(c.Policy).FollowsOwnFiles() {
+			c.OwnFiles = s.replacedBy(c.Policy, sent)
 		}
 	}
 }

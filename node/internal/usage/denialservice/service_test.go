@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer/peerjson"
 	"github.com/stint-limiter/stint/node/internal/cluster/peer/wiretest"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/node/internal/usage/denials"
 )

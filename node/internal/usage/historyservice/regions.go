@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/peer"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 )
 
@@ -88,7 +88,7 @@ func (h *Service) withRegions(ctx context.Context, here usagehistory.Cluster, is
 }
 
 // lackingRegions returns the regions that have served, and that a report does not ask.
-func lackingRegions(known map[string]overrides.Membership, asked []string) (lacking []usagehistory.LackingRegion) {
+func lackingRegions(known map[string]facts.Membership, asked []string) (lacking []usagehistory.LackingRegion) {
 	for name, m := range known {
 		if !slices.Contains(asked, name) {
 			lacking = append(lacking, usagehistory.LackingRegion{Name: name, Joined: m.Joined, Retired: m.Retired})

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/datadir"
-	"github.com/stint-limiter/stint/node/internal/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/facts"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 	"github.com/stint-limiter/stint/node/internal/usage"
@@ -75,7 +75,7 @@ type Config struct {
 	OtherRegions func(context.Context) []Region
 	Region       string
 	// Memberships returns when each region has served.
-	Memberships func() map[string]overrides.Membership
+	Memberships func() map[string]facts.Membership
 	Log         *slog.Logger
 }
 

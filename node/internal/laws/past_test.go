@@ -1,0 +1,167 @@
+package laws
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stint-limiter/stint/node/admin/adminapi"
+)
+
+var seeds = flag.Int("seeds", 40, "how many cases to generate for each law")
+
+// The names differ in length, so that each file has a limit of its own.
+var names = []string{"cms", "shop", "store", "logins"}
+
+// A command changes the pushed policies.
+type command struct {
+	Push     string // a policy, or ""
+	Limit    int
+	Remove   []string
+	OwnFiles []string
+	Rollback string
+}
+
+// run reports whether the node has accepted the command.
+func (c command) run(n *node) (isAccepted bool) {
+	push := adminapi.Push{Remove: c.Remove, Policies: c.OwnFiles}
+	if c.Push != "" {
+		push.Files = []adminapi.PolicyFile{{Name: c.Push + ".yaml", Text: policyText(c.Push, c.Limit)}}
+	}
+	switch {
+	case c.Rollback != "":
+		isAccepted = n.admin("POST /v1/policies/rollback", adminapi.Rollback{Policy: c.Rollback}, new(any))
+	case c.OwnFiles != nil:
+		isAccepted = n.admin("DELETE /v1/policies", push, new(any))
+	default:
+		isAccepted = n.admin("PUT /v1/policies", push, new(any))
+	}
+	n.Logf("%+v is accepted: %v", c, isAccepted)
+	return isAccepted
+}
+
+// subject returns a policy whose rollback undoes the command.
+func (c command) subject() string {
+	if c.Push != "" {
+		return c.Push
+	}
+	return slices.Concat(c.Remove, c.OwnFiles)[0]
+}
+
+type generator struct{ *rand.Rand }
+
+func (g generator) name() string { return names[g.IntN(len(names))] }
+
+func (g generator) settings() (s settings) {
+	for _, i := range g.Perm(len(names))[:g.IntN(3)] {
+		s.Files = append(s.Files, names[i])
+	}
+	if g.IntN(5) == 0 {
+		s.DefaultPolicy = []string{g.name()}
+	}
+	return s
+}
+
+// command returns one that is no rollback. It may be refused.
+func (g generator) command() command {
+	c := command{Push: g.name(), Limit: 10 + g.IntN(1000)}
+	switch g.IntN(6) {
+	case 0:
+		return command{Remove: []string{g.name()}}
+	case 1:
+		return command{OwnFiles: []string{g.name()}}
+	case 2, 3:
+		c.Remove = []string{g.name()}
+	}
+	return c
+}
+
+// wander takes random steps, between restarts with any settings. Then it ends the pushes one at a time, and then
+// the removals that are left.
+func (g generator) wander(n *node) {
+	n.start(g.settings())
+	for range 2 + g.IntN(10) {
+		switch g.IntN(6) {
+		case 0:
+			n.start(g.settings())
+		case 1:
+			command{Rollback: g.name()}.run(n)
+		default:
+			g.command().run(n)
+		}
+	}
+	for _, endsRemovals := range []bool{false, true} {
+		var history adminapi.PushHistory
+		n.admin("GET /v1/policies/history", nil, &history)
+		for _, p := range history.Pushes {
+			if p.Active && (p.Push > 0 || (endsRemovals && p.Removed)) {
+				command{OwnFiles: []string{p.Policy}}.run(n)
+			}
+		}
+	}
+}
+
+// detour takes some steps, and rolls each back.
+func (g generator) detour(n *node) {
+	var taken []command
+	for range g.IntN(3) {
+		if c := g.command(); c.run(n) {
+			taken = append(taken, c)
+		}
+	}
+	for _, c := range slices.Backward(taken) {
+		if !(command{Rollback: c.subject()}).run(n) {
+			n.Fatalf("the rollback of %+v is refused", c)
+		}
+	}
+}
+
+// limitsOf returns the limit of a check under each policy, and the policies that a proxy and middleware apply.
+func limitsOf(n *node) map[string]string {
+	limits := map[string]string{}
+	for _, name := range append([]string{""}, names...) {
+		limits["check of "+name] = fmt.Sprint(n.limitOf(name))
+	}
+	for _, p := range n.Policies() {
+		limits["middleware"] += p.Name + " "
+	}
+	return limits
+}
+
+// Two nodes end with the same settings and commands. One has another past before them, and detours between them.
+func TestThePastDoesNotDecide(t *testing.T) {
+	for seed := range uint64(*seeds) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := generator{rand.New(rand.NewPCG(seed, 4))}
+				fresh, used, final := newNode(t), newNode(t), g.settings()
+				defer fresh.stop()
+				defer used.stop()
+				g.wander(used)
+				used.start(final)
+				fresh.start(final)
+				compare := func() {
+					if got, want := limitsOf(used), limitsOf(fresh); !maps.Equal(got, want) {
+						t.Fatalf("the node with a past has %q, and a fresh one %q", got, want)
+					}
+				}
+				compare()
+				for range g.IntN(5) {
+					if c := g.command(); c.run(fresh) && !c.run(used) {
+						t.Fatalf("only the fresh node accepts %+v", c)
+					}
+					g.detour(used)
+					compare()
+				}
+				final = g.settings()
+				used.start(final)
+				fresh.start(final)
+				compare()
+			})
+		})
+	}
+}
