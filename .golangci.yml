@@ -62,44 +62,59 @@ linters:
         # The subjects of node/internal import each other in one direction. Each rule keeps those on the right from
         # importing one on the left:
         #
-        #   portal, metrics → health → command → enforce → events → regions → policies → usage → overrides → cluster, sys
+        #   portal, metrics → health → command → enforce → events → regions → policies → usage → state → cluster, sys
         below-metrics:
-          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{health,command,enforce,events,regions,policies,usage,overrides,cluster,sys,datadir}/**", "!$test"]
+          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{health,command,enforce,events,regions,policies,usage,state,cluster,sys,datadir,lifecycle}/**", "!$test"]
           deny:
             - { pkg: github.com/stint-limiter/stint/node/internal/portal, desc: imports point down }
             - { pkg: github.com/stint-limiter/stint/node/internal/metrics, desc: imports point down }
         below-health:
-          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{command,enforce,events,regions,policies,usage,overrides,cluster,sys,datadir}/**", "!$test"]
+          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{command,enforce,events,regions,policies,usage,state,cluster,sys,datadir,lifecycle}/**", "!$test"]
           deny:
             - { pkg: github.com/stint-limiter/stint/node/internal/health, desc: imports point down }
         below-command:
-          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{enforce,events,regions,policies,usage,overrides,cluster,sys,datadir}/**", "!$test"]
+          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{enforce,events,regions,policies,usage,state,cluster,sys,datadir,lifecycle}/**", "!$test"]
           deny:
             - { pkg: github.com/stint-limiter/stint/node/internal/command, desc: imports point down }
         below-enforce:
-          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{events,regions,policies,usage,overrides,cluster,sys,datadir}/**", "!$test"]
+          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{events,regions,policies,usage,state,cluster,sys,datadir,lifecycle}/**", "!$test"]
           deny:
             - { pkg: github.com/stint-limiter/stint/node/internal/enforce, desc: imports point down }
         below-events:
-          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{regions,policies,usage,overrides,cluster,sys,datadir}/**", "!$test"]
+          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{regions,policies,usage,state,cluster,sys,datadir,lifecycle}/**", "!$test"]
           deny:
             - { pkg: github.com/stint-limiter/stint/node/internal/events, desc: imports point down }
         below-regions:
-          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{policies,usage,overrides,cluster,sys,datadir}/**", "!$test"]
+          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{policies,usage,state,cluster,sys,datadir,lifecycle}/**", "!$test"]
           deny:
             - { pkg: github.com/stint-limiter/stint/node/internal/regions, desc: imports point down }
         below-policies:
-          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{usage,overrides,cluster,sys,datadir}/**", "!$test"]
+          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{usage,state,cluster,sys,datadir,lifecycle}/**", "!$test"]
           deny:
             - { pkg: github.com/stint-limiter/stint/node/internal/policies, desc: imports point down }
         below-usage:
-          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{overrides,cluster,sys,datadir}/**", "!$test"]
+          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{state,cluster,sys,datadir,lifecycle}/**", "!$test"]
           deny:
             - { pkg: github.com/stint-limiter/stint/node/internal/usage, desc: imports point down }
-        below-overrides:
-          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{cluster,sys,datadir}/**", "!$test"]
+        below-state:
+          files: ["${base-path}/node/*.go", "${base-path}/node/internal/{cluster,sys,datadir,lifecycle}/**", "!$test"]
           deny:
-            - { pkg: github.com/stint-limiter/stint/node/internal/overrides, desc: imports point down }
+            - { pkg: github.com/stint-limiter/stint/node/internal/state, desc: imports point down }
+        # Within state: state → the kinds → replica. The store knows no kind, and no kind knows another.
+        replica:
+          files: ["${base-path}/node/internal/state/replica/*.go", "!$test"]
+          list-mode: strict
+          allow: [$gostd, github.com/stint-limiter/stint/node/internal/sys/datafile]
+        kinds:
+          files: ["${base-path}/node/internal/state/*/**", "!$test"]
+          list-mode: lax
+          allow: [github.com/stint-limiter/stint/node/internal/state/replica]
+          deny:
+            - { pkg: github.com/stint-limiter/stint/node/internal/state, desc: a kind imports only replica; connect kinds in package state }
+        lifecycle:
+          files: ["${base-path}/node/internal/lifecycle/*.go", "!$test"]
+          list-mode: strict
+          allow: [$gostd, github.com/stint-limiter/stint/node/internal/sys/datafile]
         # admin → command, metrics, status → adminapi
         admin:
           files:
@@ -153,6 +168,13 @@ linters:
           files: ["${base-path}/transport/*.go", "${base-path}/transport/{lifetime,local,caller,budget,diagnosis,sys}/**", "!$test"]
           deny:
             - { pkg: github.com/stint-limiter/stint/transport/policy, desc: imports point down }
+        # Within policy: summary and other tools → policy → lint, watch → spec.
+        policy-readers:
+          files: ["${base-path}/transport/policy/{spec,lint,watch}/**", "!$test"]
+          deny:
+            - { pkg: github.com/stint-limiter/stint/transport/policy$, desc: read package spec instead }
+            - { pkg: github.com/stint-limiter/stint/transport/policy/lint, desc: only the parser calls it }
+            - { pkg: github.com/stint-limiter/stint/transport/policy/watch, desc: only plans call it }
         below-lifetime:
           files: ["${base-path}/transport/*.go", "${base-path}/transport/{diagnosis,sys}/**", "!$test"]
           deny:
