@@ -61,7 +61,7 @@ func (a *api) draft(request *http.Request, author, reason string) *pushes.Draft 
 }
 
 func conflictIfRefused(err error) error {
-	if _, isRefused := errors.AsType[pushes.RefusedError](err); isRefused {
+	if _, isRefused := errors.AsType[pushes.RefusedError](err); isRefused || errors.Is(err, pushes.ErrMoved) {
 		return problem(http.StatusConflict, err.Error())
 	}
 	return err

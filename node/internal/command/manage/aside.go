@@ -3,6 +3,7 @@ package manage
 import (
 	"context"
 	"fmt"
+	"weak"
 
 	"github.com/stint-limiter/stint/node/internal/state"
 	"github.com/stint-limiter/stint/node/internal/state/overrides"
@@ -75,7 +76,12 @@ func (s *Manager) pushAgain(ctx context.Context, aside *pushes.Snapshot) error {
 // notePushConflicts records the pushes that another has replaced without knowing them. Call it only while the state
 // equals those of the peers.
 func (s *Manager) notePushConflicts() {
-	for _, c := range s.state.Pushes.Snapshot().NewConflicts() {
+	snapshot := s.Pushes()
+	if s.searchedForConflicts.Value() == snapshot {
+		return
+	}
+	s.searchedForConflicts = weak.Make(snapshot)
+	for _, c := range snapshot.NewConflicts() {
 		if _, err := s.Write(c); err != nil {
 			s.log.Error("cannot note an overruled push", "policy", c.Meta().Policy, "error", err)
 		}

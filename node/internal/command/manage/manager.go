@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
@@ -14,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/enforce"
 	"github.com/stint-limiter/stint/node/internal/policies/policyset"
 	"github.com/stint-limiter/stint/node/internal/state"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/node/internal/state/replica"
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 )
@@ -63,6 +65,8 @@ type Manager struct {
 	trials       trialCache
 	// loggedOverruled is how many of the store's Overruled records Run has logged.
 	loggedOverruled int
+	// searchedForConflicts is the last snapshot that Run has searched.
+	searchedForConflicts weak.Pointer[pushes.Snapshot]
 
 	saving sync.Mutex // protects the following fields, and the file
 	saved  time.Time  // when the file was written or read; zero: there is none

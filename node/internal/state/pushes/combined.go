@@ -141,7 +141,9 @@ type combined struct {
 	Push    int64    `json:"push"` // the highest number
 	Lineage *lineage `json:"lineage"`
 	Catalog *catalog `json:"catalog"`
-	decoded `json:"-"`
+	// FirstStamp is set if a side that has prevailed has given the record another stamp.
+	FirstStamp int64 `json:"first_stamp"`
+	decoded    `json:"-"`
 }
 
 func decodeCombined(raw []byte) (replica.Value, error) {
@@ -158,7 +160,7 @@ func decodeCombined(raw []byte) (replica.Value, error) {
 		return nil, err
 	}
 	if c.Catalog == nil {
-		p := part{Stamp: c.Stamp, Author: c.Author, Reason: c.Reason, Lineage: c.Lineage}
+		p := part{Stamp: cmp.Or(c.FirstStamp, c.Stamp), Author: c.Author, Reason: c.Reason, Lineage: c.Lineage}
 		if !c.Removed {
 			p.Push = c.Push
 		}

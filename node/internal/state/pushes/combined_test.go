@@ -98,6 +98,19 @@ func TestTheCombinedRecordStaysUntilItHasLeftTheHistory(t *testing.T) {
 	}
 }
 
+func TestAPrevailingSideKeepsItsStoredAndItsLaterPushes(t *testing.T) {
+	served, tested := newMember(t, 1), newMember(t, 2)
+	served.receiveCombined(100, nil, listed("api", "a"), listed("shop", "b"))
+	served.must(pushing("shop", "c"))
+	tested.receiveCombined(200, nil, listed("trial", "d"))
+	tested.must(pushing("api", "e"))
+	tested.must(func(d *Draft) error { return d.UseOwnFiles([]string{"api"}) })
+	served.now = noon.Add(time.Hour)
+	served.store.Prevail(served.now)
+	served.meet(tested)
+	tested.want("after the merge", "api=a shop=c default:api,shop")
+}
+
 func TestFilesBehindAPlaceholderAreRead(t *testing.T) {
 	m, text := newMember(t, 1), "name: shop # "+strings.Repeat("x", maxHeld)
 	hidden := []object{{"name": "shop.yaml", "gzip": compress([]byte(text))}}

@@ -40,10 +40,10 @@ func (d *Draft) completeAs(step Step) {
 		d.Versions = append(d.Versions, v)
 	}
 	d.After = d.Before.with(d.Versions...)
-	for d.endRename(step) {
+	for d.endRename(step) { // ending one rename may end the one before it
 	}
 	slices.SortFunc(d.Versions, func(a, b *Version) int { return strings.Compare(a.Policy, b.Policy) })
-	// A version of this step takes the place of one that was not stored yet.
+	// Commit also stores the removals that a whole push implies, except where this step changes the policy.
 	d.leftOut = slices.DeleteFunc(d.leftOut, func(v *Version) bool { return d.After.Of(v.Policy) != v })
 }
 
@@ -56,42 +56,51 @@ func (d *Draft) newVersion(policy string, step Step) *Version {
 	return &Version{Policy: policy, Step: step, Origin: step, Replaced: old, Parent: &old, Author: d.Author, Reason: d.Reason}
 }
 
-// restore makes a version continue the line of an earlier one.
+// restore makes a version continue the line of an earlier one. Undoing a step also undoes what that has done to the
+// reach. But a push that the operator picks by its number only brings its files, as any push does.
 func (d *Draft) restore(v, earlier *Version) {
 	v.Restores, v.Parent, v.Origin = new(earlier.Push), earlier.Parent, earlier.Origin
 	v.Reach, v.OwnFiles = earlier.Reach, earlier.OwnFiles
-	if v.State == Pushed && (earlier.Since == Step{} || !d.isUndoneTo(earlier)) {
+	if v.State != Pushed {
+		return
+	}
+	head := d.Before.Of(v.Policy)
+	isUndo := head.Parent != nil && *head.Parent == earlier.Step
+	lacksReach := earlier.Since == Step{} // the history of the combined record has none
+	if !isUndo || lacksReach {
 		v.Reach = d.reachOfPush(v.Policy, v.Step)
 	}
 }
 
-// isUndoneTo reports whether a rollback to a version undoes its policy's last step, and is no choice by number.
-func (d *Draft) isUndoneTo(earlier *Version) bool {
-	parent := d.Before.Of(earlier.Policy).Parent
-	return parent != nil && *parent == earlier.Step
-}
-
-// reachOfPush lets a policy keep its place, or take that of the policies which it renames.
+// reachOfPush gives a policy the earliest Since among its own and those of the policies that it renames. So if shop
+// was the first push, and is renamed to store, store is the first push.
 func (d *Draft) reachOfPush(policy string, step Step) Reach {
 	r := Reach{Since: step}
-	takePlaceOf := func(v *Version) {
-		// A removed first push gets its place back, unless another has taken it.
-		isVacant := len(among(v.Bars, d.Before.sinceOfPushes())) > 0
-		if (v.State == Pushed || isVacant || (d.Restores != nil && v.Since != Step{})) && v.Since.Compare(r.Since) < 0 {
-			r.Since = v.Since
+	predecessors := []string{policy}
+	if d.Restores == nil {
+		predecessors = append(predecessors, d.Named(Removed)...)
+	}
+	for _, name := range predecessors {
+		if head := d.Before.Of(name); d.keepsSince(head) && head.Since.Compare(r.Since) < 0 {
+			r.Since = head.Since
 		}
 	}
-	old := d.Before.Of(policy)
-	takePlaceOf(old)
-	if old.State == Pushed {
-		r.Heirs = among(old.Heirs, d.Before.PushedPolicies())
-	}
-	for _, name := range d.Named(Removed) {
-		if d.Restores == nil {
-			takePlaceOf(d.Before.Of(name))
-		}
+	if head := d.Before.Of(policy); head.State == Pushed {
+		r.Heirs = among(head.Heirs, d.Before.PushedPolicies())
 	}
 	return r
+}
+
+// keepsSince reports whether a push that follows a head continues its time as a pushed policy.
+func (d *Draft) keepsSince(head *Version) bool {
+	switch {
+	case head.Since == Step{}:
+		return false
+	case head.State == Pushed, d.Restores != nil:
+		return true
+	}
+	// A removed first push gets its place back as long as it keeps the others out of it.
+	return len(among(head.Bars, d.Before.sinceOfPushes())) > 0
 }
 
 func (d *Draft) reachOfRemoval(policy string) Reach {
@@ -104,9 +113,9 @@ func (d *Draft) reachOfRemoval(policy string) Reach {
 	return r
 }
 
-// endRename drops the heirs that follow the own files again from one removal, and reports whether there was one.
-// Without heirs the rename is over, and the old name follows its files too. Otherwise a node would have no policy once
-// its file gets the old name back.
+// endRename updates one rename whose new name follows the own files again, and reports whether there was one. Take a
+// rename of shop to store, and then --own-files store. That step also returns shop to the own files. Otherwise a node
+// would have no policy once its file gets the name shop again. A rename to several policies lasts until all have returned.
 func (d *Draft) endRename(step Step) bool {
 	isEnded := func(heir string) bool { return d.After.Of(heir).State == OwnFiles }
 	i := slices.IndexFunc(d.After.Versions, func(v *Version) bool {

@@ -72,6 +72,11 @@ func (l *Log) Bytes() int64 { return l.Snapshot().activeBytes }
 func (l *Log) Commit(now time.Time, d *Draft) ([]*replica.Entry, error) {
 	l.committing.Lock()
 	defer l.committing.Unlock()
+	// A rollback was checked against the heads that it has found. A later push may have revoked a key, for example.
+	isMoved := func(c *Change) bool { return l.Snapshot().Of(c.Policy).Step != d.History.Of(c.Policy).Step }
+	if d.Restores != nil && slices.ContainsFunc(d.Changes, isMoved) {
+		return nil, ErrMoved
+	}
 	d.startFrom(l.Snapshot())
 	d.completeAs(Step{Stamp: l.store.NewStamp(now), Node: l.store.Node})
 	if err := d.CheckSize(); err != nil {

@@ -2,6 +2,7 @@ package pushes
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/state/replica"
+	"github.com/stint-limiter/stint/node/internal/state/replica/replicatest"
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
@@ -198,5 +200,52 @@ func TestEndedPoliciesShareTheRoomOfOne(t *testing.T) {
 	}
 	if got := m.restorable(); !slices.Equal(got, []int64{22, 21, 2, 1}) {
 		t.Errorf("the history has the files of %d, want those of the last two previews and of shop", got)
+	}
+}
+
+// Until a new member has the heads' files, it applies no push, and so would divide the history's room in another way.
+func TestANewMemberGetsLargeHeadsBesideAFullHistory(t *testing.T) {
+	const unit = 200 << 10
+	m := newMember(t, 1)
+	for i, push := range []struct {
+		policy string
+		size   int
+	}{{"api", 13}, {"shop", 15}, {"shop", 15}, {"api", 17}, {"shop", 17}} {
+		m.must(pushing(push.policy, string(noise(byte(i), push.size*unit))))
+	}
+	joining := newMember(t, 2)
+	for accepted := 1; accepted > 0; { // as the initial sync does
+		accepted, _ = replicatest.Sync(t, noon, joining.store, m.store)
+	}
+	if got := joining.restorable(); len(got) != 5 || len(joining.Snapshot().Awaited) > 0 {
+		t.Errorf("the new member has the pushes %d and awaits %d, want all five", got, joining.Snapshot().Awaited)
+	}
+}
+
+func TestAMemberWithoutMemoryDropsNoOtherPolicysHistory(t *testing.T) {
+	m, full := newMember(t, 1), newMember(t, 2)
+	m.must(pushing("shop", "a"))
+	m.must(pushing("shop", "b"))
+	full.SetFreeBytes(func() int64 { return 0 })
+	full.meet(m)
+	full.must(pushing("cms", "c"))
+	full.must(pushing("cms", "d"))
+	if got, want := full.restorable(), []int64{4, 2, 1}; !slices.Equal(got, want) {
+		t.Errorf("the history has the files of %d, want %d", got, want)
+	}
+}
+
+func TestARollbackThatAPushOvertakesIsRefused(t *testing.T) {
+	for overtaking, want := range map[string]error{"shop": ErrMoved, "cms": nil} {
+		m := newMember(t, 1)
+		m.must(pushing("shop", "a"))
+		m.must(pushing("shop", "b"))
+		_, err := m.try(func(d *Draft) error {
+			defer m.must(pushing(overtaking, "c"))
+			return rollingBack("shop", 0)(d)
+		})
+		if !errors.Is(err, want) {
+			t.Errorf("after a push of %s, the rollback of shop returns %v, want %v", overtaking, err, want)
+		}
 	}
 }

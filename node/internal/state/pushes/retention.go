@@ -1,6 +1,7 @@
 package pushes
 
 import (
+	"math"
 	"slices"
 
 	"github.com/stint-limiter/stint/node/internal/state/replica"
@@ -50,7 +51,7 @@ func (r *records) retain(s *Snapshot) *retention {
 		}
 	}
 	for _, v := range present {
-		k.keep(v, replica.Forever)
+		k.keep(v, math.MaxInt)
 	}
 	// Policies that are not pushed any more get one share together.
 	const ended = ""
@@ -60,31 +61,34 @@ func (r *records) retain(s *Snapshot) *retention {
 		}
 		return ended
 	}
-	taken := map[string]int{}
-	for _, v := range s.History {
+	rooms, hasFiles := map[string]int{}, map[string]bool{}
+	for _, v := range slices.Backward(s.History) {
+		if r.versions[v.id()] != nil { // the latest one counts
+			rooms[shareOf(v)] = v.HistoryRoom
+		}
 		if v.State == Pushed {
-			taken[shareOf(v)] = 0
+			hasFiles[shareOf(v)] = true
 		}
 	}
-	room := min(r.historyRoom(s)/max(len(taken), 1), maxCompressed)
+	left := map[string]int{}
+	for share := range hasFiles {
+		room, isStated := rooms[share]
+		if !isStated {
+			room = maxHistoryBytes
+		}
+		left[share] = min(room/len(hasFiles), maxCompressed)
+		if len(s.Awaited) > 0 { // the shares follow from heads that this member does not apply yet
+			left[share] = math.MaxInt
+		}
+	}
 	past := map[string]int{}
 	for _, v := range s.History {
 		if _, isPresent := k.versions[v.id()]; !isPresent && past[v.Policy] < MaxPastPushes {
 			past[v.Policy]++
-			taken[shareOf(v)] += k.keep(v, room-taken[shareOf(v)])
+			left[shareOf(v)] -= k.keep(v, left[shareOf(v)])
 		}
 	}
 	return k
-}
-
-// historyRoom is that of the latest step that states one.
-func (r *records) historyRoom(s *Snapshot) int {
-	for _, v := range s.History {
-		if r.versions[v.id()] != nil {
-			return v.HistoryRoom
-		}
-	}
-	return maxHistoryBytes
 }
 
 // obsolete returns the records that no member needs.

@@ -18,6 +18,9 @@ type Rollback struct {
 
 const rollbackAdvice = ": name a push that stint policy history lists, push the files again, or run stint policy push --own-files"
 
+// ErrMoved refuses a rollback whose heads are not those that the operator or its checks have seen.
+var ErrMoved = errors.New("the policies have changed since, so they were left as they are")
+
 var errNoParent = errors.New("the history does not have what preceded the active policies" + rollbackAdvice)
 
 // RollBack adds the changes of a rollback. It returns, by policy, the own files that the nodes must still have. A nil
@@ -65,7 +68,7 @@ func (d *Draft) restorableFiles(v *Version) (Files, error) {
 
 func (o *Rollback) checkUnchanged(head *Version) error {
 	if o.IfSince != 0 && o.IfSince != head.Step.Stamp {
-		return errors.New("the policies have changed since, so they were left as they are")
+		return ErrMoved
 	}
 	return nil
 }

@@ -108,9 +108,10 @@ func (h *Heads) withHeirs(own []string) []string {
 	names := slices.Clone(own)
 	for i := 0; i < len(names); i++ {
 		v := h.Of(names[i])
-		if isFileUnaffected := i < len(own) && v.FollowsOwnFiles(); !isFileUnaffected {
-			names = append(names, without(v.Heirs, names)...)
+		if i < len(own) && v.FollowsOwnFiles() {
+			continue // the file is from after a rename, so its traffic is its own
 		}
+		names = append(names, without(v.Heirs, names)...)
 	}
 	return names
 }

@@ -47,6 +47,9 @@ type Version struct {
 	Author string    `json:"author,omitempty"`
 	Reason string    `json:"reason,omitempty"`
 
+	// The next four fields link versions. After the pushes 1, 2 and 3, a rollback makes push 4. That has Replaced 3, and
+	// Restores 2. Its Origin is the step of 2, and its Parent is 1.
+
 	// Replaced is the version that was the head until then.
 	Replaced Step `json:"replaced,omitzero"`
 	// Parent is the version to which a rollback leads, or nil. For a rollback, it is that of the restored version. So a
@@ -73,7 +76,8 @@ type Reach struct {
 	Heirs []string `json:"heirs,omitempty"`
 	// Since is the step from which the policy has been pushed without a break, also under a former name.
 	Since Step `json:"since,omitzero"`
-	// Bars is set in the removal of the first push. It has the Since of the other pushes, which must not get its traffic.
+	// Bars is set in the removal of the first push. It names the other pushes of that time by their Since. They may be
+	// another team's, so none of them becomes the default in its place.
 	Bars []Step `json:"bars,omitempty"`
 }
 
@@ -95,7 +99,7 @@ type Circumstances struct {
 	// HasHashes says that the files have hashed secrets. HashKey names their key, unless that is unknown.
 	HasHashes bool   `json:"has_hashes,omitempty"`
 	HashKey   string `json:"hash_key,omitempty"`
-	// HistoryRoom is how many bytes of earlier files the node could afford. The latest head's counts for all members.
+	// HistoryRoom is how many bytes of earlier files the node could afford. The head's counts for its policy on all members.
 	HistoryRoom int `json:"history_room,omitempty"`
 }
 

@@ -7,7 +7,7 @@ import (
 
 // A Kind says how the records with one value of Header.Kind are read, merged and used.
 //
-// The last release stores a new kind without knowing it, and decodes the top-level fields that its own kinds have. So
+// A member of the previous release stores a new kind without knowing it, and decodes the top-level fields that its own kinds have. So
 // a field of a new kind needs a new name, or the type that the name already has.
 type Kind struct {
 	Name string
@@ -44,11 +44,13 @@ type Effect int
 const (
 	// Informs is for facts that nodes record. They change no decision.
 	Informs Effect = iota
-	// Notifies is for an operator's change that is safe to take from either side, such as a revocation.
+	// Notifies is for an operator's change that holds on whichever side it was made, such as a revocation.
 	Notifies
-	// Denies is for records that only add denials. Those of both sides add up.
+	// Denies is for records that only add denials. Those of both sides add up. Their merge must be Latest, because
+	// one side answers the other's removal with a later record.
 	Denies
-	// SetsLimits is for records that can loosen a limit. One side's prevail. Their type must implement Rule.
+	// SetsLimits is for records that replace limits. One side's prevail, and the other's are set aside. Their merge
+	// must be Latest too, and their type must implement Rule.
 	SetsLimits
 	// Supports is for records that mean something only through one that SetsLimits, and so share its fate.
 	Supports

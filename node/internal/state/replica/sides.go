@@ -116,12 +116,14 @@ func (s *Store) overrule(now time.Time, old, e *Entry) bool {
 	}
 	var answer []byte
 	isOldActive := old != nil && old.IsActive(now)
+	// A tombstone that is kept forever hides a record of another kind, so it sets limits too.
+	setsLimits := e.Effect() == SetsLimits && (e.IsActive(now) || e.Kept == Forever)
 	switch {
 	case e.Effect() == Denies && e.IsActive(now) && old != nil && e.Outlasts(old.Value):
 		return false
-	case isOldActive && (e.Effect() == SetsLimits || e.Effect() == Denies), old != nil && e.isActiveRule(now):
+	case isOldActive && (e.Effect() == SetsLimits || e.Effect() == Denies), old != nil && setsLimits:
 		answer = old.raw
-	case e.isActiveRule(now):
+	case setsLimits:
 		answer, _ = json.Marshal(Header{Kind: e.Kind, Key: e.Key, Policy: e.Policy, Rule: e.Rule, Removed: true}) // strings always encode
 	default:
 		return false
@@ -137,7 +139,7 @@ func (s *Store) overrule(now time.Time, old, e *Entry) bool {
 	return true
 }
 
-// restamp returns an encoded record as one that this node has made now.
+// restamp returns an encoded record as one that this node has made now. The field first_stamp keeps its first one.
 func (s *Store) restamp(raw []byte, now time.Time) (*Entry, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(raw, &fields); err != nil {
@@ -145,6 +147,9 @@ func (s *Store) restamp(raw []byte, now time.Time) (*Entry, error) {
 	}
 	stamp := s.nextStamp(now)
 	kept, _ := strconv.ParseInt(string(fields["kept_ms"]), 10, 64) // 0 without the field
+	if fields["first_stamp"] == nil && fields["stamp"] != nil {
+		fields["first_stamp"] = fields["stamp"]
+	}
 	fields["stamp"] = strconv.AppendInt(nil, stamp, 10)
 	fields["node"] = strconv.AppendUint(nil, s.Node, 10)
 	fields["kept_ms"] = strconv.AppendInt(nil, max(kept, stamp+KeepReplaced.Milliseconds()), 10)

@@ -109,7 +109,7 @@ func (s *Store) prepare(v Value, stamp int64) (*Entry, error) {
 	h.Stamp, h.Node = stamp, s.Node
 	old := s.all[h.id()]
 	switch {
-	case h.Kept == Forever:
+	case h.Kept == Forever: // its kind needs it even if it replaces nothing
 	case h.Removed && (old == nil || old.Removed):
 		return nil, ErrNone
 	case old == nil:
@@ -151,8 +151,13 @@ func (s *Store) merge(now time.Time, entries []*Entry) (accepted []*Entry) {
 	defer s.mu.Unlock()
 	for _, e := range entries {
 		old := s.all[e.id]
+		if !e.winsOver(old) {
+			continue
+		}
+		if isAnswered := s.overrule(now, old, e); isAnswered {
+			continue
+		}
 		switch {
-		case !e.winsOver(old), s.overrule(now, old, e):
 		case !now.After(e.retainUntil()):
 			s.replace(old, e)
 			accepted = append(accepted, e)

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,22 +18,26 @@ import (
 //
 // What does not fit in a message is sent with the next sync.
 
-// maxMessage bounds the bytes of records in one message. A single record may be larger, as pushed
-// policies are. Either fits peer.MaxQuery together with maxVersions IDs.
+// maxMessage bounds the bytes of records in one message, apart from one. With that one and with maxVersions IDs, it
+// fits peer.MaxQuery.
 const maxMessage = 512 << 10
 
-// message returns as many records as fit in a message. The small ones come first, because a kind may drop a large
-// record as obsolete until it has the small one that refers to it.
-func message(entries []*Entry) []json.RawMessage {
-	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(len(a.raw), len(b.raw)) })
-	size := 0
-	for i, e := range entries {
-		size += len(e.raw)
-		if size > maxMessage && i > 0 {
-			return Raws(entries[:i])
+// message returns as many records as fit in a message, and one more. So a large record never waits for small ones, nor
+// they for it: a kind may drop it as obsolete until it has the small one that refers to it.
+func message(entries []*Entry) (raws []json.RawMessage) {
+	size, hasOneMore := 0, false
+	for _, e := range entries {
+		switch {
+		case size+len(e.raw) <= maxMessage:
+			size += len(e.raw)
+		case hasOneMore:
+			continue
+		default:
+			hasOneMore = true
 		}
+		raws = append(raws, e.raw)
 	}
-	return Raws(entries)
+	return raws
 }
 
 // parts is the number of checksums that a sync compares. A record belongs to part id % parts.

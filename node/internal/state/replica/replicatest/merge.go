@@ -40,6 +40,9 @@ func CheckMerge(t *testing.T, kind *replica.Kind, body func(*rand.Rand) map[stri
 	merge := kind.Merge
 	for range 500 {
 		a, b, c := generate(), generate(), generate()
+		if mustBeLatest := kind.Effect == replica.SetsLimits || kind.Effect == replica.Denies; mustBeLatest && merge(a, b) != replica.Latest(a, b) {
+			t.Fatalf("the effect of %s needs the merge Latest", kind.Name)
+		}
 		for law, sides := range map[string][2]*replica.Entry{
 			"idempotent":  {merge(merge(a, b), b), merge(a, b)},
 			"commutative": {merge(a, b), merge(b, a)},
