@@ -36,8 +36,10 @@ func Validate(c Config) (policyNames []string, err error) {
 		return nil, err
 	}
 	policies.SetDefaults(c.DefaultPolicies)
-	for _, p := range policies.Defaults() {
-		c.warnOfUnseenAttributes(p)
+	if c.Proxy != nil {
+		for _, p := range policies.Defaults() {
+			c.warnOfUnseenAttributes(p)
+		}
 	}
 	return policies.Names(), nil
 }

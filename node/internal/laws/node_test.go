@@ -80,7 +80,7 @@ func (n *node) stop() {
 	if n.Server != nil {
 		n.Close()
 		n.Server = nil
-		time.Sleep(2 * time.Minute) // for idle connections and memberlist's last probes
+		time.Sleep(time.Millisecond) // start IDs are times
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 )
@@ -139,6 +140,7 @@ func TestThePastDoesNotDecide(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g := generator{rand.New(rand.NewPCG(seed, 4))}
 				fresh, used, final := newNode(t), newNode(t), g.settings()
+				defer time.Sleep(2 * time.Minute) // for idle connections and memberlist's last probes
 				defer fresh.stop()
 				defer used.stop()
 				g.wander(used)
