@@ -50,7 +50,8 @@ func readFields(b []byte, m protoreflect.Message, depth int) error {
 		b = b[tag+length:]
 		field := m.Descriptor().Fields().ByNumber(number)
 		if field == nil || kind != protowire.BytesType {
-			_ = proto.UnmarshalOptions{Merge: true, DiscardUnknown: true}.Unmarshal(whole, m.Interface())
+			// Unknown fields are kept, because the rate limit service reads quota_mode from them.
+			_ = proto.UnmarshalOptions{Merge: true}.Unmarshal(whole, m.Interface())
 			continue
 		}
 		value, _ := protowire.ConsumeBytes(whole[tag:])
