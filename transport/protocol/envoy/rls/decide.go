@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/admission"
 	"github.com/stint-limiter/stint/transport/admission/gate"
@@ -16,6 +18,7 @@ import (
 type call struct {
 	gate          *gate.Gate
 	mark          admission.Mark
+	mode          quotaMode
 	inUse         bool // a background refund still uses the memory, so it must not be pooled
 	partlyInvalid bool // a descriptor had an invalid limit override
 
@@ -39,7 +42,7 @@ func (c *call) release() {
 	clear(c.entries)
 	c.round.Reset()
 	c.gate, c.mark = nil, admission.Mark{}
-	c.partlyInvalid = false
+	c.mode, c.partlyInvalid = modeDefault, false
 	c.all.Checks = nil
 	c.requests = c.requests[:0]
 	c.entries = c.entries[:0]
@@ -52,10 +55,26 @@ func (c *call) release() {
 // isCharge reports whether descriptor i reports a cost that was already incurred.
 //
 // With apply_on_stream_done, Envoy charges a response's cost after the response has ended. It sends
-// the same RPC as before a request and ignores the result. Only the number of hits tells the two
-// apart: at most one for admission, and the cost for a charge. More than one hit is therefore spent
-// unconditionally.
-func (c *call) isCharge(i int) bool { return c.hits[i] > 1 }
+// the same RPC as before a request and ignores the result. Unless the mode says which it is, only the
+// number of hits tells the two apart: at most one for admission, and the cost for a charge. More than
+// one hit is therefore spent unconditionally.
+func (c *call) isCharge(i int) bool {
+	switch c.mode {
+	case modeCheck:
+		return false
+	case modeConsume:
+		return c.hits[i] > 0
+	default:
+		return c.hits[i] > 1
+	}
+}
+
+// onlyLooks reports whether the call's mode leaves nothing to spend or to record. A CONSUME of 0 hits is
+// no attempt, so it must not be recorded as a denied request.
+func (c *call) onlyLooks() bool {
+	hasHits := func(hits int64) bool { return hits != 0 }
+	return c.mode == modeCheck || (c.mode == modeConsume && !slices.ContainsFunc(c.hits, hasHits))
+}
 
 // collectChecks adds the checks of all plans to one round.
 func (c *call) collectChecks() {
@@ -72,7 +91,12 @@ func (c *call) collectChecks() {
 				check.Limits = transport.WithoutAttempts(check.Limits)
 			}
 		}
-		first, _ := c.round.Add(plan, c.hits[i])
+		hits := c.hits[i]
+		if c.mode == modeCheck { // a peek at the cost of all its hits
+			plan.Times(max(hits, 1))
+			hits = 0
+		}
+		first, _ := c.round.Add(plan, hits)
 		c.first = append(c.first, first)
 	}
 	c.first = append(c.first, len(c.round.Checks))
@@ -80,10 +104,21 @@ func (c *call) collectChecks() {
 	c.all.RespondAs(c.plans[:len(c.requests)])
 }
 
+// look answers a planned call without spending or recording anything.
+func (c *call) look(p *policy.Policy) *rlsv3.RateLimitResponse {
+	c.collectChecks()
+	c.gate.Try(&c.round)
+	c.gate.RecordLatency(&c.round)
+	return c.buildResponse(p, !transport.AllAllowed(c.round.Decisions), c.gate.Clock.Now())
+}
+
 // decide spends the hits of all descriptors, or else only the charges.
 func (c *call) decide(peeks *recentPeeks) admission.ChargedCall {
-	followsResponse := c.followsResponse(peeks)
-	c.notePeeks(peeks)
+	followsResponse := c.mode == modeConsume
+	if !followsResponse {
+		followsResponse = c.followsResponse(peeks)
+		c.notePeeks(peeks)
+	}
 	result := c.gate.DecideWithCharges(&c.round, followsResponse, func(check int) bool {
 		next, _ := slices.BinarySearch(c.first, check+1)
 		return c.isCharge(next - 1)

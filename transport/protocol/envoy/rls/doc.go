@@ -7,6 +7,9 @@
 // incurred and is always charged. Usage reports mark the hits of a denied one as assumed, unless
 // its rule has lately had enough calls with 0 hits.
 //
+// A call can say what it means in quota_mode. CHECK asks whether its hits would be allowed, and spends
+// and records nothing. CONSUME charges them, and counts as served.
+//
 // By default Envoy waits 20ms for a response and then fails open. The service therefore responds
 // within three quarters of the call's deadline, at most one second, or within [Timeout] if the call
 // has none. It applies the failure mode to anything still undecided.

@@ -59,6 +59,9 @@ func (d *Door) ShouldRateLimit(ctx context.Context, in *rlsv3.RateLimitRequest) 
 		c.findMark(ctx)
 	}
 	out, err := c.handle(in, d)
+	if err == nil {
+		c.mode.confirm(out)
+	}
 	if err != nil && c.mark.Exists() {
 		d.gate.Report(c.mark, &setupcheck.Sighting{Integration: setupcheck.RateLimitFilter, Refusal: err.Error()})
 	}
@@ -131,6 +134,9 @@ func (c *call) handle(in *rlsv3.RateLimitRequest, d *Door) (*rlsv3.RateLimitResp
 	}
 	if c.mark.Exists() {
 		return c.decideMarked(p), nil
+	}
+	if c.onlyLooks() {
+		return c.look(p), nil
 	}
 	if d.OnOwnLimit != nil {
 		c.reportOwnLimits(d.OnOwnLimit)

@@ -28,7 +28,8 @@ func (c *call) findMark(ctx context.Context) {
 
 // decideMarked answers a planned call without spending anything, and reports what it has seen.
 func (c *call) decideMarked(p *policy.Policy) *rlsv3.RateLimitResponse {
-	s := &setupcheck.Sighting{Integration: setupcheck.RateLimitFilter, IsRepeat: slices.Min(c.hits) > 1} // the charge after a response
+	followsResponse := c.mode == modeConsume || (c.mode != modeCheck && slices.Min(c.hits) > 1)
+	s := &setupcheck.Sighting{Integration: setupcheck.RateLimitFilter, IsRepeat: followsResponse}
 	clear(c.hits)
 	c.collectChecks()
 	s.Allowed = c.gate.DecideMarked(&c.round, c.mark)

@@ -11,7 +11,7 @@ import (
 // Envoy sends the same call for a cost that it asks for before a request, and for one that it reports after the
 // response. If the first kind is denied, the request is not served. The second kind is due whatever the answer is.
 //
-// Only other calls tell them apart: Envoy AI Gateway admits a request with a peek, which has 0 hits, and then reports its
+// Without a quota_mode, only other calls tell them apart: Envoy AI Gateway admits a request with a peek, which has 0 hits, and then reports its
 // cost. The two often reach different nodes, so they cannot be paired. A charge is taken for a report if its rule has had
 // enough peeks lately. That affects only the records, and never a decision. Otherwise the hits of a denied charge are
 // recorded as assumed.

@@ -25,7 +25,7 @@ const (
 	maxValue       = 64 << 10 // bytes; paths and tokens can be long, and a key stores only their hash
 )
 
-// read fills in c.requests and c.hits. It fails only for calls that Envoy never makes.
+// read fills in c.mode, c.requests and c.hits. It fails only for calls that Envoy never makes.
 //
 // Envoy fails open if the call fails, and end users influence descriptors: an omitted header leaves
 // one empty, and a header may hold any bytes. So nothing in a descriptor causes an error. Invalid
@@ -39,6 +39,11 @@ func (c *call) read(in *rlsv3.RateLimitRequest) error {
 	case len(in.Descriptors) > maxDescriptors:
 		return fmt.Errorf("the request has %d descriptors; the maximum is %d", len(in.Descriptors), maxDescriptors)
 	}
+	mode, err := modeOf(in)
+	if err != nil {
+		return err
+	}
+	c.mode = mode
 	total := 0
 	for _, d := range in.Descriptors {
 		total += min(len(d.GetEntries()), maxEntries)
@@ -51,7 +56,6 @@ func (c *call) read(in *rlsv3.RateLimitRequest) error {
 			c.entries = append(c.entries, request.Entry{Name: e.GetKey(), Value: value[:min(len(value), maxValue)]})
 		}
 		r := request.OfDescriptor(c.entries[from:len(c.entries):len(c.entries)])
-		var err error
 		r.Limit, err = limitOf(d.GetLimit())
 		if err != nil {
 			c.partlyInvalid = true
