@@ -60,8 +60,8 @@ rules:
 	if rules != want {
 		t.Errorf("got\n%s\nwant\n%s", rules, want)
 	}
-	if got := policytest.ProblemsText(ps); !strings.Contains(got, "config.yaml:20:5: note: value_to_metric is ignored: it only affects metrics (and 1 similar)") || len(ps) != 1 {
-		t.Errorf("problems = %s, want one note about value_to_metric", got)
+	if got := policytest.ProblemsText(ps); !strings.Contains(got, "config.yaml:20:5: note: value_to_metric is ignored: it only affects metrics (and 1 similar)") || len(ps) != 2 {
+		t.Errorf("problems = %s, want one note about value_to_metric, and one about the month", got)
 	}
 	if _, ps := policy.ParseAt(policytest.Day, "p.yaml", out); ps.Count(yamlfile.Warning) > 0 {
 		t.Errorf("the policy has warnings: %s", policytest.ProblemsText(ps))
@@ -263,6 +263,8 @@ func TestImportKeepsTheMeaning(t *testing.T) {
 func FuzzImportEnvoy(f *testing.F) {
 	f.Add("domain: a\ndescriptors:\n  - key: b\n    value: c*\n    share_threshold: true\n    rate_limit: { unit: day, requests_per_unit: 5 }\n")
 	f.Add("domain: \"\\u2028\"\ndescriptors: [{key: \"a: b\", value: \"\\x01\\\"\\\\\", rate_limit: {unit: day, requests_per_unit: 0}}]")
+	f.Add(object("ConfigMap", "a", "data:\n"+inBlock("a.yaml", limitPer("month"))) + serviceWith(shadowOn+", envFrom: [{ configMapRef: { name: a } }]"))
+	f.Add("x-a: &a { SHADOW_MODE: 1 }\n" + composeWith("environment: { <<: [*a] }") + "configs:\n" + inBlock("content", limitPer("week")))
 	f.Fuzz(func(t *testing.T, src string) {
 		out, ps := envoyimport.Envoy([]yamlfile.File{{Name: "config.yaml", Src: []byte(src)}}, "")
 		if (out == nil) != ps.Err() {

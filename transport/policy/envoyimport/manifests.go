@@ -14,7 +14,7 @@ import (
 )
 
 // This file finds the configurations in the files in which people keep them: Kubernetes manifests,
-// lists of them as kubectl prints them, and the values of a Helm chart.
+// lists of them as kubectl prints them, Compose files, and the values of a Helm chart.
 
 // A configuration is one of envoyproxy/ratelimit or of Envoy. Its decoder has the text around it, so
 // that problems have their lines in the user's file.
@@ -34,6 +34,15 @@ func (c configuration) domain() string {
 type search struct {
 	found    []configuration
 	decoders []*yamlfile.Decoder // all that may have problems
+
+	deployment deployment
+	// withoutLimits are the files of manifests in which no configuration was found.
+	withoutLimits []manifestFile
+}
+
+type manifestFile struct {
+	last  configuration // its last document
+	kinds []string
 }
 
 func (s *search) open(name, text string) configuration {
@@ -79,11 +88,18 @@ func (s *search) file(f yamlfile.File) {
 			}
 			return
 		}
+		top := newDocument(last.Decoder, last.root).top()
 		kind := yamlfile.ValueOf(last.root, "kind")
 		if kind != nil && yamlfile.ValueOf(last.root, "apiVersion") != nil {
 			kinds = yamlfile.AppendUnique(kinds, kind.Value)
+			s.manifest(last, top, part)
+		} else if isCompose(top) {
+			kinds = yamlfile.AppendUnique(kinds, "Compose file")
+			s.deployment.addCompose(top)
 			s.inside(last, last.root, part)
-		} else if isConfiguration(last.root) || !s.inside(last, last.root, part) {
+		} else if !isConfiguration(last.root) && s.inside(last, last.root, part) {
+			s.deployment.addHelmValues(top)
+		} else {
 			if key, path := findDescriptors(last.root); key != nil && isPartOfValues(last.root, path) {
 				// The key may be that of an inner list, so its path would be a wrong advice.
 				last.Errorf(key, "or copy the outermost list of descriptors into a file with the two keys domain and descriptors",
@@ -94,8 +110,38 @@ func (s *search) file(f yamlfile.File) {
 		}
 	}
 	if len(s.found) == known && !slices.Contains(kinds, "EnvoyFilter") {
-		last.At(yamlfile.Warning, yamlfile.FirstOf(last.root), "import the ConfigMap that the rate limit service mounts, with its domain and descriptors",
-			"no configuration of envoyproxy/ratelimit or Envoy is in these manifests: %s", yamlfile.Printable(strings.Join(kinds, ", ")))
+		s.withoutLimits = append(s.withoutLimits, manifestFile{last, kinds})
+	}
+}
+
+// manifest searches a Kubernetes object, or each one of a list.
+func (s *search) manifest(doc configuration, object field, text string) {
+	if strings.HasSuffix(object.child("kind").peek(), "List") {
+		for _, item := range object.child("items").items() {
+			s.manifest(doc, item, text)
+		}
+		return
+	}
+	known := len(s.found)
+	s.inside(doc, object.node, text)
+	var domains []string
+	for _, c := range s.found[known:] {
+		if c.domain() != "" {
+			domains = append(domains, c.domain())
+		}
+	}
+	s.deployment.addObject(object, domains)
+}
+
+// reportUselessFiles warns about the manifests that have neither limits nor settings for them.
+func (s *search) reportUselessFiles(services []environment) {
+	for _, f := range s.withoutLimits {
+		hasSettings := slices.ContainsFunc(services, func(e environment) bool { return slices.Contains(e.files, f.last.File) })
+		if hasSettings && len(s.found) > 0 {
+			continue
+		}
+		f.last.At(yamlfile.Warning, yamlfile.FirstOf(f.last.root), "import the ConfigMap that the rate limit service mounts, with its domain and descriptors",
+			"no configuration of envoyproxy/ratelimit or Envoy is in these manifests: %s", yamlfile.Printable(strings.Join(f.kinds, ", ")))
 	}
 }
 

@@ -33,13 +33,17 @@ import (
 // If Envoy's own configuration is also given, the rules match requests instead. filters.go,
 // routes.go and actions.go read it, fields.go reports what they skip, and requests.go builds the
 // rules.
+//
+// The service's environment variables also change limits. deployment.go finds its containers,
+// environment.go resolves their variables, and settings.go says what they mean.
 
 // Envoy converts the configuration of one domain to a policy file, or returns nil if there is an
 // error. The problems list what was not imported. domain selects one of several, or is "".
 //
-// A file may also be Kubernetes manifests, or the values of a Helm chart, that contain configurations.
+// A file may also be Kubernetes manifests, a Compose file or the values of a Helm chart. They may contain
+// configurations, and the settings of the service.
 func Envoy(files []yamlfile.File, domain string) ([]byte, yamlfile.Problems) {
-	im := &envoyImport{named: map[string][]string{}, first: map[string]string{}, taken: map[string]bool{}}
+	im := &envoyImport{named: map[string][]string{}, first: map[string]string{}, taken: map[string]bool{}, firstOfUnit: map[string]place{}}
 	var all yamlfile.Problems
 	var s search
 	for _, f := range files {
@@ -49,6 +53,8 @@ func Envoy(files []yamlfile.File, domain string) ([]byte, yamlfile.Problems) {
 		hint := "there are: " + yamlfile.Printable(strings.Join(domains, ", "))
 		return nil, yamlfile.Problems{{File: files[0].Name, Message: "no configuration has the domain " + yamlfile.Quote(domain), Hint: hint}}
 	}
+	im.settings = settingsOf(&s.deployment, domain)
+	s.reportUselessFiles(im.settings.services)
 	for _, c := range s.found {
 		im.Decoder, im.metrics = c.Decoder, nil
 		im.read(c.root)
@@ -57,6 +63,7 @@ func Envoy(files []yamlfile.File, domain string) ([]byte, yamlfile.Problems) {
 	for _, doc := range im.documents {
 		doc.reportLeftovers()
 	}
+	im.settings.report(im.firstOfUnit)
 	for _, d := range s.decoders {
 		all = append(all, d.Finish()...)
 	}
@@ -100,6 +107,9 @@ type envoyImport struct {
 	first   map[string]string   // where each descriptor was first defined
 	taken   map[string]bool     // names of rules
 	metrics []*yaml.Node        // the fields of this file that are only about metrics
+
+	settings    settings
+	firstOfUnit map[string]place // by unit, the first limit that counts in it
 
 	// These come from Envoy's own configuration, if it is given.
 	paths      [][]callers.DescriptorPart // the path from the root to each descriptor
@@ -278,7 +288,7 @@ func (im *envoyImport) add(e *envoyDescriptor, n *yaml.Node, parts []callers.Des
 	r := importedRule{parts: parts, limits: unlimited, file: im.File, line: n.Line}
 	if l := e.limit; l != nil {
 		r.limits = im.limit(l)
-		r.shadow = e.shadow
+		r.shadow = e.shadow || im.settings.isOn(shadowMode)
 		r.replaces = l.replaces
 		r.envoyName = l.name
 		if slices.Contains(l.replaces, l.name) && l.name != "" {
@@ -290,11 +300,15 @@ func (im *envoyImport) add(e *envoyDescriptor, n *yaml.Node, parts []callers.Des
 	im.rules = append(im.rules, r)
 }
 
-// envoyWindows maps units to windows. In envoyproxy/ratelimit a month has 30 days and a year 365.
+// envoyWindows maps units to windows. In envoyproxy/ratelimit a month has 30 days and a year 365, by default.
 var envoyWindows = map[string]string{"second": "1s", "minute": "1m", "hour": "1h", "day": "1d", "week": "1w", "month": "30d", "year": "365d"}
 
 func (im *envoyImport) limit(l *envoyLimit) string {
-	window, known := envoyWindows[strings.ToLower(l.unit)]
+	unit := strings.ToLower(l.unit)
+	window, known := envoyWindows[unit]
+	if unit == "month" && im.settings.isOn(calendarMonth) {
+		window = "month"
+	}
 	switch {
 	case l.unlimited && known:
 		im.Errorf(l.unitAt, "", "unlimited and unit are mutually exclusive")
@@ -309,6 +323,10 @@ func (im *envoyImport) limit(l *envoyLimit) string {
 		return transport.Blocked
 	case l.count == 0:
 		return transport.Blocked
+	default:
+		if _, isUsed := im.firstOfUnit[unit]; !isUsed {
+			im.firstOfUnit[unit] = place{im.Decoder, l.unitAt}
+		}
 	}
 	return fmt.Sprintf("%d/%s %s", l.count, window, bucket.FixedWindow)
 }

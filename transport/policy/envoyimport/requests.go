@@ -51,7 +51,8 @@ func (im *envoyImport) requestRules() (rules []*requestRule, ps yamlfile.Problem
 		}
 		if !met && d.limits != "" {
 			met = true
-			own := &importedRule{file: d.file, line: d.line, limits: d.limits} // the rate limit service has none
+			// The rate limit service has no limit for it.
+			own := &importedRule{file: d.file, line: d.line, limits: d.limits, shadow: im.settings.isOn(shadowMode)}
 			for _, e := range d.entries {
 				own.parts = append(own.parts, callers.DescriptorPart{Name: e.name, Value: e.constant})
 			}

@@ -28,6 +28,9 @@ print it. Use - for standard input. Anything that cannot be converted is reporte
 with its line and a suggested fix. A file can also be Kubernetes manifests, such as a ConfigMap, or
 the values of a Helm chart.
 
+Also pass the service's Deployment or Compose file, because its environment variables change limits.
+SHADOW_MODE and USE_CALENDAR_MONTH_RATE_LIMIT are imported, and the others are reported.
+
 If you also pass Envoy's own configuration, with its routes and their rate_limits, the policy
 matches HTTP requests instead of descriptors. Such a policy also works with "stint proxy".
 
@@ -37,8 +40,8 @@ Exit status:
   2  usage error`,
 		Example: `  stint policy import envoy ratelimit.yaml > edge.yaml
 
-  # Read the configuration from a cluster
-  kubectl get configmap ratelimit -o yaml | stint policy import envoy -
+  # Read the configuration and the service's settings from a cluster
+  kubectl get configmap,deploy ratelimit -o yaml | stint policy import envoy -
 
   # Include Envoy's routes, for a policy that needs no descriptors
   stint policy import envoy ratelimit.yaml envoy.yaml > requests.yaml`,
