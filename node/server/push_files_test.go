@@ -46,7 +46,7 @@ func TestAPushNamesOnlyOfferedFiles(t *testing.T) {
 	s := start(t, Config{NoNetwork: true, Policies: []string{beside + "/api.yaml"}, Secret: secret, HashKey: hashKey, TokenFile: beside + "/tokens"})
 	defer s.Close()
 	try := func(format, path string) error {
-		return s.policies.Try(&pushes.Trial{Files: pushes.Files{{Name: "api.yaml", Text: policyWithFile(format, path)}}})
+		return s.policies.Try(&pushes.Preflight{Files: pushes.Files{{Name: "api.yaml", Text: policyWithFile(format, path)}}})
 	}
 
 	// Kubernetes mounts each file as a link.
@@ -81,7 +81,7 @@ func TestAPushNamesOnlyOfferedFiles(t *testing.T) {
 	}
 }
 
-// storePush stores a push without a trial.
+// storePush stores a push without a preflight.
 func storePush(t *testing.T, s *Server, files pushes.Files) {
 	d := s.manager.Draft(t.Context())
 	d.Push(pushes.Split(files)...)

@@ -10,7 +10,7 @@
 //	when it connects a check that a first join changes no older group of regions (joining.go, group.go)
 //	every 10 s       a comparison of the shared rules (compare.go)
 //	after a loss     a comparison of the totals of long windows, and again every 10 minutes (totals.go)
-//	on demand        the trial of a policy push, and the queries of a usage report
+//	on demand        the preflight of a policy push, and the queries of a usage report
 //
 // A link sends several blocks at once, each in a stream with its own connection, so that a lost
 // packet delays only one. After any failure the link is down until both tables of records are equal

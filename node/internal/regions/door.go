@@ -22,14 +22,14 @@ const Path = "/v1/region"
 
 // The routes below Path. All take POST. A later release may add routes and JSON fields.
 const (
-	chargesRoute = "/charges" // a charges.Block → blockResponse
-	recordsRoute = "/records" // replica.Request → replica.Response
-	trialRoute   = "/trial"   // trial → trialResponse
-	profileRoute = "/profile" // profileRequest → profile
-	pollRoute    = "/poll"    // poll → pollResult
-	totalsRoute  = "/totals"  // totalsRequest → totalsResponse
-	membersRoute = "/members" // nothing → historyservice.Members
-	usageRoute   = "/usage"   // ?node=NAME, and a query of package usagehistory → its response
+	chargesRoute   = "/charges" // a charges.Block → blockResponse
+	recordsRoute   = "/records" // replica.Request → replica.Response
+	preflightRoute = "/trial"   // preflight → preflightResponse
+	profileRoute   = "/profile" // profileRequest → profile
+	pollRoute      = "/poll"    // poll → pollResult
+	totalsRoute    = "/totals"  // totalsRequest → totalsResponse
+	membersRoute   = "/members" // nothing → historyservice.Members
+	usageRoute     = "/usage"   // ?node=NAME, and a query of package usagehistory → its response
 )
 
 // regionsHeader has the sender's region, the region that it means to reach, the fingerprint of its
@@ -61,8 +61,8 @@ func (s *Service) Handle(ctx *fasthttp.RequestCtx) {
 		response, err = handleJSON(message, func(q *replica.Request) (replica.Response, error) {
 			return s.config.Manager.HandleRegionRequest(from.Name, q)
 		})
-	case trialRoute:
-		response, err = handleJSON(message, s.handleTrial)
+	case preflightRoute:
+		response, err = handleJSON(message, s.handlePreflight)
 	case profileRoute:
 		response, err = handleJSON(message, func(q *profileRequest) (profile, error) { return s.profileFor(from.Name, q) })
 	case pollRoute:

@@ -204,8 +204,8 @@ func (m *member) applyResets(records []*replica.Entry, isFromRegion bool) {
 	}
 }
 
-func (m *member) TryInRegion(context.Context, *pushes.Trial) string { return m.state().rejection }
-func (m *member) Since(context.Context) (int64, bool)               { return m.state().since, m.state().since != 0 }
+func (m *member) TryInRegion(context.Context, *pushes.Preflight) string { return m.state().rejection }
+func (m *member) Since(context.Context) (int64, bool)                   { return m.state().since, m.state().since != 0 }
 
 func (m *member) Members() historyservice.Members {
 	return historyservice.Members{Live: append(m.LivePeers(), m.name)}

@@ -45,7 +45,7 @@ type Manager interface {
 
 	SyncWithRegion(region string, send func(replica.Request) (replica.Response, error)) (isStuck bool, err error)
 	HandleRegionRequest(region string, q *replica.Request) (replica.Response, error)
-	TryInRegion(ctx context.Context, t *pushes.Trial) (rejection string)
+	TryInRegion(ctx context.Context, t *pushes.Preflight) (rejection string)
 }
 
 // A History has the usage of this region. *historyservice.Service implements it.

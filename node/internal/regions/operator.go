@@ -45,7 +45,7 @@ func (s *Service) Push(q replica.Request) (missed []string) {
 	})
 }
 
-type trialResponse struct {
+type preflightResponse struct {
 	Rejection string `json:"rejection,omitempty"`
 	// KeepsOwnFiles is always true. Without it, release 0.12.0 refuses some pushes.
 	KeepsOwnFiles bool `json:"keeps_own_files,omitempty"`
@@ -54,10 +54,10 @@ type trialResponse struct {
 }
 
 // Try implements manage.Regions.
-func (s *Service) Try(ctx context.Context, t *pushes.Trial) (rejections []string) {
+func (s *Service) Try(ctx context.Context, t *pushes.Preflight) (rejections []string) {
 	return s.eachLink(func(l *link) string {
-		var response trialResponse
-		if l.isCut() || l.callJSON(ctx, trialRoute, t, &response, largeCallTimeout) != nil {
+		var response preflightResponse
+		if l.isCut() || l.callJSON(ctx, preflightRoute, t, &response, largeCallTimeout) != nil {
 			return ""
 		}
 		if !response.ReadsVersions {
@@ -70,8 +70,8 @@ func (s *Service) Try(ctx context.Context, t *pushes.Trial) (rejections []string
 	})
 }
 
-func (s *Service) handleTrial(t *pushes.Trial) (trialResponse, error) {
-	return trialResponse{Rejection: s.config.Manager.TryInRegion(s.running, t), KeepsOwnFiles: true, ReadsVersions: true}, nil
+func (s *Service) handlePreflight(t *pushes.Preflight) (preflightResponse, error) {
+	return preflightResponse{Rejection: s.config.Manager.TryInRegion(s.running, t), KeepsOwnFiles: true, ReadsVersions: true}, nil
 }
 
 // Usage returns the other regions as sources of a usage report.

@@ -46,7 +46,7 @@ func TestOperatorsReachTheOtherRegion(t *testing.T) {
 
 		for rejection, want := range map[string][]string{"": nil, "a: no": {"region us: a: no"}} {
 			w.change(func() { w.us.rejection = rejection })
-			if got := eu.service.Try(w.Context(), &pushes.Trial{}); !slices.Equal(got, want) {
+			if got := eu.service.Try(w.Context(), &pushes.Preflight{}); !slices.Equal(got, want) {
 				w.Errorf("Try = %q, want %q", got, want)
 			}
 		}
@@ -67,7 +67,7 @@ func TestOperatorsDoNotWaitForARegionThatIsAway(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		began := time.Now()
 		eu.wantPush(w.eu.block("user=2"), "region us")
-		rejections, usage := eu.service.Try(w.Context(), &pushes.Trial{}), eu.service.Usage(w.Context())
+		rejections, usage := eu.service.Try(w.Context(), &pushes.Preflight{}), eu.service.Usage(w.Context())
 		if len(rejections) > 0 || len(usage[0].Members.Live) > 0 || time.Since(began) > 0 {
 			w.Errorf("Try = %q and Usage = %+v after %v, want nothing at once", rejections, usage, time.Since(began))
 		}

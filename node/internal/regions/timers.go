@@ -14,7 +14,7 @@ const (
 	// callTimeout bounds a call with a small message. It covers a new connection at a round trip of
 	// 300 ms, a lost packet and applyTimeout.
 	callTimeout = 4 * time.Second
-	// largeCallTimeout bounds a call that may carry pushed policies, or wait for their trial.
+	// largeCallTimeout bounds a call that may carry pushed policies, or wait for their preflight.
 	largeCallTimeout = 12 * time.Second
 	// applyTimeout is how long the holders may take for a block.
 	applyTimeout = 1500 * time.Millisecond

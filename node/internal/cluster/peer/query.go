@@ -27,7 +27,7 @@ const (
 	QueryPolicies  QueryKind = 2
 	QueryOverrides QueryKind = 3  // JSON; see node/internal/overrides
 	QueryUsage     QueryKind = 4  // JSON; see node/internal/usage
-	QueryTrial     QueryKind = 5  // whether a member can run policies that an operator wants to push
+	QueryPreflight QueryKind = 5  // whether a member can run policies that an operator wants to push
 	QueryHistory   QueryKind = 6  // usage by minute, hour and day
 	QueryEvents    QueryKind = 7  // webhook events for the member to deliver
 	QueryReserved  QueryKind = 8  // how many hits of some counters are reserved; JSON

@@ -90,7 +90,7 @@ func TestWireNumbersAreStable(t *testing.T) {
 			frame.StatusRefused, frame.StatusAgain), "1 2 3 4 5 6 7 8"},
 		{"codes", fmt.Sprint(Decided, Moved, TryAgain, Failed, Unsent), "1 2 3 5 7"},
 		{"query verdicts", fmt.Sprint(verdictOK, verdictRefused, verdictRestarted), "0 1 2"},
-		{"query kinds", fmt.Sprint(QueryPolicies, QueryOverrides, QueryUsage, QueryTrial, QueryHistory, QueryEvents,
+		{"query kinds", fmt.Sprint(QueryPolicies, QueryOverrides, QueryUsage, QueryPreflight, QueryHistory, QueryEvents,
 			QueryReserved), "2 3 4 5 6 7 8"},
 	} {
 		if c.got != c.want {

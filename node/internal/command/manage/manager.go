@@ -62,7 +62,7 @@ type Manager struct {
 	savingSince atomic.Pointer[time.Time]
 	// synchronized reports that the initial sync is complete, or has timed out.
 	synchronized atomic.Bool
-	trials       trialCache
+	preflights   preflightCache
 	// loggedOverruled is how many of the store's Overruled records Run has logged.
 	loggedOverruled int
 	// searchedForConflicts is the last snapshot that Run has searched.

@@ -23,7 +23,7 @@ func (s *Manager) CheckOwnFiles(ctx context.Context, name string, want pushes.Fi
 	ctx, cancel := context.WithTimeout(ctx, ownFilesTimeout)
 	defer cancel()
 	others := s.LivePeers()
-	responses, _ := peerjson.QueryAll[trialResponse](ctx, s.query, others, peer.QueryTrial, trial{OwnFiles: want, OwnFilesOf: name}, maxTrialValues)
+	responses, _ := peerjson.QueryAll[preflightResponse](ctx, s.query, others, peer.QueryPreflight, preflight{OwnFiles: want, OwnFilesOf: name}, maxPreflightValues)
 	for i, r := range responses {
 		if r.Rejection != "" {
 			return fmt.Errorf("on %s, %s", others[i], r.Rejection)

@@ -24,37 +24,37 @@ import (
 
 // A policy push has two phases:
 //
-//	stint policy push ─► a node ── trial: can you load these files? ─► each peer   one rejection cancels the push
-//	                            ── its head, version and files ──────► each peer   applies them before it responds
+//	stint policy push ─► a node ── preflight: can you load these files? ─► each peer   one rejection cancels the push
+//	                            ── its head, version and files ──────────► each peer   applies them before it responds
 //
 // A member that was down gets the records with its next sync, like overrides and blocks. If it
 // cannot load the files, it keeps its active policies.
 
 const (
-	// trialTimeout is how long a member may fail to respond before the push is rejected. After a
+	// preflightTimeout is how long a member may fail to respond before the push is rejected. After a
 	// crash, gossip takes 4 to 6 s to declare the member dead.
-	trialTimeout = 8 * time.Second
-	// trialRetryInterval is the time between two trials at an unresponsive member.
-	trialRetryInterval = 200 * time.Millisecond
+	preflightTimeout = 8 * time.Second
+	// preflightRetryInterval is the time between two preflights at an unresponsive member.
+	preflightRetryInterval = 200 * time.Millisecond
 	// runningTimeout is how long peers may take to report their active policies.
 	runningTimeout = 500 * time.Millisecond
 	// maxRunningQueries bounds the peers that one call of RunningAt queries.
 	maxRunningQueries = 100
-	// maxTrialValues bounds the JSON values in a trial and in its response.
-	maxTrialValues = 10_000
+	// maxPreflightValues bounds the JSON values in a preflight and in its response.
+	maxPreflightValues = 10_000
 )
 
-// A trial asks a member whether it can load some files. Without files, it only asks which policies
+// A preflight asks a member whether it can load some files. Without files, it only asks which policies
 // are active.
-type trial struct {
-	pushes.Trial
+type preflight struct {
+	pushes.Preflight
 	// OwnFiles asks instead whether its own files are these. OwnFilesOf is their policy.
 	OwnFiles   pushes.FileSums `json:"own_files,omitzero"`
 	OwnFilesOf string          `json:"own_files_of,omitempty"`
 }
 
-// A trialResponse is the response to a trial.
-type trialResponse struct {
+// A preflightResponse is the response to a preflight.
+type preflightResponse struct {
 	pushes.Running
 	// Rejection says why the member cannot load the files. It is empty if it can.
 	Rejection string `json:"no,omitempty"`
@@ -63,8 +63,8 @@ type trialResponse struct {
 	Node    *pushes.Node `json:"node,omitempty"`
 }
 
-func (s *Manager) handleTrial(_ peer.Member, q *trial) (trialResponse, error) {
-	a := trialResponse{Running: s.policies.Running(), Node: s.policies.Node()}
+func (s *Manager) handlePreflight(_ peer.Member, q *preflight) (preflightResponse, error) {
+	a := preflightResponse{Running: s.policies.Running(), Node: s.policies.Node()}
 	if s.regions != nil {
 		a.Regions = s.regions.Settings()
 	}
@@ -73,33 +73,33 @@ func (s *Manager) handleTrial(_ peer.Member, q *trial) (trialResponse, error) {
 			a.Rejection = err.Error()
 		}
 	}
-	if err := s.try(&q.Trial); err != nil {
+	if err := s.try(&q.Preflight); err != nil {
 		a.Rejection = err.Error()
 	}
 	return a, nil
 }
 
-// try returns an error if this node cannot load the files of a trial.
-func (s *Manager) try(t *pushes.Trial) error {
+// try returns an error if this node cannot load the files of a preflight.
+func (s *Manager) try(t *pushes.Preflight) error {
 	if len(t.Files) == 0 {
 		return nil
 	}
-	return s.trials.result(t, s.policies.Try)
+	return s.preflights.result(t, s.policies.Try)
 }
 
-// A trialCache remembers the result of a slow trial. Reading a large table can take longer than a
+// A preflightCache remembers the result of a slow preflight. Reading a large table can take longer than a
 // query may, and the sender then asks again.
-type trialCache struct {
+type preflightCache struct {
 	mu    sync.Mutex
 	sum   [sha256.Size]byte
 	err   error
 	until time.Time
 }
 
-// slowTrial is the time from which the result of a trial may have come too late for its sender.
-const slowTrial = 500 * time.Millisecond
+// slowPreflight is the time from which the result of a preflight may have come too late for its sender.
+const slowPreflight = 500 * time.Millisecond
 
-func (c *trialCache) result(t *pushes.Trial, try func(*pushes.Trial) error) error {
+func (c *preflightCache) result(t *pushes.Preflight, try func(*pushes.Preflight) error) error {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q\n", t.Changed, t.Ended)
 	for _, f := range t.Files {
@@ -114,9 +114,9 @@ func (c *trialCache) result(t *pushes.Trial, try func(*pushes.Trial) error) erro
 		return c.err
 	}
 	err := try(t)
-	if time.Since(began) >= slowTrial {
+	if time.Since(began) >= slowPreflight {
 		c.sum, c.err = sum, err
-		c.until = time.Now().Add(trialTimeout)
+		c.until = time.Now().Add(preflightTimeout)
 	}
 	return err
 }
@@ -127,7 +127,7 @@ func (s *Manager) Draft(ctx context.Context) *pushes.Draft {
 	defer cancel()
 	self, others := s.node.Name(), s.LivePeers()
 	nodes := map[string]*pushes.Node{self: s.policies.Node()}
-	responses, _ := peerjson.QueryAll[trialResponse](ctx, s.query, others, peer.QueryTrial, trial{}, maxTrialValues)
+	responses, _ := peerjson.QueryAll[preflightResponse](ctx, s.query, others, peer.QueryPreflight, preflight{}, maxPreflightValues)
 	for i, r := range responses {
 		if r.Node != nil {
 			nodes[others[i]] = r.Node
@@ -154,7 +154,7 @@ func (s *Manager) PreparePush(ctx context.Context, d *pushes.Draft, review func(
 	if err := cmp.Or(d.CheckSize(), d.CheckProxies()); err != nil {
 		return nil, err
 	}
-	if err := s.tryEverywhere(ctx, d.Trial()); err != nil {
+	if err := s.tryEverywhere(ctx, d.Preflight()); err != nil {
 		s.log.Warn("policy push rejected", "author", d.Author, "error", err)
 		return nil, err
 	}
@@ -183,18 +183,18 @@ func (s *Manager) Push(d *pushes.Draft) (state.Receipt, error) {
 func (s *Manager) Pushes() *pushes.Snapshot { return s.state.Pushes.Snapshot() }
 
 // tryAtPeers returns an pushes.RefusedError if a live member cannot load the files.
-func (s *Manager) tryAtPeers(ctx context.Context, t *pushes.Trial) error {
+func (s *Manager) tryAtPeers(ctx context.Context, t *pushes.Preflight) error {
 	others := s.LivePeers()
 	if len(others) == 0 || len(t.Files) == 0 {
 		return nil
 	}
-	q := trial{Trial: *t}
+	q := preflight{Preflight: *t}
 	q.Files = t.ChangedFiles()
 	question, err := json.Marshal(q)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, preflightTimeout)
 	defer cancel()
 	rejections := make([]string, len(others))
 	wait.All(len(others), maxParallelPushes, func(i int) {
@@ -211,9 +211,9 @@ func (s *Manager) tryAtPeers(ctx context.Context, t *pushes.Trial) error {
 
 // tryAt returns why a member cannot load the files, or "" if it can or is gone.
 func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMessage) (why string) {
-	responded := wait.Until(ctx, trialRetryInterval, func() bool {
-		var a trialResponse
-		err := s.query.Query(ctx, member, peer.QueryTrial, question, &a, maxTrialValues)
+	responded := wait.Until(ctx, preflightRetryInterval, func() bool {
+		var a preflightResponse
+		err := s.query.Query(ctx, member, peer.QueryPreflight, question, &a, maxPreflightValues)
 		if err == nil {
 			why = a.Rejection
 			return true
@@ -242,7 +242,7 @@ func (s *Manager) RunningAt(ctx context.Context, members []string) map[string]pu
 	members = members[:min(len(members), maxRunningQueries)]
 	ctx, cancel := context.WithTimeout(ctx, runningTimeout)
 	defer cancel()
-	responses, errs := peerjson.QueryAll[trialResponse](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
+	responses, errs := peerjson.QueryAll[preflightResponse](ctx, s.query, members, peer.QueryPreflight, preflight{}, maxPreflightValues)
 	running := map[string]pushes.Running{}
 	for i, a := range responses {
 		if errs[i] == nil {

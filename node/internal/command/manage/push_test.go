@@ -34,7 +34,7 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 		{name: "it cannot", response: `{"push":0,"no":"shop.yaml:3:1: unknown field"}`, want: "n1: shop.yaml:3:1: unknown field"},
 		{name: "it does not know the question", err: fmt.Errorf("%w: unknown kind", peer.ErrRefused), want: "unknown kind"},
 		{name: "its process has ended", err: fmt.Errorf("connect: %w", syscall.ECONNREFUSED)},
-		{name: "it hangs", err: context.DeadlineExceeded, want: "n1: no response", takes: trialTimeout},
+		{name: "it hangs", err: context.DeadlineExceeded, want: "n1: no response", takes: preflightTimeout},
 		{name: "it is cut off, and dead soon", err: context.DeadlineExceeded, dies: true, takes: 5 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -49,13 +49,13 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 						return &members.View{Self: "n0", Members: []members.Member{{Name: "n0"}, other}}
 					},
 					query: func(_ context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error) {
-						if member != "n1" || kind != peer.QueryTrial || !strings.Contains(string(question), "shop.yaml") {
-							t.Errorf("queried %s with kind %d and %s; want a trial of shop.yaml at n1", member, kind, question)
+						if member != "n1" || kind != peer.QueryPreflight || !strings.Contains(string(question), "shop.yaml") {
+							t.Errorf("queried %s with kind %d and %s; want a preflight of shop.yaml at n1", member, kind, question)
 						}
 						return []byte(c.response), c.err
 					},
 				}
-				err := s.tryAtPeers(t.Context(), &pushes.Trial{Files: pushes.Files{shopFile("5/1m")}})
+				err := s.tryAtPeers(t.Context(), &pushes.Preflight{Files: pushes.Files{shopFile("5/1m")}})
 				var refused pushes.RefusedError
 				if (c.want != "") != errors.As(err, &refused) || !strings.Contains(string(refused), c.want) {
 					t.Errorf("got %v, want %q", err, c.want)

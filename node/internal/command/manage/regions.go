@@ -25,7 +25,7 @@ type Regions interface {
 	// Push sends new records to each region, and returns those that did not respond.
 	Push(q replica.Request) (missed []string)
 	// Try returns why regions cannot apply a push. One that does not respond rejects nothing.
-	Try(ctx context.Context, t *pushes.Trial) (rejections []string)
+	Try(ctx context.Context, t *pushes.Preflight) (rejections []string)
 	// Resets returns the records that reset counters in the other regions.
 	Resets(peeks []transport.Check) []*facts.Reset
 	// ApplyReset is called for each new record of that kind. isFromRegion says that it has just entered
@@ -43,8 +43,8 @@ func (s *Manager) JoinRegions(r Regions) { s.regions = r }
 
 // RegionSettingsAt returns Regions.Settings of a member, or "" if it has no other regions.
 func (s *Manager) RegionSettingsAt(ctx context.Context, member string) (string, error) {
-	var a trialResponse
-	err := s.query.Query(ctx, member, peer.QueryTrial, trial{}, &a, maxTrialValues)
+	var a preflightResponse
+	err := s.query.Query(ctx, member, peer.QueryPreflight, preflight{}, &a, maxPreflightValues)
 	return a.Regions, err
 }
 
@@ -104,7 +104,7 @@ func (s *Manager) resetInRegions(peeks []transport.Check) {
 }
 
 // tryEverywhere returns an pushes.RefusedError if a node of any region cannot load the files.
-func (s *Manager) tryEverywhere(ctx context.Context, t *pushes.Trial) error {
+func (s *Manager) tryEverywhere(ctx context.Context, t *pushes.Preflight) error {
 	if err := s.tryAtPeers(ctx, t); err != nil || s.regions == nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (s *Manager) tryEverywhere(ctx context.Context, t *pushes.Trial) error {
 }
 
 // TryInRegion returns why a node of this region cannot load the files of another region's push, or "".
-func (s *Manager) TryInRegion(ctx context.Context, t *pushes.Trial) (rejection string) {
+func (s *Manager) TryInRegion(ctx context.Context, t *pushes.Preflight) (rejection string) {
 	if older := s.olderMember(); older != "" && t.HasVersions {
 		return pushes.RejectionByOlder(older)
 	}

@@ -122,7 +122,7 @@ func (s *Manager) handleRequest(from peer.Member, q *replica.Request) (replica.R
 // HandleQueries makes the node respond to its peers' queries about overrides and pushed policies.
 func (s *Manager) HandleQueries(server *peer.Server) {
 	server.HandleQuery(peer.QueryOverrides, peerjson.Handler(peerjson.MaxValues, s.handleRequest))
-	server.HandleQuery(peer.QueryTrial, peerjson.Handler(maxTrialValues, s.handleTrial))
+	server.HandleQuery(peer.QueryPreflight, peerjson.Handler(maxPreflightValues, s.handlePreflight))
 }
 
 // HandOver gives a peer the records that only this node has, before the node leaves.

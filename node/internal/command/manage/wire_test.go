@@ -7,6 +7,6 @@ import (
 )
 
 func TestRecordedMessages(t *testing.T) {
-	wiretest.JSON[trial](t, "trial-request")
-	wiretest.JSON[trialResponse](t, "trial-response")
+	wiretest.JSON[preflight](t, "preflight-request")
+	wiretest.JSON[preflightResponse](t, "preflight-response")
 }

@@ -12,7 +12,7 @@ import (
 
 // How long a change of policies waits for the tables that it takes from URLs.
 const (
-	// pushTableTimeout leaves the peers time for their own trials before the command gives up.
+	// pushTableTimeout leaves the peers time for their own preflights before the command gives up.
 	pushTableTimeout = 6 * time.Second
 	// reloadTableTimeout is longer, because nobody waits for a response.
 	reloadTableTimeout = 30 * time.Second

@@ -54,11 +54,11 @@ rules: { pro: { key: [api_key], when: { plan: pro }, limits: 5/1m } }
 			t.Errorf("a stored push in %s: %v; want the digest of the local files", how, err)
 		}
 	}
-	if err = s.Try(&pushes.Trial{Files: pushes.Files{{Name: "a.yaml", Text: []byte(policy)}}}); err == nil {
+	if err = s.Try(&pushes.Preflight{Files: pushes.Files{{Name: "a.yaml", Text: []byte(policy)}}}); err == nil {
 		t.Error("a push without the table is accepted")
 	}
 	emptied := []pushes.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\n")}}
-	if err := s.Try(&pushes.Trial{Files: emptied}); err != nil {
+	if err := s.Try(&pushes.Preflight{Files: emptied}); err != nil {
 		t.Errorf("with an emptied table, Try() = %v, want nil: only the node that gets the push compares", err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"io"
 )
 
-// This file encodes files as a list, as trials and the combined record have them.
+// This file encodes files as a list, as preflights and the combined record have them.
 
 type listedFile struct {
 	Name string `json:"name"`

@@ -2,8 +2,8 @@ package pushes
 
 import "slices"
 
-// A Trial asks a node whether it can apply a step.
-type Trial struct {
+// A Preflight asks a node whether it can apply a step.
+type Preflight struct {
 	Files Files `json:"files,omitempty"`
 	// Changed names those of Files that the step brings, unless it brings all. The last release sends other regions
 	// the files of all pushed policies.
@@ -14,13 +14,13 @@ type Trial struct {
 	HasVersions bool `json:"has_versions,omitempty"`
 }
 
-// Trial returns the trial of a complete draft.
-func (d *Draft) Trial() *Trial {
-	return &Trial{Files: d.ChangedFiles(), Ended: d.Named(OwnFiles, Removed), HasVersions: true}
+// Preflight returns the preflight of a complete draft.
+func (d *Draft) Preflight() *Preflight {
+	return &Preflight{Files: d.ChangedFiles(), Ended: d.Named(OwnFiles, Removed), HasVersions: true}
 }
 
 // ChangedFiles returns the files that the step brings.
-func (t *Trial) ChangedFiles() Files {
+func (t *Preflight) ChangedFiles() Files {
 	if len(t.Changed) == 0 {
 		return t.Files
 	}

@@ -16,7 +16,7 @@ import (
 // another team's policy cannot reject it.
 
 // Try returns an error if this node could not apply a push.
-func (s *Set) Try(t *pushes.Trial) error {
+func (s *Set) Try(t *pushes.Preflight) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	files := t.ChangedFiles()
