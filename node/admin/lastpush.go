@@ -57,10 +57,10 @@ func (a *api) pushedPolicies(w http.ResponseWriter, request *http.Request) {
 // activePolicies lists this node's policies. files are those of all that are pushed.
 func (a *api) activePolicies(snapshot *pushes.Snapshot, files pushes.Files) []adminapi.ActivePolicy {
 	list := []adminapi.ActivePolicy{}
-	defaults, isProxy := a.Store.DefaultPolicies()
+	defaults, ofProxy := a.Store.DefaultPolicies()
 	for _, p := range a.Policies() {
 		active := adminapi.ActivePolicy{Name: p.Name, Push: a.Store.PushOf(p.Name)}
-		if isProxy && slices.Contains(defaults, p.Name) {
+		if slices.Contains(ofProxy, p.Name) {
 			active.DefaultFor = append(active.DefaultFor, "proxy")
 		}
 		if slices.Contains(defaults, p.Name) {

@@ -52,7 +52,7 @@ func withPush(t *testing.T, text string) *pushes.Snapshot {
 	return log.Snapshot()
 }
 
-func (fakeStore) DefaultPolicies() ([]string, bool) { return nil, false }
+func (fakeStore) DefaultPolicies() (_, _ []string) { return nil, nil }
 
 func (fakeStore) Find(string) ([]overrides.Record, *overrides.Record) { return nil, nil }
 

@@ -38,8 +38,9 @@ type RecordStore interface {
 	// for a policy than the wanted ones.
 	OwnPolicies() []*policy.Policy
 	CheckOwnFiles(ctx context.Context, name string, want pushes.FileSums) error
-	// DefaultPolicies names this node's policies for traffic that names none. PushOf returns the push of an active policy, or 0.
-	DefaultPolicies() (names []string, isProxy bool)
+	// DefaultPolicies names this node's policies for traffic that names none, and for its proxy.
+	// PushOf returns the push of an active policy, or 0.
+	DefaultPolicies() (defaults, ofProxy []string)
 	PushOf(name string) int64
 	// Running says which policies this node applies.
 	Running() pushes.Running

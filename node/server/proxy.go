@@ -96,7 +96,7 @@ func (s *Server) openProxy() {
 	}
 	s.clients.proxy = proxy.New(own, s.telemetry.instrument("proxy", middleware.Config{
 		Checker:     s.checker,
-		Policies:    s.policies.Defaults,
+		Policies:    s.policies.OfProxy,
 		Clock:       s.clock,
 		FailureMode: s.c.FailureMode,
 		Log:         s.logger("proxy"),
@@ -113,8 +113,9 @@ func (s *Server) openProxy() {
 			return err
 		}
 		s.node.SetOpening(false)
-		s.c.warnOfTrust(s.policies.Defaults(), l.Addr())
-		s.log.Info("proxy listening", "listen", l.Addr().String(), "backends", s.c.Proxy.Backends, "policies", s.policies.DefaultNames())
+		s.c.warnOfTrust(s.policies.OfProxy(), l.Addr())
+		_, names := s.policies.DefaultNames()
+		s.log.Info("proxy listening", "listen", l.Addr().String(), "backends", s.c.Proxy.Backends, "policies", names)
 		return s.clients.proxy.Serve(acceptqueue.Listen(l, s.cert != nil), s.cert.Settings(resources.API))
 	})
 }

@@ -119,7 +119,7 @@ rules: { all: { key: [customer], limits: 3/1h }, unknown: { match: otherwise, ke
 		x := newSite(t, text, withLeaked)
 		push(x, "5/1h", withLeaked)
 		push(x, "1/1h", rotated)
-		x.order(rollback, `{}`, "200 ", "the table stays as it is", "(customer=acme)", "not work again", "not leaked")
+		x.order(rollback, `{}`, "200 ", "the table stays as it is", "rollback api 1 --restore-keys", "(customer=acme)", "not work again", "not leaked")
 		x.passes(0, 9, "GET /", "X-Key: leaked")
 		x.passes(5, 9, "GET /", "X-Key: new")
 		x.order(rollback, `{"to":1,"restore_keys":true}`, "200 ", "work again")
@@ -143,6 +143,27 @@ rules: { all: { key: [customer], limits: 3/1h }, unknown: { match: otherwise, ke
 		x.order(rollback, `{"restore_keys":true}`, "200 ")
 		x.passes(5, 9, "GET /", "X-Key: leaked")
 	})
+	t.Run("the push has also changed a row", func(t *testing.T) {
+		x := newSite(t, text, withLeaked)
+		push(x, "5/1h", withLeaked)
+		push(x, "1/1h", head+"kept,initech\n")
+		x.order(rollback, `{}`, "409 ", "--restore-keys")
+		x.passes(0, 9, "GET /", "X-Key: leaked")
+	})
+	for name, since := range map[string]string{
+		"a removal":                `{"remove":["api"]}`,
+		"a push without the table": pushBody("rules: { all: { key: [ip], limits: 9/1h } }", false),
+	} {
+		t.Run("by number, after "+name, func(t *testing.T) {
+			x := newSite(t, text, withLeaked)
+			push(x, "5/1h", withLeaked)
+			push(x, "1/1h", rotated)
+			x.order("PUT /v1/policies", since, "200 ")
+			x.order(rollback, `{"to":1}`, "200 ", "the table stays as it is")
+			x.passes(0, 9, "GET /", "X-Key: leaked")
+			x.passes(5, 9, "GET /", "X-Key: new")
+		})
+	}
 	t.Run("the own file has the key", func(t *testing.T) {
 		x := newSite(t, text, withLeaked)
 		push(x, "1/1h", rotated)

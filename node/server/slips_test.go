@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/node/internal/state/pushes"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 )

@@ -134,14 +134,16 @@ func TestARollbackOfANewPolicyRevivesNothingThatAWholePushHasReplaced(t *testing
 	})
 }
 
-func TestAnUndoneFirstPushLeavesNoTrace(t *testing.T) {
+func TestAnUndoneFirstPushLeavesNoDefault(t *testing.T) {
 	t.Parallel()
 	withCompany(t, 1, nil, func(c *company) {
 		c.push(0, "shop", 10)
 		c.push(0, "cms", 20)
-		c.rollBack("shop", "name no policy now get cms")
+		c.rollBack("shop", "name no policy are rejected")
+		c.push(0, "cms", 21)
+		c.wantLimits("without shop", map[string]int{"": 0, "cms": 21})
 		c.push(0, "shop", 11)
-		c.wantLimits("after its next push", map[string]int{"": 20, "shop": 11})
+		c.wantLimits("after its next push", map[string]int{"": 11})
 	})
 }
 

@@ -36,10 +36,8 @@ func Validate(c Config) (policyNames []string, err error) {
 		return nil, err
 	}
 	policies.SetDefaults(c.DefaultPolicies)
-	if c.Proxy != nil {
-		for _, p := range policies.Defaults() {
-			c.warnOfUnseenAttributes(p)
-		}
+	for _, p := range policies.OfProxy() {
+		c.warnOfUnseenAttributes(p)
 	}
 	return policies.Names(), nil
 }

@@ -5,6 +5,8 @@
 // through the admin API and real checks. A new key, command or view joins the generators in the same change.
 //
 // The past does not decide (past_test.go). The same files, flags and active pushes give the same limits, whatever was
-// pushed, undone or renamed before. A removal counts as an active push while it hides a file or the first push. On a
-// node without files and flags, it also counts which of the active pushes was the first.
+// pushed, undone or renamed before. A removal counts as an active push while it hides a file.
+//
+// It has one exception, on a node without files and flags: the default is the first push, and stays so as long as any
+// push of its time is active. Otherwise one team's traffic would get another's limits. --default-policy ends that.
 package laws

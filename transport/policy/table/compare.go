@@ -100,6 +100,16 @@ func AddedSecrets(before, after []*Table) (list []AddedRows) {
 	return list
 }
 
+// HaveSecrets reports whether one of the tables is loaded, and has secret keys.
+func HaveSecrets(tables []*Table) bool {
+	for _, t := range tables {
+		for range t.secretColumns {
+			return true
+		}
+	}
+	return false
+}
+
 // secretColumns yields the sources that have a secret key, with their columns in the version in use.
 func (t *Table) secretColumns(yield func(*Source, *Column) bool) {
 	v := t.Version()

@@ -38,10 +38,8 @@ const ownFilesTimeout = 2 * time.Second
 // OwnPolicies returns the policies of this node's own files.
 func (s *Manager) OwnPolicies() []*policy.Policy { return s.policies.Local() }
 
-// DefaultPolicies names those that this node applies to traffic that names none, and says whether it has a proxy.
-func (s *Manager) DefaultPolicies() (names []string, isProxy bool) {
-	return s.policies.DefaultNames(), s.policies.Node().IsProxy
-}
+// DefaultPolicies is policyset.Set.DefaultNames.
+func (s *Manager) DefaultPolicies() (defaults, ofProxy []string) { return s.policies.DefaultNames() }
 
 // PushOf is policyset.Set.PushOf.
 func (s *Manager) PushOf(name string) int64 { return s.policies.PushOf(name) }

@@ -176,7 +176,15 @@ func (s *Manager) Push(d *pushes.Draft) (state.Receipt, error) {
 	if err != nil {
 		return state.Receipt{}, err
 	}
-	return s.deliver(entries), nil
+	receipt := s.deliver(entries)
+	isCurrent := func(name string) bool { // a region is no member, so its release is unknown
+		m, isMember := s.view().Get(name)
+		return isMember && peer.ReadsPushVersions(m.Wire)
+	}
+	if doubtful := slices.DeleteFunc(slices.Clone(receipt.Missed), isCurrent); len(doubtful) > 0 {
+		receipt.Caveat = cmp.Or(receipt.Caveat, "if "+doubtful[0]+" returns with release 0.12.0, it applies this change only once it is upgraded")
+	}
+	return receipt, nil
 }
 
 // Pushes returns the pushed policies and their history.

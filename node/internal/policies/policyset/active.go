@@ -16,7 +16,7 @@ import (
 
 // An activeSet is the policies that apply. It is immutable.
 type activeSet struct {
-	all, defaults []*policy.Policy
+	all, defaults, ofProxy []*policy.Policy
 	// pushed has those that do not come from the node's own files, by name.
 	pushed  map[string]pushedPolicy
 	running pushes.Running
@@ -31,11 +31,17 @@ type pushedPolicy struct {
 // All returns the active policies.
 func (s *Set) All() []*policy.Policy { return s.active.Load().all }
 
-// Defaults returns those for the proxy, and for other requests that name none. See pushes.Heads.DefaultsAt.
+// Defaults returns those for requests that name none. See pushes.Heads.DefaultsAt.
 func (s *Set) Defaults() []*policy.Policy { return s.active.Load().defaults }
 
-// DefaultNames names them.
-func (s *Set) DefaultNames() []string { return namesOf(s.Defaults()) }
+// OfProxy returns those that the node's proxy applies.
+func (s *Set) OfProxy() []*policy.Policy { return s.active.Load().ofProxy }
+
+// DefaultNames names Defaults and OfProxy.
+func (s *Set) DefaultNames() (defaults, ofProxy []string) {
+	a := s.active.Load()
+	return namesOf(a.defaults), namesOf(a.ofProxy)
+}
 
 // PushOf returns the number of the push that an active policy comes from, or 0 for the node's own files.
 func (s *Set) PushOf(name string) int64 {
@@ -119,6 +125,7 @@ func (s *Set) combine(heads *pushes.Heads, pushed map[string]pushedPolicy) *acti
 	}
 	a.running.AlsoOwnFiles = len(pushed) > 0 && len(a.all) > len(pushed)
 	a.defaults = named(a.all, heads.DefaultsAt(s.Node())...)
+	a.ofProxy = named(a.all, heads.ProxyAt(s.Node())...)
 	return a
 }
 
@@ -176,14 +183,14 @@ func (s *Set) logLoaded(p *policy.Policy) {
 func (s *Set) MissingDefault() string {
 	a, n := s.active.Load(), s.Node()
 	missing := slices.DeleteFunc(slices.Clone(n.Told), func(name string) bool { return len(named(a.all, name)) > 0 })
-	isFallback := len(n.Given()) > 0 && len(named(a.defaults, n.Given()...)) == 0
+	isFallback := len(n.Given()) > 0 && len(named(a.ofProxy, n.Given()...)) == 0
 	switch {
-	case n.IsProxy && len(a.defaults) == 0:
+	case n.IsProxy && len(a.ofProxy) == 0:
 		return "This node's proxy has no policy, so it limits nothing."
 	case len(missing) > 0:
 		return "--default-policy names " + strings.Join(missing, " and ") + ", which this node does not have."
 	case n.IsProxy && isFallback && len(a.all) > 1:
-		return "The policies of this node's files are removed, so its proxy applies " + strings.Join(namesOf(a.defaults), " and ") + "."
+		return "The policies of this node's files are removed, so its proxy applies " + strings.Join(namesOf(a.ofProxy), " and ") + "."
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package policyset
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -10,7 +11,14 @@ import (
 )
 
 // An operator revokes an API key by pushing a table without it. A rollback is about limits, and must not undo that
-// unasked. So it keeps the present version of a table whose earlier one has such a key.
+// unasked. So it keeps the latest version of a table whose earlier one has such a key. If the two also differ in other
+// rows, neither is what the operator has asked for, and the rollback is refused.
+
+// latestTables are the last that a policy has had, with the files that they come from.
+type latestTables struct {
+	tables []*table.Table
+	files  pushes.Files // nil for the own files
+}
 
 // readRestored loads the policies of a rollback, and changes its files where they would revive a key. The caller holds s.mu.
 func (s *Set) readRestored(d *pushes.Draft) ([]*policy.Policy, error) {
@@ -18,58 +26,70 @@ func (s *Set) readRestored(d *pushes.Draft) ([]*policy.Policy, error) {
 	if err != nil || d.RestoresKeys {
 		return policies, err
 	}
-	revived := s.revivedKeys(d, policies)
-	if len(revived) == 0 {
+	var refusal error
+	latest := map[string]latestTables{}
+	for _, c := range d.Changes {
+		restored := named(policies, c.Policy)
+		if c.State == pushes.OwnFiles {
+			restored = named(s.own, c.Policy)
+		}
+		if !table.HaveSecrets(policy.TablesOf(restored...)) {
+			continue
+		}
+		latest[c.Policy] = s.latestTablesOf(d, c)
+		for _, rows := range table.AddedSecrets(latest[c.Policy].tables, policy.TablesOf(restored...)) {
+			found := fmt.Sprintf("the earlier table %s of %s has keys that were removed since: %s", rows.Table.Name, c.Policy, rows.Keys())
+			refusal = errors.New(found + ": to restore them too, add --restore-keys; or else push the earlier version without them")
+			if !keepTable(c, rows.Table, latest[c.Policy]) {
+				return nil, refusal
+			}
+			d.Notes = append(d.Notes, fmt.Sprintf("%s. So the table stays as it is. To restore it too, run: stint policy rollback %s %d --restore-keys",
+				found, c.Policy, c.Restored.Push))
+		}
+	}
+	if refusal == nil {
 		return policies, nil
 	}
-	refusal := fmt.Errorf("%s: to roll back all the same, add --restore-keys; or else push the earlier policy with the present table", describeRevived(revived[0]))
-	for _, rows := range revived {
-		if !s.keepTable(d, rows) {
-			return nil, refusal
-		}
-		d.Notes = append(d.Notes, describeRevived(rows)+". So the table stays as it is: to restore it too, add --restore-keys")
-	}
+	// The earlier policy may read the kept table in another way.
 	policies, err = s.readChanges(d)
-	if err != nil || len(s.revivedKeys(d, policies)) > 0 || d.RestoresNothing() {
+	revivesKeys := func(p *policy.Policy) bool { return len(table.AddedSecrets(latest[p.Name].tables, p.Tables())) > 0 }
+	if err != nil || slices.ContainsFunc(policies, revivesKeys) || d.RestoresNothing() {
 		return nil, refusal
 	}
 	return policies, nil
 }
 
-func describeRevived(rows table.AddedRows) string {
-	return fmt.Sprintf("the earlier table %s of %s has keys that were removed since: %s", rows.Table.Name, rows.Table.Policy, rows.Keys())
-}
-
-// revivedKeys compares the tables that a rollback restores, also those of the own files, with the tables that it replaces.
-func (s *Set) revivedKeys(d *pushes.Draft, restored []*policy.Policy) (list []table.AddedRows) {
-	for _, p := range slices.Concat(restored, named(s.own, d.Named(pushes.OwnFiles)...)) {
-		list = append(list, table.AddedSecrets(policy.TablesOf(s.replacedPolicies(d, p.Name)...), p.Tables())...)
+// latestTablesOf returns the tables with secret keys of the active policy, also under another name. If it has none, or
+// has ended, it returns those of its latest push since the restored one.
+func (s *Set) latestTablesOf(d *pushes.Draft, c *pushes.Change) latestTables {
+	names := append(d.Before.WithHeirs([]string{c.Policy}), d.Named(pushes.OwnFiles, pushes.Removed)...)
+	for _, p := range named(s.All(), names...) {
+		if table.HaveSecrets(p.Tables()) {
+			files, _ := d.History.FilesOf(d.Before.Of(p.Name)) // without them, no table can be kept
+			return latestTables{p.Tables(), files}
+		}
 	}
-	return list
-}
-
-// replacedPolicies returns the active policy with a name, or else those from which a rollback renames it.
-func (s *Set) replacedPolicies(d *pushes.Draft, name string) []*policy.Policy {
-	if same := named(s.All(), name); len(same) > 0 {
-		return same
-	}
-	return named(s.All(), d.Named(pushes.OwnFiles, pushes.Removed)...)
-}
-
-// keepTable gives a restored policy the pushed file of a table in place of its own, and reports whether it could.
-func (s *Set) keepTable(d *pushes.Draft, rows table.AddedRows) bool {
-	i := slices.IndexFunc(d.Changes, func(c *pushes.Change) bool { return c.Policy == rows.Table.Policy && c.State == pushes.Pushed })
-	if i < 0 {
-		return false
-	}
-	for _, present := range policy.TablesOf(s.replacedPolicies(d, rows.Table.Policy)...) {
-		if present.Name != rows.Table.Name {
+	for _, v := range d.History.History {
+		if v.State != pushes.Pushed || !slices.Contains(names, v.Policy) || v.Step.Compare(c.Restored.Step) <= 0 {
 			continue
 		}
-		files, _ := d.History.FilesOf(d.Before.Of(present.Policy)) // without them, there is no text
-		if text := files.Text(present.File); text != nil {
-			return d.Changes[i].Files.Replace(rows.Table.File, text)
+		files, err := d.History.FilesOf(v)
+		if err != nil {
+			continue
+		}
+		if policies, _ := s.readPushed(files, 0); table.HaveSecrets(policy.TablesOf(policies...)) {
+			return latestTables{policy.TablesOf(policies...), files}
 		}
 	}
-	return false
+	return latestTables{}
+}
+
+// keepTable gives a restored policy the latest file of a table in place of its own, and reports whether it could.
+func keepTable(c *pushes.Change, restored *table.Table, latest latestTables) bool {
+	i := slices.IndexFunc(latest.tables, func(t *table.Table) bool { return t.Name == restored.Name })
+	if i < 0 || table.CompareRows(latest.tables, []*table.Table{restored})[restored.Name].Changed > 0 {
+		return false
+	}
+	text := latest.files.Text(latest.tables[i].File)
+	return text != nil && c.Files.Replace(restored.File, text)
 }

@@ -154,8 +154,8 @@ func (h *combinedHistory) findRenames() {
 // another whole push.
 func leftOutOrigin(whole Step) Step { return Step{Stamp: whole.Stamp, Node: 1} }
 
-// firstSince is the Since of the default policies, which is before any other.
-var firstSince = Step{Stamp: 1}
+// firstSince is the Since of the default policies, which is before that of any other.
+var firstSince = Step{Stamp: -1}
 
 func (h *combinedHistory) setHeadsOfWhole(c *combined) {
 	if !c.Removed {
@@ -196,16 +196,19 @@ func (h *combinedHistory) setHeads(c *combined) {
 			v.IsLeftOut, v.Origin, v.Heirs = true, leftOutOrigin(v.Step), defaults
 		case p.Lineage != nil && p.Lineage.Defaults != nil:
 			v.Since = firstSince
-			v.Heirs = append(v.Heirs, without(without(c.Catalog.Defaults, p.Lineage.Defaults), v.Heirs)...)
+			// A policy that was a default beside it is no new name for it.
+			v.Heirs = without(append(v.Heirs, without(c.Catalog.Defaults, v.Heirs)...), p.Lineage.Defaults)
 		}
 		isEnded := func(heir string) bool { return heads.Of(heir).State == OwnFiles }
 		isRename := len(v.Heirs) > 0
 		v.Heirs = slices.DeleteFunc(slices.Clone(v.Heirs), isEnded)
-		switch {
-		case isRename && len(v.Heirs) == 0:
+		if isRename && len(v.Heirs) == 0 {
 			v.State, v.Reach = OwnFiles, Reach{}
-		case !isRename && v.Since == firstSince:
-			v.Bars = without(heads.sinceOfPushes(), []Step{firstSince})
+		}
+	}
+	for _, v := range heads.Versions {
+		if v.Since == firstSince && len(defaults) == 0 {
+			v.Bars = heads.sinceOfPushes()
 		}
 	}
 	if c.Lineage != nil {

@@ -73,6 +73,15 @@ func TestAStoredRemovalKeepsItsMeaning(t *testing.T) {
 	}
 }
 
+func TestAStoredFirstPushThatWasUndoneKeepsItsPlace(t *testing.T) {
+	m := newMember(t, 1)
+	parts := []object{pushedPart("cms", 2, 200), {"policy": "shop", "stamp": 300}}
+	m.receiveCombined(300, object{"parts": parts, "defaults": []string{"shop"}}, listed("cms", "a"))
+	m.want("after the upgrade", "cms=a default:")
+	m.must(pushing("shop", "b"))
+	m.want("after its next push", "cms=a shop=b default:shop")
+}
+
 func TestAPushAfterARollbackOfTheReleaseWins(t *testing.T) {
 	m := newMember(t, 1)
 	m.must(pushing("shop", "upgraded"))

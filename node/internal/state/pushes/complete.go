@@ -42,6 +42,9 @@ func (d *Draft) completeAs(step Step) {
 	d.After = d.Before.with(d.Versions...)
 	for d.endRename(step) { // ending one rename may end the one before it
 	}
+	for _, v := range d.Versions {
+		d.keepFirstPushApart(v)
+	}
 	slices.SortFunc(d.Versions, func(a, b *Version) int { return strings.Compare(a.Policy, b.Policy) })
 	// Commit also stores the removals that a whole push implies, except where this step changes the policy.
 	d.leftOut = slices.DeleteFunc(d.leftOut, func(v *Version) bool { return d.After.Of(v.Policy) != v })
@@ -99,18 +102,47 @@ func (d *Draft) keepsSince(head *Version) bool {
 	case head.State == Pushed, d.Restores != nil:
 		return true
 	}
-	// A removed first push gets its place back as long as it keeps the others out of it.
+	// A first push that has ended gets its place back as long as it keeps the others out of it.
 	return len(among(head.Bars, d.Before.sinceOfPushes())) > 0
 }
 
 func (d *Draft) reachOfRemoval(policy string) Reach {
-	old := d.Before.Of(policy)
-	r := Reach{Heirs: d.Named(Pushed), Since: old.Since}
+	r := Reach{Since: d.Before.Of(policy).Since}
 	r.HidesFiles = d.LacksNodes || len(without(d.SeenFiles(policy), []string{""})) > 0
-	if len(r.Heirs) == 0 && slices.Contains(d.Before.firstPush(), policy) {
-		r.Bars = without(d.Before.sinceOfPushes(), []Step{old.Since})
+	for _, name := range d.Named(Pushed) {
+		if !d.hasFileBeside(name, policy) {
+			r.Heirs = append(r.Heirs, name)
+		}
 	}
 	return r
+}
+
+// hasFileBeside reports whether a policy has a file of its own on each node that has another's. It then has its own
+// traffic, and is no new name for the other.
+func (d *Draft) hasFileBeside(policy, other string) (isBeside bool) {
+	for _, n := range d.Nodes {
+		if !slices.Contains(n.Own, other) {
+			continue
+		}
+		if !slices.Contains(n.Own, policy) {
+			return false
+		}
+		isBeside = true
+	}
+	return isBeside
+}
+
+// keepFirstPushApart keeps the traffic that names no policy with its team, on nodes without files.
+func (d *Draft) keepFirstPushApart(v *Version) {
+	old, remaining := d.Before.Of(v.Policy), d.After.sinceOfPushes()
+	isContinued := slices.ContainsFunc(remaining, func(since Step) bool { return since.Compare(old.Since) <= 0 })
+	sharesSince := func(heir string) bool { return d.After.Of(heir).State == Pushed && d.After.Of(heir).Since == v.Since }
+	switch {
+	case v.State != Pushed && slices.Contains(d.Before.firstPush(), v.Policy) && !isContinued:
+		v.Since, v.Bars = old.Since, remaining
+	case v.State == Pushed && old.State == Removed && slices.ContainsFunc(old.Heirs, sharesSince):
+		v.Since.Stamp-- // a rollback has brought back the old name of a rename, which comes before the new one
+	}
 }
 
 // endRename updates one rename whose new name follows the own files again, and reports whether there was one. Take a

@@ -207,21 +207,13 @@ func (d *Draft) HiddenFiles() (names []string) {
 	return names
 }
 
-// ProxyAt names the policies that a node's proxy applies. It names none for a node without a proxy.
-func (h *Heads) ProxyAt(n *Node) []string {
-	if !n.IsProxy {
-		return nil
-	}
-	return h.DefaultsAt(n)
-}
-
 // CheckProxies returns a RefusedError if a complete draft leaves a proxy without a policy, or with one that it was not
 // given. It accepts a rename and its rollback, after which the proxy applies what the draft brings.
 func (d *Draft) CheckProxies() error {
 	for _, member := range slices.Sorted(maps.Keys(d.Nodes)) {
 		n := d.Nodes[member]
 		before, after := d.Before.ProxyAt(n), d.After.ProxyAt(n)
-		foreign := without(after, slices.Concat(before, n.Given(), d.Named(OwnFiles, Pushed, Removed)))
+		foreign := without(after, slices.Concat(before, n.Given(), d.After.WithHeirs(n.Own), d.Named(OwnFiles, Pushed, Removed)))
 		if len(before) == 0 || (len(after) > 0 && len(foreign) == 0) {
 			continue
 		}

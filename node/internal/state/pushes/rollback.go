@@ -152,11 +152,13 @@ func (d *Draft) parentOf(v *Version) *Version {
 	return d.History.find(v.Policy, *v.Parent)
 }
 
-// areOfOneRename reports whether one step has made two heads, and has thereby begun or ended a rename between them.
+// areOfOneRename reports whether one step has made two heads, and has either removed just one of their policies, or
+// ended a rename between them.
 func (d *Draft) areOfOneRename(a, b *Version) bool {
-	renames := func(from, to *Version) bool {
-		isRename := func(v *Version) bool { return v != nil && v.State == Removed && slices.Contains(v.Heirs, to.Policy) }
-		return isRename(from) || (from.State == OwnFiles && isRename(d.parentOf(from)))
+	endsRename := func(from, to *Version) bool {
+		parent := d.parentOf(from)
+		return parent != nil && parent.State == Removed && slices.Contains(parent.Heirs, to.Policy)
 	}
-	return a.Origin == b.Origin && b.Parent != nil && (renames(a, b) || renames(b, a))
+	removesOne := (a.State == Removed) != (b.State == Removed)
+	return a.Origin == b.Origin && b.Parent != nil && (removesOne || endsRename(a, b) || endsRename(b, a))
 }

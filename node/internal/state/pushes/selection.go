@@ -86,7 +86,7 @@ func (h *Heads) ActiveAt(n *Node) (names []string) {
 	return append(names, without(h.PushedPolicies(), names)...)
 }
 
-// DefaultsAt names the policies for a node's proxy, and for other traffic that names none. Middleware applies all of
+// DefaultsAt names the policies for the traffic that names none. Middleware applies all of
 // them. A gateway or a check takes one policy, so it is rejected if there are several.
 func (h *Heads) DefaultsAt(n *Node) []string {
 	var names []string
@@ -96,15 +96,31 @@ func (h *Heads) DefaultsAt(n *Node) []string {
 	case h.Whole != nil:
 		names = append(slices.Clone(n.Own), without(h.PushedPolicies(), n.Own)...)
 	case len(n.Own) > 0:
-		names = h.withHeirs(n.Own)
+		names = h.WithHeirs(n.Own)
 	default:
 		names = h.firstPush()
 	}
 	return among(names, h.ActiveAt(n))
 }
 
-// withHeirs adds the policies that have taken the place of some own files, also over several renames.
-func (h *Heads) withHeirs(own []string) []string {
+// ProxyAt names the policies that a node's proxy applies. It names none for a node without a proxy.
+//
+// A step that pushes one policy and removes another need not be a rename. So a proxy takes the new name only if it has
+// no policy of its files left.
+func (h *Heads) ProxyAt(n *Node) []string {
+	defaults := h.DefaultsAt(n)
+	own := among(n.Own, defaults)
+	switch {
+	case !n.IsProxy:
+		return nil
+	case len(n.Told) > 0, h.Whole != nil, len(own) == 0:
+		return defaults
+	}
+	return among(h.WithHeirs(own), defaults)
+}
+
+// WithHeirs adds the policies that have taken the place of some own files, also over several renames.
+func (h *Heads) WithHeirs(own []string) []string {
 	names := slices.Clone(own)
 	for i := 0; i < len(names); i++ {
 		v := h.Of(names[i])
@@ -116,8 +132,8 @@ func (h *Heads) withHeirs(own []string) []string {
 	return names
 }
 
-// firstPush names the policies that have been pushed for longest. If an operator has removed an earlier one, those that
-// are left may belong to another team, so it names none.
+// firstPush names the policies that have been pushed for longest. If an earlier one has ended beside them, they
+// may belong to another team, so it names none.
 func (h *Heads) firstPush() (names []string) {
 	var first Step
 	for _, v := range h.Versions {

@@ -76,7 +76,7 @@ type Reach struct {
 	Heirs []string `json:"heirs,omitempty"`
 	// Since is the step from which the policy has been pushed without a break, also under a former name.
 	Since Step `json:"since,omitzero"`
-	// Bars is set in the removal of the first push. It names the other pushes of that time by their Since. They may be
+	// Bars is set in a version that ends the first push. It names the other pushes of that time by their Since. They may be
 	// another team's, so none of them becomes the default in its place.
 	Bars []Step `json:"bars,omitempty"`
 }
