@@ -164,6 +164,17 @@ rules: { all: { key: [customer], limits: 3/1h }, unknown: { match: otherwise, ke
 			x.passes(5, 9, "GET /", "X-Key: new")
 		})
 	}
+	t.Run("by the old name of a rename that hides no file", func(t *testing.T) {
+		x := newSite(t, text, withLeaked)
+		pushAs := func(name, rows, more string) {
+			body := `{"files":[{"name":"p.yaml","text":%q},{"name":"customers.csv","text":%q}]%s}`
+			x.order("PUT /v1/policies", fmt.Sprintf(body, "name: "+name+"\n"+text, rows, more), "200 ")
+		}
+		pushAs("cms", withLeaked, "")
+		pushAs("blog", withLeaked, `,"remove":["cms"]`)
+		pushAs("blog", rotated, "")
+		x.order(rollback, `{"to":1}`, "200 ", "the table stays as it is")
+	})
 	t.Run("the own file has the key", func(t *testing.T) {
 		x := newSite(t, text, withLeaked)
 		push(x, "1/1h", rotated)

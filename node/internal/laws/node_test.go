@@ -36,6 +36,7 @@ type node struct {
 	*testing.T
 	*server.Server
 	config server.Config
+	files  []string // the names of their policies
 }
 
 // settings are the files and flags with which a node starts.
@@ -59,6 +60,7 @@ func policyText(name string, limit int) string {
 func (n *node) start(s settings) {
 	n.stop()
 	n.Logf("start with %+v", s)
+	n.files = s.Files
 	n.config.Policies, n.config.DefaultPolicies = nil, s.DefaultPolicy
 	for _, name := range s.Files {
 		path := filepath.Join(n.TempDir(), name+".yaml")

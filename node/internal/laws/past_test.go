@@ -27,9 +27,15 @@ type command struct {
 	Rollback string
 }
 
+// asRename is the reason of a push whose removals are renames.
+const asRename = "a rename"
+
 // run reports whether the node has accepted the command.
 func (c command) run(n *node) (isAccepted bool) {
 	push := adminapi.Push{Remove: c.Remove, Policies: c.OwnFiles}
+	if c.Push != "" && !slices.Contains(n.files, c.Push) {
+		push.Reason = asRename
+	}
 	if c.Push != "" {
 		push.Files = []adminapi.PolicyFile{{Name: c.Push + ".yaml", Text: policyText(c.Push, c.Limit)}}
 	}
@@ -81,8 +87,8 @@ func (g generator) command() command {
 	return c
 }
 
-// wander takes random steps, between restarts with any settings. Then it ends the pushes one at a time, and then
-// the removals that are left.
+// wander takes random steps, between restarts with any settings. Then it gives up its files, and ends the pushes
+// and the removals one at a time. A rename must end with its new name.
 func (g generator) wander(n *node) {
 	n.start(g.settings())
 	for range 2 + g.IntN(10) {
@@ -95,13 +101,12 @@ func (g generator) wander(n *node) {
 			g.command().run(n)
 		}
 	}
-	for _, endsRemovals := range []bool{false, true} {
-		var history adminapi.PushHistory
-		n.admin("GET /v1/policies/history", nil, &history)
-		for _, p := range history.Pushes {
-			if p.Active && (p.Push > 0 || (endsRemovals && p.Removed)) {
-				command{OwnFiles: []string{p.Policy}}.run(n)
-			}
+	n.start(settings{})
+	var history adminapi.PushHistory
+	n.admin("GET /v1/policies/history", nil, &history)
+	for _, p := range history.Pushes {
+		if p.Active && (p.Push > 0 || (p.Removed && p.Reason != asRename)) {
+			command{OwnFiles: []string{p.Policy}}.run(n)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (s *Set) readRestored(d *pushes.Draft) ([]*policy.Policy, error) {
 // latestTablesOf returns the tables with secret keys of the active policy, also under another name. If it has none, or
 // has ended, it returns those of its latest push since the restored one.
 func (s *Set) latestTablesOf(d *pushes.Draft, c *pushes.Change) latestTables {
-	names := append(d.Before.WithHeirs([]string{c.Policy}), d.Named(pushes.OwnFiles, pushes.Removed)...)
+	names := slices.Concat([]string{c.Policy}, d.Before.NewNames(c.Policy), d.Named(pushes.OwnFiles, pushes.Removed))
 	for _, p := range named(s.All(), names...) {
 		if table.HaveSecrets(p.Tables()) {
 			files, _ := d.History.FilesOf(d.Before.Of(p.Name)) // without them, no table can be kept

@@ -200,9 +200,11 @@ func (h *combinedHistory) setHeads(c *combined) {
 			v.Heirs = without(append(v.Heirs, without(c.Catalog.Defaults, v.Heirs)...), p.Lineage.Defaults)
 		}
 		isEnded := func(heir string) bool { return heads.Of(heir).State == OwnFiles }
+		// Beside other default policies, its file would add limits that nobody has asked for.
+		wasOnlyDefault := p.Lineage != nil && len(p.Lineage.Defaults) == 1
 		isRename := len(v.Heirs) > 0
 		v.Heirs = slices.DeleteFunc(slices.Clone(v.Heirs), isEnded)
-		if isRename && len(v.Heirs) == 0 {
+		if isRename && wasOnlyDefault && len(v.Heirs) == 0 {
 			v.State, v.Reach = OwnFiles, Reach{}
 		}
 	}

@@ -50,13 +50,12 @@ func (d *Draft) completeAs(step Step) {
 	d.leftOut = slices.DeleteFunc(d.leftOut, func(v *Version) bool { return d.After.Of(v.Policy) != v })
 }
 
-// newVersion returns one that follows the own files.
+// newVersion returns one that follows the own files. Its parent is the head at the start of the draft, because the
+// operator of a step in between is told that this one has superseded it.
 func (d *Draft) newVersion(policy string, step Step) *Version {
-	old := d.Before.Of(policy).Step
-	if slices.ContainsFunc(d.leftOut, func(v *Version) bool { return v.Policy == policy }) {
-		old = d.History.Of(policy).Step
-	}
-	return &Version{Policy: policy, Step: step, Origin: step, Replaced: old, Parent: &old, Author: d.Author, Reason: d.Reason}
+	v := &Version{Policy: policy, Step: step, Origin: step, Author: d.Author, Reason: d.Reason}
+	v.Replaced, v.Parent = d.History.Of(policy).Step, new(d.begunAt.Of(policy).Step)
+	return v
 }
 
 // restore makes a version continue the line of an earlier one. Undoing a step also undoes what that has done to the
@@ -158,15 +157,30 @@ func (d *Draft) endRename(step Step) bool {
 	}
 	old := d.After.Versions[i]
 	v := d.newVersion(old.Policy, step)
-	if heirs := slices.DeleteFunc(slices.Clone(old.Heirs), isEnded); len(heirs) > 0 {
+	heirs := slices.DeleteFunc(slices.Clone(old.Heirs), isEnded)
+	if len(heirs) > 0 || d.staysRemoved(old) {
 		v.State, v.Reach, v.Circumstances, v.Origin = Removed, old.Reach, old.Circumstances, old.Origin
 		v.Heirs = heirs
 	}
-	if d.Restores != nil { // the next rollback must not return to the rename
+	if d.Restores != nil && v.State == OwnFiles { // the next rollback must not return to the rename
 		v.Restores, v.Parent = new(int64(0)), nil
 	}
 	v.Unmatched = d.Unmatched
 	d.Versions = append(slices.DeleteFunc(d.Versions, func(other *Version) bool { return other == old }), v)
 	d.After = d.After.with(v)
 	return true
+}
+
+// staysRemoved reports whether a removal outlasts its heirs. A rollback undoes only its own step, and what a whole push
+// has implied. And a file that a node still has beside another active one would add limits that nobody has asked for.
+func (d *Draft) staysRemoved(v *Version) bool {
+	if d.Restores != nil {
+		return !v.IsLeftOut
+	}
+	for _, n := range d.Nodes {
+		if slices.Contains(n.Own, v.Policy) && len(among(n.Own, d.After.ActiveAt(n))) > 0 {
+			return v.HidesFiles
+		}
+	}
+	return false
 }

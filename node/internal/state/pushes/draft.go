@@ -37,6 +37,7 @@ type Draft struct {
 	Versions []*Version
 	After    Heads
 
+	begunAt Heads      // what the operator has seen. Commit replaces Before if another step has been stored since.
 	leftOut []*Version // the heads in Before that are not stored yet
 }
 
@@ -51,7 +52,7 @@ type Change struct {
 
 // NewDraft begins a step. nodes are those that have reported their settings.
 func NewDraft(s *Snapshot, nodes map[string]*Node) *Draft {
-	d := &Draft{Nodes: nodes}
+	d := &Draft{Nodes: nodes, begunAt: s.Heads}
 	d.startFrom(s)
 	return d
 }
@@ -213,7 +214,10 @@ func (d *Draft) CheckProxies() error {
 	for _, member := range slices.Sorted(maps.Keys(d.Nodes)) {
 		n := d.Nodes[member]
 		before, after := d.Before.ProxyAt(n), d.After.ProxyAt(n)
-		foreign := without(after, slices.Concat(before, n.Given(), d.After.WithHeirs(n.Own), d.Named(OwnFiles, Pushed, Removed)))
+		foreign := without(after, slices.Concat(before, n.Given(), d.Named(OwnFiles, Pushed, Removed)))
+		if d.Restores != nil { // the proxy may return from a reused old name to the new one
+			foreign = without(foreign, d.After.withHeirs(n.Own))
+		}
 		if len(before) == 0 || (len(after) > 0 && len(foreign) == 0) {
 			continue
 		}

@@ -89,6 +89,17 @@ func TestEachOfThreeConcurrentPushesRollsBackToTheVersionBefore(t *testing.T) {
 	}
 }
 
+func TestARollbackSkipsAPushThatItsOwnHasSuperseded(t *testing.T) {
+	m := newMember(t, 1)
+	m.must(pushing("shop", "before"))
+	m.must(func(d *Draft) error {
+		m.must(pushing("shop", "superseded"))
+		return pushing("shop", "winner")(d)
+	})
+	m.must(rollingBack("shop", 0))
+	m.want("after a rollback", "shop=before default:shop")
+}
+
 func TestAnOverruledPushCanBeAppliedByItsNumber(t *testing.T) {
 	left, right := newMember(t, 1), newMember(t, 2)
 	left.must(pushing("shop", "first"))

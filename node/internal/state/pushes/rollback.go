@@ -159,6 +159,8 @@ func (d *Draft) areOfOneRename(a, b *Version) bool {
 		parent := d.parentOf(from)
 		return parent != nil && parent.State == Removed && slices.Contains(parent.Heirs, to.Policy)
 	}
-	removesOne := (a.State == Removed) != (b.State == Removed)
-	return a.Origin == b.Origin && b.Parent != nil && (removesOne || endsRename(a, b) || endsRename(b, a))
+	isOfOneOrigin := a.Origin == b.Origin
+	removesOne := isOfOneOrigin && (a.State == Removed) != (b.State == Removed)
+	endsOne := (isOfOneOrigin || a.Step == b.Step) && (endsRename(a, b) || endsRename(b, a))
+	return b.Parent != nil && (removesOne || endsOne)
 }

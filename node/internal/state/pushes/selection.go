@@ -96,7 +96,7 @@ func (h *Heads) DefaultsAt(n *Node) []string {
 	case h.Whole != nil:
 		names = append(slices.Clone(n.Own), without(h.PushedPolicies(), n.Own)...)
 	case len(n.Own) > 0:
-		names = h.WithHeirs(n.Own)
+		names = h.withHeirs(n.Own)
 	default:
 		names = h.firstPush()
 	}
@@ -116,11 +116,11 @@ func (h *Heads) ProxyAt(n *Node) []string {
 	case len(n.Told) > 0, h.Whole != nil, len(own) == 0:
 		return defaults
 	}
-	return among(h.WithHeirs(own), defaults)
+	return among(h.withHeirs(own), defaults)
 }
 
-// WithHeirs adds the policies that have taken the place of some own files, also over several renames.
-func (h *Heads) WithHeirs(own []string) []string {
+// withHeirs adds the policies that have taken the place of some own files, also over several renames.
+func (h *Heads) withHeirs(own []string) []string {
 	names := slices.Clone(own)
 	for i := 0; i < len(names); i++ {
 		v := h.Of(names[i])
@@ -130,6 +130,17 @@ func (h *Heads) WithHeirs(own []string) []string {
 		names = append(names, without(v.Heirs, names)...)
 	}
 	return names
+}
+
+// NewNames returns the names that a removed policy has got since, the next one first.
+func (h *Heads) NewNames(policy string) []string {
+	names := []string{policy}
+	for i := 0; i < len(names); i++ {
+		if v := h.Of(names[i]); v.State == Removed {
+			names = append(names, without(v.Heirs, names)...)
+		}
+	}
+	return names[1:]
 }
 
 // firstPush names the policies that have been pushed for longest. If an earlier one has ended beside them, they

@@ -1,6 +1,7 @@
 package pushes
 
 import (
+	"errors"
 	"slices"
 	"testing"
 )
@@ -23,6 +24,34 @@ func TestARemovalBesideAPushOfAnotherFileIsNoRename(t *testing.T) {
 	stored.receiveCombined(100, object{"parts": []object{removal, pushedPart("shop", 1, 100)}, "defaults": []string{"shop"}}, listed("shop", "a"))
 	stored.must(usingOwnFiles("shop"))
 	stored.want("with a stored removal", "shop=own default:shop")
+}
+
+func TestARemovalBesideAnotherFileOutlastsItsPush(t *testing.T) {
+	m := newMember(t, 1, "shop", "legacy")
+	m.must(pushing("cms", "a", "legacy"))
+	m.must(usingOwnFiles("cms"))
+	m.want("after --own-files cms", "shop=own default:shop")
+	m.must(rollingBack("cms", 0))
+	m.want("after its rollback", "cms=a shop=own default:shop,cms")
+
+	stored := newMember(t, 2, "shop", "legacy")
+	removal := object{"policy": "legacy", "stamp": 100, "removed": true, "lineage": object{"defaults": []string{"shop", "legacy"}}}
+	stored.receiveCombined(200, object{"parts": []object{{"policy": "cms", "stamp": 200}, removal}, "defaults": []string{"shop", "cms"}})
+	stored.want("with those steps stored", "shop=own default:shop")
+}
+
+func TestAProxyPassesToNoOtherTeam(t *testing.T) {
+	m := newMember(t, 1, "shop", "legacy")
+	m.node.IsProxy = true
+	m.must(pushing("cms", "a", "legacy"))
+	_, err := m.try(func(d *Draft) error {
+		d.Remove([]string{"shop"})
+		d.Complete()
+		return d.CheckProxies()
+	})
+	if _, isRefused := errors.AsType[RefusedError](err); !isRefused {
+		t.Errorf("the removal of shop returns %v, want a refusal", err)
+	}
 }
 
 func TestAProxyTakesANewNameOnlyWithoutAPolicyOfItsFiles(t *testing.T) {
