@@ -43,6 +43,21 @@ func TestAWholePushKeepsItsPoliciesTogether(t *testing.T) {
 	m.want("with another team's file", "cms=d shop=c web=b default:cms")
 }
 
+func TestTheDefaultsOfAWholePushStayTogetherInACatalog(t *testing.T) {
+	m := newMember(t, 1, "shop")
+	parts := []object{pushedPart("shop", 2, 200), pushedPart("web", 1, 100)}
+	m.receiveCombined(200, object{"parts": parts, "defaults": []string{"shop", "web"}, "base_ms": 100}, listed("shop", "a"), listed("web", "b"))
+	m.want("after the upgrade", "shop=a web=b default:shop,web")
+}
+
+func TestStoredFilesOfOneNameStayWithTheirPolicies(t *testing.T) {
+	m := newMember(t, 1)
+	cms, shop, nested := pushedPart("cms", 1, 100), pushedPart("shop", 2, 200), listed("shop", "b")
+	shop["names"], nested["name"] = cms["names"], "shop/cms.yaml"
+	m.receiveCombined(200, object{"parts": []object{cms, shop}}, listed("cms", "a"), nested)
+	m.want("after the upgrade", "cms=a shop=b default:cms")
+}
+
 func TestStoredDefaultsCountOnlyWithoutFiles(t *testing.T) {
 	m := newMember(t, 1)
 	parts := []object{pushedPart("cms", 1, 100), pushedPart("shop", 2, 200)}
@@ -96,14 +111,17 @@ func TestAPushAfterARollbackOfTheReleaseWins(t *testing.T) {
 func TestTheCombinedRecordStaysUntilItHasLeftTheHistory(t *testing.T) {
 	m := newMember(t, 1)
 	m.receiveCombined(100, object{"parts": []object{pushedPart("shop", 1, 100)}}, listed("shop", "old"))
+	m.receive([]byte(`{"kind":"past-policies","key":"0","policy":"shop","stamp":100,"past":{"policy":"shop"}}`))
 	for push := range MaxPastPushes + 1 {
 		if m.store.Get(replica.Header{Kind: combinedKind, Key: "policies"}) == nil {
 			t.Fatalf("after %d pushes, the record is gone", push)
 		}
 		m.must(pushing("shop", fmt.Sprint(push)))
 	}
-	if m.store.Get(replica.Header{Kind: combinedKind, Key: "policies"}) != nil {
-		t.Error("the record stays, although no version of it is in the history")
+	for _, e := range m.store.Entries() {
+		if e.Kind == combinedKind || e.Kind == slotKind {
+			t.Errorf("%s stays, although no version of it is in the history", e.Raw())
+		}
 	}
 }
 

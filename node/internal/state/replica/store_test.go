@@ -312,3 +312,14 @@ func TestOneChangeIsAppendedToTheFile(t *testing.T) {
 	}
 	saveChanges(true)
 }
+
+func TestOnlyAChangeIsAnnounced(t *testing.T) {
+	s, changes := newStore(1), 0
+	s.Changed = func() { changes++ }
+	entries := put(t, s, noon, userNote(1))
+	s.Merge(noon, Raws(entries))
+	s.Prune(noon)
+	if notes := All[*note](s, noteKind); changes != 1 || len(notes) != 1 || notes[0].Key != "user=1" {
+		t.Errorf("after a Put, its echo and a Prune, Changed was called %d times with the notes %+v; want once, with one", changes, notes)
+	}
+}
