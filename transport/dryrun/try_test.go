@@ -101,7 +101,7 @@ rules:
   free: { match: /items/, when: { plan: free }, limits: 2/1m }
   mine: { match: /items/, key: [user], limits: 2/1m }
   else: { match: /else, limits: 2/1m }
-  rest: { match: otherwise, limits: 1/1m }
+  rest: { match: otherwise, limits: 99/1m }
 `)
 	o := dryrun.TryOptions{URL: "/items/7", Header: http.Header{"X-Plan": {"Pro"}}, Now: time.UnixMicro(int64(policytest.Now))}
 	var b bytes.Buffer
@@ -113,10 +113,11 @@ items  yes: GET /items/{id}; counted by ip=192.0.2.1 (user is absent); limits 5/
 free   no: its when condition is false: plan=pro
 mine   yes: /items/; but not counted (user is absent)
 else   no: /else does not match
-rest   no: another rule matches
+rest   yes: no other rule counts the request, except those for all requests; counted by ip=192.0.2.1 (user is absent); limits 99/1m
 
 key ip=192.0.2.1
   20/1m  all
+  99/1m  rest
   5/1m  items, shadow mode: never denies
 
 response to the first such request:

@@ -89,6 +89,7 @@ func (p *Policy) compile() {
 	}
 	for i, r := range p.rules {
 		r.Index, p.byName[r.Name] = i, r
+		r.SelectsRequests = r.Selects(&p.identity)
 		for _, k := range r.Keys {
 			r.Alternatives = append(r.Alternatives, callers.Alternative{Parts: k, Spoofable: slices.ContainsFunc(k, p.identity.IsSpoofable)})
 			p.identity.MarkIdentifying(k)

@@ -83,7 +83,6 @@ rules:
   all:   { limits: 100/1m }
   login: { match: POST /login, key: [ip], limits: 5/15m }
   pages: { descriptor: [generic_key=pages], key: [user], limits: 7/1m }
-  rest:  { match: otherwise, limits: 1/1m }
 `)
 	for _, c := range []struct{ descriptor, want string }{
 		{"user=42", "user=42: all 100/1m"},

@@ -24,7 +24,6 @@ rules:
   partners: { match: /partners/, when: { tier: gold }, limits: unlimited }
   login: { match: POST /login, exempt: [{ ip: 198.51.100.7 }], limits: 5/1m }
   all: { exempt: /files/, limits: 10/1m }
-  rest: { match: otherwise, limits: 1/1h }
 `
 
 // What is exempt from the policy is counted by no rule. What is exempt from a rule is counted by
@@ -51,7 +50,7 @@ func TestExempt(t *testing.T) {
 		{"GET /partners/7?tier=gold&tier=red", nil, all}, // the application may read red
 		{"POST /login", nil, "ip=192.0.2.1: login 5/1m, all 10/1m"},
 		{"POST /login", []string{"from 198.51.100.7"}, "ip=198.51.100.7: all 10/1m"},
-		{"GET /files/7", nil, ""}, // `all` matches it, so `rest` does not
+		{"GET /files/7", nil, ""},
 		// An ambiguous path is not exempt.
 		{"GET /status/..;/admin", nil, all},
 		{"GET /status/%2e%2e/admin", nil, all},
@@ -127,7 +126,6 @@ key ip=192.0.2.1
               except when ip is 198.51.100.7
   all       every request                      token, else ip  10/1m
               except /files/
-  rest      all other requests                 token, else ip  1/1h
 
   429 with Retry-After and an application/problem+json body; every response has X-RateLimit-Limit, X-RateLimit-Remaining, X-RateLimit-Reset
 `)

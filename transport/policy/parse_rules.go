@@ -21,8 +21,8 @@ import (
 
 var ruleFields = []yamlfile.Field[*parser, *Rule]{
 	yamlfile.MapKey("match", readMatch).Takes(schema.OneOrMore(pattern.Schema, yamlfile.MaxItems)).
-		Doc("A pattern or a list of patterns. `otherwise` matches requests that no other rule matches, or that those rules skip for " +
-			"want of a key. Default: every request."),
+		Doc("A pattern or a list of patterns. `otherwise` matches the requests that no other rule selects by its `match`, " +
+			"its `when` or its key. Default: every request."),
 	yamlfile.WordKey[*parser]("per", func(r *Rule) *spec.Subject { return &r.Per }, spec.PerRequest, spec.PerMessage).
 		Doc("What the rule counts: each `request`, or each `message` that a client sends through `stint proxy` on a WebSocket or a " +
 			"gRPC stream. See docs/guides/messages.md. Default: request."),

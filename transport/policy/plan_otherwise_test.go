@@ -57,3 +57,36 @@ func TestViewsShowOtherwiseToCallersThatARuleSkips(t *testing.T) {
 		}
 	}
 }
+
+func TestARuleForAllRequestsLeavesOtherwiseAlone(t *testing.T) {
+	const start = `attributes:
+  user: { header: X-User }
+  who: [{ header: X-User }, { ip: 24/48 }]
+  verb: { expr: request.method }
+rules:
+  rest: { match: otherwise, key: [ip], limits: 3/1m }
+  added: `
+	for _, rule := range []string{
+		"{ key: [ip], limits: 10/1m, outcomes: 404, lockout: 1d }",
+		"{ key: everyone, limits: 10/1m }",
+		"{ key: [user, ip], limits: 10/1m }",
+		"{ key: [who], limits: 10/1m }",
+		"{ key: [verb+ip], limits: 10/1m }",
+		"{ match: /, key: [ip], limits: 10/1m }",
+	} {
+		r := policytest.NewRequest(t, "GET /a", "X-User: ann")
+		if got := rulesOf(t, policytest.Parse(t, byAddress+start+rule), r); !strings.Contains(got, "rest") || !strings.Contains(got, "added") {
+			t.Errorf("beside %s, a request counts under %q, want both rules", rule, got)
+		}
+	}
+	wantRules(t, start+"{ key: [ip], limits: 10/1m, exempt: /a }", map[string]string{"GET /a": "rest"})
+
+	for _, selecting := range []string{
+		"{ key: [user], limits: 10/1m }",
+		"{ key: [user+ip], limits: 10/1m }",
+		"{ match: GET /, key: [ip], limits: 10/1m }",
+		"{ when: { user: ann }, key: [ip], limits: 10/1m }",
+	} {
+		wantRules(t, start+selecting, map[string]string{"GET /a": "added"}, "X-User: ann")
+	}
+}

@@ -107,6 +107,8 @@ func (r *Reasons) describeMatch(plan *Plan, rule *Rule, m *pattern.Pattern) stri
 		text = yamlfile.Printable(rule.DescriptorText())
 	case rule.Otherwise && r.hasDoubtfulMatch(plan):
 		text = "no other rule matches for certain, because the path or a value is ambiguous"
+	case rule.Otherwise && slices.ContainsFunc(plan.rules().enforced, func(other *Rule) bool { return !other.SelectsRequests }):
+		text = "no other rule counts the request, except those for all requests"
 	case rule.Otherwise && slices.ContainsFunc(plan.withoutKey, (*Rule).DisplacesOtherwise):
 		text = "no other rule counts the request"
 	case rule.Otherwise:

@@ -3,4 +3,20 @@
 package oracle
 
 // differences are the deliberate changes since the last release. Each must correct a wrong result.
-var differences = []*difference{}
+var differences = []*difference{
+	{reason: "otherwise does not give way to a rule for all requests", rewrite: replaceDeadOtherwise},
+}
+
+// replaceDeadOtherwise gives a route to an `otherwise` that stands beside a rule for all requests.
+func replaceDeadOtherwise(forOlder, forNewer *scenario) {
+	for _, s := range []*scenario{forOlder, forNewer} {
+		route, _ := s.rules()["route"].(object)
+		hasFallbackKey := len(s.policy["key"].([]string)) > 1
+		for _, rule := range s.rules() {
+			isForAll := hasFallbackKey && rule.(object)["match"] == nil && rule.(object)["when"] == nil
+			if isForAll && route["match"] == "otherwise" {
+				route["match"] = "/items/"
+			}
+		}
+	}
+}

@@ -12,6 +12,27 @@ import (
 // IsNetwork reports whether an attribute is the client's address, or a network of it.
 func (p *Config) IsNetwork(attribute int) bool { return p.Attributes[attribute].IsNetwork() }
 
+// IsAlwaysPresent reports whether every request has all parts of a key.
+func (p *Config) IsAlwaysPresent(key Key) bool {
+	return yamlfile.Every(key, func(a *int) bool { return slices.ContainsFunc(p.Attributes[*a].Sources, p.alwaysYields) })
+}
+
+// alwaysYields reports whether a source has a value in every request. An expression is taken to have one if all of its
+// inputs do, as a constant or request.method does.
+func (p *Config) alwaysYields(s request.Source) bool {
+	switch s.Kind {
+	case request.FromIP, request.FromRequest:
+		return true
+	case request.FromHeader:
+		return s.Name == "Host"
+	case request.FromAttribute:
+		return p.IsAlwaysPresent(Key{s.Attribute})
+	case request.FromExpr:
+		return yamlfile.Every(s.Of, func(input *request.Source) bool { return p.alwaysYields(*input) })
+	}
+	return false
+}
+
 // IsSpoofable reports whether a caller can choose the value of an attribute.
 func (p *Config) IsSpoofable(attribute int) bool { return p.Attributes[attribute].Spoofable }
 

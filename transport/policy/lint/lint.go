@@ -48,6 +48,8 @@ func (f *File) Check() {
 	f.checkJWT()
 	f.checkExemptsAll()
 	f.checkUnlimitedRules()
+	f.checkDeadRules()
+	f.checkLoneOtherwise()
 	f.checkKeyCount()
 	f.checkIntegrations()
 	f.checkTokens()

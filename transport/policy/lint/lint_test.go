@@ -52,6 +52,37 @@ func TestCheckStatesWhatTheFileDoesNot(t *testing.T) {
 			},
 		},
 		{
+			text:      "never applies",
+			isWarning: true,
+			with: []string{
+				"exempt: /api/\n" + rules(matching("POST /api/login")),
+				"exempt: [/a, /b]\n" + rules(matching("/a, GET /b")),
+				rules("a: { match: /a, exempt: /a, limits: 5/1m }"),
+				rules("v1: { match: /v1/, limits: unlimited }", "old: { match: /v1/old, limits: blocked }"),
+				rules(matching("/a"), rest, "free: { match: otherwise, limits: unlimited }"),
+				user + "exempt: [{ user: ann }]\n" + rules("a: { when: { user: ann }, limits: 5/1m }"),
+				user + rules("a: { when: { user: ~ }, key: [user], limits: 5/1m }"),
+			},
+			without: []string{
+				"exempt: GET /api/\n" + rules(matching("/api/login")),
+				"exempt: /a\n" + rules(matching("/a, /b"), rest),
+				rules(matching("/a"), "free: { match: otherwise, limits: unlimited }"),
+				user + "exempt: [{ user: ann }]\n" + rules("a: { when: { user: [ann, bob] }, limits: 5/1m }"),
+				user + rules("a: { when: { user: ~ }, key: [user, ip], limits: 5/1m }"),
+				user + rules("a: { when: { user: [~, ann] }, key: [user], limits: 5/1m }"),
+			},
+		},
+		{
+			text:      "does not give way to a rule for all",
+			isWarning: true,
+			with:      []string{user + rules("a: { key: [user, ip], limits: 99/1m }", rest)},
+			without: []string{
+				rules(rest),
+				user + rules("a: { key: [user], limits: 99/1m }", rest),
+				rules(matching("/a"), "scanners: { limits: 10/1m, outcomes: 404 }", rest),
+			},
+		},
+		{
 			text:    "the minority side of a network partition denies under all\n",
 			with:    []string{"failure_mode: deny\n" + all},
 			without: []string{all, "failure_mode: deny\non_split: full\n" + all},

@@ -23,7 +23,9 @@ type Rule struct {
 	At        *Positions // nil once the file is parsed
 	Patterns  []pattern.Pattern
 	Per       Subject
-	Otherwise bool // `match: otherwise`: for requests that no other rule matches
+	Otherwise bool // `match: otherwise`: for requests that no other rule selects
+	// SelectsRequests is false for a rule that counts all requests, apart from those that it exempts. See [Rule.Selects].
+	SelectsRequests bool
 	// Descriptor has the entries that an Envoy descriptor must match. It is nil for a rule that
 	// matches requests.
 	Descriptor []callers.DescriptorPart
@@ -95,7 +97,15 @@ func (r *Rule) Condition(a int) *callers.Condition {
 func (r *Rule) CountsMessages() bool { return r.Per == PerMessage }
 
 // DisplacesOtherwise reports whether the rule keeps `otherwise` from applying to the requests that it counts.
-func (r *Rule) DisplacesOtherwise() bool { return !r.Otherwise && !r.Shadow }
+// A rule for all requests does not, because adding one would then switch `otherwise` off.
+func (r *Rule) DisplacesOtherwise() bool { return r.SelectsRequests && !r.Otherwise && !r.Shadow }
+
+// Selects reports whether the rule picks particular requests: by `match`, by `when`, by a descriptor, or by a key that
+// some requests lack.
+func (r *Rule) Selects(id *callers.Config) bool {
+	mayLackKey := len(r.Keys) > 0 && !slices.ContainsFunc(r.Keys, id.IsAlwaysPresent)
+	return !r.CoversAll() || len(r.When) > 0 || mayLackKey
+}
 
 // DescriptorText returns a text such as `descriptor message_type=marketing, to_number`.
 func (r *Rule) DescriptorText() string {

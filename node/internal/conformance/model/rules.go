@@ -123,7 +123,7 @@ func (r evaluation) chargesOfRules(hasRule bool) []charge {
 			if rule.Otherwise || rule.Unlimited || !ok || !selected.mayApply(rule) {
 				continue
 			}
-			matched = matched || (selected.mustApply(rule) && !selected.maySkip(rule))
+			matched = matched || (r.policy.selectsRequests(rule) && selected.mustApply(rule) && !selected.maySkip(rule))
 			add(selected, rule)
 		}
 		needsOtherwise = needsOtherwise || !matched
@@ -145,6 +145,23 @@ func (r evaluation) chargesOfRules(hasRule bool) []charge {
 		charges = append(charges, r.chargesOfOtherwise()...)
 	}
 	return charges
+}
+
+// selectsRequests reports whether `otherwise` gives way to a rule: it has a match, a condition, or a key that some requests lack.
+func (p *Policy) selectsRequests(rule *Rule) bool {
+	hasMatch := len(rule.Match) > 0 && !slices.Contains(rule.Match, Pattern{Path: "/"})
+	if hasMatch || len(rule.When) > 0 || rule.WhenCEL != "" {
+		return true
+	}
+	key := rule.Key
+	if len(key) == 0 {
+		key = p.Key
+	}
+	mayBeAbsent := func(name string) bool {
+		isAddress := func(s Source) bool { return s.Kind == FromNetwork }
+		return name != "ip" && name != Everyone && !slices.ContainsFunc(p.Attribute(name).Sources, isAddress)
+	}
+	return !slices.ContainsFunc(key, func(alternative string) bool { return !slices.ContainsFunc(strings.Split(alternative, "+"), mayBeAbsent) })
 }
 
 // maySkip reports whether a rule that does not exempt the request may find no key in it.
