@@ -223,11 +223,10 @@ func TestMessagesApplication(t *testing.T) {
 	policy := func(source string) string {
 		return "name: a\nclient_ip: { trusted_proxies: [] }\nattributes: { user: " + source + " }\nrules: { x: { key: [user, ip], limits: 5/1m } }\n"
 	}
-	const note = "3:15+4 note: user comes from the middleware's attributes or from a check; at stint proxy, /v1/auth and ext_proc it is absent"
 	const notTrue = ` attribute "user": application must be true; the application supplies the value under the attribute's name | user: { application: true }`
 	runMessages(t, []messageCase{
-		{"declared", policy("{ application: true }"), []string{note}},
-		{"with flags", policy("{ application: true, secret: true, lower: true }"), []string{note}},
+		{"declared", policy("{ application: true }"), nil},
+		{"with flags", policy("{ application: true, secret: true, lower: true }"), nil},
 		{"false", policy("{ application: false }"), []string{"3:36+5" + notTrue}},
 		{"a name", policy("{ application: user_id }"), []string{"3:36+7" + notTrue}},
 		{"with a fallback", policy("[{ application: true }, { header: X }]"), []string{

@@ -2,7 +2,6 @@ package policy_test
 
 import (
 	"bytes"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -28,8 +27,8 @@ rules:
 // A certificate is verified, so it needs no trusted proxy and draws no warning about spoofing.
 func TestCertificateIsTrustedAtTheEdge(t *testing.T) {
 	policies, problems := ParseAll(time.Now(), []yamlfile.File{{Name: "api.yaml", Src: []byte(byCertificate)}})
-	if len(problems) != 1 || problems[0].Severity != yamlfile.Note || !strings.Contains(fmt.Sprint(problems[0]), "middleware do not see client certificates") {
-		t.Fatalf("problems = %v, want only the note on middleware", problems)
+	if len(problems) > 0 {
+		t.Fatalf("problems = %v, want none", problems)
 	}
 	for id, want := range map[string]string{
 		"spiffe://shop.example/billing": `service="spiffe://shop.example/billing": all 2/1m`,

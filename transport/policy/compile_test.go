@@ -9,18 +9,6 @@ import (
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
-// Slots lengthen a sliding window slightly. So a limit that is only just large enough is not
-// redundant: 600/1h may deny what 10/1m allows.
-func TestNeverBeforeLeavesRoomForSlots(t *testing.T) {
-	for limits, noted := range map[string]bool{"10/1m, 600/1h": false, "10/1m, 669/1h": false, "10/1m, 670/1h": true,
-		"10/1m, 600/1h fixed_window": true, "10/1m, 599/1h fixed_window": false, "10/1m fixed_window, 700/1h": false} {
-		_, ps := Parse("a.yaml", []byte(top+"rules:\n"+rest+"  x: { limits: ["+limits+"] }\n"))
-		if got := len(problemLines(ps)) > 0; got != noted {
-			t.Errorf("%s: problems = %q, want a note: %v", limits, problemLines(ps), noted)
-		}
-	}
-}
-
 func TestContentType(t *testing.T) {
 	for body, want := range map[string]string{
 		`'{"a": ${limit}}'`:                  "application/json",

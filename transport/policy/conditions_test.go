@@ -145,8 +145,7 @@ func TestMessagesConditions(t *testing.T) {
 		{"another word", one("user: { is: free }"), []string{`7:38+2 unknown field "is" | user: free`}},
 		{"from the body", strings.Replace(top, "user: {", "kind: { json: kind }, user: {", 1) + "rules:\n" + rest +
 			"  x: { limits: 5/1m, when: { kind: batch } }\n  y: { limits: 5/1m, when: { kind: ~ } }\n",
-			[]string{
-				`7:3+1 note: a gateway that calls /v1/auth may not show the body or the response, which these rules need: x, y | stint verify URL tests your setup`}},
+			nil},
 		{"nothing", one("user: { not: [] }"), []string{`7:30+4 when: user has no value`}},
 		{"twice", one("user: { not: { not: 7 } }"), []string{`7:43+1 user must be a string, not a map`}},
 	})

@@ -259,9 +259,7 @@ func TestMessagesCost(t *testing.T) {
 		{"patterns and a source", one("{ GET /a: 5, json: n }"),
 			[]string{`7:42+4 cost: "json" cannot be combined with patterns: a cost depends on either the path or another part of the request`}},
 		{"a cookie", one("{ cookie: cost }"), []string{`7:31+6 unknown field "cookie" | known: header, query, json, form, expr, default, max, answer`}},
-		{"from the body", one("{ json: n, max: 9 }"), []string{`7:3+1 note: a gateway that calls /v1/auth may not show the body or the response, which these rules need: x | stint verify URL tests your setup`}},
-		{"from the body without max", one("{ json: n }"), []string{
-			`7:3+1 note: a request with an unreadable body uses up the whole limit of rule "x", because its n is unknown | cost: { json: n, max: 4096 }`,
-			`7:3+1 note: a gateway that calls /v1/auth may not show the body or the response, which these rules need: x | stint verify URL tests your setup`}},
+		{"from the body", one("{ json: n, max: 9 }"), nil},
+		{"from the body without max", one("{ json: n }"), nil},
 	})
 }

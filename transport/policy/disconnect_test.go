@@ -13,8 +13,8 @@ func TestWhatCheckSaysOfOnDisconnect(t *testing.T) {
 		says    string
 		isValid bool
 	}{
-		"limits: 2 concurrent max=5m, on_disconnect: wait":               {"applies only in stint proxy", true},
-		"limits: 2 concurrent max=5m, on_disconnect: wait, shadow: true": {"no effect while rule \"jobs\" is a shadow rule", true},
+		"limits: 2 concurrent max=5m, on_disconnect: wait":               {"", true},
+		"limits: 2 concurrent max=5m, on_disconnect: wait, shadow: true": {"", true},
 		"limits: 2/1m, on_disconnect: wait":                              {"has no concurrency limit", false},
 		"limits: 2 concurrent max=5m, on_disconnect: keep":               {"cancel or wait", false},
 	} {

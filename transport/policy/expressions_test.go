@@ -179,7 +179,6 @@ func TestAdviceOnExpressions(t *testing.T) {
 		`cost: { expr: 'request.query.plan == "pro" ? 1 : 10' }`: "the query parameter plan selects",
 		`when: 'request.query.p == "pro"'`:                       "the query parameter p selects",
 		`when: 'request.headers["x-a"] == ""'`:                   "is false if the value is absent",
-		`when: 'request.json.prompt.contains("x")'`:              "at most 64 KiB",
 		`when: 'request.headers[":scheme"] == "http"'`:           ":scheme is not available",
 		`when: 'response.code == 200'`:                           "the response is not known yet",
 		`cost: { expr: 'int(token.split("_")[1])' }`:             "split is applied to its hash",

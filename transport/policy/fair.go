@@ -90,10 +90,7 @@ func (d *parser) checkFair(r *Rule, at *yaml.Node) {
 			d.p.identity.Attributes[by].Name)
 	default:
 		for _, l := range limits {
-			if !l.CanBeFair() {
-				d.At(yamlfile.Note, at, "", "rule %s: %s is not shared fairly, because fair applies only to concurrency limits "+
-					"and to rates with a window of up to %v", yamlfile.Quote(r.Name), l.Text, bucket.MaxFairWindow)
-			} else if headroom := r.Fair.Headroom; int64(headroom) > int64(l.Max()/2) {
+			if headroom := r.Fair.Headroom; l.CanBeFair() && int64(headroom) > int64(l.Max()/2) {
 				d.At(yamlfile.Warning, at, "lower it, or write a percentage such as headroom: 25%",
 					"rule %s: a headroom of %v is more than half of %s, so it is %d", yamlfile.Quote(r.Name), headroom, l.Text, headroom.Of(&l.Limit))
 			}

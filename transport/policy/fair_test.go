@@ -45,7 +45,6 @@ func TestFairProblems(t *testing.T) {
 		{"limits: blocked, fair: { by: tenant }", yamlfile.Error, "denies every request"},
 		{"limits: 9/1s, lockout: 1m, fair: { by: tenant }", yamlfile.Error, "fair and lockout"},
 		{"limits: 9/1s, shared: true, fair: { by: tenant }", yamlfile.Error, "fair and shared"},
-		{"limits: [9/1s, 99/1d], fair: { by: tenant }", yamlfile.Note, "99/1d is not shared fairly"},
 		{"limits: 9/1s, fair: { by: claimed }", yamlfile.Warning, "claimed is not verified"},
 		{"limits: 9/1s, fair: { by: tenant, weight: claimed }", yamlfile.Warning, "choose its own weight"},
 	} {

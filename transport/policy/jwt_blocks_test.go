@@ -138,7 +138,7 @@ func TestOperatorsOverridesAndViewsMatchItems(t *testing.T) {
 
 func TestAClaimForBlocksIsNoWarning(t *testing.T) {
 	_, problems := policytest.ParseAllWithKeys(groupsPolicy, policytest.KeySetOf(policytest.IssuersKey))
-	if text := fmt.Sprint(problems); strings.Contains(text, "not used by any key") || !strings.Contains(text, "only for blocks") {
-		t.Errorf("the problems are %s, want only notes about the unused claims", text)
+	if text := fmt.Sprint(problems); strings.Contains(text, "not used by any key") {
+		t.Errorf("the problems are %s, want none about the unused claims", text)
 	}
 }

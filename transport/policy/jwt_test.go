@@ -178,7 +178,6 @@ func TestJWTMessages(t *testing.T) {
 		"any of them can sign":                       `jwt: [{ issuer: a, audience: a, jwks_url: "https://a/{kid}" }]` + "\n" + rest,
 		"counts only by claims":                      policytest.Issuer + rest,
 		"jwt has no effect":                          policytest.Issuer + "attributes: { user: { header: X-User } }\n",
-		"count by user: { claim: sub }":              "attributes: { user: { bearer: Authorization } }\n",
 	} {
 		_, problems := Parse("p.yaml", []byte("name: a\n"+src+"rules: { all: { key: [user], limits: 1/1m } }\n"))
 		if strings.Contains(src, "jwks_file: jwks.json") {

@@ -5,14 +5,13 @@ import (
 	"testing"
 
 	. "github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
 // Text that is valid but means something other than it appears to is reported. Similar text is not.
 func TestMisleadingLiterals(t *testing.T) {
-	const rules = top + "rules:\n  all: { key: [user, token, ip], limits: 9/1m }\n  address: { limits: 99/1m }\n  day:\n    limits: 5/1d\n    "
-	const other = "match: /a\n  other: { limits: 3/1d }\n"
+	const rules = top + "rules:\n  all: { key: [user, token, ip], limits: 9/1m }\n  address: { limits: 4/1m }\n  day:\n    limits: 5/1d\n    "
+	const other = "match: /a\n  other: { match: /b, limits: 3/1d }\n"
 	for ending, want := range map[string]string{
 		"when: { user: not ann }":             "user: { not: ann }",
 		"when: { user: ann or bob }":          "user: [ann, bob]",
@@ -27,6 +26,8 @@ func TestMisleadingLiterals(t *testing.T) {
 		"match: GET,POST /login,":     `"/login," is matched literally`,
 		"exempt: /health;":            `"/health;" is matched literally`,
 		"match: 203.0.113.0/24":       "when: { ip: 203.0.113.0/24 }",
+		"match: /full/200,/0/a.jpg":   "",
+		"match: /v1,/v2":              `"/v1," is matched literally`,
 		"match: /api/{rest...}":       "",
 		"match: GET,POST /map/1,2/a":  "",
 		"match: /compare/main...next": "",
@@ -39,29 +40,8 @@ func TestMisleadingLiterals(t *testing.T) {
 	} {
 		p, problems := ParseAt(policytest.Day, "a.yaml", []byte(rules+ending+"\n"))
 		got := strings.Join(problemLines(problems), "\n")
-		isReported := problems.Count(yamlfile.Warning) > 0 || strings.Contains(got, "literally") || strings.Contains(got, "selects a window")
-		if p == nil || !strings.Contains(got, want) || isReported != (want != "") {
+		if p == nil || !strings.Contains(got, want) || (got != "") != (want != "") {
 			t.Errorf("%s\n got: %s\nwant: %s", ending, got, want)
-		}
-	}
-}
-
-// A warning fails --strict, so text that may be meant as written gets only a note.
-func TestPlausibleLiteralsGetNoWarning(t *testing.T) {
-	const rules = top + "rules:\n  all: { key: [user, token, ip], limits: 9/1m }\n  address: { limits: 99/1m }\n  day:\n    limits: 5/1d\n    "
-	const other = "match: /a\n  other: { match: /b, limits: 3/1d }\n"
-	for ending, want := range map[string]int{
-		"when: { user: not set }":                  0,
-		"when: { user: [not started, done] }":      0,
-		"when: { user: Team or Business }":         0,
-		"match: /{id}/full/200,/0/default.jpg":     0,
-		other + `headers: { X-A: "${limit/day}" }`: 0,
-		"match: /api/...":                          1,
-		"match: 203.0.113.0/24":                    1,
-	} {
-		p, problems := ParseAt(policytest.Day, "a.yaml", []byte(rules+ending+"\n"))
-		if p == nil || problems.Count(yamlfile.Warning) != want {
-			t.Errorf("%s\n got: %s\nwant %d warnings", ending, problemLines(problems), want)
 		}
 	}
 }
@@ -70,7 +50,7 @@ func TestCredentialsFromAnUnlikelyHeader(t *testing.T) {
 	for source, want := range map[string]string{
 		"bearer: true":          "warning",
 		"basic: yes":            "warning",
-		"bearer: Bearer":        "note",
+		"bearer: Bearer":        "warning",
 		"bearer: Authorization": "",
 		"bearer: X-Token":       "",
 		"cookie: bearer":        "",

@@ -46,8 +46,8 @@ func TestALockoutThatItsLimitOutlastsHasAWarningAndATruePage(t *testing.T) {
 		{"limits: 5/1d lockout=15m", true, longer},
 		{"limits: 5/1d, lockout: { for: 15m, reset: false }", false, longer},
 		{"limits: 5/1d, lockout: { for: 15m, reset: true }", false, again},
-		{"limits: [2/1h, 3/1d], lockout: { for: 15m, reset: true }", false, onlyOne},
-		{"limits: [5/15m, 20/1d], lockout: { for: 15m, reset: true }", false, onlyOne},
+		{"limits: [2/1h, 3/1d], lockout: { for: 15m, reset: true }", true, onlyOne},
+		{"limits: [5/15m, 20/1d], lockout: { for: 15m, reset: true }", true, onlyOne},
 		{"limits: [5/15m, 20/1d], lockout: { for: 1d, reset: true }", false, onlyOne},
 		{"limits: 5/15m, lockout: 15m", false, ""},
 		{"limits: 100/1d token_bucket, lockout: 15m", false, ""},
@@ -65,19 +65,6 @@ func TestALockoutThatItsLimitOutlastsHasAWarningAndATruePage(t *testing.T) {
 			if strings.Contains(page, words) != (words == c.page) {
 				t.Errorf("the page of %s is\n%s\nwant %q in it: %v", c.rule, page, words, words == c.page)
 			}
-		}
-	}
-}
-
-func TestALockoutThatResetsALongerLimitHasANote(t *testing.T) {
-	for lockout, want := range map[string]bool{"15m": true, "1d": false} {
-		_, problems := Parse("p.yaml", []byte(lockoutPolicy("limits: [5/15m, 20/1d], lockout: { for: "+lockout+", reset: true }")))
-		got := false
-		for _, note := range problems.Of(yamlfile.Note) {
-			got = got || strings.Contains(note.Message, "allows more than 20/1d")
-		}
-		if got != want {
-			t.Errorf("a lockout of %s has the problems %v, want the note: %t", lockout, problems, want)
 		}
 	}
 }

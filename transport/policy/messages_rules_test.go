@@ -3,10 +3,6 @@ package policy_test
 import (
 	"strings"
 	"testing"
-
-	. "github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/yamlfile"
-	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
 // These are the messages about rules, limits and overrides. messages_test.go has the test that runs
@@ -87,21 +83,20 @@ func TestMessagesLimits(t *testing.T) {
 		{"one window twice", top + "rules:\n" + rest + "  x:\n    limits: [10/1m,\n      20/60s]\n",
 			[]string{`9:7+6 10/1m and 20/1m would share one counter; the first is on line 8 | keep one of them, or give them different windows`}},
 		{"requests and tokens", top + "rules:\n" + rest + "  x: { limits: [60/1m requests, 100000/1m] }\n", nil},
-		{"what runs at once", one("20 concurrent max=5m"), []string{`7:3+1 note: a gateway that calls /v1/auth may not show the body or the response, which these rules need: x | stint verify URL tests your setup`}},
+		{"what runs at once", one("20 concurrent max=5m"), nil},
 		{"one window, two algorithms", top + "rules:\n" + rest + "  x: { limits: [10/1m, 10/1m token_bucket] }\n", nil},
 		{"a map", top + "rules:\n" + rest + "  x: { limits: { rate: 5 } }\n",
 			[]string{`7:16+1 limits must be written as COUNT/WINDOW, not as a map | limits: [100/1m, 1000/1h]`}},
 		{"an empty list", top + "rules:\n" + rest + "  x: { limits: [] }\n",
 			[]string{`7:16+1 rule "x" has an empty list of limits | limits: 100/1m`}},
 		{"inside one rule", top + "rules:\n" + rest + "  x: { limits: [1000/1m, 500/1h] }\n",
-			[]string{`7:17+7 note: 1000/1m never denies before 500/1h`}},
-		{"inside one rule, by the short one", top + "rules:\n" + rest + "  x: { limits: [10/1m, 1000/1h, 999/1d] }\n",
-			[]string{
-				`7:24+7 note: 1000/1h never denies before 10/1m, which allows at most 600 in 1h`}},
+			[]string{`7:17+7 warning: 1000/1m never denies before 500/1h | raise 500/1h, or remove this limit`}},
+		{"a quota that the rate keeps out of reach", top + "rules:\n" + rest + "  x: { limits: [10/1m, 1000/1h] }\n",
+			nil},
 		{"the same key and every one of its hits", top + "rules:\n" + rest + "  global: { limits: [100/1m, 10000/1d] }\n  asset-list: { match: GET /assets, limits: 100/1m }\n  other: { match: GET /other, limits: 99/1m }\n",
-			[]string{`8:45+6 note: asset-list 100/1m never denies: global 100/1m has the same key and counts all the same hits`}},
+			nil},
 		{"alike twice", top + "rules:\n" + rest + "  a: { limits: 100/1m }\n  b: { limits: 100/1m }\n",
-			[]string{`8:16+6 note: b 100/1m never denies: a 100/1m has the same key and counts all the same hits`}},
+			nil},
 		{"another key", top + "rules:\n" + rest + "  global: { key: user, limits: 100/1m }\n  b: { match: /b, limits: 200/1m }\n", nil},
 		{"an override may lift the other", top + "rules:\n" + rest + "  global: { limits: 100/1m, overrides: [{ key: { ip: 192.0.2.1 }, limits: unlimited }] }\n  b: { match: /b, limits: 200/1m }\n", nil},
 	})
@@ -116,7 +111,7 @@ func TestMessagesOverrides(t *testing.T) {
 		{"another algorithm", head + "      - { key: { user: 42 }, limits: 500/1m token_bucket }\n",
 			[]string{`10:38+19 warning: override 500/1m token_bucket: the rule has 1m, 1h, 1d; a different algorithm starts a new counter`}},
 		{"only without a user", head + "      - { key: { ip: 203.0.113.0/24 }, limits: unlimited }\n",
-			[]string{`10:11+3 note: this override only applies to callers without user; all others are counted by that key | to exempt every request from an address, use exempt: [{ ip: … }]`}},
+			[]string{`10:11+3 warning: this override only applies to callers without user; all others are counted by that key | to exempt every request from an address, use exempt: [{ ip: … }]`}},
 		{"ended", head + "      - { key: { user: 42 }, limits: 500/1m, until: 2026-06-30 }\n",
 			[]string{`10:53+10 warning: this override expired on 2026-06-30`}},
 		{"the last day counts", head + "      - { key: { user: 42 }, limits: 500/1m, until: 2026-11-22 }\n", nil},
@@ -182,33 +177,9 @@ func TestMessagesAnswers(t *testing.T) {
 				`7:40+3 status 200: must be from 400 to 599, or a redirect: 302, 303 or 307 | 429 is the standard status; for gRPC clients add headers: { grpc-status: 8 }`,
 				`7:53+1 body: invalid JSON after substituting values: the object that starts here is never closed`,
 				`7:56+4 unknown field "code" | did you mean "status"?`}},
-		{"current without count_denied", ok + "denied:\n  body: 'you made ${current}'\n", []string{`8:19+10 note: ${current} never exceeds ${limit}, because denied requests are not counted | count_denied: true`}},
+		{"current without count_denied", ok + "denied:\n  body: 'you made ${current}'\n", nil},
 		{"current with count_denied", ok + "count_denied: true\ndenied:\n  body: 'you made ${current}'\n", nil},
 	})
-}
-
-func TestNothingMatchesEverything(t *testing.T) {
-	for _, c := range []struct {
-		rules string
-		noted bool
-	}{
-		{"x: { match: /a, limits: 5/1m }", true},
-		{"x: { limits: 5/1m }", false},
-		{"x: { limits: 5/1m, shadow: true }", true},
-		{"x: { match: /, limits: 5/1m }", false},
-		{"x: { match: GET /, limits: 5/1m }", true},
-		{"x: { match: otherwise, limits: 5/1m }", false},
-		{"x: { when: { ip: 10.0.0.0/8 }, limits: 5/1m }", true},
-	} {
-		_, ps := Parse("a.yaml", []byte("name: a\nclient_ip: { trusted_proxies: [private] }\nkey: [ip]\nrules: { "+c.rules+" }\n"))
-		noted := false
-		for _, p := range ps {
-			noted = noted || (p.Message == notCovered && p.Severity == yamlfile.Note && p.Line == 4 && p.Col == 1)
-		}
-		if noted != c.noted || ps.Err() {
-			t.Errorf("%s: noted %v, want %v\n%s", c.rules, noted, c.noted, policytest.ProblemsText(ps))
-		}
-	}
 }
 
 // Syntax from other tools gets a hint with the equivalent.

@@ -30,14 +30,9 @@ type messageCase struct {
 	want   []string
 }
 
-const notCovered = "requests that match no rule are not limited (add a rule with `match: otherwise`)"
-
 func problemLines(ps yamlfile.Problems) []string {
 	var got []string
 	for _, p := range ps {
-		if p.Message == notCovered {
-			continue
-		}
 		s := fmt.Sprintf("%d:%d+%d ", p.Line, p.Col, p.Len)
 		if p.Severity != yamlfile.Error {
 			s += p.Severity.String() + ": "
@@ -225,7 +220,6 @@ func TestMessagesCallers(t *testing.T) {
 				`7:14+17 json "a.b.c.d.e.f.g.h.i" is 9 levels deep; the maximum is 8`}},
 		{"conditions as other languages write them", top + "rules:\n" + rest + "  x: { limits: 5/1m, when: { user: [\"!free\", a|b] } }\n",
 			[]string{
-				`4:15+4 note: X-User-Id selects limits: a caller that can set this header can choose its own limits | if your application supplies the value, write user: { application: true }`,
 				`7:38+5 warning: user is compared literally, so ! has no special meaning | user: { not: free }`,
 				`7:46+3 warning: user is compared literally, so | has no special meaning | user: [a, b]`}},
 		{"conditions that are no values", top + "rules:\n" + rest + "  x: { limits: 5/1m, when: { user: !free } }\n  y: { limits: 5/1h, when: { ip: 10.0.0.0/8, 192.168.0.0/16 } }\nexempt: { path: /healthz }\n",
@@ -240,14 +234,14 @@ func TestMessagesCallers(t *testing.T) {
 				`3:7+8 key: unknown attribute "customer" | attributes: { customer: { header: X-User-Id } }, or { application: true } if your application supplies it`,
 				`3:17+4 key: unknown attribute "path" | write a separate rule for each path, using match`}},
 		{"other plans", top + "rules:\n" + rest + "  free: { when: { user: free }, limits: 5/1m }\n  pro: { when: { user: [pro, free] }, limits: 50/1m }\n",
-			[]string{`4:15+4 note: X-User-Id selects limits: a caller that can set this header can choose its own limits | if your application supplies the value, write user: { application: true }`, `7:3+4 note: no rule like "free" covers values of user other than free, pro, or requests without it | when: { user: { not: [pro] } }`}},
+			[]string{`7:3+4 warning: no rule like "free" covers values of user other than free, pro, or requests without it | when: { user: { not: [pro] } }`}},
 		{"other plans, but none is limited", top + "rules:\n" + rest + "  free: { when: { user: [free, ~] }, limits: 5/1m }\n  pro: { when: { user: pro }, limits: unlimited }\n",
-			[]string{`4:15+4 note: X-User-Id selects limits: a caller that can set this header can choose its own limits | if your application supplies the value, write user: { application: true }`, `7:3+4 note: no rule like "free" covers values of user other than free, pro | when: { user: { not: [pro] } }`}},
-		{"other plans have a limit", top + "rules:\n" + rest + "  free: { when: { user: free }, limits: 5/1m }\n  pro: { when: { user: pro }, limits: 50/1m }\n  all: { limits: 500/1m }\n", []string{`4:15+4 note: X-User-Id selects limits: a caller that can set this header can choose its own limits | if your application supplies the value, write user: { application: true }`}},
-		{"other plans are counted with the rest", top + "rules:\n" + rest + "  free: { when: { user: free }, limits: 5/1m }\n  pro: { when: { user: pro }, limits: 50/1m }\n  rest: { match: otherwise, limits: 5/1m }\n", []string{`4:15+4 note: X-User-Id selects limits: a caller that can set this header can choose its own limits | if your application supplies the value, write user: { application: true }`}},
-		{"other plans have a limit of their own", top + "rules:\n" + rest + "  free: { when: { user: { not: pro } }, limits: 5/1m }\n  pro: { when: { user: pro }, limits: 50/1m }\n", []string{`4:15+4 note: X-User-Id selects limits: a caller that can set this header can choose its own limits | if your application supplies the value, write user: { application: true }`}},
+			[]string{`7:3+4 warning: no rule like "free" covers values of user other than free, pro | when: { user: { not: [pro] } }`}},
+		{"other plans have a limit", top + "rules:\n" + rest + "  free: { when: { user: free }, limits: 5/1m }\n  pro: { when: { user: pro }, limits: 50/1m }\n  all: { limits: 500/1m }\n", nil},
+		{"other plans are counted with the rest", top + "rules:\n" + rest + "  free: { when: { user: free }, limits: 5/1m }\n  pro: { when: { user: pro }, limits: 50/1m }\n  rest: { match: otherwise, limits: 5/1m }\n", nil},
+		{"other plans have a limit of their own", top + "rules:\n" + rest + "  free: { when: { user: { not: pro } }, limits: 5/1m }\n  pro: { when: { user: pro }, limits: 50/1m }\n", nil},
 		{"names that callers choose", "name: a\nclient_ip: { trusted_proxies: [] }\nattributes: { user: { header: X-User } }\nkey: [user, ip]\nrules:\n  all: { limits: 5/1m }\n",
-			[]string{`3:15+4 note: there are no trusted proxies, so callers can spoof X-User: stint proxy also counts them by the rule's next key, if there is one | add your gateway to client_ip.trusted_proxies, and have it strip X-User from client requests; or, if your application supplies the value, write user: { application: true }`}},
+			[]string{`3:15+4 warning: there are no trusted proxies, so callers can spoof X-User: stint proxy also counts them by the rule's next key, if there is one | add your gateway to client_ip.trusted_proxies, and have it strip X-User from client requests; or, if your application supplies the value, write user: { application: true }`}},
 		{"plans that callers choose", "name: a\nclient_ip: { trusted_proxies: [] }\nattributes: { plan: { header: X-Plan } }\nkey: [ip]\nrules:\n  all: { limits: 5/1m, exempt: { plan: big } }\n",
 			[]string{`3:15+4 warning: there are no trusted proxies, so callers can spoof X-Plan: stint proxy and the middleware do not let it raise limits, but a gateway that passes it on does | look the value up in a table, such as tables: { customers: customers.csv }; or add your gateway to client_ip.trusted_proxies, and have it strip X-Plan from client requests; or, if your application supplies the value, write plan: { application: true }`}},
 		{"an attribute twice", "name: a\nclient_ip: { trusted_proxies: [] }\nattributes:\n  u: { header: X }\n  u: { header: Y }\nkey: [u, ip]\nrules: { x: { limits: 5/1m } }\n",
@@ -262,7 +256,7 @@ func TestMessagesCallers(t *testing.T) {
 			[]string{`2:7+2 warning: client_ip.trusted_proxies is not set: behind a proxy such as nginx, all callers would share the proxy's address | use client_ip: { trusted_proxies: [] } if clients connect directly, as to stint proxy, or [private] behind your own proxies`}},
 		{"ip without trusted_proxies, in a rule", "name: a\nattributes: { user: { header: X } }\nrules: { x: { key: [user, user+ip], limits: 5/1m }, y: { key: ip, limits: 5/1m } }\n",
 			[]string{
-				`2:15+4 note: trusted_proxies is not set, so a client on a private network can choose its key with X | add your gateway to client_ip.trusted_proxies, and have it strip X from client requests; or, if your application supplies the value, write user: { application: true }`,
+				`2:15+4 warning: trusted_proxies is not set, so a client on a private network can choose its key with X | add your gateway to client_ip.trusted_proxies, and have it strip X from client requests; or, if your application supplies the value, write user: { application: true }`,
 				`3:27+7 warning: key "user+ip" is never used: "user" comes first and is always present when it is | put the longer key first`,
 				`3:32+2 warning: client_ip.trusted_proxies is not set: behind a proxy such as nginx, all callers would share the proxy's address | use client_ip: { trusted_proxies: [] } if clients connect directly, as to stint proxy, or [private] behind your own proxies`}},
 		{"client_ip's mistakes", "name: a\nclient_ip: { trusted_proxies: [privat, fe80::1%eth0, \"::ffff:10.0.0.0/104\"], headers: [X Y], ipv6_prefix: 129 }\nkey: [ip]\nrules: { x: { limits: 5/1m } }\n",
@@ -283,10 +277,9 @@ func TestMessagesCallers(t *testing.T) {
 			[]string{`2:31+2 trusted_proxies: the hop count 33 must be from 0 to 32`}},
 		{"headers that nobody may send", "name: a\nclient_ip: { headers: [X-Real-Ip] }\nattributes: { user: { header: X } }\nrules: { x: { key: user, limits: 5/1m } }\n",
 			[]string{`2:14+7 warning: headers has no effect: these headers are read only from trusted_proxies, which is not set | trusted_proxies: [10.0.0.7], the address of your proxy`,
-				`3:15+4 note: trusted_proxies is not set, so a client on a private network can choose its key with X | add your gateway to client_ip.trusted_proxies, and have it strip X from client requests; or, if your application supplies the value, write user: { application: true }`}},
+				`3:15+4 warning: trusted_proxies is not set, so a client on a private network can choose its key with X | add your gateway to client_ip.trusted_proxies, and have it strip X from client requests; or, if your application supplies the value, write user: { application: true }`}},
 		{"an unverified key without an ip rule", "name: a\nclient_ip: { trusted_proxies: [private] }\nattributes: { token: { bearer: Authorization } }\nrules:\n  global: { key: [token, ip], limits: 5/1m }\n",
-			[]string{`3:15+5 note: token is a bearer token, so a refreshed token starts a new count | for JWTs, add a jwt section and count by user: { claim: sub }`,
-				`5:19+5 warning: rule "global": a caller can evade it by sending a new token with each request; add a rule with key: [ip], or take the key from a header your gateway sets`}},
+			[]string{`5:19+5 warning: rule "global": a caller can evade it by sending a new token with each request; add a rule with key: [ip], or take the key from a header your gateway sets`}},
 		{"an unverified key with an ip rule for fewer requests", "name: a\nclient_ip: { trusted_proxies: [private] }\nattributes: { token: { query: t } }\nrules:\n  global: { key: [token, ip], limits: 5/1m }\n  some: { match: /a/, key: [ip], limits: 5/1m }\n",
 			[]string{`5:19+5 warning: rule "global": a caller can evade it by sending a new token with each request; add a rule with key: [ip], or take the key from a header your gateway sets`}},
 		{"an unverified key with an ip rule", "name: a\nclient_ip: { trusted_proxies: [private] }\nattributes: { token: { cookie: t } }\nrules:\n  some: { match: /a/b, key: [token, ip], limits: 5/1m }\n  more: { match: /a/, key: [ip], limits: 50/1m }\n", nil},
@@ -298,8 +291,7 @@ func TestMessagesCallers(t *testing.T) {
 		{"half of a key made up", "name: a\nclient_ip: { trusted_proxies: [private] }\nattributes: { user: { header: X-User-Id }, seller: { query: s } }\nrules:\n  all: { key: [user+seller, user, ip], limits: 5/1m }\n",
 			[]string{`5:21+6 warning: rule "all": a caller can evade it by sending a new seller with each request; add a rule with key: [user], or take the key from a header your gateway sets`}},
 		{"a body attribute", "name: a\nclient_ip: { trusted_proxies: [private] }\nattributes: { email: { json: email } }\nrules:\n  all: { key: [ip], limits: 50/1m }\n  magic-link: { match: POST /magic, key: [email, ip], limits: 5/1m }\n  other: { match: POST /other, key: email, limits: 5/1m }\n",
-			[]string{
-				`6:3+10 note: a gateway that calls /v1/auth may not show the body or the response, which these rules need: magic-link, other | stint verify URL tests your setup`}},
+			nil},
 		{"keys", top + "rules:\n" + rest + "  x: { key: [user+, usr, user+user, []], limits: 5/1m }\n  y: { key: [], limits: 5/1m }\n",
 			[]string{
 				`7:19+1 key: missing attribute next to +`,

@@ -20,7 +20,7 @@ func TestMessagesOutcomes(t *testing.T) {
 		{"nothing", one("outcomes: []"), []string{`7:33+1 outcomes: the list is empty | omit outcomes to count every response`}},
 		{"another map", one("outcomes: { only: 4xx }"), []string{`7:35+4 unknown field "only" | known: count, not, clear, reserve`}},
 		{"reserve alone", one("outcomes: { reserve: false }"), []string{`7:33+1 outcomes: reserve needs count or not, to say which statuses count | outcomes: { count: 404, reserve: false }`}},
-		{"a limit that always reserves", top + "rules:\n" + rest + "  x: { limits: 5/1m requests, outcomes: { count: 404, reserve: false } }\n", []string{`7:3+1 note: a gateway that calls /v1/auth may not show the body or the response, which these rules need: x | stint verify URL tests your setup`, `7:3+1 rule "x" has outcomes with reserve: false, but 5/1m requests always reserves | remove reserve: false, or move this limit to another rule`}},
+		{"a limit that always reserves", top + "rules:\n" + rest + "  x: { limits: 5/1m requests, outcomes: { count: 404, reserve: false } }\n", []string{`7:3+1 rule "x" has outcomes with reserve: false, but 5/1m requests always reserves | remove reserve: false, or move this limit to another rule`}},
 		{"an answer without a place", one("cost: { answer: {} }"), []string{`7:31+6 answer is missing a source | answer: { json: usage.total_tokens }`}},
 		{"an empty map", one("outcomes: {}"), []string{`7:33+1 outcomes must specify which response statuses count | outcomes: { not: 5xx }`}},
 		{"no answer counts", one("outcomes: { not: [2xx, 3xx, 4xx, 5xx] }"), []string{`7:33+1 outcomes excludes every status, so the rule would limit nothing`}},

@@ -288,7 +288,7 @@ func (d *parser) checkOverrideKey(at *yaml.Node, o *spec.Override) {
 	if len(keys) > 0 && !slices.ContainsFunc(keys, held) {
 		d.At(yamlfile.Warning, at, "", "this override never applies: no key of rule %s includes all of its attributes", yamlfile.Quote(d.rule.Name))
 	} else if len(keys) > 0 && len(o.Limits) == 0 && !held(keys[0]) && slices.ContainsFunc(o.Match, byIP) {
-		d.At(yamlfile.Note, at, "to exempt every request from an address, use exempt: [{ ip: … }]",
+		d.At(yamlfile.Warning, at, "to exempt every request from an address, use exempt: [{ ip: … }]",
 			"this override only applies to callers without %s; all others are counted by that key", d.Callers.KeyText(keys[0]))
 	}
 	// A secret cannot be spoofed without knowing it. A value from the path identifies the resource,

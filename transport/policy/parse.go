@@ -21,7 +21,7 @@ import (
 	"github.com/stint-limiter/stint/transport/sys/textfile"
 )
 
-// Parse validates and compiles one policy file. It returns all errors, warnings and notes in file
+// Parse validates and compiles one policy file. It returns all errors and warnings in file
 // order. If there is an error, the policy is nil. file is used only to label problems. Parse does
 // not retain src.
 func Parse(file string, src []byte) (*Policy, yamlfile.Problems) {
@@ -101,17 +101,16 @@ func (d *parser) read(src []byte) yamlfile.Problems {
 	return d.Finish()
 }
 
-// lint adds the warnings and notes that need the whole compiled policy.
+// lint adds the warnings that need the whole compiled policy.
 func (d *parser) lint() {
 	file := lint.File{
-		Reader:         d.Reader,
-		Policy:         &d.p.spec,
-		TemplateValues: d.responses.Uses,
-		RulesAt:        d.rulesAt,
-		TimeZoneAt:     d.timeZoneAt,
-		DefaultKeyAt:   d.defaultKeyAt,
-		IsBooked:       d.p.IsBooked,
-		DroppedKeys:    d.p.droppedKeys,
+		Reader:       d.Reader,
+		Policy:       &d.p.spec,
+		RulesAt:      d.rulesAt,
+		TimeZoneAt:   d.timeZoneAt,
+		DefaultKeyAt: d.defaultKeyAt,
+		IsBooked:     d.p.IsBooked,
+		DroppedKeys:  d.p.droppedKeys,
 	}
 	file.Check()
 }

@@ -42,14 +42,13 @@ func (d *parser) checkTemplateLimits() {
 			hint := "windows in this policy: " + strings.Join(texts, ", ")
 			d.Fault(use.In, "", yamlfile.Fault{At: use.At, N: use.N, Msg: text + ": no limit has this window", Hint: hint})
 		case of.Rule == "":
-			d.noteWindowNamedLikeRule(use, text, rules)
+			d.checkWindowNamedLikeRule(use, text, rules)
 		}
 	}
 }
 
-// noteWindowNamedLikeRule reports a `${limit/day}` that seems to select the rule `day`, but can report on another rule.
-// It is only a note, because the author may mean the window.
-func (d *parser) noteWindowNamedLikeRule(use response.ValueUse, text string, rules []string) {
+// checkWindowNamedLikeRule reports a `${limit/day}` that seems to select the rule `day`, but can report on another rule.
+func (d *parser) checkWindowNamedLikeRule(use response.ValueUse, text string, rules []string) {
 	_, name, _ := strings.Cut(strings.TrimSuffix(text, "}"), "/")
 	if !slices.Contains(rules, name) {
 		return
@@ -59,7 +58,7 @@ func (d *parser) noteWindowNamedLikeRule(use response.ValueUse, text string, rul
 		if r.Name != name && !r.Shadow && slices.ContainsFunc(r.AllLimits(), isSelected) {
 			msg := text + " selects a window and not the rule " + yamlfile.Quote(name) + ", so it can report on " + yamlfile.Quote(r.Name)
 			hint := strings.TrimSuffix(text, "}") + "*} selects the rules whose names start with " + name
-			d.Fault(use.In, "", yamlfile.Fault{Severity: yamlfile.Note, At: use.At, N: use.N, Msg: msg, Hint: hint})
+			d.Fault(use.In, "", yamlfile.Fault{Severity: yamlfile.Warning, At: use.At, N: use.N, Msg: msg, Hint: hint})
 			return
 		}
 	}

@@ -140,10 +140,8 @@ func TestAStreamKeepsTheClaimsOfItsToken(t *testing.T) {
 func TestCheckSaysWhereAMessageRuleCannotApply(t *testing.T) {
 	const head = "name: a\nclient_ip: { trusted_proxies: [] }\nattributes: { email: { json: email } }\nkey: [ip]\nrules:\n  r: "
 	for rule, want := range map[string]string{
-		"{ per: message, limits: 9/1m }":                                              "only stint proxy sees messages",
 		"{ per: message, limits: 10000000000/1h }":                                    "cost: { expr: (message.size + 999) / 1000 }",
 		"{ per: message, limits: 9/1m, cost: { expr: (message.size + 999) / 1000 } }": "\n\n  a denied message ends its stream",
-		"{ per: message, limits: 9/1m, denied: { status: 503 } }":                     "only the grpc- headers apply",
 		"{ per: messages, limits: 9/1m }":                                             "message",
 		"{ per: message, limits: 9 concurrent max=1m }":                               "a message has no duration",
 		"{ per: message, limits: 9/1m, outcomes: 200 }":                               "a message has no response status",
@@ -159,7 +157,6 @@ func TestCheckSaysWhereAMessageRuleCannotApply(t *testing.T) {
 		"{ per: message, limits: 9/1m, when: 'message.size > 5' }":                    "only in the cost of a rule with per: message",
 		"{ limits: 9/1m, cost: { expr: message.size } }":                              "only in the cost of a rule with per: message",
 		"{ per: message, limits: unlimited, match: /ws }":                             "per has no effect",
-		"{ per: message, limits: 9/1m }\n  s: { match: /a, limits: 9/1h }":            "requests that match no rule are not limited",
 	} {
 		var out strings.Builder
 		p, problems := Parse("p.yaml", []byte(head+rule))

@@ -68,6 +68,6 @@ func TestMessagesTimeZone(t *testing.T) {
 		{"a zone that is misspelt", with("Asia/Shangai", "5/day fixed_window"), []string{`5:12+12 time_zone: unknown time zone "Asia/Shangai" | did you mean Asia/Shanghai?`}},
 		{"an offset", with("+08:00", "5/day fixed_window"), []string{`5:12+6 time_zone: unknown time zone "+08:00" | use an IANA time zone name, such as Asia/Shanghai`}},
 		{"nothing follows it", with("Asia/Shanghai", "5/1d"), []string{`5:12+13 warning: time_zone has no effect: it only applies to fixed_window limits with a day, week or month window | limits: 1000/day fixed_window`}},
-		{"one does not follow it", with("Asia/Shanghai", "[5/day fixed_window, 3/12h fixed_window]"), []string{`8:37+18 note: the windows of "3/12h fixed_window" start in UTC despite time_zone: it only applies to fixed_window limits with a day, week or month window`}},
+		{"one does not follow it", with("Asia/Shanghai", "[5/day fixed_window, 3/12h fixed_window]"), []string{`8:37+18 warning: the windows of "3/12h fixed_window" start in UTC despite time_zone: it only applies to fixed_window limits with a day, week or month window`}},
 	})
 }

@@ -136,7 +136,7 @@ func (d *Reader) shownValue(attribute int, n *yaml.Node, value string) string {
 	if d.PlaintextHasher != nil {
 		return d.hashed(attribute, value)
 	}
-	d.At(yamlfile.Note, n, "use its hash (stint policy key FILE -H …)", "whoever can read this file sees a value of %s", a.Name)
+	d.At(yamlfile.Warning, n, "use its hash (stint policy key FILE -H …)", "whoever can read this file sees a value of %s", a.Name)
 	return string(caller.AppendPlainHash(nil, []byte(value)))
 }
 
@@ -174,12 +174,13 @@ func (d *Reader) attributeValue(a int, n *yaml.Node) (string, bool) {
 	case of.IsNetwork():
 		return d.networkValue(n, name)
 	}
-	m, severity := caller.FindForeignSyntax(s), yamlfile.Warning
+	m := caller.FindForeignSyntax(s)
+	orQuote := ""
 	if m == nil && n.Style == 0 { // quotes say that a value such as "not set" is meant literally
-		m, severity = findOperatorWord(s), yamlfile.Note // it may be literal without them too
+		m, orQuote = findOperatorWord(s), "; or quote the value, if it is meant literally"
 	}
 	if m != nil {
-		d.At(severity, n, name+": "+suggestValues(m), "%s is compared literally, so %s has no special meaning", name, m.Mark)
+		d.At(yamlfile.Warning, n, name+": "+suggestValues(m)+orQuote, "%s is compared literally, so %s has no special meaning", name, m.Mark)
 	}
 	return d.normalizeCase(a, s), true
 }

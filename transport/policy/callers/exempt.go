@@ -76,7 +76,7 @@ func (d *Reader) Exemptions(n *yaml.Node) (list []Exemption) {
 		}
 		if item.Kind != yaml.MappingNode {
 			if p, ok := pattern.Read(d.Decoder, item, "exempt"); ok {
-				d.NoteExemptRoot(item, &p)
+				d.CheckExemptRoot(item, &p)
 				list = append(list, Exemption{Patterns: []pattern.Pattern{p}})
 			}
 			continue
@@ -105,10 +105,12 @@ func IsWideExemption(p pattern.Pattern) bool {
 	return p.CoversAPI() && p.Host == "" && !isPreflight
 }
 
-// NoteExemptRoot notes an exemption such as `GET /`. One without a method has a warning of its own.
-func (d *Reader) NoteExemptRoot(n *yaml.Node, p *pattern.Pattern) {
-	if IsWideExemption(*p) && len(p.Segments) == 0 && len(p.Methods) > 0 {
-		d.At(yamlfile.Note, n, "for the home page alone, write "+yamlfile.Quote(p.Text+"{$}"),
+// CheckExemptRoot warns about an exemption such as `GET /`, which looks like the home page. One without a method
+// has a warning of its own.
+func (d *Reader) CheckExemptRoot(n *yaml.Node, p *pattern.Pattern) {
+	isForPages := len(p.Methods) > 0 && !slices.ContainsFunc(p.Methods, func(m string) bool { return m != "GET" && m != "HEAD" })
+	if IsWideExemption(*p) && len(p.Segments) == 0 && isForPages {
+		d.At(yamlfile.Warning, n, "for the home page alone, write "+yamlfile.Quote(p.Text+"{$}"),
 			"%s exempts every %s request, whatever its path", yamlfile.Quote(p.Text), strings.Join(p.Methods, " and "))
 	}
 }

@@ -271,16 +271,11 @@ func (d *Reader) lintCredentialsHeader(s *request.Source, n *yaml.Node) {
 	if s.Kind != request.FromBearer && s.Kind != request.FromBasic && s.Kind != request.FromPassword {
 		return
 	}
-	severity := yamlfile.Warning
-	switch strings.ToLower(s.Name) {
-	case "true", "yes", "on":
-	case "bearer", "basic", "authorisation", "http_authorization":
-		severity = yamlfile.Note // an API can have such a header
-	default:
+	if !slices.Contains([]string{"true", "yes", "on", "bearer", "basic", "authorisation", "http_authorization"}, strings.ToLower(s.Name)) {
 		return
 	}
 	kind := request.SourceKinds[s.Kind]
-	d.At(severity, n, kind+": Authorization", "%s takes the name of a header, so this reads the header %s", kind, yamlfile.Quote(s.Name))
+	d.At(yamlfile.Warning, n, kind+": Authorization", "%s takes the name of a header, so this reads the header %s", kind, yamlfile.Quote(s.Name))
 }
 
 // PlainPath checks that a JSON path consists only of field names. A request's fields can have any

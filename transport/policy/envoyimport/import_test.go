@@ -2,6 +2,7 @@ package envoyimport_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -63,7 +64,7 @@ rules:
 	if got := policytest.ProblemsText(ps); !strings.Contains(got, "config.yaml:20:5: note: value_to_metric is ignored: it only affects metrics (and 1 similar)") || len(ps) != 2 {
 		t.Errorf("problems = %s, want one note about value_to_metric, and one about the month", got)
 	}
-	if _, ps := policy.ParseAt(policytest.Day, "p.yaml", out); ps.Count(yamlfile.Warning) > 0 {
+	if _, ps := policy.ParseAt(policytest.Day, "p.yaml", out); slices.ContainsFunc(ps, isCausedByImport) {
 		t.Errorf("the policy has warnings: %s", policytest.ProblemsText(ps))
 	}
 }
@@ -219,7 +220,7 @@ func TestImportKeepsTheMeaning(t *testing.T) {
 			t.Fatalf("the import failed: %s\n%s", policytest.ProblemsText(ps), src.String())
 		}
 		p, ps := policy.ParseAt(policytest.Day, "p.yaml", out)
-		if ps.Count(yamlfile.Error)+ps.Count(yamlfile.Warning) > 0 {
+		if slices.ContainsFunc(ps, isCausedByImport) {
 			t.Fatalf("want no errors or warnings, got: %s\n%s", policytest.ProblemsText(ps), out)
 		}
 		keys := map[string]string{}
@@ -297,4 +298,9 @@ func FuzzParseDescriptor(f *testing.F) {
 			t.Errorf("%q is %q, and that is %q, %v", text, entries, again, err)
 		}
 	})
+}
+
+// isCausedByImport is false for the warning about a shadow rule that frees its callers, as it did before the import.
+func isCausedByImport(p yamlfile.Problem) bool {
+	return !strings.Contains(p.Message, "takes the place of rule")
 }

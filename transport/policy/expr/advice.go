@@ -40,9 +40,6 @@ func (w *walker) onlyTests(e ast.Expr) bool {
 	return false
 }
 
-// scanners are the functions that policies apply to long text, such as a prompt.
-var scanners = []string{overloads.Contains, overloads.Matches, overloads.StartsWith, overloads.EndsWith, "split", "indexOf"}
-
 func (w *walker) adviseOn(e ast.Expr) {
 	name, args := functionOf(e), operandsOf(e)
 	if len(args) == 0 {
@@ -54,33 +51,21 @@ func (w *walker) adviseOn(e ast.Expr) {
 		attribute = in.Name
 	}
 	if e.AsCall().IsMemberFunction() && w.isSecret(attribute) && !w.testing && !w.onlyTests(e) {
-		w.advise(yamlfile.Warning, args[0], attribute+" is secret, so "+name+" is applied to its hash",
+		w.advise(args[0], attribute+" is secret, so "+name+" is applied to its hash",
 			`test the secret instead, as in `+in.Text()+`.startsWith("sk_test_") ? "test" : "live"`)
-	}
-	if slices.Contains(scanners, name) && contains(args[0], w.isJSONValue) {
-		w.advise(yamlfile.Note, args[0], name+" reads at most 64 KiB of a JSON field; with a longer field the result is unclear", "")
 	}
 	roundsUp := name == "math.ceil" || name == "math.round"
 	if roundsUp && functionOf(args[0]) == operators.Divide && w.typeOf(operandsOf(args[0])[1]).IsExactType(types.IntType) {
-		w.advise(yamlfile.Warning, args[0], "dividing two integers discards the fraction before "+name+" sees it",
+		w.advise(args[0], "dividing two integers discards the fraction before "+name+" sees it",
 			"divide by a double, such as 100.0")
 	}
 }
 
-// isJSONValue reports whether e is a JSON input, or a loop variable that may be a part of one.
-func (w *walker) isJSONValue(e ast.Expr) bool {
-	if e.Kind() == ast.IdentKind && w.locals[e.AsIdent()] != nil {
-		return w.typeOf(e).Kind() == types.DynKind
-	}
-	in, ok := w.input(e)
-	return ok && in.isJSON()
-}
-
-func (w *walker) advise(severity yamlfile.Severity, e ast.Expr, msg, hint string) {
+func (w *walker) advise(e ast.Expr, msg, hint string) {
 	if slices.ContainsFunc(w.advice, func(f yamlfile.Fault) bool { return f.Msg == msg }) {
 		return
 	}
 	f := w.faultAt(e, msg, hint)
-	f.Severity = severity
+	f.Severity = yamlfile.Warning
 	w.advice = append(w.advice, *f)
 }

@@ -274,7 +274,7 @@ func (w *walker) replaceEmptyTest(e ast.Expr) bool {
 		return false
 	}
 	if operator == operators.Equals && in.isStringMap() && in.Var != "attr" {
-		w.advise(yamlfile.Warning, value, in.Text()+` == "" is false if the value is absent`, in.Text()+`.orValue("") == ""`)
+		w.advise(value, in.Text()+` == "" is false if the value is absent`, in.Text()+`.orValue("") == ""`)
 		return false
 	}
 	w.replace(e, w.call(operator, w.call(orValueFunction, value, w.literal(types.String(""))), other))

@@ -3,6 +3,7 @@ package lint
 import (
 	"cmp"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,29 +14,29 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
-// This file notes denials that a browser cannot show, because the rule also denies a request that belongs to them.
+// This file finds denials that a browser cannot show, because the rule also denies a request that belongs to them.
 // Stint does not exempt those by itself, because callers could then send them without limit.
 
 func (f *File) checkBrowserDenials() {
 	isEnforced := func(r *spec.Rule) bool {
 		return !r.Shadow && !r.Unlimited && !r.Otherwise && r.Per == spec.PerRequest && len(r.Descriptor) == 0 && len(r.When) == 0
 	}
-	hasPreflightNote := false
+	hasPreflightWarning := false
 	var targets []string
 	for _, r := range f.Policy.Rules {
 		if !isEnforced(r) {
 			continue
 		}
 		denied := f.Policy.DenialOf(r)
-		if !hasPreflightNote && len(denied.Cors) > 0 && f.deniesPreflights(r) {
-			hasPreflightNote = true
-			f.At(yamlfile.Note, r.At.Name, "add OPTIONS / to exempt",
+		if !hasPreflightWarning && len(denied.Cors) > 0 && f.deniesPreflights(r) {
+			hasPreflightWarning = true
+			f.At(yamlfile.Warning, r.At.Name, "add OPTIONS / to exempt",
 				"rule %s also denies a browser's preflight request, so despite cors, the page then sees only a network error", yamlfile.Quote(r.Name))
 		}
 		for _, path := range redirectPaths(denied) {
 			if !slices.Contains(targets, path) && f.counts(r, r.Patterns, http.MethodGet, path) {
 				targets = append(targets, path)
-				f.At(yamlfile.Note, r.At.Name, "add GET "+path+" to exempt",
+				f.At(yamlfile.Warning, r.At.Name, "add GET "+path+" to exempt",
 					"rule %s redirects a denied browser to %s, and denies it there too", yamlfile.Quote(r.Name), path)
 			}
 		}
@@ -83,4 +84,30 @@ func redirectPaths(denied *response.Denied) (paths []string) {
 		add(cmp.Or(a.Status, denied.Status), a.Headers)
 	}
 	return paths
+}
+
+func (f *File) bestFit(patterns []pattern.Pattern, t *pattern.Target) (best pattern.Fit) {
+	targets := []*pattern.Target{t}
+	if t.HasScript() {
+		targets = append(targets, &pattern.Target{})
+		targets[1].CopyWithoutScript(t)
+	}
+	for i := range patterns {
+		for _, t := range targets {
+			best = max(best, patterns[i].Match(t, f.Callers.IgnoreCase))
+		}
+	}
+	return best
+}
+
+var (
+	openEnd  = regexp.MustCompile(`/(\{\w+\.\.\.\})?$`)
+	wildcard = regexp.MustCompile(`\{\w+\}`)
+)
+
+// samplePath returns the path under a pattern that another pattern is least likely to match. Its wildcards end like
+// a static file, because that is no spelling.
+func samplePath(p *pattern.Pattern) string {
+	path := openEnd.ReplaceAllString(p.Text[strings.IndexByte(p.Text, '/'):], "/{a}/{b}/{c}")
+	return wildcard.ReplaceAllString(strings.TrimSuffix(path, "{$}"), "0.js")
 }

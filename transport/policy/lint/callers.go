@@ -61,8 +61,7 @@ func (f *File) checkKeysAfterAddress() {
 	}
 }
 
-// checkPlanHeaders reports headers that select a caller's limits. Unless a gateway sets them,
-// callers choose their own limits. It is a warning if the file says that there is no trusted proxy.
+// checkPlanHeaders warns about headers that select a caller's key or limits, in a policy that trusts no gateway to set them.
 func (f *File) checkPlanHeaders() {
 	var reported []string
 	ip := &f.Callers.ClientIP
@@ -78,39 +77,23 @@ func (f *File) checkPlanHeaders() {
 		counts := func(r *spec.Rule) bool { return r.KeyWith(a) >= 0 }
 		switch chosen := f.Callers.Attributes[a].Compared; {
 		case !chosen && ip.Configured && !ip.TrustsAny() && slices.ContainsFunc(f.Policy.Rules, counts):
-			f.At(yamlfile.Note, at, hint, "there are no trusted proxies, so callers can spoof %s: "+
+			f.At(yamlfile.Warning, at, hint, "there are no trusted proxies, so callers can spoof %s: "+
 				"stint proxy also counts them by the rule's next key, if there is one", header)
 			continue
 		case !chosen && !ip.Configured && slices.ContainsFunc(f.Policy.Rules, counts):
-			f.At(yamlfile.Note, at, hint, "trusted_proxies is not set, so a client on a private network can choose its key with %s", header)
-			continue
-		case !chosen && f.isOnlyDefaultKey(a):
-			f.At(yamlfile.Note, at, "stint verify URL tests that", "a client can choose its key with %s, unless your gateway sets or removes it", header)
+			f.At(yamlfile.Warning, at, hint, "trusted_proxies is not set, so a client on a private network can choose its key with %s", header)
 			continue
 		case !chosen:
 			continue
-		case slices.Contains(reported, header):
-		case ip.TrustsAny():
-			f.At(yamlfile.Note, at, application, "%s selects limits: a caller that can set this header can choose its own limits", header)
+		case slices.Contains(reported, header), ip.TrustsAny():
 		case ip.Configured:
 			f.At(yamlfile.Warning, at, table, "there are no trusted proxies, so callers can spoof %s: "+
 				"stint proxy and the middleware do not let it raise limits, but a gateway that passes it on does", header)
 		default:
-			f.At(yamlfile.Note, at, table, "%s selects limits: stint proxy accepts it only from trusted proxies, and none are configured", header)
+			f.At(yamlfile.Warning, at, table, "%s selects limits: stint proxy accepts it only from trusted proxies, and none are configured", header)
 		}
 		reported = append(reported, header)
 	}
-}
-
-// isOnlyDefaultKey reports whether a rule counts by an attribute of the policy's key, and no other rule counts the same
-// requests by their address.
-func (f *File) isOnlyDefaultKey(a int) bool {
-	return slices.ContainsFunc(f.Policy.Rules, func(r *spec.Rule) bool {
-		countsByAddress := func(other *spec.Rule) bool {
-			return !other.Shadow && len(other.Keys) > 0 && slices.Equal(other.Keys[0], callers.Key{callers.IPAttribute}) && other.Covers(r)
-		}
-		return r.At.Keys == nil && r.KeyWith(a) >= 0 && !slices.ContainsFunc(f.Policy.Rules, countsByAddress)
-	})
 }
 
 // suppliedAttribute returns the name of the attribute through which another one reads its gateway's

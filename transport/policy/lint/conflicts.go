@@ -39,8 +39,7 @@ func (f *File) checkShadowEffects(r *spec.Rule) {
 	}
 	for _, other := range f.Policy.Rules {
 		if !other.Shadow && !other.Unlimited && displaces(r, other) {
-			// This is a note, because imported files use it on purpose, to try a limit on one caller.
-			f.At(yamlfile.Note, r.At.Name, "have Envoy send a separate descriptor for the shadow rule",
+			f.At(yamlfile.Warning, r.At.Name, "have Envoy send a separate descriptor for the shadow rule",
 				"shadow rule %s takes the place of rule %s, as in envoyproxy/ratelimit: its requests are not limited by that rule",
 				name, yamlfile.Quote(other.Name))
 			return
@@ -77,10 +76,10 @@ func (f *File) checkUnreservedUnits(r *spec.Rule) {
 	}
 }
 
-// checkCutRequests notes a rule that refunds some of the requests that Stint itself ends, but not all.
+// checkCutRequests warns about a rule that refunds some of the requests that Stint itself ends, but not all.
 func (f *File) checkCutRequests(r *spec.Rule) {
 	if o := &r.Outcomes; o.Not && !o.Count(http.StatusServiceUnavailable) && o.Count(http.StatusBadGateway) {
-		f.At(yamlfile.Note, r.At.Name, "add 502 to outcomes.not",
+		f.At(yamlfile.Warning, r.At.Name, "add 502 to outcomes.not",
 			"rule %s exempts 503 but counts 502, which a forwarded request can get when Stint cuts it", yamlfile.Quote(r.Name))
 	}
 }

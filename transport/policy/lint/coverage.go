@@ -20,29 +20,15 @@ func (f *File) checkAttributes() {
 		switch {
 		case f.Used[i]:
 		case f.Callers.Attributes[i].ComesFromApplication(): // the declaration also lets a gateway's headers count
-		case f.Callers.ReadsClaim(i):
-			f.At(yamlfile.Note, n, "", "no rule uses the claim %s, so it serves only for blocks", yamlfile.Quote(n.Value))
-		case f.IsBooked(n.Value) || slices.ContainsFunc(f.Callers.Attributes[i].Sources, request.IsTable):
-			f.At(yamlfile.Note, n, "", "attribute %s is for reports only: stint usage --column %s shows it", yamlfile.Quote(n.Value), n.Value)
+		case f.Callers.ReadsClaim(i): // it serves for blocks
+		case f.IsBooked(n.Value) || slices.ContainsFunc(f.Callers.Attributes[i].Sources, request.IsTable): // it serves for reports
 		default:
 			f.At(yamlfile.Warning, n, "", "attribute %s is not used by any key", yamlfile.Quote(n.Value))
 		}
 	}
 }
 
-// checkUncoveredRequests notes that some requests may have no limit.
-func (f *File) checkUncoveredRequests() {
-	// Descriptor rules are ignored: Envoy users expect that an unmatched descriptor has no limit.
-	ofRequests := func(r *spec.Rule) bool { return len(r.Descriptor) == 0 }
-	limitsAll := func(r *spec.Rule) bool {
-		return r.Per == spec.PerRequest && len(r.When) == 0 && !r.Shadow && (r.Otherwise || r.CoversAll())
-	}
-	if slices.ContainsFunc(f.Policy.Rules, ofRequests) && !slices.ContainsFunc(f.Policy.Rules, limitsAll) {
-		f.At(yamlfile.Note, f.RulesAt, "", "requests that match no rule are not limited (add a rule with `match: otherwise`)")
-	}
-}
-
-// checkUncoveredValues notes an attribute, such as the customer's plan, for which rules list several
+// checkUncoveredValues warns about an attribute, such as the customer's plan, for which rules list several
 // values but none covers the rest. A new or misspelled plan would have no limit.
 func (f *File) checkUncoveredValues() {
 	for a := range f.Callers.Attributes {
@@ -63,7 +49,7 @@ func (f *File) checkUncoveredValues() {
 				open = r
 			}
 		}
-		const maxValues = 10 // a longer list would make the note unreadable
+		const maxValues = 10 // a longer list would make the warning unreadable
 		if open == nil || others || len(all) < 2 || len(all) > maxValues {
 			continue
 		}
@@ -75,7 +61,7 @@ func (f *File) checkUncoveredValues() {
 		if none {
 			without = ""
 		}
-		f.At(yamlfile.Note, open.At.Name, fmt.Sprintf("when: { %s: { not: [%s] } }", name, strings.Join(rest, ", ")),
+		f.At(yamlfile.Warning, open.At.Name, fmt.Sprintf("when: { %s: { not: [%s] } }", name, strings.Join(rest, ", ")),
 			"no rule like %s covers values of %s other than %s%s", yamlfile.Quote(open.Name), name, strings.Join(all, ", "), without)
 	}
 }

@@ -19,7 +19,7 @@ func (f *File) checkUnlimitedRules() {
 			f.noteSwitchedOffRules(r)
 		default:
 			for i := range r.Patterns {
-				f.NoteExemptRoot(r.At.Match[i], &r.Patterns[i])
+				f.CheckExemptRoot(r.At.Match[i], &r.Patterns[i])
 			}
 		}
 	}
@@ -35,7 +35,7 @@ func (f *File) noteSwitchedOffRules(unlimited *spec.Rule) {
 	if names == "" {
 		return
 	}
-	f.At(yamlfile.Note, unlimited.At.Name, "give it a high limit instead, if those must apply to its callers",
+	f.At(yamlfile.Warning, unlimited.At.Name, "give it a high limit instead, if those must apply to its callers",
 		"rule %s is unlimited, so it also switches off %s", yamlfile.Quote(unlimited.Name), names)
 }
 

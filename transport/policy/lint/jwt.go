@@ -7,18 +7,15 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/jwt/jwks"
 	"github.com/stint-limiter/stint/transport/policy/request"
-	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
 
 // This file finds mistakes in counting callers by their tokens.
 
-// checkJWT reports a `jwt` section that has no effect or merges callers, and tokens that are counted
-// instead of their users.
+// checkJWT reports a `jwt` section that has no effect or merges callers.
 func (f *File) checkJWT() {
 	config := f.Callers.JWT
 	if config == nil {
-		f.checkBearerKeys()
 		return
 	}
 	if len(config.Claims) == 0 {
@@ -31,7 +28,7 @@ func (f *File) checkJWT() {
 		return sharesTenants || i.Location.Issuer != config.Issuers[0].Location.Issuer
 	}
 	if slices.ContainsFunc(config.Issuers, isOther) && !slices.Contains(config.Claims, "iss") {
-		f.At(yamlfile.Note, f.JWTAt, "add issuer: { claim: iss } to attributes, and count by issuer+user",
+		f.At(yamlfile.Warning, f.JWTAt, "add issuer: { claim: iss } to attributes, and count by issuer+user",
 			"callers of different issuers share their counters if their claims are equal")
 	}
 }
@@ -50,20 +47,6 @@ func (f *File) checkClaimKeys() {
 		if len(r.Keys) > 0 && !r.Unlimited && yamlfile.Every(r.Keys, needsToken) && !slices.ContainsFunc(r.When, selectsByClaim) {
 			f.At(yamlfile.Warning, r.At.Name, "end its key with ip", "rule %s counts only by claims, so it does not limit requests "+
 				"without a valid token, nor any request while the issuer's keys are missing", yamlfile.Quote(r.Name))
-		}
-	}
-}
-
-func (f *File) checkBearerKeys() {
-	isBearer := func(s request.Source) bool {
-		return s.Kind == request.FromBearer || (s.Kind == request.FromHeader && strings.EqualFold(s.Scheme, "Bearer"))
-	}
-	for index := range f.Callers.Attributes {
-		a := &f.Callers.Attributes[index]
-		isKey := slices.ContainsFunc(f.Policy.Rules, func(r *spec.Rule) bool { return r.KeyWith(index) >= 0 })
-		if isKey && slices.ContainsFunc(a.Sources, isBearer) {
-			f.At(yamlfile.Note, f.NameAt[index], "for JWTs, add a jwt section and count by user: { claim: sub }",
-				"%s is a bearer token, so a refreshed token starts a new count", a.Name)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package lint finds what is valid in a policy, but probably a mistake (a warning) or worth knowing (a note). It reads
-// the policy and never changes it.
+// Package lint warns about what is valid in a policy, but probably gives a wrong limit. It reads the policy and never
+// changes it. Each warning can be ended by a change to the file. What needs no action is not reported.
 //
 // The parser of package policy calls [File.Check] itself, so whoever parses a policy gets these problems with all others.
 // It does so only for a file without errors, because most warnings about a partial policy would be wrong. A mistake
@@ -12,7 +12,6 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/transport/policy/callers"
-	"github.com/stint-limiter/stint/transport/policy/response"
 	"github.com/stint-limiter/stint/transport/policy/spec"
 )
 
@@ -21,8 +20,6 @@ type File struct {
 	// Reader has read the file. It has the positions of attributes and exemptions, and collects the problems.
 	*callers.Reader
 	Policy *spec.Policy
-	// TemplateValues has every ${value} in the templates of responses.
-	TemplateValues []response.ValueUse
 
 	RulesAt      *yaml.Node
 	TimeZoneAt   *yaml.Node   // nil if the file has no time zone
@@ -51,17 +48,11 @@ func (f *File) Check() {
 	f.checkDeadRules()
 	f.checkLoneOtherwise()
 	f.checkKeyCount()
-	f.checkIntegrations()
-	f.checkTokens()
-	f.checkCertificates()
-	f.checkApplication()
+	f.checkMessageRules()
 	f.checkRedundantLimits()
 	f.checkConflicts()
-	f.checkListedSpellings()
 	f.checkBrowserDenials()
 	f.checkTimeZone()
 	f.checkRegions()
-	f.checkCurrent()
 	f.checkUncoveredValues()
-	f.checkUncoveredRequests()
 }

@@ -1,6 +1,7 @@
 package lint_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -83,45 +84,45 @@ func TestCheckStatesWhatTheFileDoesNot(t *testing.T) {
 			},
 		},
 		{
+			text:      "never denies",
+			isWarning: true,
+			with:      []string{rules("all: { limits: 100/1m }", "bulk: { match: /bulk, limits: 1000/1m }"), rules("a: { limits: [1000/1m, 500/1h] }")},
+			without: []string{
+				rules("all: { limits: 100/1m }", "same: { match: /a, limits: 100/1m }"),
+				rules("all: { limits: 100/1m, exempt: /bulk }", "bulk: { match: /bulk, limits: 1000/1m }"),
+				rules("a: { limits: [10/1m, 1000000/1d] }"),
+			},
+		},
+		{
+			text:      "each region has its own concurrency slots",
+			isWarning: true,
+			with:      []string{rules("a: { limits: 5 concurrent max=1m, regions: all }")},
+			without:   []string{rules("a: { limits: 5 concurrent max=1m }", "b: { limits: 5/1m, lockout: 1h, regions: all }")},
+		},
+		{
 			text:    "the minority side of a network partition denies under all\n",
 			with:    []string{"failure_mode: deny\n" + all},
 			without: []string{all, "failure_mode: deny\non_split: full\n" + all},
 		},
 		{
-			text:    "exempts 503 but counts 502",
-			with:    []string{outcomes("{ not: 503 }")},
-			without: []string{outcomes("{ not: [502, 503] }"), outcomes("{ not: 5xx }"), outcomes("502")},
+			text:      "exempts 503 but counts 502",
+			isWarning: true,
+			with:      []string{outcomes("{ not: 503 }")},
+			without:   []string{outcomes("{ not: [502, 503] }"), outcomes("{ not: 5xx }"), outcomes("502")},
 		},
 		{
-			text: "so it need not list POST /Login, POST /login.{format}, POST /index.php/login\n",
-			with: []string{rules(matching(`POST /login, POST /Login, "POST /login.{format}", POST /index.php/login`))},
-		},
-		{
-			text: "so it need not list",
-			with: []string{rules(matching("/api/, /index.php/api/")), rules(matching("/report, /report.csv"))},
-			without: []string{
-				rules(matching("POST /login, GET /login.json")),
-				rules(matching("POST /login, /login.json")),
-				rules(matching(`GET /app, "GET /app.{format}"`)),
-				rules(matching("/api, /index.php/api/")),
-				rules(matching("/login, /login.json"), rest),
-				rules(matching("/report, /report.csv"), "b: { match: /report, limits: 1/1s }"),
-				rules(matching("/report, /report.csv"), "b: { match: POST /report.csv, limits: 1/1s }"),
-				rules("a: { match: [/health, /health.json], limits: unlimited }", "b: { limits: 1/1s }"),
-				"ignore_case: false\n" + rules(matching("/login, /Login")),
-			},
-		},
-		{
-			text: "also denies a browser's preflight request",
-			with: []string{cors + all, cors + rules(matching("/api/"))},
+			text:      "also denies a browser's preflight request",
+			isWarning: true,
+			with:      []string{cors + all, cors + rules(matching("/api/"))},
 			without: []string{
 				all, cors + all + "exempt: OPTIONS /\n", cors + rules(matching("POST /login")),
 				cors + user + rules("a: { key: [user], limits: 5/1m }"),
 			},
 		},
 		{
-			text: "redirects a denied browser to /plans, and denies it there too",
-			with: []string{toPage + all, "denied: { accept: { text/html: { status: 302, headers: { Location: /plans } } } }\n" + all},
+			text:      "redirects a denied browser to /plans, and denies it there too",
+			isWarning: true,
+			with:      []string{toPage + all, "denied: { accept: { text/html: { status: 302, headers: { Location: /plans } } } }\n" + all},
 			without: []string{
 				toPage + all + "exempt: GET /plans\n", toPage + rules(matching("/api/")),
 				strings.Replace(toPage, "/plans", "https://example.com/plans", 1) + all,
@@ -167,16 +168,17 @@ func TestCheckStatesWhatTheFileDoesNot(t *testing.T) {
 	}
 }
 
-func TestNotesOnExemptions(t *testing.T) {
+func TestWarningsAboutExemptions(t *testing.T) {
 	const plan = "attributes: { plan: { application: true } }\nkey: [ip]\nrules: { big: { when: { plan: big }, limits: unlimited }, "
 	exempting := func(entry string) string {
 		return "exempt: [" + entry + "]\nrules: { all: { key: [ip], limits: 9/1m } }"
 	}
 	for text, want := range map[string]string{
-		exempting("GET /"):        `"GET /" exempts every GET request, whatever its path (for the home page alone, write "GET /{$}")`,
-		exempting("OPTIONS /"):    "",
-		exempting(`"GET /{$}"`):   "",
-		exempting("GET /static/"): "",
+		exempting("GET /"):          `"GET /" exempts every GET request, whatever its path`,
+		exempting(`"GET,DELETE /"`): "",
+		exempting("OPTIONS /"):      "",
+		exempting(`"GET /{$}"`):     "",
+		exempting("GET /static/"):   "",
 		"key: [ip]\nrules: { all: { limits: 9/1m }, home: { match: GET /, limits: unlimited } }":      `"GET /" exempts every GET`,
 		plan + "login: { match: POST /login, limits: 1/1m }, old: { match: /v0/, limits: blocked } }": `rule "big" is unlimited, so it also switches off login, old`,
 		plan + "all: { limits: 1/1m }, small: { match: /a, when: { plan: small }, limits: 1/1m } }":   "",
@@ -184,9 +186,33 @@ func TestNotesOnExemptions(t *testing.T) {
 		p, problems := policy.Parse("p.yaml", []byte("name: p\nclient_ip: { trusted_proxies: [] }\n"+text))
 		var out strings.Builder
 		_ = summary.WriteCheck(&out, p, problems)
-		hasNote := strings.Contains(out.String(), "exempts every") || strings.Contains(out.String(), "switches off")
-		if p == nil || problems.Count(yamlfile.Warning) > 0 || hasNote != (want != "") || !strings.Contains(out.String(), want) {
-			t.Errorf("%s\nhas the summary\n%s\nwant no warning, and the note %q", text, &out, want)
+		if p == nil || (len(problems) > 0) != (want != "") || !strings.Contains(out.String(), want) {
+			t.Errorf("%s\nhas the summary\n%s\nwant the warning %q", text, &out, want)
 		}
+	}
+}
+
+// None of these needs a change, so none gets a finding.
+func TestCheckIsQuietAboutASoundPolicy(t *testing.T) {
+	for _, text := range []string{
+		"rules: { login: { match: [POST /login, POST /Login], limits: 5/1m, outcomes: 401 } }",
+		"attributes: { user: { application: true } }\nrules: { a: { key: [user, ip], limits: 5 concurrent max=1m, on_disconnect: wait } }",
+		"attributes: { plan: { header: X-Plan } }\nrules: { a: { when: { plan: free }, limits: 5/1m } }",
+		"attributes: { token: { bearer: Authorization } }\nrules: { a: { key: [token], limits: 5/1m }, b: { limits: 50/1m } }",
+		"rules: { a: { per: message, limits: 5/1m } }",
+	} {
+		if _, problems := policy.Parse("p.yaml", []byte("name: p\nclient_ip: { trusted_proxies: [10.0.0.1] }\nkey: [ip]\n"+text)); len(problems) > 0 {
+			t.Errorf("%s\nhas the problems\n%s\nwant none", text, policytest.ProblemsText(problems))
+		}
+	}
+}
+
+func TestManyWarningsDoNotHideAnError(t *testing.T) {
+	src := "name: p\nkey: everyone\nrules:\n"
+	for i := range yamlfile.MaxProblems {
+		src += fmt.Sprintf("  r%d: { match: /a/..., limits: 1/1m }\n", i)
+	}
+	if p, problems := policy.Parse("p.yaml", []byte(src+"  last: { limits: 1/1m, shadow: maybe }\n")); p != nil || !problems.Err() {
+		t.Errorf("Parse() has %s, want an error too", problems.Counts())
 	}
 }

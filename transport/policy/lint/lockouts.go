@@ -50,9 +50,8 @@ func (f *File) checkShortLockout(r *spec.Rule) {
 		"rule %s denies a caller for longer than its lockout of %s, because %s is still used up by then", yamlfile.Quote(r.Name), lockout.After(1), l)
 }
 
-// checkResetOfLongerLimit notes a lockout that also resets a limit which is meant to cap a shorter one.
+// checkResetOfLongerLimit warns about a lockout that also resets a limit which is meant to cap a shorter one.
 // Under [5/15m, 20/1d], a lockout of 15m returns the 20 daily attempts whenever they are used up.
-// A warning would fail --strict for policies that a release has passed.
 func (f *File) checkResetOfLongerLimit(r *spec.Rule) {
 	lists := [][]transport.Limit{r.Limits}
 	for i := range r.Overrides {
@@ -66,7 +65,7 @@ func (f *File) checkResetOfLongerLimit(r *spec.Rule) {
 		l := limits[i].Limit
 		lockout := l.Lockout.After(1)
 		l.Lockout = bucket.Lockout{}
-		f.At(yamlfile.Note, r.At.Name, "to keep "+l.String()+" as a maximum, move it to a rule of its own, without a lockout that resets",
+		f.At(yamlfile.Warning, r.At.Name, "to keep "+l.String()+" as a maximum, move it to a rule of its own, without a lockout that resets",
 			"rule %s allows more than %s, because its lockout of %s resets that limit too", yamlfile.Quote(r.Name), l, lockout)
 		return
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/response"
 	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
@@ -27,25 +26,23 @@ func (f *File) checkTimeZone() {
 	for _, r := range f.Policy.Rules {
 		for i, l := range r.Limits {
 			if f.Policy.TimeZone != 0 && l.Algorithm == bucket.FixedWindow && l.Window.Longest() > time.Hour && !follows(l) {
-				f.At(yamlfile.Note, r.At.Limits[i], "", "the windows of %s start in UTC despite time_zone: %s", yamlfile.Quote(l.Text), followsTimeZone)
+				f.At(yamlfile.Warning, r.At.Limits[i], "", "the windows of %s start in UTC despite time_zone: %s", yamlfile.Quote(l.Text), followsTimeZone)
 			}
 		}
 	}
 }
 
-// checkRegions notes what regions cannot share, in a policy that mentions them.
+// checkRegions warns about limits that regions cannot share, in a rule that asks for it.
 func (f *File) checkRegions() {
-	if yamlfile.Every(f.Policy.Rules, func(r **spec.Rule) bool { return (*r).Regions == spec.UnstatedRegions }) {
-		return
-	}
 	for _, r := range f.Policy.Rules {
-		if parts := alwaysLocal(r); len(parts) > 0 && r.Regions != spec.LocalRegion {
-			f.At(yamlfile.Note, r.At.Name, "", "rule %s: each region has its own %s", yamlfile.Quote(r.Name), strings.Join(parts, " and "))
+		if parts := alwaysLocal(r); len(parts) > 0 && r.Regions == spec.AllRegions {
+			f.At(yamlfile.Warning, r.At.Name, "move that limit to a rule with regions: local, and divide it among the regions",
+				"rule %s: each region has its own %s", yamlfile.Quote(r.Name), strings.Join(parts, " and "))
 		}
 	}
 }
 
-// alwaysLocal names what of a rule each region keeps for itself.
+// alwaysLocal names the limits of a rule that each region keeps for itself.
 func alwaysLocal(r *spec.Rule) (parts []string) {
 	for _, l := range r.Limits {
 		switch {
@@ -56,24 +53,6 @@ func alwaysLocal(r *spec.Rule) (parts []string) {
 		case r.Fair != nil && l.CanBeFair():
 			parts = yamlfile.AppendUnique(parts, "fairly shared "+l.Text)
 		}
-		if l.LocksOut() {
-			parts = yamlfile.AppendUnique(parts, "lockouts")
-		}
 	}
 	return parts
-}
-
-// checkCurrent notes that ${current} in a denial always equals ${limit} without count_denied.
-func (f *File) checkCurrent() {
-	isCurrent := func(use response.ValueUse) bool { return use.Value == response.ValueCurrent }
-	if i := slices.IndexFunc(f.TemplateValues, isCurrent); i >= 0 && !f.Policy.CountDenied {
-		use := f.TemplateValues[i]
-		f.Fault(use.In, "", yamlfile.Fault{
-			Severity: yamlfile.Note,
-			At:       use.At,
-			N:        use.N,
-			Msg:      "${current} never exceeds ${limit}, because denied requests are not counted",
-			Hint:     "count_denied: true",
-		})
-	}
 }

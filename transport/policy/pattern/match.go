@@ -193,9 +193,9 @@ func Read(d *yamlfile.Decoder, n *yaml.Node, what string) (Pattern, bool) {
 	if len(faults) > 0 {
 		return p, false
 	}
-	report := func(severity yamlfile.Severity, of, msg, hint string) {
+	report := func(of, msg, hint string) {
 		d.Fault(n, "", yamlfile.Fault{
-			Severity: severity,
+			Severity: yamlfile.Warning,
 			At:       strings.Index(s, of),
 			N:        len(of),
 			Msg:      yamlfile.Quote(of) + msg,
@@ -203,25 +203,25 @@ func Read(d *yamlfile.Decoder, n *yaml.Node, what string) (Pattern, bool) {
 		})
 	}
 	if i := slices.IndexFunc(p.Methods, func(m string) bool { return !knownMethod(m) }); i >= 0 {
-		report(yamlfile.Warning, p.Methods[i], " is not a known HTTP method", yamlfile.DidYouMean(p.Methods[i], knownMethods))
+		report(p.Methods[i], " is not a known HTTP method", yamlfile.DidYouMean(p.Methods[i], knownMethods))
 	}
 	if i := strings.IndexFunc(s, func(r rune) bool { return yamlfile.ASCIIPunctuation.Replace(string(r)) != string(r) }); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(s[i:])
 		typed := yamlfile.Quote(yamlfile.ASCIIPunctuation.Replace(string(r)))
-		report(yamlfile.Warning, string(r), " is a typographic form of "+typed+", which request paths rarely contain", yamlfile.ASCIIPunctuation.Replace(s))
+		report(string(r), " is a typographic form of "+typed+", which request paths rarely contain", yamlfile.ASCIIPunctuation.Replace(s))
 	}
 	if parent, ok := strings.CutSuffix(s, "/..."); ok {
-		report(yamlfile.Warning, "/...", " is matched literally", yamlfile.Quote(parent+"/")+" matches every path below it")
+		report("/...", " is matched literally", yamlfile.Quote(parent+"/")+" matches every path below it")
 	}
 	if m := listSeparator.FindStringSubmatch(s); m != nil {
-		// Real paths have such segments too, as in the image size of /full/200,/0/default.jpg.
-		report(yamlfile.Note, m[1], " is matched literally, including the "+yamlfile.Quote(m[2]), "remove it, or write a list: [/a, /b]")
+		report(m[1], " is matched literally, including the "+yamlfile.Quote(m[2]), "remove it, or write a list: [/a, /b]")
 	}
 	return p, true
 }
 
-// listSeparator finds a path segment that ends like an item of a list, as in `/login,/signup`.
-var listSeparator = regexp.MustCompile(`(/[^/]*([,;]))(?:/|$)`)
+// listSeparator finds a path segment that ends like an item of a list, as in `/login,/signup`. It leaves out
+// numbers, because real paths have such segments, as in the image size of /full/200,/0/default.jpg.
+var listSeparator = regexp.MustCompile(`(/(?:[^/]*[^/0-9][^/]*)?([,;]))(?:/|$)`)
 
 // Public formats the pattern for published documentation, with `/assets/*` for a subtree.
 func (m *Pattern) Public() string {

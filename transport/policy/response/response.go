@@ -82,7 +82,7 @@ type Reader struct {
 	*yamlfile.Decoder
 	// Attribute looks up an attribute for a template, and returns its slot in Shown.
 	Attribute func(name string) (slot int, isSecret, found bool)
-	Uses      []ValueUse // every ${value} in the templates, for the linter
+	Uses      []ValueUse // every ${value} in the templates
 }
 
 // A HeaderTemplate is one header of a response. If Removed is set (`~`), it removes the header

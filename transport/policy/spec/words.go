@@ -30,7 +30,7 @@ const UnreadPayloads = "Stint does not read the payload of a message"
 type Reach uint8
 
 const (
-	// UnstatedRegions acts as AllRegions. Most policies are for one cluster, and need no notes on regions.
+	// UnstatedRegions acts as AllRegions. Most policies are for one cluster, and need no warnings about regions.
 	UnstatedRegions Reach = iota
 	AllRegions
 	LocalRegion

@@ -24,17 +24,17 @@ import (
 )
 
 // WriteCheck writes the output of `stint policy check` for one file: its errors and warnings and,
-// if there are no errors, its summary and notes. p may be nil, as returned by [policy.Parse].
+// if there are no errors, its summary. p may be nil, as returned by [policy.Parse].
 func WriteCheck(w io.Writer, p *policy.Policy, ps yamlfile.Problems) error {
 	if p == nil {
 		return ps.WriteText(w)
 	}
 	b := bufio.NewWriter(w)
-	for i, warnings := 0, ps.Of(yamlfile.Warning); i < len(warnings); i++ {
-		warnings[i].Text(b)
-		if i+1 == len(warnings) {
-			_ = b.WriteByte('\n')
-		}
+	for i := range ps {
+		ps[i].Text(b)
+	}
+	if len(ps) > 0 {
+		_ = b.WriteByte('\n')
 	}
 	limits := 0
 	for _, r := range p.Spec().Rules {
@@ -45,15 +45,6 @@ func WriteCheck(w io.Writer, p *policy.Policy, ps yamlfile.Problems) error {
 		fmt.Fprintf(b, ", %s", s)
 	}
 	fmt.Fprintf(b, "\n\n%s", Of(p))
-	for i, n := range ps.Of(yamlfile.Note) {
-		if i == 0 {
-			_ = b.WriteByte('\n')
-		}
-		if n.Hint != "" {
-			n.Message += " (" + n.Hint + ")"
-		}
-		fmt.Fprintf(b, "  note: %s\n", yamlfile.Printable(n.Message))
-	}
 	return b.Flush()
 }
 

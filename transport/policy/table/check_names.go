@@ -45,11 +45,7 @@ func (c *columnReader) checkNames() {
 		case tablefile.IsFormulaError(cell):
 			c.reportValue(yamlfile.Warning, i, "repair the formula and export the sheet again", "%s is a spreadsheet error", c.quote(cell))
 		case essence != "" && spellings[essence] != "": // so it is no secret
-			severity := yamlfile.Warning
-			if tablefile.Fold(value) != tablefile.Fold(spellings[essence]) { // such as f for false
-				severity = c.file.advisory()
-			}
-			c.reportValue(severity, i, "use one spelling; lower: true on the attribute ignores case",
+			c.reportValue(yamlfile.Warning, i, "use one spelling; lower: true on the attribute ignores case",
 				"no rule names the value %s; the policy has %s", yamlfile.Quote(cell), yamlfile.Quote(spellings[essence]))
 		case uses.Identifies || len(uses.Expressions) > 0: // only conditions list their values in full
 		case slices.Contains(uses.Fallbacks, value), isBoolean && hasTruth:

@@ -74,15 +74,6 @@ func (c *columnReader) reportValue(s yamlfile.Severity, value int, hint, format 
 	c.report(s, int(c.index.firstRows[value]), c.value, hint, format, args...)
 }
 
-// advisory returns the severity of a likely mistake that a release has not reported. In a file it is a note, because
-// what has passed `stint policy check --strict` must keep passing.
-func (r *reader) advisory() yamlfile.Severity {
-	if r.Origin == nil || r.isLocalCopy {
-		return yamlfile.Note
-	}
-	return yamlfile.Warning
-}
-
 // ReportOfOrigin returns a problem at the table's entry in the policy.
 func (t *Table) ReportOfOrigin(s yamlfile.Severity, hint, message string) yamlfile.Problems {
 	d := t.decoder.Again()

@@ -76,7 +76,7 @@ func (r *reader) open(name string, src []byte) bool {
 		return true
 	}
 	if missing := r.content.MissingPages(r.Lookups()); missing != "" {
-		r.once(r.advisory(), r.At, "export it without pagination",
+		r.once(yamlfile.Warning, r.At, "export it without pagination",
 			"table "+yamlfile.Quote(r.Name)+" may be only one page: "+yamlfile.Printable(missing))
 	}
 	return true

@@ -303,7 +303,7 @@ func (c *columnReader) textKey(row tablefile.Row, part int) (key, alias string) 
 		}
 		c.report(yamlfile.Warning, row.Number, c.keys[part], hint, "%s %s, so the row may match nobody", shown, problem)
 	} else if a.Secret && isOtherHash(key) {
-		c.report(c.file.advisory(), row.Number, c.keys[part], "export the SHA-256 of the key, without a salt",
+		c.report(yamlfile.Warning, row.Number, c.keys[part], "export the SHA-256 of the key, without a salt",
 			"the secret is a hash, but not SHA-256, so the row may match nobody")
 	}
 	return key, ""

@@ -60,7 +60,7 @@ func TestOnlyLikelyMistakesInValuesAreWarnings(t *testing.T) {
 	}
 }
 
-func TestTablesThatPassedAStrictCheckGetOnlyNotes(t *testing.T) {
+func TestAFileGetsTheWarningsOfAFetchedTable(t *testing.T) {
 	policyText := withRules("a: { when: { v: false }, key: [v], limits: 1/1m }")
 	policyText = strings.Replace(policyText, "X-User", "X-User, secret: true", 1)
 	for table, want := range map[string]string{
@@ -69,8 +69,8 @@ func TestTablesThatPassedAStrictCheckGetOnlyNotes(t *testing.T) {
 		`{"count": 9, "results": [{"user": "ann", "v": "false"}]}`: "may be only one page: the field count says that there are 9 rows, not 1",
 	} {
 		_, problems := policy.ParseAll(time.Now(), []yamlfile.File{{Name: "a.yaml", Src: []byte(policyText)}, {Name: "customers.csv", Src: []byte(table)}})
-		if len(problems.Of(yamlfile.Note)) != len(problems) || !strings.Contains(fmt.Sprint(problems), want) {
-			t.Errorf("%q has the problems %v, want only notes, with %q", table, problems, want)
+		if !strings.Contains(fmt.Sprint(problems.Of(yamlfile.Warning)), want) {
+			t.Errorf("%q has the problems %v, want a warning with %q", table, problems, want)
 		}
 	}
 }

@@ -63,7 +63,7 @@ var ignoreComment = regexp.MustCompile(`\s#\s*stint:\s?ignore\b`)
 
 // Report reports a problem about the n bytes at offset at.
 func (d *Decoder) Report(s Severity, at, n int, msg, hint string) {
-	if len(d.Problems) >= MaxProblems {
+	if len(d.Problems) >= MaxProblems && (s != Error || d.Problems.Err()) { // warnings must not hide the first error
 		d.omitted++
 		return
 	}

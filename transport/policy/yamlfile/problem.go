@@ -15,7 +15,7 @@ type Severity uint8
 const (
 	Error   Severity = iota // the file cannot be used
 	Warning                 // the file can be used, but probably has a mistake
-	Note                    // worth knowing; a check never fails because of it
+	Note                    // what an import has done, or how many problems are left out; never a finding about a policy
 )
 
 // String returns the word that compilers and GitHub use: error, warning or note.

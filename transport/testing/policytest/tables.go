@@ -28,7 +28,7 @@ func LoadNamedTable(src, name, table string) (*policy.Policy, string) {
 	all, problems := policy.ParseAll(Day, files)
 	var texts []string
 	for _, p := range problems {
-		if p.Severity != yamlfile.Note && strings.HasPrefix(p.Message, "table ") {
+		if strings.HasPrefix(p.Message, "table ") {
 			texts = append(texts, p.Severity.String()+": "+p.Message)
 		}
 	}

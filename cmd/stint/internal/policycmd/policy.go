@@ -167,15 +167,13 @@ func loadPolicy(path string, o loadOptions) (*policy.Policy, error) {
 			p.SetHashKey(hashKey)
 		}
 	}
-	var ofCopies yamlfile.Problems
 	if !problems.Err() && p != nil {
-		ofCopies = tablesync.UseLocalCopies(p.Tables())
-		problems = append(problems, ofCopies...)
+		problems = append(problems, tablesync.UseLocalCopies(p.Tables())...)
 	}
 	if problems.Err() {
 		return nil, exit.Failed.With(problems.Of(yamlfile.Error).WriteText(os.Stderr))
 	}
-	if err := ofCopies.Of(yamlfile.Note).WriteText(os.Stderr); err != nil {
+	if err := tablesync.MissingCopies(p.Tables()).WriteText(os.Stderr); err != nil {
 		return nil, err
 	}
 	p.FetchKeys(lazyKeys())

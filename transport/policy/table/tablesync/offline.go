@@ -15,15 +15,23 @@ import (
 // This file is for commands that work on policy files without a node or a network.
 
 // UseLocalCopies gives each table from a URL the rows of its local_copy, and returns their problems. A table
-// without one stays unloaded, and gets a note.
+// without one stays unloaded.
 func UseLocalCopies(tables []*table.Table) (problems yamlfile.Problems) {
 	for t := range fromURLs(tables) {
-		if t.Origin.LocalCopy == "" {
-			problems = append(problems, t.ReportOfOrigin(yamlfile.Note, "download the table, and add local_copy: "+t.Name+".csv",
-				"commands do not fetch it, so they apply failure_mode to the rules that need it")...)
-			continue
+		if t.Origin.LocalCopy != "" {
+			problems = append(problems, useLocalCopy(t)...)
 		}
-		problems = append(problems, useLocalCopy(t)...)
+	}
+	return problems
+}
+
+// MissingCopies returns a warning for each table that [UseLocalCopies] leaves unloaded. It is for commands that plan requests.
+func MissingCopies(tables []*table.Table) (problems yamlfile.Problems) {
+	for t := range fromURLs(tables) {
+		if t.Origin.LocalCopy == "" {
+			problems = append(problems, t.ReportOfOrigin(yamlfile.Warning, "download the table, and add local_copy: "+t.Name+".csv",
+				"commands do not fetch it, so they apply failure_mode to the rules that need it")...)
+		}
 	}
 	return problems
 }

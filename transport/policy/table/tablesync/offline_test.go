@@ -26,7 +26,8 @@ func TestLocalCopy(t *testing.T) {
 		if got := ruleOf(p, "k1"); got != "unloaded" {
 			t.Errorf("with %s, a policy that was only parsed counts by %s, want no rows", c.field, got)
 		}
-		if problems := UseLocalCopies(p.Tables()); ruleOf(p, "k1") != c.rule || !strings.Contains(fmt.Sprint(problems), c.problem) {
+		problems := append(UseLocalCopies(p.Tables()), MissingCopies(p.Tables())...)
+		if ruleOf(p, "k1") != c.rule || !strings.Contains(fmt.Sprint(problems), c.problem) {
 			t.Errorf("with %s: %s and %v, want %s and %q", c.field, ruleOf(p, "k1"), problems, c.rule, c.problem)
 		}
 	}
