@@ -56,7 +56,7 @@ func PeekCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 		returnsAttempts := peek.LockedOut && checks[i].Limits[peek.By].Lockout.Resets()
 		waitsLonger := !full.Allowed && (full.Never || full.Retry > peek.Retry)
 		switch {
-		case peek.Allowed && full.Allowed && checks[i].Tenant != nil: // the peek has the state before the hits
+		case peek.Allowed && full.Allowed: // the peek has the state before the hits
 		case returnsAttempts && full.By == peek.By && !full.Never: // the hits that the second check saw are reset first
 		case locked && waitsLonger && full.By == peek.By:
 			peek.Retry, peek.Never = full.Retry, full.Never // nothing remains during the lockout

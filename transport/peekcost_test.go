@@ -70,3 +70,28 @@ func TestPeekCostsKeepsNothingAfterALostResponse(t *testing.T) {
 		d.By = -1
 	})
 }
+
+func TestPeekCostsReportsWhatRemainsBeforeTheCost(t *testing.T) {
+	k := transport.Check{Key: []byte("user=ann")}
+	for _, text := range []string{"3/1h requests", "1000/1h"} {
+		l, err := bucket.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		k.Limits = append(k.Limits, transport.NewLimit("api", "calls", l))
+	}
+	n := local.New(bucket.Instant(time.Now().UnixMicro()), 1, 100)
+	for _, c := range []struct {
+		hits          int64
+		wantAllowed   bool
+		wantRemaining uint32
+	}{{500, true, 3}, {1000, true, 3}, {1001, false, 1000}} {
+		k.Hits = c.hits
+		peek := transport.Request{Checks: transport.AppendPeeks(nil, []transport.Check{k})}
+		n.Check(&peek)
+		transport.PeekCosts(n, []transport.Check{k}, peek.Decisions, time.Now().Add(time.Second))
+		if d := peek.Decisions[0]; d.Allowed != c.wantAllowed || d.Remaining != c.wantRemaining {
+			t.Errorf("a peek at %d hits is allowed: %t with %d remaining, want %t with %d", c.hits, d.Allowed, d.Remaining, c.wantAllowed, c.wantRemaining)
+		}
+	}
+}
