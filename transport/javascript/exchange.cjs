@@ -2,6 +2,7 @@
 
 "use strict"
 
+const { isShared } = require("./caching.cjs")
 const { latin1Headers, setHeaders } = require("./headers.cjs")
 
 /** @typedef {import("./ticket.cjs").Follower} Ticket */
@@ -16,6 +17,36 @@ const { latin1Headers, setHeaders } = require("./headers.cjs")
 function followResponse(req, res, verdict, ticket) {
   if (ticket) new Exchange(ticket, req, res).observe()
   setHeaders(res, verdict.headers)
+  if (req.method === "GET" || req.method === "HEAD") removeIfShared(res, verdict.headers)
+}
+
+/**
+ * Takes the policy's headers off a response that turns out to be for all callers, unless the handler has replaced them.
+ * @param {import("node:http").ServerResponse} res
+ * @param {Record<string, string>} headers
+ */
+function removeIfShared(res, headers) {
+  const { writeHead } = res
+  Reflect.set(res, "writeHead", (/** @type {any[]} */ ...args) => {
+    const given = args.find((argument) => argument && typeof argument === "object")
+    if (!res.headersSent && isShared((name) => givenHeader(given, name) ?? res.getHeader(name))) {
+      for (const [name, value] of Object.entries(latin1Headers(headers))) if (res.getHeader(name) === value) res.removeHeader(name)
+    }
+    return Reflect.apply(writeHead, res, args)
+  })
+}
+
+/**
+ * Returns one of the headers that a handler has passed to writeHead.
+ * @param {import("node:http").OutgoingHttpHeaders | any[] | undefined} given an object, or a list of names and values
+ * @param {string} name in lower case
+ */
+function givenHeader(given, name) {
+  if (!given) return undefined
+  const pairs = Array.isArray(given) ? given : Object.entries(given)
+  const flat = Array.isArray(pairs[0]) ? pairs.flat() : pairs
+  const at = flat.findIndex((item, index) => index % 2 === 0 && String(item).toLowerCase() === name)
+  return at < 0 ? undefined : flat[at + 1]
 }
 
 /**

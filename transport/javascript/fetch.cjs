@@ -3,6 +3,7 @@
 "use strict"
 
 const { setImmediate: nextTurn } = process.getBuiltinModule("node:timers/promises")
+const { isShared } = require("./caching.cjs")
 const { latin1Headers } = require("./headers.cjs")
 
 /** @typedef {import("./ticket.cjs").Follower} Ticket */
@@ -51,7 +52,8 @@ async function followFetchResponse(method, verdict, ticket, respond) {
       else ticket.end("answered")
       revised = await ticket.report()
     }
-    return withMissingHeaders(response, { ...verdict.headers, ...revised }, body)
+    const added = isShared((name) => response.headers.get(name)) ? {} : { ...verdict.headers, ...revised }
+    return withMissingHeaders(response, added, body)
   } catch (error) {
     await finish(ticket, "cut")
     throw error

@@ -117,14 +117,17 @@ func LimitWith(checker transport.Checker, config LimitConfig) func(http.Handler)
 				check.Hits = min(max(int64(l.Cost(r)), 1), transport.MaxHits)
 			}
 			decided := decide(checker, check)
+			headers, isAllowed := l.admit(w, r, &described, decided)
+			needsStatus := l.CountIf != nil || l.ResetIf != nil
 			switch {
-			case !l.admit(w, r, &described, decided):
-			case l.CountIf == nil && l.ResetIf == nil:
+			case !isAllowed:
+			case !needsStatus && !mayBeCached(r):
 				next.ServeHTTP(w, r)
 			default:
 				watched := &statusWatcher{ResponseWriter: w, onStatus: func(status int) {
+					removeIfShared(w.Header(), headers)
 					// A handler that is canceled may just return, which would look like a success.
-					if r.Context().Err() == nil {
+					if needsStatus && r.Context().Err() == nil {
 						l.correct(ofRequest, callerKey, decided, status)
 					}
 				}}
@@ -163,7 +166,9 @@ func decide(checker transport.Checker, check transport.Check) *transport.Request
 }
 
 // admit sets the response headers of an allowed request. Otherwise it writes the whole response.
-func (l *codeLimiter) admit(w http.ResponseWriter, r *http.Request, described *request.Request, request *transport.Request) bool {
+func (l *codeLimiter) admit(
+	w http.ResponseWriter, r *http.Request, described *request.Request, request *transport.Request,
+) (set []response.Header, isAllowed bool) {
 	check, decision := &request.Checks[0], &request.Decisions[0]
 	if decision.Via == transport.ViaUnavailable || decision.Via == transport.ViaLocal {
 		warnings.undecided(l.Name, decision.Via)
@@ -182,7 +187,7 @@ func (l *codeLimiter) admit(w http.ResponseWriter, r *http.Request, described *r
 	}
 	renderer.Render(&decided, &answer)
 	if answer.Allowed && reportsTighterLimit(w.Header(), &answer) {
-		return true
+		return nil, true
 	}
 	for _, h := range answer.Headers {
 		if l.OnDenied == nil || !strings.EqualFold(h.Name, "Content-Type") {
@@ -197,7 +202,7 @@ func (l *codeLimiter) admit(w http.ResponseWriter, r *http.Request, described *r
 		w.WriteHeader(answer.Status)
 		_, _ = w.Write(answer.Body)
 	}
-	return answer.Allowed
+	return answer.Headers, answer.Allowed
 }
 
 // reportsTighterLimit reports whether earlier middleware has set the headers of a limit with no more hits left.

@@ -1,11 +1,8 @@
 package middleware
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller/codelimit"
@@ -40,50 +37,4 @@ func (l *codeLimiter) correct(rule *codelimit.Rule, callerKey []byte, allowed *t
 	if l.ResetIf != nil && l.ResetIf(status) {
 		decide(l.checker, rule.Reset(callerKey))
 	}
-}
-
-// A statusWatcher reports the status of a response before the client gets it. So the client's next request finds
-// the counters corrected.
-type statusWatcher struct {
-	http.ResponseWriter
-	onStatus  func(status int)
-	hasStatus bool
-}
-
-func (s *statusWatcher) note(status int) {
-	isInterim := status < http.StatusOK && status != http.StatusSwitchingProtocols
-	if !s.hasStatus && !isInterim {
-		s.hasStatus = true
-		s.onStatus(status)
-	}
-}
-
-func (s *statusWatcher) Unwrap() http.ResponseWriter { return s.ResponseWriter }
-
-func (s *statusWatcher) WriteHeader(status int) {
-	s.note(status)
-	s.ResponseWriter.WriteHeader(status)
-}
-
-func (s *statusWatcher) Write(b []byte) (int, error) {
-	s.note(http.StatusOK)
-	return s.ResponseWriter.Write(b)
-}
-
-// Flush implements http.Flusher.
-func (s *statusWatcher) Flush() { _ = s.FlushError() }
-
-func (s *statusWatcher) FlushError() error {
-	if canFlush(s.ResponseWriter) {
-		s.note(http.StatusOK)
-	}
-	return http.NewResponseController(s.ResponseWriter).Flush()
-}
-
-func (s *statusWatcher) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	conn, rw, err := http.NewResponseController(s.ResponseWriter).Hijack()
-	if err == nil {
-		s.note(http.StatusSwitchingProtocols)
-	}
-	return conn, rw, err
 }

@@ -88,10 +88,19 @@ func With(c Config) func(http.Handler) http.Handler {
 			} else {
 				c.RunHere()
 			}
+			var watched *statusWatcher
+			if !isProxy && len(c.Headers) > 0 && mayBeCached(r) {
+				header := w.Header()
+				watched = &statusWatcher{ResponseWriter: w, onStatus: func(int) { removeIfShared(header, c.Headers) }}
+				w = watched
+			}
 			if l.BlockWatcher() != nil {
 				l.serveStream(next, w, r, c)
 			} else {
 				l.serve(next, w, r, c)
+			}
+			if watched != nil {
+				watched.note(http.StatusOK)
 			}
 		})
 	}

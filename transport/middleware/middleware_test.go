@@ -376,14 +376,14 @@ func TestNoNode(t *testing.T) {
 	}
 }
 
-// If no rule needs the response, the handler gets the server's own writer.
+// If neither a rule nor a cache needs the response, the handler gets the server's own writer.
 func TestNothingToSettle(t *testing.T) {
 	own := httptest.NewRecorder()
 	New(newNode(), parsed(t, "{ all: { limits: 5/1m } }"))(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if w != http.ResponseWriter(own) {
 			t.Errorf("the handler got a %T, want the original writer", w)
 		}
-	})).ServeHTTP(own, httptest.NewRequest("GET", "/", nil))
+	})).ServeHTTP(own, httptest.NewRequest("POST", "/", nil))
 }
 
 // New panics rather than start a server without limits.

@@ -13,6 +13,7 @@ func TestAResponseForOtherCallersHasNoCounts(t *testing.T) {
 		{"public, max-age=60", ""},
 		{"public, max-age=0", "7"},
 		{"private, max-age=60", "6"},
+		{"max-age=60", ""},
 	} {
 		resp, _ := s.send(t, "GET /", nil, "X-Caching", c.caching)
 		if got := resp.Header.Get("X-RateLimit-Remaining"); got != c.wantRemaining || resp.Header.Get("Cache-Control") != c.caching {

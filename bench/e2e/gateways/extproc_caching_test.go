@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
@@ -14,7 +15,10 @@ import (
 // Under a plain rule, Stint does not see the response. Only the recipe's Lua filter does.
 func TestExtProcKeepsACallersCountsOutOfSharedCaches(t *testing.T) {
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if caching := r.FormValue("caching"); caching != "" {
+		caching := r.FormValue("caching")
+		if name, value, isOther := strings.Cut(caching, ": "); isOther {
+			w.Header().Set(name, value)
+		} else if caching != "" {
 			w.Header().Set("Cache-Control", caching)
 		}
 	}))
@@ -23,9 +27,11 @@ func TestExtProcKeepsACallersCountsOutOfSharedCaches(t *testing.T) {
 	kit.BecomesReady(t, node)
 	envoy, _ := kit.StartExtProc(t, api.URL, []string{node.GRPC()})
 	for caching, wantsCounts := range map[string]bool{
-		"": true, "max-age=60": true, "private, max-age=60": true, "public, max-age=0": true, "public, max-age=60, s-maxage=0": true,
+		"": true, "private, max-age=60": true, "public, max-age=0": true, "public, max-age=60, s-maxage=0": true,
 		"public, no-store": true, "public, no-cache": true, "private, s-maxage=60": true,
-		"public": false, "Public, Max-Age=60": false, "max-age=0, s-maxage=60": false,
+		"public": false, "max-age=60": false, "Public, Max-Age=60": false, "max-age=0, s-maxage=60": false,
+		"CDN-Cache-Control: max-age=60": false, "CDN-Cache-Control: no-store": true,
+		"Expires: Thu, 01 Jan 2099 00:00:00 GMT": false, "Expires: Thu, 01 Jan 1998 00:00:00 GMT": true, "Expires: 0": true,
 	} {
 		response, err := http.Get(envoy + "/?caching=" + url.QueryEscape(caching))
 		if err != nil {

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict"
 import { once } from "node:events"
+import { readFileSync } from "node:fs"
 import http from "node:http"
 import { test } from "node:test"
 import express from "express"
@@ -26,6 +27,20 @@ async function get(...handlers) {
 test("a handler sees the decision", async () => {
   const { status, body } = await get(rateLimit(new Client([NODE], { timeout: PATIENCE })))
   assert.deepEqual([status, body], [200, "holder"])
+})
+
+test("a response that a CDN may serve to other callers has no counts", async () => {
+  const cases = JSON.parse(readFileSync("caching.json", "utf8"))
+  const node = await fakeNode(() => ({ allowed: true, headers: { "X-RateLimit-Remaining": "7" } }))
+  const limit = rateLimit(new Client([node], { timeout: PATIENCE }))
+  for (const [kind, responses] of Object.entries(cases)) {
+    for (const fields of responses) {
+      const set = await get(limit, (_, res) => res.set(fields).end())
+      const given = await get(limit, (_, res) => res.writeHead(200, fields).end())
+      const want = kind === "shared" ? undefined : "7"
+      assert.deepEqual([set, given].map(({ headers }) => headers["x-ratelimit-remaining"]), [want, want], JSON.stringify(fields))
+    }
+  }
 })
 
 test("the check has the whole path, and the denial keeps its text", async () => {

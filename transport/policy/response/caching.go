@@ -1,9 +1,11 @@
 package response
 
 import (
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 )
@@ -23,31 +25,54 @@ func (a *Answer) forbidCaching(d *Denied) {
 	}
 }
 
-// IsShared reports whether the Cache-Control headers of a response invite a CDN to serve it to other
-// callers. Such a response gets none of the policy's headers.
+// cdnHeaders are meant for CDNs alone, which then ignore Cache-Control.
+var cdnHeaders = []string{"Cdn-Cache-Control", "Cloudflare-Cdn-Cache-Control", "Surrogate-Control"}
+
+// IsShared reports whether the headers of a response let a CDN serve it to other callers. Such a response gets none
+// of the policy's headers. header returns the values for a canonical name.
 //
 // `public, max-age=0`, the default of many frameworks, does not: each caller's request is checked again.
-func IsShared(cacheControl []string) bool {
+//
+// The Python and JavaScript packages do the same, and share the cases in client/testdata/caching.json.
+func IsShared(header func(name string) []string) bool {
+	for _, name := range cdnHeaders {
+		if isShared, _ := readCaching(header(name)); isShared {
+			return true
+		}
+	}
+	isShared, isStated := readCaching(header("Cache-Control"))
+	if expires := header("Expires"); !isStated && len(expires) > 0 {
+		at, err := http.ParseTime(expires[0])
+		return err == nil && time.Until(at) > 0
+	}
+	return isShared
+}
+
+// readCaching reads directives such as those of Cache-Control. isStated means that they leave nothing to Expires.
+func readCaching(lines []string) (isShared, isStated bool) {
 	isPublic, maxAge, sharedMaxAge := false, -1, -1
-	for _, line := range cacheControl {
+	for _, line := range lines {
 		for directive := range strings.SplitSeq(line, ",") {
 			name, value, hasValue := strings.Cut(strings.ToLower(strings.TrimSpace(directive)), "=")
 			switch name {
 			case "private", "no-store", "no-cache":
 				if !hasValue { // with a value, it is about some headers only
-					return false
+					return false, true
 				}
 			case "public":
 				isPublic = true
 			case "max-age":
-				maxAge, _ = strconv.Atoi(value)
+				maxAge, _ = strconv.Atoi(strings.Trim(value, `"`))
 			case "s-maxage":
-				sharedMaxAge, _ = strconv.Atoi(value)
+				sharedMaxAge, _ = strconv.Atoi(strings.Trim(value, `"`))
 			}
 		}
 	}
-	if sharedMaxAge >= 0 {
-		return sharedMaxAge > 0
+	switch {
+	case sharedMaxAge >= 0:
+		return sharedMaxAge > 0, true
+	case maxAge >= 0:
+		return maxAge > 0, true
 	}
-	return isPublic && maxAge != 0
+	return isPublic, false
 }

@@ -1,27 +1,33 @@
 package response
 
 import (
-	"strings"
+	"encoding/json"
+	"net/http"
+	"os"
 	"testing"
 )
 
 func TestIsShared(t *testing.T) {
-	for lines, want := range map[string]bool{
-		"public":                         true,
-		"Public, Max-Age=60":             true,
-		"max-age=60\npublic":             true,
-		"max-age=0, s-maxage=60":         true,
-		`public, no-cache="Set-Cookie"`:  true,
-		"":                               false,
-		"max-age=60":                     false,
-		"public, max-age=0":              false,
-		"public, max-age=60, s-maxage=0": false,
-		"public, no-cache":               false,
-		"s-maxage=60, private":           false,
-		"public\nno-store":               false,
-	} {
-		if got := IsShared(strings.Split(lines, "\n")); got != want {
-			t.Errorf("IsShared(%q) = %t, want %t", lines, got, want)
+	text, err := os.ReadFile("../../client/testdata/caching.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var cases map[string][]map[string]string
+	if err := json.Unmarshal(text, &cases); err != nil {
+		t.Fatal(err)
+	}
+	for kind, responses := range cases {
+		for _, fields := range responses {
+			header := http.Header{}
+			for name, value := range fields {
+				header.Set(name, value)
+			}
+			if got, want := IsShared(header.Values), kind == "shared"; got != want {
+				t.Errorf("IsShared(%v) = %t, want %t", header, got, want)
+			}
 		}
+	}
+	if header := (http.Header{"Cache-Control": {"public", "no-store"}}); IsShared(header.Values) {
+		t.Errorf("IsShared(%v) = true, want false", header)
 	}
 }

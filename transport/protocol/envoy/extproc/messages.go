@@ -57,7 +57,7 @@ func modeOf(requestBody, responseBody modes.ProcessingMode_BodySendMode) *modes.
 
 // responseHeadersAnswer sets the policy's headers, in place of the API's own.
 func responseHeadersAnswer(in *proc.ProcessingRequest, headers []response.Header) *proc.ProcessingResponse {
-	if response.IsShared(headerList(in.GetResponseHeaders().GetHeaders().GetHeaders()).values("cache-control")) {
+	if response.IsShared(headerList(in.GetResponseHeaders().GetHeaders().GetHeaders()).values) {
 		headers = nil
 	}
 	common := &proc.CommonResponse{HeaderMutation: &proc.HeaderMutation{SetHeaders: optionsOf(headers)}}

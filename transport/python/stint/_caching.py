@@ -1,0 +1,41 @@
+"""Keeps one caller's counts out of caches, which would serve them to others."""
+
+import time
+from collections.abc import Iterable
+from email.utils import mktime_tz, parsedate_tz
+
+_CDN_HEADERS = ("cdn-cache-control", "cloudflare-cdn-cache-control", "surrogate-control")  # a CDN then ignores Cache-Control
+_HEADERS = frozenset((*_CDN_HEADERS, "cache-control", "expires"))
+
+
+def is_shared(headers: Iterable[tuple[str, str]]) -> bool:
+    """Says whether the headers of a response let a CDN serve it to other callers."""
+    found: dict[str, list[str]] = {}
+    for name, value in headers:
+        if name.lower() in _HEADERS:
+            found.setdefault(name.lower(), []).append(value)
+    if not found:
+        return False
+    if any(_read_caching(found.get(name, []))[0] for name in _CDN_HEADERS):
+        return True
+    shared, is_stated = _read_caching(found.get("cache-control", []))
+    return shared if is_stated or "expires" not in found else _is_ahead(found["expires"][0])
+
+
+def _read_caching(lines: list[str]) -> tuple[bool, bool]:
+    """Returns whether directives share a response, and whether they leave nothing to Expires."""
+    directives = [text.strip() for text in ",".join(lines).lower().split(",")]
+    if any(name in directives for name in ("private", "no-store", "no-cache")):
+        return False, True
+    for name in ("s-maxage=", "max-age="):
+        if ages := [text.removeprefix(name).strip('"') for text in directives if text.startswith(name)]:
+            return ages[-1].isdecimal() and int(ages[-1]) > 0, True
+    return "public" in directives, False
+
+
+def _is_ahead(date: str) -> bool:
+    try:
+        parsed = parsedate_tz(date)
+        return parsed is not None and mktime_tz(parsed) > time.time()
+    except (ValueError, OverflowError):
+        return False
