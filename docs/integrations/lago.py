@@ -56,6 +56,8 @@ HELD_CAUSES = {
     "body_unseen": "the request's body decides the cost or the rule, but the integration does not see it; use one that does",
     "price_unknown": "there was no price for {subject}; check the table of prices",
     "cost_unreadable": "a value that decides the cost or the rule could not be read from the request",
+    "spelling": "the rule or the price fits only another spelling of the path; "
+                "if your API serves the route there, list that spelling in the policy",
     "charge_denied": "Envoy may have refused these requests; "
                      "if it sends costs after the response, pass --bill-denied with this rule; if in advance, write them off",
 }

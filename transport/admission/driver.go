@@ -63,11 +63,13 @@ type Driver struct {
 	decider *lifetime.Decider
 	now     func() time.Time
 
-	queues       waitQueues
-	keyWaiters   keyWaiters
-	settler      settler
-	meters       cost.Restorer
-	warnedOfSize atomic.Int64 // when, in Unix seconds
+	queues     waitQueues
+	keyWaiters keyWaiters
+	settler    settler
+	meters     cost.Restorer
+
+	// These say when a warning was last logged, in Unix seconds.
+	warnedOfSize, warnedOfConcurrency atomic.Int64
 }
 
 // NewDriver returns a driver.

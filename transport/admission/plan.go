@@ -1,8 +1,10 @@
 package admission
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -136,6 +138,9 @@ func (c *Call) addPlan(part *policyPart, headFirst bool) (head policy.Head, err 
 	default:
 		err = part.policy.Plan(&c.Request, now, plan)
 	}
+	if err != nil {
+		d.warnOfPlan(plan, part.policy, err)
+	}
 	if plan.LackedSize() {
 		d.warnOfMissingSize(part.policy)
 	}
@@ -156,11 +161,24 @@ func (c *Call) resetPlans() {
 
 // warnOfMissingSize logs, at most once a minute, that a quota on bytes is not counting them.
 func (d *Driver) warnOfMissingSize(p *policy.Policy) {
-	now, last := d.now().Unix(), d.warnedOfSize.Load()
-	if now-last >= 60 && d.warnedOfSize.CompareAndSwap(last, now) {
+	if d.isWarningDue(&d.warnedOfSize) {
 		d.config.Log.Warn("the policy reads request.size, but the proxy sends neither the body nor its size; costs use their default", "policy", p.Name,
 			"hint", "add size= to the query of /v1/auth, or forward the body")
 	}
+}
+
+// warnOfPlan logs, at most once a minute, that a plan has left out a concurrency limit. err is that of the plan.
+func (d *Driver) warnOfPlan(plan *policy.Plan, p *policy.Policy, err error) {
+	if errors.Is(err, policy.ErrConcurrency) && d.isWarningDue(&d.warnedOfConcurrency) {
+		d.config.Log.Warn("a concurrency limit is not enforced, because this integration cannot tell when a request ends",
+			"policy", p.Name, "rules", plan.RulesWithoutSlots(), "hint", "use stint proxy, ext_proc or middleware, or remove the limit")
+	}
+}
+
+// isWarningDue reports whether a minute has passed since a warning, and then notes the present time for it.
+func (d *Driver) isWarningDue(warned *atomic.Int64) bool {
+	now, last := d.now().Unix(), warned.Load()
+	return now-last >= 60 && warned.CompareAndSwap(last, now)
 }
 
 // newJob returns a random ID for a reservation. The ID never comes from the client, which could

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
@@ -225,10 +226,23 @@ func (c *Call) record() {
 		r.record.Reported, r.record.Assumptions = o.reported, r.assumptions
 		r.record.Settlements, r.record.Settled = o.settlements, o.settled
 		r.nameUnlimitedKeys(0, len(r.Checks))
+		c.dropVoidChecks(&r.record)
 	}
 	c.booking().Record(&r.record)
 	if (o.isUnreported || o.isUnfollowed) && c.Work != nil {
 		c.recordLoss()
+	}
+}
+
+// dropVoidChecks takes the rules out of a record that the response has shown to be those of another route.
+func (c *Call) dropVoidChecks(r *lifetime.Record) {
+	if c.Work == nil {
+		return
+	}
+	for _, reservation := range slices.Backward(c.Work.Reservations()) {
+		if reservation.IsVoid {
+			r.DropCheck(reservation.Index)
+		}
 	}
 }
 

@@ -67,6 +67,7 @@ type savedReservation struct {
 	Outcomes *cost.Outcomes    `json:"outcomes"`
 	Meter    *cost.SavedReader `json:"meter,omitempty"`
 	Upload   *cost.SavedUpload `json:"upload,omitempty"`
+	Spelling *work.Spelling    `json:"spelling,omitempty"`
 	Result   work.Result       `json:"result,omitzero"`
 }
 
@@ -83,7 +84,7 @@ func (c *Call) Save() *SavedCall {
 	}
 	for _, r := range c.Work.Reservations() {
 		saved := savedReservation{Check: r.Index, Estimate: r.Estimate, Decided: r.Decided, Shadowed: r.Shadowed, Result: r.Result}
-		saved.Outcomes = r.Outcomes.(*cost.Outcomes)
+		saved.Outcomes, saved.Spelling = r.Outcomes.(*cost.Outcomes), r.Spelling
 		if r.Meter != nil {
 			saved.Meter = r.Meter.(*cost.Reader).Save()
 		}
@@ -171,7 +172,7 @@ func (d *Driver) restoreReservation(s *savedReservation, checks []transport.Chec
 	}
 	r = work.Reservation{
 		Check: checks[s.Check], Index: s.Check, Estimate: s.Estimate, Decided: s.Decided, Shadowed: s.Shadowed,
-		Outcomes: s.Outcomes, Result: s.Result,
+		Outcomes: s.Outcomes, Spelling: s.Spelling, Result: s.Result,
 	}
 	if s.Meter != nil {
 		r.Meter, err = d.meters.Restore(s.Meter)

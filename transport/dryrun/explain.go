@@ -58,11 +58,11 @@ func Explain(p *policy.Policy, o TryOptions, w io.Writer) error {
 }
 
 func checksText(plan *policy.Plan) string {
-	if len(plan.Checks) == 0 {
-		return "no rule counts this request: it is not limited\n"
-	}
 	var s strings.Builder
 	for i, c := range plan.Checks {
+		if plan.IsForAsset(i) {
+			continue
+		}
 		fmt.Fprintf(&s, "key %s", c.Key)
 		if c.Tenant != nil {
 			fmt.Fprintf(&s, ", as %s with weight %d", c.Tenant.Name, c.Tenant.Weight)
@@ -83,6 +83,9 @@ func checksText(plan *policy.Plan) string {
 			}
 		}
 		s.WriteByte('\n')
+	}
+	if s.Len() == 0 {
+		return "no rule counts this request: it is not limited\n"
 	}
 	return s.String()
 }

@@ -34,6 +34,7 @@ const TOKEN = /^[A-Z\d!#$%&'*+.^_`|~-]+$/
 const OVERRIDE_HEADERS = ["x-http-method-override", "x-http-method", "x-method-override"]
 const USUAL_OVERRIDES = ["GET", "PUT", "PATCH", "DELETE"]
 const MAX_OTHER_OVERRIDES = 3
+const COMPRESSION = /gzip|deflate|br|zstd/i
 const METHOD_PART = /; *name="?_method"?\r\n(?:.+\r\n)*\r\n(.*)/g
 const READING_METHODS = ["GET", "HEAD"]
 const SMALL_FORM_BYTES = 16 << 10
@@ -135,6 +136,7 @@ function withoutScript(path) {
 function methodsInForm(request) {
   const { form } = request
   if (!form || form.length > SMALL_FORM_BYTES || !hasSmallForm(request)) return []
+  if (headerLines(request, "content-encoding").some((line) => COMPRESSION.test(line))) return USUAL_OVERRIDES
   const isMultipart = form.startsWith("--") // the Content-Type does not tell, because a parsed form is encoded anew
   return isMultipart ? [...form.matchAll(METHOD_PART)].map(([, method]) => method) : new URLSearchParams(form).getAll("_method")
 }
@@ -171,15 +173,24 @@ function methodsOfPost(request) {
 }
 
 /**
+ * Returns the methods that a value may name. An item that is no method at all could be read as any.
+ * @param {string} value
+ */
+function methodsOfValue(value) {
+  const items = value.split(",").map((item) => item.trim()).filter(Boolean)
+  return items.flatMap((item) => (TOKEN.test(item) ? [item.toUpperCase()] : USUAL_OVERRIDES))
+}
+
+/**
  * @param {string[]} earlier
  * @param {string[]} named
  */
 function withOverrides(earlier, named) {
   const methods = [...earlier]
-  for (const method of named.map((text) => text.trim().toUpperCase())) {
+  for (const method of named.flatMap(methodsOfValue)) {
     const others = methods.slice(1).filter((known) => !USUAL_OVERRIDES.includes(known))
     const hasRoom = USUAL_OVERRIDES.includes(method) || others.length < MAX_OTHER_OVERRIDES
-    if (TOKEN.test(method) && !methods.includes(method) && hasRoom) methods.push(method)
+    if (!methods.includes(method) && hasRoom) methods.push(method)
   }
   return methods
 }

@@ -31,6 +31,8 @@ const (
 	PriceUnknown Cause = "price_unknown"
 	// CostUnreadable means that the cost or the rule depends on a part of the request that Stint could not read.
 	CostUnreadable Cause = "cost_unreadable"
+	// Spelling means that the rule or the price fits the request only in another spelling, as /login fits /Login.
+	Spelling Cause = "spelling"
 	// CountUnclear means that the reported tokens have counted, and may not be all. The record says whether
 	// that makes the cost an estimate.
 	CountUnclear Cause = "count_unclear"
@@ -42,7 +44,7 @@ const (
 )
 
 // Causes lists the causes that the record of a client can have.
-var Causes = [...]Cause{ResponseUnseen, PriceUnknown, CostUnreadable, CountUnclear, ResponseCut, StatusUnseen, BodyUnseen}
+var Causes = [...]Cause{ResponseUnseen, PriceUnknown, CostUnreadable, CountUnclear, ResponseCut, StatusUnseen, BodyUnseen, Spelling}
 
 // RuleSeparator occurs in no rule's name.
 const RuleSeparator = ", "
@@ -64,7 +66,7 @@ func (a Assumption) IsEstimate() bool {
 // ListsRules reports whether the assumption is that some rules count the request at all. They share their check
 // with others, so the subject lists them, with RuleSeparator between them.
 func (a Assumption) ListsRules() bool {
-	return a.Subject != "" && (a.Cause == StatusUnseen || a.Cause == BodyUnseen || a.Cause == CostUnreadable)
+	return a.Subject != "" && (a.Cause == StatusUnseen || a.Cause == BodyUnseen || a.Cause == CostUnreadable || a.Cause == Spelling)
 }
 
 // Spares reports whether the cost is exact under one of the check's rules, because the assumption is about others.

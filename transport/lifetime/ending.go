@@ -23,7 +23,7 @@ const (
 	Blocked
 	// Stopped: the node shut down, or could not renew its concurrency slot.
 	Stopped
-	// Limited: Stint ended its stream, because of a message or a frame that the client sent.
+	// Limited: Stint ended its stream, because of a message, a frame or an upload that the client sent.
 	Limited
 
 	// Endings is the number of endings, for arrays of counters.

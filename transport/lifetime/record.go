@@ -127,6 +127,28 @@ func (r *Record) Hits(check int) int64 {
 	return r.Checks[check].Hits
 }
 
+// DropCheck removes a check, with all that the record says about it. It leaves the record's former slices as they are.
+func (r *Record) DropCheck(check int) {
+	job := r.Checks[check].Job
+	for i, settlement := range slices.Backward(r.Settlements) {
+		if settlement.Job == job {
+			r.Settlements, r.Settled = without(r.Settlements, i), without(r.Settled, i)
+		}
+	}
+	r.Checks, r.Decisions = without(r.Checks, check), without(r.Decisions, check)
+	r.Costs, r.IsEstimate = without(r.Costs, check), without(r.IsEstimate, check)
+	r.Reported, r.IsRefunded = without(r.Reported, check), without(r.IsRefunded, check)
+	r.Assumptions = without(r.Assumptions, check)
+}
+
+// without returns a copy of a list that lacks one item. The list may end before it.
+func without[List ~[]T, T any](list List, i int) List {
+	if i >= len(list) {
+		return list
+	}
+	return slices.Concat(list[:i], list[i+1:])
+}
+
 // ReportedHits returns the part of a check's estimate that the response has reported.
 func (r *Record) ReportedHits(check int) int64 {
 	if len(r.Reported) == 0 {

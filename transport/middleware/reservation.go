@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/stint-limiter/stint/transport/admission"
 	"github.com/stint-limiter/stint/transport/lifetime"
@@ -31,6 +32,9 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 	a := &responseWriter{ResponseWriter: w, call: c, request: r, drains: enforced.Tokens, length: unknownLength}
 	a.follower = c.Follow(a.values)
 	a.received.ReadCloser = r.Body
+	if c.Work.BoundsUpload() {
+		a.received.bound, a.received.began = c.Work, time.Now()
+	}
 	if (needs.Received || r.ContentLength > request.SmallBody) && r.Body != nil && r.Body != http.NoBody {
 		own = own.WithContext(own.Context()) // a copy
 		own.Body = &a.received

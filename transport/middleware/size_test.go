@@ -174,6 +174,30 @@ func TestUploadThatClaimsToBeGRPC(t *testing.T) {
 	}
 }
 
+func TestAnUploadOfUnknownSizeEndsAtTheLimit(t *testing.T) {
+	for _, c := range []struct {
+		rule       string
+		size, want int64
+	}{
+		{"limits: 10000/month fixed_window, cost: { expr: request.size }", 50_000, 10_000},
+		{"limits: 10000/month fixed_window, cost: { expr: request.size }", 10_000, 10_000},
+		{"limits: [3/1h requests, 10000/1d], cost: { expr: request.size }", 50_000, 10_000},
+		{"limits: 10000/1d, cost: { expr: request.size, max: 5000 }", 50_000, 50_000},
+		{"limits: 10000/1d, cost: { expr: request.size }, shadow: true", 50_000, 50_000},
+	} {
+		r := httptest.NewRequestWithContext(t.Context(), "POST", "/", iotest.OneByteReader(bytes.NewReader(make([]byte, c.size))))
+		r.ProtoMajor = 2
+		r.Header.Set("Content-Type", "application/grpc")
+		var got int64
+		var err error
+		api := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got, err = io.Copy(io.Discard, r.Body) })
+		New(newNode(), parsed(t, "{ up: { "+c.rule+" } }"))(api).ServeHTTP(httptest.NewRecorder(), r)
+		if got != c.want || (err == ErrUploadLimited) != (c.want < c.size) {
+			t.Errorf("under { %s }, the handler reads %d of %d bytes with the error %v, want %d", c.rule, got, c.size, err, c.want)
+		}
+	}
+}
+
 func TestBrokenUploadCostsWhatArrived(t *testing.T) {
 	const declared, arrived = 60_000_000, 100_000
 	reads := func(w http.ResponseWriter, r *http.Request) {

@@ -63,7 +63,8 @@ func (plan *Plan) Settlings() []Settling { return plan.settlings }
 // SettledRules returns the rules that the response to the plan's request settles.
 func (plan *Plan) SettledRules() (rules []*Rule) {
 	for i := range plan.applied {
-		if c := &plan.applied[i]; c.settling != nil {
+		c := &plan.applied[i]
+		if c.settling != nil && (c.settling.Spelling == nil || c.rule.settling != nil) { // a spelling is no setting of the rule
 			rules = append(rules, c.rule)
 		}
 	}

@@ -64,6 +64,8 @@ type Plan struct {
 	replaced       bool
 	// claimed has the interpretations of the path that are not left to `otherwise`.
 	claimed pathSet
+	// ground is that of the rule that is being applied.
+	ground ground
 	// reasons is nil unless the request is explained.
 	reasons *Reasons
 	// settlings is parallel to Checks. It is empty without a Job.
@@ -187,11 +189,12 @@ func (plan *Plan) applyRules(rules []*Rule, now bucket.Instant) {
 			continue
 		}
 		m, paths, ok := plan.matchesAny(rule)
-		if !ok {
+		switch {
+		case ok:
+			plan.applyOn(plan.groundOf(rule, paths), rule, m, paths, now)
+		case !plan.applyToAsset(rule, now):
 			plan.reasons.unmatched(l, rule)
-			continue
 		}
-		plan.apply(rule, m, paths, now)
 	}
 	l.Matched = &l.Targets[0]
 	if plan.policy.hasOtherwise {
@@ -312,7 +315,9 @@ func (plan *Plan) matchesAny(rule *Rule) (m *pattern.Pattern, exact pathSet, ok 
 func (plan *Plan) apply(rule *Rule, m *pattern.Pattern, paths pathSet, now bucket.Instant) {
 	l := &plan.lookup
 	plan.reasons.matched(plan, rule, m)
-	plan.route.noteMatch(m)
+	if plan.ground != byAssetSuffix {
+		plan.route.noteMatch(m)
+	}
 	if by := l.ExemptBy(rule.Exempt); by != nil {
 		plan.reasons.ruleExempt(l, rule, by)
 		plan.claim(rule, m, paths)
@@ -355,12 +360,20 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 		}
 		return
 	}
-	c.cost, c.assumed = plan.costOf(&c, m)
+	var p price
+	if len(c.rule.Cost.ByPattern) > 0 {
+		c.cost, p = plan.priceByPattern(c.rule)
+	} else {
+		c.cost, c.assumed = plan.costOf(&c, m)
+	}
 	if c.limits[0].IsBlock() {
 		c.cost, c.assumed = blockedCost.Hits, lifetime.Assumption{}
 	} else {
 		c.settling = c.rule.Cost.Settlement(c.settling, &plan.lookup, m)
 		c.choice = plan.assumedChoice(c.rule, m)
+	}
+	if plan.ground != asSent || p.ground != asSent {
+		plan.noteGrounds(&c, m, p)
 	}
 	if !c.rule.Shadow {
 		plan.captureShown(m)

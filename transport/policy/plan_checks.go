@@ -178,12 +178,16 @@ func (plan *Plan) addCheck(key *plannedKey, c *combination, like *contribution) 
 	if last.Op != bucket.Reserve {
 		return
 	}
+	plan.spareAsset(last, like.settling.Spelling)
+	if len(last.Limits) > 1 && like.settling.Unsized != nil {
+		last.Each = true // the upload may take what remains of each limit
+	}
 	if len(last.Limits) > 1 && like.settling.Cost.IsInHeaders() {
 		last.Each = true // the response shows the limit that is tightest after its cost
 	}
 	// A reservation of no hits passes while one remains. A blocked limit denies only by the cost.
 	if like.settling.Outcomes.NoReserve && !hasBlocked(last.Limits) {
-		plan.settlings[len(plan.settlings)-1].deferredHits = last.Hits
+		plan.settlings[len(plan.settlings)-1].deferredHits += last.Hits
 		last.Hits = 0
 	}
 }

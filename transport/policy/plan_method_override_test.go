@@ -49,7 +49,15 @@ rules:
 		{"POST /items/7?payment_method=DELETE", nil, "rest 9/1m", "rest 9/1m"},
 		{"GET /items/7?_method=DELETE", nil, "rest 9/1m", "rest 9/1m"},
 		{"POST /login", []string{"X-Http-Method-Override: GET"}, "login 3/1m, rest 9/1m", "login 3/1m"},
-		{"POST /login", []string{"X-Http-Method-Override: a b"}, "login 3/1m", "login 3/1m"},
+		{"POST /login", []string{"X-Http-Method-Override: a b"}, "login 3/1m, rest 9/1m", "login 3/1m"},
+		{"POST /login", []string{"X-Http-Method-Override: POST, post,"}, "login 3/1m", "login 3/1m"},
+		{"POST /items/7", []string{"X-Http-Method-Override: DELETE, DELETE"}, "erase 2/1m, rest 9/1m", "rest 9/1m"},
+		{"POST /items/7", []string{"X-Http-Method-Override: PUT,DELETE"}, "erase 2/1m, rest 9/1m", "rest 9/1m"},
+		{"POST /items/7", []string{"X-Http-Method-Override: PUT", "X-Http-Method-Override: DELETE"}, "erase 2/1m, rest 9/1m", "rest 9/1m"},
+		{"POST /items/7", []string{"X-Http-Method-Override: PUT, PUT"}, "rest 9/1m", "rest 9/1m"},
+		{"POST /items/7", []string{`X-Http-Method-Override: "DELETE"`}, "erase 2/1m, rest 9/1m", "rest 9/1m"},
+		{"POST /items/7?_method=DELETE%00", nil, "erase 2/1m, rest 9/1m", "rest 9/1m"},
+		{"POST /items/7?_method=", nil, "rest 9/1m", "rest 9/1m"},
 		{"DELETE /items/7", []string{"X-Http-Method-Override: GET"}, "erase 2/1m", "erase 2/1m"},
 	} {
 		for p, want := range map[*Policy]string{with: c.want, without: c.without} {

@@ -1,6 +1,9 @@
 package policy
 
-import "github.com/stint-limiter/stint/transport/sys/grpcstatus"
+import (
+	"github.com/stint-limiter/stint/transport/policy/work"
+	"github.com/stint-limiter/stint/transport/sys/grpcstatus"
+)
 
 // These methods price a request of which only a log line is left.
 
@@ -17,6 +20,12 @@ func (plan *Plan) CountsWith(check, status int) bool {
 func (plan *Plan) HitsWith(check, status int, size int64) int64 {
 	if !plan.CountsWith(check, status) {
 		return 0
+	}
+	if s := plan.spellingAt(check); s != nil {
+		logged := &work.Response{Status: status, Header: func(string) []string { return nil }}
+		if s.IsRefutedBy(logged, &plan.Settlings()[check].Outcomes) {
+			return s.HitsAsSent
+		}
 	}
 	if s := plan.Settlings(); plan.Job != 0 && size > 0 && s[check].SettlementRule != nil && s[check].Cost.Size != "" {
 		return s[check].Cost.HitsOf(size)

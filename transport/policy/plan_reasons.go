@@ -92,7 +92,11 @@ func describeMismatch(l *callers.Lookup, rule *Rule) string {
 // matched records that a rule selects the request. One of ruleExempt, withoutKey and counted follows.
 func (r *Reasons) matched(plan *Plan, rule *Rule, m *pattern.Pattern) {
 	if r != nil {
-		r.OfRule[rule.Index] = "yes: " + r.describeMatch(plan, rule, m)
+		answer := "yes: "
+		if plan.ground == byAssetSuffix {
+			answer = "maybe: "
+		}
+		r.OfRule[rule.Index] = answer + r.describeMatch(plan, rule, m)
 	}
 }
 
@@ -164,7 +168,11 @@ func describeSkippedKeys(l *callers.Lookup, rule *Rule, used *callers.Alternativ
 // counted records the key, the limits and the cost with which a rule counts the request.
 func (r *Reasons) counted(plan *Plan, c *contribution, m *pattern.Pattern) {
 	if r != nil {
-		r.OfRule[c.rule.Index] += "; counted by " + plan.describeKey(c, m) + "; " + plan.describeLimits(c, m)
+		counted := "; counted by "
+		if plan.ground == byAssetSuffix {
+			counted = "; only if the response is no static file, it counts by "
+		}
+		r.OfRule[c.rule.Index] += counted + plan.describeKey(c, m) + "; " + plan.describeLimits(c, m)
 	}
 }
 

@@ -35,6 +35,7 @@ func (plan *Plan) reservation(check int, d *transport.Decision) work.Reservation
 		Decided:  d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull,
 		Shadowed: d.Shadowed,
 		Outcomes: &settling.Outcomes,
+		Spelling: settling.Spelling,
 	}
 	r.Check.Key, r.Check.Each = bytes.Clone(c.Key), false
 	r.Assumption = plan.assumptions.Of(check)
@@ -45,6 +46,9 @@ func (plan *Plan) reservation(check int, d *transport.Decision) work.Reservation
 	}
 	if settling.Upload != nil {
 		r.Upload = settling.Upload
+	}
+	if settling.Unsized != nil && r.Decided {
+		r.Allowance = work.NewAllowance(settling.Unsized, settling.Cost.MaxHits(), c, d)
 	}
 	for j := range c.Limits {
 		if j == 0 || c.Limits[j].Rule != c.Limits[j-1].Rule {
@@ -61,7 +65,7 @@ func (plan *Plan) reservation(check int, d *transport.Decision) work.Reservation
 // A Settling says how one check of a plan is settled.
 type Settling struct {
 	*cost.SettlementRule // nil: the check is final
-	// deferredHits is the cost that the check does not reserve, because of `reserve: false`.
+	// deferredHits is the cost that the check does not reserve, because of `reserve: false` or for a static file.
 	deferredHits int64
 }
 
@@ -77,6 +81,16 @@ func (plan *Plan) Estimate(check int) int64 {
 // it cannot tell when the request ends.
 var ErrConcurrency = errors.New("policy: a rule has a concurrency limit, but this integration cannot tell when a request ends; " +
 	"use stint proxy, ext_proc or the middleware")
+
+// RulesWithoutSlots names the rules whose concurrency limits the plan has left out.
+func (plan *Plan) RulesWithoutSlots() (names []string) {
+	for _, rule := range plan.needResponse {
+		if cost.HasConcurrencyLimit(rule.AllLimits()) {
+			names = append(names, rule.Name)
+		}
+	}
+	return names
+}
 
 // errConcurrencyDeny is ErrConcurrency for a rule with `failure_mode: deny`.
 var errConcurrencyDeny = fmt.Errorf("%w", ErrConcurrency)

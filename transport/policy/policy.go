@@ -54,6 +54,8 @@ func (p *Policy) Source() string { return p.source }
 type Rule struct {
 	spec.Rule
 	Counters ruleCounters
+	// takesAssetSuffixes is set once the rule's route has answered a request such as /search.css. See Plan.spareAsset.
+	takesAssetSuffixes atomic.Bool
 
 	// These are set by compile.
 	sortedOverrides []*override          // most specific first

@@ -1,11 +1,13 @@
 package policy_test
 
 import (
+	"compress/gzip"
 	"io"
 	"strings"
 	"testing"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/lifetime"
 	. "github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
@@ -212,6 +214,13 @@ func TestAFormOverridesTheMethod(t *testing.T) {
 	padded := func(size int) string {
 		return "body _method=delete&a=" + strings.Repeat("x", size-len("_method=delete&a="))
 	}
+	gzipped := func(form string) string {
+		var body strings.Builder
+		w := gzip.NewWriter(&body)
+		io.WriteString(w, form)
+		w.Close()
+		return "body " + body.String()
+	}
 	for want, requests := range map[string][][]string{
 		"erase create": {
 			{urlencoded, "body a=b&_method=delete"},
@@ -222,10 +231,15 @@ func TestAFormOverridesTheMethod(t *testing.T) {
 			{"body _method=delete"},
 			{"Content-Type: multipart/form-data; boundary=b", "body " + part},
 			{urlencoded, padded(request.SmallBody)},
+			{urlencoded, "body _method=delete%2Cdelete"},
+			{urlencoded, "Content-Encoding: gzip", gzipped("_method=delete")},
+			{urlencoded, "Content-Encoding: gzip", gzipped(strings.Repeat("a=b&", request.SmallBody) + "_method=delete")},
+			{urlencoded, "Content-Encoding: br", "body anything"},
 		},
 		"create": {
 			{urlencoded, "body payment_method=delete&note=_method%3Ddelete"},
 			{urlencoded, "body _method=put"},
+			{urlencoded, "Content-Encoding: gzip", gzipped("note=delete")},
 			{"Content-Type: text/plain", "body _method=delete"},
 			{urlencoded, padded(request.SmallBody + 1)},
 		},
@@ -291,4 +305,38 @@ func TestAnItemWithItsOwnRuleIsNotBelowItself(t *testing.T) {
 		"POST /items/7": "below", "GET /Items/7": "item below pages", "GET /items/search.json": "item below pages",
 		"GET /files/a": "pages files",
 	})
+}
+
+func TestABillMarksWhatASpellingOrAnUnclearMethodHasGiven(t *testing.T) {
+	const erase = "{ match: DELETE /items/, limits: 9/1m }"
+	const prices = "{ limits: 999/1m, cost: { GET /reports/: 100, POST /sms: 30, DELETE /items/: 5 } }"
+	for _, c := range []struct {
+		rule, line string
+		more       []string
+		want       lifetime.Cause
+	}{
+		{erase, "DELETE /items/7", nil, ""},
+		{erase, "DELETE /Items/7", nil, lifetime.Spelling},
+		{erase, "DELETE /index.php/items/7", nil, lifetime.Spelling},
+		{erase, "POST /items/7?_method=DELETE", nil, ""},
+		{erase, "POST /items/7", []string{urlencoded, "body _method=delete"}, ""},
+		{erase, "POST /Items/7", []string{urlencoded, "body _method=delete"}, lifetime.Spelling},
+		{erase, "POST /items/7", []string{"X-Http-Method: DELETE, DELETE"}, lifetime.CostUnreadable},
+		{"{ limits: 9/1m }", "GET /index.php/items", nil, ""},
+		{prices, "GET /reports/", nil, ""},
+		{prices, "GET /index.php/other", nil, ""},
+		{prices, "GET /reports", nil, lifetime.Spelling},
+		{prices, "POST /sms.status", nil, lifetime.Spelling},
+		{prices, "POST /items/7", []string{urlencoded, "body _method=delete"}, ""},
+		{prices, "POST /items/7?_method=?", nil, lifetime.CostUnreadable},
+	} {
+		var plan Plan
+		p := policytest.Parse(t, byAddress+"rules: { a: "+c.rule+" }")
+		if err := p.Plan(policytest.NewRequest(t, c.line, c.more...), policytest.Now, &plan); err != nil || len(plan.Checks) != 1 {
+			t.Fatalf("%+v: %d checks and the error %v, want one check", c, len(plan.Checks), err)
+		}
+		if got := plan.Assumptions().Of(0).Cause; got != c.want {
+			t.Errorf("under %s, %s with %q has the cause %q, want %q", c.rule, c.line, c.more, got, c.want)
+		}
+	}
 }

@@ -60,6 +60,8 @@ func (a *responseWriter) endingOf(r *http.Request, err error) lifetime.Ending {
 		return lifetime.Stopped
 	case isBlocked(r):
 		return lifetime.Blocked
+	case errors.Is(err, middleware.ErrUploadLimited):
+		return lifetime.Limited
 	case cause != nil, isUploadCut, errors.Is(err, request.ErrContradiction):
 		return lifetime.Abandoned
 	}
@@ -98,6 +100,8 @@ func problemOf(r *http.Request, err error) *transport.Problem {
 		return problem(statusClientGone, "the client closed the request")
 	case errors.Is(err, request.ErrContradiction):
 		return problem(http.StatusBadRequest, "%v", request.ErrContradiction)
+	case errors.Is(err, middleware.ErrUploadLimited):
+		return problem(http.StatusTooManyRequests, "%v", middleware.ErrUploadLimited)
 	case errors.As(err, &read):
 		return problem(http.StatusBadRequest, "the request body is incomplete")
 	case errors.Is(err, errNoHeadMemory):

@@ -5,6 +5,7 @@ package oracle
 // differences are the deliberate changes since the last release. Each must correct a wrong result.
 var differences = []*difference{
 	{reason: "otherwise does not give way to a rule for all requests", rewrite: replaceDeadOtherwise},
+	{reason: "a spelling that gets a 404 is free", rewrite: serveOtherSpellings},
 }
 
 // replaceDeadOtherwise gives a route to an `otherwise` that stands beside a rule for all requests.

@@ -80,6 +80,9 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // apiResponse returns the headers and the JSON body of a planned response.
 func apiResponse(planned model.APIResponse) (http.Header, string) {
 	headers := http.Header{"Content-Type": {"application/json"}}
+	if planned.IsScript {
+		headers.Set("Content-Type", "text/javascript")
+	}
 	body := `{`
 	if planned.Used > 0 {
 		headers.Set(model.CostHeader, strconv.FormatInt(planned.Used, 10))

@@ -195,6 +195,9 @@ func (r *Replay) recordDemand(c *admission.Call, at bucket.Instant, response *ad
 		r.uncounted++
 	}
 	for u := range r.usesOf(plan) {
+		if plan.IsForAsset(u.check) { // a log does not say what the response was
+			continue
+		}
 		u.rule.requests++
 		caller := r.callers.find(u.rule, u.key, false)
 		if caller == nil {

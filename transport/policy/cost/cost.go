@@ -52,7 +52,7 @@ func (c *Cost) HitsOf(l *callers.Lookup, limits []transport.Limit, m *pattern.Pa
 // Assess is like HitsOf. isRead is false if the hits stand in for a value that cannot be read.
 func (c *Cost) Assess(l *callers.Lookup, limits []transport.Limit, m *pattern.Pattern) (hits uint32, isRead bool) {
 	if c.From.Name == "" {
-		return c.ofPath(l), true
+		return c.fixedHits(l), true
 	}
 	hits, isRead = c.ofReadings(l, limits, m)
 	if c.From.Expr != nil && l.IsUntrusted(&c.Value) {
@@ -139,31 +139,59 @@ func (c *Cost) read(l *callers.Lookup, m *pattern.Pattern) (hits uint32, ok, par
 	return 0, !v.IsUnclear() && !l.IsSent(&c.Value.Sources[0]), false
 }
 
-// ofPath returns the highest cost over all interpretations of the path. A respelled path keeps the cost that it has
-// as it was sent, unless that of the pattern is higher. A route with a price of its own is no spelling of another.
-func (c *Cost) ofPath(l *callers.Lookup) (highest uint32) {
+// fixedHits returns a cost that is not read from the request.
+func (c *Cost) fixedHits(l *callers.Lookup) uint32 {
+	if len(c.ByPattern) == 0 {
+		return c.HitsOrOne()
+	}
+	return c.OfPath(l).Highest
+}
+
+// Prices are what the patterns of a cost say about a request. None is higher than the one before it.
+type Prices struct {
+	Highest uint32 // over all interpretations and spellings of the path, and all methods that a POST may name
+	AsSent  uint32 // without other spellings
+	Certain uint32 // also without unclear methods
+}
+
+// OfPath returns the costs by pattern. A respelled path keeps the cost that it has as it was sent, unless that of the
+// pattern is higher. A route with a price of its own is no spelling of another.
+func (c *Cost) OfPath(l *callers.Lookup) (p Prices) {
 	for r := range l.Targets {
 		t := &l.Targets[r]
-		var exact, respelled uint32
-		hasOwnPrice := false
-		for i := range c.ByPattern {
-			switch price := &c.ByPattern[i]; price.Pattern.Match(t, l.IgnoreCase) {
-			case pattern.Exact:
-				exact, hasOwnPrice = max(exact, price.Hits), hasOwnPrice || price.Pattern.IsWholeRoute()
-			case pattern.Respelled:
-				respelled = max(respelled, price.Hits)
-			case pattern.Unmatched:
-			}
+		asSent, highest := c.ofTarget(t, l.IgnoreCase)
+		if t.IsRespelled {
+			t.AsSent(func() { asSent, _ = c.ofTarget(t, l.IgnoreCase) })
+			asSent = min(asSent, highest)
 		}
-		highest = max(highest, exact)
-		if !hasOwnPrice {
-			highest = max(highest, respelled)
-		}
-		if exact == 0 && !t.IsRespelled {
-			highest = max(highest, c.HitsOrOne())
+		p.Highest, p.AsSent = max(p.Highest, highest), max(p.AsSent, asSent)
+		if !t.IsMethodUnclear {
+			p.Certain = max(p.Certain, asSent)
 		}
 	}
-	return highest
+	return p
+}
+
+// ofTarget returns the cost of one interpretation, without other spellings and with them.
+func (c *Cost) ofTarget(t *pattern.Target, ignoreCase yamlfile.Switch) (asSent, highest uint32) {
+	var respelled uint32
+	hasOwnPrice := false
+	for i := range c.ByPattern {
+		switch price := &c.ByPattern[i]; price.Pattern.Match(t, ignoreCase) {
+		case pattern.Exact:
+			asSent, hasOwnPrice = max(asSent, price.Hits), hasOwnPrice || price.Pattern.IsWholeRoute()
+		case pattern.Respelled:
+			respelled = max(respelled, price.Hits)
+		case pattern.Unmatched:
+		}
+	}
+	if asSent == 0 && !t.IsRespelled {
+		asSent = c.HitsOrOne()
+	}
+	if hasOwnPrice {
+		return asSent, asSent
+	}
+	return asSent, max(asSent, respelled)
 }
 
 // worstCase returns the cost of a request whose cost cannot be read: `max`, or else the whole

@@ -19,6 +19,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/expr"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/schema"
+	"github.com/stint-limiter/stint/transport/policy/work"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 	"github.com/stint-limiter/stint/transport/sys/grpcstatus"
 )
@@ -82,6 +83,9 @@ func (c *responseCost) Known() bool {
 	return c.Header != "" || len(c.Fields) > 0 || c.Size != "" || c.Expr.Expr != nil
 }
 
+// MaxHits returns the most that a request costs, or 0 if there is no bound.
+func (c *responseCost) MaxHits() uint32 { return c.maxHits }
+
 // IsInHeaders reports whether the cost is known when the response starts.
 func (c *responseCost) IsInHeaders() bool {
 	if c.Expr.Expr == nil {
@@ -121,14 +125,17 @@ type SettlementRule struct {
 	Outcomes Outcomes
 	Cost     responseCost
 	Upload   *Upload // nil unless the estimate of one request relies on its declared length
+	// Unsized is nil unless the cost of one request is in the size of a body that has yet to show it.
+	Unsized  *Upload
+	Spelling *work.Spelling // nil unless the rule or the price of one request relies on another spelling
 }
 
 // Refundable returns what a settlement may refund.
 func (s *SettlementRule) Refundable() bucket.Refundable {
 	switch {
-	case len(s.Outcomes.Statuses) > 0:
+	case len(s.Outcomes.Statuses) > 0 || (s.Spelling != nil && s.Spelling.HitsAsSent == 0):
 		return bucket.RefundableAll
-	case s.Cost.Known() || s.Upload != nil:
+	case s.Cost.Known() || s.Upload != nil || s.Spelling != nil:
 		return bucket.RefundableHits
 	}
 	return bucket.RefundableNothing

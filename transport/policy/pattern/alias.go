@@ -14,7 +14,7 @@ import (
 // ParseAlias adds the other spelling of the URI that Parse has read.
 func (t *Target) ParseAlias(uri string, as Interpretation) {
 	t.spelling = 0
-	t.alias = new(Target)
+	t.alias = &Target{Method: t.Method}
 	t.alias.Parse(uri, t.Host, as)
 }
 

@@ -62,7 +62,7 @@ func (p *Pattern) fitPath(t *Target, ignoreCase yamlfile.Switch) Fit {
 	fit := Exact
 	for i := range p.Segments {
 		s, text := &p.Segments[i], t.segs[i]
-		if !s.Wild && i == t.depth-1 && hasFormat(text, len(s.Text), t.Method) {
+		if !s.Wild && i == t.depth-1 && t.hasFormat(text, len(s.Text)) {
 			text, fit = text[:len(s.Text)], Respelled
 		}
 		switch {

@@ -14,7 +14,7 @@ import (
 // Express, Rails and Laravel also serve /signup for the route /signup/.
 //
 // Only the application knows whether such a path is the same route. So it gets the limits of the pattern, and
-// keeps all that it has as it was sent.
+// keeps all that it has as it was sent. A bill marks those hits as assumed, and the response can take them back.
 
 // A Fit says how well a pattern matches a request. A greater one is better.
 type Fit uint8
@@ -29,23 +29,14 @@ const (
 	Exact
 )
 
-// AssetSuffixes are those of static files. A site often has the script /app.js beside its page /app.
-var AssetSuffixes = []string{
-	"avif", "bmp", "cjs", "css", "eot", "gif", "ico", "jpeg", "jpg", "js", "map", "mjs", "mp3", "mp4", "ogg", "otf",
-	"png", "svg", "ttf", "wasm", "wav", "webm", "webmanifest", "webp", "woff", "woff2",
-}
-
 // hasFormat reports whether the last segment of a request has a format suffix after its first n bytes. Rails accepts
 // any suffix. Static files are only read, so POST /login.js is a login.
-func hasFormat(segment string, n int, method string) bool {
+func (t *Target) hasFormat(segment string, n int) bool {
 	if len(segment) <= n+1 || segment[n] != '.' || isInNumber(segment, n) {
 		return false
 	}
-	if !strings.EqualFold(method, "GET") && !strings.EqualFold(method, "HEAD") {
-		return true
-	}
-	suffix := segment[strings.LastIndexByte(segment, '.')+1:]
-	return !slices.ContainsFunc(AssetSuffixes, func(asset string) bool { return strings.EqualFold(suffix, asset) })
+	isRead := strings.EqualFold(t.Method, "GET") || strings.EqualFold(t.Method, "HEAD")
+	return !isRead || t.assetsFit || assetSuffixOf(segment) == ""
 }
 
 // isInNumber reports whether a dot stands between two digits. gpt-4.1 is another version, and no format of gpt-4.
@@ -68,7 +59,7 @@ func (t *Target) HasScript() bool { return slices.ContainsFunc(t.segs, beginsWit
 // CopyWithoutScript makes t the target that such an application routes. from must have a script.
 func (t *Target) CopyWithoutScript(from *Target) {
 	t.CopyAs(from, from.Method)
-	t.alias = nil
+	t.alias, t.lacksScript = nil, true
 	at := slices.IndexFunc(t.segs, beginsWithScript)
 	if rest := t.segs[at][len(script):]; rest != "" {
 		t.segs[at] = rest
@@ -84,4 +75,17 @@ func (t *Target) CopyAs(from *Target, method string) {
 	segs := append(t.segs[:0], from.segs...)
 	*t = *from
 	t.segs, t.Method, t.IsRespelled = segs, method, true
+}
+
+// AsSent calls f while the target is respelled only if its path is. The method in a form is no spelling of a route.
+func (t *Target) AsSent(f func()) {
+	isRespelled := t.IsRespelled
+	t.IsRespelled = t.lacksScript
+	f()
+	t.IsRespelled = isRespelled
+}
+
+// LeavesChoice reports whether a caller has chosen a part of the path that the pattern has matched, such as a token.
+func (p *Pattern) LeavesChoice(t *Target) bool {
+	return p.wildcards() > 0 || (p.IsPrefix() && p.bestSpellingOf(t).depth > len(p.Segments))
 }

@@ -27,7 +27,12 @@ import (
 type Target struct {
 	Method string
 	// IsRespelled means that no pattern fits the target better than Respelled.
-	IsRespelled   bool
+	IsRespelled bool
+	// IsMethodUnclear means that a POST names some method that cannot be read, which may be this one.
+	IsMethodUnclear bool
+
+	lacksScript   bool     // see CopyWithoutScript
+	assetsFit     bool     // see FitAssets
 	segs          []string // unescaped; at most keptSegments
 	depth         int      // the number of all segments
 	trailingSlash bool
@@ -133,7 +138,8 @@ func (t *Target) Parse(uri, host string, as Interpretation) {
 	t.trailingSlash = false
 	t.hasPath = false
 	t.HasDotDot = false
-	t.IsRespelled = false
+	t.IsRespelled, t.IsMethodUnclear = false, false
+	t.lacksScript, t.assetsFit = false, false
 	host = hostAs(host, as)
 	t.Host = host
 	t.Query = ""

@@ -2,6 +2,8 @@ package request
 
 import (
 	"bytes"
+	"compress/gzip"
+	"compress/zlib"
 	"io"
 	"mime"
 	"net/http"
@@ -54,36 +56,68 @@ func (l *Reader) newMethod(value string) (method string, ok bool) {
 
 // readOverrides adds the methods in the headers and the query of a POST.
 func (l *Reader) readOverrides(r *Request) {
-	l.eachOverride(r, func(value string) {
+	l.eachOverride(r, func(value string, isUnclear bool) {
 		if method, ok := l.newMethod(value); ok {
+			from := len(l.Targets)
 			l.readPaths(r, method)
+			l.markUnclear(from, isUnclear)
 		}
 	})
+}
+
+// markUnclear says whether the method of the targets from an index on is unclear.
+func (l *Reader) markUnclear(from int, isUnclear bool) {
+	for i := from; i < len(l.Targets); i++ {
+		l.Targets[i].IsMethodUnclear = isUnclear
+	}
+}
+
+// eachMethodOf calls f with the methods that a value may name.
+//
+// A gateway makes the list "DELETE, DELETE" of a repeated header. Express takes its first item, and others take none.
+// An item that is no method at all could be read as any.
+func eachMethodOf(value string, f func(method string, isUnclear bool)) {
+	isList := strings.Contains(value, ",")
+	for item := range strings.SplitSeq(value, ",") {
+		switch item = strings.TrimSpace(item); {
+		case item == "":
+		case pattern.IsToken(item):
+			f(item, isList)
+		default:
+			eachUsualMethod(f)
+		}
+	}
+}
+
+func eachUsualMethod(f func(method string, isUnclear bool)) {
+	for _, method := range overridableMethods {
+		f(method, true)
+	}
 }
 
 // HasOverride reports whether a POST names another method in a header, in its query, or in a form that was read.
 func (l *Reader) HasOverride() bool {
 	has := l.Targets[len(l.Targets)-1].Method != l.Request.Method
-	l.eachOverride(l.Request, func(value string) { // ReadTargets may not have looked for them
+	l.eachOverride(l.Request, func(value string, _ bool) { // ReadTargets may not have looked for them
 		_, isNew := l.newMethod(value)
 		has = has || isNew
 	})
 	return has
 }
 
-func (l *Reader) eachOverride(r *Request, f func(value string)) {
+func (l *Reader) eachOverride(r *Request, f func(method string, isUnclear bool)) {
 	for i := 0; i < len(methodOverrideHeaders) && r.Header != nil; i++ {
 		for _, value := range r.Header(methodOverrideHeaders[i]) {
-			f(value)
+			eachMethodOf(value, f)
 		}
 	}
 	eachMethodIn(l.Targets[0].Query, f)
 }
 
-func eachMethodIn(query string, f func(value string)) {
+func eachMethodIn(query string, f func(method string, isUnclear bool)) {
 	for p, ok := (pairs{rest: query}).next(); ok; p, ok = p.next() {
 		if isMethodParameter(p.name) {
-			f(pattern.Unescaped(p.value, true))
+			eachMethodOf(pattern.Unescaped(p.value, true), f)
 		}
 	}
 }
@@ -150,7 +184,39 @@ func (l *Reader) ReadFormMethods() {
 	if err != io.ErrUnexpectedEOF { // it is empty or longer, or the integration does not have it
 		return
 	}
-	form := buf[:size]
+	l.readMethodsIn(buf[:size])
+	if codings := l.Request.contentCodings(); len(codings) > 0 && size > 0 {
+		if text, ok := inflateForm(buf[:size], codings); ok {
+			l.readMethodsIn(text)
+		} else {
+			eachUsualMethod(l.addRespelledMethod)
+		}
+	}
+	l.Matched = &l.Targets[0]
+}
+
+// inflateForm decompresses a small form. ok is false if an application may find more in it than text.
+func inflateForm(form []byte, codings []string) (text []byte, ok bool) {
+	var in io.Reader
+	var err error
+	switch {
+	case len(codings) > 1 || slices.Contains(unsupportedEncodings, codings[0]):
+		return nil, false
+	case isGzip(form):
+		in, err = gzip.NewReader(bytes.NewReader(form))
+	case codings[0] == "deflate":
+		in, err = zlib.NewReader(bytes.NewReader(form))
+	default: // an application rejects it, or has already decompressed it
+		return nil, true
+	}
+	if err != nil {
+		return nil, false
+	}
+	text, err = io.ReadAll(io.LimitReader(in, SmallBody+1))
+	return text, err == nil && len(text) <= SmallBody
+}
+
+func (l *Reader) readMethodsIn(form []byte) {
 	if contentType := l.Request.firstContentType(); isMultipart(contentType) {
 		_, params, _ := mime.ParseMediaType(contentType)
 		parts := newPartReader([]string{methodOverrideParameter}, params["boundary"])
@@ -158,14 +224,14 @@ func (l *Reader) ReadFormMethods() {
 		form = parts.kept
 	}
 	eachMethodIn(unsafe.String(unsafe.SliceData(form), len(form)), l.addRespelledMethod)
-	l.Matched = &l.Targets[0]
 }
 
 // addRespelledMethod copies the targets of the request's own method.
-func (l *Reader) addRespelledMethod(value string) {
+func (l *Reader) addRespelledMethod(value string, isUnclear bool) {
 	method, ok := l.newMethod(value)
 	for i := 0; ok && l.Targets[i].Method == l.Request.Method; i++ {
 		t := l.addTarget()
 		t.CopyAs(&l.Targets[i], method)
+		t.IsMethodUnclear = isUnclear
 	}
 }

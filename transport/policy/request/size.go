@@ -166,7 +166,10 @@ func (r *Request) isGRPC() bool {
 // isGRPCStream is stricter than isGRPC, because such a body passes before it is paid for.
 func (r *Request) isGRPCStream() bool {
 	stream, ok := r.Stream.(interface{ IsHTTP1() bool })
-	return r.Method == "POST" && (!ok || !stream.IsHTTP1()) && r.isGRPC()
+	if r.Method != "POST" || (ok && stream.IsHTTP1()) || !r.isGRPC() {
+		return false
+	}
+	return len(r.Header("Transfer-Encoding")) == 0 // only HTTP/1 has it
 }
 
 // A meter counts the bytes of a body, up to a limit.

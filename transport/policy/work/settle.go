@@ -25,6 +25,9 @@ type Response struct {
 func (a *Response) isUnknown() bool { return a.IsUnknown || a.Status == grpcstatus.ClientClosed }
 
 func (r *Reservation) counts(a *Response) bool {
+	if r.losesRule(a) {
+		return false
+	}
 	if a.IsUnfollowed {
 		return r.countsSuccess()
 	}
@@ -115,12 +118,18 @@ func (w *Work) FillAssumptions(all *lifetime.Assumptions) {
 
 // setCost determines the final cost.
 func (r *Reservation) setCost(a *Response, body Body) {
-	r.HasCost = true
+	r.HasCost, r.IsVoid = true, r.losesRule(a)
 	if !r.counts(a) {
 		r.Assumption = lifetime.Assumption{}
 		return
 	}
 	estimate := r.Estimate
+	if r.isForOtherRoute(a) {
+		estimate = r.Spelling.HitsAsSent
+		if r.Assumption.Cause == lifetime.Spelling {
+			r.Assumption = lifetime.Assumption{}
+		}
+	}
 	if r.Upload != nil && body.BrokeOff {
 		estimate = min(estimate, r.Upload.HitsOf(body.Arrived))
 	}
@@ -241,10 +250,13 @@ func (r *Reservation) appendSettlement(checks []transport.Check, limits []transp
 	if !r.Decided {
 		return checks
 	}
-	if !counts {
+	if counts {
+		checks = r.appendLifted(checks)
+	} else {
 		checks = r.appendRequestRefund(checks)
 	}
-	if !a.isUnknown() && r.Outcomes.Clears(a.Status) {
+	isOfRoute := !r.IsVoid && (r.Spelling == nil || r.Spelling.Asset == "" || r.Spelling.HitsAsSent > 0)
+	if isOfRoute && !a.isUnknown() && r.Outcomes.Clears(a.Status) {
 		checks = append(checks, r.reset())
 	}
 	return checks

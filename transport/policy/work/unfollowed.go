@@ -79,7 +79,7 @@ func anyStatus(first, last int, matches func(status int) bool) bool {
 
 // dependsOnEnd reports whether the way in which a request ends can change its cost.
 func (r *Reservation) dependsOnEnd() bool {
-	return r.Meter != nil || r.Upload != nil || r.Outcomes.ReadsStatus()
+	return r.Meter != nil || r.Upload != nil || r.Spelling != nil || r.Outcomes.ReadsStatus()
 }
 
 // MustBeFollowed reports whether a rule that fails closed would not limit the request at all without its status.

@@ -34,11 +34,13 @@ type Reservation struct {
 	// Decided means that a holder has spent it, and not the failure mode or a full table.
 	Decided bool
 	// Shadowed has a bit for each shadow limit that would have denied, and so has spent nothing.
-	Shadowed uint64
-	Outcomes Outcomes
-	Meter    Meter    // nil if the cost does not depend on the response
-	Upload   Upload   // nil unless Estimate relies on the declared length of the request's body
-	Stats    []*Stats // of its rules
+	Shadowed  uint64
+	Outcomes  Outcomes
+	Meter     Meter      // nil if the cost does not depend on the response
+	Upload    Upload     // nil unless Estimate relies on the declared length of the request's body
+	Spelling  *Spelling  // nil unless the rule or the price fits only another spelling of the path
+	Allowance *Allowance // nil unless the cost grows with an upload of unknown size
+	Stats     []*Stats   // of its rules
 	// OutwaitsClient means that it has a slot under an enforced rule with `on_disconnect: wait`.
 	OutwaitsClient bool
 	// IsBilled means that one of its rules is no shadow rule in the policy. Its cost must then be exact,
@@ -54,6 +56,8 @@ type Result struct {
 	Cost       int64 `json:"cost,omitempty"`     // the final hits, once HasCost is set
 	IsEstimate bool  `json:"estimate,omitempty"` // not all of them were reported and priced
 	Reported   int64 `json:"reported,omitempty"` // the part of an estimate that it has reported
+	// IsVoid means that the request was for another route than that of the rule. Its record leaves the check out.
+	IsVoid bool `json:"void,omitempty"`
 	// Assumption is that of the Estimate, until HasCost is set.
 	Assumption lifetime.Assumption `json:"assumption,omitzero"`
 }

@@ -84,3 +84,23 @@ func TestSizeFromTheProxy(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLogNamesAConcurrencyLimitThatIsNotEnforced(t *testing.T) {
+	const rules = `name: api
+key: [ip]
+rules:
+  exports: { match: /exports, limits: 1 concurrent max=1m }
+  chosen:  { match: /chosen, limits: 1 concurrent max=1m, failure_mode: allow }
+  all:     { limits: 9/1m }
+`
+	for path, want := range map[string]int{"/exports": 1, "/chosen": 0, "/other": 0} {
+		var log bytes.Buffer
+		d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, rules), Log: slog.New(slog.NewTextHandler(&log, nil))})
+		for range 2 {
+			callAuth(t, d, "", get(path, "192.0.2.1")...)
+		}
+		if got := strings.Count(log.String(), "rules=[exports]"); got != want || (want == 0 && log.Len() > 0) {
+			t.Errorf("after two requests for %s, the log is %q, want %d warnings", path, log.String(), want)
+		}
+	}
+}

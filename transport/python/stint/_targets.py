@@ -18,6 +18,7 @@ _TOKEN = re.compile(r"[A-Z0-9!#$%&'*+.^_`|~-]+")
 _OVERRIDE_HEADERS = ("x-http-method-override", "x-http-method", "x-method-override")
 _USUAL_OVERRIDES = ("GET", "PUT", "PATCH", "DELETE")
 _MAX_OTHER_OVERRIDES = 3
+_COMPRESSION = re.compile(r"gzip|deflate|br|zstd", re.IGNORECASE)
 _METHOD_PART = re.compile(r'; *name="?_method"?\r\n(?:[^\r\n]+\r\n)*\r\n([^\r\n]*)')
 _SMALL_FORM_BYTES = 16 << 10
 _SCRIPT = "index.php"
@@ -102,11 +103,17 @@ def _methods_of(request: Mapping[str, Any]) -> list[str]:
     return _with_overrides(methods, named)
 
 
+def _methods_of_value(value: str) -> list[str]:
+    """Returns the methods that a value may name. An item that is no method at all could be read as any."""
+    items = [item.strip() for item in value.split(",") if item.strip()]
+    return [method for item in items for method in ([item.upper()] if _TOKEN.fullmatch(item) else _USUAL_OVERRIDES)]
+
+
 def _with_overrides(earlier: Sequence[str], named: Sequence[str]) -> list[str]:
     methods = list(earlier)
-    for method in (text.strip().upper() for text in named):
+    for method in (method for value in named for method in _methods_of_value(value)):
         has_room = method in _USUAL_OVERRIDES or sum(m not in _USUAL_OVERRIDES for m in methods[1:]) < _MAX_OTHER_OVERRIDES
-        if _TOKEN.fullmatch(method) and method not in methods and has_room:
+        if method not in methods and has_room:
             methods.append(method)
     return methods
 
@@ -115,6 +122,8 @@ def _methods_in_form(request: Mapping[str, Any]) -> list[str]:
     form: str = request.get("form", "")
     if len(form) > _SMALL_FORM_BYTES or not _has_small_form(request):
         return []
+    if any(_COMPRESSION.search(line) for line in header_lines(request, "content-encoding")):
+        return list(_USUAL_OVERRIDES)
     if form.startswith("--"):  # the Content-Type does not tell, because a parsed form is encoded anew
         return _METHOD_PART.findall(form)
     return [value for name, value in parse_qsl(form) if name == "_method"]

@@ -16,6 +16,9 @@ import (
 // nowhere is a segment that no application has.
 const nowhere = "stint-verify-no-such-path"
 
+// assetSuffix stands for those of all static files. Rails takes it for a format, like any other.
+const assetSuffix = "css"
+
 // maxRespelledSegments bounds the requests for a long path.
 const maxRespelledSegments = 16
 
@@ -82,11 +85,15 @@ func swapCase(letter string) string {
 
 func (t *trial) checkSpellings() {
 	all := spellingsOf(t.request.path)
+	if bare := strings.TrimRight(t.request.path, "/"); bare != "" && t.request.isSafe() {
+		all = append(all, spelling{bare + "." + assetSuffix, fmt.Sprintf("Stint takes that path for a static file unless it sees the response. "+
+			"Use stint proxy, ext_proc or middleware, add %q to the rule's match, or make your application refuse other formats.", bare+".{format}")})
+	}
 	absent := map[string]*observation{}
 	var undecided []string
 	for _, s := range all {
 		o := t.tryEvasion(t.request.withPath(s.path), t.losesRules)
-		if o == nil {
+		if o == nil || isStaticFile(s.path, &o.response) {
 			continue
 		}
 		switch t.judgeVariation(o, t.absentPaths(s.path, absent)) {
@@ -105,6 +112,11 @@ func (t *trial) checkSpellings() {
 		t.say(unknown, "a rule does not match "+strings.Join(undecided, ", ")+", and the responses do not show whether the application serves those", fix)
 	}
 	t.sayOtherwise(fmt.Sprintf("no other spelling of the path evades a rule (%d tried)", len(all)))
+}
+
+// isStaticFile reports whether the site has a real stylesheet of the route's name.
+func isStaticFile(path string, r *response) bool {
+	return strings.HasSuffix(path, "."+assetSuffix) && r.mediaType() == "text/css"
 }
 
 // absentPaths returns the responses to paths that do not exist: one at the root, and one beside the original if the

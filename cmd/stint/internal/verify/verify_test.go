@@ -126,6 +126,17 @@ var application http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *h
 	}
 })
 
+// withStylesheet is the application, with a response of this type for /people.css.
+func withStylesheet(mediaType string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/people.css" {
+			w.Header().Set("Content-Type", mediaType)
+		} else {
+			application.ServeHTTP(w, r)
+		}
+	})
+}
+
 // answering responds to everything with a status, and perhaps the names and values of headers.
 func answering(status int, header ...string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -352,6 +363,9 @@ func TestVerify(t *testing.T) {
 		{name: "a leaked query", url: behind(gateway{query: "&stint-verify=1"}) + "/items", want: "checked=fail", says: "question mark"},
 		{name: "a team from a header", url: serve(t, teamFrom("X-User-Id", embedded(application))) + "/team", want: "headers=fail", says: "attributes"},
 		{name: "case", url: "POST " + behind(gateway{ignoresCase: true}) + "/login", want: "spellings=fail", says: "ignore_case"},
+		{name: "any format", url: serve(t, gateway{}.before(t, s, withStylesheet("application/json"))) + "/people", want: "spellings=fail", says: "/people.css"},
+		{name: "any format with a response", url: serve(t, embedded(withStylesheet("application/json"))) + "/people", want: "headers=unknown", says: "no other spelling"},
+		{name: "a real stylesheet", url: serve(t, gateway{}.before(t, s, withStylesheet("text/css"))) + "/people", says: "no other spelling"},
 		{name: "a served spelling", url: form("^/admin/?login/$", 401, html, "Wrong password"), want: "spellings=fail", says: "/adminlogin/"},
 		{name: "a method override", url: "DELETE " + serve(t, embedded(overriding(application))) + "/orders", want: "override=fail override=fail", says: "?_method=DELETE"},
 		{name: "an API with dates", url: serve(t, answering(200, "Last-Modified", "Mon, 01 Jan 2024 00:00:00 GMT", "Content-Type", "application/hal+json")), want: "checked=fail"},

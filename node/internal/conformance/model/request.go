@@ -146,4 +146,6 @@ type APIResponse struct {
 	Used int64
 	// Size is the length of the body in bytes.
 	Size int64
+	// IsScript gives the response the type of a JavaScript file.
+	IsScript bool
 }

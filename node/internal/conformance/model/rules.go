@@ -22,6 +22,8 @@ type charge struct {
 	// lifted has the rule's limits while an operator has made the caller unlimited.
 	lifted []Limit
 	cost   int64
+	// isSpelled is set if the rule fits only another spelling of the path, and isPriceSpelled if the cost does.
+	isSpelled, isPriceSpelled bool
 	// value is what a distinct limit counts.
 	value string
 	// billingDay is the day on which monthly limits start.
@@ -134,7 +136,11 @@ func (r evaluation) chargesOfRules(hasRule bool) []charge {
 				continue
 			}
 			if selected, ok := r.selectedInAnySpelling(rule, method); ok && !rule.Otherwise && !rule.Unlimited && selected.mayApply(rule) {
+				from := len(charges)
 				add(selected, rule)
+				for i := from; i < len(charges); i++ {
+					charges[i].isSpelled = !r.fitsAsSent(rule)
+				}
 			}
 		}
 	}
@@ -226,6 +232,7 @@ func (r evaluation) chargeTo(rule *Rule, caller Caller) []charge {
 		priced = rule.ownLimits() // an operator may let the caller through
 	}
 	c.cost = max(r.costOf(rule, priced), r.withoutSpoofed().costOf(rule, priced))
+	c.isPriceSpelled = rule.Cost != nil && len(rule.Cost.ByPattern) > 0 && c.cost > r.costAsSent(rule.Cost.ByPattern)
 	for _, limit := range c.limits {
 		if limit.Unit == Distinct {
 			c.value = r.attribute(limit.Of).inKey()

@@ -16,7 +16,7 @@ type Job struct {
 func (d limitRequest) needsResponse() bool {
 	rule := d.rule
 	hasActualCost := rule.Cost != nil && rule.Cost.Answer != "" && d.limit.Unit == Hits
-	return rule.Outcomes != nil || hasActualCost || d.limit.Unit == Concurrent
+	return rule.Outcomes != nil || hasActualCost || d.limit.Unit == Concurrent || d.isSpelled || d.isPriceSpelled
 }
 
 // Settle replaces the reservations of a job with what its response has cost.
@@ -59,7 +59,7 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 func (d limitRequest) actualCost(response APIResponse) int64 {
 	cost := d.rule.Cost
 	switch {
-	case d.limit.Unit == Concurrent || !d.rule.Outcomes.count(response.Status):
+	case d.limit.Unit == Concurrent || !d.rule.Outcomes.count(response.Status) || d.isVoid(response):
 		return 0
 	case d.limit.Unit != Hits || cost == nil || cost.Answer == "":
 		return d.estimate()

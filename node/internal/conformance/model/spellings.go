@@ -100,3 +100,28 @@ func (r evaluation) path() string {
 	}
 	return r.request.Path
 }
+
+// fitsAsSent reports whether a rule matches the path as it was sent, under any method that the request names.
+func (r evaluation) fitsAsSent(rule *Rule) bool {
+	return slices.ContainsFunc(r.allMethods(), func(method string) bool {
+		selected, ok := r.selectedBy(rule, method)
+		return ok && selected.mayApply(rule)
+	})
+}
+
+// costAsSent returns the cost by pattern without other spellings.
+func (r evaluation) costAsSent(entries []PatternCost) int64 {
+	highest := int64(1)
+	for _, method := range r.allMethods() {
+		for _, entry := range entries {
+			if _, ok := r.matches(entry.Pattern, method); ok {
+				highest = max(highest, entry.Hits)
+			}
+		}
+	}
+	return highest
+}
+
+// isVoid reports whether a response shows that the request was for another route than that of the rule. Only scenarios
+// without wildcards, outcomes and lockouts have a 404.
+func (c charge) isVoid(response APIResponse) bool { return c.isSpelled && response.Status == 404 }

@@ -102,7 +102,13 @@ func (g *generator) focusOnSpellings() func() Step {
 		requests = append(requests, gatewayRequest(path, user))
 	}
 	first := g.random.IntN(len(requests))
-	return func() Step { return Step{Send: g.send(requests[(first+len(g.Steps))%len(requests)])} }
+	return func() Step {
+		send := g.send(requests[(first+len(g.Steps))%len(requests)])
+		if g.chance(30) {
+			send.Response.Status = 404
+		}
+		return Step{Send: send}
+	}
 }
 
 // focusOnOverriddenLockout lets a caller exceed an override, from the file or from an operator, of a

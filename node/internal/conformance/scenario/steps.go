@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/conformance/model"
@@ -51,6 +52,7 @@ func (g *generator) send(r model.Request) *Send {
 		Used:   sometimes[int64](g, 75, 1, 2, 4),
 		Size:   pick[int64](g, 100, 1000, 2500),
 	}
+	s.Response.IsScript = strings.HasSuffix(r.Path, ".js")
 	s.StaysInFlight = s.Via.SeesResponse() && g.chance(25)
 	s.InBurst = s.Via.Queues() && g.chance(40)
 	return s

@@ -157,6 +157,16 @@ func TestDialogs(t *testing.T) {
 	}
 }
 
+func TestAStreamEndsAtItsLimit(t *testing.T) {
+	const text = "name: api\nkey: [ip]\nrules: { upload: { limits: 10000/1d, cost: { expr: request.size } } }\n"
+	withPolicy(t, text, transport.Allow, func(s *site) {
+		part := requestBody(strings.Repeat("x", 5000), false)
+		s.talk(s.open(), newRequest("/upload", "content-type", "application/grpc"), "RequestHeaders STREAMED/NONE",
+			part, "RequestBody", part, "RequestBody", part, "429").cancel()
+		s.expectRecords("limited 10000")
+	})
+}
+
 // Invoices leave estimates out by default, so a client must not get one by leaving an upload.
 func TestAnUploadIsAnEstimateOnlyIfItMayGoOn(t *testing.T) {
 	pause := func(d time.Duration) func(*site, stream) {

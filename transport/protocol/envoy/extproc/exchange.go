@@ -14,6 +14,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/admission/gate"
 	"github.com/stint-limiter/stint/transport/budget"
+	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/response"
@@ -129,6 +130,8 @@ func (x *exchange) lacksVerdict() bool { return x.phase == awaitingRequest || x.
 func (x *exchange) follow(in *proc.ProcessingRequest) error {
 	defer x.run.noteAnswer(time.Now())
 	switch {
+	case in.GetRequestBody() != nil && x.run.wouldExceed(in.GetRequestBody()):
+		x.cutLocked(lifetime.Limited, &uploadLimited)
 	case in.GetRequestBody() != nil:
 		x.run.onUpload(in.GetRequestBody())
 		x.send(bodyOfRequest.answer(nil))

@@ -23,7 +23,10 @@ const (
 )
 
 var (
-	blocked  = transport.Problem{Status: http.StatusForbidden, Detail: "the caller is blocked", Check: -1}
+	blocked       = transport.Problem{Status: http.StatusForbidden, Detail: "the caller is blocked", Check: -1}
+	uploadLimited = transport.Problem{
+		Status: http.StatusTooManyRequests, Detail: "the request body exceeds what remains of the rate limit", Check: -1,
+	}
 	slotLost = transport.Problem{
 		Status: http.StatusBadGateway, Detail: "the request has lost its concurrency slot; the API may have carried it out", Check: -1,
 	}
@@ -33,6 +36,7 @@ var (
 type run struct {
 	call     *admission.Call
 	follower admission.Follower
+	began    time.Time
 
 	upload        admission.Upload
 	streamsUpload bool // Envoy sends the request's body in parts, and the last one is to come
@@ -51,7 +55,7 @@ type run struct {
 
 // startRun answers a request that has reservations, and starts to follow it.
 func (x *exchange) startRun(c *admission.Call, at part, received int64) {
-	r := &run{call: c, response: http.Header{}}
+	r := &run{call: c, began: time.Now(), response: http.Header{}}
 	r.follower = c.Follow(r.response.Values)
 	r.follower.Received(received)
 	r.streamsUpload = at == headersOfRequest && c.Request.ContentLength != 0 && c.Work.CountsUpload()
@@ -73,6 +77,11 @@ func (r *run) mode(responseBody modes.ProcessingMode_BodySendMode) *modes.Proces
 		return modeOf(modes.ProcessingMode_STREAMED, responseBody)
 	}
 	return modeOf(modes.ProcessingMode_NONE, responseBody)
+}
+
+// wouldExceed reports whether the next part of the request's body costs more than a limit has left. r may be nil.
+func (r *run) wouldExceed(in *proc.HttpBody) bool {
+	return r != nil && len(in.Body) > 0 && r.call.Work.IsUploadTooLarge(r.upload.Arrived+int64(len(in.Body)), time.Since(r.began))
 }
 
 // onUpload counts a part of the request's body. r may be nil.
@@ -269,6 +278,10 @@ func (x *exchange) watchBlocks() {
 func (x *exchange) cut(how lifetime.Ending, p *transport.Problem) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.cutLocked(how, p)
+}
+
+func (x *exchange) cutLocked(how lifetime.Ending, p *transport.Problem) {
 	r := x.run
 	if r == nil {
 		return
