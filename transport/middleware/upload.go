@@ -23,8 +23,8 @@ type countedBody struct {
 	began time.Time
 }
 
-// ErrUploadLimited is returned by the body of a request whose size was not known in advance, once it has spent all
-// that a limit on request.size had left. Respond with status 429.
+// ErrUploadLimited is returned by the body of a gRPC call once it has spent all that
+// a limit on request.size had left. Respond with status 429.
 var ErrUploadLimited = errors.New("the request body exceeds what remains of the rate limit")
 
 func (b *countedBody) Read(p []byte) (int, error) {

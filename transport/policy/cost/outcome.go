@@ -125,7 +125,7 @@ type SettlementRule struct {
 	Outcomes Outcomes
 	Cost     responseCost
 	Upload   *Upload // nil unless the estimate of one request relies on its declared length
-	// Unsized is nil unless the cost of one request is in the size of a body that has yet to show it.
+	// Unsized is nil unless the cost of one request is in the size of a stream, of which nothing has been read.
 	Unsized  *Upload
 	Spelling *work.Spelling // nil unless the rule or the price of one request relies on another spelling
 }

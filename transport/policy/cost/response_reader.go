@@ -307,7 +307,9 @@ func (c *Cost) responseSettlement(s *SettlementRule, l *callers.Lookup, m *patte
 			own.Outcomes = s.Outcomes
 		}
 		own.Cost = responseCost{Expr: c.From, minHits: c.HitsOrOne(), maxHits: c.Max, requestInputs: &c.Value}
-		own.Unsized = c.upload(l, m)
+		if isStream := l.Size().Bytes == 0; isStream { // a long body has paid for its start
+			own.Unsized = c.upload(l, m)
+		}
 	default:
 		return s
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// An Allowance bounds an upload that has passed before its size was known, as a gRPC stream does. It may take what its
+// An Allowance bounds an upload that has passed before any of it was read, as a gRPC stream does. It may take what its
 // limits had left when it began, and what they have regained since.
 type Allowance struct {
 	upload   Upload
