@@ -33,10 +33,12 @@ type compiled struct {
 	billingRules     []*Rule                       // see compileBilling
 	// byName includes the pseudo-rule transport.Inline, for limits that come with a request whose
 	// descriptor matches no rule.
-	byName          map[string]*Rule
-	allExempt       []callers.Exemption // exempt from the whole policy
-	hasOtherwise    bool
-	otherwiseExempt []callers.Exemption // exempt from rules with `match: otherwise`
+	byName           map[string]*Rule
+	allExempt        []callers.Exemption // exempt from the whole policy
+	patterns         []*pattern.Pattern  // of all rules and exemptions
+	hasTokenWildcard bool                // one of them has a wildcard such as {token}
+	hasOtherwise     bool
+	otherwiseExempt  []callers.Exemption // exempt from rules with `match: otherwise`
 	// ofOtherMethods are the patterns that a POST can match only by the method in its form.
 	ofOtherMethods []*pattern.Pattern
 	// firstSegments has one of the rules' patterns for each literal with which they begin.
@@ -126,6 +128,7 @@ func (p *Policy) compile() {
 	p.compileColumns()
 	p.compileMethodOverride()
 	p.compileFirstSegments()
+	p.compileLoggedPaths()
 	p.compileSpec()
 }
 

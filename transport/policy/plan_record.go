@@ -55,28 +55,3 @@ func (plan *Plan) costOf(c *contribution, m *pattern.Pattern) (uint32, lifetime.
 	}
 	return hits, assumed
 }
-
-// PathForLog returns an escaped path, with a hash in place of each secret that the policy reads
-// from it.
-func (p *Policy) PathForLog(path string) string {
-	id := &p.identity
-	if !id.HasPathSecrets() {
-		return path
-	}
-	if id.HasSecretOfWholePath() {
-		return "/" + id.Hash.Of([]byte(path))
-	}
-	var target pattern.Target
-	for _, as := range [...]pattern.Interpretation{pattern.Standard, pattern.Lenient, pattern.Unresolved} {
-		target.Parse(path, "", as)
-		for _, r := range p.rules {
-			for i := range r.Patterns {
-				if redacted, ok := r.Patterns[i].Redact(&target, id.IgnoreCase, id.HashWildcard); ok {
-					path = redacted
-					target.Parse(path, "", as)
-				}
-			}
-		}
-	}
-	return path
-}

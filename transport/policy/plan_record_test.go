@@ -156,3 +156,31 @@ rules:
 		t.Errorf("the recorded request is from %s with weight %d, want tenant=acme with weight 3", got.Name, got.Weight)
 	}
 }
+
+func TestPathForLogHashesTokens(t *testing.T) {
+	p := policytest.Parse(t, byAddress+`attributes: { shop: { path: shop } }
+exempt: "/join/{invite_token}"
+rules:
+  login: { match: ["/l/{token}", /verify/step1], limits: 5/1m }
+  shops: { match: "/share/{shop}/", key: [shop], limits: 5/1m }
+`)
+	const random, id = "Zk3J9x_Q7mPaL2vB8nR4tYw6-uE1sD5gH0cXiO", "550e8400-e29b-41d4-a716-446655440000"
+	for route, token := range map[string]string{
+		"/reset/%s": "TOKEN", "/api/password-reset/%s/": id, "/reset/MQ/%s/": "c1a2b3-9f8e7d", "/verifyEmail/%s": "48213",
+		"/invites/%s.json": "a1b2c3", "/files/%s": random, "/l/%s": "word", "/join/%s": "word",
+	} {
+		path, want := fmt.Sprintf(route, token), fmt.Sprintf(route, HashSecret(nil, []byte(token)))
+		if got := p.PathForLog(path); got != want || p.PathForLog(got) != want {
+			t.Errorf("PathForLog(%q) = %q, want %q, also when it is applied twice", path, got, want)
+		}
+	}
+	for _, path := range []string{
+		"/", "/orders/1234567890", "/orders/" + id, "/charges/pi_3MtwBwLkdIwHu7ix28a3tqPa", "/reset/confirm", "/invites/42",
+		"/blog/Top-10-Things-To-Do-In-Paris-This-Summer", "/assets/app-4f3c2b1a.js", "/presets/12345", "/verify/step1",
+		"/share/shop123/items", "/grpc.health.v1.Health/Check", "/google.cloud.secretmanager.v1beta2.SecretManagerService/GetSecret",
+	} {
+		if got := p.PathForLog(path); got != path {
+			t.Errorf("PathForLog(%q) = %q, want it unchanged", path, got)
+		}
+	}
+}

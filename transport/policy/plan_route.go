@@ -31,8 +31,8 @@ func (plan *Plan) Route() (method, path string, isPattern bool) {
 		return r.method, "", false
 	}
 	path, _, _ = strings.Cut(r.uri, "?")
-	if alias, _, _ := strings.Cut(r.alias, "?"); alias != "" && plan.policy.PathForLog(alias) != alias {
+	if alias, _, _ := strings.Cut(r.alias, "?"); alias != "" && plan.policy.hashWildcards(alias) != alias {
 		path = alias // the policy finds a secret in this spelling
 	}
-	return r.method, pattern.Guess(plan.policy.PathForLog(path)), false
+	return r.method, pattern.Guess(plan.policy.hashWildcards(path)), false
 }

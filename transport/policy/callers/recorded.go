@@ -166,7 +166,8 @@ func (p *Config) HasSecretOfWholePath() bool {
 	})
 }
 
-// HashWildcard returns the hash of a path wildcard's value if a secret attribute reads it.
+// HashWildcard returns the hash of a path wildcard's value if a secret attribute reads it, or if its name is that of a
+// credential and no attribute reads it.
 func (p *Config) HashWildcard(name, value string) (hash string, isSecret bool) {
 	for i := range p.Attributes {
 		a := &p.Attributes[i]
@@ -183,5 +184,14 @@ func (p *Config) HashWildcard(name, value string) (hash string, isSecret bool) {
 			return p.Hash.Of([]byte(value)), true
 		}
 	}
+	if !caller.IsHashed(value) && !p.ReadsWildcard(name) && caller.IsNamedAsCredential(name) {
+		return p.Hash.Of([]byte(value)), true
+	}
 	return "", false
+}
+
+// ReadsWildcard reports whether an attribute reads the path wildcard with a name.
+func (p *Config) ReadsWildcard(name string) bool {
+	isWildcard := func(s request.Source) bool { return s.Kind == request.FromPath && s.Name == name }
+	return slices.ContainsFunc(p.Attributes, func(a Attribute) bool { return slices.ContainsFunc(a.LeafSources, isWildcard) })
 }

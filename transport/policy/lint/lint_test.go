@@ -100,6 +100,22 @@ func TestCheckStatesWhatTheFileDoesNot(t *testing.T) {
 			without:   []string{rules("a: { limits: 5 concurrent max=1m }", "b: { limits: 5/1m, lockout: 1h, regions: all }")},
 		},
 		{
+			text:      "is named as a credential, but logs, reports and the dashboard show its value",
+			isWarning: true,
+			with: []string{
+				"attributes: { api_key: { header: X-Caller } }\n" + strings.Replace(byKey, "[k]", "[api_key]", 1),
+				"attributes: { k: { header: X-Token } }\n" + byKey,
+				"attributes: { k: { header: xi-api-key } }\n" + byKey,
+				"attributes: { k: { header: X-Acme-Api-Key } }\n" + byKey,
+			},
+			without: []string{
+				"attributes: { k: { header: X-Token, secret: true } }\n" + byKey,
+				"attributes: { k: { header: X-Token, secret: false } }\n" + byKey,
+				"attributes: { k: { header: X-Api-Key } }\n" + byKey,
+				"attributes: { k: { header: Idempotency-Key } }\n" + byKey,
+			},
+		},
+		{
 			text:    "the minority side of a network partition denies under all\n",
 			with:    []string{"failure_mode: deny\n" + all},
 			without: []string{all, "failure_mode: deny\non_split: full\n" + all},
