@@ -71,3 +71,33 @@ func TestOnlyRealTokensAreMissed(t *testing.T) {
 		})
 	}
 }
+
+func TestAStopReportsTheTokensOfAPolicyThatRejectsMost(t *testing.T) {
+	const rules = "attributes: { user: { claim: sub } }\nkey: [user, ip]\nrules: { all: { limits: 9/1m } }\n"
+	forged := "Authorization: Bearer " + policytest.SignedToken(t, policytest.ForgersKey, "k1", `{"sub":"eve"}`)
+	for audience, wantsGap := range map[string]bool{"other": true, "api": false} {
+		synctest.Test(t, func(t *testing.T) {
+			src := "name: a\n" + strings.Replace(policytest.Issuer, "audience: api", "audience: "+audience, 1) + rules
+			policies, problems := policytest.ParseAllWithKeys(src, policytest.KeySetOf(policytest.IssuersKey))
+			if problems.Err() {
+				t.Fatal(problems)
+			}
+			p, cache, hasGap := policies[0], new(jwt.Cache), false
+			jwt.ReportMisses(cache, func(time.Time, time.Time) { hasGap = true })
+			p.SetTokenCache(cache)
+			ann := policytest.BearerWith(t, `{"sub":"ann"}`)
+			for range 20 {
+				time.Sleep(time.Second)
+				for _, header := range []string{ann, ann, forged} {
+					_ = p.Plan(policytest.NewRequest(t, "GET /", header), policytest.Now, new(Plan))
+				}
+			}
+			if p.ReviewRejectedTokens(false); hasGap {
+				t.Errorf("with the audience %s, a running node reports a gap, want none", audience)
+			}
+			if p.ReviewRejectedTokens(true); hasGap != wantsGap {
+				t.Errorf("with the audience %s, a stop reports a gap: %t, want %t", audience, hasGap, wantsGap)
+			}
+		})
+	}
+}

@@ -140,8 +140,9 @@ func (l *Lookup) RecordMiss(policy string) {
 
 // ReviewMisses verifies the recorded tokens of a policy again. See [jwt.Verifier.ReviewMisses].
 func (j *JWT) ReviewMisses(policy string, isLast bool) {
+	_, isSuspect := j.MostlyRejected() // the node may be restarting with a corrected policy
 	for _, c := range j.Carriers {
-		c.verifier.ReviewMisses(j.Cache.Load(), c.scope(policy), isLast)
+		c.verifier.ReviewMisses(j.Cache.Load(), c.scope(policy), isLast, isSuspect)
 	}
 }
 

@@ -93,8 +93,9 @@ func (m *missLog) remove(key missKey) {
 }
 
 // ReviewMisses reports the tokens of a scope that v now accepts. If isLast, it also reports those
-// whose key the provider could not be asked for, because nothing will decide about them later.
-func (v *Verifier) ReviewMisses(cache *Cache, scope string, isLast bool) {
+// whose key the provider could not be asked for, because nothing will decide about them later. If v itself
+// isSuspect by then, that goes for all of them.
+func (v *Verifier) ReviewMisses(cache *Cache, scope string, isLast, isSuspect bool) {
 	m := cache.misses
 	if m == nil {
 		return
@@ -102,7 +103,7 @@ func (v *Verifier) ReviewMisses(cache *Cache, scope string, isLast bool) {
 	state := v.state()
 	var missed []span
 	for key, at := range m.takeDue(scope, state, isLast) {
-		if isReal, isUndecided := v.review(key.text, at); isReal || (isLast && isUndecided) {
+		if isReal, isUndecided := v.review(key.text, at); isReal || (isLast && (isUndecided || isSuspect)) {
 			missed = append(missed, m.confirm(key)...)
 		}
 	}
