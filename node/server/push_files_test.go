@@ -50,12 +50,17 @@ func TestAPushNamesOnlyOfferedFiles(t *testing.T) {
 	}
 
 	// Kubernetes mounts each file as a link.
-	for _, path := range []string{beside + "/jwt", beside + "/to-jwt", elsewhere + "/named"} {
+	for _, path := range []string{"jwt", beside + "/jwt", beside + "/to-jwt", elsewhere + "/named"} {
 		if err := try(jwtWithFile, path); err != nil {
 			t.Errorf("a push that names %s: %v; want it accepted", path, err)
 		}
 	}
 	for _, format := range []string{jwtWithFile, webhookWithFile, tableWithFile} {
+		for _, relative := range []string{"secret", "tokens", "../" + filepath.Base(elsewhere) + "/jwt"} {
+			if err := try(format, relative); err == nil || !strings.Contains(err.Error(), "not available to pushed policies") {
+				t.Errorf("a push with %q: %v; want the file refused", fmt.Sprintf(format, relative), err)
+			}
+		}
 		answers := map[string]bool{}
 		for _, path := range []string{
 			beside + "/missing", elsewhere + "/missing", elsewhere + "/jwt", beside + "/to-dir", beside + "/to-dir/jwt",

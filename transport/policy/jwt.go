@@ -29,7 +29,9 @@ func (p *Policy) FetchKeys(f *jwks.Fetcher) {
 	}
 	for _, i := range p.Issuers() {
 		if i.Source.Load() == nil {
-			i.Source.CompareAndSwap(nil, f.Open(i.Location))
+			at := i.Location
+			at.SecretFile = p.SecretPath(at.SecretFile)
+			i.Source.CompareAndSwap(nil, f.Open(at))
 		}
 	}
 }

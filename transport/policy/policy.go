@@ -29,9 +29,10 @@ type Policy struct {
 	countDenied   bool
 	timeZone      bucket.TimeZone // where calendar days, weeks and months start
 	// mode and onSplit are the defaults, already copied to rules that set none.
-	mode    transport.Mode
-	onSplit transport.OnSplit
-	notify  []Notification
+	mode      transport.Mode
+	onSplit   transport.OnSplit
+	notify    []Notification
+	directory string // see SetDirectory
 	// quotaPage is the path at which integrations serve the caller's usage, or "".
 	quotaPage    string
 	customerPage CustomerPage

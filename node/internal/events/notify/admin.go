@@ -29,6 +29,7 @@ func (n *Notifier) Test(ctx context.Context) []adminapi.WebhookTest {
 	for _, p := range n.c.Policies.All() {
 		for _, to := range p.Notify() {
 			tests = append(tests, adminapi.WebhookTest{Policy: p.Name, Webhook: webhook.Host(to.URL), Signed: to.SecretFile != ""})
+			to.SecretFile = p.SecretPath(to.SecretFile)
 			hooks = append(hooks, to)
 		}
 	}

@@ -16,7 +16,7 @@ func (n *Notifier) checkSecrets(all []*policy.Policy) {
 			if to.SecretFile == "" {
 				continue
 			}
-			if _, err := webhook.Secrets(to.SecretFile); err != nil {
+			if _, err := webhook.Secrets(p.SecretPath(to.SecretFile)); err != nil {
 				n.c.Log.Warn("cannot sign webhook events", "policy", p.Name, "webhook", webhook.Host(to.URL), "error", err,
 					"hint", "the policy's events are not sent until its secret_file is fixed")
 			}
@@ -59,15 +59,16 @@ func (n *Notifier) deliver(d eventqueue.Delivery) {
 	n.stepSoon()
 }
 
-// find returns the webhook of an event, or nil if no active policy has it.
+// find returns the webhook of an event with the path of its secret, or nil if no active policy has it.
 func (n *Notifier) find(d *eventqueue.Delivery) *policy.Notification {
 	for _, p := range n.c.Policies.All() {
 		if p.Name != d.Policy {
 			continue
 		}
-		for i, to := range p.Notify() {
+		for _, to := range p.Notify() {
 			if eventqueue.TargetOf(to.URL) == d.Target {
-				return &p.Notify()[i]
+				to.SecretFile = p.SecretPath(to.SecretFile)
+				return &to
 			}
 		}
 	}

@@ -20,33 +20,33 @@ type namedFile struct {
 	path    string // the path that the node opens
 }
 
-// filesNamedBy lists a policy's files. A relative token_file starts at tokenDirectory, and any other
-// relative path at the working directory.
+// filesNamedBy lists a policy's files. A relative token_file starts at tokenDirectory.
 func filesNamedBy(p *policy.Policy, tokenDirectory string) (files []namedFile) {
-	add := func(key, written, directory string) {
-		file := namedFile{key, written, written}
-		if directory != "" && !filepath.IsAbs(written) {
-			file.path = filepath.Join(directory, written)
-		}
+	add := func(key, written, path string) {
 		if written != "" {
-			files = append(files, file)
+			files = append(files, namedFile{key, written, path})
 		}
 	}
 	for _, issuer := range p.Issuers() {
-		add("secret_file", issuer.SecretFile, "")
+		add("secret_file", issuer.SecretFile, p.SecretPath(issuer.SecretFile))
 	}
 	for _, webhook := range p.Notify() {
-		add("secret_file", webhook.SecretFile, "")
+		add("secret_file", webhook.SecretFile, p.SecretPath(webhook.SecretFile))
 	}
 	for _, t := range policy.TablesOf(p) {
-		if t.Origin != nil {
-			add("token_file", t.Origin.TokenFile, tokenDirectory)
+		if t.Origin == nil {
+			continue
 		}
+		path := t.Origin.TokenFile
+		if tokenDirectory != "" && !filepath.IsAbs(path) {
+			path = filepath.Join(tokenDirectory, path)
+		}
+		add("token_file", t.Origin.TokenFile, path)
 	}
 	return files
 }
 
-// Directory returns where a relative token_file of a pushed policy starts.
+// Directory returns where a relative token_file or secret_file of a pushed policy starts.
 func (s *Set) Directory() string {
 	if len(s.paths) == 0 {
 		return ""

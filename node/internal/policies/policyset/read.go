@@ -84,5 +84,8 @@ func (s *Set) readPushed(files pushes.Files, reserved int64) ([]*policy.Policy, 
 	if problems.Err() {
 		return nil, &PolicyError{problems.Of(yamlfile.Error)}
 	}
+	for _, p := range policies {
+		p.SetDirectory(s.Directory())
+	}
 	return policies, nil
 }
