@@ -215,7 +215,7 @@ var sizeLimits = map[string]sizeLimit{
 		return c.push(1, paddedTable(n-len(empty[0].Name+empty[0].Text+empty[1].Name), 4)...)
 	}},
 
-	"Active overrides, blocks and link revocations": ofBlocks("the maximum of 100000", address),
+	"Active overrides and blocks": ofBlocks("the maximum of 100000", address),
 	"Overrides and blocks with a wildcard": {refusal: "the maximum of 256", try: func(c *smallNode, n int) error {
 		const byUser = "name: api\nattributes: { user: { header: X-User } }\nkey: [user]\nrules: { all: { limits: 1/1s } }\n"
 		if err := c.reload(adminapi.PolicyFile{Name: "api.yaml", Text: byUser}); err != nil {

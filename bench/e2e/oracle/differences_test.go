@@ -2,9 +2,19 @@
 
 package oracle
 
+import "slices"
+
 // differences are the deliberate changes since the last release. Each must correct a wrong result.
 var differences = []*difference{
 	{reason: "otherwise does not give way to a rule for all requests", rewrite: replaceDeadOtherwise},
+	{
+		reason:           "what was a note about a wrong limit is a warning, and fails --strict",
+		changesNoCounter: true,
+		accepts: func(m *mismatch, field string) bool {
+			isStrictCheck := slices.Contains(m.step.command, "check") && slices.Contains(m.step.command, "--strict")
+			return isStrictCheck && field == "exit" && m.older.fields["exit"].text == "0" && m.newer.fields["exit"].text == "1"
+		},
+	},
 	{reason: "a spelling that gets a 404 is free", rewrite: serveOtherSpellings},
 }
 

@@ -146,8 +146,8 @@ func (f *serveFlags) securityFlags(fl *pflag.FlagSet) {
 		"`FILE` Require a client certificate (mTLS) signed by a CA in this file on the check, admin, gRPC and Redis ports. "+
 			"It does not apply to /livez and /readyz, or to the --listen port of stint proxy, which has --listen-client-ca.")
 	fl.StringVar(&f.hashKeyFile, "hash-key-file", "",
-		"`FILE` Hash rate limit keys with the secret in this file. It must be the same on every node and must never change. "+
-			"(default: derived from the cluster secret, or random)")
+		"`FILE` Hash rate limit keys and secret attributes with the secret in this file. It must be the same on every node and must "+
+			"never change. Without it, a secret attribute is shown as its plain SHA-256, even if the cluster has a secret.")
 	fl.StringSliceVar(&f.AllowedHosts, "allowed-hosts", nil,
 		"`NAME,…` Accept browser requests for these host names. IP addresses, "+
 			"localhost and the names of nodes are always accepted. Repeatable.")
