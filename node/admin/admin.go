@@ -52,7 +52,7 @@ type Config struct {
 	Policies func() []*policy.Policy
 	// Programs returns the rules of programs that the node knows without a query.
 	Programs func() []adminapi.Program
-	// RefreshTables is tablesync.Mirror.Refresh.
+	// RefreshTables is tablesync.Mirror.Refresh. It also accepts the shrink of a table file.
 	RefreshTables func(ctx context.Context, policy, table string, acceptShrink bool) ([]tablesync.Refreshed, error)
 	// Guard authorizes requests to the admin API.
 	Guard *access.Guard

@@ -30,7 +30,7 @@ func (a *api) refreshTables(r *http.Request) (any, error) {
 	defer cancel()
 	results, err := a.RefreshTables(ctx, q.Policy, q.Table, q.AcceptShrink)
 	if errors.Is(err, tablesync.ErrNoTable) {
-		return nil, a.noSuchTable()
+		return nil, a.noSuchTable(q.AcceptShrink)
 	} else if err != nil {
 		return nil, problem(http.StatusServiceUnavailable, err.Error())
 	}
@@ -58,12 +58,15 @@ func (a *api) refreshTables(r *http.Request) (any, error) {
 	return response, nil
 }
 
-func (a *api) noSuchTable() error {
+func (a *api) noSuchTable(acceptsShrink bool) error {
 	var names []string
 	for _, p := range a.Policies() {
 		for _, t := range tablesync.StatusOf(p.Tables()) {
 			names = append(names, t.Name+" of policy "+p.Name)
 		}
+	}
+	if names == nil && acceptsShrink {
+		return errors.New("no node has refused a reload of this table, and no policy takes a table from a URL: reload the file first")
 	}
 	if names == nil {
 		return errors.New("no policy takes a table from a URL: reload or push a table that is a file")

@@ -240,6 +240,7 @@ func (s *Server) handlePeerQueries() {
 	s.manager.HandleQueries(s.peers)
 	s.keys.HandleQueries(s.peers)
 	fetched.HandleTableQueries(s.peers, s.tables)
+	s.peers.HandleQuery(peer.QueryShrink, peerjson.Handler(maxShrinkValues, s.acceptOwnShrink))
 	s.status.HandleQueries(s.peers)
 	s.markers().HandleQueries(s.peers)
 	s.history.HandleQueries(s.peers)

@@ -230,7 +230,7 @@ func partsOf(s *Server) []lifecycle.Part {
 		{
 			Name: "requests that lack a table",
 			Start: starts(func() {
-				missingTables = &gaps.MissingTables{History: s.history, Policies: s.policies.All}
+				missingTables = &gaps.MissingTables{History: s.history, Policies: s.policies.All, HasRefusedTable: s.policies.HasRefusedTable}
 				missingTables.Watch(s.tasks)
 			}),
 			HandOver: stops(func(*lifecycle.Shutdown) { missingTables.Record() }),

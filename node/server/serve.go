@@ -48,7 +48,7 @@ func (s *Server) open() {
 		CompareRegions: func(ctx context.Context) []adminapi.RegionComparison { return s.regions.Compare(ctx) },
 		Memberships:    s.manager.State().Facts.Memberships,
 		Policies:       s.policies.All,
-		RefreshTables:  s.tables.Refresh,
+		RefreshTables:  s.refreshTables,
 		Store:          s.manager,
 		PortalLink:     s.portalLink,
 		Persistent:     s.c.Data != "",

@@ -37,6 +37,8 @@ func newTableRefresh() *cobra.Command {
 		Long: `Have a node fetch a table from its URL, and wait until all nodes use it. Without a name,
 refresh every table that has a URL.
 
+With --accept-shrink, it also activates a table file whose reload the nodes have refused.
+
 Exit status:
   0  the table is current, also if it has warnings
   1  it cannot be fetched or a node has refused it; the last good version stays

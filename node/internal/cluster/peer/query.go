@@ -40,6 +40,7 @@ const (
 	QueryMarkers   QueryKind = 17 // the markers of stint verify, from version 15; JSON, see node/internal/health/markers
 	QueryRules     QueryKind = 18 // what the rules of policies have done, from version 16; JSON, see node/internal/health/status
 	QueryDenials   QueryKind = 19 // the recent denials of callers, from version 18; JSON, see node/internal/usage/denialservice
+	QueryShrink    QueryKind = 20 // accepts a table file that has lost many rows; JSON, see node/server
 )
 
 const (

@@ -42,6 +42,7 @@ type Set struct {
 	node                  atomic.Pointer[pushes.Node]
 	failed                atomic.Bool
 	ownBytes, pushedBytes atomic.Int64
+	refused               atomic.Pointer[[]shrink]          // why the last reload of valid files has failed
 	ignored               atomic.Pointer[[]*pushes.Version] // what overrules edits of the local files
 
 	mu       sync.Mutex                // protects the following fields, and writes to active

@@ -55,6 +55,11 @@ func (s *Set) logWarnings(problems yamlfile.Problems) {
 func (s *Set) Reload(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.reload(ctx, nil)
+}
+
+// reload is Reload, with the shrinks that an operator has accepted. The caller holds s.mu.
+func (s *Set) reload(ctx context.Context, accepted []shrink) {
 	// A large table takes seconds, and a disk may never respond.
 	done := make(chan loadedFiles, 1)
 	loader, own, known := s.reloader(0), policy.TablesOf(s.own...), s.known
@@ -67,6 +72,9 @@ func (s *Set) Reload(ctx context.Context) {
 	}
 	problems := loaded.problems
 	s.logWarnings(problems)
+	if !problems.Err() {
+		problems = append(problems, s.refuseShrinks(loaded.policies, accepted)...)
+	}
 	if !problems.Err() {
 		if err := s.prepareOwn(ctx, loaded.policies); err != nil {
 			problems = append(problems, yamlfile.Problem{File: loaded.files[0].Name, Message: err.Error()})

@@ -1,6 +1,7 @@
 package gaps
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -14,10 +15,13 @@ import (
 // missingTableInterval is how often the requests that have passed without a table are added to the usage history.
 const missingTableInterval = time.Second
 
-// MissingTables records the requests for which a rule was skipped, because its table had never been loaded.
+// MissingTables records the requests for which a rule was skipped, because its table had never been loaded. It
+// also records the times at which the new version of a table was refused.
 type MissingTables struct {
 	History  *historyservice.Service
 	Policies func() []*policy.Policy
+	// HasRefusedTable is policyset.Set.HasRefusedTable.
+	HasRefusedTable func(*policy.Policy) bool
 
 	mu sync.Mutex // protects the following fields, which describe the last call of Record
 	at time.Time
@@ -39,6 +43,11 @@ func (m *MissingTables) Record() {
 	for _, p := range slices.Concat(m.policies, active) {
 		if n := p.TakePassedWithoutTable(); n > 0 {
 			m.History.RecordIncident(usagehistory.Incident{Kind: usagehistory.NoTable, Policy: p.Name, From: m.at, To: now, Requests: n})
+		}
+	}
+	for _, p := range active {
+		if m.HasRefusedTable(p) {
+			m.History.RecordIncident(usagehistory.Incident{Kind: usagehistory.RefusedTable, Policy: p.Name, From: cmp.Or(m.at, now), To: now})
 		}
 	}
 	m.at = now

@@ -129,6 +129,8 @@ const (
 	reasonUnlisted    = "region %[1]s is not in the --regions of this node; add it, or run stint region retire %[1]s if it is gone"
 	reasonRetired     = "region %s was retired, and its usage is gone"
 	reasonNoKeys      = "the keys to verify some tokens were missing, so their requests were counted as anonymous"
+
+	reasonRefusedTable = "a table that had lost many rows was refused, so new customers may have been counted as anonymous"
 )
 
 // gaps returns what is known to be missing from the responses for some spans.

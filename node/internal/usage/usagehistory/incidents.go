@@ -23,13 +23,17 @@ const (
 	GivenUp IncidentKind = "given-up"
 	// NoTable means that rules were skipped, because their table had never been loaded.
 	NoTable IncidentKind = "no-table"
+	// RefusedTable means that a table was out of date, because its new version had lost many rows. The number of
+	// requests is unknown, so Requests only counts the reports.
+	RefusedTable IncidentKind = "refused-table"
 )
 
 var incidentReasons = map[IncidentKind]string{
-	Undecided: reasonUndecided,
-	TimedOut:  reasonTimedOut,
-	GivenUp:   reasonGivenUp,
-	NoTable:   reasonNoTable,
+	Undecided:    reasonUndecided,
+	TimedOut:     reasonTimedOut,
+	GivenUp:      reasonGivenUp,
+	NoTable:      reasonNoTable,
+	RefusedTable: reasonRefusedTable,
 }
 
 // An Incident is a number of requests that have passed without being counted.
@@ -211,6 +215,9 @@ func (in *incident) gap() Gap {
 	size := &GapSize{Rules: []string{}, Requests: in.Requests, IsEstimate: s.Kind == GivenUp}
 	if s.Rule != "" {
 		size.Rules = append(size.Rules, ruleName(usage.Rule{Policy: s.Policy, Rule: s.Rule}))
+	}
+	if s.Kind == RefusedTable {
+		size = nil
 	}
 	from, to := window{in.From, in.To}.times()
 	reason := cmp.Or(incidentReasons[s.Kind], string(s.Kind)) // a later release may have more kinds

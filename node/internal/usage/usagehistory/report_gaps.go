@@ -84,7 +84,7 @@ func (q *Query) excludes(gap Gap) bool {
 	if q.Rule != "" {
 		return !gap.Affects(selected)
 	}
-	isOfOnePolicy := gap.Policy != "" || len(gap.Size.Rules) > 0 // an inline rule is of none
+	isOfOnePolicy := gap.Policy != "" || (gap.Size != nil && len(gap.Size.Rules) > 0) // an inline rule is of none
 	return isOfOnePolicy && selected.Policy != gap.Policy
 }
 

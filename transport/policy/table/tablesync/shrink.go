@@ -54,33 +54,48 @@ func checkValues(from, to *table.Version) error {
 	return nil
 }
 
-// CheckShrink returns an error that wraps a *ShrinkError if one of the next tables has far fewer rows or values
-// than the active one that it replaces. nextPolicies names all the next policies, also those without tables.
-func CheckShrink(active, next []*table.Table, nextPolicies []string) error {
+// A Shrink is a table with far fewer rows or values than the active one that it would replace.
+type Shrink struct {
+	Active, Next *table.Table
+	// Err wraps a *ShrinkError.
+	Err error
+}
+
+// Shrinks compares the next tables with the active ones. nextPolicies names all the next policies, also those without tables.
+func Shrinks(active, next []*table.Table, nextPolicies []string) (found []Shrink) {
 	for _, t := range next {
-		from, to := replacedBy(t, active, next, nextPolicies), t.Version()
-		if from == nil || to == nil {
+		replaced := replacedBy(t, active, next, nextPolicies)
+		if replaced == nil || replaced.Version() == nil || t.Version() == nil {
 			continue
 		}
+		from, to := replaced.Version(), t.Version()
 		if err := cmp.Or(checkShrink(from.Rows, to.Rows), checkValues(from, to)); err != nil {
-			return fmt.Errorf("table %s of policy %s: %w", t.Name, t.Policy, err)
+			found = append(found, Shrink{replaced, t, fmt.Errorf("table %s of policy %s: %w", t.Name, t.Policy, err)})
 		}
+	}
+	return found
+}
+
+// CheckShrink returns the error of the first of [Shrinks], or nil.
+func CheckShrink(active, next []*table.Table, nextPolicies []string) error {
+	if found := Shrinks(active, next, nextPolicies); len(found) > 0 {
+		return found[0].Err
 	}
 	return nil
 }
 
-// replacedBy returns the rows of the active table with the same name. If there is none, the table or its policy
+// replacedBy returns the active table with the same name. If there is none, the table or its policy
 // may have been renamed: it then replaces one that is gone, and that gave the same attribute its value.
-func replacedBy(t *table.Table, active, next []*table.Table, nextPolicies []string) *table.Version {
+func replacedBy(t *table.Table, active, next []*table.Table, nextPolicies []string) *table.Table {
 	if same := namesake(t, active); same != nil {
-		return same.Version()
+		return same
 	}
 	for _, old := range active {
 		if old.Policy != t.Policy && slices.Contains(nextPolicies, old.Policy) {
 			continue
 		}
 		if namesake(old, next) == nil && old.Version().SharesSource(t.Version()) {
-			return old.Version()
+			return old
 		}
 	}
 	return nil
