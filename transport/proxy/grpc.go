@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/protocol/frames"
 	"github.com/stint-limiter/stint/transport/sys/grpcstatus"
 )
@@ -65,6 +66,7 @@ func (p *Proxy) relayGRPC(w http.ResponseWriter, r *http.Request, a *responseWri
 		// An http.Transport notices no cancellation while it waits for the client's next message.
 		defer context.AfterFunc(g.ctx, func() { _ = x.upload.Close() })()
 	}
+	g.noteUploadLimit(err)
 	why := g.end.Load()
 	hasBody := err == nil && resp.Header[grpcstatus.Header] == nil
 	switch {
@@ -84,6 +86,7 @@ func (p *Proxy) relayGRPC(w http.ResponseWriter, r *http.Request, a *responseWri
 
 // finish sets the status of a response with a body, unless that of the backend stands. err is that of relaying it.
 func (g *grpcCall) finish(h http.Header, err error) {
+	g.noteUploadLimit(err)
 	why := g.end.Load()
 	hasClientFailed := g.request.Err() != nil || errors.As(err, new(*readError))
 	switch {
@@ -99,6 +102,13 @@ func (g *grpcCall) finish(h http.Header, err error) {
 		delete(h, http.TrailerPrefix+name)
 	}
 	why.setStatus(h, http.TrailerPrefix)
+}
+
+// noteUploadLimit ends the call if an error says that its request has spent a limit on request.size.
+func (g *grpcCall) noteUploadLimit(err error) {
+	if errors.Is(err, middleware.ErrUploadLimited) {
+		g.setEnd(endOfUpload)
+	}
 }
 
 // interrupt is called when the request is canceled.

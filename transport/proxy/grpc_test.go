@@ -194,3 +194,30 @@ func TestTheServerEndsAGRPCStreamWhoseClientIsStillSending(t *testing.T) {
 		})
 	}
 }
+
+func TestAGRPCStreamEndsAtItsLimitOnBytes(t *testing.T) {
+	const rules = "{ up: { limits: 10000/1d, cost: { expr: request.size } } }"
+	t.Run("before the response", func(t *testing.T) {
+		sockettest.Simulate(t, func(t *testing.T) {
+			g := newGRPCSite(t, rules)
+			_, err := receive(g.open(t, "/t/Upload", "ann", 50, 1000), 1)
+			if got := g.received.Load(); status.Code(err) != codes.ResourceExhausted || got > 9 {
+				t.Errorf("the server gets %d of 50 messages of 1 kB, and the client %v, want at most 9 and RESOURCE_EXHAUSTED", got, err)
+			}
+		})
+	})
+	t.Run("during the response", func(t *testing.T) {
+		sockettest.Simulate(t, func(t *testing.T) {
+			stream := newGRPCSite(t, rules).open(t, "/t/Echo", "ann", 0, 0)
+			var err error
+			echoes := -1
+			for ; echoes < 50 && err == nil; echoes++ {
+				stream.SendMsg(wrapperspb.Bytes(make([]byte, 1000)))
+				_, err = receive(stream, 1)
+			}
+			if echoes != 9 || status.Code(err) != codes.ResourceExhausted {
+				t.Errorf("%d messages of 1 kB return before %v, want 9 and RESOURCE_EXHAUSTED", echoes, err)
+			}
+		})
+	})
+}

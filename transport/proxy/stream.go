@@ -81,6 +81,7 @@ var (
 	endOfShutdown = newStreamEnd(shuttingDown, frames.ServiceRestart, "the server is shutting down")
 	// 1014, Bad Gateway, would be more precise, but is newer than many clients. They reject unknown codes.
 	endOfBackend = newStreamEnd(backendFailed, frames.ServiceRestart, "the connection to the API was lost")
+	endOfUpload  = &streamEnd{cause: overLimit, text: middleware.ErrUploadLimited.Error()}
 )
 
 func (e *streamEnd) Error() string { return "the proxy ended the stream: " + endCauses[e.cause].word }

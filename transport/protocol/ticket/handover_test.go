@@ -107,3 +107,18 @@ func TestSavedRequestsOfARelease(t *testing.T) {
 		c.expectRecords("answered 42")
 	})
 }
+
+func TestARedirectTakesASpellingBackAfterItsNodeHasStopped(t *testing.T) {
+	inCluster(t, func(c *cluster, d *Door) {
+		second := c.start("n1", door.Config{})
+		c.isClustered = true
+		redirected, served := c.begin(d, get("/Plain?a=1")), c.begin(d, get("/Plain?a=1"))
+		stopNow(d)
+		delete(c.doors, "n0")
+		c.expectState(second, Report{Ticket: redirected.Ticket, Status: 308, Headers: Headers{"location": {"/plain?a=1"}}}, Ended)
+		c.expectState(second, Report{Ticket: served.Ticket, Status: 200}, Ended)
+		if v := c.begin(second, get("/plain")); v.Remaining != 3 {
+			t.Errorf("after a redirect and two served requests, %d of 5 remain, want 3", v.Remaining)
+		}
+	})
+}

@@ -37,3 +37,15 @@ func TestAnUploadCanBreakAfterItsNodeHasStopped(t *testing.T) {
 		c.expectRecords("abandoned 100000", "abandoned 4000000", "lost")
 	})
 }
+
+// Middleware cannot end an upload, so only what can be a gRPC call passes unmeasured.
+func TestAChunkedBodyIsMeasuredWhateverItsType(t *testing.T) {
+	inCluster(t, func(c *cluster, d *Door) {
+		r := get("/upload")
+		r.Method, r.Size = "POST", -1
+		r.Headers["content-type"], r.Headers["transfer-encoding"] = []string{"application/grpc"}, []string{"chunked"}
+		if v := c.begin(d, r); v.SendBody == 0 {
+			t.Errorf("the verdict is %+v, want that it asks for the body", v)
+		}
+	})
+}
