@@ -3,6 +3,7 @@
 package gateways
 
 import (
+	"net/http"
 	"os/exec"
 	"testing"
 
@@ -28,4 +29,8 @@ func TestSpellingsOfRailsAndLaravel(t *testing.T) {
 	for _, f := range []framework{rails, laravel} {
 		t.Run(f.name, func(t *testing.T) { runSpellings(t, f, true) })
 	}
+	t.Run("Rails takes the suffix of a stylesheet for a format", func(t *testing.T) {
+		proxy := startProxy(t, routesPolicy, rails.start(t, nil)).address
+		expectLimit(t, proxy, request{method: http.MethodGet, target: "/items.css"}, "/items")
+	})
 }

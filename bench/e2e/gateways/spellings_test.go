@@ -37,6 +37,7 @@ var overridesOfOrders = []request{
 	{target: "/orders", headers: []string{formType}, body: "token=a&_method=delete"},
 	{target: "/orders", headers: []string{formType}, body: "_method=delete", chunked: true},
 	{target: "/orders", body: "_method=delete"},
+	{target: "/orders", headers: []string{"X-HTTP-Method-Override: DELETE, DELETE"}},
 	{target: "/orders", headers: []string{"Content-Type: multipart/form-data; boundary=b"},
 		body: "--b\r\nContent-Disposition: form-data; name=\"_method\"\r\n\r\ndelete\r\n--b--\r\n"},
 }

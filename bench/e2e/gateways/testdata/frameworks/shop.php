@@ -5,6 +5,7 @@ declare(strict_types=1);
 
 use Illuminate\Foundation\Application;
 use Illuminate\Http\Request;
+use Illuminate\Http\Response;
 use Symfony\Component\HttpKernel\Exception\HttpException;
 
 require 'Illuminate/autoload.php';
@@ -16,7 +17,8 @@ $_SERVER['SCRIPT_FILENAME'] = __DIR__ . '/index.php';
 $router = (new Application(__DIR__))->make('router');
 $routes = ['/login' => 'POST', '/login-help' => 'POST', '/exports' => 'POST', '/items' => 'GET', '/items.js' => 'GET', '/orders' => 'DELETE'];
 foreach ($routes as $path => $method) {
-    $router->match($method, $path, fn (): string => "handled $path");
+    $type = str_ends_with($path, '.js') ? 'text/javascript' : 'text/html';
+    $router->match($method, $path, fn (): Response => new Response("handled $path", 200, ['Content-Type' => $type]));
 }
 
 try {

@@ -61,7 +61,9 @@ def in_django():
     from rest_framework.urlpatterns import format_suffix_patterns
 
     def route(path, method):
-        return urls.path(path[1:], api_view([method])(lambda request, format=None: Response("handled " + path)))
+        media_type = "text/javascript" if path.endswith(".js") else None
+        view = api_view([method])(lambda request, format=None: Response("handled " + path, content_type=media_type))
+        return urls.path(path[1:], view)
 
     urlpatterns.extend(format_suffix_patterns([route(*entry) for entry in ROUTES.items()]))  # as DefaultRouter does
     return limited(app)

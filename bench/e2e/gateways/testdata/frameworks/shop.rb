@@ -16,7 +16,8 @@ Shop.initialize!
 
 class ShopController < ActionController::API
   def handle
-    render plain: "handled #{params[:route]}"
+    type = params[:route].end_with?(".js") ? "text/javascript" : "text/plain"
+    render plain: "handled #{params[:route]}", content_type: type
   end
 end
 
