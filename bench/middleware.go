@@ -20,7 +20,7 @@ import (
 
 // middlewarePolicy has a rule whose cost is final at /v1/begin, and one that needs /v1/end too.
 const middlewarePolicy = `name: api
-client_ip: { trusted_proxies: [] }
+client_ip: { trusted_proxies: [127.0.0.1] }
 attributes: { user: { header: X-User-Id } }
 key: [user]
 rules:

@@ -74,6 +74,9 @@ type Limit struct {
 // every request costs more than it allows.
 const Blocked = "blocked"
 
+// UnreadableCost is the Text of the limit by which a rule refuses a request whose cost it cannot read.
+const UnreadableCost = "unreadable cost"
+
 // Inline is the rule name of limits that are sent with a request instead of defined in a policy.
 const Inline = "inline"
 

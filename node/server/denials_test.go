@@ -41,7 +41,10 @@ func (x *site) wasDenied(key string, want ...string) {
 	}
 }
 
-const addressBesideCustomers = `attributes: { customer: { header: X-Customer } }
+// behindPublicGateway trusts a gateway that reports no client, so that its own address counts.
+const behindPublicGateway = "client_ip: { trusted_proxies: [203.0.113.9] }\n"
+
+const addressBesideCustomers = behindPublicGateway + `attributes: { customer: { header: X-Customer } }
 rules:
   quota: { key: [customer], limits: 100/1d, overrides: [{ key: { customer: vip }, limits: unlimited }] }
   address: { key: [ip], limits: [2/1h, 9/1d] }`
@@ -78,7 +81,7 @@ func TestEachKeyOfARequestHasItsDenial(t *testing.T) {
 }
 
 func TestEachPartOfAKeyHasItsDenial(t *testing.T) {
-	x := newSite(t, "attributes: { user: { header: X-User } }\nrules: { login: { key: [user+ip], limits: 1/1h } }", "")
+	x := newSite(t, behindPublicGateway+"attributes: { user: { header: X-User } }\nrules: { login: { key: [user+ip], limits: 1/1h } }", "")
 	x.passes(1, 3, "GET /", `X-User: Lee, "Ann"`, "from 203.0.113.9")
 	const user = `user="Lee, \"Ann\""`
 	for _, key := range []string{user, "ip=203.0.113.9", user + ",ip=203.0.113.9"} {

@@ -31,7 +31,7 @@ func TestCommandsNameARuleThatNeedsMoreOfTheKey(t *testing.T) {
 	x.order("PUT /v1/reset", `{"key":"user=c"}`, "200 ", note)
 	x.order("PUT /v1/reset", `{"key":"user=c","rule":"all"}`, "200 ", "not pair")
 	x.explain("user=c", `"rule":"pair","key":"user+ip","needs":["ip"]`)
-	x.explain("user=c,ip=192.0.2.1", "not narrower")
+	x.explain("user=c,ip="+gatewayAddress, "not narrower")
 
 	x.order("PUT /v1/reset", `{"key":"user=c,ip=*"}`, "200 ")
 	x.passes(1, 2, "GET /", "X-User: c")

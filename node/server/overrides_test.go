@@ -110,8 +110,7 @@ func TestResetAndUnblockEndTheLockoutOfAProgram(t *testing.T) {
 }
 
 func TestAHigherQuotaEndsALockout(t *testing.T) {
-	x := newSite(t, `client_ip: { trusted_proxies: [192.0.2.1] }
-attributes: { user: { header: X-User }, quota: { header: X-Quota } }
+	x := newSite(t, behindGateway+`attributes: { user: { header: X-User }, quota: { header: X-Quota } }
 rules: { all: { key: [user], limits: { from: quota, at_most: 100/1h, else: 1/1h }, lockout: 1d } }
 `, "")
 	x.passes(3, 5, "GET /", "X-User: a", "X-Quota: 3")

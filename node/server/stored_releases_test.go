@@ -336,6 +336,7 @@ func passing(s *Server, header, value string) (passed int) {
 	api := middleware.With(middleware.Config{Checker: s, Policies: s.Policies})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for range 10 {
 		request, response := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
+		request.RemoteAddr = gatewayAddress + ":4711"
 		request.Header.Set(header, value)
 		api.ServeHTTP(response, request)
 		if response.Code == http.StatusOK {

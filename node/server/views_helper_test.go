@@ -56,6 +56,7 @@ func newSerialSite(t *testing.T, policy, table string) *site {
 func (x *site) request(line string, more ...string) *httptest.ResponseRecorder {
 	method, path, _ := strings.Cut(line, " ")
 	r := httptest.NewRequest(method, path, nil)
+	r.RemoteAddr = gatewayAddress + ":4711"
 	for _, m := range more {
 		if address, ok := strings.CutPrefix(m, "from "); ok {
 			r.RemoteAddr = address + ":4711"
@@ -146,4 +147,8 @@ func (x *site) customerPage(key string, want ...string) {
 }
 
 // behindGateway makes a policy believe the headers of a site's requests.
-const behindGateway = "client_ip: { trusted_proxies: [192.0.2.1] }\n"
+// gatewayAddress sends the requests of a site. It is private, so a policy without trusted_proxies counts by its headers.
+const gatewayAddress = "10.7.0.1"
+
+// behindGateway also trusts the peer of httptest.NewRequest.
+const behindGateway = "client_ip: { trusted_proxies: [" + gatewayAddress + ", 192.0.2.1] }\n"

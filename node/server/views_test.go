@@ -68,8 +68,7 @@ rules:
 }
 
 func TestViewsDoNotGuessAQuotaFromAHeader(t *testing.T) {
-	x := newSite(t, `client_ip: { trusted_proxies: [192.0.2.1] }
-attributes: { user: { header: X-User }, quota: { header: X-Quota } }
+	x := newSite(t, behindGateway+`attributes: { user: { header: X-User }, quota: { header: X-Quota } }
 rules: { all: { key: [user], limits: { from: quota, at_most: 1000/1h, else: 3/1h } } }
 `, "")
 	x.passes(5, 5, "GET /", "X-User: a", "X-Quota: 500")

@@ -63,6 +63,7 @@ headers: { X-Left: "${remaining}" }
 				for range 30 {
 					time.Sleep(time.Duration(random.IntN(3)) * 3 * time.Second)
 					r := httptest.NewRequest("GET", pick("/a", "/a", "/b"), nil)
+					r.RemoteAddr = "10.0.0.1:4711" // a gateway, whose X-User is the key
 					r.Header = http.Header{"X-User": {pick("ann", "bob", "cid")}, "X-Quota": {pick("0", "7", "7")}, "X-Status": {pick("200", "401", "401", "500")}}
 					send := func(h http.Handler) string {
 						w := httptest.NewRecorder()

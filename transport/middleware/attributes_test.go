@@ -11,7 +11,7 @@ import (
 
 func TestApplicationSuppliesAttributes(t *testing.T) {
 	policies := doortest.Policies(t, `name: api
-client_ip: { trusted_proxies: [] }
+client_ip: { trusted_proxies: [192.0.2.1] }
 attributes: { user: { application: true }, team: { header: X-Team } }
 rules: { all: { key: [user+team, user, team, ip], limits: 1/1h } }
 `)

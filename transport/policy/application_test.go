@@ -1,6 +1,7 @@
 package policy_test
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -150,8 +151,12 @@ func TestOtherHeadersStillIdentifyTheCaller(t *testing.T) {
 attributes: { user: { header: X-User }, tenant: { header: X-Tenant } }
 rules: { all: { key: [tenant], limits: 5/1h } }
 `)
-		policytest.WantPlan(t, p, withCallback(t, leftOut("user"), "GET /", "X-Tenant: a"), "tenant=a: all 5/1h")
-		policytest.WantPlan(t, p, fromApplication(t, map[string]string{"user": "ann"}, "X-Tenant: a"), "tenant=a: all 5/1h")
+		want := "ip=192.0.2.1: all 5/1h"
+		if p.TrustsPeer(netip.MustParseAddr("192.0.2.1")) {
+			want = "tenant=a: all 5/1h"
+		}
+		policytest.WantPlan(t, p, withCallback(t, leftOut("user"), "GET /", "X-Tenant: a"), want)
+		policytest.WantPlan(t, p, fromApplication(t, map[string]string{"user": "ann"}, "X-Tenant: a"), want)
 	}
 }
 

@@ -118,11 +118,14 @@ func (p *Policy) compile() {
 		r.settling = p.settlingOf(r)
 		r.isNarrow = sync.OnceValue(func() bool { return p.hasWiderRule(r) })
 		r.limitSets = r.newLimitSets(r.Limits)
+		r.refusal = r.newRefusal(p.Name)
 		r.sortedOverrides = sortBySpecificity(r.compileOverrides())
 		if r.Denied != nil {
 			p.compileDenial(r.Denied)
 		}
-		p.renderer.Rules[r.Name] = response.RuleResponse{Denied: p.DenialOf(r), HasSeveralLimits: len(r.limitSets[0].limits) > 1}
+		p.renderer.Rules[r.Name] = response.RuleResponse{
+			Denied: p.DenialOf(r), HasSeveralLimits: len(r.limitSets[0].limits) > 1, CostProblem: r.Cost.Problem(),
+		}
 	}
 	p.compileUnlimitedKeys()
 	p.compileColumns()

@@ -33,6 +33,9 @@ func hitsOf(t *testing.T, p *Policy, r *request.Request) string {
 	return strings.Join(all, ", ")
 }
 
+// refused stands for the cost of a request that the rule r refuses, and refusal for the result of hitsOf.
+const refused, refusal = -1, "r unreadable cost × 2"
+
 // A caller cannot lower its cost by a value that only the application understands.
 func TestCostIsReadStrictly(t *testing.T) {
 	source := func(cost string) *Policy {
@@ -50,27 +53,30 @@ func TestCostIsReadStrictly(t *testing.T) {
 		{header, "X-Cost: 7", 7}, {header, "X-Cost:  7 ", 7}, {header, "X-Cost: 2.1", 3}, {header, "X-Cost: 1e3", 1000}, {header, "X-Cost: 0.001", 1},
 		{header, "X-Other: 7", 1}, {header, "X-Cost: ", 1}, {header, "X-Cost: 0", 1},
 		{header, "X-Cost: 99999999999999999999999", transport.MaxHits}, {header, "X-Cost: 1e999", transport.MaxHits}, {header, "X-Cost: 99999999999.5", transport.MaxHits},
-		{header, "X-Cost: -7", 5000}, {header, "X-Cost: 1,000", 5000}, {header, "X-Cost: 1_000", 5000}, {header, "X-Cost: 0x10", 5000}, {header, "X-Cost: Inf", 5000},
-		{header, "X-Cost: NaN", 5000}, {header, "X-Cost: seven", 5000}, {header, "X-Cost: -0.5", 5000}, {header, "X-Cost: ٧", 5000},
+		{header, "X-Cost: -7", refused}, {header, "X-Cost: 1,000", refused}, {header, "X-Cost: 1_000", refused}, {header, "X-Cost: 0x10", refused}, {header, "X-Cost: Inf", refused},
+		{header, "X-Cost: NaN", refused}, {header, "X-Cost: seven", refused}, {header, "X-Cost: -0.5", refused}, {header, "X-Cost: ٧", refused},
 
 		{json, `body {"max_tokens":812}`, 812}, {json, `body {"max_tokens":"812"}`, 812}, {json, `body {"max_tokens":812.0}`, 812}, {json, `body {"max_tokens":811.2}`, 812},
 		{json, `body {"max_tokens":6000}`, 6000}, // over the limit, so never allowed
 		{json, `body {}`, 1000}, {json, `body {"max_tokens":null}`, 1000}, {json, `body {"max_tokens":0}`, 1000}, {json, `body {"max_tokens":""}`, 1000}, {json, "X-A: b", 1000},
-		{json, `body {"max_tokens":-1}`, 5000}, {json, `body {"max_tokens":[9]}`, 5000}, {json, `body {"max_tokens":1,"max_tokens":9}`, 5000},
-		{json, `body {"max_tokens":1`, 5000}, {json, `body {"max_tokens":1,"x":"` + strings.Repeat("x", request.MaxBody) + `"}`, 5000},
+		{json, `body {"max_tokens":-1}`, refused}, {json, `body {"max_tokens":[9]}`, refused}, {json, `body {"max_tokens":1,"max_tokens":9}`, refused},
+		{json, `body {"max_tokens":1`, refused}, {json, `body {"max_tokens":1,"x":"` + strings.Repeat("x", request.MaxBody) + `"}`, refused},
 
 		{nested, `body {"generationConfig":{"maxOutputTokens":812}}`, 812}, {nested, `body {"generationConfig":{}}`, 1000}, {nested, `body {"maxOutputTokens":812}`, 1000},
-		{nested, `body {"generationConfig":{"maxoutputtokens":1}}`, 1000}, {nested, `body {"generationConfig":{"maxOutputTokens":1},"generationConfig":{}}`, 5000},
+		{nested, `body {"generationConfig":{"maxoutputtokens":1}}`, 1000}, {nested, `body {"generationConfig":{"maxOutputTokens":1},"generationConfig":{}}`, refused},
 
 		{bounded, `body {"max_tokens":812}`, 812}, {bounded, `body {"max_tokens":6000}`, 4096}, {bounded, `body {"max_tokens":-1}`, 4096}, {bounded, `body {}`, 1000},
 	} {
 		want := fmt.Sprintf("r 5000/1m × %d, r 90000/1d × %d", c.want, c.want)
+		if c.want == refused {
+			want = refusal
+		}
 		if got := hitsOf(t, c.p, policytest.NewRequest(t, "GET /", c.sent)); got != want {
 			t.Errorf("%.60q: %s, want %s", c.sent, got, want)
 		}
 	}
-	if got := hitsOf(t, header, policytest.NewRequest(t, "GET /", "X-Cost: 1", "X-Cost: 9")); !strings.HasSuffix(got, "× 5000") {
-		t.Errorf("two different costs give %s, want 5000 hits", got)
+	if got := hitsOf(t, header, policytest.NewRequest(t, "GET /", "X-Cost: 1", "X-Cost: 9")); got != refusal {
+		t.Errorf("two different costs give %s, want %s", got, refusal)
 	}
 }
 
@@ -119,13 +125,17 @@ func TestCostUnderAnotherName(t *testing.T) {
 		kind, uri, body string
 		want            int
 	}{
-		{"query", "/?rows=7", "", 7}, {"query", "/?Rows=7", "", 100}, {"query", "/?Rows=700", "", 700}, {"query", "/?rows=7&Rows=700", "", 5000},
+		{"query", "/?rows=7", "", 7}, {"query", "/?Rows=7", "", 100}, {"query", "/?Rows=700", "", 700}, {"query", "/?rows=7&Rows=700", "", refused},
 		{"json", "/", `{"rows":7}`, 7}, {"json", "/", `{"Rows":7}`, 100}, {"json", "/", `{"Rows":700}`, 700},
 		{"form", "/", "rows=7", 7}, {"form", "/", "rows[]=7", 100}, {"form", "/", "+rows=700", 700},
 	} {
 		p := policytest.Parse(t, "name: p\nkey: [ip]\nrules: { r: { cost: { "+c.kind+": rows, default: 100 }, limits: 5000/1m } }\n")
-		if got := hitsOf(t, p, policytest.NewRequest(t, "POST "+c.uri, "body "+c.body)); got != fmt.Sprintf("r 5000/1m × %d", c.want) {
-			t.Errorf("%s %s %s: %s, want %d", c.kind, c.uri, c.body, got, c.want)
+		want := fmt.Sprintf("r 5000/1m × %d", c.want)
+		if c.want == refused {
+			want = refusal
+		}
+		if got := hitsOf(t, p, policytest.NewRequest(t, "POST "+c.uri, "body "+c.body)); got != want {
+			t.Errorf("%s %s %s: %s, want %s", c.kind, c.uri, c.body, got, want)
 		}
 	}
 }

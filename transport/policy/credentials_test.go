@@ -108,9 +108,9 @@ func TestAGatewayHeaderBesideACredentialStaysUntrusted(t *testing.T) {
 attributes: { who: [{ header: X-User-Id }, { header: X-Api-Key }] }
 rules: { all: { key: [who, ip], limits: 3/1h } }
 `)
-	for header, want := range map[string]string{"X-Api-Key": "", "X-User-Id": "; ip=192.0.2.1: all 3/1h"} {
+	for header, want := range map[string]string{"X-Api-Key": "who=" + liveHash, "X-User-Id": "ip=192.0.2.1"} {
 		r := policytest.NewRequest(t, "GET /", header+": "+liveKey)
 		r.Edge = true
-		policytest.WantPlan(t, p, r, "who="+liveHash+": all 3/1h"+want)
+		policytest.WantPlan(t, p, r, want+": all 3/1h")
 	}
 }

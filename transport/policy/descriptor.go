@@ -55,7 +55,7 @@ func (plan *Plan) planInlineLimit(r *request.Request, now bucket.Instant) error 
 	} else if len(rule.Limits) > 0 && rule.Limits[0].Algorithm == bucket.SlidingWindow && !rule.Blocked {
 		own.Algorithm = bucket.SlidingWindow
 	}
-	c, ok := plan.contribution(rule, nil, now, true)
+	c, ok := plan.contribution(rule, nil, now)
 	if !ok {
 		return nil
 	}

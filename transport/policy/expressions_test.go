@@ -100,7 +100,7 @@ func TestConditionExpressions(t *testing.T) {
 }
 
 func TestCostExpressions(t *testing.T) {
-	const byDefault, unreadable = 2, 1000000
+	const byDefault, unreadable = 2, 500000
 	for _, c := range []struct {
 		cost, sent string
 		want       int64
@@ -127,7 +127,7 @@ func TestCostExpressions(t *testing.T) {
 		{`double("0.000123") * 1000000.0`, "", 123},
 	} {
 		t.Run(c.cost, func(t *testing.T) {
-			plan := plannedUnder(t, "cost: { default: 2, expr: '"+c.cost+"' }", expressionRequest(t, c.sent))
+			plan := plannedUnder(t, "cost: { default: 2, max: 500000, expr: '"+c.cost+"' }", expressionRequest(t, c.sent))
 			if got := plan.Checks[0].Hits; got != c.want {
 				t.Errorf("%.80q costs %d, want %d", c.sent, got, c.want)
 			}

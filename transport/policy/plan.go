@@ -98,7 +98,6 @@ type plannedKey struct {
 	rules     int    // the number of rules that count by it; 0 if it was dropped
 	spoofable bool
 	enforced  bool // a rule that can deny counts by it
-	untrusted bool // it has a header that no trusted proxy sent
 	last      int  // index of the last of these rules in applied
 }
 
@@ -310,8 +309,7 @@ func (plan *Plan) matchesAny(rule *Rule) (m *pattern.Pattern, exact pathSet, ok 
 	return m, exact, best != pattern.Unmatched
 }
 
-// apply adds a matching rule to the plan. If its key is untrusted, the request also counts under
-// the rule's first trusted key. paths are the interpretations that the rule may claim.
+// apply adds a matching rule to the plan. paths are the interpretations that the rule may claim.
 func (plan *Plan) apply(rule *Rule, m *pattern.Pattern, paths pathSet, now bucket.Instant) {
 	l := &plan.lookup
 	plan.reasons.matched(plan, rule, m)
@@ -326,7 +324,7 @@ func (plan *Plan) apply(rule *Rule, m *pattern.Pattern, paths pathSet, now bucke
 	if l.HasUnloadedTable() && plan.skipForTable(rule, m, paths) {
 		return
 	}
-	c, ok := plan.contribution(rule, m, now, true)
+	c, ok := plan.contribution(rule, m, now)
 	if !ok {
 		plan.reasons.withoutKey(l, rule, m)
 		plan.withoutKey = append(plan.withoutKey, rule)
@@ -337,13 +335,7 @@ func (plan *Plan) apply(rule *Rule, m *pattern.Pattern, paths pathSet, now bucke
 	}
 	plan.reasons.counted(plan, &c, m)
 	plan.add(c, m)
-	if plan.keys[c.key].untrusted {
-		c, ok = plan.contribution(rule, m, now, false)
-		if ok {
-			plan.add(c, m)
-		}
-	}
-	if ok && !c.unreadable { // otherwise the API may find no key in the request
+	if c.hasOwnKey() {
 		plan.claim(rule, m, paths)
 	}
 }
@@ -360,14 +352,23 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 		}
 		return
 	}
+	c = plan.priced(c, m)
+	if plan.stream != nil {
+		plan.stream.applied = append(plan.stream.applied, matchedRule{c, m, plan.lookup.Matched})
+	}
+	plan.includePriced(c)
+}
+
+// priced returns a contribution with its cost and its tenant.
+func (plan *Plan) priced(c contribution, m *pattern.Pattern) contribution {
 	var p price
 	if len(c.rule.Cost.ByPattern) > 0 {
 		c.cost, p = plan.priceByPattern(c.rule)
 	} else {
-		c.cost, c.assumed = plan.costOf(&c, m)
+		plan.assessCost(&c, m)
 	}
 	if c.limits[0].IsBlock() {
-		c.cost, c.assumed = blockedCost.Hits, lifetime.Assumption{}
+		c.cost, c.assumed, c.hasUnboundedCost = blockedCost.Hits, lifetime.Assumption{}, false
 	} else {
 		c.settling = c.rule.Cost.Settlement(c.settling, &plan.lookup, m)
 		c.choice = plan.assumedChoice(c.rule, m)
@@ -381,10 +382,7 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 	if c.rule.Fair != nil {
 		c.tenant = plan.tenant(c.rule.Fair, m)
 	}
-	if plan.stream != nil {
-		plan.stream.applied = append(plan.stream.applied, matchedRule{c, m, plan.lookup.Matched})
-	}
-	plan.include(c)
+	return c
 }
 
 // clearChecks takes back all contributions, so that a selection of them can be included again.
@@ -409,52 +407,40 @@ func (plan *Plan) include(c contribution) {
 }
 
 // contribution returns the key under which a rule counts the caller, and the limits after
-// overrides. ok is false if no key is complete. Keys with an unreadable part are tried last. Unless
-// allowUntrusted is set, only readable and trusted keys are used.
-func (plan *Plan) contribution(rule *Rule, m *pattern.Pattern, now bucket.Instant, allowUntrusted bool) (c contribution, ok bool) {
-	for i := range 2 * len(rule.Alternatives) {
-		a, unreadable := &rule.Alternatives[i%len(rule.Alternatives)], i >= len(rule.Alternatives)
-		if !allowUntrusted && (unreadable || plan.lookup.KeyIsUntrusted(a.Parts...)) {
-			continue
-		}
-		k := plan.addKey(a, m, unreadable)
-		if k < 0 {
-			continue
-		}
-		c = contribution{
-			rule:        rule,
-			by:          a,
-			key:         k,
-			combination: rule.limitSets[plan.seesResponse],
-			value:       plan.distinctValue(rule, m),
-			unreadable:  unreadable,
-		}
-		if plan.seesResponse > 0 {
-			c.settling = rule.settling
-		}
-		for j, o := range rule.sortedOverrides {
-			if plan.overrideApplies(o, a, m) && (o.Until.IsZero() || now < bucket.Instant(o.Until.UnixMicro())) {
-				c.source = limitSource{kind: fromOverride, override: uint32(j)}
-				c.combination = o.limitSets[plan.seesResponse]
-				break
-			}
-		}
-		if rule.Quota != nil && c.source.kind == fromRule {
-			plan.applyQuota(&c, m)
-		}
-		if rule.Renewal != nil {
-			plan.renew(&c, plan.billingDay(rule, m))
-		}
-		return c, true
+// overrides. ok is false if the request has none of the rule's keys.
+func (plan *Plan) contribution(rule *Rule, m *pattern.Pattern, now bucket.Instant) (c contribution, ok bool) {
+	c, ok = plan.chooseKey(rule, m)
+	if !ok {
+		return c, false
 	}
-	return c, false
+	c.combination, c.value = rule.limitSets[plan.seesResponse], plan.distinctValue(rule, m)
+	if plan.seesResponse > 0 {
+		c.settling = rule.settling
+	}
+	for j, o := range rule.sortedOverrides {
+		if plan.overrideApplies(o, c.by, m) && (o.Until.IsZero() || now < bucket.Instant(o.Until.UnixMicro())) {
+			c.source = limitSource{kind: fromOverride, override: uint32(j)}
+			c.combination = o.limitSets[plan.seesResponse]
+			break
+		}
+	}
+	if rule.Quota != nil && c.source.kind == fromRule {
+		plan.applyQuota(&c, m)
+	}
+	if rule.Renewal != nil {
+		plan.renew(&c, plan.billingDay(rule, m))
+	}
+	return c, true
 }
 
 // overrideApplies reports whether the key in use has all attributes of an override, with matching
 // values.
 func (plan *Plan) overrideApplies(o *override, a *callers.Alternative, m *pattern.Pattern) bool {
-	return len(o.Match) > 0 && yamlfile.Every(o.Match, func(c *callers.Condition) bool {
-		return slices.Contains(a.Parts, c.Attribute) && !plan.lookup.KeyIsUntrusted(c.Attribute) && plan.lookup.HoldsAsSent(c, m, callers.Certainly)
+	return len(o.Match) > 0 && yamlfile.Every(o.Match, func(c *callers.Condition) (holds bool) {
+		if slices.Contains(a.Parts, c.Attribute) {
+			plan.lookup.AsBelieved(a.Parts, func() { holds = plan.lookup.HoldsAsSent(c, m, callers.Certainly) })
+		}
+		return holds
 	})
 }
 

@@ -161,13 +161,15 @@ func (plan *Plan) addCheck(key *plannedKey, c *combination, like *contribution) 
 		}
 		plan.settlings = append(plan.settlings, Settling{SettlementRule: like.settling})
 	}
-	if applyOverrides := plan.policy.applyOverrides; applyOverrides != nil {
+	if applyOverrides := plan.policy.applyOverrides; applyOverrides != nil && !like.isRefusal() {
 		blocked := hasBlocked(last.Limits)
 		applyOverrides(last)
-		if plan.lookup.JWT != nil {
-			plan.overrideByItem(last, c.limits, like.by)
-		}
-		plan.overrideByWildcard(last, c.limits, like.by)
+		plan.lookup.AsBelieved(like.by.Parts, func() {
+			if plan.lookup.JWT != nil {
+				plan.overrideByItem(last, c.limits, like.by)
+			}
+			plan.overrideByWildcard(last, c.limits, like.by)
+		})
 		if blocked && !hasBlocked(last.Limits) {
 			last.Hits = 1 // an operator's override unblocks this caller
 		}
@@ -221,18 +223,20 @@ func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unreadable 
 		return -1
 	}
 	text := slices.Clip(plan.keyText[from:])
-	if i := slices.IndexFunc(plan.keys, func(k plannedKey) bool { return bytes.Equal(k.text, text) }); i >= 0 {
+	if i := plan.indexOfKey(text); i >= 0 {
 		plan.keyText = plan.keyText[:from]
 		return i
 	}
-	untrusted := plan.lookup.KeyIsUntrusted(a.Parts...)
 	plan.keys = append(plan.keys, plannedKey{
 		text:      text,
 		columns:   plan.readColumns(a.Parts, m),
-		spoofable: (a.Spoofable || untrusted) && !unreadable,
-		untrusted: untrusted,
+		spoofable: a.Spoofable && !unreadable,
 	})
 	return len(plan.keys) - 1
+}
+
+func (plan *Plan) indexOfKey(text []byte) int {
+	return slices.IndexFunc(plan.keys, func(k plannedKey) bool { return bytes.Equal(k.text, text) })
 }
 
 // distinctValue returns a hash of the value that a `distinct` limit counts. Requests without a

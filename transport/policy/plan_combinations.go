@@ -36,6 +36,8 @@ type contribution struct {
 	billingDay   uint8             // see Plan.billingDay
 	unreadable   bool              // a part of the key was sent but cannot be parsed
 	dropped      bool              // a shadow rule whose key has too many limits
+
+	hasUnboundedCost bool // see cost.Assessment.IsUnbounded
 }
 
 // A limitSource says where the limits of a contribution come from. The zero value is the rule itself.

@@ -7,6 +7,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/lifetime"
+	"github.com/stint-limiter/stint/transport/policy/cost"
 	"github.com/stint-limiter/stint/transport/policy/expr"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
@@ -74,9 +75,10 @@ func (p *Policy) PlanMessage(r *request.Request, s *MessageStream, now bucket.In
 		m := &plan.stream.applied[i]
 		c := m.contribution
 		if m.costsBySize() {
-			c.cost = plan.costOfSize(m, s.Size)
+			due := plan.costOfSize(m, s.Size)
+			c.cost, c.hasUnboundedCost = due.Hits, due.IsUnbounded
 		}
-		plan.include(c)
+		plan.includePriced(c)
 	}
 	err := plan.finishChecks()
 	plan.pickSender()
@@ -136,10 +138,10 @@ func (m *matchedRule) costsBySize() bool {
 	return m.rule.Cost.From.Expr.Reads(expr.MessageSize) && !m.limits[0].IsBlock()
 }
 
-func (plan *Plan) costOfSize(m *matchedRule, size int64) uint32 {
+func (plan *Plan) costOfSize(m *matchedRule, size int64) cost.Assessment {
 	l := &plan.lookup
 	l.MessageSize, l.Matched = size, m.target
-	return m.rule.Cost.HitsOf(l, m.limits, m.pattern)
+	return m.rule.Cost.Assess(l, m.pattern)
 }
 
 // checkFragment builds the checks of a later fragment, which pays what it adds to the cost of its
@@ -151,10 +153,10 @@ func (plan *Plan) checkFragment() error {
 		if !m.costsBySize() {
 			continue
 		}
-		if paid, due := plan.costOfSize(m, s.SizeBefore), plan.costOfSize(m, s.Size); due > paid {
+		if paid, due := plan.costOfSize(m, s.SizeBefore), plan.costOfSize(m, s.Size); due.Hits > paid.Hits || due.IsUnbounded {
 			c := m.contribution
-			c.cost = due - paid
-			plan.include(c)
+			c.cost, c.hasUnboundedCost = max(due.Hits, paid.Hits+1)-paid.Hits, due.IsUnbounded
+			plan.includePriced(c)
 		}
 	}
 	err := plan.finishChecks()

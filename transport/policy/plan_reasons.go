@@ -153,6 +153,7 @@ func describeSkippedKeys(l *callers.Lookup, rule *Rule, used *callers.Alternativ
 		_, _, ok := l.Value(attribute, m)
 		return !ok
 	}
+	isUntrusted := func(attribute int) bool { return l.KeyIsUntrusted(attribute) }
 	for i := range rule.Alternatives {
 		a := &rule.Alternatives[i]
 		if a == used {
@@ -160,6 +161,8 @@ func describeSkippedKeys(l *callers.Lookup, rule *Rule, used *callers.Alternativ
 		}
 		if absent := slices.IndexFunc(a.Parts, isAbsent); absent >= 0 {
 			texts = append(texts, l.Describe(a.Parts[absent], m))
+		} else if untrusted := slices.IndexFunc(a.Parts, isUntrusted); untrusted >= 0 {
+			texts = append(texts, l.Attributes[a.Parts[untrusted]].Name+" is not from a trusted proxy")
 		}
 	}
 	return texts
@@ -216,7 +219,7 @@ func (plan *Plan) describeLimits(c *contribution, m *pattern.Pattern) string {
 		text += "; " + spec.DisconnectText
 	}
 	if !rule.Blocked {
-		text += rule.Cost.Explained(l, rule.Limits, m)
+		text += rule.Cost.Explained(l, m)
 	}
 	return text + rule.Outcomes.Explained()
 }

@@ -35,23 +35,23 @@ func (p *Policy) RecordedAttributes() (names []string) {
 	return names
 }
 
-// costOf returns the cost of the request under a rule, and why it is assumed, if it is.
-func (plan *Plan) costOf(c *contribution, m *pattern.Pattern) (uint32, lifetime.Assumption) {
+// assessCost sets the cost of a contribution, and why it is assumed, if it is.
+func (plan *Plan) assessCost(c *contribution, m *pattern.Pattern) {
 	if recorded := plan.lookup.Request.Recorded; recorded != nil && c.rule.Cost.From.Name != "" {
 		_, isGiven := plan.lookup.Request.Given(c.rule.Cost.From.Name)
 		if hits := recorded.Costs[c.rule.Name]; hits > 0 && !isGiven {
-			return hits, lifetime.Assumption{}
+			c.cost = hits
+			return
 		}
 	}
-	hits, isRead := c.rule.Cost.Assess(&plan.lookup, c.limits, m)
-	var assumed lifetime.Assumption
+	due := c.rule.Cost.Assess(&plan.lookup, m)
+	c.cost, c.hasUnboundedCost = due.Hits, due.IsUnbounded
 	switch {
 	case plan.seesResponse == 0 && c.rule.Cost.Response.Known():
-		assumed.Cause = lifetime.ResponseUnseen
-	case !isRead:
-		assumed.Cause = lifetime.CostUnreadable
+		c.assumed.Cause = lifetime.ResponseUnseen
+	case due.IsAssumed:
+		c.assumed.Cause = lifetime.CostUnreadable
 	case c.rule.Cost.From.Name != "" && !c.rule.Cost.Response.Known():
-		assumed = c.rule.Cost.AssumedInput(&plan.lookup, m)
+		c.assumed = c.rule.Cost.AssumedInput(&plan.lookup, m)
 	}
-	return hits, assumed
 }

@@ -94,7 +94,7 @@ func (plan *Plan) describeRule(rule *Rule) setupcheck.Rule {
 	if !matches || l.ExemptBy(rule.Exempt) != nil {
 		return described
 	}
-	c, hasKey := plan.contribution(rule, m, l.Now, true)
+	c, hasKey := plan.contribution(rule, m, l.Now)
 	if !hasKey {
 		c.rule = rule
 		described.Lacks = strings.Join(describeSkippedKeys(l, rule, nil, m), ", ")

@@ -102,13 +102,11 @@ func (plan *Plan) coverage() watch.Coverage {
 }
 
 func (plan *Plan) countRules(w *watch.Watch, status int) {
-	var last *Rule
 	for i := range plan.applied {
 		c := &plan.applied[i]
-		if c.rule == last || !plan.policy.hasRule(c.rule) { // a rule with an untrusted key applies twice
+		if !plan.policy.hasRule(c.rule) {
 			continue
 		}
-		last = c.rule
 		w.CountKey(&c.rule.Rule, c.by, c.unreadable)
 		w.CountResponse(&c.rule.Rule, &plan.sample, status)
 	}

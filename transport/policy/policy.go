@@ -62,7 +62,8 @@ type Rule struct {
 	sortedOverrides []*override          // most specific first
 	settling        *cost.SettlementRule // nil if the cost is known in advance
 	limitSets       [2]*combination
-	isNarrow        func() bool // see IsOfNarrowRule
+	refusal         *combination // see newRefusal
+	isNarrow        func() bool  // see IsOfNarrowRule
 }
 
 // An override is one of a rule's Overrides, compiled.

@@ -150,7 +150,7 @@ func (plan *Plan) BillingMonth(own *Rule, now bucket.Instant) (month bucket.Limi
 
 // monthOf returns the monthly limit that a rule has for the caller, under an operator's override if there is one.
 func (plan *Plan) monthOf(r *Rule, now bucket.Instant) (month bucket.Limit, ok bool) {
-	c, ok := plan.contribution(r, nil, now, true)
+	c, ok := plan.contribution(r, nil, now)
 	if !ok {
 		return month, false
 	}

@@ -88,7 +88,7 @@ func (p *Policy) ViewOf(ruleName, key string, now bucket.Instant) *View {
 // view returns the view of a rule, or nil if the caller has none of its keys.
 func (plan *Plan) view(rule *Rule, now bucket.Instant) *View {
 	p, l := plan.policy, &plan.lookup
-	c, ok := plan.contribution(rule, nil, now, true)
+	c, ok := plan.contribution(rule, nil, now)
 	if !ok {
 		return nil
 	}
@@ -110,12 +110,12 @@ func (plan *Plan) view(rule *Rule, now bucket.Instant) *View {
 		c.combination = rule.newCombination(rule.quotaLimits(rule.Quota.AtMost.Count)).renewing(c.billingDay)
 	}
 	v.UnknownRenewal = rule.Renewal != nil && l.IsUnknown(rule.Renewal.From)
-	plan.add(c, nil)
-	added := &plan.applied[len(plan.applied)-1]
+	added := plan.priced(c, nil)
+	plan.include(added)
 	if !added.limits[0].IsBlock() && !plan.knowsCost(rule) {
 		added.cost = rule.Cost.HitsOrOne()
 	}
-	plan.addCheck(key, added.combination, added)
+	plan.addCheck(key, added.combination, &added)
 	v.Check = plan.Checks[len(plan.Checks)-1]
 	v.Check.Key = bytes.Clone(key.text)
 	v.Check.Tenant = plan.knownTenant(rule.Fair, v.Check.Tenant)

@@ -16,7 +16,7 @@ import (
 // Every integration that sees responses runs this table of hard cases.
 
 const followedPolicy = `name: api
-client_ip: { trusted_proxies: [] }
+client_ip: { trusted_proxies: [127.0.0.0/8] }
 jwt: [{ issuer: "ISSUER", audience: api }]
 attributes:
   user:    { header: X-User }

@@ -22,7 +22,7 @@ import (
 )
 
 const resendPolicy = `name: ledger
-client_ip: { trusted_proxies: [] }
+client_ip: { trusted_proxies: [192.0.2.0/24, 198.51.100.0/24] }
 attributes: { user: { header: X-User } }
 key: [user]
 rules:

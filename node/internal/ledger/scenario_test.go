@@ -173,7 +173,7 @@ func (r *rule) keyOf(q *request) string {
 // also makes every user a key that an operator can reset.
 func (s *scenario) policy(version int) string {
 	var b strings.Builder
-	b.WriteString("name: ledger\nclient_ip: { trusted_proxies: [] }\nattributes: { user: { header: X-User } }\nrules:\n")
+	b.WriteString("name: ledger\nclient_ip: { trusted_proxies: [192.0.2.0/24, 198.51.100.0/24] }\nattributes: { user: { header: X-User } }\nrules:\n")
 	fmt.Fprintf(&b, "  unused: { match: /unused, key: [user], limits: %d/1h }\n", version+1)
 	for _, r := range s.Rules {
 		if r.Item == nil {

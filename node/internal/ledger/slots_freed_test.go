@@ -20,7 +20,7 @@ func TestOnlyTheSlotsOfTheDeadAreFreeAMinuteAfterACrash(t *testing.T) {
 	withStreams(t, s, 2, func(t *testing.T, r *slotRun) {
 		dying, other := r.poster(r.nodes[2]), r.poster(r.nodes[0])
 		var begun struct{ Verdicts []ticket.Verdict }
-		request := ticket.Request{Method: http.MethodGet, Path: "/stream", Headers: ticket.Headers{"X-User": {"survivor"}}}
+		request := ticket.Request{Method: http.MethodGet, Path: "/stream", Peer: operatorIP, Headers: ticket.Headers{"X-User": {"survivor"}}}
 		if err := dying(ticket.BeginPath, fields{"requests": []any{request}}, &begun); err != nil {
 			t.Fatal(err)
 		}

@@ -20,7 +20,7 @@ import (
 
 const (
 	slotPolicy = `name: slots
-client_ip: { trusted_proxies: [] }
+client_ip: { trusted_proxies: [192.0.2.0/24, 198.51.100.0/24] }
 attributes: { user: { header: X-User } }
 rules:
   streams: { match: /stream, key: [user], limits: [1000/1h, 1 concurrent max=1h], failure_mode: deny }

@@ -23,6 +23,7 @@ import (
 // This file stops nodes that have requests in flight, with no timeout set.
 
 const stopsPolicy = `name: api
+client_ip: { trusted_proxies: [192.0.2.0/24, 198.51.100.0/24] }
 attributes: { user: { header: X-User } }
 key: [user]
 rules:

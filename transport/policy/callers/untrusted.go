@@ -19,8 +19,9 @@ import (
 //     hold both ways (Holds).
 //   - `match: otherwise` also applies if the other rules match only because of the header or an
 //     unreadable value (Policy.Plan).
-//   - The cost is the larger of the two (Cost.HitsOf).
-//   - A rule that counts by the header also counts by its next key without it (Plan.apply).
+//   - The cost is the larger of the two (Cost.Assess).
+//
+// Keys are taken from the request without the header, so that it spends nothing of the caller that it names (AsBelieved).
 func (l *Lookup) IsUntrusted(a *Attribute) bool {
 	if !a.SetByGateway || l.trustsHeaders(l.Request) {
 		return false
@@ -81,15 +82,65 @@ func (l *Lookup) KeyIsUntrusted(parts ...int) bool {
 	return l.ClientIP.Configured || r.UntrustedPeer || request.IsPublic(r.Peer)
 }
 
+// IsOnlyAnUntrustedHeader reports whether a part of a key is absent once the untrusted headers are hidden. It may
+// be absent in other cases too.
+func (l *Lookup) IsOnlyAnUntrustedHeader(attribute int) bool {
+	sources := l.Attributes[attribute].Sources
+	return len(sources) == 1 && isSetByGateway(&sources[0]) && l.KeyIsUntrusted(attribute)
+}
+
+// AsBelieved calls f while the untrusted headers on which the parts of a key depend are hidden from the request.
+func (l *Lookup) AsBelieved(parts Key, f func()) {
+	var hidden []request.Source
+	for _, part := range parts {
+		if !l.KeyIsUntrusted(part) {
+			continue
+		}
+		sources := l.Attributes[part].LeafSources
+		// An access log has the value, but not its source. If there is another, that has probably supplied it.
+		if l.Request.Recorded == nil || yamlfile.Every(sources, isSetByGateway) {
+			hidden = append(hidden, sources...)
+		}
+	}
+	if len(hidden) == 0 {
+		f()
+		return
+	}
+	l.withoutHeaders(hidden, f)
+}
+
+// HoldsOnlyByUntrustedHeader reports whether conditions that hold would not without the headers that keys do not accept.
+func (l *Lookup) HoldsOnlyByUntrustedHeader(when []Condition, m *pattern.Pattern) bool {
+	for i := range when {
+		c, holds := &when[i], true
+		if l.IsOnlyAnUntrustedHeader(c.Attribute) {
+			holds = c.Absent != c.Not
+		} else if l.KeyIsUntrusted(c.Attribute) {
+			l.AsBelieved(Key{c.Attribute}, func() { holds = l.HoldsAsSent(c, m, Possibly) })
+		}
+		if !holds {
+			return true
+		}
+	}
+	return false
+}
+
+// IsSendersOwn reports whether a key has a part that no other client can state: an address, a secret or a verified value.
+func (p *Config) IsSendersOwn(parts Key) bool {
+	return slices.ContainsFunc(parts, func(part int) bool { return !p.Attributes[part].Spoofable || p.Attributes[part].Secret })
+}
+
 // An expression can yield anything when a header is absent. To learn what a request would get
 // without its untrusted headers (see IsUntrusted), the expression must be evaluated again without them.
 
 // WithoutUntrusted calls f while the gateway headers that a depends on are hidden from the request.
-func (l *Lookup) WithoutUntrusted(a *Attribute, f func()) {
+func (l *Lookup) WithoutUntrusted(a *Attribute, f func()) { l.withoutHeaders(a.LeafSources, f) }
+
+func (l *Lookup) withoutHeaders(sources []request.Source, f func()) {
 	sent, readings := l.Request, l.Values
 	defer func() { l.Request, l.Values = sent, readings }()
 
-	l.Request, l.Values = withoutGatewayHeaders(sent, a.LeafSources), make([]AttributeValue, len(readings))
+	l.Request, l.Values = withoutGatewayHeaders(sent, sources), make([]AttributeValue, len(readings))
 	f()
 }
 

@@ -21,7 +21,7 @@ import (
 )
 
 // This file computes a request's cost under a rule. A caller must not be able to lower its cost
-// with a value that only the application can parse, so an unclear value costs the maximum.
+// with a value that only the application can parse, so an unclear value costs `max`. Without that, its cost is unbounded.
 
 // A Cost is the `cost` field of a rule. The zero Cost is one hit.
 type Cost struct {
@@ -43,35 +43,43 @@ type patternCost struct {
 
 func (c *Cost) HitsOrOne() uint32 { return max(c.Hits, 1) }
 
-// HitsOf returns the cost of the current request. m is the pattern that matched, or nil.
-func (c *Cost) HitsOf(l *callers.Lookup, limits []transport.Limit, m *pattern.Pattern) uint32 {
-	hits, _ := c.Assess(l, limits, m)
-	return hits
+// An Assessment is the cost of one request.
+type Assessment struct {
+	Hits uint32
+	// IsAssumed means that Hits stands in for a value that cannot be read.
+	IsAssumed bool
+	// IsUnbounded means that there is no `max` for that value. Hits is then the default, which may be far too low.
+	IsUnbounded bool
 }
 
-// Assess is like HitsOf. isRead is false if the hits stand in for a value that cannot be read.
-func (c *Cost) Assess(l *callers.Lookup, limits []transport.Limit, m *pattern.Pattern) (hits uint32, isRead bool) {
+func (a Assessment) exceeds(other Assessment) bool {
+	return !other.IsUnbounded && (a.IsUnbounded || a.Hits > other.Hits)
+}
+
+// Assess returns the cost of the current request. m is the pattern that matched, or nil.
+func (c *Cost) Assess(l *callers.Lookup, m *pattern.Pattern) Assessment {
 	if c.From.Name == "" {
-		return c.fixedHits(l), true
+		return Assessment{Hits: c.fixedHits(l)}
 	}
-	hits, isRead = c.ofReadings(l, limits, m)
+	highest := c.ofReadings(l, m)
 	if c.From.Expr != nil && l.IsUntrusted(&c.Value) {
 		l.WithoutUntrusted(&c.Value, func() {
-			if trusted, isTrustedRead := c.ofReadings(l, limits, m); trusted > hits {
-				hits, isRead = trusted, isTrustedRead
+			if trusted := c.ofReadings(l, m); trusted.exceeds(highest) {
+				highest = trusted
 			}
 		})
 	}
 	lacksSize := l.LackedSize && c.From.Expr.Reads(expr.Size)
-	return hits, isRead && !lacksSize
+	highest.IsAssumed = highest.IsAssumed || lacksSize
+	return highest
 }
 
 // ofReadings returns the highest cost over the readings of the path and the methods that a POST names, because an
 // expression may read request.path and request.method.
-func (c *Cost) ofReadings(l *callers.Lookup, limits []transport.Limit, m *pattern.Pattern) (hits uint32, isRead bool) {
-	hits, isRead = c.asSent(l, limits, m)
+func (c *Cost) ofReadings(l *callers.Lookup, m *pattern.Pattern) Assessment {
+	highest := c.asSent(l, m)
 	if !c.Value.DependsOnPath {
-		return hits, isRead
+		return highest
 	}
 	matched := l.Matched
 	for i := range l.Targets {
@@ -80,34 +88,34 @@ func (c *Cost) ofReadings(l *callers.Lookup, limits []transport.Limit, m *patter
 			continue
 		}
 		l.Matched = t
-		other, isOtherRead := c.asSent(l, limits, m)
-		isPlausible := isOtherRead || t.Method != matched.Method // //rows/5 has no number where /rows/5 has one
-		if isPlausible && other > hits {
-			hits, isRead = other, isOtherRead
+		other := c.asSent(l, m)
+		isPlausible := !other.IsAssumed || t.Method != matched.Method // //rows/5 has no number where /rows/5 has one
+		if isPlausible && other.exceeds(highest) {
+			highest = other
 		}
 	}
 	l.Matched = matched
-	return hits, isRead
+	return highest
 }
 
 // asSent returns the cost that the request states.
-func (c *Cost) asSent(l *callers.Lookup, limits []transport.Limit, m *pattern.Pattern) (hits uint32, isRead bool) {
+func (c *Cost) asSent(l *callers.Lookup, m *pattern.Pattern) Assessment {
 	hits, ok, partial := c.read(l, m)
 	_, given := l.Request.Given(c.From.Name)
 	misspelled := !given && !yamlfile.Every(c.Value.LeafSources, l.IsNamedExactly)
 	untrusted := c.From.Expr == nil && l.IsUntrusted(&c.Value)
 	switch {
 	case !ok:
-		return c.worstCase(limits), false
+		return Assessment{Hits: cmp.Or(c.Max, c.HitsOrOne()), IsAssumed: true, IsUnbounded: c.Max == 0}
 	case hits == 0:
-		return c.HitsOrOne(), true
+		return Assessment{Hits: c.HitsOrOne()}
 	case partial || misspelled || untrusted:
 		hits = max(hits, c.HitsOrOne()) // an application that finds no value takes its own default
 	}
 	if c.Max > 0 {
-		return min(hits, c.Max), true
+		hits = min(hits, c.Max)
 	}
-	return hits, true
+	return Assessment{Hits: hits}
 }
 
 // read returns the value of the cost's source, or 0 if it is absent. ok is false if it is unclear.
@@ -194,19 +202,16 @@ func (c *Cost) ofTarget(t *pattern.Target, ignoreCase yamlfile.Switch) (asSent, 
 	return asSent, max(asSent, respelled)
 }
 
-// worstCase returns the cost of a request whose cost cannot be read: `max`, or else the whole
-// capacity of the smallest limit.
-func (c *Cost) worstCase(limits []transport.Limit) uint32 {
-	if c.Max > 0 {
-		return c.Max
+// Problem tells a client why its cost cannot be read. It names no header or expression, which may be internal.
+func (c *Cost) Problem() string {
+	const prefix = "the cost of the request cannot be read: "
+	switch c.From.Kind {
+	case request.FromQuery:
+		return prefix + "send the query parameter " + c.From.Name + " once, as a number that is not negative"
+	case request.FromJSON, request.FromForm:
+		return prefix + "send a well-formed body that has the field " + c.From.Name + " once, as a number that is not negative"
 	}
-	minCapacity := uint32(0)
-	for i := range limits {
-		if l := &limits[i]; l.Unit == bucket.Hits { // a limit on requests counts no hits
-			minCapacity = min(cmp.Or(minCapacity, l.Max()), l.Max())
-		}
-	}
-	return max(minCapacity, c.HitsOrOne())
+	return prefix + "check its numbers, and the format, the length and the compression of its body"
 }
 
 // The functions below parse the `cost` field:
@@ -240,7 +245,7 @@ var CostFields = []yamlfile.Field[*callers.Reader, *costNodes]{
 			"Default: 1."),
 	yamlfile.MapKey("max", func(d *callers.Reader, c *costNodes, key, val *yaml.Node) { c.Max = readHits(d, val, "max") }).
 		Takes(hitsSchema).
-		Doc("The maximum cost of a request. An unreadable value costs `max`, or the rule's entire limit if `max` is not set."),
+		Doc("The maximum cost of a request. An unreadable value costs `max`. Without `max`, such a request is refused with status 400."),
 	yamlfile.MapKey("answer", readResponseCost).Takes(yamlfile.Object(responseCostFields).WithEntries(1, 1)).
 		Doc("Where to read the actual cost in your API's response: a `header`, a `json` field, the body's `size` in B, KB, KiB, MB " +
 			"or MiB, or an `expr`. The other fields provide the estimate that is reserved until then."),
@@ -414,10 +419,14 @@ func (c *Cost) Estimate() string {
 	return s
 }
 
-func (c *Cost) Explained(l *callers.Lookup, limits []transport.Limit, m *pattern.Pattern) string {
+func (c *Cost) Explained(l *callers.Lookup, m *pattern.Pattern) string {
 	s := ""
 	if c.Estimate() != "" {
-		s = fmt.Sprintf("; costs %d", c.HitsOf(l, limits, m))
+		price := c.Assess(l, m)
+		s = fmt.Sprintf("; costs %d", price.Hits)
+		if price.IsUnbounded {
+			s = "; has no max for the unreadable cost"
+		}
 		if from := c.From; from.Name != "" {
 			s += " from " + request.SourceKinds[from.Kind] + " " + from.Name
 			if from.Expr != nil {

@@ -78,7 +78,7 @@ func (f *File) checkPlanHeaders() {
 		switch chosen := f.Callers.Attributes[a].Compared; {
 		case !chosen && ip.Configured && !ip.TrustsAny() && slices.ContainsFunc(f.Policy.Rules, counts):
 			f.At(yamlfile.Warning, at, hint, "there are no trusted proxies, so callers can spoof %s: "+
-				"stint proxy also counts them by the rule's next key, if there is one", header)
+				"stint proxy ignores it, and counts them by the rule's next key or their address", header)
 			continue
 		case !chosen && !ip.Configured && slices.ContainsFunc(f.Policy.Rules, counts):
 			f.At(yamlfile.Warning, at, hint, "trusted_proxies is not set, so a client on a private network can choose its key with %s", header)

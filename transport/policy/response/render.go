@@ -28,6 +28,7 @@ type Renderer struct {
 type RuleResponse struct {
 	Denied           *Denied
 	HasSeveralLimits bool
+	CostProblem      string // the detail of a refusal; see transport.UnreadableCost
 }
 
 // Decided is the input of Render: the checks of a request and their decisions.
@@ -51,6 +52,10 @@ func (p *Renderer) Render(d *Decided, a *Answer) {
 	case s.Denied >= 0:
 		n := p.setDeciding(a, d, s.Denied)
 		denied := p.Rules[a.By.Rule].Denied.forProtocol(d.Protocol)
+		if a.By.Text == transport.UnreadableCost && !a.Decision.Blocked {
+			a.renderUnreadableCost(d, denied, &n, p.Rules[a.By.Rule].CostProblem)
+			return
+		}
 		a.Status = denied.Status
 		replaced := n.never && denied.Body.Uses(retryValues...)
 		for i := range denied.Sent {

@@ -15,6 +15,8 @@ func CloseFor(d *transport.Decision, by *transport.Limit) Close {
 	switch {
 	case d == nil:
 		return NewClose(TryAgainLater, "the rate limiter is temporarily unavailable", time.Second)
+	case !d.Blocked && by.Text == transport.UnreadableCost:
+		return NewClose(PolicyViolation, "the cost of the message cannot be read", 0)
 	case d.Blocked || by.IsBlock():
 		return CloseForBlock()
 	case d.Never:

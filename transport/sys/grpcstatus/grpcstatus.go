@@ -20,6 +20,7 @@ const (
 
 // Values of [Header].
 const (
+	InvalidArgument   = "3"
 	ResourceExhausted = "8"
 	Internal          = "13"
 	Unavailable       = "14"

@@ -75,7 +75,12 @@ func (m *Model) limitRequests(request Request, via Integration, now time.Time) [
 		if c.unlimited {
 			continue
 		}
-		c = m.applyOverride(c, now)
+		if c.isRefusal && slices.ContainsFunc(limitRequests, func(d limitRequest) bool { return d.isRefusal }) {
+			continue // the first rule reports it
+		}
+		if !c.isRefusal {
+			c = m.applyOverride(c, now)
+		}
 		c.inShadow = m.isInShadow(c, now)
 		hasQuotaLockout := c.rule.Quota != nil && len(c.rule.Lockout) > 0
 		if c.blocked && hasQuotaLockout && len(m.counterOf(c.rule, c.caller, c.rule.Quota.Else).spends) > 0 {

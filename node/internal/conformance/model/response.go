@@ -113,6 +113,9 @@ func (r rendering) denied() Denied {
 func (r rendering) compare(got Response) string {
 	status, headers := http.StatusOK, r.policy.headers()
 	denied := r.denied()
+	if r.deciding.IsRefusal && !r.decision.Blocked {
+		return r.compareRefusal(got)
+	}
 	if !r.decision.Allowed {
 		status, headers = r.via.status(denied.Status), slices.Concat(headers, denied.Headers)
 	}
@@ -143,6 +146,14 @@ func (r rendering) compare(got Response) string {
 	}
 	if allowed := got.Headers.Get("Access-Control-Allow-Origin"); allowed != origin {
 		return fmt.Sprintf("Access-Control-Allow-Origin is %q, want %q", allowed, origin)
+	}
+	return ""
+}
+
+func (r rendering) compareRefusal(got Response) string {
+	status := r.via.status(http.StatusBadRequest)
+	if got.Status != status || !strings.Contains(got.Body, "cost of the request cannot be read") || got.Headers.Get("Retry-After") != "" {
+		return fmt.Sprintf("the response is %+v, want status %d without Retry-After, for an unreadable cost", got, status)
 	}
 	return ""
 }

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,8 @@ type charge struct {
 	limits []Limit
 	// blocked is set if the rule denies the request whatever is spent.
 	blocked bool
+	// isRefusal is set, with blocked, if the rule denies it because its cost is unreadable and has no max.
+	isRefusal bool
 	// unlimited is set if the rule only reports the request. The charge then has no limits.
 	unlimited bool
 	// inShadow is set while an operator has the rule in shadow mode.
@@ -173,10 +174,8 @@ func (p *Policy) selectsRequests(rule *Rule) bool {
 // maySkip reports whether a rule that does not exempt the request may find no key in it.
 func (r evaluation) maySkip(rule *Rule) bool {
 	isUnreadable := func(f Field) bool { return f.Value == unclearText }
-	return !r.isExempt(rule.Exempt) && slices.ContainsFunc(r.variantsForKeys(), func(variant evaluation) bool {
-		caller, ok := variant.callerOf(rule)
-		return !ok || slices.ContainsFunc(caller, isUnreadable)
-	})
+	caller, ok := r.forKeys().callerOf(rule)
+	return !r.isExempt(rule.Exempt) && (!ok || slices.ContainsFunc(caller, isUnreadable))
 }
 
 func (r evaluation) chargesOfOtherwise() []charge {
@@ -194,19 +193,20 @@ func (r evaluation) chargesOfOtherwise() []charge {
 }
 
 // chargeOf returns the charges of a rule that matches. There is none if the request is exempt from
-// the rule or has no key. There are two if the key depends on a header that may be spoofed.
+// the rule or has no key. What only a spoofed header would count for another caller counts for the sender.
 func (r evaluation) chargeOf(rule *Rule) []charge {
 	if r.isExempt(rule.Exempt) {
 		return nil
 	}
-	var charges []charge
-	for _, variant := range r.variantsForKeys() {
-		caller, ok := variant.callerOf(rule)
-		if ok && !slices.ContainsFunc(charges, func(c charge) bool { return slices.Equal(c.caller, caller) }) {
-			charges = append(charges, r.chargeTo(rule, caller)...)
-		}
+	caller, ok := r.forKeys().callerOf(rule)
+	if ok && (r.forKeys().mayApply(rule) || r.isSendersOwn(caller)) {
+		return r.chargeTo(rule, caller)
 	}
-	return charges
+	if _, isNamed := r.callerOf(rule); !ok && !isNamed {
+		return nil
+	}
+	sender, _ := r.callerBy("ip", false)
+	return r.chargeTo(rule, sender)
 }
 
 // chargeTo returns the charge of a rule to a caller.
@@ -227,11 +227,16 @@ func (r evaluation) chargeTo(rule *Rule, caller Caller) []charge {
 	if rule.Fair != nil {
 		c.tenant, c.weight = r.tenantOf(rule.Fair)
 	}
-	priced := c.limits
-	if c.blocked {
-		priced = rule.ownLimits() // an operator may let the caller through
+	asSent, isBounded := r.costOf(rule)
+	without, isBoundedWithout := r.withoutSpoofed().costOf(rule)
+	c.cost = max(asSent, without)
+	if !isBounded || !isBoundedWithout {
+		c.cost = max(rule.Cost.Default, 1)
+		countsHits := slices.ContainsFunc(c.limits, func(l Limit) bool { return l.Unit == Hits })
+		if countsHits && !c.blocked && !rule.Shadow && (r.isInShadow == nil || !r.isInShadow(rule)) {
+			return []charge{{rule: rule, caller: Caller{{"cost", unclearText}}, blocked: true, isRefusal: true}}
+		}
 	}
-	c.cost = max(r.costOf(rule, priced), r.withoutSpoofed().costOf(rule, priced))
 	c.isPriceSpelled = rule.Cost != nil && len(rule.Cost.ByPattern) > 0 && c.cost > r.costAsSent(rule.Cost.ByPattern)
 	for _, limit := range c.limits {
 		if limit.Unit == Distinct {
@@ -338,15 +343,16 @@ func (r evaluation) quotaOf(q *Quota) Limit {
 	return limit
 }
 
-func (r evaluation) costOf(rule *Rule, limits []Limit) int64 {
+// costOf returns the cost of the request. isBounded is false if that is unreadable, and has no max.
+func (r evaluation) costOf(rule *Rule) (hits int64, isBounded bool) {
 	cost := rule.Cost
 	switch {
 	case cost == nil:
-		return 1
+		return 1, true
 	case cost.Hits > 0:
-		return cost.Hits
+		return cost.Hits, true
 	case len(cost.ByPattern) > 0:
-		return r.costByPattern(cost.ByPattern)
+		return r.costByPattern(cost.ByPattern), true
 	}
 	var v value
 	if cost.From != nil {
@@ -355,13 +361,13 @@ func (r evaluation) costOf(rule *Rule, limits []Limit) int64 {
 	hits, err := strconv.ParseInt(v.text(), 10, 64)
 	switch {
 	case v.isAbsent() || (err == nil && hits == 0):
-		return max(cost.Default, 1)
+		return max(cost.Default, 1), true
 	case err != nil:
-		return cmp.Or(cost.Max, max(entireLimit(limits), cost.Default))
+		return cost.Max, cost.Max > 0
 	case cost.Max > 0:
-		return min(hits, cost.Max)
+		return min(hits, cost.Max), true
 	}
-	return hits
+	return hits, true
 }
 
 func (r evaluation) costByPattern(entries []PatternCost) int64 {
@@ -382,18 +388,4 @@ func (r evaluation) costByPattern(entries []PatternCost) int64 {
 		}
 	}
 	return highest
-}
-
-// entireLimit returns the highest cost that all limits can allow.
-func entireLimit(limits []Limit) int64 {
-	var sizes []int64
-	for _, limit := range limits {
-		if limit.Unit == Hits {
-			sizes = append(sizes, limit.Size())
-		}
-	}
-	if len(sizes) == 0 {
-		return 1
-	}
-	return slices.Min(sizes)
 }

@@ -33,12 +33,23 @@ func (r evaluation) withoutSpoofed() evaluation {
 	return r
 }
 
-// variantsForKeys returns the evaluations from which keys are taken.
-func (r evaluation) variantsForKeys() []evaluation {
+// forKeys returns the evaluation from which keys are taken.
+func (r evaluation) forKeys() evaluation {
 	if r.keysTrustPeer() {
-		return []evaluation{r}
+		return r
 	}
-	return []evaluation{r, r.withoutSpoofed()}
+	return r.withoutSpoofed()
+}
+
+// isSendersOwn reports whether a key has a part that no other client can state.
+func (r evaluation) isSendersOwn(caller Caller) bool {
+	isPublic := func(s Source) bool {
+		return slices.Contains([]SourceKind{FromQuery, FromPath, FromJSON, FromForm}, s.Kind)
+	}
+	return slices.ContainsFunc(caller, func(f Field) bool {
+		i := slices.IndexFunc(r.policy.Attributes, func(a Attribute) bool { return a.Name == f.Name })
+		return i < 0 || !slices.ContainsFunc(r.policy.Attributes[i].Sources, isPublic)
+	})
 }
 
 // isSpoofableKey reports whether an untrusted client could choose this attribute of its key.

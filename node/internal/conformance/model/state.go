@@ -23,6 +23,8 @@ type State struct {
 	Denies bool
 	// Never is set if it will never do so.
 	Never bool
+	// IsRefusal is set if that is because the request's cost is unreadable.
+	IsRefusal bool
 	// Wait is the time until it does.
 	Wait Span
 	// IsHint is set if Wait only suggests when to retry, because other requests have to end first.
@@ -55,7 +57,7 @@ func (d limitRequest) state(now time.Time, isAllowed bool) State {
 func (d limitRequest) plainState(now time.Time, isAllowed bool) State {
 	s := State{Rule: d.rule, Caller: d.caller, Limit: d.limit, Value: d.value}
 	s.Denies = !isAllowed && !d.passes(now)
-	s.Never = d.canNeverPass()
+	s.Never, s.IsRefusal = d.canNeverPass(), d.isRefusal
 	if d.blocked {
 		return s
 	}

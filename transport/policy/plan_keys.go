@@ -1,0 +1,78 @@
+package policy
+
+import (
+	"slices"
+
+	"github.com/stint-limiter/stint/transport/policy/callers"
+	"github.com/stint-limiter/stint/transport/policy/pattern"
+)
+
+// This file chooses the key under which a rule counts a request. A header from an untrusted client never chooses it,
+// because that client could name any caller.
+
+// chooseKey returns a contribution that has only its rule and its key. ok is false if the rule skips the request.
+//
+// It takes the first key that is complete without the untrusted headers. Keys with an unreadable part are tried last.
+// If only such a header completes a key, the request counts by the sender's address. Skipping the rule would lift
+// its limit behind a gateway that the policy has forgotten to list.
+func (plan *Plan) chooseKey(rule *Rule, m *pattern.Pattern) (c contribution, ok bool) {
+	l := &plan.lookup
+	for i := range 2 * len(rule.Alternatives) {
+		a, unreadable := &rule.Alternatives[i%len(rule.Alternatives)], i >= len(rule.Alternatives)
+		k := plan.addBelievedKey(a, m, unreadable)
+		if k < 0 {
+			continue
+		}
+		if l.HoldsOnlyByUntrustedHeader(rule.When, m) && !l.IsSendersOwn(a.Parts) { // such as a pool for one customer
+			return plan.bySender(rule), true
+		}
+		return contribution{rule: rule, by: a, key: k, unreadable: unreadable}, true
+	}
+	needsUntrustedHeader := func(a callers.Alternative) (isComplete bool) {
+		if l.KeyIsUntrusted(a.Parts...) {
+			plan.scratch, isComplete = l.AppendKey(plan.scratch[:0], &a, m, true)
+		}
+		return isComplete
+	}
+	if slices.ContainsFunc(rule.Alternatives, needsUntrustedHeader) {
+		return plan.bySender(rule), true
+	}
+	return c, false
+}
+
+// addBelievedKey is addKey for the request without its untrusted headers.
+func (plan *Plan) addBelievedKey(a *callers.Alternative, m *pattern.Pattern, unreadable bool) (k int) {
+	l := &plan.lookup
+	switch {
+	case !l.KeyIsUntrusted(a.Parts...):
+		return plan.addKey(a, m, unreadable)
+	case slices.ContainsFunc(a.Parts, l.IsOnlyAnUntrustedHeader): // the usual case, which must not allocate
+		return -1
+	}
+	l.AsBelieved(a.Parts, func() { k = plan.addKey(a, m, unreadable) })
+	return k
+}
+
+// unknownSenderKey counts the senders whose address the integration has not reported.
+var unknownSenderKey = []byte("ip=?")
+
+// bySender counts a request by its address, which is none of the rule's own keys.
+func (plan *Plan) bySender(rule *Rule) contribution {
+	k := plan.addKey(&byAddress, nil, false)
+	if k < 0 {
+		k = plan.addFixedKey(unknownSenderKey)
+	}
+	return contribution{rule: rule, by: &byAddress, key: k}
+}
+
+// addFixedKey is addKey for a key that has no value of the request.
+func (plan *Plan) addFixedKey(text []byte) int {
+	if k := plan.indexOfKey(text); k >= 0 {
+		return k
+	}
+	plan.keys = append(plan.keys, plannedKey{text: text})
+	return len(plan.keys) - 1
+}
+
+// hasOwnKey reports whether the request has one of its rule's keys for certain. Otherwise the API may find none in it.
+func (c *contribution) hasOwnKey() bool { return !c.unreadable && c.by != &byAddress }

@@ -1,0 +1,48 @@
+package policy_test
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/stint-limiter/stint/transport/testing/policytest"
+)
+
+func TestAnUntrustedHeaderChoosesNoKey(t *testing.T) {
+	const gateway, stranger = "from 10.0.0.1", "from 10.9.0.2"
+	for _, c := range []struct{ rule, peer, want string }{
+		{"key: [user, ip]", gateway, "user=42"},
+		{"key: [user, ip]", stranger, "ip=10.9.0.2"},
+		{"key: [user]", gateway, "user=42"},
+		{"key: [user]", stranger, "ip=10.9.0.2"}, // a gateway that nobody has listed still has a limit
+		{"key: [user, project]", stranger, "project=shop"},
+		{"key: [org]", stranger, "org=none"},
+		{"key: everyone", stranger, "everyone"},
+		{"key: everyone, when: { user: 42 }", gateway, "everyone"},
+		{"key: everyone, when: { user: 42 }", stranger, "ip=10.9.0.2"},
+		{"key: everyone, when: { user: { not: 7 } }", stranger, "everyone"},
+		{"key: [project], when: { user: 42 }", stranger, "ip=10.9.0.2"},
+		{"key: [network], when: { user: 42 }", stranger, "network=10.9.0.0/24"},
+	} {
+		p := policytest.Parse(t, `name: a
+client_ip: { trusted_proxies: [10.0.0.1] }
+attributes:
+  user: { header: X-User-Id }
+  org: { expr: 'request.headers["x-org"].orValue("none")' }
+  project: { query: project }
+  network: { ip: 24/48 }
+rules: { all: { limits: 5/1h, `+c.rule+" } }\n")
+		r := policytest.NewRequest(t, "GET /?project=shop", "X-User-Id: 42", "X-Org: acme", c.peer)
+		r.Edge = true
+		if got, want := policytest.Plan(t, p, r), c.want+": all 5/1h"; got != want {
+			t.Errorf("under { %s }, a request %s is planned as %q, want %q", c.rule, c.peer, got, want)
+		}
+	}
+}
+
+func TestAnUntrustedHeaderFromAnUnknownAddressStillCounts(t *testing.T) {
+	p := policytest.Parse(t, "name: a\nclient_ip: { trusted_proxies: [10.0.0.1] }\nattributes: { user: { header: X-User-Id } }\n"+
+		"rules: { all: { key: [user], limits: 5/1h } }\n")
+	r := policytest.NewRequest(t, "GET /", "X-User-Id: 42")
+	r.Edge, r.Peer = true, netip.Addr{}
+	policytest.WantPlan(t, p, r, "ip=?: all 5/1h")
+}
