@@ -106,7 +106,6 @@ func correctSetups() []wiring {
 		{name: "limits in code", front: express.with(inCode), isAlone: true, skips: "checked"},
 
 		{name: "nginx trusting private addresses", front: via("nginx"), policy: trustingPrivate},
-		{name: "Envoy trusting private addresses", front: via(envoyGRPC), policy: trustingPrivate, notes: "headers"},
 		{name: "nginx behind a balancer",
 			front: behindBalancer(adding("nginx", nginxServer, "set_real_ip_from "+balancerIP+"; real_ip_header X-Forwarded-For;"))},
 		{name: "Envoy behind a balancer", front: behindBalancer(via(envoyGRPC)), policy: trustingBalancer},
@@ -158,6 +157,7 @@ func forgeries() []wiring {
 			{name: "nginx removes the user after the check", front: adding("nginx", nginxApp, nginxNoUser), policy: byUser, fails: "headers"},
 			{name: "nginx inherits no header", front: adding("nginx", nginxServer, nginxNoUser), policy: byUser, fails: "headers"},
 			{name: "nginx passes the user on from a private address", front: via("nginx"), policy: slices.Concat(byUser, trustingPrivate), fails: "headers"},
+			{name: "Envoy trusts private clients", front: via(envoyGRPC), policy: trustingPrivate, fails: "headers"},
 			{name: "nginx passes the plan on", front: via("nginx"), policy: byPlan, fails: "headers"},
 			{name: "a balancer passes the user to stint proxy", front: balancer(""), proxy: directly, policy: byUserBehindBalancer, fails: "headers"},
 			{name: "a balancer passes the user to Go", front: behindBalancer(goMiddleware), policy: byUserBehindBalancer, fails: "headers"},

@@ -133,6 +133,8 @@ type Address struct {
 	Forwarded []Forwarded `json:"forwarded,omitempty"`
 	// IsTrusted means that the policy has Counted in a range of trusted proxies.
 	IsTrusted bool `json:"is_trusted,omitempty"`
+	// TrustsNeighbors means that such a range has other hosts too.
+	TrustsNeighbors bool `json:"trusts_neighbors,omitempty"`
 	// Reads has the policy's client_ip.headers.
 	Reads []string `json:"reads,omitempty"`
 }

@@ -24,6 +24,7 @@ func (p *Config) DescribeAddress(r *request.Request) *setupcheck.Address {
 		a.Counted, a.Header = p.ClientIP.Find(r)
 		a.Unreadable = p.ClientIP.UnreadableHeader(r)
 		a.IsTrusted = p.ClientIP.Hops == 0 && p.ClientIP.Trusts(a.Counted, 1)
+		a.TrustsNeighbors = a.IsTrusted && p.ClientIP.TrustsNeighborsOf(a.Counted)
 	}
 	if r.Header == nil {
 		return a

@@ -139,6 +139,12 @@ func (c *ClientIP) Trusts(ip netip.Addr, hop int) bool {
 	return slices.ContainsFunc(c.Trusted, func(p netip.Prefix) bool { return p.Contains(ip) })
 }
 
+// TrustsNeighborsOf reports whether a trusted address owes that only to `private`, or to a range with other hosts.
+func (c *ClientIP) TrustsNeighborsOf(ip netip.Addr) bool {
+	isOneHost := func(p netip.Prefix) bool { return p.Contains(ip) && (p.IsSingleIP() || p.Addr().IsLoopback()) }
+	return !slices.ContainsFunc(c.Listed, isOneHost)
+}
+
 func (c *ClientIP) TrustsAny() bool { return len(c.Trusted) > 0 || c.Hops > 0 }
 
 // PrefixLengths holds the prefix lengths by which addresses are grouped into callers. It is zero

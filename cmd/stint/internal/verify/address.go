@@ -71,6 +71,8 @@ func trustFix(a *setupcheck.Address, at setupcheck.Integration, header string) s
 		return "Make your gateway trust that proxy, and take the client's address from " + header + "."
 	case !slices.Contains(a.Reads, header):
 		return fmt.Sprintf("In the policy's client_ip, list %s in trusted_proxies, and %s in headers.", a.Counted, header)
+	case at == setupcheck.Proxy:
+		return fmt.Sprintf("Add %s to the policy's client_ip.trusted_proxies, or with --limit to --trusted-proxies.", a.Counted)
 	}
 	return fmt.Sprintf("Add %s to the policy's client_ip.trusted_proxies.", a.Counted)
 }
@@ -129,7 +131,14 @@ func (t *trial) trustedAddress(local netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
+// explainTrustedHost fails unless the policy names this very host as a proxy. In a range, it may be any client.
 func (t *trial) explainTrustedHost(header string, own netip.Addr) {
+	isInRange := func(v view) bool { return v.Address != nil && v.Address.Counted == own && v.Address.TrustsNeighbors }
+	if slices.ContainsFunc(t.first.views(), isInRange) {
+		t.say(failed, fmt.Sprintf("a client can forge %s, because the policy trusts a whole range of addresses, which includes this host's %s", header, own),
+			"List only your own proxies in client_ip.trusted_proxies. If this host is one of them, verify from outside.")
+		return
+	}
 	t.say(noted, fmt.Sprintf("this host can forge %s, because the policy trusts %s as a proxy", header, own),
-		"If clients can have such an address, list only your own proxies in client_ip.trusted_proxies. Otherwise verify from outside.")
+		"Verify from another host to see what clients can do.")
 }

@@ -62,9 +62,12 @@ func (t *trial) headersToForge() (headers []setupcheck.Header) {
 func (t *trial) forge(h setupcheck.Header) {
 	const value = setupcheck.ForgedValue
 	isSupplied := func(v view) bool { return strings.Contains(strings.Join(v.SuppliedKeys, " "), value) }
+	isInKey := func(v view) bool {
+		return slices.ContainsFunc(v.Counts, func(c setupcheck.Count) bool { return strings.Contains(c.Key, value) })
+	}
 	isBelieved := func(v view) bool {
 		return isSupplied(v) || slices.ContainsFunc(v.Headers, func(seen setupcheck.Header) bool { return seen.Name == h.Name && seen.IsForged }) ||
-			(v.at.Integration == setupcheck.RateLimitFilter && slices.ContainsFunc(v.Counts, func(c setupcheck.Count) bool { return strings.Contains(c.Key, value) }))
+			((h.IsOfGateway || v.at.Integration == setupcheck.RateLimitFilter) && isInKey(v))
 	}
 	selects := slices.ContainsFunc(t.first.views(), func(v view) bool { return slices.Contains(v.SelectingHeaders, h.Name) })
 	exempts := slices.ContainsFunc(t.first.views(), func(v view) bool { return slices.Contains(v.ExemptingHeaders, h.Name) })
@@ -80,8 +83,10 @@ func (t *trial) forge(h setupcheck.Header) {
 		return
 	}
 	isRejected := o.status == http.StatusUnauthorized || o.status == http.StatusForbidden
+	isVerified := isRejected && o.status != t.first.status // by the application, after Stint has counted the request
+	spendsAnothers := h.IsOfGateway && slices.ContainsFunc(o.views(), isInKey)
 	switch own := t.trustedAddress(o.local); {
-	case isRejected && o.status != t.first.status: // the application verifies the value
+	case isVerified && !spendsAnothers:
 	case exempts:
 		t.say(failed, "a client can exempt itself with "+h.Name, "Exempt by path, by address or by a secret instead.")
 	case !h.IsOfGateway:
@@ -90,10 +95,13 @@ func (t *trial) forge(h setupcheck.Header) {
 		t.say(failed, "a client can choose its own key with "+h.Name, "Have your application take its attributes from the authenticated user.")
 	case own.IsValid() && t.comesDirectlyFrom(own):
 		t.explainTrustedHost(h.Name, own)
+	case isVerified:
+		t.say(failed, fmt.Sprintf("a client can spend another caller's limits with %s, although the application rejects the request", h.Name),
+			"Make your gateway set or remove that header in the check. If it is a credential, give its attribute secret: true.")
 	default:
 		what := "its own plan or limits"
-		if slices.ContainsFunc(o.counts(), func(c count) bool { return strings.Contains(c.Key, value) }) {
-			what = "its own key"
+		if spendsAnothers {
+			what = "its own key, or another caller's,"
 		}
 		t.say(failed, fmt.Sprintf("a client can choose %s with %s", what, h.Name),
 			"Make your gateway set or remove that header in the check. Without a gateway, set client_ip.trusted_proxies: [] in the policy.")

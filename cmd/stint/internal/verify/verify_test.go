@@ -78,11 +78,13 @@ type site struct {
 	backend      atomic.Pointer[http.Handler] // of the proxy
 }
 
-func startSite(t *testing.T) *site {
+func startSite(t *testing.T) *site { return startSiteWith(t, shop) }
+
+func startSiteWith(t *testing.T, policy string) *site {
 	t.Helper()
 	free, err := ports.Free(2)
 	file := filepath.Join(t.TempDir(), "shop.yaml")
-	if err := errors.Join(err, os.WriteFile(file, []byte(shop), 0o600)); err != nil {
+	if err := errors.Join(err, os.WriteFile(file, []byte(policy), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	s := &site{admin: fmt.Sprint("127.0.0.1:", free[0]+server.AdminOffset), proxy: fmt.Sprint("127.0.0.1:", free[1])}
@@ -144,6 +146,17 @@ func answering(status int, header ...string) http.Handler {
 			w.Header().Set(pair[0], pair[1])
 		}
 		w.WriteHeader(status)
+	})
+}
+
+// rejecting is the application, if it verifies a header and knows no value of it.
+func rejecting(header string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get(header) != "" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		application.ServeHTTP(w, r)
 	})
 }
 
@@ -312,6 +325,7 @@ func TestVerify(t *testing.T) {
 		{name: "the proxy", url: "POST http://" + s.proxy + "/reset", data: `{"email":"a@b"}`, says: "the body arrives"},
 		{name: "an embedded node", url: "POST " + serve(t, embedded(application)) + "/pin", want: "response=unknown", says: "counts only 401, and the application answers with 200"},
 		{name: "the Go client", url: serve(t, s.overClient(t)(application)) + "/reports", says: "checked once at middleware"},
+		{name: "a forged plan that the application rejects", url: serve(t, gateway{passes: "X-Plan"}.before(t, s, rejecting("X-Plan"))) + "/reports"},
 		{name: "a limit in the gateway", url: behind(gateway{refusesFirst: true}) + "/items"},
 		{name: "an exempting header that the gateway sets", url: behind(gateway{}) + "/status"},
 		{name: "no application", url: behind(gateway{}) + "/team", want: "rules=note"},
@@ -352,6 +366,8 @@ func TestVerify(t *testing.T) {
 		{name: "no address", url: behind(gateway{drops: "X-Forwarded-For"}) + "/items", want: "address=fail"},
 		{name: "a forged address", url: behind(gateway{passes: "X-Forwarded-For"}) + "/items", want: "headers=fail", says: "its own address with"},
 		{name: "a forged user", url: behind(gateway{passes: "X-User-Id"}) + "/items", want: "headers=fail", says: "its own key"},
+		{name: "a forged user that the application rejects", url: serve(t, gateway{passes: "X-User-Id"}.before(t, s, rejecting("X-User-Id"))) + "/items",
+			want: "headers=fail", says: "spend another caller's limits"},
 		{name: "a forged plan", url: behind(gateway{passes: "X-Plan"}) + "/reports", want: "headers=fail", says: "its own plan"},
 		{name: "a forged path", url: "POST " + behind(gateway{passes: "X-Forwarded-Uri"}) + "/login", want: "headers=fail"},
 		{name: "a spoiled check", url: behind(gateway{passes: "X-Original-Uri"}) + "/items", want: "headers=fail"},
@@ -402,6 +418,25 @@ func TestVerify(t *testing.T) {
 	}
 	if got := s.health(t); got != "ok\n" {
 		t.Errorf("health after only marked requests: %s", got)
+	}
+}
+
+// The command is a direct client of the proxy, from a loopback address other than 127.0.0.1.
+func TestAClientInATrustedRangeFails(t *testing.T) {
+	for trusted, want := range map[string]string{
+		"[private]":     "a client can forge X-Forwarded-For",
+		"[127.0.0.1]":   "no forged header changes the key",
+		"[127.0.0.0/8]": "this host can forge X-Forwarded-For",
+		"[10.0.0.0/8]":  "no forged header changes the key",
+	} {
+		t.Run(trusted, func(t *testing.T) {
+			s := startSiteWith(t, "name: shop\nclient_ip: { trusted_proxies: "+trusted+" }\nattributes: { user: { header: X-User-Id } }\n"+
+				"rules: { all: { key: [user, ip], limits: 2/1h } }\n")
+			out, code := verify(t, options{}, "http://"+s.proxy+"/items")
+			if !strings.Contains(out, want) || (code == exit.Failed) != (trusted == "[private]") {
+				t.Errorf("exit code %d with\n%s\nwant %q, and a failure only for private", code, out, want)
+			}
+		})
 	}
 }
 
