@@ -7,10 +7,11 @@ import (
 // Mistakes in how Stint is connected to an API.
 var (
 	SharedAddress = declare(Cause{
-		Name:        "shared-address",
-		Severity:    Warning,
-		Summary:     "all clients of a gateway count as one address",
-		Advice:      "Have the gateway send X-Forwarded-For, and list it in the policy's client_ip.trusted_proxies. Then run stint verify.",
+		Name:     "shared-address",
+		Severity: Warning,
+		Summary:  "all clients of a gateway count as one address",
+		Advice: "Have the gateway send X-Forwarded-For, and list it in the policy's client_ip.trusted_proxies, or with --limit in --trusted-proxies. " +
+			"Then run stint verify.",
 		ClearsAfter: 15 * time.Minute,
 	})
 	NoResponse = declare(Cause{

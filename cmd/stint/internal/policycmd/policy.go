@@ -213,7 +213,7 @@ func newPolicyExample() *cobra.Command {
 }
 
 func newPolicyInit() *cobra.Command {
-	var limits []string
+	var limits, trustedProxies []string
 	cmd := &cobra.Command{
 		Use:     "init",
 		Short:   "Print a small, commented starter policy",
@@ -222,7 +222,9 @@ func newPolicyInit() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			text := examples.Init()
 			if len(limits) > 0 {
-				text, err = cli.LimitPolicy(limits)
+				text, err = cli.LimitPolicy(limits, trustedProxies)
+			} else if len(trustedProxies) > 0 {
+				err = errors.New("--trusted-proxies needs --limit: or list the proxies in the printed policy's client_ip.trusted_proxies")
 			}
 			if err != nil {
 				return err
@@ -232,5 +234,6 @@ func newPolicyInit() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringSliceVar(&limits, "limit", nil, "`LIMIT` Print the policy that \"stint proxy --limit\" enforces. Repeatable.")
+	cmd.Flags().StringSliceVar(&trustedProxies, "trusted-proxies", nil, "`CIDR,…` With --limit, trust these HTTP load balancers. Repeatable.")
 	return cmd
 }

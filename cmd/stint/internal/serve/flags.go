@@ -23,6 +23,7 @@ type serveFlags struct {
 	leases                       bool
 	validate                     bool
 	limits                       []string // of stint proxy --limit
+	trustedProxies               []string // of the policy for limits
 	waitForPolicies              bool
 	drain                        time.Duration
 	standalone                   bool // see resolveBind

@@ -70,7 +70,10 @@ remaining requests. If you set --leave-timeout, it cuts all of them in time to h
 	}
 	cli.AddFlags(cmd.Flags(), "Proxy", func(fl *pflag.FlagSet) {
 		fl.StringSliceVar(&f.limits, "limit", nil,
-			"`LIMIT` Limit each client IP address, such as 100/1m, without a policy file. X-Forwarded-For is ignored. Repeatable.")
+			"`LIMIT` Limit each client IP address, such as 100/1m, without a policy file. Repeatable.")
+		fl.StringSliceVar(&f.trustedProxies, "trusted-proxies", nil,
+			"`CIDR,…` With --limit, take the client's address from the X-Forwarded-For of these HTTP load balancers. "+
+				"Repeatable. (default: that header is ignored)")
 		proxyFlags(fl, &p)
 		f.clientCertFlags(fl)
 		fl.StringVar(&f.AccessLog, "access-log", "",
@@ -86,17 +89,20 @@ const limitFile = "--limit"
 
 // resolveLimits turns --limit into a policy.
 func (f *serveFlags) resolveLimits(fl *pflag.FlagSet) error {
-	if len(f.limits) == 0 {
-		return nil
-	}
 	if len(f.Policies) > 0 && cli.OriginOf(fl.Lookup("limit")).Source != cli.FromCommandLine {
 		f.limits = nil // STINT_LIMIT may be meant for another command
+	}
+	if len(f.limits) == 0 && len(f.trustedProxies) > 0 {
+		return fmt.Errorf("%s needs --limit: with a policy, list the proxies in its client_ip.trusted_proxies",
+			cli.OriginOf(fl.Lookup("trusted-proxies")).Text)
+	}
+	if len(f.limits) == 0 {
 		return nil
 	}
 	if len(f.Policies) > 0 {
 		return fmt.Errorf("--limit cannot be combined with %s: add the limit to the policy as a rule", cli.OriginOf(fl.Lookup("policy")).Text)
 	}
-	text, err := cli.LimitPolicy(f.limits)
+	text, err := cli.LimitPolicy(f.limits, f.trustedProxies)
 	f.InlinePolicies = []yamlfile.File{{Name: limitFile, Src: text}}
 	return err
 }
@@ -114,8 +120,12 @@ func (f *serveFlags) logLimits(active []*policy.Policy) {
 		}
 		flags += " --limit " + limit
 	}
+	hint := "behind a load balancer, add --trusted-proxies; "
+	if len(f.trustedProxies) > 0 {
+		hint, flags = "", flags+" --trusted-proxies "+strings.Join(f.trustedProxies, ",")
+	}
 	f.Log.Info("limiting each client address", "limits", strings.Join(f.limits, ", "),
-		"hint", "for more rules, or behind a load balancer, run stint policy init"+flags+" > api.yaml, and use --policy api.yaml instead")
+		"hint", hint+"for more rules, run stint policy init"+flags+" > api.yaml, and use --policy api.yaml instead")
 }
 
 func (f *serveFlags) clientCertFlags(fl *pflag.FlagSet) {
