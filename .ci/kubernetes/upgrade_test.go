@@ -21,6 +21,9 @@ func TestUpgrade(t *testing.T) {
 	})
 	upgrade := func(t *testing.T, r *release) {
 		r.chart, r.values["image"] = currentChart, values{"repository": stintImage, "tag": "current"}
+		if r.values["policies"] == nil {
+			r.values["trustedProxies"] = []string{} // the upgrade step of the sample policy
+		}
 		// With --reuse-values, the templates get none of the new chart's defaults.
 		r.replacesOneAtATime(t, r.replicas, func() { r.upgrade(t, fmt.Sprint("--reuse-values=", r.mode == "proxy")) })
 		r.wantImage(t, "current")

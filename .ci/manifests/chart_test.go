@@ -148,6 +148,25 @@ func TestValuesArriveUnchanged(t *testing.T) {
 	}
 }
 
+func TestTheSamplePolicyTrustsOnlyListedProxies(t *testing.T) {
+	for values, want := range map[string]string{"": "[]", "trustedProxies: [10.244.7.0/24, 'fd00::/64']": `["10.244.7.0/24","fd00::/64"]`} {
+		if got := mustRender(t, release{values: values}).configMaps["stint-policy"].Data["policy.yaml"]; !strings.Contains(got, "trusted_proxies: "+want+"\n") {
+			t.Errorf("with the values %q, the policy is\n%s\nwant trusted_proxies: %s", values, got, want)
+		}
+	}
+}
+
+// The chart cannot see a gateway that it has not made, and whose clients would all count as one.
+func TestAnUpgradeFromTrustInPrivateAddressesNeedsAChoice(t *testing.T) {
+	installed := strings.Replace(mustRender(t, release{}).text, "trusted_proxies: []", "trusted_proxies: [private]", 1)
+	if _, _, err := (release{installed: installed}).render(); err == nil || !strings.Contains(err.Error(), "set trustedProxies") {
+		t.Errorf("the upgrade = %v, want an error that names trustedProxies", err)
+	}
+	for _, values := range []string{"trustedProxies: []", "trustedProxies: [private]", "policies: { api: text }"} {
+		mustRender(t, release{values: values, installed: installed})
+	}
+}
+
 func TestPodMonitor(t *testing.T) {
 	m := mustRender(t, releases(t)["everything"])
 	if job := m.set.Spec.Template.Labels[m.monitor.Spec.JobLabel]; job != "stint" {
@@ -190,6 +209,9 @@ func TestInvalidValues(t *testing.T) {
 		"proxy: { service: { loadBalancerSourceRanges: [10.0.0.0/8] } }": "set proxy.service.type to LoadBalancer",
 
 		`auth: { tokens: { api: "", ops: "", prometheus: "" } }`:                  "auth.tokens is empty",
+		"ingress: { enabled: true, hosts: [{ host: api.example.com }] }":          "set trustedProxies",
+		"httpRoute: { enabled: true, parentRefs: [{ name: public }] }":            "set trustedProxies",
+		"{ trustedProxies: [10.0.0.7], policies: { api: text } }":                 "trustedProxies has no effect",
 		"{ existingConfigMap: { name: mine }, policies: { api: text } }":          "no effect with existingConfigMap",
 		"{ podMonitor: { enabled: true }, auth: { existingSecret: mine } }":       "set podMonitor.tokenSecret",
 		`{ podMonitor: { enabled: true }, auth: { tokens: { prometheus: "" } } }`: "set podMonitor.tokenSecret",

@@ -57,7 +57,7 @@ func TestPlatformValuesArrive(t *testing.T) {
 }
 
 func TestRoutesLeadToChecksInModeServe(t *testing.T) {
-	m := mustRender(t, release{values: "httpRoute: { enabled: true, parentRefs: [{ name: public }] }"})
+	m := mustRender(t, release{values: "trustedProxies: [10.244.7.0/24]\nhttpRoute: { enabled: true, parentRefs: [{ name: public }] }"})
 	if backend := m.route.Spec.Rules[0].BackendRefs[0]; backend.Name != "stint" || *backend.Port != 7070 {
 		t.Errorf("the route leads to %s:%d, want stint:7070", backend.Name, *backend.Port)
 	}

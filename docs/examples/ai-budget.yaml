@@ -1,5 +1,5 @@
 name: budget
-client_ip: { trusted_proxies: [private] }
+client_ip: { trusted_proxies: [127.0.0.1] }
 key: [ip]
 tables: { prices: prices.csv }
 attributes:

@@ -80,7 +80,7 @@ func TestTryOptions(t *testing.T) {
 			t.Errorf("Try(%+v) succeeded, want an error", o)
 		}
 	}
-	o := dryrun.TryOptions{URL: "http://api.example/verify", From: netip.MustParseAddr("10.0.0.1"), Header: http.Header{"X-Forwarded-For": {"198.51.100.7"}}}
+	o := dryrun.TryOptions{URL: "http://api.example/verify", From: netip.MustParseAddr("127.0.0.1"), Header: http.Header{"X-Forwarded-For": {"198.51.100.7"}}}
 	r, err := o.Request(p)
 	if err != nil || r.Host != "api.example" || r.Method != "GET" {
 		t.Fatalf("request() = %+v, %v; want GET on api.example", r, err)

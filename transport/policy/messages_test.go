@@ -253,12 +253,12 @@ func TestMessagesCallers(t *testing.T) {
 				`3:21+9 warning: every address is a trusted proxy, so any caller can spoof its address`,
 				`3:33+4 warning: every address is a trusted proxy, so any caller can spoof its address`}},
 		{"ip without trusted_proxies", "name: a\nkey: [ip]\nrules: { x: { limits: 5/1m } }\n",
-			[]string{`2:7+2 warning: client_ip.trusted_proxies is not set: behind a proxy such as nginx, all callers would share the proxy's address | use client_ip: { trusted_proxies: [] } if clients connect directly, as to stint proxy, or [private] behind your own proxies`}},
+			[]string{`2:7+2 warning: client_ip.trusted_proxies is not set: behind a proxy such as nginx, all callers would share the proxy's address | use client_ip: { trusted_proxies: [] } if clients connect directly, as to stint proxy, or list the addresses of your own proxies`}},
 		{"ip without trusted_proxies, in a rule", "name: a\nattributes: { user: { header: X } }\nrules: { x: { key: [user, user+ip], limits: 5/1m }, y: { key: ip, limits: 5/1m } }\n",
 			[]string{
 				`2:15+4 warning: trusted_proxies is not set, so a client on a private network can choose its key with X | add your gateway to client_ip.trusted_proxies, and have it strip X from client requests; or, if your application supplies the value, write user: { application: true }`,
 				`3:27+7 warning: key "user+ip" is never used: "user" comes first and is always present when it is | put the longer key first`,
-				`3:32+2 warning: client_ip.trusted_proxies is not set: behind a proxy such as nginx, all callers would share the proxy's address | use client_ip: { trusted_proxies: [] } if clients connect directly, as to stint proxy, or [private] behind your own proxies`}},
+				`3:32+2 warning: client_ip.trusted_proxies is not set: behind a proxy such as nginx, all callers would share the proxy's address | use client_ip: { trusted_proxies: [] } if clients connect directly, as to stint proxy, or list the addresses of your own proxies`}},
 		{"client_ip's mistakes", "name: a\nclient_ip: { trusted_proxies: [privat, fe80::1%eth0, \"::ffff:10.0.0.0/104\"], headers: [X Y], ipv6_prefix: 129 }\nkey: [ip]\nrules: { x: { limits: 5/1m } }\n",
 			[]string{
 				`2:32+6 trusted_proxies: "privat" is not an address, a CIDR or private | did you mean "private"?`,

@@ -243,7 +243,7 @@ func TestSeedLicenseAPI(t *testing.T) {
 	// A token has its own allocation, from any number of addresses.
 	s = newSession(t, p)
 	for i := range 600 {
-		s.send(1, policytest.NewRequest(t, "GET /x", bearer, "from 10.0.0.1", "X-Forwarded-For: 198.51.100."+itoa(i%200)))
+		s.send(1, policytest.NewRequest(t, "GET /x", bearer, "from 127.0.0.1", "X-Forwarded-For: 198.51.100."+itoa(i%200)))
 	}
 	if a := s.send(1, policytest.NewRequest(t, "GET /x", bearer, "from 203.0.113.1")); a.Allowed || a.Rule != "per-token" {
 		t.Errorf("the 601st by one token: %s", describe.Response(a))

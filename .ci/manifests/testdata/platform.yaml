@@ -20,6 +20,7 @@ proxy:
     loadBalancerClass: example.com/nlb
     loadBalancerIP: 192.0.2.10
     loadBalancerSourceRanges: [192.0.2.0/24]
+trustedProxies: [10.244.7.0/24]
 ingress:
   enabled: true
   className: public

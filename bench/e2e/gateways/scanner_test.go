@@ -17,11 +17,9 @@ import (
 func TestStartersUnderAScanner(t *testing.T) {
 	t.Parallel()
 	shop := serveLocally(t, http.HandlerFunc(lenientShop))
-	// The shop's clients are on loopback, which `private` includes.
-	onLoopback := strings.NewReplacer("[private]", "[127.0.0.1]").Replace
 	var policies []string
 	for _, s := range kit.Sample(mainStarters[:5], 3) {
-		policies = append(policies, onLoopback(s.policy(t)))
+		policies = append(policies, s.policy(t))
 	}
 	quota := regexp.MustCompile("(?s)(name: quota\n.*?)```").FindStringSubmatch(manual.Page(t, "docs/guides/plans.md"))[1]
 	for name, front := range map[string]hop{"stint proxy": nil, "nginx": via("nginx"), envoyGRPC: via(envoyGRPC), "Express": express.with(withPolicy)} {

@@ -45,6 +45,10 @@ imagePullSecrets: []
 # The text of each policy, by name: --set-file policies.api=api.yaml. Without any, each client IP
 # address gets 600 requests and 10 logins per minute. A changed policy needs no restart.
 policies: {}
+# Only for that sample policy: the addresses or CIDR ranges of the gateways that report a client's
+# address, such as the pods of an ingress controller. Write [] if clients connect directly.
+# Every pod in a listed range can pose as any client.
+trustedProxies: null
 # The text of each table that the policies refer to, by file name.
 tables: {}
 # Read the policies and tables from a ConfigMap that you manage, instead of from the two values above.

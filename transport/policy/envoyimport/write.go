@@ -72,7 +72,7 @@ func inBrackets(list string) string {
 }
 
 func (im *envoyImport) writeRequests(b *strings.Builder, files []yamlfile.File, rules []*requestRule) {
-	b.WriteString("client_ip: { trusted_proxies: [private] }   # your Envoy and any proxies in front of it\n")
+	b.WriteString("client_ip: { trusted_proxies: [127.0.0.1] }   # list your Envoy and any proxies in front of it\n")
 	used := slices.DeleteFunc(im.attributes, func(a [2]string) bool {
 		return !slices.ContainsFunc(rules, func(r *requestRule) bool { return r.uses(a[0]) })
 	})

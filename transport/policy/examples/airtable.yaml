@@ -2,7 +2,7 @@
 # Facts: https://airtable.com/developers/web/api/rate-limits (read in December 2026).
 name: airtable
 
-client_ip: { trusted_proxies: [private] }
+client_ip: { trusted_proxies: [127.0.0.1] }
 attributes:
   base: { path: base }             # such as appLkNDICXNqxSDhG
   user: { header: X-User }         # set by your gateway after it authenticates the token

@@ -2,7 +2,7 @@
 # Facts: https://platform.claude.com/docs/en/api/rate-limits (2026 snapshot, read in December 2026).
 name: anthropic
 
-client_ip: { trusted_proxies: [private] }
+client_ip: { trusted_proxies: [127.0.0.1] }
 attributes:
   organization: { header: X-Organization }   # your gateway sets these two headers after it authenticates the API key
   tier:  { header: X-Tier }                  # start, build or scale

@@ -2,7 +2,7 @@
 # Facts: https://developers.binance.com/docs/binance-spot-api-docs/rest-api/limits (read in December 2026).
 name: binance
 
-client_ip: { trusted_proxies: [private] }
+client_ip: { trusted_proxies: [127.0.0.1] }
 key: [ip]                          # weights are counted per IP address, not per API key
 
 rules:

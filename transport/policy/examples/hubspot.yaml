@@ -2,7 +2,7 @@
 # Facts: https://developers.hubspot.com/docs/developer-tooling/platform/usage-guidelines (2026 snapshot, read in December 2026).
 name: hubspot
 
-client_ip: { trusted_proxies: [private] }
+client_ip: { trusted_proxies: [127.0.0.1] }
 attributes:
   account: { header: X-Account }   # your gateway sets these three headers after it authenticates the token
   app:     { header: X-App }

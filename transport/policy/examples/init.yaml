@@ -6,7 +6,7 @@
 name: my-api                       # renaming the policy resets all of its counters
 
 client_ip:
-  trusted_proxies: [private]       # trusted to report the client IP address; list only your own proxies
+  trusted_proxies: [127.0.0.1]     # your gateways and load balancers, which report the client IP address; [] if you have none
 
 key: [ip]                          # count per client IP address
 

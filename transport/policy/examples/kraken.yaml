@@ -3,7 +3,7 @@
 # (2026 snapshots, read in December 2026).
 name: kraken
 
-client_ip: { trusted_proxies: [private] }
+client_ip: { trusted_proxies: [127.0.0.1] }
 attributes:
   client: { header: X-Client }     # your gateway sets these three headers after it authenticates the API key
   key:    { header: X-Key }

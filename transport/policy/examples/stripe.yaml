@@ -2,7 +2,7 @@
 # Facts: https://docs.stripe.com/rate-limits (September 2026 snapshot, read in December 2026).
 name: stripe
 
-client_ip: { trusted_proxies: [private] }
+client_ip: { trusted_proxies: [127.0.0.1] }
 attributes:
   account: { header: X-Account }   # your gateway sets these two headers after it authenticates the API key
   mode:    { header: X-Mode }      # live or sandbox

@@ -2,7 +2,7 @@
 # Facts: https://developers.google.com/youtube/data/determine_quota_cost (read in December 2026).
 name: youtube
 
-client_ip: { trusted_proxies: [private] }
+client_ip: { trusted_proxies: [127.0.0.1] }
 attributes: { project: { header: X-Project } }     # set by your gateway after it authenticates the API key
 key: [project, ip]
 time_zone: America/Los_Angeles

@@ -2,7 +2,7 @@
 # Facts: https://developer.zendesk.com/api-reference/introduction/rate-limits/ (September 2026 snapshot, read in December 2026).
 name: zendesk
 
-client_ip: { trusted_proxies: [private] }
+client_ip: { trusted_proxies: [127.0.0.1] }
 attributes:
   account: { header: X-Account }   # your gateway sets these three headers after it authenticates the caller
   agent:   { header: X-Agent }

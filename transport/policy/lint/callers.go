@@ -32,7 +32,7 @@ func (f *File) checkMissingProxies() {
 		part := r.Keys[i][slices.IndexFunc(r.Keys[i], f.Callers.IsNetwork)]
 		f.AtPart(yamlfile.Warning, at[i], f.Callers.Attributes[part].Name,
 			"use client_ip: { trusted_proxies: [] } if clients connect directly, as to stint proxy, "+
-				"or [private] behind your own proxies",
+				"or list the addresses of your own proxies",
 			"client_ip.trusted_proxies is not set: behind a proxy such as nginx, all callers would share the proxy's address")
 		return
 	}

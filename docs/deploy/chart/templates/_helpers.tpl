@@ -105,7 +105,8 @@ annotations:
 {{- range $name, $text := .Values.policies -}}
 {{- $_ := set $files (printf "%s.yaml" $name) $text -}}
 {{- else -}}
-{{- $_ := set $files "policy.yaml" (include "stint.file" (list . "policy.yaml")) -}}
+{{- $trusted := toJson (.Values.trustedProxies | default list) -}}
+{{- $_ := set $files "policy.yaml" (include "stint.file" (list . "policy.yaml") | replace "[127.0.0.1]" $trusted) -}}
 {{- end -}}
 {{- toYaml $files -}}
 {{- end }}

@@ -38,6 +38,7 @@
 {{- if and (.Values.httpRoute).enabled (not .Values.httpRoute.parentRefs) -}}
 {{- fail "httpRoute.parentRefs is empty: name your Gateway, such as [{name: public}]" -}}
 {{- end -}}
+{{- include "stint.validateTrustedProxies" . -}}
 
 {{/* The Services, probes and volumes depend on these flags. */}}
 {{- $valueFor := dict
@@ -50,6 +51,25 @@
 {{- fail (printf "settings.%s is set by the chart: use the value %s instead" $flag (get $valueFor $flag)) -}}
 {{- else if has $flag $fixed -}}
 {{- fail (printf "settings.%s is set by the chart: remove it" $flag) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* The sample policy trusts no proxy by default, so it would count all clients behind a gateway as one. */}}
+{{- define "stint.validateTrustedProxies" -}}
+{{- $isSet := kindIs "slice" .Values.trustedProxies -}}
+{{- $advice := "set trustedProxies to the addresses of your gateway's pods, such as [10.244.7.0/24], or to [] if clients connect directly" -}}
+{{- if or .Values.policies .Values.existingConfigMap.name -}}
+{{- if .Values.trustedProxies -}}
+{{- fail "trustedProxies has no effect on your own policies: list the proxies in their client_ip.trusted_proxies" -}}
+{{- end -}}
+{{- else if not $isSet -}}
+{{- if or (.Values.ingress).enabled (.Values.httpRoute).enabled -}}
+{{- fail (printf "the sample policy would count all clients of the Ingress or the Gateway as one: %s" $advice) -}}
+{{- end -}}
+{{- $installed := lookup "v1" "ConfigMap" (include "stint.namespace" .) (printf "%s-policy" (include "stint.name" .)) -}}
+{{- if contains "trusted_proxies: [private]" (dig "data" "policy.yaml" "" $installed) -}}
+{{- fail (printf "the sample policy no longer trusts all private addresses: %s" $advice) -}}
 {{- end -}}
 {{- end -}}
 {{- end }}

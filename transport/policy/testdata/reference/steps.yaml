@@ -186,7 +186,7 @@ steps:
     - { request: /, attributes: { user: ann }, times: 100, expect: { allowed: 100 } }
     - { request: /, attributes: { user: ann }, from: 203.0.113.9, expect: { denied: 1 } }
   client_ip:
-    - { request: /, from: 10.0.0.1, headers: { X-Forwarded-For: 203.0.113.9 }, times: 100, expect: { allowed: 100 } }
+    - { request: /, from: 10.0.1.7, headers: { X-Forwarded-For: 203.0.113.9 }, times: 100, expect: { allowed: 100 } }
     - { request: /, from: 203.0.113.9, expect: { denied: 1 } }
   client_ip.headers:
     - { request: /, from: 10.0.0.1, headers: { X-Real-IP: 203.0.113.9 }, times: 100, expect: { allowed: 100 } }
