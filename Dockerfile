@@ -16,4 +16,5 @@ ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/
 USER 65534:65534
 ENTRYPOINT ["/stint"]
 # A standalone node exposes only its checks port. --join or --secret-file also exposes the peer ports.
+# Checks from outside the container need STINT_TOKEN_FILE or STINT_INSECURE.
 CMD ["serve", "--checks-bind", "0.0.0.0"]

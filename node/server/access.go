@@ -42,11 +42,11 @@ func (c *Config) newAccess() (*accessSet, error) {
 		hasCredentials := s.tokens != nil || c.TLSClientCA != ""
 		switch {
 		case net.ParseIP(p.bind).IsLoopback(): // a tunnel or a proxy that leads here is the operator's own
-		case p.name == resources.Admin && (hasCredentials || c.refusesOtherHosts()):
+		case p.name == resources.Admin && hasCredentials, !hasCredentials && c.refusesOtherHosts():
 			guard.RestrictOtherHosts()
 		case !hasCredentials:
 			s.open = append(s.open, openPort{fmt.Sprintf("any host that reaches %s can %s", hostPort(p.bind, c.Port+p.offset), p.risk),
-				"set --token-file on the nodes, or restrict the port to your own hosts"})
+				"set --token-file on the nodes, and remove --insecure"})
 		}
 	}
 	// The advertised address does not matter, because a wildcard bind listens on all addresses.
@@ -59,7 +59,7 @@ func (c *Config) newAccess() (*accessSet, error) {
 	return s, nil
 }
 
-// refusesOtherHosts reports whether other hosts need the secret to join, and credentials for the admin API.
+// refusesOtherHosts reports whether other hosts need the secret to join, and credentials for checks and the admin API.
 func (c *Config) refusesOtherHosts() bool { return !c.Insecure && c.Network == nil }
 
 func (c *Config) hasOnlyLocalPeers() bool { return len(c.Secret) == 0 && c.refusesOtherHosts() }

@@ -116,8 +116,8 @@ type Config struct {
 	// TokenFile is the path of a file with the tokens of callers and operators, and their roles. If
 	// it is set, every request over the network needs a token.
 	TokenFile string
-	// Insecure lets other hosts join a node that has no Secret, and use the whole admin API of one
-	// that has no TokenFile.
+	// Insecure lets other hosts join a node that has no Secret. Without a TokenFile, it also lets them
+	// send checks and use the whole admin API.
 	Insecure bool
 	// AllowedHosts lists the hostnames that browsers may use for this node, in addition to those in
 	// Name, Advertise and Join. Other clients may use any hostname.

@@ -36,6 +36,9 @@ func (s *Server) openGRPC(l net.Listener) {
 			return refusal
 		}
 	}
+	if guard := s.access.guards[resources.GRPC]; guard.HasStrangers() { // finding a call's address allocates
+		c.Strangers = guard
+	}
 	s.clients.grpc = grpcserver.New(c)
 	s.serve("gRPC", func() error {
 		s.awaitStartup()

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/metrics"
 	"github.com/stint-limiter/stint/transport"
@@ -28,8 +29,8 @@ var doorOfRoute = map[string]string{
 
 // reportUnauthorized reports a request that a port's guard has rejected, if it is a check.
 func (d *doorSet) reportUnauthorized(route string, from netip.Addr, problem *transport.Problem) {
-	// Without tokens, a guard rejects only the requests of web pages.
-	if door, isCheck := doorOfRoute[route]; isCheck && d.hasTokens {
+	// Without tokens, a guard also rejects the requests of web pages, which are no mistake of a caller.
+	if door, isCheck := doorOfRoute[route]; isCheck && (d.hasTokens || access.IsRefusalOfStranger(problem)) {
 		d.refusals.Door(door)(refusal.Check{Cause: refusal.Token, From: from, Reason: problem.Detail})
 	}
 }

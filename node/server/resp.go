@@ -2,6 +2,7 @@ package server
 
 import (
 	"net"
+	"net/netip"
 
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
@@ -13,17 +14,21 @@ import (
 
 // openRESP serves Redis clients.
 func (s *Server) openRESP(l net.Listener) {
+	guard, report := s.access.guards[resources.RESP], s.doors.refusals.Door("resp")
 	c := resp.Config{
 		Checker:     s.checker,
 		IdleTimeout: s.c.IdleTimeout,
 		Connections: s.budgets.Of(resources.RESP, resources.Connections),
 		Log:         s.logger("resp"),
 		Latency:     s.telemetry.latencyOf("resp"),
+		Strangers:   guard,
+		Unauthorized: func(from netip.Addr, problem *transport.Problem) {
+			report(refusal.Check{Cause: refusal.Token, From: from, Reason: problem.Detail})
+		},
 	}
 	if s.access.tokens != nil {
-		report := s.doors.refusals.Door("resp")
 		c.Guard = func(token string) *transport.Problem {
-			problem := s.access.guards[resources.RESP].AllowToken(token, access.Check)
+			problem := guard.AllowToken(token, access.Check)
 			if problem != nil {
 				report(refusal.Check{Cause: refusal.Token, Reason: problem.Detail})
 			}

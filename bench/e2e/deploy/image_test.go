@@ -49,7 +49,7 @@ func TestImageWithoutArguments(t *testing.T) {
 		})
 	}
 	start("alone")
-	until("alone:7070", "allowed")
+	until("alone:7070", "--token-file")
 	for _, port := range []string{"7071", "7072", "7073"} {
 		if out := probe("alone:" + port); !strings.Contains(out, "refused") {
 			t.Errorf("port %s of a single node: %s; want the connection refused", port, out)

@@ -15,10 +15,17 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
+
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/fault"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/node/access"
+	"github.com/stint-limiter/stint/node/server"
 )
 
 // serveOn starts stint serve on a host, and does not wait for it.
@@ -122,6 +129,57 @@ func TestANodeWithoutASecretAdmitsOnlyItsOwnHost(t *testing.T) {
 	}
 }
 
+func TestPortsForChecksWithoutTokensServeOnlyTheirOwnHost(t *testing.T) {
+	t.Parallel()
+	own := kit.NewNet(t, 1).Hosts[0]
+	flags := []string{"--checks-bind", "0.0.0.0", "--admin-bind", "0.0.0.0", "--grpc", "--resp"}
+	n, open := serveOn(t, own, 7070, flags...), serveOn(t, own, 7170, append(flags, "--insecure")...)
+	kit.BecomesReady(t, n)
+	kit.BecomesReady(t, open)
+
+	wantRefusals(t, http.DefaultClient, "http://"+n.Checks(), func(pattern string) bool {
+		return strings.HasPrefix(pattern, "/v1/") && pattern != "/v1/region"
+	})
+	for node, want := range map[*proc.Node]string{n: "--token-file", open: "allowed"} {
+		if out, _ := kit.Stint(t, "check", "--addr", node.Checks(), "account:42", "1/1h"); !strings.Contains(out, want) {
+			t.Errorf("a check from another host at port %d prints %q, want %q", node.Port, out, want)
+		}
+	}
+	if code, _ := kit.Fetch(t, http.DefaultClient, "http://"+n.Checks()+"/v1/HealthCheck"); code != http.StatusOK {
+		t.Errorf("/v1/HealthCheck from another host: status %d, want 200", code)
+	}
+
+	redis, err := net.Dial("tcp", net.JoinHostPort(own.IP, strconv.Itoa(n.Port+server.RESPOffset)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer redis.Close()
+	_, _ = io.WriteString(redis, "RESET\r\nAUTH any\r\nCL.THROTTLE k 1 1 60\r\nQUIT\r\n")
+	if replies, _ := io.ReadAll(redis); !strings.Contains(string(replies), "-NOPERM without tokens") {
+		t.Errorf("the Redis port replies to another host with %q, want a refusal", replies)
+	}
+
+	envoy, err := grpc.NewClient(n.GRPC(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer envoy.Close()
+	err = envoy.Invoke(t.Context(), "/envoy.service.auth.v3.Authorization/Check", &emptypb.Empty{}, &emptypb.Empty{})
+	if status.Code(err) != codes.PermissionDenied {
+		t.Errorf("ext_authz from another host: %v, want PERMISSION_DENIED", err)
+	}
+
+	// Nothing was spent, and the node's host may use any of its addresses.
+	if out := runOn(t, own, kit.Binary, "check", "--addr", n.Checks(), "account:42", "1/1h"); !strings.Contains(out, "allowed") {
+		t.Errorf("a check from the node's own host prints %q, want it allowed", out)
+	}
+	kit.Within(t, time.Minute, func() error {
+		kit.Stint(t, "check", "--addr", n.Checks(), "account:42", "1/1h")
+		out := runOn(t, own, kit.Binary, "health")
+		return kit.Unless(strings.Contains(out, "STINT_INSECURE"), "stint health prints %q; want the refused checks, and what to do", out)
+	})
+}
+
 func TestAnAdminPortWithoutTokensGivesOtherHostsOnlyMonitoring(t *testing.T) {
 	t.Parallel()
 	const caller = "planted"
@@ -135,7 +193,7 @@ func TestAnAdminPortWithoutTokensGivesOtherHostsOnlyMonitoring(t *testing.T) {
 	}
 	kit.WaitFor(t, "a caller in the metrics", func() bool {
 		for _, user := range []string{"other", caller, caller} {
-			kit.CheckPolicy(t, n, 1, "user="+user)
+			runOn(t, own, "curl", "-s", "--noproxy", "*", "127.0.0.1:7070/v1/check", "-d", `{"checks":[{"attributes":{"user":"`+user+`"}}]}`)
 		}
 		return strings.Contains(local("/metrics"), caller)
 	})

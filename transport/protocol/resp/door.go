@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"net/netip"
 	"sync/atomic"
 
 	"golang.org/x/time/rate"
@@ -14,7 +15,9 @@ import (
 type Door struct {
 	gate         *gate.Gate
 	limits       *transport.LimitCache
-	guard        Guard         // nil if no token is required
+	guard        Guard          // nil if no token is required
+	strangers    door.Strangers // see Config
+	unauthorized func(from netip.Addr, problem *transport.Problem)
 	guardVersion atomic.Uint64 // incremented by Server.Forget
 	warnForeign  rate.Sometimes
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -28,6 +29,9 @@ type Config struct {
 	// Guard authorizes tokens. If nil, no token is required. Call Server.Forget when its rules
 	// change.
 	Guard Guard
+	// Strangers is asked once for each connection. It may be nil. Unauthorized is told of what it rejects, and must be set with it.
+	Strangers    door.Strangers
+	Unauthorized func(from netip.Addr, problem *transport.Problem)
 	// IdleTimeout is how long a connection may wait for its next command. The default is 75
 	// minutes.
 	IdleTimeout time.Duration
@@ -57,9 +61,11 @@ func New(c Config) *Server {
 	share := cmp.Or(c.Connections, budget.NewShare("resp", "connections", 8192, c.Log))
 	return &Server{
 		door: Door{
-			gate:   gate.New(door.Config{Checker: c.Checker, Log: c.Log, Latency: c.Latency}),
-			limits: transport.NewLimitCache(),
-			guard:  c.Guard,
+			gate:         gate.New(door.Config{Checker: c.Checker, Log: c.Log, Latency: c.Latency}),
+			limits:       transport.NewLimitCache(),
+			guard:        c.Guard,
+			strangers:    c.Strangers,
+			unauthorized: c.Unauthorized,
 
 			warnForeign: rate.Sometimes{Interval: time.Minute},
 		},
@@ -103,6 +109,10 @@ func (s *Server) Serve(l net.Listener) error {
 
 func (s *Server) conn(nc net.Conn) *conn {
 	c := &conn{Conn: socket.Direct(nc), server: s, session: session{door: &s.door, id: s.ids.Add(1)}}
+	if strangers := s.door.strangers; strangers != nil {
+		c.session.from = door.RemoteAddress(nc)
+		c.session.isStranger = strangers.IsStranger(c.session.from)
+	}
 	c.lastUsed.Store(time.Now().UnixNano())
 	return c
 }

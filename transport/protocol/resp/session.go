@@ -2,6 +2,7 @@ package resp
 
 import (
 	"net/http"
+	"net/netip"
 	"strings"
 
 	"github.com/stint-limiter/stint/transport"
@@ -13,6 +14,9 @@ type session struct {
 	id    int64  // of the connection
 	resp3 bool   // the client negotiated RESP3
 	name  string // by CLIENT SETNAME
+
+	from       netip.Addr
+	isStranger bool // see Config.Strangers
 
 	transaction *transaction // nil outside MULTI
 	// executing holds the remaining commands of a transaction after EXEC. They run before any new
@@ -26,6 +30,11 @@ type session struct {
 // authorize returns the error reply for an unauthorized client, or "". The guard's approval is
 // cached until Server.Forget is called.
 func (s *session) authorize() string {
+	if s.isStranger {
+		p := s.door.strangers.RefuseStranger("")
+		s.door.unauthorized(s.from, p)
+		return "-NOPERM " + p.Detail
+	}
 	if s.door.guard == nil {
 		return ""
 	}
@@ -75,7 +84,9 @@ func (s *session) setName(name []byte) string {
 }
 
 // reset restores the session's initial state.
-func (s *session) reset() { *s = session{door: s.door, id: s.id} }
+func (s *session) reset() {
+	*s = session{door: s.door, id: s.id, from: s.from, isStranger: s.isStranger}
+}
 
 // A Guard authorizes a token, which is "" if the client sent none. It returns nil to accept, a
 // Problem with status 401 for an unknown token, or one with 403 for a token that lacks permission.

@@ -3,6 +3,7 @@ package grpcserver
 import (
 	"context"
 	"net/http"
+	"path"
 	"runtime/debug"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/server/grpccall"
 )
 
@@ -64,18 +66,7 @@ const tokenHeader = "Stint-Token"
 
 // guard returns an error if the call is not authorized. token is that of its message, or "".
 func (s *Server) guard(ctx context.Context, method, token string) error {
-	if s.Guard == nil {
-		return nil
-	}
-	no := s.Guard(method, func(name string) string {
-		if values := metadata.ValueFromIncomingContext(ctx, strings.ToLower(name)); len(values) > 0 {
-			return values[0]
-		}
-		if name == tokenHeader {
-			return token
-		}
-		return ""
-	})
+	no := s.refusal(ctx, method, token)
 	if no == nil {
 		return nil
 	}
@@ -87,6 +78,24 @@ func (s *Server) guard(ctx context.Context, method, token string) error {
 		code = codes.Unauthenticated
 	}
 	return status.Error(code, no.Detail)
+}
+
+func (s *Server) refusal(ctx context.Context, method, token string) *transport.Problem {
+	if s.Strangers != nil && s.Strangers.IsStranger(grpccall.Peer(ctx)) {
+		return s.Strangers.RefuseStranger(path.Dir(method))
+	}
+	if s.Guard == nil {
+		return nil
+	}
+	return s.Guard(method, func(name string) string {
+		if values := metadata.ValueFromIncomingContext(ctx, strings.ToLower(name)); len(values) > 0 {
+			return values[0]
+		}
+		if name == tokenHeader {
+			return token
+		}
+		return ""
+	})
 }
 
 // recover turns a panic into an INTERNAL error. It must be deferred.

@@ -12,6 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/sys/socket"
 )
 
@@ -35,6 +36,7 @@ type conn struct {
 	checkReadAt                 time.Time // of the last call of HasGivenUp
 	isDeciding                  bool      // that call has returned false, and nothing was written since
 	handshakeFailed             bool
+	isStranger                  bool // see Config.Strangers
 	cached                      cachedHead
 	guardVersion                uint64 // Server.guardVersion before the guard saw the current request
 
@@ -63,6 +65,7 @@ type tlsConn struct{ *conn }
 // conn wraps an accepted connection.
 func (s *Server) conn(nc net.Conn) *conn {
 	c := &conn{Conn: socket.Direct(nc), accepted: nc, server: s, fresh: true, waiting: true}
+	c.isStranger = s.config.Strangers != nil && s.config.Strangers.IsStranger(door.RemoteAddress(nc))
 	c.lastUsed.Store(time.Now().UnixNano())
 	return c
 }

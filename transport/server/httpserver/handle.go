@@ -41,7 +41,11 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	}
 	c.guardVersion = s.guardVersion.Load()
 	name, to := s.route(ctx.Path(), &ctx.Request.Header)
-	if no := s.refusal(name, to, &ctx.Request.Header); no != nil {
+	no := s.refusal(name, to, &ctx.Request.Header)
+	if no == nil && c.isStranger {
+		no = s.config.Strangers.RefuseStranger(string(name))
+	}
+	if no != nil {
 		if to != nil && s.config.Unauthorized != nil {
 			s.config.Unauthorized(string(name), httpcall.Peer(ctx), no)
 		}

@@ -136,7 +136,7 @@ func (f *serveFlags) securityFlags(fl *pflag.FlagSet) {
 		"`FILE` Require a token from clients and operators. The file lists the name, roles and hash of each token, "+
 			"as printed by stint token.")
 	fl.BoolVar(&f.Insecure, "insecure", false,
-		"Let any host join a node that has no --secret-file, and use the whole admin port of one that has no --token-file.")
+		"Let any host join a node that has no --secret-file. If it has no --token-file, let any host send checks and use the whole admin port.")
 	fl.StringVar(&f.TLSCert, "tls-cert", "",
 		"`FILE` Serve TLS with this PEM certificate on the check, admin, gRPC and Redis ports, "+
 			"and on the --listen port of stint proxy. "+

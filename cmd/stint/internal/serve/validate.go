@@ -49,6 +49,10 @@ func (f *serveFlags) notes(policies []string) (notes []string) {
 			"without --secret-file, only nodes on this host can join",
 		},
 		{
+			isOpen(cmp.Or(f.ChecksBind, f.Bind)) && f.TokenFile == "" && f.TLSClientCA == "",
+			"without --token-file, only this host can send checks",
+		},
+		{
 			isOpen(f.AdminBind) && f.TokenFile == "" && f.TLSClientCA == "",
 			"without --token-file, the admin port serves other hosts only /livez, /readyz and /metrics",
 		},

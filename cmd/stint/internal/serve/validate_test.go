@@ -73,8 +73,9 @@ func TestValidateSaysWhatUnsetFlagsMean(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                                       nothing,
 		"--data=":                                "keeps its state in " + filepath.Join(dir, "stint"),
-		"--bind 0.0.0.0":                         "only nodes on this host can join",
-		"--bind 0.0.0.0 --secret-file none":      nothing,
+		"--bind 0.0.0.0 --checks-bind 127.0.0.1": "only nodes on this host can join",
+		"--bind 0.0.0.0 --secret-file none":      "only this host can send checks",
+		"--checks-bind 0.0.0.0 --insecure":       nothing,
 		"--admin-bind 0.0.0.0":                   "serves other hosts only /livez",
 		"--admin-bind 0.0.0.0 --token-file none": nothing,
 		"--admin-bind 0.0.0.0 --insecure":        nothing,
