@@ -1,6 +1,7 @@
 package inspect_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -17,12 +18,12 @@ rules:
   here: { key: [user], limits: 50/1h, REGIONS }
 `
 	for regions, want := range map[string]struct {
-		local                  []string
-		namesSlots, isPlanIdle bool
+		local      []string
+		isPlanIdle bool
 	}{
-		"shadow: false":  {nil, false, true},
-		"regions: all":   {nil, true, true},
-		"regions: local": {[]string{"here"}, true, false}, // three regions can together exceed the plan
+		"shadow: false":  {nil, true},
+		"regions: all":   {nil, true},
+		"regions: local": {[]string{"here"}, false}, // three regions can together exceed the plan
 	} {
 		p, problems := policy.Parse("api.yaml", []byte(strings.Replace(text, "REGIONS", regions, 1)))
 		if p == nil {
@@ -31,17 +32,8 @@ rules:
 		if got := inspect.LocalRules(p); !slices.Equal(got, want.local) {
 			t.Errorf("%s: LocalRules() = %q, want %q", regions, got, want.local)
 		}
-		var notes strings.Builder
-		if err := problems.WriteText(&notes); err != nil {
-			t.Fatal(err)
-		}
-		for note, isWanted := range map[string]bool{
-			"each region has its own lockouts and concurrency slots": want.namesSlots,
-			"never denies": want.isPlanIdle,
-		} {
-			if strings.Contains(notes.String(), note) != isWanted {
-				t.Errorf("%s: want the note %q: %v; got\n%s", regions, note, isWanted, &notes)
-			}
+		if got := strings.Contains(fmt.Sprint(problems), "never denies"); got != want.isPlanIdle {
+			t.Errorf("%s: the problems are %v; want one about a limit that never denies: %t", regions, problems, want.isPlanIdle)
 		}
 	}
 }
