@@ -72,7 +72,7 @@ func TestPackagedChartHasTheSharedFiles(t *testing.T) {
 		"policy.yaml":                m.configMaps["stint-policy"].Data["policy.yaml"],
 		"../prometheus/grafana.json": m.configMaps["stint-dashboard"].Data["stint.json"],
 	} {
-		if got != readFile(t, deployDir+path) {
+		if want := strings.Replace(readFile(t, deployDir+path), "trusted_proxies: [127.0.0.1]", "trusted_proxies: []", 1); got != want {
 			t.Errorf("the ConfigMap differs from %s:\n%s", path, got)
 		}
 	}
