@@ -71,7 +71,7 @@ func TestEachKeyOfARequestHasItsDenial(t *testing.T) {
 	})
 	t.Run("over the Go client", func(t *testing.T) {
 		x := newBareSite(t)
-		remote := patientClient(t, x.s, client.Config{})
+		remote := patientClient(t, x.s, client.Config{DeniedCache: -1}) // no node learns of a request that only the cache denies
 		limit := middleware.New(withoutDeadlines{remote}, doortest.Policy(t, "name: api\n"+addressBesideCustomers))
 		x.api = limit(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		send(x)
