@@ -51,7 +51,7 @@ func readReachQuery(v url.Values) (q command.ReachQuery, err error) {
 	if v.Has("keep_others") {
 		o.KeepOthers = new(v.Get("keep_others") == "true")
 	}
-	o.OnTop = v.Get("on_top") == "true"
+	o.OnTop, o.DespiteBlocks = v.Get("on_top") == "true", v.Get("despite_blocks") == "true"
 	o.ForMS, err = strconv.ParseInt(cmp.Or(v.Get("for_ms"), "0"), 10, 64)
 	if err != nil || o.ForMS < 0 || o.ForMS > adminapi.MaxFor.Milliseconds() {
 		return q, fmt.Errorf("for_ms must be between 0 (no expiry) and %d (ten years)", adminapi.MaxFor.Milliseconds())

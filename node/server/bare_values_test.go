@@ -134,7 +134,7 @@ func TestABlockOfAListedSecretReachesEveryCheck(t *testing.T) {
 	x.order("DELETE /v1/blocks", `{"key":"leaked"}`, "200 ", "not stays for")
 	x.order("GET /v1/steering", "", `"total":0`)
 	check("leaked", allowedCheck)
-	x.order("PUT /v1/reset", `{"key":"leaked"}`, "200 ", "leaves out limits in code")
+	x.order("PUT /v1/reset", `{"key":"leaked"}`, "400 ", "stint reset customer=acme", "leaves out limits in code")
 }
 
 func TestARemovalByAttributeNamesWhatABareValueLeaves(t *testing.T) {

@@ -303,7 +303,8 @@ func TestChangesNameTheBlockThatStillDenies(t *testing.T) {
 	x.order("PUT /v1/blocks", `{"key":"user=a*"}`, "200 ")
 	x.order("PUT /v1/reset", `{"key":"user=ann"}`, "still blocked by user=a*")
 	x.order("PUT /v1/overrides", `{"key":"user=ann","rule":"all","limits":["9/1h"]}`, "still blocked by user=a*")
-	x.order("PUT /v1/overrides", `{"key":"user=ann","limits":["9/1h"]}`, "200 ", "not still blocked")
+	x.order("PUT /v1/overrides", `{"key":"user=ann","limits":["9/1h"]}`, "still blocked by user=a*", "--despite-blocks")
+	x.order("PUT /v1/overrides", `{"key":"user=ann","limits":["9/1h"],"despite_blocks":true}`, "200 ", "not still blocked")
 }
 
 func TestAResetAfterARestartFindsDirectChecks(t *testing.T) {

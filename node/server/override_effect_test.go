@@ -9,9 +9,10 @@ rules:
   some: { match: /some, key: [user], limits: 2 concurrent max=1m, overrides: [{ key: { user: a }, limits: 1/1h }] }
   orgs: { match: /orgs, key: [org], limits: 2 concurrent max=1m }
   big: { match: /big, key: [org], when: { org: big }, limits: 1/1h }`, "")
-	x.order("PUT /v1/overrides", `{"key":"app=bad-1","limits":["9/1h"]}`, "200 ", "only exempts")
+	x.order("PUT /v1/overrides", `{"key":"app=bad-1","limits":["9/1h"],"despite_blocks":true}`, "200 ", "only exempts")
 	x.order("PUT /v1/blocks", `{"key":"app=bad-*"}`, "200 ")
-	x.order("PUT /v1/overrides", `{"key":"app=bad-2","limits":["9/1h"]}`, "200 ")
+	x.order("PUT /v1/overrides", `{"key":"app=bad-2","limits":["9/1h"]}`, "400 ", "no effect")
+	x.order("PUT /v1/overrides", `{"key":"app=bad-2","limits":["9/1h"],"despite_blocks":true}`, "200 ")
 	x.order("PUT /v1/overrides", `{"key":"app=bad-3","rule":"slots","limits":["9/1h"]}`, "400 ", "no effect")
 	x.passes(1, 1, "GET /slots", "X-App: bad-1")
 	x.passes(1, 1, "GET /slots", "X-App: bad-2")
@@ -57,7 +58,9 @@ func TestAnOverrideSaysWhatItDropsOfTheEarlierOne(t *testing.T) {
 	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["5/1h"],"keep_others":true}`, "200 ", `["5/1h","9/1d"]`, "not drops")
 	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["6/1h"],"keep_others":true}`, "200 ", "not drops")
 	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["4 concurrent"]}`, "200 ", `["4 concurrent","6/1h","9/1d"]`, "not drops")
-	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["5 concurrent"],"keep_others":false}`, "200 ", "drops 6/1h")
+	x.order("PUT /v1/overrides", `{"key":"user=a","limits":["7/1d"],"keep_others":false}`, "200 ", `["7/1d","4 concurrent"]`)
+	x.order("PUT /v1/overrides", `{"key":"user=b","limits":["6/1h","9/1d"],"keep_others":false,"for_ms":3600000}`, "200 ", "not drops")
+	x.order("PUT /v1/overrides", `{"key":"user=b","limits":["7/1h"],"keep_others":true}`, "200 ", "drops 9/1d")
 }
 
 func TestAResetFindsCountersThatDecideNothingNow(t *testing.T) {
@@ -96,10 +99,10 @@ func TestATemporaryOverrideKeepsOthersOfTheOneBeneath(t *testing.T) {
 
 func TestAChangeOfAGroupNamesItsExceptions(t *testing.T) {
 	x := newSite(t, "rules: { all: { key: [ip], limits: 1/1h } }", "")
-	x.order("PUT /v1/overrides", `{"key":"192.0.2.0","limits":["3/1h"]}`, "200 ")
+	x.order("PUT /v1/overrides", `{"key":"192.0.2.0","limits":["3/1h"],"despite_blocks":true}`, "200 ")
 	x.order("PUT /v1/overrides", `{"key":"192.0.2.0/24","limits":["5/1h"]}`, "ip=192.0.2.0 keeps its override", "not overruled")
 	x.order("PUT /v1/blocks", `{"key":"192.0.2.0/24"}`, "ip=192.0.2.0 is not blocked")
-	x.order("PUT /v1/overrides", `{"key":"192.0.2.7","limits":["3/1h"]}`, "exempts the key from the block of ip=192.0.2.0/24")
+	x.order("PUT /v1/overrides", `{"key":"192.0.2.7","limits":["3/1h"],"despite_blocks":true}`, "exempts the key from the block of ip=192.0.2.0/24")
 	x.order("PUT /v1/blocks", `{"key":"198.51.100.0/24"}`, "200 ", hasNoOtherNote)
 }
 

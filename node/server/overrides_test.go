@@ -53,13 +53,12 @@ func TestAnOverrideSaysWhenItStartsANewCount(t *testing.T) {
 	for _, user := range []string{"a", "b", "c"} {
 		x.passes(3, 4, "GET /", "X-User: "+user)
 	}
-	set("a", "5/360d", `5/360d starts a new count in rule \"all\", because 3/360d fixed_window has another algorithm`,
-		`To keep what is spent, set \"5/360d fixed_window\"`)
+	set("a", "5/360d sliding_window", `5/360d starts a new count in rule \"all\", because 3/360d fixed_window has another algorithm`)
 	x.passes(5, 9, "GET /", "X-User: a")
 	set("a", "6/360d", "200 ", "not new count") // it continues the counter of the first override
 	x.passes(1, 9, "GET /", "X-User: a")
 
-	set("b", "5/360d fixed_window", "200 ", "not new count")
+	set("b", "5/360d", "200 ", "not new count")
 	x.passes(2, 9, "GET /", "X-User: b")
 
 	set("c", "5/1h", `5/1h starts a new count in rule \"all\", which has no limit with this window`)

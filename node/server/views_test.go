@@ -43,7 +43,9 @@ func TestViewsReadTables(t *testing.T) {
 	x.explain("sk_one", `"allowed":false`)
 
 	x.order("PUT /v1/overrides", `{"key":"sk_one","limits":["9/1h"]}`, "400 ", "but by org=acme")
-	x.order("PUT /v1/reset", `{"key":"sk_one"}`, `200 {"key":"org=acme"`)
+	x.order("PUT /v1/reset", `{"key":"sk_one"}`, "400 ", "stint reset org=acme")
+	x.isDenied("GET /v1/a", "X-Api-Key: sk_two")
+	x.order("PUT /v1/reset", `{"key":"org=acme"}`, `200 {"key":"org=acme"`)
 	x.passes(8, 9, "GET /v1/a", "X-Api-Key: sk_two")
 }
 

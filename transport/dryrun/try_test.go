@@ -108,7 +108,7 @@ rules:
 	if err := dryrun.Explain(p, o, &b); err != nil {
 		t.Fatal(err)
 	}
-	policytest.Diff(t, b.String(), `all    yes: every request; counted by ip=192.0.2.1 (user is absent); override 20/1m until 2027-06-30, because ip is 192.0.2.1
+	policytest.Diff(t, b.String(), `all    yes: every request; counted by ip=192.0.2.1 (user is absent); override 20/1m, 100/1h until 2027-06-30, because ip is 192.0.2.1
 items  yes: GET /items/{id}; counted by ip=192.0.2.1 (user is absent); limits 5/1m
 free   no: its when condition is false: plan=pro
 mine   yes: /items/; but not counted (user is absent)
@@ -117,6 +117,7 @@ rest   yes: no other rule counts the request, except those for all requests; cou
 
 key ip=192.0.2.1
   20/1m  all
+  100/1h  all
   99/1m  rest
   5/1m  items, shadow mode: never denies
 

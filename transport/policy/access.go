@@ -70,3 +70,7 @@ func (plan *Plan) SettledRules() (rules []*Rule) {
 	}
 	return rules
 }
+
+// UnlimitedPlans returns the rules with `limits: unlimited` that are neither in AllExempt nor in OtherwiseExempt,
+// because they spare some rule.
+func (p *Policy) UnlimitedPlans() []callers.Exemption { return p.partlyExempt }

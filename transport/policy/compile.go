@@ -39,6 +39,8 @@ type compiled struct {
 	hasTokenWildcard bool                // one of them has a wildcard such as {token}
 	hasOtherwise     bool
 	otherwiseExempt  []callers.Exemption // exempt from rules with `match: otherwise`
+	// partlyExempt has the unlimited plans that spare a rule. They are among the exemptions of all other rules.
+	partlyExempt []callers.Exemption
 	// ofOtherMethods are the patterns that a POST can match only by the method in its form.
 	ofOtherMethods []*pattern.Pattern
 	// firstSegments has one of the rules' patterns for each literal with which they begin.
@@ -85,6 +87,7 @@ func (p *Policy) compile() {
 	p.byName = map[string]*Rule{transport.Inline: inline}
 	p.renderer.Rules = map[string]response.RuleResponse{transport.Inline: {Denied: &p.denied}}
 	p.allExempt = slices.Clone(p.exempt)
+	p.compileUnlimitedRules()
 	p.combinations.cache.Store(&map[string]*combination{})
 	for i := range p.identity.Attributes {
 		p.identity.Names.Add(p.identity.Attributes[i].LeafSources)
@@ -109,11 +112,6 @@ func (p *Policy) compile() {
 			p.compileBilling(r)
 		}
 		p.hasOtherwise = p.hasOtherwise || r.Otherwise
-		if free := (callers.Exemption{Patterns: r.Patterns, When: r.When, Rule: r.Name}); r.Unlimited && r.Otherwise {
-			p.otherwiseExempt = append(p.otherwiseExempt, free)
-		} else if r.Unlimited && len(r.Descriptor) == 0 {
-			p.allExempt = append(p.allExempt, free)
-		}
 		p.identity.Names.Add(r.Cost.Value.LeafSources)
 		r.settling = p.settlingOf(r)
 		r.isNarrow = sync.OnceValue(func() bool { return p.hasWiderRule(r) })

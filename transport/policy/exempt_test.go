@@ -156,7 +156,7 @@ func TestMessagesExempt(t *testing.T) {
 			[]string{`7:3+1 warning: rule "x" exempts every request: this policy limits nothing | use match: otherwise to exempt only requests that no other rule matches`}},
 		{"the rest is unlimited", ok + "  x: { match: otherwise, limits: unlimited }\n", nil},
 		{"unlimited with more", ok + "  x: { match: /a, limits: unlimited, shadow: true }\n",
-			[]string{`7:38+6 shadow has no effect: a request that matches a rule with limits: unlimited is exempt from all limits`}},
+			[]string{`7:38+6 shadow has no effect: a rule with limits: unlimited counts nothing`}},
 		{"unlimited and another", ok + "  x: { match: /a, limits: [unlimited, 5/1m] }\n",
 			[]string{`7:28+9 limit "unlimited": missing "/" between count and window | COUNT/WINDOW [algorithm] [burst=N], such as 100/1m`}},
 	})

@@ -26,6 +26,10 @@ func (p *Policy) hasWiderRule(r *Rule) bool {
 	}
 	return slices.ContainsFunc(p.requestRules, func(other *Rule) bool {
 		counts := !other.Shadow && !other.Blocked && slices.ContainsFunc(other.Keys, isOwnKey)
-		return counts && (other.Otherwise || (other.CoversRoutes(&r.Rule) && !r.CoversRoutes(&other.Rule)))
+		return counts && other.isWiderThan(r)
 	})
+}
+
+func (r *Rule) isWiderThan(other *Rule) bool {
+	return r.Otherwise || (r.CoversRoutes(&other.Rule) && !other.CoversRoutes(&r.Rule))
 }

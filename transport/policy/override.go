@@ -45,6 +45,23 @@ func Override(rule []transport.Limit, l bucket.Limit) bucket.Limit {
 	return inherited
 }
 
+// Continuing returns l with the algorithm and the time zone of the limit that it replaces, so that it keeps that
+// limit's count. text is how l was written: what it names stays.
+func Continuing(rule []transport.Limit, l bucket.Limit, text string) bucket.Limit {
+	i := slices.IndexFunc(rule, func(old transport.Limit) bool { return Replaces(rule, l, &old) })
+	if i < 0 || l.Unit == bucket.Slots {
+		return l
+	}
+	old := rule[i].Limit
+	if l.Algorithm == bucket.SlidingWindow && !strings.Contains(text, bucket.SlidingWindow.String()) {
+		l.Algorithm, l.Burst = old.Algorithm, scaledBurst(old, l.Count)
+	}
+	if strings.Contains(text, "time_zone=") { // UTC is the zero value
+		return l
+	}
+	return l.In(old.TimeZone)
+}
+
 // Replaces reports whether l, as an override of a rule, stands for one of its limits: it has the same window, and
 // has or inherits the same unit. `limits: blocked` has no window.
 func Replaces(rule []transport.Limit, l bucket.Limit, old *transport.Limit) bool {
@@ -70,13 +87,12 @@ func counterpart(rates []transport.Limit, l bucket.Limit) transport.Limit {
 	return slices.MaxFunc(rates, func(a, b transport.Limit) int { return cmp.Compare(likeness(a), likeness(b)) })
 }
 
-// Overridden returns the limits of one rule under an operator's override, and those that the
-// override lifts: they stop counting, and no new limit has their window and unit. Concurrency
-// limits stay, with the override's number of slots if it has one. With keepOthers, nothing is lifted.
-// Without any limit in the override, the result never denies. It does not modify its arguments.
-func Overridden(rule []transport.Limit, override []bucket.Limit, keepOthers bool) (limits, lifted []transport.Limit) {
+// Overridden returns the limits of one rule under an operator's override. Concurrency limits stay, with the override's
+// number of slots if it has one. Rate limits with other windows stay only with keepOthers. Without any limit in the
+// override, the result never denies. It does not modify its arguments.
+func Overridden(rule []transport.Limit, override []bucket.Limit, keepOthers bool) []transport.Limit {
 	if len(override) == 0 {
-		return unlimitedInPlaceOf(rule), nil
+		return unlimitedInPlaceOf(rule)
 	}
 	var rates []bucket.Limit
 	for _, l := range override {
@@ -87,7 +103,7 @@ func Overridden(rule []transport.Limit, override []bucket.Limit, keepOthers bool
 		}
 	}
 	if len(rates) == 0 {
-		return rule, nil
+		return rule
 	}
 	return withRates(rule, rates, keepOthers)
 }
@@ -135,29 +151,31 @@ func unlimitedInPlaceOf(rule []transport.Limit) []transport.Limit {
 }
 
 // withRates replaces the rate limits of a rule, if it has any.
-func withRates(rule []transport.Limit, override []bucket.Limit, keepOthers bool) (limits, lifted []transport.Limit) {
+func withRates(rule []transport.Limit, override []bucket.Limit, keepOthers bool) []transport.Limit {
 	first := slices.IndexFunc(rule, func(l transport.Limit) bool { return !cost.IsConcurrencyLimit(l) })
 	if first < 0 {
-		return rule, nil
+		return rule
 	}
 	added := make([]transport.Limit, len(override))
 	for i, l := range override {
 		added[i] = overrideLimit(rule, &rule[first], l)
 	}
+	return replaceRates(rule, added, keepOthers)
+}
+
+// replaceRates puts limits in the place of a rule's first rate limit.
+func replaceRates(rule, added []transport.Limit, keepOthers bool) (limits []transport.Limit) {
+	first := max(slices.IndexFunc(rule, func(l transport.Limit) bool { return !cost.IsConcurrencyLimit(l) }), 0)
 	for i, old := range rule {
 		if i == first {
 			limits = append(limits, added...)
 		}
 		replaces := func(l transport.Limit) bool { return l.Window == old.Window && l.Unit == old.Unit }
-		switch {
-		case old.IsBlock() || slices.ContainsFunc(added, replaces):
-		case keepOthers || cost.IsConcurrencyLimit(old):
+		if !old.IsBlock() && !slices.ContainsFunc(added, replaces) && (keepOthers || cost.IsConcurrencyLimit(old)) {
 			limits = append(limits, old)
-		default:
-			lifted = append(lifted, old)
 		}
 	}
-	return limits, lifted
+	return limits
 }
 
 // overrideLimit returns l as a limit of a rule, with the rule-level settings copied from like.
@@ -178,18 +196,18 @@ func overrideLimit(rule []transport.Limit, like *transport.Limit, l bucket.Limit
 	return limit
 }
 
-// withRuleConcurrency adds the concurrency limits of a rule to an override in the file, unless the
-// override has its own or is unlimited.
-func withRuleConcurrency(override, rule []transport.Limit) []transport.Limit {
-	if len(override) == 0 || cost.HasConcurrencyLimit(override) {
+// overriddenInFile returns the limits of a rule under an override in the file, which has none if it is unlimited. A rate
+// with a new window replaces the rule's only one, and is added if there are several.
+func overriddenInFile(rule, override []transport.Limit) []transport.Limit {
+	if cost.HasConcurrencyLimit(override) { // it has its own max
+		rule, _ = cost.WithoutConcurrencyLimits(rule)
+	}
+	if len(override) == 0 || len(rule) == 0 {
 		return override
 	}
-	for _, l := range rule {
-		if cost.IsConcurrencyLimit(l) {
-			override = append(override, l)
-		}
-	}
-	return override
+	ownRates, _ := cost.WithoutConcurrencyLimits(rule)
+	newRates, _ := cost.WithoutConcurrencyLimits(override)
+	return replaceRates(rule, override, len(ownRates) > 1 || len(newRates) == 0)
 }
 
 // sortBySpecificity orders overrides so that the most specific comes first: corp-7 before corp-*,
@@ -228,7 +246,7 @@ var overrideFields = []yamlfile.Field[*parser, *spec.Override]{
 		Takes(callers.ConditionsSchema.WithEntries(1, schema.Unbounded)).Required().
 		Doc("The attribute values that identify the callers. For a secret attribute, use the hash that `stint policy key` prints."),
 	yamlfile.MapKey("limits", readOverrideLimits).Takes(schema.AnyOf(unlimitedSchema, limitsSchema)).Required().
-		Doc("The limits for these callers, or `unlimited`."),
+		Doc("The limits for these callers, or `unlimited`. Each replaces the rule's limit with the same window, and the others stay."),
 	yamlfile.TextKey("until", readUntil).
 		Doc("When the override expires: a date (inclusive, in the policy's `time_zone`) or an RFC 3339 timestamp."),
 }
@@ -313,7 +331,7 @@ func readOverrideLimits(d *parser, o *spec.Override, key, val *yaml.Node) {
 	// The rule's limits are already parsed, because `limits` precedes `overrides` in ruleFields.
 	for i := range o.Limits {
 		l := &o.Limits[i]
-		if kept := Override(d.rule.Limits, l.Limit); kept != l.Limit {
+		if kept := Override(d.rule.Limits, Continuing(d.rule.Limits, l.Limit, at[i].Value)); kept != l.Limit {
 			l.Limit = kept
 			l.Text = kept.String()
 			l.Scope = kept.Scope(d.p.Name, d.rule.Name)
@@ -330,7 +348,7 @@ func readOverrideLimits(d *parser, o *spec.Override, key, val *yaml.Node) {
 			d.At(yamlfile.Warning, at[i], "", "override %s: the rule has %s; a different %s starts a new counter", l.Text, windows, other)
 		}
 	}
-	o.Limits = withRuleConcurrency(o.Limits, d.rule.Limits)
+	o.Limits = overriddenInFile(d.rule.Limits, o.Limits)
 }
 
 func readUntil(d *parser, o *spec.Override, val *yaml.Node, s string) {

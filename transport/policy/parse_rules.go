@@ -257,7 +257,7 @@ var unlimitedFields = []string{"match", "descriptor", "replaces", "when", "limit
 func (d *parser) checkUnlimited(r *Rule, seen map[string]*yaml.Node) {
 	for i := range ruleFields {
 		if name := ruleFields[i].Name; seen[name] != nil && !slices.Contains(unlimitedFields, name) {
-			d.Errorf(seen[name], "", "%s has no effect: a request that matches a rule with limits: unlimited is exempt from all limits", name)
+			d.Errorf(seen[name], "", "%s has no effect: a rule with limits: unlimited counts nothing", name)
 		}
 	}
 	if len(r.When) > 0 && len(r.Descriptor) == 0 {

@@ -144,6 +144,12 @@ func (plan *Plan) match(r *request.Request, now bucket.Instant) error {
 		plan.meterExemption(by)
 		return nil
 	}
+	if by := l.ExemptBy(p.partlyExempt); by != nil {
+		plan.meterExemption(by)
+		if r.Limit.Window != 0 {
+			return nil
+		}
+	}
 	if r.Limit.Window != 0 {
 		return plan.planInlineLimit(r, now)
 	}

@@ -96,14 +96,14 @@ rules:
 		Request *request.Request
 		want    string
 	}{
-		{policytest.NewRequest(t, "GET /", "Authorization: Bearer 12345"), "token=sha256:5994471abb01112a: r 1000/1m"},
+		{policytest.NewRequest(t, "GET /", "Authorization: Bearer 12345"), "token=sha256:5994471abb01112a: r 1000/1m, r 100/1h"},
 		{policytest.NewRequest(t, "GET /", "Authorization: Bearer 1"), "token=" + hashOf("", "1") + ": r 10/1m, r 100/1h"},
-		{policytest.NewRequest(t, "GET /?seller=7", "X-User-Id: bob"), "user=bob,seller=7: r 20/1m"},
-		{policytest.NewRequest(t, "GET /?seller=8", "X-User-Id: bob"), "user=bob,seller=8: r 30/1m"},
-		{policytest.NewRequest(t, "GET /", "X-User-Id: bob"), "user=bob: r 30/1m"},
+		{policytest.NewRequest(t, "GET /?seller=7", "X-User-Id: bob"), "user=bob,seller=7: r 20/1m, r 100/1h"},
+		{policytest.NewRequest(t, "GET /?seller=8", "X-User-Id: bob"), "user=bob,seller=8: r 30/1m, r 100/1h"},
+		{policytest.NewRequest(t, "GET /", "X-User-Id: bob"), "user=bob: r 30/1m, r 100/1h"},
 		{policytest.NewRequest(t, "GET /", "X-User-Id: eve"), ""},
 		{policytest.NewRequest(t, "GET /?seller=8", "X-User-Id: eve"), ""},
-		{policytest.NewRequest(t, "GET /", "from 2001:db8::99"), "ip=2001:db8::/64: r 40/1m"},
+		{policytest.NewRequest(t, "GET /", "from 2001:db8::99"), "ip=2001:db8::/64: r 40/1m, r 100/1h"},
 		{policytest.NewRequest(t, "GET /", "from 2001:db8:1::99"), "ip=2001:db8:1::/64: r 10/1m, r 100/1h"},
 		// The rule does not count this caller by address.
 		{policytest.NewRequest(t, "GET /", "from 2001:db8::99", "X-User-Id: alice"), "user=alice: r 10/1m, r 100/1h"},
@@ -116,8 +116,8 @@ rules:
 	if err := p.Plan(policytest.NewRequest(t, "GET /", "X-User-Id: bob"), later, &plan); err != nil {
 		t.Fatal(err)
 	}
-	if got := policytest.PlanText(&plan); got != "user=bob: r 50/1m" {
-		t.Errorf("plan after until = %s, want user=bob: r 50/1m", got)
+	if got := policytest.PlanText(&plan); got != "user=bob: r 50/1m, r 100/1h" {
+		t.Errorf("plan after until = %s, want user=bob: r 50/1m, r 100/1h", got)
 	}
 }
 

@@ -73,11 +73,7 @@ func (r *Rule) quotaLimits(count uint32) []transport.Limit {
 	l.Lockout = cmp.Or(atMost.Lockout, l.Lockout)
 	l.TimeZone = atMost.TimeZone
 	l.RenewsOn = atMost.RenewsOn
-	if l.Algorithm == bucket.TokenBucket {
-		// The burst keeps its ratio: if `at_most` allows 10000 with a burst of 500, then 2000 has one of 100.
-		scaled := uint64(atMost.Burst) * uint64(count) / uint64(atMost.Count)
-		l.Burst = uint32(max(scaled, 1))
-	}
+	l.Burst = scaledBurst(atMost, count)
 	l.Text = l.Limit.String()
 	if count == 0 {
 		// No limit has a COUNT of 0. This one allows 1 hit, and Plan.add makes the request cost 2.
@@ -85,4 +81,14 @@ func (r *Rule) quotaLimits(count uint32) []transport.Limit {
 		l.Unit = bucket.Hits
 	}
 	return []transport.Limit{l}
+}
+
+// scaledBurst returns the burst of a limit for another COUNT. It keeps its ratio: if 10000 has a burst of 500, then 2000
+// has one of 100. Only a token bucket has a burst.
+func scaledBurst(of bucket.Limit, count uint32) uint32 {
+	if of.Algorithm != bucket.TokenBucket {
+		return 0
+	}
+	scaled := uint64(of.Burst) * uint64(count) / uint64(of.Count)
+	return uint32(min(max(scaled, 1), bucket.MaxHits))
 }

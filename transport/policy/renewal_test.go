@@ -113,7 +113,7 @@ func TestOperatorOverrideKeepsBillingDay(t *testing.T) {
 		t.Fatal(err)
 	}
 	override := bucket.Limit{Count: 7, Window: bucket.Month, Algorithm: bucket.FixedWindow}
-	limits, _ := Overridden(plan.Checks[0].Limits, []bucket.Limit{override}, false)
+	limits := Overridden(plan.Checks[0].Limits, []bucket.Limit{override}, false)
 	if got, want := spec.LimitTexts(limits), "7/month fixed_window renews_on=15"; got != want {
 		t.Errorf("Overridden returned %s, want %s", got, want)
 	}

@@ -63,6 +63,7 @@ type order struct {
 	limit       int
 	lasts       time.Duration
 	isBlock     bool
+	exempts     bool // from the block of a group
 	isOnTop     bool // its removal leaves what is beneath
 }
 
@@ -131,11 +132,19 @@ func (m *model) identitiesOf(o order) (list []identity) {
 // store reports whether an order has gone on top of one that lasts longer.
 func (m *model) store(o order) (isOnTop bool) {
 	for _, id := range m.identitiesOf(o) {
-		old := m.records[id]
-		m.records[id] = []order{o}
-		if len(old) > 0 && o.lasts > 0 && (old[0].lasts == 0 || old[0].lasts > o.lasts) {
-			m.records[id], isOnTop = []order{old[0], o}, true
+		var layers []order
+		stored := o
+		for _, old := range m.records[id] {
+			if o.lasts > 0 && (old.lasts == 0 || old.lasts > o.lasts) {
+				layers, isOnTop = append(layers, old), true
+			} else if old.lasts == o.lasts {
+				stored.exempts = stored.exempts || old.exempts
+			}
 		}
+		if o.isBlock {
+			layers = layers[:min(len(layers), 1)]
+		}
+		m.records[id] = append(layers, stored)
 	}
 	return isOnTop
 }
@@ -174,8 +183,8 @@ func (m *model) isBlocked(c client) bool {
 		if len(m.records[identity{name: n, isBlock: true}]) > 0 {
 			return true
 		}
-		if len(m.records[identity{name: n}]) > 0 {
-			return false // an override for all rules exempts from a wider block
+		if slices.ContainsFunc(m.records[identity{name: n}], func(o order) bool { return o.exempts }) {
+			return false
 		}
 	}
 	return false

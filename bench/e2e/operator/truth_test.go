@@ -101,6 +101,7 @@ func (x *trial) randomStep(random *rand.Rand, limit int) {
 	scopes := map[string][]string{"": {"", "direct", "code/login", v.rule}, "key=": {"", "code/login"}, v.attribute + "=": {"", v.rule, "shop/export"}}
 	if !o.isBlock {
 		o.scope = oneOf(random, scopes[prefix]...)
+		o.exempts = o.scope == "" && limit%2 == 0
 	}
 	earlier := o
 	if len(x.orders) > 0 {
@@ -185,6 +186,9 @@ func (x *trial) set(o order) {
 	args := append([]string{"override", "set", o.text, fmt.Sprint(o.limit, "/1w")}, scopeFlags(o.scope)...)
 	if o.isBlock {
 		args = []string{"block", o.text}
+	}
+	if o.exempts {
+		args = append(args, "--despite-blocks")
 	}
 	if o.lasts > 0 {
 		args = append(args, "--for="+o.lasts.String())

@@ -17,17 +17,20 @@ type ChangeRequest struct {
 	// KeepOthers is nil if an override replaces only the limits that it stands for. True also adds a rate with
 	// a new window, and false replaces all rate limits.
 	KeepOthers *bool `json:"keep_others,omitempty" want:"true or false"`
-	// OnTop selects the temporary change in a removal, or with Restores. Any other temporary change goes on top.
+	// DespiteBlocks makes an override exempt its key from the block of a network or a wildcard.
+	DespiteBlocks bool `json:"despite_blocks,omitempty" want:"true or false"`
+	// OnTop makes a removal select the temporary change that ends first, or the one with Limits. With Restores, it puts the
+	// change on top of the record. Any other temporary change goes on top.
 	OnTop bool `json:"on_top,omitempty" want:"true or false"`
 	// OwnOnly makes a reset leave the counters that the caller shares with others, such as those of
-	// an API key's customer.
+	// an API key's customer, even under the rule that it names.
 	OwnOnly bool `json:"own_only,omitempty" want:"true or false"`
 	// Slots makes a reset free the concurrency slots too.
 	Slots bool `json:"slots,omitempty" want:"true or false"`
 	// IfStamp refuses the change of an override or a block unless the active one has this stamp.
 	IfStamp int64 `json:"if_stamp,omitempty" want:"the stamp of a record"`
 	// Restores undoes a change: the record is stored with exactly these limits and this extent. It needs IfStamp.
-	Restores *overrides.Extent `json:"restores,omitempty" want:"an object with the keep_others, amends, in_place_of and skips_narrow_rules of a record"`
+	Restores *overrides.Extent `json:"restores,omitempty" want:"an object with keep_others, in_place_of and the other such fields of a record"`
 	// Groups means that the key is a network or has a wildcard. It has no effect, except that a
 	// release without groups rejects the request instead of misreading it.
 	Groups bool   `json:"groups,omitempty" want:"true or false"`

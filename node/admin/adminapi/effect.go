@@ -13,6 +13,8 @@ type Effect struct {
 	Limits []LimitChange `json:"limits,omitempty"`
 	// Replaces has the records that end with the change.
 	Replaces []Record `json:"replaces,omitempty"`
+	// Earlier has the records as they were before the change, with all their layers.
+	Earlier []Record `json:"earlier,omitempty"`
 	// Wins has the overrides and blocks that decide for the caller despite the change.
 	Wins []Record `json:"wins,omitempty"`
 	// Overruled says that a new override does not apply under one of its rules, because another wins.

@@ -34,6 +34,7 @@ const CHANGES = {
       ...chosenScope(form),
       limits: parseLimits(form.limits.value),
       ...(form.keep_others.value && { keep_others: form.keep_others.value === "true" }),
+      ...(form.despite_blocks.value && { despite_blocks: true }),
       for_ms: parseDuration(form.for.value),
     }),
     confirmation: ({ key, limits }) => ({

@@ -6,22 +6,26 @@ const RECORDS_PER_PAGE = 100;
 const pageCursors = []; // of the pages after the first, up to the one that is shown
 
 function limitsOfRecord(record) {
-  if (record.kind === "block") return "blocked";
+  if (record.kind === "block") return record.isBeneath ? "blocked (afterward)" : "blocked";
   if (record.kind === "shadow") return "shadow mode";
   const replacesAll = !record.keep_others && !record.in_place_of && record.limits.some(limit => limit.includes("/"));
-  return record.limits.join(", ") + (replacesAll ? " (replaces all)" : "");
+  const exempts = record.inherits && !record.yields_to_blocks;
+  const limits = record.limits.map(limit => record.afterward?.includes(limit) ? `${limit} (afterward)` : limit);
+  return limits.join(", ") + (replacesAll ? " (replaces all)" : "") + (exempts ? " (despite blocks)" : "");
 }
 
 function limitsCell(record) {
-  const limits = span(record.kind === "block" ? "denied" : "", limitsOfRecord(record) + (record.on_top ? " (afterward)" : ""));
+  const limits = span(record.kind === "block" ? "denied" : "", limitsOfRecord(record));
   if (record.unmatched) limits.append(el("div", { className: "denied" }, `Matches nothing: ${record.unmatched}.`));
   return limits;
 }
 
-// layersOf returns the temporary change on top of a record, if there is one, and then the record.
+// layersOf returns the changes on top of a record, from the top down, and then the record.
 function layersOf(record) {
-  const { kind, key, policy, rule, stamp, unmatched, on_top } = record;
-  return on_top ? [{ kind, key, policy, rule, stamp, unmatched, ...on_top, isOnTop: true }, record] : [record];
+  const { kind, key, policy, rule, stamp, unmatched, on_top, between = [] } = record;
+  if (!on_top) return [record];
+  const higher = [on_top, ...between].map(layer => ({ kind, key, policy, rule, stamp, unmatched, ...layer, isOnTop: true }));
+  return [...higher, { ...record, isBeneath: true }];
 }
 
 const recordsTable = new Table("records", [
@@ -61,7 +65,7 @@ function drawRecords(page) {
   };
 }
 
-async function removeRecord({ kind, key, policy, rule, stamp, isOnTop, on_top }) {
+async function removeRecord({ kind, key, policy, rule, stamp, limits, isOnTop, on_top }) {
   const isShadow = kind === "shadow";
   const what = isShadow ? `shadow mode ${policy || rule ? "for " + scopeName({ policy, rule }) : "everywhere"}` : `the ${kind} of ${key}`;
   const question = `Remove ${what}?`;
@@ -71,7 +75,7 @@ async function removeRecord({ kind, key, policy, rule, stamp, isOnTop, on_top })
   if (!await confirmed({ question, consequence, action: "Remove" })) return;
   let message;
   try {
-    const request = isShadow ? { policy, rule } : { key, policy, rule, if_stamp: stamp, on_top: isOnTop };
+    const request = isShadow ? { policy, rule } : { key, policy, rule, if_stamp: stamp, ...(isOnTop && { on_top: true, limits }) };
     message = caveatsOf(await send("DELETE", `/v1/${kind}s`, request)).trim();
     quickBlocks.delete(key);
     if (undoOffer?.change?.records.some(record => record.stamp === stamp)) dismissUndo();

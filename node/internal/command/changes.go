@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/state/overrides"
@@ -124,13 +123,8 @@ func (x *Executor) store(records []overrides.Record) (*adminapi.ChangeResult, er
 
 // hasSameEffect reports whether two concurrent changes agree, as when two scripts block one caller.
 func hasSameEffect(a, b *overrides.Record) bool {
-	hasSameLimits := slices.Equal(a.Limits, b.Limits) && a.Extent == b.Extent
-	return a.Removed == b.Removed && endTogether(a, b) && hasSameLimits
-}
-
-// endTogether allows for the time between two commands with the same duration.
-func endTogether(a, b *overrides.Record) bool {
-	return max(a.Expires-b.Expires, b.Expires-a.Expires) < time.Minute.Milliseconds()
+	hasSameLimits := slices.Equal(a.Limits, b.Limits) && a.Equal(b.Extent)
+	return a.Removed == b.Removed && overrides.EndTogether(a, b) && hasSameLimits
 }
 
 // put stores a change, and responds with its effect.

@@ -21,6 +21,8 @@ type change struct {
 	// requested has the records as the operator means them. pending has what will be stored for each, which
 	// differs if one lies on top of another. A reset has neither.
 	requested, pending []overrides.Record
+	// ended has for each the layers of the earlier record that it ends. It is empty if shadow mode changes.
+	ended [][]*overrides.Record
 	// usage is nil unless shadow mode changes. It has the rules and limits that checks have sent.
 	usage *adminapi.Usage
 	// reset is nil unless the change is a reset that has been carried out.
@@ -77,7 +79,7 @@ func (st *State) effectOf(c *change) (e adminapi.Effect) {
 		}
 	}
 	for i := range c.requested {
-		st.addReplaced(&c.requested[i], &c.pending[i], &e)
+		st.addReplaced(c, i, &e)
 	}
 	if c.usage != nil {
 		e.Add(st.shadowNotes(c, outcomes)...)
@@ -139,14 +141,16 @@ func (st *State) activeLike(r *overrides.Record) *overrides.Record {
 }
 
 // addReplaced says what becomes of the record in whose place a change is stored.
-func (st *State) addReplaced(requested, pending *overrides.Record, e *adminapi.Effect) {
+func (st *State) addReplaced(c *change, i int, e *adminapi.Effect) {
+	requested, pending := &c.requested[i], &c.pending[i]
 	old := st.activeLike(requested)
 	if old == nil {
 		return
 	}
-	ended := old.Layers()
-	if isKept := pending.OnTop != nil || requested.Removed != pending.Removed; isKept {
-		ended = ended[:len(ended)-1]
+	e.Earlier = append(e.Earlier, *old)
+	ended := []*overrides.Record{old}
+	if c.ended != nil {
+		ended = c.ended[i]
 	}
 	for _, r := range ended {
 		e.Replaces = append(e.Replaces, *r)
@@ -158,16 +162,24 @@ func (st *State) addReplaced(requested, pending *overrides.Record, e *adminapi.E
 			e.Add("this replaces " + describeInFull(r))
 		}
 	}
-	if pending.OnTop != nil {
-		e.Add("afterward, " + describeInFull(old) + " applies again")
-	} else if dropped := droppedLimits(old, requested, pending); len(dropped) > 0 && !requested.Removed {
-		e.Add("this drops " + strings.Join(dropped, ", ") + " of the key's earlier override. To have both, set them in one override")
+	if requested.Removed {
+		return
 	}
-}
-
-// droppedLimits returns the limits of a replaced override that the request does not mention, and that end all the same.
-func droppedLimits(old, requested, pending *overrides.Record) []string {
-	return slices.DeleteFunc(old.LimitsUntouchedBy(requested), func(text string) bool { return slices.Contains(pending.Limits, text) })
+	layers := pending.Layers()
+	for _, layer := range layers {
+		isHidden := len(layer.LimitsUntouchedBy(requested)) < max(len(layer.Limits), 1)
+		if layer.Outlasts(requested) && isHidden {
+			e.Add("afterward, " + describeInFull(layer) + " applies again")
+		}
+	}
+	for _, r := range ended {
+		dropped := slices.DeleteFunc(r.LimitsUntouchedBy(requested), func(text string) bool {
+			return slices.ContainsFunc(layers, func(layer *overrides.Record) bool { return slices.Contains(layer.Limits, text) })
+		})
+		if len(dropped) > 0 {
+			e.Add("this drops " + strings.Join(dropped, ", ") + " of the key's earlier override. To have both, set them in one override")
+		}
+	}
 }
 
 // addWinners names the records that decide despite a change. It returns the outcomes that a new override decides.
@@ -181,7 +193,7 @@ func (c *change) addWinners(outcomes []outcome, e *adminapi.Effect) (won []outco
 	}
 	for _, o := range outcomes {
 		if block := o.after.Block; block != nil && !c.sets(overrides.Block) && (c.covers(&o.probe) || o.isDerived) {
-			wins(block, "still blocked by "+block.Key)
+			wins(block, "still blocked by "+block.Key+c.exemptionAdvice(block))
 		}
 		if c.sets(overrides.Override) && o.before.Block != nil && o.after.Block == nil {
 			notes = append(notes, "this exempts the key from the block of "+o.before.Block.Key)
@@ -202,9 +214,17 @@ func (c *change) addWinners(outcomes []outcome, e *adminapi.Effect) (won []outco
 	return won
 }
 
+// exemptionAdvice says how an override gets past a block, or returns "".
+func (c *change) exemptionAdvice(block *overrides.Record) string {
+	if !c.sets(overrides.Override) || !block.Group || block.Key == c.requested[0].Key || c.request.DespiteBlocks {
+		return ""
+	}
+	return ". To exempt the key from that block, set an override for all rules with --despite-blocks"
+}
+
 // leavesAll reports whether an override that wins over another still lets all of its limits apply.
 func leavesAll(winner, other *overrides.Record) bool {
-	return winner.Amends && len(other.LimitsUntouchedBy(winner)) == len(other.Limits)
+	return (winner.Amends || winner.Inherits) && len(other.LimitsUntouchedBy(winner)) == len(other.Limits)
 }
 
 func hasIdentity(list []overrides.Record, r *overrides.Record) bool {

@@ -18,12 +18,20 @@ import (
 
 // This file has the part of an Effect that no check can show: the requests that a key does not reach.
 
+// secretInCodeHint says that a secret which a table lists is not looked for in limits in code, or returns "".
+func (s *subject) secretInCodeHint(o *request) string {
+	if !s.Listed || !s.hasLimitsInCode() || !o.isForAllRules() {
+		return ""
+	}
+	return "this leaves out limits in code: if a key function returns this secret, specify key=VALUE"
+}
+
 // keyNotes says what the key of a change leaves out.
 func (st *State) keyNotes(c *change) []string {
 	s, o := c.subject, c.request
 	notes := []string{st.spellingHint(s), s.patternHint(), st.secretWildcardHint(s, o), s.storeHint(), st.bareValueHint(s, o)}
-	if s.Listed && s.hasLimitsInCode() && o.isForAllRules() && !c.sets(overrides.Block) {
-		notes = append(notes, "this leaves out limits in code: if a key function returns this secret, specify key=VALUE")
+	if !c.sets(overrides.Block) {
+		notes = append(notes, s.secretInCodeHint(o))
 	}
 	if len(c.requested) == 0 {
 		return notes

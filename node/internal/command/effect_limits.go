@@ -49,7 +49,7 @@ func (p *probe) isAffectedBy(r *overrides.Record) bool {
 
 // isChangedBy is like isAffectedBy, but considers that a rate may need a limit with its window.
 func (o *outcome) isChangedBy(r *overrides.Record) bool {
-	if r.InPlaceOf != overrides.SameWindow {
+	if r.InPlaceOf != overrides.SameWindow && r.ReplacedWindow == 0 {
 		return o.isAffectedBy(r)
 	}
 	limits, _ := r.ParseLimits() // planSet has validated it
@@ -148,12 +148,7 @@ func describeNewCount(l transport.Limit, before []transport.Limit) string {
 	i := slices.IndexFunc(before, func(old transport.Limit) bool { return hasWindow(old) && old.Unit == l.Unit })
 	switch {
 	case i >= 0:
-		continued := before[i].Limit
-		continued.Count, continued.Lockout = l.Count, l.Lockout
-		if continued.Algorithm == bucket.TokenBucket {
-			continued.Burst = l.Count
-		}
-		return fmt.Sprintf("%s, because %s has another algorithm. To keep what is spent, set %q", text, before[i].Text, continued)
+		return fmt.Sprintf("%s, because %s has another algorithm. To keep what is spent, name no algorithm", text, before[i].Text)
 	case slices.ContainsFunc(before, hasWindow):
 		return text + ", which has no limit with this unit and window"
 	}

@@ -14,7 +14,7 @@ import (
 // resetNotes is the part of an Effect that says what a reset has taken, and what it has left.
 func (st *State) resetNotes(c *change) []string {
 	o, s, t := c.request, c.subject, c.reset
-	notes := []string{s.sharedCountersNote(o)}
+	notes := []string{t.sharedNote}
 	if len(t.spared) > 0 {
 		notes = append(notes, "the direct checks of "+keysOf(t.spared)+" are not reset: add --direct for those")
 	}
@@ -43,8 +43,7 @@ func (st *State) resetNotes(c *change) []string {
 	return notes
 }
 
-// sharedCountersNote names the counters that a reset takes although they are not the subject's own,
-// or returns "".
+// sharedCountersNote says what a reset does to the counters that are not the subject's own, or returns "".
 func (s *subject) sharedCountersNote(o *request) string {
 	var keys []string
 	for _, c := range s.Derived {
@@ -54,6 +53,9 @@ func (s *subject) sharedCountersNote(o *request) string {
 	}
 	if len(keys) == 0 || s.Group {
 		return ""
+	}
+	if !o.resetsSharedCounters() {
+		return "the counters of " + strings.Join(keys, " and ") + " stay, because others share them. To reset them too, name that key"
 	}
 	others := "callers"
 	if strings.Contains(s.Keys[0], "=sha256:") {

@@ -21,21 +21,109 @@ func (st *State) chooseExtent(c *change) error {
 	if err != nil {
 		return err
 	}
-	c.setExtent(overrides.Extent{SkipsNarrowRules: st.hasWideRule(c)})
-	extent := c.requested[0].Extent
+	earlier := st.earlierRules(c)
+	for i := range c.probes {
+		c.probes[i].isNarrow = earlier.IsNarrow(&c.probes[i].check.Limits[0], st.Policies)
+	}
+	extent := overrides.Extent{SkipsNarrowRules: st.hasWideRule(c), Inherits: true, YieldsToBlocks: !c.request.DespiteBlocks}
+	c.setExtent(extent)
 	switch keepOthers := c.request.KeepOthers; {
 	case keepOthers != nil:
 		extent.KeepOthers = *keepOthers
 	case len(limits) > 0:
-		extent.InPlaceOf, err = counterpartOf(limits, st.currentLimits(c))
+		rules := st.currentLimits(c)
+		extent.InPlaceOf, err = counterpartOf(limits, rules)
 		extent.KeepOthers = extent.InPlaceOf == overrides.SameWindow
 		if extent.InPlaceOf == overrides.OnlyLimit {
-			err = c.refuseWindowOfSkippedRule(limits)
+			extent.ReplacedWindow, err = st.onlyWindow(rules), c.refuseWindowOfSkippedRule(limits)
 		}
 	}
 	extent.Amends = extent.MayKeepRates()
 	c.setExtent(extent)
+	texts := st.withAlgorithms(c, limits)
+	for i := range c.requested {
+		r := &c.requested[i]
+		r.Limits = texts
+		r.ListRules(st.Policies, &earlier)
+	}
 	return err
+}
+
+// earlierRules returns the rules that the caller's overrides have listed. A new override is for the same ones.
+func (st *State) earlierRules(c *change) (e overrides.Extent) {
+	for i := range c.requested {
+		if old := st.activeLike(&c.requested[i]); old != nil {
+			for _, layer := range old.Layers() {
+				e.ForRules, e.NotForRules = append(e.ForRules, layer.ForRules...), append(e.NotForRules, layer.NotForRules...)
+			}
+		}
+	}
+	return e
+}
+
+// onlyWindow returns the window of the first rate limit in a policy of the nodes. It is 0 if there is none, if a rule is
+// blocked, or if Envoy can send a limit with any window in a rule's place.
+func (st *State) onlyWindow(rules []foundRule) (window bucket.Window) {
+	for _, rule := range rules {
+		for _, l := range rule.limits {
+			if l.IsBlock() || st.isOfDescriptorRule(&l) {
+				return 0
+			}
+			if window == 0 && l.Unit != bucket.Slots && st.hasPolicy(l.Policy) {
+				window = l.Window
+			}
+		}
+	}
+	return window
+}
+
+func (st *State) isOfDescriptorRule(l *transport.Limit) bool {
+	return slices.ContainsFunc(st.Policies, func(p *policy.Policy) bool {
+		rule := p.RuleNamed(l.Rule)
+		return p.Name == l.Policy && rule != nil && len(rule.Descriptor) > 0
+	})
+}
+
+// withAlgorithms returns the limits of a request. Each names the algorithm under which the caller is counted now, so that
+// the count continues even where an earlier override has chosen it, and on nodes of release 0.12.0. If the rules
+// differ in that, the limit inherits from each.
+func (st *State) withAlgorithms(c *change, limits []bucket.Limit) []string {
+	texts := slices.Clone(c.request.Limits)
+	current := st.Store.Rulings(checksOf(c.probes), nil)
+	for i, l := range limits {
+		var continued []bucket.Limit
+		isOfRule := true // whether the rules' own limits give the same
+		for j, p := range c.probes {
+			own, counted := p.check.Limits, current[j].Limits
+			if counted[0].IsUnlimited() {
+				counted = own
+			}
+			replaces := func(old transport.Limit) bool { return policy.Replaces(counted, l, &old) }
+			if p.isCertain && c.covers(&p) && slices.ContainsFunc(counted, replaces) {
+				next := policy.Continuing(counted, l, texts[i])
+				isOfRule = isOfRule && next.Algorithm == policy.Continuing(own, l, texts[i]).Algorithm
+				next.TimeZone = l.TimeZone // it is no part of a counter's identity
+				continued = append(continued, next)
+			}
+		}
+		switch continued = slices.Compact(continued); {
+		case len(continued) != 1:
+		case continued[0] != l:
+			texts[i] = continued[0].String()
+		case !isOfRule:
+			texts[i] = asSlidingWindow(texts[i], l)
+		}
+	}
+	return texts
+}
+
+// asSlidingWindow makes the text of a limit name its algorithm, if that is the default.
+func asSlidingWindow(text string, l bucket.Limit) string {
+	name := bucket.SlidingWindow.String()
+	if l.Algorithm != bucket.SlidingWindow || l.Unit == bucket.Slots || strings.Contains(text, name) {
+		return text
+	}
+	return text + " " + name
 }
 
 // refuseWindowOfSkippedRule refuses a rate whose window only a skipped rule has. Under all: 100/1m and
@@ -86,16 +174,18 @@ func (st *State) currentLimits(c *change) (rules []foundRule) {
 	var beneath []overrides.Record
 	var inherited []transport.Limit
 	for _, r := range c.requested {
-		layer := st.layerToKeep(c, &r)
-		if layer == nil {
+		layers := st.layersThatLast(&r)
+		if len(layers) == 0 {
 			r.Removed = true
 			beneath = append(beneath, r)
 			continue
 		}
-		beneath = append(beneath, *layer)
-		limits, _ := layer.ParseLimits() // it was valid when it was stored
-		for _, l := range limits {
-			inherited = append(inherited, transport.NewLimit(r.Policy, r.Rule, l))
+		beneath = append(beneath, overrides.Stacked(layers))
+		for _, layer := range layers {
+			limits, _ := layer.ParseLimits() // it was valid when it was stored
+			for _, l := range limits {
+				inherited = append(inherited, transport.NewLimit(r.Policy, r.Rule, l))
+			}
 		}
 	}
 	checks := checksOf(c.probes)
@@ -166,34 +256,52 @@ func noSameWindow(l bucket.Limit, rates []transport.Limit) error {
 	return errors.New(text + ": use " + strings.Join(choices, ", or "))
 }
 
-// layerToKeep returns the override whose other limits a requested one takes over, because it is stored in its
-// place or on top of it. It returns nil if there is none.
-func (st *State) layerToKeep(c *change, r *overrides.Record) *overrides.Record {
-	old, keepOthers := st.activeLike(r), c.request.KeepOthers
-	if old == nil || r.Kind != overrides.Override || (keepOthers != nil && !*keepOthers) {
+// layersThatLast returns the caller's overrides that a requested one changes for as long as it lasts itself.
+func (st *State) layersThatLast(r *overrides.Record) []*overrides.Record {
+	old := st.activeLike(r)
+	if old == nil {
 		return nil
 	}
-	for _, layer := range old.Layers() {
-		wouldProlong := r.Outlasts(layer) && !endTogether(r, layer)
-		// An operator who has lifted a quota by mistake sets the override again with KeepOthers, to get that back.
-		isSetAgain := keepOthers != nil && len(layer.LimitsUntouchedBy(r)) == 0
-		if !wouldProlong && !isSetAgain && !layer.IsUnlimited() {
-			kept := *layer
-			kept.OnTop = nil
-			return &kept
-		}
-	}
-	return nil
+	return slices.DeleteFunc(old.Layers(), func(layer *overrides.Record) bool {
+		return r.Outlasts(layer) && !overrides.EndTogether(r, layer)
+	})
 }
 
-// toStore returns the record to store for a requested override or block.
-func (st *State) toStore(c *change, r *overrides.Record) overrides.Record {
-	pending, isUndo := *r, c.request.Restores != nil
-	if layer := st.layerToKeep(c, r); layer != nil && !isUndo {
-		pending = r.Keeping(layer)
+// toStore returns the record to store for a requested override or block, and the layers of the active one that it ends.
+func (st *State) toStore(c *change, r *overrides.Record) (pending overrides.Record, ended []*overrides.Record, err error) {
+	old := st.activeLike(r)
+	switch {
+	case old == nil:
+		return *r, nil, nil
+	case c.request.Restores == nil:
+		return c.withStoredAlgorithms(old).With(r)
+	case c.request.OnTop:
+		return stackedToStore(slices.Concat([]*overrides.Record{r}, old.Layers())), nil, nil
 	}
-	if old := st.activeLike(r); old != nil && old.Outlasts(r) && (!isUndo || c.request.OnTop) {
-		return old.Beneath(&pending)
+	return *r, old.Layers(), nil
+}
+
+// withStoredAlgorithms makes the limits of an override that inherits nothing name their algorithm, where a rule has
+// another. They can then become part of one that inherits, and keep their counts.
+func (c *change) withStoredAlgorithms(old *overrides.Record) *overrides.Record {
+	own, layers := c.ownLimits(), old.Layers()
+	for _, layer := range layers {
+		limits, _ := layer.ParseLimits() // it was valid when it was stored
+		layer.Limits = slices.Clone(layer.Limits)
+		for i, l := range limits {
+			hasOther := func(of transport.Limit) bool { return of.Window == l.Window && of.Algorithm != l.Algorithm }
+			if !layer.Inherits && slices.ContainsFunc(own, hasOther) {
+				layer.Limits[i] = asSlidingWindow(layer.Limits[i], l)
+			}
+		}
 	}
-	return pending
+	return new(overrides.Stacked(layers))
+}
+
+// stackedToStore is overrides.Stacked for layers that were read as operators see them.
+func stackedToStore(layers []*overrides.Record) overrides.Record {
+	for _, layer := range layers {
+		layer.Afterward = nil
+	}
+	return overrides.Stacked(layers)
 }

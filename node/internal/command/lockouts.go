@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/transport"
@@ -91,7 +90,7 @@ func (st *State) lockoutsToUnblock(s *subject, o *request, named []transport.Lim
 func (st *State) lockoutsToRaise(s *subject, o *request, override *overrides.Record) (result lockoutResult) {
 	isLeft := func(c transport.Check) bool {
 		isDerived := slices.ContainsFunc(s.Derived, func(d transport.Check) bool { return bytes.Equal(d.Key, c.Key) })
-		isSkipped := override.SkipsNarrowRules && policy.IsOfNarrowRule(st.Policies, &c.Limits[0])
+		isSkipped := override.Skips(&c.Limits[0], st.Policies)
 		return isDerived || isSkipped || !o.selects(s, &c.Limits[0])
 	}
 	g := st.findLockable(s, o, nil)
@@ -144,10 +143,13 @@ func raisedBy(override *overrides.Record, peeks []transport.Check) []transport.C
 	limits, _ := override.ParseLimits() // the store rejects an invalid override
 	return slices.DeleteFunc(peeks, func(c transport.Check) bool {
 		old := &c.Limits[0]
-		return !slices.ContainsFunc(limits, func(l bucket.Limit) bool {
-			l = policy.Override(c.Limits, l)
-			return l.Window == old.Window && l.Algorithm == old.Algorithm && l.Unit == old.Unit && l.Max() > old.Max()
-		})
+		for i, l := range limits {
+			l = policy.Override(c.Limits, policy.Continuing(c.Limits, l, override.Limits[i]))
+			if l.Window == old.Window && l.Algorithm == old.Algorithm && l.Unit == old.Unit && l.Max() > old.Max() {
+				return false
+			}
+		}
+		return true
 	})
 }
 

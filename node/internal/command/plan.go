@@ -45,7 +45,10 @@ func (st *State) splitRule(policyName, rule string, programs []adminapi.Program)
 // planSet returns the change that sets an override or a block, or why it is refused. unresolved is the
 // error of resolve.
 func (st *State) planSet(kind string, o *request, s *subject, unresolved error) (*change, error) {
-	if o.OnTop && o.ForMS == 0 {
+	if o.DespiteBlocks && (kind != overrides.Override || !o.isForAllRules()) {
+		return nil, errors.New("only an override for all rules can exempt a key from a block: omit --policy, --rule and --direct")
+	}
+	if o.OnTop && o.ForMS == 0 && o.Restores == nil {
 		return nil, errors.New("a change on top of another must expire: add --for")
 	}
 	if o.Restores != nil && o.IfStamp == 0 {
@@ -65,7 +68,6 @@ func (st *State) planSet(kind string, o *request, s *subject, unresolved error) 
 	for i := range c.requested {
 		r := &c.requested[i]
 		r.Limits, r.Reason, r.Author = o.Limits, o.Reason, o.Author
-		r.OfPolicy = dependsOnPolicies(r) && whyUnmatched(st.Policies, r) == ""
 		if o.ForMS > 0 {
 			r.Expires = now.UnixMilli() + o.ForMS
 		}
@@ -79,11 +81,13 @@ func (st *State) planSet(kind string, o *request, s *subject, unresolved error) 
 	}
 	for i := range c.requested {
 		r := &c.requested[i]
-		pending := st.toStore(c, r)
-		if err := cmp.Or(r.Valid(), pending.Valid()); err != nil {
+		pending, ended, err := st.toStore(c, r)
+		if err := cmp.Or(r.Valid(), err, pending.Valid()); err != nil {
 			return nil, err
 		}
-		c.pending = append(c.pending, pending)
+		pending.OfPolicy = dependsOnPolicies(r) && whyUnmatched(st.Policies, &pending) == ""
+		r.OfPolicy = pending.OfPolicy
+		c.pending, c.ended = append(c.pending, pending), append(c.ended, ended)
 	}
 	return c, c.checkChangesALimit()
 }
@@ -183,12 +187,13 @@ func (st *State) planRemoval(kind string, o *request, s *subject) (*change, erro
 				Kind: kind, Key: r.Key, Group: r.Group, Policy: r.Policy, Rule: r.Rule,
 				Reason: o.Reason, Author: o.Author, Removed: true,
 			}
-			pending := removal
-			if o.OnTop && r.OnTop != nil {
-				pending = r
-				pending.OnTop = nil
+			pending, layers := removal, r.Layers()
+			ended := layers
+			if i := o.layerToRemove(layers); o.OnTop && len(layers) > 1 {
+				ended = []*overrides.Record{layers[i]}
+				pending = stackedToStore(slices.Delete(layers, i, i+1))
 			}
-			c.requested, c.pending = append(c.requested, removal), append(c.pending, pending)
+			c.requested, c.pending, c.ended = append(c.requested, removal), append(c.pending, pending), append(c.ended, ended)
 		}
 	}
 	if len(c.pending) == 0 {
@@ -198,10 +203,15 @@ func (st *State) planRemoval(kind string, o *request, s *subject) (*change, erro
 	return c, nil
 }
 
+// layerToRemove returns the index of the layer that a removal with OnTop selects.
+func (o *request) layerToRemove(layers []*overrides.Record) int {
+	return max(slices.IndexFunc(layers, func(r *overrides.Record) bool { return slices.Equal(r.Limits, o.Limits) }), 0)
+}
+
 // removes reports whether a removal selects one of its subject's records.
 func (o *request) removes(r *overrides.Record, s *subject) bool {
 	switch {
-	case o.OnTop && r.Top().Expires == 0:
+	case o.OnTop && r.Top().Expires == 0 && len(o.Limits) == 0:
 		return false
 	case r.Policy == o.Policy && r.Rule == o.Rule:
 		return true

@@ -24,7 +24,7 @@ type probe struct {
 	isDerived bool
 	// isStandIn says that its limit is made up.
 	isStandIn bool
-	// isNarrow is policy.IsOfNarrowRule for its limits.
+	// isNarrow is overrides.Extent.IsNarrow for its limits. Only chooseExtent sets it.
 	isNarrow bool
 }
 
@@ -62,9 +62,6 @@ func (st *State) probesOf(s *subject, o *request) (list []probe) {
 			blocked.isDerived = true
 			list = append(list, blocked)
 		}
-	}
-	for i := range list {
-		list[i].isNarrow = policy.IsOfNarrowRule(st.Policies, &list[i].check.Limits[0])
 	}
 	direct := standIn(s.text, "", transport.Inline)
 	if _, isAddress := caller.Address([]byte(s.Keys[0])); isAddress {

@@ -38,7 +38,7 @@ func (st *State) Reach(q ReachQuery, wait func(time.Duration) error) (*adminapi.
 	var note string
 	if q.Counters {
 		note = s.sharedCountersNote(o)
-		if s.onlySharesCounters() {
+		if s.onlySharesCounters() && o.resetsSharedCounters() {
 			*s, _ = st.resolveSubject(string(s.Derived[0].Key))
 		}
 	}

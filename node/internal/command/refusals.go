@@ -147,7 +147,7 @@ func (s *subject) possibleLimits(r *overrides.Record) []transport.Limit {
 
 // exemptsFromBlocks reports whether an override exempts its key from the block of a wider group.
 func exemptsFromBlocks(r *overrides.Record) bool {
-	return r.Policy == "" && r.Rule == "" && r.Key != "everyone"
+	return r.ExemptsFromBlocks() && r.Key != "everyone"
 }
 
 func nothingToReplace(own []transport.Limit, l bucket.Limit) string {

@@ -26,6 +26,7 @@ type resetTally struct {
 	direct, spared []transport.Check
 	slots          slotCount
 	pauseNote      string
+	sharedNote     string
 	// spenders are the readings of a bare value that had spent something.
 	spenders []string
 	hasHits  bool // a counter of a single caller had hits or a lockout
@@ -45,10 +46,11 @@ func (x *Executor) Reset(body adminapi.ChangeRequest) (*adminapi.Reset, error) {
 		unresolved = nil
 	}
 	isForDirect := len(named) > 0 || o.Policy == overrides.DirectPolicy
-	if o.OwnOnly && !isForDirect && s.onlySharesCounters() {
-		return nil, fmt.Errorf("%s has no counters of its own: it shares those of %s", s.Keys[0], withoutRule(s.Derived[0].Key))
+	if !o.resetsSharedCounters() && !isForDirect && s.onlySharesCounters() {
+		return nil, s.noOwnCounters(o)
 	}
-	if o.OwnOnly {
+	sharedNote := s.sharedCountersNote(o)
+	if !o.resetsSharedCounters() {
 		s.Derived = nil
 	}
 	if _, isUncounted := errors.AsType[uncounted](unresolved); unresolved != nil && !isUncounted && !isForDirect {
@@ -61,7 +63,7 @@ func (x *Executor) Reset(body adminapi.ChangeRequest) (*adminapi.Reset, error) {
 	}
 
 	g := x.findGroup(s, append(s.groupLimits(o), named...))
-	t := resetTally{group: g, callers: map[string]bool{}}
+	t := resetTally{group: g, callers: map[string]bool{}, sharedNote: sharedNote}
 	for batch := range g.batches() {
 		peeks := x.countersToReset(o, s, batch, named, &t)
 		if !s.Group && (len(s.readings) > 1 || s.hasLimitsInCode()) {
@@ -85,6 +87,16 @@ func (x *Executor) Reset(body adminapi.ChangeRequest) (*adminapi.Reset, error) {
 	x.Log.Info("operator: reset", "key", x.keyToStore(s, response.Key), "policy", o.Policy, "rule", o.Rule, "slots", o.Slots,
 		"callers", len(t.callers), "author", o.Author, "reason", o.Reason)
 	return response, t.failure()
+}
+
+// resetsSharedCounters reports whether a reset also takes the counters that follow from its key, such as those of an
+// API key's customer. It must name their rule.
+func (o *request) resetsSharedCounters() bool { return o.Rule != "" && !o.OwnOnly }
+
+func (s *subject) noOwnCounters(o *request) error {
+	shared := withoutRule(s.Derived[0].Key)
+	text := fmt.Sprintf("%s has no counters of its own: it shares those of %s", s.Keys[0], shared)
+	return errors.New(joinNotes(text, s.sparedNote(), s.secretInCodeHint(o)) + ". To reset them, run: stint reset " + shellWord(shared))
 }
 
 // namesDirectLimits reports whether the limits in a reset tell that its bare value is the key of direct checks.

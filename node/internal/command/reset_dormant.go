@@ -29,8 +29,7 @@ func (st *State) dormantCounters(s *subject, o *request, active []transport.Chec
 	for _, rule := range s.checksWithoutOverrides(o, active) {
 		limits := slices.Clone(rule.Limits)
 		for i := range kinds {
-			overridden, _ := policy.Overridden(rule.Limits, kinds[i:i+1], false)
-			limits = append(limits, overridden...)
+			limits = append(limits, policy.Overridden(rule.Limits, kinds[i:i+1], false)...)
 		}
 		for i, l := range limits {
 			if id := (counter{string(rule.Key), l.Scope}); !isListed[id] && l.Unit != bucket.Slots {

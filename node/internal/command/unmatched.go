@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/state/overrides"
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
@@ -45,23 +46,47 @@ func whyUnmatched(policies []*policy.Policy, r *overrides.Record) string {
 	scope := request{Policy: r.Policy, Rule: r.Rule}
 	names := cmp.Or(strings.ReplaceAll(r.Names(), ",", "+"), "this key")
 	why := names + " is in no policy, or its values are written differently now"
+	isCounted := false
+	var counting []transport.Limit // of the rules that count by the key
 	for _, p := range policies {
 		isKnown, rules := inspect.Use(p, r.Key)
-		isCounted := slices.ContainsFunc(rules, func(rule string) bool { return scope.matchesRule(p.Name, rule) })
-		if isCounted || (isKnown && r.Kind == overrides.Block) {
+		if isKnown && r.Kind == overrides.Block {
 			return ""
 		}
 		if isKnown {
 			why = "no rule" + adminapi.OfRule(r.Policy, r.Rule) + " counts by " + names
 		}
+		for _, rule := range rules {
+			if scope.matchesRule(p.Name, rule) {
+				counting = append(counting, p.RuleNamed(rule).AllLimits()...)
+				isCounted = true
+			}
+		}
 	}
-	return why
+	if !isCounted {
+		return why
+	}
+	for _, layer := range r.Layers() {
+		for _, window := range layer.Windows() {
+			isReplaced := func(l transport.Limit) bool { return l.Window == window && !layer.Skips(&l, policies) }
+			if !slices.ContainsFunc(counting, isReplaced) {
+				return "the rules that it changes have no limit with the window " + window.String()
+			}
+		}
+	}
+	return ""
 }
 
 // formOf returns what whyUnmatched depends on. Thousands of records have the same form.
 func formOf(r *overrides.Record) string {
 	isHashed, isLower := strings.Contains(r.Key, "sha256:"), r.Key == strings.ToLower(r.Key)
-	return fmt.Sprintf("%s %q %q %q %t %t %t %t", r.Kind, r.Names(), r.Policy, r.Rule, r.Group, isHashed, isLower, r.Key == "everyone")
+	form := fmt.Sprintf("%s %q %q %q %t %t %t %t", r.Kind, r.Names(), r.Policy, r.Rule, r.Group, isHashed, isLower, r.Key == "everyone")
+	for _, layer := range r.Layers() {
+		if windows := layer.Windows(); len(windows) > 0 {
+			form += fmt.Sprint(" ", windows, layer.SkipsNarrowRules, layer.ForRules, layer.NotForRules)
+		}
+	}
+	return form
 }
 
 // A Matcher compares many records with one set of policies.
@@ -159,7 +184,7 @@ func (w *UnmatchedWatch) Faults(store Reader, policies []*policy.Policy, program
 	}
 	if len(reasons) > 0 {
 		text := fmt.Sprintf("Since the rules changed, nothing matches %d of the overrides and blocks: %s. "+
-			"stint override list marks them. Set them again under the new names, and remove the old ones.",
+			"stint override list marks them. Set them again for the new rules, and remove the old ones.",
 			len(reasons), strings.Join(firstDistinct(reasons, strings.TrimSpace), "; "))
 		w.findings = []health.Finding{health.Unmatched.Holds(text).Times(uint64(len(reasons)))}
 	}

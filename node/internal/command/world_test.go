@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -100,7 +101,11 @@ func (w *world) peek(checks []transport.Check) []transport.Decision {
 func (w *world) Put(r overrides.Record) (state.Receipt, error) {
 	what := "a removal"
 	if !r.Removed {
-		what = describeInFull(r.Top())
+		var layers []string
+		for _, layer := range r.Layers() {
+			layers = append(layers, describeInFull(layer))
+		}
+		what = strings.Join(layers, " on top of ")
 	}
 	w.writes = append(w.writes, fmt.Sprintf("stores for %s%s: %s", r.Key, adminapi.OfRule(r.Policy, r.Rule), what))
 	_, err := w.records.State().Overrides.Put(time.Now(), r)

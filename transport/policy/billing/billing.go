@@ -225,7 +225,7 @@ func HasUnlimitedPlan(p *policy.Policy, key string) bool {
 		return false
 	}
 	defer plan.Lookup().End()
-	plans := slices.DeleteFunc(slices.Concat(p.AllExempt(), p.OtherwiseExempt()), func(e callers.Exemption) bool { return e.Rule == "" })
+	plans := slices.DeleteFunc(slices.Concat(p.AllExempt(), p.OtherwiseExempt(), p.UnlimitedPlans()), func(e callers.Exemption) bool { return e.Rule == "" })
 	return plan.Lookup().ExemptsCaller(plans)
 }
 

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/transport/policy/callers"
-	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/spec"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
 )
@@ -13,36 +12,13 @@ import (
 
 func (f *File) checkUnlimitedRules() {
 	for _, r := range f.Policy.Rules {
-		switch {
-		case !r.Unlimited || r.Otherwise || len(r.Descriptor) > 0:
-		case len(r.When) > 0:
-			f.noteSwitchedOffRules(r)
-		default:
-			for i := range r.Patterns {
-				f.CheckExemptRoot(r.At.Match[i], &r.Patterns[i])
-			}
+		if !r.Unlimited || r.Otherwise || len(r.Descriptor) > 0 || len(r.When) > 0 {
+			continue
+		}
+		for i := range r.Patterns {
+			f.CheckExemptRoot(r.At.Match[i], &r.Patterns[i])
 		}
 	}
-}
-
-// noteSwitchedOffRules names the rules that protect something, and that an unlimited plan passes too.
-func (f *File) noteSwitchedOffRules(unlimited *spec.Rule) {
-	names := f.Policy.RuleNames(func(r *spec.Rule) bool {
-		protects := r.Blocked || len(r.Outcomes.Statuses) > 0 || (len(r.Patterns) > 0 && !r.CoversAll())
-		isOfOtherPlan := slices.ContainsFunc(unlimited.When, func(c callers.Condition) bool { return r.Condition(c.Attribute) != nil })
-		return protects && !r.Unlimited && !isOfOtherPlan && len(r.Descriptor) == 0 && mayShareRoute(r, unlimited)
-	})
-	if names == "" {
-		return
-	}
-	f.At(yamlfile.Warning, unlimited.At.Name, "give it a high limit instead, if those must apply to its callers",
-		"rule %s is unlimited, so it also switches off %s", yamlfile.Quote(unlimited.Name), names)
-}
-
-func mayShareRoute(a, b *spec.Rule) bool {
-	return len(a.Patterns) == 0 || len(b.Patterns) == 0 || slices.ContainsFunc(a.Patterns, func(p pattern.Pattern) bool {
-		return slices.ContainsFunc(b.Patterns, func(q pattern.Pattern) bool { return p.Overlaps(&q) })
-	})
 }
 
 // checkSpoofableExemptions warns about exemptions that any caller can get by spoofing or omitting a

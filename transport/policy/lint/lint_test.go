@@ -196,7 +196,7 @@ func TestWarningsAboutExemptions(t *testing.T) {
 		exempting(`"GET /{$}"`):     "",
 		exempting("GET /static/"):   "",
 		"key: [ip]\nrules: { all: { limits: 9/1m }, home: { match: GET /, limits: unlimited } }":      `"GET /" exempts every GET`,
-		plan + "login: { match: POST /login, limits: 1/1m }, old: { match: /v0/, limits: blocked } }": `rule "big" is unlimited, so it also switches off login, old`,
+		plan + "login: { match: POST /login, limits: 1/1m }, old: { match: /v0/, limits: blocked } }": "",
 		plan + "all: { limits: 1/1m }, small: { match: /a, when: { plan: small }, limits: 1/1m } }":   "",
 	} {
 		p, problems := policy.Parse("p.yaml", []byte("name: p\nclient_ip: { trusted_proxies: [] }\n"+text))

@@ -118,7 +118,12 @@ func rowsOfRule(p *policy.Policy, r *spec.Rule) [][4]string {
 		}
 		where = append(where, "  "+word+p.Identity().ConditionText(&r.When[i]))
 	}
-	where = append(where, yamlfile.TextsOf(r.Exempt, func(e *callers.Exemption) string { return "  except " + p.Identity().ExemptionText(e) })...)
+	where = append(where, yamlfile.TextsOf(r.Exempt, func(e *callers.Exemption) string {
+		return "  except " + cmp.Or(e.Rule, p.Identity().ExemptionText(e))
+	})...)
+	if slices.ContainsFunc(p.UnlimitedPlans(), func(e callers.Exemption) bool { return e.Rule == r.Name }) {
+		return rowsOf(r.Name, where, notCounted, "unlimited: exempt from the rules that say \"except "+r.Name+"\"")
+	}
 	if r.Unlimited && len(r.Descriptor) > 0 {
 		return rowsOf(r.Name, where, notCounted, "unlimited; the call's other descriptors still count")
 	}

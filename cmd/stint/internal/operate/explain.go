@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -86,8 +87,24 @@ func nextDecision(l *node.LimitState) string {
 }
 
 // describeRecord returns a sentence about an override, a block or shadow mode.
+// writeLayers prints what applies now, and then what applies once a higher layer has ended.
+func writeLayers(w io.Writer, r *adminapi.Record) {
+	for i, layer := range r.Layers() {
+		now, afterward := *layer, *layer
+		now.Limits = slices.DeleteFunc(slices.Clone(layer.Limits), func(text string) bool { return slices.Contains(layer.Afterward, text) })
+		afterward.Limits = layer.Afterward
+		isHidden := i > 0 && len(now.Limits) == 0
+		if !isHidden {
+			fmt.Fprintln(w, describeRecord(&now))
+		}
+		if isHidden || len(afterward.Limits) > 0 {
+			fmt.Fprintln(w, "afterward,", describeRecord(&afterward))
+		}
+	}
+}
+
 func describeRecord(r *adminapi.Record) string {
-	text := r.Key + " has " + strings.Join(r.Limits, ", ") + show.If(r.ReplacesAllRates(), " (replaces all)")
+	text := r.Key + " has " + strings.Join(r.Limits, ", ") + describeExtent(r)
 	switch r.Kind {
 	case "block":
 		text = r.Key + " is blocked"
@@ -122,10 +139,7 @@ func writeExplanation(e *adminapi.Explanation, w io.Writer) error {
 	blocked := false
 	for _, r := range e.Operators {
 		blocked = blocked || r.Kind == "block"
-		fmt.Fprintln(w, describeRecord(r.Top()))
-		if r.OnTop != nil {
-			fmt.Fprintln(w, "afterward,", describeRecord(&r))
-		}
+		writeLayers(w, &r)
 		if r.Unmatched != "" {
 			fmt.Fprintln(w, show.Plain(nodeapi.DescribeUnmatched(r)))
 		}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -69,12 +70,12 @@ func writeRecords(list *adminapi.Records, w io.Writer) error {
 	}
 	t := show.NewTable("KEY", "LIMITS", "RULE", "UNTIL", "BY", "REASON")
 	for _, listed := range list.Records {
-		for _, r := range listed.Layers() {
+		for i, r := range listed.Layers() {
 			until := "no expiry"
 			if r.Expires > 0 {
 				until = show.Timestamp(r.Expires)
 			}
-			limits := limitsCell(r) + show.If(r.OnTop != nil, " (afterward)") + show.If(listed.Unmatched != "", " (matches nothing)")
+			limits := limitsCell(r, i > 0) + show.If(listed.Unmatched != "", " (matches nothing)")
 			t.Row(r.Key, limits, ruleCell(r), until, r.Author, r.Reason)
 		}
 	}
@@ -89,14 +90,26 @@ func writeRecords(list *adminapi.Records, w io.Writer) error {
 	return nil
 }
 
-func limitsCell(r *adminapi.Record) string {
+// limitsCell marks the limits of a layer that do not apply until a higher one ends.
+func limitsCell(r *adminapi.Record, isBeneath bool) string {
+	const afterward = " (afterward)"
 	switch r.Kind {
 	case "block":
-		return "blocked"
+		return "blocked" + show.If(isBeneath, afterward)
 	case "shadow":
 		return "shadow mode"
 	}
-	return strings.Join(r.Limits, ", ") + show.If(r.ReplacesAllRates(), " (replaces all)")
+	var limits []string
+	for _, text := range r.Limits {
+		limits = append(limits, text+show.If(slices.Contains(r.Afterward, text), afterward))
+	}
+	return strings.Join(limits, ", ") + describeExtent(r)
+}
+
+// describeExtent returns what the operator has asked for beyond the limits of an override, or "".
+func describeExtent(r *adminapi.Record) string {
+	// Every override of an earlier release exempts, so the words would not help there.
+	return show.If(r.ReplacesAllRates(), " (replaces all)") + show.If(r.Inherits && r.ExemptsFromBlocks(), " (despite blocks)")
 }
 
 func ruleCell(r *adminapi.Record) string {

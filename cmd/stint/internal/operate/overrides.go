@@ -99,8 +99,9 @@ func newOverrideSet() *cobra.Command {
 		Use:   "set KEY LIMIT...",
 		Short: "Override the limits of a key",
 		Long: `Override the limits of a key. LIMIT is a rate, a number of concurrency slots, or "unlimited".
-A rate replaces the limits that have the same window, and the others stay. If the key has only one
-limit, the rate replaces that. "unlimited" lifts all limits of the affected rules, including concurrency.
+A rate replaces the limits that have the same window, and keeps their algorithm and their count. The
+others stay. If the key has only one limit, the rate replaces that.
+"unlimited" lifts all limits of the affected rules, including concurrency.
 
 Without --rule, the override affects the rules that count by the key. It skips narrow rules, such as
 a login limit beside a general one. If no rule counts by the key, it affects the key's direct checks,
@@ -124,6 +125,7 @@ The command exits with 1 if another override wins over this one.` + keyHelp,
 	}, http.MethodPut, "/v1/overrides", "%s has "))
 	keepOthers := cmd.Flags().Bool("keep-others", false, "Add a rate with a new window to the caller's other limits.")
 	replaceAll := cmd.Flags().Bool("replace-all", false, "Replace all rate limits, also those with other windows.")
+	cmd.Flags().BoolVar(&o.DespiteBlocks, "despite-blocks", false, "Exempt the key from blocks of its network or of a wildcard.")
 	cmd.MarkFlagsMutuallyExclusive("keep-others", "replace-all")
 	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
 		if *keepOthers || *replaceAll || cmd.Flag("keep-others").Changed {
@@ -141,7 +143,7 @@ func newOverrideRemove() *cobra.Command {
 		Example: `  stint override remove user=42
   stint override remove user=42 --rule search`,
 	}, http.MethodDelete, "/v1/overrides", "%s has the policy's limits again")
-	cmd.Flags().BoolVar(&o.OnTop, "on-top", false, "Remove only a temporary override, and keep the one beneath it.")
+	cmd.Flags().BoolVar(&o.OnTop, "on-top", false, "Remove only the temporary override that ends first, and keep the others.")
 	return withSelection(cmd, &o.Policy, &o.Rule)
 }
 
@@ -187,7 +189,8 @@ func newReset() *cobra.Command {
 		Short: "Reset a key's counters",
 		Long: `Reset the counters of a key, so that its full quota is available immediately.
 Without --rule, this applies to every rule that counts by the key. If none does, it applies to the
-key's direct checks.
+key's direct checks. Counters that the key shares, such as those of an API key's customer, stay unless
+--rule names their rule.
 
 If your code has paused the key, a reset only ends the pause, so that calls do not resume in a burst.
 To clear the counters too, add --direct.

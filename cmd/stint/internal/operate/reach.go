@@ -53,6 +53,9 @@ func (o *change) preview(w io.Writer, kind string, query url.Values, limits []st
 		query["limit"] = limits
 		query.Set("on_top", strconv.FormatBool(o.OnTop))
 	}
+	if o.DespiteBlocks {
+		query.Set("despite_blocks", "true")
+	}
 	if o.KeepOthers != nil {
 		query.Set("keep_others", strconv.FormatBool(*o.KeepOthers))
 	}

@@ -29,6 +29,7 @@ func (s *Manager) Run(running context.Context, beforeReady func(context.Context)
 	if synced {
 		s.renewFile()
 	}
+	s.listRulesOfStored()
 	idle, pause := 0, syncInterval
 	next, prune := time.NewTimer(pause), time.NewTicker(time.Minute)
 	defer next.Stop()
@@ -39,6 +40,7 @@ func (s *Manager) Run(running context.Context, beforeReady func(context.Context)
 			return
 		case <-prune.C:
 			s.state.Prune(s.Now())
+			s.listRulesOfStored() // a node of release 0.12.0 may have written more
 			continue
 		case <-next.C:
 		}
@@ -137,5 +139,15 @@ func (s *Manager) HandOver(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
+	}
+}
+
+func (s *Manager) listRulesOfStored() {
+	hasChanged, err := s.state.Overrides.ListRulesOfStored(s.Now(), s.policies.All())
+	if err != nil {
+		s.log.Warn("cannot list the rules of stored overrides", "error", err, "hint", "set those overrides again before you add a rule")
+	}
+	if hasChanged {
+		s.saver.SaveNow()
 	}
 }

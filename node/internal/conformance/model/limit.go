@@ -45,6 +45,8 @@ type Limit struct {
 	Of       string
 	TimeZone string
 
+	// isSliding says that an override keeps the sliding window, instead of inheriting an algorithm.
+	isSliding  bool
 	billingDay int // of the current request
 }
 

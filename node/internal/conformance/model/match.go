@@ -127,16 +127,6 @@ func (r evaluation) selectedBy(rule *Rule, method string) (evaluation, bool) {
 	return r, len(rule.Match) == 0
 }
 
-// isExempt reports whether the request is exempt under every method.
-func (r evaluation) isExempt(exemptions []Exemption) bool {
-	for _, method := range r.methods() {
-		if !r.isExemptAs(exemptions, method) {
-			return false
-		}
-	}
-	return true
-}
-
 func (r evaluation) isExemptAs(exemptions []Exemption, method string) bool {
 	return slices.ContainsFunc(exemptions, func(e Exemption) bool {
 		if e.Condition != nil {

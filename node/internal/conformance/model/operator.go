@@ -40,8 +40,6 @@ type Command struct {
 
 	expires time.Time
 	extent  extent
-	// earlier is the override whose other limits this one has taken over, or nil.
-	earlier *Command
 }
 
 func (c Command) isActive(now time.Time) bool { return c.expires.IsZero() || now.Before(c.expires) }
@@ -83,9 +81,8 @@ func (m *Model) Run(c Command, now time.Time) {
 	isSame := func(earlier Command) bool { return earlier.Key == c.Key && earlier.Rule == c.Rule }
 	switch c.Verb {
 	case SetOverride:
-		c.earlier = c.takenOver(m.overrides, isSame, now)
-		c.extent = m.extentOf(c, now)
-		m.overrides = c.addTo(m.overrides, isSame)
+		c.extent, c.Limits = m.resolve(c, now)
+		m.overrides = append(slices.DeleteFunc(m.overrides, func(old Command) bool { return isSame(old) && c.ends(old) }), c)
 		m.endLockoutsOfRaised(c)
 	case RemoveOverride:
 		m.overrides = slices.DeleteFunc(m.overrides, isSame)
@@ -106,7 +103,7 @@ func (m *Model) Run(c Command, now time.Time) {
 	}
 }
 
-// addTo replaces the same overrides or blocks in a list. Only the lowest can stay, and it then precedes c.
+// addTo replaces the same blocks in a list. Only the lowest can stay, and it then precedes c.
 func (c Command) addTo(list []Command, isSame func(Command) bool) []Command {
 	layers := []Command{c}
 	if i := slices.IndexFunc(list, isSame); i >= 0 && c.For > 0 && list[i].isActive(c.expires) {
@@ -118,7 +115,7 @@ func (c Command) addTo(list []Command, isSame func(Command) bool) []Command {
 func (m *Model) reset(c Command) {
 	for id, counter := range m.counters {
 		switch {
-		case !m.reaches(c, counter.rule, counter.caller), id.unit == Concurrent && !c.Slots:
+		case !m.reaches(c, counter.rule, counter.caller), c.Rule == "" && !c.targets(counter.rule, counter.caller), id.unit == Concurrent && !c.Slots:
 			continue
 		case id.unit == Concurrent:
 			m.freeSlots(counter)
@@ -178,7 +175,7 @@ func (m *Model) endLockoutsOfRaised(c Command) {
 		}
 		raises := func(size int64) bool {
 			return len(c.Limits) == 0 || slices.ContainsFunc(c.Limits, func(l Limit) bool {
-				return l.Window == id.window && l.Algorithm == id.algorithm && l.Size() > size
+				return l.Window == id.window && (l.Algorithm == id.algorithm || (l.Algorithm == SlidingWindow && !l.isSliding)) && l.Size() > size
 			})
 		}
 		if counter.last != nil && raises(counter.last.size) {

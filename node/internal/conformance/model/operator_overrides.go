@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -13,25 +14,37 @@ type extent struct {
 	// isSameWindow says that each of its rates has found a limit with its window.
 	isSameWindow bool
 	skipsNarrow  bool
+	// replacedWindow is that of the only limit, if a rate with a new window replaces it.
+	replacedWindow time.Duration
 }
 
-// takenOver returns the override that c goes on top of, or whose other limits it keeps in its place.
-func (c Command) takenOver(list []Command, isSame func(Command) bool, now time.Time) *Command {
-	for _, old := range slices.Backward(list) {
-		if !isSame(old) || !old.isActive(now) {
-			continue
-		}
-		endsFirst := old.For > 0 && (c.For == 0 || c.expires.Sub(old.expires) >= time.Minute)
-		isBeneath := c.For > 0 && old.isActive(c.expires)
-		if isBeneath || (!endsFirst && !c.ReplaceAll && len(old.Limits) > 0) {
-			return &old
-		}
+// outlasts allows for the time between two commands with the same duration.
+func (c Command) outlasts(other Command) bool {
+	return other.For > 0 && (c.For == 0 || c.expires.Sub(other.expires) >= time.Minute)
+}
+
+// ends reports whether an earlier override of the same key and rule ends with this one. Any other stays, and this one
+// changes what it has left.
+func (c Command) ends(old Command) bool {
+	isBeneath := c.For > 0 && old.isActive(c.expires)
+	isRepeat := !old.outlasts(c) && slices.Equal(old.Limits, c.Limits) && old.ReplaceAll == c.ReplaceAll
+	if isBeneath && !isRepeat {
+		return false
 	}
-	return nil
+	isUntouched := func(l Limit) bool {
+		return !slices.ContainsFunc(c.Limits, func(own Limit) bool {
+			return (own.Unit == Concurrent) == (l.Unit == Concurrent) && (own.Unit == Concurrent || c.ReplaceAll || own.Window == l.Window)
+		})
+	}
+	isReplaced := !slices.ContainsFunc(old.Limits, isUntouched)
+	hasRate := len(withoutConcurrency(c.Limits)) > 0
+	isExplicit := c.KeepOthers || c.ReplaceAll
+	return len(c.Limits) == 0 || len(old.Limits) == 0 || (isReplaced && isExplicit) || (c.outlasts(old) && (isReplaced || (old.ReplaceAll && hasRate)))
 }
 
-// extentOf gives up if the result depends on a rule that counts only some callers.
-func (m *Model) extentOf(c Command, now time.Time) extent {
+// resolve returns the extent of an override, and its limits with the algorithms that the caller is counted under. It
+// gives up if the result depends on a rule that counts only some callers.
+func (m *Model) resolve(c Command, now time.Time) (extent, []Limit) {
 	var possible, certain []*Rule
 	for i := range m.policy.Rules {
 		rule := &m.policy.Rules[i]
@@ -49,14 +62,49 @@ func (m *Model) extentOf(c Command, now time.Time) extent {
 	if len(possible) == 1 { // the command was accepted
 		certain = possible
 	}
-	e := m.extentAmong(c, possible, now)
-	if e != m.extentAmong(c, certain, now) {
+	c.extent = m.extentAmong(c, possible, now)
+	limits := m.withAlgorithms(c, possible, now)
+	if c.extent != m.extentAmong(c, certain, now) || (len(certain) < len(possible) && m.areAlgorithmsInDoubt(c, limits, certain, now)) {
 		m.Undetermined = "what an override replaces depends on a rule that may not count its caller"
 	}
-	if old := c.earlier; old != nil && len(possible) > 1 && old.extent != e {
+	differs := func(old Command) bool {
+		return old.Key == c.Key && old.Rule == c.Rule && old.isActive(now) && !c.ends(old) && !old.outlasts(c) && old.extent != c.extent
+	}
+	if len(possible) > 1 && slices.ContainsFunc(m.overrides, differs) {
 		m.Undetermined = "two overrides of several rules were merged, and only one of them has found its windows"
 	}
-	return e
+	return c.extent, limits
+}
+
+func (m *Model) areAlgorithmsInDoubt(c Command, limits []Limit, certain []*Rule, now time.Time) bool {
+	return !slices.Equal(limits, m.withAlgorithms(c, certain, now))
+}
+
+// withAlgorithms names the algorithm of each limit, where the rules agree in it.
+func (m *Model) withAlgorithms(c Command, rules []*Rule, now time.Time) []Limit {
+	limits := slices.Clone(c.Limits)
+	for i, limit := range limits {
+		var continued []Limit
+		isOfRule := true
+		for _, rule := range rules {
+			own := m.policy.chargeOfKey(rule, c.Key, now)
+			counted := m.applyOverride(own, now)
+			if counted.lifted != nil {
+				counted = own
+			}
+			if !m.skips(c, rule) && limit.Unit != Concurrent && hasWindow(counted.limits, limit) {
+				next := continuing(limit, counted.limits)
+				next.TimeZone = limit.TimeZone
+				isOfRule = isOfRule && next.Algorithm == continuing(limit, own.limits).Algorithm
+				continued = append(continued, next)
+			}
+		}
+		if continued = slices.Compact(continued); len(continued) == 1 {
+			limits[i] = continued[0]
+			limits[i].isSliding = continued[0].Algorithm == SlidingWindow && !isOfRule
+		}
+	}
+	return limits
 }
 
 func (m *Model) extentAmong(c Command, rules []*Rule, now time.Time) extent {
@@ -64,22 +112,32 @@ func (m *Model) extentAmong(c Command, rules []*Rule, now time.Time) extent {
 		return !rule.Shadow && !m.isNarrow(rule) && c.hasKindOf(rule)
 	})
 	unmatched := withoutConcurrency(c.Limits)
+	var onlyWindow time.Duration
+	isAnyWindow := false
 	for _, rule := range rules {
 		if m.skips(c, rule) {
 			continue
 		}
 		own := m.policy.chargeOfKey(rule, c.Key, now)
 		found := own
-		if wider := m.activeOverride(own, "", now); wider != nil && c.Rule != "" {
-			found = wider.apply(own, own)
-		}
-		if c.earlier != nil {
-			found = c.earlier.apply(found, own)
+		for _, o := range m.activeOverrides(own, now) {
+			isWider := o.Rule == "" && c.Rule != ""
+			if isWider || (o.Key == c.Key && o.Rule == c.Rule && !c.outlasts(o)) {
+				found = o.apply(found, own)
+			}
 		}
 		if found.lifted != nil {
 			found = own
 		}
 		unmatched = slices.DeleteFunc(unmatched, func(l Limit) bool { return hasWindow(found.limits, l) })
+		if rates := withoutConcurrency(found.limits); len(rates) > 0 {
+			onlyWindow = cmp.Or(onlyWindow, rates[0].Window)
+		}
+		isAnyWindow = isAnyWindow || found.blocked || len(rule.Descriptor) > 0
+	}
+	c.extent.replacedWindow = 0
+	if len(unmatched) > 0 && !c.KeepOthers && !c.ReplaceAll && !isAnyWindow {
+		c.extent.replacedWindow = onlyWindow
 	}
 	c.extent.isSameWindow = len(unmatched) == 0 && !c.KeepOthers && !c.ReplaceAll
 	return c.extent
@@ -89,7 +147,7 @@ func (m *Model) extentAmong(c Command, rules []*Rule, now time.Time) extent {
 func (p *Policy) chargeOfKey(rule *Rule, key Field, now time.Time) charge {
 	c := charge{rule: rule, caller: Caller{key}, limits: rule.ownLimits(), blocked: rule.Blocked}
 	if override := (evaluation{policy: p, now: now}).overrideFor(rule, c.caller); override != nil && len(override.Limits) > 0 {
-		c.limits, c.blocked = overridden(c.limits, override.Limits, false), false
+		c.limits, c.blocked = overriddenInFile(c.limits, override.Limits), false
 	}
 	return c
 }
@@ -138,25 +196,24 @@ func (m *Model) isNarrow(rule *Rule) bool {
 	return false
 }
 
-// activeOverride returns the override of a charge that names this rule, or none if it is "". One on top wins over the
-// one beneath it.
-func (m *Model) activeOverride(c charge, rule string, now time.Time) *Command {
-	for _, o := range slices.Backward(m.overrides) {
-		if o.Rule == rule && o.isActive(now) && o.targets(c.rule, c.caller) && !m.skips(o, c.rule) {
-			return &o
+// activeOverrides returns the overrides of a charge in the order in which they apply: those for all rules before those
+// for its rule, and earlier ones first.
+func (m *Model) activeOverrides(c charge, now time.Time) (list []Command) {
+	for _, rule := range []string{"", c.rule.Name} {
+		for _, o := range m.overrides {
+			if o.Rule == rule && o.isActive(now) && o.targets(c.rule, c.caller) && !m.skips(o, c.rule) {
+				list = append(list, o)
+			}
 		}
 	}
-	return nil
+	return list
 }
 
-// applyOverride gives a charge the limits that an operator has set. An override for the rule changes what one for
-// all rules has left.
+// applyOverride gives a charge the limits that operators have set. Each override changes what the others have left.
 func (m *Model) applyOverride(own charge, now time.Time) charge {
 	c := own
-	for _, rule := range []string{"", own.rule.Name} {
-		if o := m.activeOverride(own, rule, now); o != nil {
-			c = o.apply(c, own)
-		}
+	for _, o := range m.activeOverrides(own, now) {
+		c = o.apply(c, own)
 	}
 	return c
 }
@@ -165,12 +222,6 @@ func (m *Model) applyOverride(own charge, now time.Time) charge {
 func (o *Command) apply(c, own charge) charge {
 	if len(o.Limits) == 0 {
 		return own.asUnlimited()
-	}
-	if o.ReplaceAll {
-		c = own
-	}
-	if o.earlier != nil {
-		c = o.earlier.apply(c, own)
 	}
 	before, wasUnlimited := c, c.lifted != nil
 	if wasUnlimited {
@@ -181,7 +232,8 @@ func (o *Command) apply(c, own charge) charge {
 		current = withoutConcurrency(c.rule.ownLimits())
 	}
 	limits := o.Limits
-	if o.extent.isSameWindow && (o.earlier == nil || o.earlier.extent.isSameWindow) {
+	isReplaced := func(l Limit) bool { return l.Unit != Concurrent && l.Window == o.extent.replacedWindow }
+	if o.extent.isSameWindow || (o.extent.replacedWindow != 0 && !slices.ContainsFunc(current, isReplaced)) {
 		limits = slices.DeleteFunc(slices.Clone(limits), func(l Limit) bool { return l.Unit != Concurrent && !hasWindow(current, l) })
 	}
 	if len(limits) == 0 {
@@ -195,8 +247,11 @@ func (o *Command) apply(c, own charge) charge {
 	if !c.blocked {
 		current = c.limits
 	}
-	keepsOthers := (o.KeepOthers || len(ownRates) > 1) && !o.ReplaceAll && !wasUnlimited
+	keepsOthers := (o.KeepOthers || len(ownRates) > 1 || o.extent.replacedWindow != 0) && !o.ReplaceAll && !wasUnlimited
 	c.limits, c.blocked = overridden(current, rates, keepsOthers), false
+	if o.extent.replacedWindow != 0 && !slices.ContainsFunc(rates, isReplaced) {
+		c.limits = slices.DeleteFunc(c.limits, isReplaced)
+	}
 	return c
 }
 

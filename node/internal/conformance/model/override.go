@@ -20,8 +20,39 @@ func overridden(own, replacements []Limit, keepOthers bool) []Limit {
 	return limits
 }
 
-// inherit gives a limit the unit of the rule's limit with the same window, or else of its first.
+// overriddenInFile is overridden for an override in the policy file. A new window replaces an only limit.
+func overriddenInFile(own, replacements []Limit) []Limit {
+	return overridden(own, replacements, len(withoutConcurrency(own)) > 1)
+}
+
+// continuing gives a limit the algorithm and the time zone of the limit that it replaces, unless it names its own.
+func continuing(limit Limit, own []Limit) Limit {
+	rates := withoutConcurrency(own)
+	unit := withUnit(limit, rates).Unit
+	i := slices.IndexFunc(rates, func(l Limit) bool { return l.Window == limit.Window && l.Unit == unit })
+	if i < 0 || limit.Unit == Concurrent {
+		return limit
+	}
+	if like := rates[i]; limit.Algorithm == SlidingWindow && !limit.isSliding {
+		limit.Algorithm = like.Algorithm
+		if like.Burst > 0 {
+			limit.Burst = max(like.Burst*limit.Count/like.Count, 1)
+		}
+	}
+	if limit.TimeZone == "" && limit.Algorithm == rates[i].Algorithm {
+		limit.TimeZone = rates[i].TimeZone
+	}
+	return limit
+}
+
 func inherit(limit Limit, rates []Limit) Limit {
+	limit = withUnit(continuing(limit, rates), rates)
+	limit.isSliding = false
+	return limit
+}
+
+// withUnit gives a limit the unit of the rule's limit with the same window, or else of its first.
+func withUnit(limit Limit, rates []Limit) Limit {
 	if len(rates) == 0 {
 		return limit
 	}

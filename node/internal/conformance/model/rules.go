@@ -60,6 +60,7 @@ func (r evaluation) chargesOfDescriptors() []charge {
 			charges = append(charges, r.chargesOfExempt()...)
 		} else if rule.Unlimited {
 			charges = append(charges, charge{rule: rule, unlimited: true})
+			charges = append(charges, r.chargesOfPlan()...)
 		} else {
 			charges = append(charges, r.chargeOf(rule)...)
 			charges = append(charges, r.chargesOfRules(!r.maySkip(rule))...)
@@ -89,10 +90,10 @@ func (r evaluation) isExemptFromPolicy() bool {
 	return true
 }
 
-// unlimitedRule returns the first unlimited rule that applies under a method, or nil.
+// unlimitedRule returns the first unlimited rule that applies under a method and lifts all rules, or nil.
 func (r evaluation) unlimitedRule(method string) *Rule {
 	for _, rule := range r.requestRules() {
-		if selected, ok := r.selectedBy(rule, method); rule.Unlimited && !rule.Otherwise && ok && selected.mustApply(rule) {
+		if selected, ok := r.selectedBy(rule, method); rule.Unlimited && !rule.Otherwise && ok && selected.mustApply(rule) && !r.policy.sparesARule(rule) {
 			return rule
 		}
 	}
@@ -151,7 +152,7 @@ func (r evaluation) chargesOfRules(hasRule bool) []charge {
 	if needsOtherwise {
 		charges = append(charges, r.chargesOfOtherwise()...)
 	}
-	return charges
+	return append(charges, r.chargesOfPlan()...)
 }
 
 // selectsRequests reports whether `otherwise` gives way to a rule: it has a match, a condition, or a key that some requests lack.
@@ -168,14 +169,16 @@ func (p *Policy) selectsRequests(rule *Rule) bool {
 		isAddress := func(s Source) bool { return s.Kind == FromNetwork }
 		return name != "ip" && name != Everyone && !slices.ContainsFunc(p.Attribute(name).Sources, isAddress)
 	}
-	return !slices.ContainsFunc(key, func(alternative string) bool { return !slices.ContainsFunc(strings.Split(alternative, "+"), mayBeAbsent) })
+	return !slices.ContainsFunc(key, func(alternative string) bool {
+		return !slices.ContainsFunc(strings.Split(alternative, "+"), mayBeAbsent)
+	})
 }
 
 // maySkip reports whether a rule that does not exempt the request may find no key in it.
 func (r evaluation) maySkip(rule *Rule) bool {
 	isUnreadable := func(f Field) bool { return f.Value == unclearText }
 	caller, ok := r.forKeys().callerOf(rule)
-	return !r.isExempt(rule.Exempt) && (!ok || slices.ContainsFunc(caller, isUnreadable))
+	return !r.isExemptFrom(rule) && (!ok || slices.ContainsFunc(caller, isUnreadable))
 }
 
 func (r evaluation) chargesOfOtherwise() []charge {
@@ -195,7 +198,7 @@ func (r evaluation) chargesOfOtherwise() []charge {
 // chargeOf returns the charges of a rule that matches. There is none if the request is exempt from
 // the rule or has no key. What only a spoofed header would count for another caller counts for the sender.
 func (r evaluation) chargeOf(rule *Rule) []charge {
-	if r.isExempt(rule.Exempt) {
+	if r.isExemptFrom(rule) {
 		return nil
 	}
 	caller, ok := r.forKeys().callerOf(rule)
@@ -216,7 +219,7 @@ func (r evaluation) chargeTo(rule *Rule, caller Caller) []charge {
 		if len(override.Limits) == 0 {
 			return []charge{{rule: rule, caller: caller, unlimited: true}}
 		}
-		c.limits, c.blocked = overridden(rule.ownLimits(), override.Limits, false), false
+		c.limits, c.blocked = overriddenInFile(rule.ownLimits(), override.Limits), false
 	} else if rule.Quota != nil {
 		limit := r.quotaOf(rule.Quota)
 		if without := r.withoutSpoofed().quotaOf(rule.Quota); without.Count < limit.Count {

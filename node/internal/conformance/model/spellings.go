@@ -47,7 +47,7 @@ func (r evaluation) hasOwnRoute(spelled *Rule, method string) bool {
 		})
 		selected, ok := r.selectedBy(&named, r.request.Method)
 		isEnforced := !rule.Unlimited && !r.isInShadow(rule)
-		return ok && len(named.Match) > 0 && isEnforced && selected.mustApply(rule) && !r.isExempt(rule.Exempt) && !selected.maySkip(rule)
+		return ok && len(named.Match) > 0 && isEnforced && selected.mustApply(rule) && !r.isExemptFrom(rule) && !selected.maySkip(rule)
 	})
 }
 

@@ -21,7 +21,7 @@ func (g *generator) rule(name string) model.Rule {
 	r := model.Rule{Name: name}
 	g.selectRequests(&r)
 	switch {
-	case g.chance(4) && (r.Otherwise || len(r.Match) > 0):
+	case g.chance(4) && (r.Otherwise || len(r.Match) > 0 || len(r.When) > 0):
 		r.Unlimited, r.Exempt = true, nil
 		return r
 	case g.chance(3) && len(r.Match) > 0:
@@ -253,6 +253,9 @@ func (g *generator) replacementFor(r *model.Rule) []model.Limit {
 	if len(own) > 0 && g.chance(75) {
 		if like := pick(g, own...); like.Window > 0 {
 			limit = model.Limit{Count: limit.Count, Window: like.Window, Algorithm: like.Algorithm}
+			if limit.Count%2 == 0 && like.Window != model.Month {
+				limit.Algorithm = model.SlidingWindow // which names none, so it is inherited
+			}
 		}
 	}
 	return []model.Limit{limit}

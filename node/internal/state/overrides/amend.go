@@ -4,7 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -13,11 +15,19 @@ import (
 // An override that Amends changes what the caller would have without it. Take a rule with 5/1h and 12/month, and a
 // contract for all rules of 20/1h and 500/month. Then 40/1h for that rule gives 40/1h and 500/month.
 func (s *Match) Apply(o *Limits, own []transport.Limit, now time.Time) []transport.Limit {
+	if o.IsUnlimited() {
+		return policy.Overridden(own, nil, false)
+	}
 	without := own // what the caller has without o
-	if o.Amends && o.MayKeepRates() {
+	if o.Inherits || (o.Amends && o.MayKeepRates()) {
 		if next := s.after(o, &own[0], now); next != nil {
 			without = s.Apply(next, own, now)
 		}
+	}
+	if o.ReplacedWindow != 0 && !isOfPolicyRule(own) { // the nodes did not know its limits, so it may have any window
+		anyWindow := *o.Record
+		anyWindow.ReplacedWindow = 0
+		o = &Limits{Record: &anyWindow, Limits: o.Limits}
 	}
 	keepOthers := false // an unlimited caller has no others
 	if !without[0].IsUnlimited() {
@@ -25,14 +35,27 @@ func (s *Match) Apply(o *Limits, own []transport.Limit, now time.Time) []transpo
 	}
 	replacements := o.Replacing(own)
 	switch {
-	case len(replacements) > 0 || o.IsUnlimited():
-	case o.InPlaceOf == SameWindow:
+	case len(replacements) > 0:
+	case o.InPlaceOf == SameWindow || o.ReplacedWindow != 0:
 		return without
 	default:
 		return own
 	}
-	limits, _ := policy.Overridden(own, replacements, keepOthers)
+	limits := policy.Overridden(own, replacements, keepOthers)
+	if o.ReplacedWindow != 0 && o.lifts(replacements) {
+		return slices.DeleteFunc(slices.Clone(limits), o.isReplaced)
+	}
 	return limits
+}
+
+func isOfPolicyRule(own []transport.Limit) bool {
+	return caller.OriginOf(&transport.Check{Limits: own}) == transport.FromPolicy && own[0].Rule != transport.Inline
+}
+
+// lifts reports whether rates with other windows take the place of the limit with ReplacedWindow.
+func (e *Extent) lifts(replacements []bucket.Limit) bool {
+	rates := slices.DeleteFunc(slices.Clone(replacements), isConcurrencyLimit)
+	return len(rates) > 0 && !slices.ContainsFunc(rates, func(l bucket.Limit) bool { return l.Window == e.ReplacedWindow })
 }
 
 // after returns the active override that would win for a limit's rule without o and those before it, or nil.

@@ -2,6 +2,7 @@ package overrides
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/stint-limiter/stint/node/internal/state/replica"
 )
@@ -22,17 +23,26 @@ var (
 
 // The heap usage of a record, apart from its strings and its entry in the store. TestBytesCoverTheHeap verifies these.
 const (
-	recordBytes = 130 // the fields beyond its header
+	recordBytes = 250 // the fields beyond its header
 	entryBytes  = 130 // its entry in the table, and its slot in the map
 	indexBytes  = 720 // its nodes in the index, while it is active
 	limitBytes  = 96  // one parsed limit
+
+	listedRuleBytes = 24 // one of ForRules or NotForRules
 )
 
 // Bytes implements replica.Sizer.
 func (r *Record) Bytes() int64 {
-	n := recordBytes + len(r.Key) + len(r.Reason) + len(r.Author) + len(r.Policy) + len(r.Rule)
-	if top := r.OnTop; top != nil {
-		n += recordBytes + indexBytes/2 + len(top.Reason) + len(top.Author) + limitBytes*len(top.Limits)
+	n := len(r.Key) + len(r.Policy) + len(r.Rule)
+	layers := r.Layers()
+	for i, layer := range layers {
+		n += recordBytes + len(layer.Reason) + len(layer.Author)
+		for _, rule := range slices.Concat(layer.ForRules, layer.NotForRules) {
+			n += listedRuleBytes + len(rule)
+		}
+		if isOnTop := i < len(layers)-1; isOnTop { // entry.bytes has the index of the lowest
+			n += indexBytes/2 + limitBytes*len(layer.Limits)
+		}
 	}
 	return int64(n)
 }

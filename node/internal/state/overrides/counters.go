@@ -38,9 +38,9 @@ func sharesCounterWith(l bucket.Limit) func(bucket.Limit) bool {
 
 // rates returns the present and former rate limits of a record.
 func (r *Record) rates() (limits []bucket.Limit) {
-	texts := slices.Concat(r.Limits, r.Former)
-	if r.OnTop != nil {
-		texts = append(texts, r.OnTop.Limits...)
+	texts := slices.Clone(r.Former)
+	for _, layer := range r.Layers() {
+		texts = append(texts, layer.Limits...)
 	}
 	for _, text := range texts {
 		if l, err := bucket.Parse(text); err == nil && !isConcurrencyLimit(l) {

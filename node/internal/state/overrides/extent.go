@@ -1,6 +1,7 @@
 package overrides
 
 import (
+	"reflect"
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -17,8 +18,25 @@ type Extent struct {
 	Amends bool `json:"amends,omitempty"`
 	// InPlaceOf is empty if the operator has chosen KeepOthers, or to replace all limits.
 	InPlaceOf Counterpart `json:"in_place_of,omitempty"`
-	// SkipsNarrowRules says that the override does not apply where policy.IsOfNarrowRule holds.
+	// ReplacedWindow goes with OnlyLimit. It is the window of that limit in the rules of the nodes' policies, or 0.
+	ReplacedWindow bucket.Window `json:"replaced_window_ms,omitempty"`
+	// Inherits says that a limit continues the count of the one that it replaces (policy.Continuing), and that the
+	// override always Amends. Only those that releases up to 0.12.0 have stored lack it.
+	Inherits bool `json:"inherits,omitempty"`
+	// YieldsToBlocks is false if an override for all rules exempts its key from the block of a wider group.
+	YieldsToBlocks bool `json:"yields_to_blocks,omitempty"`
+
+	// SkipsNarrowRules says that the override does not apply to narrow rules (rules.go).
 	SkipsNarrowRules bool `json:"skips_narrow_rules,omitempty"`
+	// ForRules and NotForRules are the rules that were wide and narrow when the override was set, as POLICY/RULE.
+	ForRules    []string `json:"for_rules,omitempty"`
+	NotForRules []string `json:"not_for_rules,omitempty"`
+}
+
+// Equal ignores the listed rules, which differ only if the policies do.
+func (e Extent) Equal(other Extent) bool {
+	e.ForRules, e.NotForRules = other.ForRules, other.NotForRules
+	return reflect.DeepEqual(e, other)
 }
 
 // A Counterpart is the limit in whose place a rate of an override applies.
@@ -27,7 +45,8 @@ type Counterpart string
 const (
 	// SameWindow goes with KeepOthers. A rate is not added to a rule that lacks its window.
 	SameWindow Counterpart = "same_window"
-	// OnlyLimit goes without KeepOthers. It replaces a rule's only rate limit, and acts as KeepOthers if there are several.
+	// OnlyLimit goes without KeepOthers. The rates replace the limit with ReplacedWindow. Without that, they replace a
+	// rule's only rate limit, and act as with KeepOthers if there are several.
 	OnlyLimit Counterpart = "only_limit"
 )
 
@@ -52,6 +71,9 @@ func (e Extent) keepsOthersOf(own []transport.Limit) bool {
 	if e.InPlaceOf != "" && declaredWindow(&own[0]) != 0 {
 		return false
 	}
+	if e.ReplacedWindow != 0 {
+		return true
+	}
 	rates := 0
 	for i := range own {
 		if !isConcurrencyLimit(own[i].Limit) {
@@ -67,16 +89,48 @@ func (e Extent) keepsOthersOf(own []transport.Limit) bool {
 // rate applies only to the checks that have its window: 50/1m changes a check under 5/1m, and is not
 // added to another under 1000/1d.
 func (o *Limits) Replacing(own []transport.Limit) []bucket.Limit {
+	limits := o.continuing(own)
 	switch {
-	case o.InPlaceOf == SameWindow:
-		return withSameWindows(o.Limits, AsDeclared(own))
+	case o.InPlaceOf == SameWindow, o.ReplacedWindow != 0 && !slices.ContainsFunc(own, o.isReplaced):
+		return withSameWindows(limits, AsDeclared(own))
 	case !o.KeepOthers || o.Policy != DirectPolicy:
-		return o.Limits
+		return limits
 	}
-	return slices.DeleteFunc(slices.Clone(o.Limits), func(l bucket.Limit) bool {
+	return slices.DeleteFunc(slices.Clone(limits), func(l bucket.Limit) bool {
 		hasWindow := func(of transport.Limit) bool { return of.Window == l.Window && of.Unit != bucket.Slots }
 		return l.Unit != bucket.Slots && !slices.ContainsFunc(own, hasWindow)
 	})
+}
+
+// continuing returns the limits of the override, with what they inherit from own.
+func (o *Limits) continuing(own []transport.Limit) []bucket.Limit {
+	if !o.Inherits {
+		return o.Limits
+	}
+	limits := make([]bucket.Limit, len(o.Limits))
+	for i, l := range o.Limits {
+		limits[i] = policy.Continuing(own, l, o.Record.Limits[i])
+	}
+	return limits
+}
+
+// isReplaced reports whether a limit is the one that OnlyLimit stands for.
+func (e *Extent) isReplaced(l transport.Limit) bool {
+	return l.Window == e.ReplacedWindow && !isConcurrencyLimit(l.Limit)
+}
+
+// Windows returns the windows of the limits that an override replaces, if it applies only where it finds them.
+func (r *Record) Windows() (windows []bucket.Window) {
+	if r.ReplacedWindow != 0 {
+		return []bucket.Window{r.ReplacedWindow}
+	}
+	limits, _ := r.ParseLimits()
+	for _, l := range limits {
+		if r.Inherits && r.InPlaceOf == SameWindow && !isConcurrencyLimit(l) {
+			windows = append(windows, l.Window)
+		}
+	}
+	return windows
 }
 
 // withSameWindows omits the rates that stand for none of own. Of two for the same counter, such as 90/1m and
@@ -95,22 +149,3 @@ func withSameWindows(limits []bucket.Limit, own []transport.Limit) (kept []bucke
 	}
 	return kept
 }
-
-// Under returns the records that count for a limit's rule. s may be nil.
-func (s *Match) Under(l *transport.Limit, policies []*policy.Policy) *Match {
-	for m := s; m != nil; m = m.Wider {
-		if slices.ContainsFunc(m.Overrides, skipsNarrowRules) && policy.IsOfNarrowRule(policies, l) {
-			return s.forNarrowRules()
-		}
-	}
-	return s
-}
-
-func (s *Match) forNarrowRules() *Match {
-	if s == nil {
-		return nil
-	}
-	return &Match{Block: s.Block, Overrides: slices.DeleteFunc(slices.Clone(s.Overrides), skipsNarrowRules), Wider: s.Wider.forNarrowRules()}
-}
-
-func skipsNarrowRules(o Limits) bool { return o.SkipsNarrowRules }

@@ -63,20 +63,19 @@ type Match struct {
 type Limits struct {
 	*Record
 	Limits []bucket.Limit
-	// isLayer says that Record is the Top of the next override.
-	isLayer bool
+	// whole is the stored record if this is the lowest of its Layers, and otherwise nil.
+	whole *Record
 	// amounts matches the other names of its rule. It is nil if there are none.
 	amounts *AmountPattern
 }
 
-// BlockAt returns the active block, or nil. The most specific record wins, so an override for all
-// rules exempts one caller in a blocked network.
+// BlockAt returns the active block, or nil. An override can exempt one caller in a blocked network.
 func (s *Match) BlockAt(now time.Time) *Record {
 	for ; s != nil; s = s.Wider {
 		if s.Block != nil && s.Block.IsActive(now) {
 			return s.Block
 		}
-		if slices.ContainsFunc(s.Overrides, func(o Limits) bool { return o.Policy == "" && o.Rule == "" && o.IsActive(now) }) {
+		if slices.ContainsFunc(s.Overrides, func(o Limits) bool { return o.ExemptsFromBlocks() && o.IsActive(now) }) {
 			return nil
 		}
 	}
@@ -270,9 +269,13 @@ func (t *Table) match(indexKey string) *Match {
 		case e.Kind == Block:
 			s.Block = e.Record
 		case e.Kind == Override:
-			for _, r := range e.Layers() {
+			layers := e.Layers()
+			for i, r := range layers {
 				if limits, err := r.ParseLimits(); err == nil { // a later release may have other kinds of limits
-					o := Limits{Record: r, Limits: limits, isLayer: r != e.Record}
+					o := Limits{Record: r, Limits: limits}
+					if i == len(layers)-1 {
+						o.whole = e.Record
+					}
 					if amounts := AmountPatternOf(r.Rule); amounts != (AmountPattern{}) {
 						o.amounts = new(amounts)
 					}

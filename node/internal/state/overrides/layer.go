@@ -1,77 +1,140 @@
 package overrides
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A Layer is a temporary override or block on top of one that lasts longer.
+// A Layer is an override or a block on top of one that lasts at least as long. It changes only the limits that it names.
 //
-// It is a field of that record, so whatever replaces or removes the record ends both.
+// It is a field of that record, so whatever removes the record ends both.
 type Layer struct {
 	Limits []string `json:"limits,omitempty"`
 	Extent
 	Reason  string `json:"reason,omitempty"`
 	Author  string `json:"author,omitempty"`
 	Expires int64  `json:"expires_ms"`
+	// Afterward has those of Limits that a higher layer replaces at present. Only Record.At sets it.
+	Afterward []string `json:"afterward,omitempty"`
 }
 
-// Top returns the layer on top of r as a record of its own, or r if it has none.
-func (r *Record) Top() *Record {
-	if r.OnTop == nil {
-		return r
-	}
-	top := *r
-	top.OnTop = nil
-	top.Limits, top.Extent = r.OnTop.Limits, r.OnTop.Extent
-	top.Amends = top.Amends || r.Amends // a stored record may have it only in r
-	top.Reason, top.Author = r.OnTop.Reason, r.OnTop.Author
-	top.Expires = r.OnTop.Expires
-	return &top
-}
+// maxLayers bounds the overrides of one identity, because each check of the caller applies them all.
+const maxLayers = 8
 
-// Layers returns the layer on top of r, if there is one, and then r.
+// Layers returns each layer of r as a record of its own. The one that ends first comes first, and r itself last.
 func (r *Record) Layers() []*Record {
 	if r.OnTop == nil {
 		return []*Record{r}
 	}
-	return []*Record{r.Top(), r}
+	bottom := *r
+	bottom.OnTop, bottom.Between = nil, nil
+	var layers []*Record
+	for _, l := range slices.Concat([]Layer{*r.OnTop}, r.Between) {
+		layer := bottom
+		layer.Limits, layer.Extent, layer.Afterward = l.Limits, l.Extent, l.Afterward
+		layer.Amends = l.Amends || (r.Amends && !l.Inherits) // a stored record may have it only in r
+		layer.Reason, layer.Author, layer.Expires = l.Reason, l.Author, l.Expires
+		layers = append(layers, &layer)
+	}
+	return append(layers, &bottom)
+}
+
+// Top returns the first of Layers.
+func (r *Record) Top() *Record { return r.Layers()[0] }
+
+// Stacked is the inverse of Layers.
+func Stacked(layers []*Record) Record {
+	r := *layers[len(layers)-1]
+	for i, l := range layers[:len(layers)-1] {
+		layer := Layer{Limits: l.Limits, Extent: l.Extent, Reason: l.Reason, Author: l.Author, Expires: l.Expires, Afterward: l.Afterward}
+		if i == 0 {
+			r.OnTop = &layer
+		} else {
+			r.Between = append(r.Between, layer)
+		}
+	}
+	return r
 }
 
 // At returns the record as operators see it at a time: without what has ended.
 func (r *Record) At(now time.Time) Record {
 	shown := *r
 	shown.Former = nil
-	if !r.Top().IsActive(now) {
-		shown.OnTop = nil
+	if r.OnTop == nil {
+		return shown
 	}
-	return shown
+	layers := shown.Layers()
+	for len(layers) > 1 && !layers[0].IsActive(now) {
+		layers = layers[1:]
+	}
+	for i, layer := range layers {
+		layer.Afterward = slices.DeleteFunc(slices.Clone(layer.Limits), func(text string) bool {
+			return !slices.ContainsFunc(layers[:i], func(higher *Record) bool { return !slices.Contains(layer.LimitsUntouchedBy(higher), text) })
+		})
+	}
+	return Stacked(layers)
 }
 
-// Beneath returns r with a temporary record on top. That keeps the limits of r as an override keeps
-// those of a rule: 50/1m with KeepOthers on top of 20/1m and 900/1d gives 50/1m and 900/1d.
-func (r *Record) Beneath(top *Record) Record {
-	merged := top.Keeping(r)
-	both := *r
-	both.OnTop = &Layer{Limits: merged.Limits, Extent: merged.Extent, Reason: top.Reason, Author: top.Author, Expires: top.Expires}
-	return both
-}
-
-// Keeping returns r with the limits of an earlier override that it does not replace.
-func (r *Record) Keeping(old *Record) Record {
-	merged := *r
-	switch {
-	case r.Kind != Override || r.IsUnlimited():
-	case old.IsUnlimited():
-		merged.Extent = Extent{SkipsNarrowRules: r.SkipsNarrowRules} // the caller has no other limits
-	default:
-		merged.Limits = slices.Concat(r.Limits, old.LimitsUntouchedBy(r))
-		if old.hasRate() && (!r.hasRate() || old.breadth() > r.breadth()) {
-			merged.KeepOthers, merged.InPlaceOf = old.KeepOthers, old.InPlaceOf
-			merged.Amends = merged.MayKeepRates()
+// With returns r after a change with its identity. What outlasts the change stays beneath it, and so returns afterward.
+// Of the rest, the limits that the change names are gone, and the others keep their own ends. ended has the layers that
+// lose something, or that become part of the change.
+func (r *Record) With(change *Record) (next Record, ended []*Record, err error) {
+	merged := *change
+	var above, beneath []*Record
+	for _, old := range r.Layers() {
+		old = new(*old)
+		old.Afterward = nil
+		rest := old.LimitsUntouchedBy(change)
+		isRepeat := EndTogether(old, change) && slices.Equal(old.Limits, change.Limits)
+		switch {
+		case old.Outlasts(change) && !isRepeat:
+			beneath = append(beneath, old)
+		case EndTogether(old, change) && len(rest) > 0 && old.SkipsNarrowRules != change.SkipsNarrowRules:
+			beneath = append(beneath, old) // one layer cannot be for different rules
+		case EndTogether(old, change):
+			merged, ended = merged.keeping(old), append(ended, old)
+		case len(rest) == 0 || (old.ReplacesAllRates() && change.hasRate()):
+			ended = append(ended, old)
+		case len(rest) == len(old.Limits):
+			above = append(above, old)
+		default:
+			shortened := *old
+			shortened.Limits = rest
+			above, ended = append(above, &shortened), append(ended, old)
 		}
+	}
+	if change.Kind != Override && len(beneath) > 1 { // one that ends earlier than the lowest has no effect
+		ended, beneath = append(ended, beneath[:len(beneath)-1]...), beneath[len(beneath)-1:]
+	}
+	layers := slices.Concat(above, []*Record{&merged}, beneath)
+	if len(layers) > maxLayers {
+		err = fmt.Errorf("the key already has %d overrides with different ends: end the shortest with stint override remove --on-top", maxLayers)
+	}
+	return Stacked(layers), ended, err
+}
+
+// EndTogether allows for the time between two commands with the same duration.
+func EndTogether(a, b *Record) bool {
+	return max(a.Expires-b.Expires, b.Expires-a.Expires) < time.Minute.Milliseconds()
+}
+
+// keeping returns r with what it leaves of an earlier override that ends when it does.
+func (r *Record) keeping(old *Record) Record {
+	merged := *r
+	merged.YieldsToBlocks = r.YieldsToBlocks && old.YieldsToBlocks
+	rest := old.LimitsUntouchedBy(r)
+	// An operator who has lifted a quota by mistake sets the override again with KeepOthers, to get that back.
+	isSetAgain := r.InPlaceOf == "" && len(rest) == 0
+	if r.Kind != Override || r.IsUnlimited() || old.IsUnlimited() || isSetAgain {
+		return merged
+	}
+	merged.Limits = slices.Concat(r.Limits, rest)
+	if old.hasRate() && (!r.hasRate() || old.breadth() >= r.breadth()) {
+		merged.KeepOthers, merged.InPlaceOf, merged.ReplacedWindow = old.KeepOthers, old.InPlaceOf, old.ReplacedWindow
+		merged.Amends = merged.MayKeepRates()
 	}
 	return merged
 }
@@ -90,7 +153,8 @@ func (r *Record) LimitsUntouchedBy(other *Record) (texts []string) {
 			if isConcurrencyLimit(l) || isConcurrencyLimit(old) {
 				return l.Unit == old.Unit
 			}
-			return !other.KeepOthers || (l.Window == old.Window && l.Unit == old.Unit)
+			replacesAll := !other.KeepOthers && other.ReplacedWindow == 0
+			return replacesAll || old.Window == other.ReplacedWindow || (l.Window == old.Window && l.Unit == old.Unit)
 		}
 		if !other.IsUnlimited() && !slices.ContainsFunc(replacements, replaces) {
 			texts = append(texts, r.Limits[i])

@@ -29,8 +29,11 @@ func (t *Table) Preview(changes []Record) *Table {
 	preview.activeHashedNames = maps.Clone(t.activeHashedNames)
 	preview.activeDirect, preview.activeHashed, preview.activeSlashed = t.activeDirect, t.activeHashed, t.activeSlashed
 	for _, r := range changes {
-		r = *r.Top()
-		r.Expires, r.Stamp = 0, replica.Forever
+		layers := r.Layers()
+		for _, layer := range layers {
+			layer.Expires, layer.Stamp = 0, replica.Forever
+		}
+		r = Stacked(layers)
 		e := newEntry(&r, nil)
 		if preview.byIndexKey[e.indexKey] == nil {
 			preview.byIndexKey[e.indexKey] = slices.Clone(t.byIndexKey[e.indexKey])

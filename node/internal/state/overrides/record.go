@@ -34,8 +34,11 @@ type Record struct {
 	// Limits are those of an override.
 	Limits []string `json:"limits,omitempty"`
 	Extent
-	// OnTop applies in place of the record until it expires. It may be nil.
-	OnTop *Layer `json:"on_top,omitempty"`
+	// OnTop is the layer that ends first, or nil. Between has any further ones, from the top down (layer.go).
+	OnTop   *Layer  `json:"on_top,omitempty"`
+	Between []Layer `json:"between,omitempty"`
+	// Afterward is as in Layer.
+	Afterward []string `json:"afterward,omitempty"`
 	// OfPolicy says that a policy of the nodes matched the record when it was made. Without it, a key
 	// that no policy knows may be that of a direct check.
 	OfPolicy bool `json:"of_policy,omitempty"`
@@ -45,7 +48,7 @@ type Record struct {
 	Unmatched string `json:"unmatched,omitempty"`
 }
 
-// maxRecord bounds an encoded override or block. One that is Valid stays below it.
+// maxRecord bounds an encoded override or block.
 const maxRecord = 16 << 10
 
 // decode implements replica.Kind.Decode.
@@ -70,7 +73,7 @@ func (r *Record) Valid() error {
 		return fmt.Errorf("%d limits; the maximum is %d", len(r.Limits), transport.MaxLimits)
 	case r.Kind == Override && len(r.Limits) == 0 && !r.Removed:
 		return errors.New("an override needs at least one limit, such as 1000/1m")
-	case r.Kind == Block && (len(r.Limits) > 0 || r.Extent != Extent{} || r.Policy != "" || r.Rule != ""):
+	case r.Kind == Block && (len(r.Limits) > 0 || !r.Equal(Extent{}) || r.Policy != "" || r.Rule != ""):
 		return errors.New("a block applies to all rules and takes no limits")
 	case r.Policy == DirectPolicy && r.Rule != "":
 		return errors.New("direct checks have no rules: omit the rule to select those of all applications, or name a key_prefix that has had a check")
@@ -82,8 +85,10 @@ func (r *Record) Valid() error {
 		return fmt.Errorf("in_place_of %.20q: want %s or %s", r.InPlaceOf, SameWindow, OnlyLimit)
 	}
 	_, err := r.ParseLimits()
-	if err == nil && r.OnTop != nil {
-		return r.Top().Valid()
+	if r.OnTop != nil {
+		for _, layer := range r.Layers() {
+			err = cmp.Or(err, layer.Valid())
+		}
 	}
 	return err
 }
@@ -96,6 +101,11 @@ func (r *Record) IsUnlimited() bool { return len(r.Limits) == 1 && r.Limits[0] =
 
 // ReplacesAllRates reports whether the record is an override whose rates end all others of its rules.
 func (r *Record) ReplacesAllRates() bool { return r.hasRate() && !r.MayKeepRates() }
+
+// ExemptsFromBlocks reports whether the record is an override that exempts its key from the block of a wider group.
+func (r *Record) ExemptsFromBlocks() bool {
+	return r.Kind == Override && r.Policy == "" && r.Rule == "" && !r.YieldsToBlocks
+}
 
 // ParseLimits returns the limits of an override. An unlimited one has none. A concurrency limit keeps
 // the rule's max, so it needs none.
@@ -148,7 +158,7 @@ func (r *Record) Describe() string {
 // SetsSameAs implements replica.Rule.
 func (r *Record) SetsSameAs(v replica.Value) bool {
 	other := v.(*Record)
-	return r.Expires == other.Expires && slices.Equal(r.Limits, other.Limits) && r.Extent == other.Extent
+	return r.Expires == other.Expires && slices.Equal(r.Limits, other.Limits) && r.Equal(other.Extent)
 }
 
 // LogEntry implements replica.Loggable.

@@ -53,8 +53,8 @@ func (s *Match) Records(now time.Time) (list []Record) {
 		list = append(list, s.Block.At(now))
 	}
 	for _, o := range s.Overrides {
-		if o.IsActive(now) && !o.isLayer {
-			list = append(list, o.At(now))
+		if o.whole != nil && o.IsActive(now) {
+			list = append(list, o.whole.At(now))
 		}
 	}
 	return list

@@ -1,0 +1,79 @@
+package policy
+
+import (
+	"slices"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/callers"
+	"github.com/stint-limiter/stint/transport/policy/pattern"
+	"github.com/stint-limiter/stint/transport/policy/request"
+)
+
+// A rule with `limits: unlimited` and `when` is a plan. It lifts the general limits of its callers, as an unlimited
+// override does, and leaves the rules that protect something.
+
+// compileUnlimitedRules turns the unlimited rules into exemptions. It must run before the rules' exemptions are read.
+func (p *Policy) compileUnlimitedRules() {
+	for _, r := range p.rules {
+		free := callers.Exemption{Patterns: r.Patterns, When: r.When, Rule: r.Name}
+		switch {
+		case !r.Unlimited || len(r.Descriptor) > 0:
+		case r.Otherwise:
+			p.otherwiseExempt = append(p.otherwiseExempt, free)
+		case len(r.When) == 0 || !slices.ContainsFunc(p.rules, func(other *Rule) bool { return p.spares(r, other) }):
+			p.allExempt = append(p.allExempt, free)
+		default:
+			p.partlyExempt = append(p.partlyExempt, free)
+			for _, other := range p.rules {
+				if !other.Unlimited && !p.spares(r, other) {
+					other.Exempt = append(slices.Clip(other.Exempt), free)
+				}
+			}
+		}
+	}
+}
+
+// spares reports whether a rule still applies to the callers of an unlimited plan.
+func (p *Policy) spares(plan, r *Rule) bool {
+	switch {
+	case r.Unlimited || len(r.Descriptor) > 0 || !r.mayShareRoute(plan):
+		return false
+	case len(plan.Patterns) > 0 && r.CoversRoutes(&plan.Rule) && !r.Blocked: // the plan names its routes
+		return false
+	}
+	return r.protects() || (len(r.Patterns) > 0 && slices.ContainsFunc(p.rules, func(other *Rule) bool { return p.isGeneralBeside(other, r) }))
+}
+
+// protects reports whether a rule is against abuse, whatever its routes are.
+func (r *Rule) protects() bool {
+	return r.Blocked || len(r.Outcomes.Statuses) > 0 || (len(r.Patterns) > 0 && slices.ContainsFunc(r.Limits, func(l transport.Limit) bool { return l.LocksOut() }))
+}
+
+// isGeneralBeside reports whether other is a general limit, and r one for special routes.
+//
+// Among rules for the same sort of callers, the general one is wider. A limit for strangers, such as that of a login,
+// is special beside any for customers on other routes, and makes none of those special: under `address` for all routes and
+// `api` for /v1/, a plan lifts both.
+func (p *Policy) isGeneralBeside(other, r *Rule) bool {
+	switch {
+	case other.Unlimited || other.Shadow || other.protects() || len(other.Descriptor) > 0:
+		return false
+	case p.countsStrangers(other) == p.countsStrangers(r):
+		return other.isWiderThan(r)
+	}
+	return p.countsStrangers(r) && !r.CoversRoutes(&other.Rule)
+}
+
+// countsStrangers reports whether a rule's first key has nothing but addresses and fields of the body.
+func (p *Policy) countsStrangers(r *Rule) bool {
+	isInBody := func(s request.Source) bool { return s.Kind == request.FromJSON || s.Kind == request.FromForm }
+	return !slices.ContainsFunc(r.Keys[0], func(a int) bool {
+		return !p.identity.IsNetwork(a) && !slices.ContainsFunc(p.identity.Attributes[a].LeafSources, isInBody)
+	})
+}
+
+func (r *Rule) mayShareRoute(other *Rule) bool {
+	return len(r.Patterns) == 0 || len(other.Patterns) == 0 || slices.ContainsFunc(r.Patterns, func(p pattern.Pattern) bool {
+		return slices.ContainsFunc(other.Patterns, func(q pattern.Pattern) bool { return p.Overlaps(&q) })
+	})
+}
