@@ -4,9 +4,13 @@
 // law compares two runs, or two views of one run, so it needs no model. Each is a seeded property test on whole nodes,
 // through the admin API and real checks. A new key, command or view joins the generators in the same change.
 //
-// The past does not decide (past_test.go). The same files, flags and active pushes give the same limits, whatever was
-// pushed, undone or renamed before. A removal counts as an active push while it hides a file.
+// The comment at each law has its exceptions.
 //
-// It has one exception, on a node without files and flags: the default is the first push, and stays so as long as any
-// push of its time is active. Otherwise one team's traffic would get another's limits. --default-policy ends that.
+//   - Tightening never loosens (tightening_test.go).
+//   - A change touches only what it names (naming_test.go).
+//   - A change stays made (permanence_test.go).
+//   - The past does not decide (past_test.go).
+//   - Nobody spends what is another's (spending_test.go).
+//   - A bill has each served request once, at its own price (bill_test.go).
+//   - A command that succeeds has done it (success_test.go).
 package laws

@@ -138,6 +138,12 @@ func limitsOf(n *node) map[string]string {
 	return limits
 }
 
+// The past does not decide. The same files, flags and active pushes give the same limits, whatever was pushed, undone or
+// renamed before. A removal counts as an active push while it hides a file.
+//
+// Exception, on a node without files and flags: the default is the first push, and stays so as long as any push of its
+// time is active. Otherwise one team's traffic would get another's limits. --default-policy ends that.
+//
 // Two nodes end with the same settings and commands. One has another past before them, and detours between them.
 func TestThePastDoesNotDecide(t *testing.T) {
 	for seed := range uint64(*seeds) {
