@@ -25,7 +25,7 @@ func TestStartersUnderAScanner(t *testing.T) {
 	for name, front := range map[string]hop{"stint proxy": nil, "nginx": via("nginx"), envoyGRPC: via(envoyGRPC), "Express": express.with(withPolicy)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := startProxy(t, onLoopback(quota), shop)
+			g := startProxy(t, quota, shop)
 			if front != nil {
 				g.address = front(t, backplane{nodes: g.nodes}, shop)
 			}
