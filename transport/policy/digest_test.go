@@ -22,7 +22,7 @@ client_ip: { trusted_proxies: [10.0.0.0/8], headers: [X-Real-Ip], ipv6_prefix: 5
 attributes:
   user: [{ header: X-User-Id, lower: true }, { query: u }]
   plan: { header: X-Plan }
-  token: { query: t }
+  token: { query: t, secret: false }
 key: [user+plan, token, ip]
 headers: { X-Left: "${remaining}" }
 denied: { status: 503, headers: { X-Why: "${rule}" }, body: no }
@@ -92,16 +92,16 @@ func TestDigestHasEveryField(t *testing.T) {
 		"headers":    {{"[X-Real-Ip]", "[X-Forwarded-For]"}, {"X-Left:", "X-left:"}, {`"${remaining}"`, `"${limit}"`}, {"X-Why", "X-What"}},
 		"attributes": {{"[{ header: X-User-Id, lower: true }, { query: u }]", "[{ query: u }, { header: X-User-Id, lower: true }]"}},
 		"header":     {{"header: X-User-Id", "header: X-Id"}, {"header: X-User-Id", "query: X-User-Id"}}, "lower": {{"lower: true", "lower: false"}},
-		"bearer": {{"query: t", "bearer: t"}}, "query": {{"query: t", "query: v"}}, "cookie": {{"query: t", "cookie: t"}},
-		"basic": {{"query: t", "basic: t"}}, "ip": {{"query: t", "ip: 24/48"}}, "scheme": {{"query: t", "header: t, scheme: Token"}},
-		"expr": {{"query: t", "expr: request.path"}, {"    key: ip\n", "    key: ip\n    cost: { expr: 1 + 1 }\n"}, {"    key: ip\n", "    key: ip\n    cost: { answer: { expr: 1 + 1 } }\n"}}, "path": {{"query: t", "path: t"}}, "json": {{"query: t", "json: t"}}, "form": {{"query: t", "form: t"}}, "secret": {{"query: t", "query: t, secret: true"}},
+		"bearer": {{"query: t, secret: false", "bearer: t"}}, "query": {{"query: t, secret: false", "query: v"}}, "cookie": {{"query: t, secret: false", "cookie: t"}},
+		"basic": {{"query: t, secret: false", "basic: t"}}, "ip": {{"query: t, secret: false", "ip: 24/48"}}, "scheme": {{"query: t, secret: false", "header: t, scheme: Token"}},
+		"expr": {{"query: t, secret: false", "expr: request.path"}, {"    key: ip\n", "    key: ip\n    cost: { expr: 1 + 1 }\n"}, {"    key: ip\n", "    key: ip\n    cost: { answer: { expr: 1 + 1 } }\n"}}, "path": {{"query: t, secret: false", "path: t"}}, "json": {{"query: t, secret: false", "json: t"}}, "form": {{"query: t, secret: false", "form: t"}}, "secret": {{"query: t, secret: false", "query: t, secret: true"}},
 		"key":    {{"user+plan, token", "user, token"}, {"    key: ip", "    key: user"}, {"user: 42", "user: 43"}, {"203.0.113.0/24", "203.0.113.0/25"}},
 		"denied": {{"denied: { status: 429 }", "denied: { status: 430 }"}}, "status": {{"status: 503", "status: 504"}}, "cors": {{"body: no", "body: no, cors: [\"https://a.example\"]"}}, "body": {{"body: no", "body: nein"}},
 		"rules": {{"  all:", "  most:"}}, "match": {{"POST /login", "GET /login"}, {"/login", "/login/"}, {"a.example", "b.example"}, {"{id}", "id"}, {"{id}", "{id...}"}, {"{id}", "{id}.php"}},
 		"when":           {{"  login:\n", "  login:\n    exempt: { when: user == '7' }\n"}, {"free", "paid"}, {"trial*", "trial"}, {"user: 7", "user: 8"}},
-		"basic_password": {{"query: t", "basic_password: t"}},
-		"application":    {{"query: t", "application: true"}},
-		"certificate":    {{"query: t", "certificate: subject"}},
+		"basic_password": {{"query: t, secret: false", "basic_password: t"}},
+		"application":    {{"query: t, secret: false", "application: true"}},
+		"certificate":    {{"query: t, secret: false", "certificate: subject"}},
 		"shadow":         {{"shadow: true", "shadow: false"}},
 		"regions":        {{"shadow: true", "shadow: true\n    regions: local"}},
 		"shared":         {{"shadow: true", "shadow: true\n    shared: true"}},
@@ -115,7 +115,7 @@ func TestDigestHasEveryField(t *testing.T) {
 		"answer":          {{"    key: ip\n", "    key: ip\n    cost: { answer: { json: n } }\n"}, {"    key: ip\n", "    key: ip\n    cost: { answer: { header: n } }\n"}, {"    key: ip\n", "    key: ip\n    cost: { answer: { size: KB } }\n"}},
 		"method_override": {{"name: shop\n", "name: shop\nmethod_override: true\n"}},
 		"domain":          {{"name: shop\n", "name: shop\ndomain: a_b\n"}},
-		"descriptor":      {{"  all: { ", "  all: { descriptor: a, "}, {"  all: { ", "  all: { descriptor: a=1, "}, {"  all: { ", "  all: { descriptor: { together: a }, "}, {"query: t", "descriptor: t"}, {"  all: { ", "  all: { descriptor: [a, b], "}},
+		"descriptor":      {{"  all: { ", "  all: { descriptor: a, "}, {"  all: { ", "  all: { descriptor: a=1, "}, {"  all: { ", "  all: { descriptor: { together: a }, "}, {"query: t, secret: false", "descriptor: t"}, {"  all: { ", "  all: { descriptor: [a, b], "}},
 		"replaces":        {{"  login:\n", "  other: { descriptor: b, limits: 1/1m }\n  again: { descriptor: c, replaces: other, limits: 1/1m }\n  login:\n"}},
 		"envoy_name":      {{"  all: { ", "  all: { descriptor: a, envoy_name: b, "}},
 		"lockout":         {{"100/1m", "100/1m lockout=1h"}, {"    key: ip\n", "    key: ip\n    lockout: [1h, 2h]\n"}},

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/request"
 )
 
-// A source that is known to read a credential is secret, unless the file says otherwise. Its attribute has the same
+// A source whose name, or whose attribute's name, says that it reads a credential is secret, unless the file says otherwise. Its attribute has the same
 // keys as with `secret: true`. But its author may not know that, so the policy itself still sees the text: conditions,
 // expressions and numbers work as they do with `secret: false`.
 
@@ -19,13 +19,14 @@ import (
 //
 // The other parts of the request follow a credential: [{ header: X-Api-Key }, { query: k }] has one value in two
 // places, which must have one key. They do not if the author has chosen which sources are secret.
-func (p *Config) hideCredentials(sources []request.Source, unstated []int) {
+func (p *Config) hideCredentials(attribute string, sources []request.Source, unstated []int) {
 	hasStatedSecret := slices.ContainsFunc(sources, func(s request.Source) bool { return s.Secret })
 	hasCredential := slices.ContainsFunc(unstated, func(i int) bool { return !sources[i].Secret && p.yieldsCredential(&sources[i]) })
 	for _, i := range unstated {
 		s := &sources[i]
 		follows := hasCredential && !hasStatedSecret && slices.Contains(partsOfRequest, s.Kind)
-		if !s.Secret && (follows || p.yieldsCredential(s)) {
+		isNamed := caller.IsNamedAsCredential(attribute) && !hasStatedSecret && s.Kind != request.FromIP && s.Kind != request.FromCertificate
+		if !s.Secret && (follows || isNamed || p.yieldsCredential(s)) {
 			s.Secret, s.SecretByDefault = true, true
 		}
 	}
@@ -43,7 +44,8 @@ func (p *Config) yieldsCredential(s *request.Source) bool {
 	case request.FromCookie:
 		return caller.IsCredentialCookie(s.Name)
 	case request.FromQuery, request.FromForm, request.FromJSON:
-		return caller.IsCredentialParameter(s.Name[strings.LastIndexByte(s.Name, '.')+1:])
+		name := s.Name[strings.LastIndexByte(s.Name, '.')+1:]
+		return caller.IsCredentialParameter(name) || caller.IsNamedAsCredential(name)
 	case request.FromAttribute:
 		return s.AsSent
 	case request.FromExpr:

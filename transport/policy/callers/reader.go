@@ -112,34 +112,13 @@ func (d *Reader) ReadAttributes(val *yaml.Node) {
 				sources = append(sources, s)
 			}
 		}
-		d.Callers.hideCredentials(sources, unstated)
-		if len(unstated) == len(sources) {
-			d.lintShownCredential(name, sources)
-		}
+		d.Callers.hideCredentials(name.Value, sources, unstated)
 		d.Callers.Attributes = append(d.Callers.Attributes, d.Callers.NewAttribute(name.Value, sources))
 		d.NameAt = append(d.NameAt, name)
 		d.Used = append(d.Used, false)
 	})
 }
 
-// lintShownCredential warns about an attribute that is not secret, although its own name or that of a source says that
-// it is a credential. Hashing it by default would give its callers new counters.
-func (d *Reader) lintShownCredential(name *yaml.Node, sources []request.Source) {
-	isSecret := func(s request.Source) bool { return s.Secret }
-	isCredential := func(s request.Source) bool {
-		switch s.Kind {
-		case request.FromIP, request.FromCertificate:
-			return false
-		case request.FromExpr, request.FromTable:
-			return caller.IsNamedAsCredential(name.Value)
-		}
-		return caller.IsNamedAsCredential(name.Value) || caller.IsNamedAsCredential(s.Name)
-	}
-	if !slices.ContainsFunc(sources, isSecret) && slices.ContainsFunc(sources, isCredential) {
-		d.At(yamlfile.Warning, name, "add secret: true, which restarts the counters of this key; or secret: false, if it is no credential",
-			"%s is named as a credential, but logs, reports and the dashboard show its value", name.Value)
-	}
-}
 
 func hasField(mapping *yaml.Node, name string) bool {
 	for i := 0; i < len(mapping.Content); i += 2 {

@@ -100,8 +100,7 @@ func TestCheckStatesWhatTheFileDoesNot(t *testing.T) {
 			without:   []string{rules("a: { limits: 5 concurrent max=1m }", "b: { limits: 5/1m, lockout: 1h, regions: all }")},
 		},
 		{
-			text:      "is named as a credential, but logs, reports and the dashboard show its value",
-			isWarning: true,
+			text: "is a known credential, so it is counted by its hash",
 			with: []string{
 				"attributes: { api_key: { header: X-Caller } }\n" + strings.Replace(byKey, "[k]", "[api_key]", 1),
 				"attributes: { k: { header: X-Token } }\n" + byKey,
@@ -111,7 +110,6 @@ func TestCheckStatesWhatTheFileDoesNot(t *testing.T) {
 			without: []string{
 				"attributes: { k: { header: X-Token, secret: true } }\n" + byKey,
 				"attributes: { k: { header: X-Token, secret: false } }\n" + byKey,
-				"attributes: { k: { header: X-Api-Key } }\n" + byKey,
 				"attributes: { k: { header: Idempotency-Key } }\n" + byKey,
 			},
 		},

@@ -75,7 +75,7 @@ type Source struct {
 	Claim         int              // for FromClaim: its index among the claims that the policy reads
 	// SecretByDefault means that it is Secret only because it reads a known credential.
 	SecretByDefault    bool
-	IsCredentialHeader bool // see caller.IsCredentialHeader
+	IsCredentialHeader bool // see caller.IsCredentialHeader and caller.IsNamedAsCredential
 	AsSent             bool // for FromAttribute: the expression gets the text of a secret, and not its hash
 	// AlternateFormats are the attribute's sources that parse the body in the other format: forms
 	// for FromJSON, and JSON for FromForm.
@@ -88,7 +88,7 @@ func (s *Source) FindHeader() bool {
 	switch s.Kind {
 	case FromHeader, FromBearer, FromBasic, FromPassword:
 		s.Name = pattern.CanonicalHeader(s.Name)
-		s.Header, s.IsCredentialHeader = s.Name, caller.IsCredentialHeader(s.Name)
+		s.Header, s.IsCredentialHeader = s.Name, caller.IsCredentialHeader(s.Name) || caller.IsNamedAsCredential(s.Name)
 		return true
 	case FromCookie:
 		s.Header, s.IsCredentialHeader = "Cookie", true

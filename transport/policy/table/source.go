@@ -18,7 +18,7 @@ type Attribute struct {
 	Name string
 	// Secret says that at least one of its sources is secret, and AlwaysSecret that all are.
 	Secret, AlwaysSecret bool
-	// SecretByDefault means that releases before 0.12.0 do not take it for a secret.
+	// SecretByDefault means that an earlier release may not take it for a secret.
 	SecretByDefault bool
 	Lower           bool
 	// Sizes is zero unless the attribute is the client's address or network.
