@@ -25,8 +25,9 @@ RELEASE_CHECKS = lint docs test-all release installs conformance ledger sim faul
 	race e2e containers kubernetes
 # $(call size,USUAL,DEEP) is the default size of a long suite. DEEP=1 selects the second.
 size = $(if $(DEEP),$(2),$(1))
-# $(call long_tests,DIR) matches the tests of a package that need the tag long.
-long_tests = ^($(shell grep -l '^..go:build.* long' $(1)/*_test.go | xargs grep -ho '^func Test[[:alnum:]_]*' | cut -c 6- | paste -sd '|' -))$$
+# $(call tagged_tests,TAG,DIR) matches the tests of a package that need a build tag.
+long_tests = $(call tagged_tests,long,$(1))
+tagged_tests = ^($(shell grep -l '^..go:build.* $(1)' $(2)/*_test.go | xargs grep -ho '^func Test[[:alnum:]_]*' | cut -c 6- | paste -sd '|' -))$$
 comma = ,
 # The Compose plugin if it is installed, else the older standalone program.
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
@@ -42,6 +43,7 @@ LESS_GC = -toolexec 'env GOGC=off GOMEMLIMIT=1GiB'
 NOT_SHIPPED = ./bench/... github.com/redis/... github.com/go-analyze/... golang.org/x/image/... github.com/getkin/... go/types
 UNOPTIMIZED = $(foreach pattern,$(NOT_SHIPPED),'-gcflags=$(pattern)=-dwarf=false -N -l')
 BUILD = $(GO) build $(LESS_GC)
+RACE = CGO_ENABLED=1 $(GO) test $(LESS_GC) -vet=off -race
 
 .PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference screenshots version docs manifest kubernetes release vulncheck bench bench-all image compose clean
 .PHONY: test-all test-smoke test-simulated test-unsimulated race-simulated race-compiled race-concurrent containers ledger soak openapi installs everything
@@ -79,25 +81,27 @@ e2e: ## end-to-end tests with real processes
 	$(GO) test -vet=off -count=1 -tags e2e,fewpartitions -run TestTheGuides ./node/internal/ledger
 	$(GO) test -vet=off -count=1 -tags e2e -run TestConfigurationsOfThePage ./transport/protocol/envoy/authz
 
-containers: ## the deployment tests, including those that run the image, the Compose files and the chart in Docker or Podman
+containers: ## the deployment tests that run the image, the Compose files and the chart in Docker or Podman
 	@.ci/engine true
 	@$(GO) list -deps -test -tags e2e,containers ./cmd/stint ./bench/e2e/deploy >/dev/null # it downloads what the tests compile
 	@$(GO) -C .ci/manifests build -o /dev/null .
 	@GOWORK=off $(GO) tool -n -modfile=.ci/packages/nfpm.mod nfpm >/dev/null
-	.ci/engine --compose $(GO) test -count=1 -tags e2e,containers -timeout 20m ./bench/e2e/deploy $(ARGS)
+	.ci/engine --compose $(GO) test -count=1 -tags e2e,containers -timeout 20m -run '$(call tagged_tests,containers,bench/e2e/deploy)' ./bench/e2e/deploy $(ARGS)
 
-race: race-simulated ## unit tests with the race detector (needs a C compiler)
-	@CGO_ENABLED=1 $(GO) test $(LESS_GC) -vet=off -race -timeout 1h $(UNSIMULATED)
+race: ## unit tests with the race detector (needs a C compiler)
+	$(RACE) $(FEW) -timeout 1h $(SIMULATED)
+	@$(RACE) -timeout 1h $(UNSIMULATED)
 
+# CI runs the next three. They leave out the larger tests, which take many minutes with the race detector, and the laws,
+# which send one request at a time.
 race-simulated:
-	CGO_ENABLED=1 $(GO) test $(LESS_GC) -vet=off -race $(FEW) -timeout 1h $(SIMULATED)
+	@$(RACE) $(SKIP_LARGER) $(FEW) -timeout 1h $(filter-out %/laws,$(SIMULATED))
 
 race-compiled:
 	@CGO_ENABLED=1 $(GO) list $(LESS_GC) -race -export -deps -test $(CONCURRENT) >/dev/null
 
-# Opening what each release has stored would take minutes here, and so would pushing large tables.
 race-concurrent:
-	@CGO_ENABLED=1 $(GO) test $(LESS_GC) -vet=off -race -skip 'OfReleases|PushLargeTables' -timeout 30m $(CONCURRENT)
+	@$(RACE) $(SKIP_LARGER) -timeout 30m $(CONCURRENT)
 
 lint: ## golangci-lint on source and tests, linters and type checkers on the Python and JavaScript clients, then govulncheck (5 min, the first time)
 	@.ci/lint
