@@ -96,7 +96,7 @@ var (
 		Name:     "unmatched",
 		Severity: Warning,
 		Summary:  "overrides or blocks match nothing",
-		Advice:   "Run stint override list to see which. Set them again under the new names, and remove the old ones.",
+		Advice:   "Run stint override list to see which. Set them again for the new rules, and remove the old ones.",
 	})
 	Shadow = declare(Cause{
 		Name:     "shadow",

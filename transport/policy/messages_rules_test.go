@@ -107,7 +107,7 @@ func TestMessagesOverrides(t *testing.T) {
 		"rules:\n  used: { key: [ip], limits: 5/1m }\n  x:\n    limits: [50/1m, 1000/1h, 10000/1d]\n    overrides:\n"
 	runMessages(t, []messageCase{
 		{"another window", head + "      - { key: { user: 42 }, limits: 500/2m }\n",
-			[]string{`10:38+6 warning: override 500/2m: the rule has 1m, 1h, 1d; a different window starts a new counter`}},
+			[]string{`10:38+6 warning: override 500/2m: the rule has 1m, 1h, 1d; with another window, the override lifts all of those limits | use one of those windows, so that the other limits stay`}},
 		{"another algorithm", head + "      - { key: { user: 42 }, limits: 500/1m token_bucket }\n",
 			[]string{`10:38+19 warning: override 500/1m token_bucket: the rule has 1m, 1h, 1d; a different algorithm starts a new counter`}},
 		{"only without a user", head + "      - { key: { ip: 203.0.113.0/24 }, limits: unlimited }\n",

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/callers"
+	"github.com/stint-limiter/stint/transport/policy/pattern"
 )
 
 // IsOfNarrowRule reports whether a limit belongs to a narrow rule of one of the policies. Such a rule has a
@@ -17,6 +18,19 @@ func IsOfNarrowRule(policies []*Policy, l *transport.Limit) bool {
 		}
 	}
 	return false
+}
+
+// IsForSingleRoutes reports whether a limit belongs to a rule that names routes, but no directory and no plan, as that of a
+// login does.
+func IsForSingleRoutes(policies []*Policy, l *transport.Limit) bool {
+	return slices.ContainsFunc(policies, func(p *Policy) bool {
+		r := p.byName[l.Rule]
+		return p.Name == l.Policy && r != nil && len(r.Patterns) > 0 && len(r.When) == 0 && !r.hasDirectory()
+	})
+}
+
+func (r *Rule) hasDirectory() bool {
+	return slices.ContainsFunc(r.Patterns, func(m pattern.Pattern) bool { return m.IsPrefix() })
 }
 
 // hasWiderRule is slow for a large policy, so [Rule.isNarrow] caches it.

@@ -196,8 +196,8 @@ func overrideLimit(rule []transport.Limit, like *transport.Limit, l bucket.Limit
 	return limit
 }
 
-// overriddenInFile returns the limits of a rule under an override in the file, which has none if it is unlimited. A rate
-// with a new window replaces the rule's only one, and is added if there are several.
+// overriddenInFile returns the limits of a rule under an override in the file, which has none if it is unlimited. If none of
+// its rates has the window of one of the rule's, they replace all of those.
 func overriddenInFile(rule, override []transport.Limit) []transport.Limit {
 	if cost.HasConcurrencyLimit(override) { // it has its own max
 		rule, _ = cost.WithoutConcurrencyLimits(rule)
@@ -205,9 +205,14 @@ func overriddenInFile(rule, override []transport.Limit) []transport.Limit {
 	if len(override) == 0 || len(rule) == 0 {
 		return override
 	}
-	ownRates, _ := cost.WithoutConcurrencyLimits(rule)
-	newRates, _ := cost.WithoutConcurrencyLimits(override)
-	return replaceRates(rule, override, len(ownRates) > 1 || len(newRates) == 0)
+	return replaceRates(rule, override, !replacesAllRates(rule, override))
+}
+
+func replacesAllRates(rule, override []transport.Limit) bool {
+	rates, _ := cost.WithoutConcurrencyLimits(override)
+	return len(rates) > 0 && !slices.ContainsFunc(rates, func(l transport.Limit) bool {
+		return slices.ContainsFunc(rule, func(old transport.Limit) bool { return Replaces(rule, l.Limit, &old) })
+	})
 }
 
 // sortBySpecificity orders overrides so that the most specific comes first: corp-7 before corp-*,
@@ -344,9 +349,15 @@ func readOverrideLimits(d *parser, o *spec.Override, key, val *yaml.Node) {
 			}
 			return strings.TrimLeft(of.Text[strings.IndexAny(of.Text+" ", "/ "):], "/ ")
 		})
-		if !known {
+		if rates, _ := cost.WithoutConcurrencyLimits(d.rule.Limits); len(rates) > 1 && replacesAllRates(d.rule.Limits, o.Limits) {
+			d.At(yamlfile.Warning, at[i], "use one of those windows, so that the other limits stay",
+				"override %s: the rule has %s; with another window, the override lifts all of those limits", l.Text, windows)
+		} else if !known {
 			d.At(yamlfile.Warning, at[i], "", "override %s: the rule has %s; a different %s starts a new counter", l.Text, windows, other)
 		}
+	}
+	if rates, _ := cost.WithoutConcurrencyLimits(o.Limits); len(o.Limits) > 0 && len(rates) == 0 && d.rule.Quota != nil && !cost.HasConcurrencyLimit(d.rule.Limits) {
+		d.At(yamlfile.Warning, val, "add a rate", "this override has no rate, so its callers get the rule's else limit, whatever their attribute says")
 	}
 	o.Limits = overriddenInFile(d.rule.Limits, o.Limits)
 }

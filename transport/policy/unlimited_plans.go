@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"net/http"
 	"slices"
 
 	"github.com/stint-limiter/stint/transport"
@@ -36,27 +37,33 @@ func (p *Policy) compileUnlimitedRules() {
 // spares reports whether a rule still applies to the callers of an unlimited plan.
 func (p *Policy) spares(plan, r *Rule) bool {
 	switch {
-	case r.Unlimited || len(r.Descriptor) > 0 || !r.mayShareRoute(plan):
+	case r.Unlimited || r.Otherwise || len(r.Descriptor) > 0 || !r.mayShareRoute(plan):
 		return false
 	case len(plan.Patterns) > 0 && r.CoversRoutes(&plan.Rule) && !r.Blocked: // the plan names its routes
 		return false
 	}
-	return r.protects() || (len(r.Patterns) > 0 && slices.ContainsFunc(p.rules, func(other *Rule) bool { return p.isGeneralBeside(other, r) }))
+	return p.protects(r) || (len(r.Patterns) > 0 && slices.ContainsFunc(p.rules, func(other *Rule) bool { return p.isGeneralBeside(other, r) }))
 }
 
-// protects reports whether a rule is against abuse, whatever its routes are.
-func (r *Rule) protects() bool {
-	return r.Blocked || len(r.Outcomes.Statuses) > 0 || (len(r.Patterns) > 0 && slices.ContainsFunc(r.Limits, func(l transport.Limit) bool { return l.LocksOut() }))
+// protects reports whether a rule is against abuse, whatever the other rules are. One that only leaves out errors, as with
+// `outcomes: 2xx`, is a quota.
+func (p *Policy) protects(r *Rule) bool {
+	locksOut := slices.ContainsFunc(r.Limits, func(l transport.Limit) bool { return l.LocksOut() })
+	hasOutcomes := len(r.Outcomes.Statuses) > 0
+	isLogin := len(r.Patterns) > 0 && (locksOut || (hasOutcomes && p.countsStrangers(r)))
+	return r.Blocked || isLogin || (hasOutcomes && !r.Outcomes.Count(http.StatusOK))
 }
 
 // isGeneralBeside reports whether other is a general limit, and r one for special routes.
 //
-// Among rules for the same sort of callers, the general one is wider. A limit for strangers, such as that of a login,
-// is special beside any for customers on other routes, and makes none of those special: under `address` for all routes and
-// `api` for /v1/, a plan lifts both.
+// Among rules for the same sort of callers, the general one is wider. But a customers' limit for a whole directory, such
+// as /v1/, is never special, so that adding a quota changes nothing for the plan. A limit for strangers, such as that of a login, is
+// special beside any for customers on other routes, and makes none of those special.
 func (p *Policy) isGeneralBeside(other, r *Rule) bool {
 	switch {
-	case other.Unlimited || other.Shadow || other.protects() || len(other.Descriptor) > 0:
+	case other.Unlimited || other.Shadow || p.protects(other) || len(other.Descriptor) > 0 || other.Per != r.Per:
+		return false
+	case !p.countsStrangers(r) && r.hasDirectory():
 		return false
 	case p.countsStrangers(other) == p.countsStrangers(r):
 		return other.isWiderThan(r)

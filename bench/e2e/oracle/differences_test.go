@@ -15,6 +15,7 @@ var differences = []*difference{
 			return isStrictCheck && field == "exit" && m.older.fields["exit"].text == "0" && m.newer.fields["exit"].text == "1"
 		},
 	},
+	{reason: "an unlimited plan spares logins and blocked routes", rewrite: limitPartners},
 	{reason: "a spelling that gets a 404 is free", rewrite: serveOtherSpellings},
 }
 
@@ -27,6 +28,19 @@ func replaceDeadOtherwise(forOlder, forNewer *scenario) {
 			isForAll := hasFallbackKey && rule.(object)["match"] == nil && rule.(object)["when"] == nil
 			if isForAll && route["match"] == "otherwise" {
 				route["match"] = "/items/"
+			}
+		}
+	}
+}
+
+// limitPartners gives a high limit to an unlimited plan, if there is a rule that it may spare.
+func limitPartners(forOlder, forNewer *scenario) {
+	for _, s := range []*scenario{forOlder, forNewer} {
+		partners, _ := s.rules()["partners"].(object)
+		for _, rule := range s.rules() {
+			r := rule.(object)
+			if partners["limits"] == "unlimited" && (r["match"] != nil || r["outcomes"] != nil || r["limits"] == "blocked") {
+				partners["limits"], partners["key"] = "1000/999h", []string{"ip"}
 			}
 		}
 	}

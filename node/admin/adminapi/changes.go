@@ -19,7 +19,7 @@ type ChangeRequest struct {
 	KeepOthers *bool `json:"keep_others,omitempty" want:"true or false"`
 	// DespiteBlocks makes an override exempt its key from the block of a network or a wildcard.
 	DespiteBlocks bool `json:"despite_blocks,omitempty" want:"true or false"`
-	// OnTop makes a removal select the temporary change that ends first, or the one with Limits. With Restores, it puts the
+	// OnTop makes a removal select the temporary change that ends first, or whichever has Limits. With Restores, it puts the
 	// change on top of the record. Any other temporary change goes on top.
 	OnTop bool `json:"on_top,omitempty" want:"true or false"`
 	// OwnOnly makes a reset leave the counters that the caller shares with others, such as those of

@@ -9,7 +9,7 @@ function limitsOfRecord(record) {
   if (record.kind === "block") return record.isBeneath ? "blocked (afterward)" : "blocked";
   if (record.kind === "shadow") return "shadow mode";
   const replacesAll = !record.keep_others && !record.in_place_of && record.limits.some(limit => limit.includes("/"));
-  const exempts = record.inherits && !record.yields_to_blocks;
+  const exempts = record.inherits && !record.yields_to_blocks && !record.policy && !record.rule;
   const limits = record.limits.map(limit => record.afterward?.includes(limit) ? `${limit} (afterward)` : limit);
   return limits.join(", ") + (replacesAll ? " (replaces all)" : "") + (exempts ? " (despite blocks)" : "");
 }
@@ -65,17 +65,19 @@ function drawRecords(page) {
   };
 }
 
-async function removeRecord({ kind, key, policy, rule, stamp, limits, isOnTop, on_top }) {
+async function removeRecord({ kind, key, policy, rule, stamp, limits, isOnTop, isBeneath }) {
   const isShadow = kind === "shadow";
   const what = isShadow ? `shadow mode ${policy || rule ? "for " + scopeName({ policy, rule }) : "everywhere"}` : `the ${kind} of ${key}`;
   const question = `Remove ${what}?`;
   let consequence = "The usual limits apply again at once.";
+  const isOneLayer = isOnTop || (isBeneath && kind === "override");
   if (isOnTop) consequence = `The ${kind} beneath it applies again at once.`;
-  if (on_top) consequence += ` The temporary ${kind} on top of it ends too.`;
+  else if (isOneLayer) consequence = "The key's other overrides stay.";
+  else if (isBeneath) consequence += " The temporary block on top of it ends too.";
   if (!await confirmed({ question, consequence, action: "Remove" })) return;
   let message;
   try {
-    const request = isShadow ? { policy, rule } : { key, policy, rule, if_stamp: stamp, ...(isOnTop && { on_top: true, limits }) };
+    const request = isShadow ? { policy, rule } : { key, policy, rule, if_stamp: stamp, ...(isOneLayer && { on_top: true, limits }) };
     message = caveatsOf(await send("DELETE", `/v1/${kind}s`, request)).trim();
     quickBlocks.delete(key);
     if (undoOffer?.change?.records.some(record => record.stamp === stamp)) dismissUndo();

@@ -108,7 +108,7 @@ func (x *Executor) store(records []overrides.Record) (*adminapi.ChangeResult, er
 		r.Stamp = result.Stamp
 		caveat = cmp.Or(caveat, result.Caveat)
 		response.Missed = append(response.Missed, result.Missed...)
-		if newer, isRaced := result.Newer.(*overrides.Record); isRaced && !hasSameEffect(r.Top(), newer.Top()) {
+		if newer, isRaced := result.Newer.(*overrides.Record); isRaced && !slices.EqualFunc(r.Layers(), newer.Layers(), hasSameEffect) {
 			response.Superseded = true
 			response.Effect.Add("not applied: another operator changed it at the same time. Now active: " + newer.Top().Describe())
 		}

@@ -193,7 +193,7 @@ func (c *change) addWinners(outcomes []outcome, e *adminapi.Effect) (won []outco
 	}
 	for _, o := range outcomes {
 		if block := o.after.Block; block != nil && !c.sets(overrides.Block) && (c.covers(&o.probe) || o.isDerived) {
-			wins(block, "still blocked by "+block.Key+c.exemptionAdvice(block))
+			wins(block, "still blocked by "+block.Key+c.exemptionAdvice(block, &o.probe))
 		}
 		if c.sets(overrides.Override) && o.before.Block != nil && o.after.Block == nil {
 			notes = append(notes, "this exempts the key from the block of "+o.before.Block.Key)
@@ -215,8 +215,8 @@ func (c *change) addWinners(outcomes []outcome, e *adminapi.Effect) (won []outco
 }
 
 // exemptionAdvice says how an override gets past a block, or returns "".
-func (c *change) exemptionAdvice(block *overrides.Record) string {
-	if !c.sets(overrides.Override) || !block.Group || block.Key == c.requested[0].Key || c.request.DespiteBlocks {
+func (c *change) exemptionAdvice(block *overrides.Record, p *probe) string {
+	if !c.sets(overrides.Override) || !block.Group || block.Key == c.requested[0].Key || c.request.DespiteBlocks || p.isDirect() {
 		return ""
 	}
 	return ". To exempt the key from that block, set an override for all rules with --despite-blocks"

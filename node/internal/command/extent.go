@@ -100,8 +100,11 @@ func (st *State) withAlgorithms(c *change, limits []bucket.Limit) []string {
 			}
 			replaces := func(old transport.Limit) bool { return policy.Replaces(counted, l, &old) }
 			if p.isCertain && c.covers(&p) && slices.ContainsFunc(counted, replaces) {
-				next := policy.Continuing(counted, l, texts[i])
-				isOfRule = isOfRule && next.Algorithm == policy.Continuing(own, l, texts[i]).Algorithm
+				next, ofRule := policy.Continuing(counted, l, texts[i]), policy.Continuing(own, l, texts[i])
+				if hasBurstOf(own, counted[slices.IndexFunc(counted, replaces)].Limit) {
+					next = ofRule // a rounded burst must not decide the next one
+				}
+				isOfRule = isOfRule && next.Algorithm == ofRule.Algorithm
 				next.TimeZone = l.TimeZone // it is no part of a counter's identity
 				continued = append(continued, next)
 			}
@@ -115,6 +118,11 @@ func (st *State) withAlgorithms(c *change, limits []bucket.Limit) []string {
 		}
 	}
 	return texts
+}
+
+// hasBurstOf reports whether a limit is a token bucket with the burst that it would inherit from a rule.
+func hasBurstOf(rule []transport.Limit, l bucket.Limit) bool {
+	return l.Burst > 0 && policy.Continuing(rule, bucket.Limit{Count: l.Count, Window: l.Window, Unit: l.Unit}, "").Burst == l.Burst
 }
 
 // asSlidingWindow makes the text of a limit name its algorithm, if that is the default.

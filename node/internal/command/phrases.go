@@ -65,7 +65,11 @@ func describeRule(l *transport.Limit) string {
 
 // describeOverride returns a text such as `9/1h for rule "search"`.
 func describeOverride(r *overrides.Record) string {
-	limits := strings.Join(r.Top().Limits, ", ")
+	var texts []string
+	for _, layer := range r.Layers() {
+		texts = append(texts, slices.DeleteFunc(slices.Clone(layer.Limits), func(text string) bool { return slices.Contains(layer.Afterward, text) })...)
+	}
+	limits := strings.Join(texts, ", ")
 	switch {
 	case r.Policy == overrides.DirectPolicy:
 		return limits + " for direct checks (--direct)"

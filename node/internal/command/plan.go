@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/transport"
@@ -60,6 +61,7 @@ func (st *State) planSet(kind string, o *request, s *subject, unresolved error) 
 			return nil, err
 		}
 	}
+	o.Limits = withCalendarWindows(o.Limits)
 	c := &change{request: o, subject: s, probes: st.probesOf(s, o), requested: st.identitiesToSet(kind, o, s)}
 	if len(c.requested) == 0 {
 		return nil, errors.New(s.noRule(o.Policy, o.Rule))
@@ -90,6 +92,21 @@ func (st *State) planSet(kind string, o *request, s *subject, unresolved error) 
 		c.pending, c.ended = append(c.pending, pending), append(c.ended, ended)
 	}
 	return c, c.checkChangesALimit()
+}
+
+// withCalendarWindows completes a limit such as 1000/month, whose window only a fixed_window has.
+func withCalendarWindows(limits []string) []string {
+	limits = slices.Clone(limits)
+	for i, text := range limits {
+		fixed := text + " " + bucket.FixedWindow.String()
+		if _, err := bucket.Parse(text); err == nil {
+			continue
+		}
+		if _, err := bucket.Parse(fixed); err == nil {
+			limits[i] = fixed
+		}
+	}
+	return limits
 }
 
 // identitiesToSet returns an empty record for each key of the readings that a request selects.
@@ -189,7 +206,7 @@ func (st *State) planRemoval(kind string, o *request, s *subject) (*change, erro
 			}
 			pending, layers := removal, r.Layers()
 			ended := layers
-			if i := o.layerToRemove(layers); o.OnTop && len(layers) > 1 {
+			if i := max(o.layerWithLimits(&r), 0); o.OnTop && len(layers) > 1 {
 				ended = []*overrides.Record{layers[i]}
 				pending = stackedToStore(slices.Delete(layers, i, i+1))
 			}
@@ -203,15 +220,15 @@ func (st *State) planRemoval(kind string, o *request, s *subject) (*change, erro
 	return c, nil
 }
 
-// layerToRemove returns the index of the layer that a removal with OnTop selects.
-func (o *request) layerToRemove(layers []*overrides.Record) int {
-	return max(slices.IndexFunc(layers, func(r *overrides.Record) bool { return slices.Equal(r.Limits, o.Limits) }), 0)
+// layerWithLimits returns the index of the layer of a record that has the limits of a removal, or -1.
+func (o *request) layerWithLimits(r *overrides.Record) int {
+	return slices.IndexFunc(r.Layers(), func(layer *overrides.Record) bool { return slices.Equal(layer.Limits, o.Limits) })
 }
 
 // removes reports whether a removal selects one of its subject's records.
 func (o *request) removes(r *overrides.Record, s *subject) bool {
 	switch {
-	case o.OnTop && r.Top().Expires == 0 && len(o.Limits) == 0:
+	case o.OnTop && len(o.Limits) == 0 && r.Top().Expires == 0, o.OnTop && len(o.Limits) > 0 && o.layerWithLimits(r) < 0:
 		return false
 	case r.Policy == o.Policy && r.Rule == o.Rule:
 		return true

@@ -9,6 +9,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/state/overrides"
@@ -66,12 +67,16 @@ func whyUnmatched(policies []*policy.Policy, r *overrides.Record) string {
 	if !isCounted {
 		return why
 	}
-	for _, layer := range r.Layers() {
-		for _, window := range layer.Windows() {
-			isReplaced := func(l transport.Limit) bool { return l.Window == window && !layer.Skips(&l, policies) }
-			if !slices.ContainsFunc(counting, isReplaced) {
-				return "the rules that it changes have no limit with the window " + window.String()
-			}
+	for _, layer := range slices.Backward(r.Layers()) {
+		exists := func(window bucket.Window) bool {
+			return slices.ContainsFunc(counting, func(l transport.Limit) bool { return l.Window == window && !layer.Skips(&l, policies) })
+		}
+		if window := layer.MissingWindow(exists); window != 0 {
+			return "no rule that it is for has a limit with the window " + window.String()
+		}
+		limits, _ := layer.ParseLimits() // a higher layer may replace one of them
+		for _, l := range limits {
+			counting = append(counting, transport.Limit{Limit: l})
 		}
 	}
 	return ""
@@ -81,9 +86,14 @@ func whyUnmatched(policies []*policy.Policy, r *overrides.Record) string {
 func formOf(r *overrides.Record) string {
 	isHashed, isLower := strings.Contains(r.Key, "sha256:"), r.Key == strings.ToLower(r.Key)
 	form := fmt.Sprintf("%s %q %q %q %t %t %t %t", r.Kind, r.Names(), r.Policy, r.Rule, r.Group, isHashed, isLower, r.Key == "everyone")
+	if !slices.ContainsFunc(r.Layers(), func(layer *overrides.Record) bool { return layer.Inherits }) {
+		return form // as pushes of earlier releases have stored it
+	}
 	for _, layer := range r.Layers() {
-		if windows := layer.Windows(); len(windows) > 0 {
-			form += fmt.Sprint(" ", windows, layer.SkipsNarrowRules, layer.ForRules, layer.NotForRules)
+		form += fmt.Sprint(" ", layer.Extent)
+		limits, _ := layer.ParseLimits()
+		for _, l := range limits {
+			form += " " + l.Window.String()
 		}
 	}
 	return form

@@ -13,7 +13,8 @@ import (
 // A change stays made. An override keeps its effect through any edit that keeps its rule and limit, and takes nothing
 // from the rules that it has left alone. Otherwise the edit names it, and so does health.
 //
-// Exception: whether an override applies to a rule that was added after it follows from the policy of the day.
+// Exception: whether an override applies to a rule that was added after it follows from the policy of the day. It does
+// unless that rule is narrow or for single routes.
 func TestAChangeStaysMade(t *testing.T) {
 	forEachShop(t, func(t *testing.T, g shopGenerator) {
 		policy := g.policy()
@@ -37,10 +38,12 @@ func TestAChangeStaysMade(t *testing.T) {
 // edit keeps the main rule and its first limit.
 func (g shopGenerator) edit(policy shopPolicy) shopPolicy {
 	edited := policy.with()
-	switch kind := g.IntN(4); {
+	switch kind := g.IntN(5); {
 	case kind == 0 && !policy.has("yearly"):
 		return policy.with(shopRule{Name: "yearly", Rates: []rate{{Count: 1000, Window: "52w"}}})
-	case kind == 1 && len(policy.main().Rates) == 1:
+	case kind == 1 && !policy.has("export"):
+		return policy.with(shopRule{Name: "export", Fields: "match: POST /export", Rates: []rate{{Count: 901, Window: "1h"}}})
+	case kind == 4 && len(policy.main().Rates) == 1:
 		edited.Rules[0].Rates = append(slices.Clone(policy.main().Rates), rate{Count: 900, Window: "1w"})
 	case kind == 2 && len(policy.Rules) > 1:
 		i := 1 + g.IntN(len(policy.Rules)-1)
@@ -58,12 +61,12 @@ func (s *shop) wantLimitsOf(made map[string]allowance, isUnlimited bool) {
 	got := s.allowances()
 	for _, rule := range s.policy.Rules {
 		for _, window := range []string{"", "1h", "2h", "1d", "month"} {
-			if name := limitName(rule.Name, window); rule.Name != "yearly" && got[name] != made[name] {
+			if name := limitName(rule.Name, window); rule.Name != "yearly" && rule.Name != "export" && got[name] != made[name] {
 				s.Errorf("%s has %v after the edit, and had %v before", name, got[name], made[name])
 			}
 		}
 		for _, r := range rule.Rates {
-			if name := limitName(rule.Name, r.Window); r.Count >= 900 && !isUnlimited && got[name].Limit != r.Count {
+			if name := limitName(rule.Name, r.Window); r.Count >= 900 && (!isUnlimited || rule.Name == "export") && got[name].Limit != r.Count {
 				s.Errorf("the new limit %s is %v, want %d", name, got[name], r.Count)
 			}
 		}
@@ -109,6 +112,7 @@ func TestAnOverrideOfTheLastReleaseStaysMade(t *testing.T) {
 		if passed := s.send(itemsRoute, 12); passed != 12 {
 			s.Errorf("%d of 12 requests pass after a quota is added, want all", passed)
 		}
+		s.order("DELETE /v1/blocks", adminapi.ChangeRequest{Key: "customer=a*"})
 		s.override("", rate{Count: 2000, Window: "month"}, 0)
 		s.override("", rate{Count: 25, Window: "1h"}, 0)
 		if passed := s.send(itemsRoute, burst); passed != 8 {

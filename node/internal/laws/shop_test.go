@@ -27,14 +27,8 @@ type rate struct {
 	Window, Algorithm string
 }
 
-func (r rate) String() string { return strings.TrimSpace(r.asTyped() + " " + r.Algorithm) }
-
-// asTyped omits the algorithm, as an operator does. A month has only one, and must name it.
-func (r rate) asTyped() string {
-	if r.Window == "month" && r.Algorithm == "" {
-		return fmt.Sprintf("%d/month fixed_window", r.Count)
-	}
-	return fmt.Sprintf("%d/%s", r.Count, r.Window)
+func (r rate) String() string {
+	return strings.TrimSpace(fmt.Sprintf("%d/%s %s", r.Count, r.Window, r.Algorithm))
 }
 
 // by returns the rate of an override that adds to the count.
@@ -64,6 +58,9 @@ rules:
 	list := func(rates []rate) string {
 		var texts []string
 		for _, r := range rates {
+			if r.Window == "month" { // a file must name its only algorithm
+				r.Algorithm = "fixed_window"
+			}
 			texts = append(texts, r.String())
 		}
 		return "[" + strings.Join(texts, ", ") + "]"

@@ -68,3 +68,18 @@ func (g shopGenerator) anyCommand(s *shop) (line string, request adminapi.Change
 		return !slices.ContainsFunc(rates, isMissing)
 	}
 }
+
+func TestAnOverrideInPlaceOfTheOnlyLimitHidesNoLaterOne(t *testing.T) {
+	runShop(t, shopPolicy{TimeZone: "UTC"}.with(shopRule{Name: "api", Rates: []rate{{Count: 10, Window: "1h"}}}), func(s *shop) {
+		s.override("", rate{Count: 30, Window: "1d"}, time.Hour)
+		s.override("", rate{Count: 5, Window: "1h"}, 0)
+		if passed := s.send(itemsRoute, burst); passed != 5 {
+			s.Errorf("%d requests pass, want 5", passed)
+		}
+		s.order("DELETE /v1/overrides", adminapi.ChangeRequest{Key: customerKey})
+		s.order("PUT /v1/overrides", adminapi.ChangeRequest{Key: customerKey, Limits: []string{"20/1h requests"}})
+		if passed := s.send(itemsRoute, burst); passed != 20 {
+			s.Errorf("%d requests pass under another unit, want 20", passed)
+		}
+	})
+}

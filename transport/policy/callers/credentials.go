@@ -20,13 +20,17 @@ import (
 // The other parts of the request follow a credential: [{ header: X-Api-Key }, { query: k }] has one value in two
 // places, which must have one key. They do not if the author has chosen which sources are secret.
 func (p *Config) hideCredentials(attribute string, sources []request.Source, unstated []int) {
+	isNamed := caller.IsNamedAsCredential(attribute)
+	for i := range sources { // any client may send it, whether or not it is shown
+		sources[i].IsCredentialHeader = sources[i].IsCredentialHeader || (isNamed && sources[i].Kind == request.FromHeader)
+	}
 	hasStatedSecret := slices.ContainsFunc(sources, func(s request.Source) bool { return s.Secret })
 	hasCredential := slices.ContainsFunc(unstated, func(i int) bool { return !sources[i].Secret && p.yieldsCredential(&sources[i]) })
 	for _, i := range unstated {
 		s := &sources[i]
 		follows := hasCredential && !hasStatedSecret && slices.Contains(partsOfRequest, s.Kind)
-		isNamed := caller.IsNamedAsCredential(attribute) && !hasStatedSecret && s.Kind != request.FromIP && s.Kind != request.FromCertificate
-		if !s.Secret && (follows || isNamed || p.yieldsCredential(s)) {
+		followsName := isNamed && !hasStatedSecret && s.Kind != request.FromIP && s.Kind != request.FromCertificate
+		if !s.Secret && (follows || followsName || p.yieldsCredential(s)) {
 			s.Secret, s.SecretByDefault = true, true
 		}
 	}

@@ -127,6 +127,9 @@ func rowsOfRule(p *policy.Policy, r *spec.Rule) [][4]string {
 	if r.Unlimited && len(r.Descriptor) > 0 {
 		return rowsOf(r.Name, where, notCounted, "unlimited; the call's other descriptors still count")
 	}
+	if r.Unlimited && r.Otherwise {
+		return rowsOf(r.Name, where, notCounted, "unlimited: exempt from other rules with match: otherwise")
+	}
 	if r.Unlimited {
 		return rowsOf(r.Name, where, notCounted, "unlimited: exempt from all rules")
 	}

@@ -3,6 +3,7 @@ package manage
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/state"
@@ -118,7 +119,11 @@ func (s *Manager) followPushes() { s.policies.Follow(s.state.Pushes.Snapshot) }
 func (s *Manager) logEntryOf(v replica.Value) (message string, args []any) {
 	if r, is := v.(*overrides.Record); is {
 		if r.OnTop != nil {
-			args = append(args, "on_top", true)
+			var beneath []string // the change may be one of these
+			for _, layer := range r.Layers()[1:] {
+				beneath = append(beneath, layer.Describe())
+			}
+			args = append(args, "on_top", true, "beneath", strings.Join(beneath, "; "))
 		}
 		v = s.concealed(r).Top()
 	}

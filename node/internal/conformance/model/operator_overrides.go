@@ -39,7 +39,9 @@ func (c Command) ends(old Command) bool {
 	isReplaced := !slices.ContainsFunc(old.Limits, isUntouched)
 	hasRate := len(withoutConcurrency(c.Limits)) > 0
 	isExplicit := c.KeepOthers || c.ReplaceAll
-	return len(c.Limits) == 0 || len(old.Limits) == 0 || (isReplaced && isExplicit) || (c.outlasts(old) && (isReplaced || (old.ReplaceAll && hasRate)))
+	window := old.extent.replacedWindow
+	isLifted := old.ReplaceAll || (window != 0 && (window == c.extent.replacedWindow || slices.ContainsFunc(c.Limits, func(l Limit) bool { return l.Window == window })))
+	return len(c.Limits) == 0 || len(old.Limits) == 0 || (isReplaced && isExplicit) || (c.outlasts(old) && (isReplaced || (isLifted && hasRate)))
 }
 
 // resolve returns the extent of an override, and its limits with the algorithms that the caller is counted under. It
@@ -94,6 +96,13 @@ func (m *Model) withAlgorithms(c Command, rules []*Rule, now time.Time) []Limit 
 			}
 			if !m.skips(c, rule) && limit.Unit != Concurrent && hasWindow(counted.limits, limit) {
 				next := continuing(limit, counted.limits)
+				isInherited := func(l Limit) bool {
+					ofRule := continuing(Limit{Count: l.Count, Window: l.Window}, own.limits)
+					return l.Window == limit.Window && ofRule.Algorithm == l.Algorithm && ofRule.Size() == l.Size()
+				}
+				if slices.ContainsFunc(counted.limits, isInherited) {
+					next = continuing(limit, own.limits)
+				}
 				next.TimeZone = limit.TimeZone
 				isOfRule = isOfRule && next.Algorithm == continuing(limit, own.limits).Algorithm
 				continued = append(continued, next)

@@ -20,9 +20,9 @@ func overridden(own, replacements []Limit, keepOthers bool) []Limit {
 	return limits
 }
 
-// overriddenInFile is overridden for an override in the policy file. A new window replaces an only limit.
+// overriddenInFile is overridden for an override in the policy file. It keeps the other limits if it has the window of one.
 func overriddenInFile(own, replacements []Limit) []Limit {
-	return overridden(own, replacements, len(withoutConcurrency(own)) > 1)
+	return overridden(own, replacements, slices.ContainsFunc(replacements, func(l Limit) bool { return l.Unit == Concurrent || hasWindow(own, l) }))
 }
 
 // continuing gives a limit the algorithm and the time zone of the limit that it replaces, unless it names its own.

@@ -14,15 +14,17 @@ func (p *Policy) sparesARule(plan *Rule) bool {
 }
 
 func (p *Policy) spares(plan, rule *Rule) bool {
-	if rule.Unlimited || len(rule.Descriptor) > 0 || (len(plan.Match) > 0 && !rule.Blocked && rule.hasRoutesOf(plan)) {
+	if rule.Unlimited || rule.Otherwise || len(rule.Descriptor) > 0 || (len(plan.Match) > 0 && !rule.Blocked && rule.hasRoutesOf(plan)) {
 		return false
 	}
 	isShared := func(a Pattern) bool { return slices.ContainsFunc(plan.Match, a.overlaps) }
 	if len(plan.Match) > 0 && len(rule.Match) > 0 && !slices.ContainsFunc(rule.Match, isShared) {
 		return false
 	}
-	return rule.protects() || (len(rule.Match) > 0 && slices.ContainsFunc(p.Rules, func(wide Rule) bool {
-		isGeneral := !wide.Unlimited && !wide.Shadow && !wide.protects() && len(wide.Descriptor) == 0
+	isDirectory := func(m Pattern) bool { return strings.HasSuffix(m.Path, "/") || strings.HasSuffix(m.Path, "...}") }
+	mayBeSpecial := len(rule.Match) > 0 && (p.countsStrangers(rule) || !slices.ContainsFunc(rule.Match, isDirectory))
+	return p.protects(rule) || (mayBeSpecial && slices.ContainsFunc(p.Rules, func(wide Rule) bool {
+		isGeneral := !wide.Unlimited && !wide.Shadow && !p.protects(&wide) && len(wide.Descriptor) == 0 && wide.PerMessage == rule.PerMessage
 		isWider := wide.Otherwise || (wide.hasRoutesOf(rule) && !rule.hasRoutesOf(&wide))
 		if !isGeneral || p.countsStrangers(&wide) == p.countsStrangers(rule) {
 			return isGeneral && isWider
@@ -31,9 +33,10 @@ func (p *Policy) spares(plan, rule *Rule) bool {
 	}))
 }
 
-func (r *Rule) protects() bool {
-	hasRate := len(withoutConcurrency(r.ownLimits())) > 0
-	return r.Blocked || r.Outcomes != nil || (len(r.Match) > 0 && len(r.Lockout) > 0 && hasRate)
+func (p *Policy) protects(r *Rule) bool {
+	locksOut := len(r.Lockout) > 0 && len(withoutConcurrency(r.ownLimits())) > 0
+	isLogin := len(r.Match) > 0 && (locksOut || (r.Outcomes != nil && p.countsStrangers(r)))
+	return r.Blocked || isLogin || (r.Outcomes != nil && !r.Outcomes.count(200))
 }
 
 // countsStrangers reports whether the first key of a rule has nothing but addresses and fields of the body.

@@ -42,20 +42,19 @@ func (s *Match) Apply(o *Limits, own []transport.Limit, now time.Time) []transpo
 		return own
 	}
 	limits := policy.Overridden(own, replacements, keepOthers)
-	if o.ReplacedWindow != 0 && o.lifts(replacements) {
-		return slices.DeleteFunc(slices.Clone(limits), o.isReplaced)
+	if o.ReplacedWindow == 0 || !slices.ContainsFunc(replacements, isRate) {
+		return limits
 	}
-	return limits
+	return slices.DeleteFunc(slices.Clone(limits), func(l transport.Limit) bool {
+		isNew := func(r bucket.Limit) bool { return policy.Replaces(own, r, &l) }
+		return o.isReplaced(l) && !slices.ContainsFunc(replacements, isNew)
+	})
 }
+
+func isRate(l bucket.Limit) bool { return !isConcurrencyLimit(l) }
 
 func isOfPolicyRule(own []transport.Limit) bool {
 	return caller.OriginOf(&transport.Check{Limits: own}) == transport.FromPolicy && own[0].Rule != transport.Inline
-}
-
-// lifts reports whether rates with other windows take the place of the limit with ReplacedWindow.
-func (e *Extent) lifts(replacements []bucket.Limit) bool {
-	rates := slices.DeleteFunc(slices.Clone(replacements), isConcurrencyLimit)
-	return len(rates) > 0 && !slices.ContainsFunc(rates, func(l bucket.Limit) bool { return l.Window == e.ReplacedWindow })
 }
 
 // after returns the active override that would win for a limit's rule without o and those before it, or nil.

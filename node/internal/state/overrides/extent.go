@@ -119,18 +119,20 @@ func (e *Extent) isReplaced(l transport.Limit) bool {
 	return l.Window == e.ReplacedWindow && !isConcurrencyLimit(l.Limit)
 }
 
-// Windows returns the windows of the limits that an override replaces, if it applies only where it finds them.
-func (r *Record) Windows() (windows []bucket.Window) {
-	if r.ReplacedWindow != 0 {
-		return []bucket.Window{r.ReplacedWindow}
-	}
+// MissingWindow returns a window that an override needs in order to apply, and that no limit has. It returns 0 if there is none.
+func (r *Record) MissingWindow(exists func(bucket.Window) bool) bucket.Window {
 	limits, _ := r.ParseLimits()
-	for _, l := range limits {
-		if r.Inherits && r.InPlaceOf == SameWindow && !isConcurrencyLimit(l) {
-			windows = append(windows, l.Window)
-		}
+	rates := slices.DeleteFunc(limits, isConcurrencyLimit)
+	isMissing := func(l bucket.Limit) bool { return !exists(l.Window) }
+	switch i := slices.IndexFunc(rates, isMissing); {
+	case i < 0 || !r.Inherits:
+		return 0
+	case r.InPlaceOf == SameWindow:
+		return rates[i].Window
+	case exists(r.ReplacedWindow):
+		return 0
 	}
-	return windows
+	return r.ReplacedWindow
 }
 
 // withSameWindows omits the rates that stand for none of own. Of two for the same counter, such as 90/1m and

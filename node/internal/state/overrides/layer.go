@@ -96,7 +96,7 @@ func (r *Record) With(change *Record) (next Record, ended []*Record, err error) 
 			beneath = append(beneath, old) // one layer cannot be for different rules
 		case EndTogether(old, change):
 			merged, ended = merged.keeping(old), append(ended, old)
-		case len(rest) == 0 || (old.ReplacesAllRates() && change.hasRate()):
+		case len(rest) == 0 || old.lifts(change):
 			ended = append(ended, old)
 		case len(rest) == len(old.Limits):
 			above = append(above, old)
@@ -116,6 +116,17 @@ func (r *Record) With(change *Record) (next Record, ended []*Record, err error) 
 	return Stacked(layers), ended, err
 }
 
+// lifts reports whether an override would end a rate of another, if it were on top.
+func (r *Record) lifts(other *Record) bool {
+	if !r.hasRate() || r.KeepOthers {
+		return false
+	}
+	limits, _ := other.ParseLimits()
+	return slices.ContainsFunc(limits, func(l bucket.Limit) bool {
+		return isRate(l) && (r.ReplacedWindow == 0 || r.ReplacedWindow == l.Window || r.ReplacedWindow == other.ReplacedWindow)
+	})
+}
+
 // EndTogether allows for the time between two commands with the same duration.
 func EndTogether(a, b *Record) bool {
 	return max(a.Expires-b.Expires, b.Expires-a.Expires) < time.Minute.Milliseconds()
@@ -124,7 +135,7 @@ func EndTogether(a, b *Record) bool {
 // keeping returns r with what it leaves of an earlier override that ends when it does.
 func (r *Record) keeping(old *Record) Record {
 	merged := *r
-	merged.YieldsToBlocks = r.YieldsToBlocks && old.YieldsToBlocks
+	merged.YieldsToBlocks = r.YieldsToBlocks && (old.YieldsToBlocks || !old.Inherits) // no operator has asked for a stored exemption
 	rest := old.LimitsUntouchedBy(r)
 	// An operator who has lifted a quota by mistake sets the override again with KeepOthers, to get that back.
 	isSetAgain := r.InPlaceOf == "" && len(rest) == 0
@@ -141,7 +152,7 @@ func (r *Record) keeping(old *Record) Record {
 
 func (r *Record) hasRate() bool {
 	limits, _ := r.ParseLimits()
-	return slices.ContainsFunc(limits, func(l bucket.Limit) bool { return !isConcurrencyLimit(l) })
+	return slices.ContainsFunc(limits, isRate)
 }
 
 // LimitsUntouchedBy returns the limits of an override that another would keep if they were a rule's.

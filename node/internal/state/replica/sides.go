@@ -111,7 +111,8 @@ func (s *Store) SaveOverruled(path string, now time.Time) error {
 
 // overrule reports whether it has answered an entry that would replace old, which may be nil. The caller holds s.mu.
 func (s *Store) overrule(now time.Time, old, e *Entry) bool {
-	if e.Stamp >= s.sides.prevailedAt {
+	isRevision := old != nil && old.Stamp == e.Stamp && old.isActiveRule(now) && e.isActiveRule(now) && old.Value.(Rule).SetsSameAs(e.Value)
+	if e.Stamp >= s.sides.prevailedAt || isRevision {
 		return false
 	}
 	var answer []byte
