@@ -76,6 +76,14 @@ func asAnnounced(record []byte) []byte {
 	return append(appendField(slices.Clone(record), 0, "\xa9announced"), 0xc3) // true
 }
 
+// causeToSend returns a cause that nodes of 0.12.0 know. They refuse a whole batch for any other.
+func causeToSend(cause lifetime.Cause) lifetime.Cause {
+	if cause == lifetime.Spelling {
+		return lifetime.CostUnreadable // it also makes an estimate, and lists rules
+	}
+	return cause
+}
+
 func appendRecordedPart(b []byte, r *lifetime.Record, i int, part uint64) []byte {
 	check, d := &r.Checks[i], &r.Decisions[i]
 	start, limits := len(b), limitsOfPart(check, part)
@@ -94,7 +102,7 @@ func appendRecordedPart(b []byte, r *lifetime.Record, i int, part uint64) []byte
 		flag("\xa8refunded", r.Costs[i] == 0 && !r.CountsAsRequest(i))
 	}
 	if a := r.Assumptions.Of(i); a.Exists() && d.Allowed {
-		b = msgpack.AppendString(appendField(b, start, "\xa7assumed\x82\xa5cause"), string(a.Cause))
+		b = msgpack.AppendString(appendField(b, start, "\xa7assumed\x82\xa5cause"), string(causeToSend(a.Cause)))
 		b = msgpack.AppendString(append(b, "\xa7subject"...), a.Subject)
 	}
 	flag("\xa7reserve", check.Op == bucket.Reserve)

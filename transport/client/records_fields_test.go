@@ -152,6 +152,19 @@ func TestEachFieldOfARecordReachesTheNodeOrIsLeftOut(t *testing.T) {
 	})
 }
 
+// A node refuses a whole batch for a cause that it does not know.
+func TestARecordHasOnlyCausesThatTheLastReleaseKnows(t *testing.T) {
+	known := []string{"response_unseen", "price_unknown", "cost_unreadable", "count_unclear", "response_cut", "status_unseen", "body_unseen"}
+	for _, cause := range lifetime.Causes {
+		record := sampleRecords()[2]
+		record.Assumptions = lifetime.Assumptions{cause.About("chat")}
+		encoded := string(appendRecord(nil, &record))
+		if !slices.ContainsFunc(known, func(name string) bool { return strings.Contains(encoded, name) }) {
+			t.Errorf("a record with the cause %s is sent as %q, want one of the causes %q", cause, encoded, known)
+		}
+	}
+}
+
 // A fieldSink is a node that keeps the fields of its latest record.
 type fieldSink struct {
 	transport.Checker
