@@ -31,4 +31,12 @@ function readCaching(lines) {
   return { isShared: directives.includes("public"), isStated: false }
 }
 
-module.exports = { isShared }
+/**
+ * Says whether one of the policy's headers is the receipt for stint proxy. That has no counts, and the proxy removes it.
+ * @param {string} name
+ */
+function isReceipt(name) {
+  return name === "Stint-Counted"
+}
+
+module.exports = { isReceipt, isShared }

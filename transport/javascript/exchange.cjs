@@ -2,7 +2,7 @@
 
 "use strict"
 
-const { isShared } = require("./caching.cjs")
+const { isReceipt, isShared } = require("./caching.cjs")
 const { latin1Headers, setHeaders } = require("./headers.cjs")
 
 /** @typedef {import("./ticket.cjs").Follower} Ticket */
@@ -30,7 +30,9 @@ function removeIfShared(res, headers) {
   Reflect.set(res, "writeHead", (/** @type {any[]} */ ...args) => {
     const given = args.find((argument) => argument && typeof argument === "object")
     if (!res.headersSent && isShared((name) => givenHeader(given, name) ?? res.getHeader(name))) {
-      for (const [name, value] of Object.entries(latin1Headers(headers))) if (res.getHeader(name) === value) res.removeHeader(name)
+      for (const [name, value] of Object.entries(latin1Headers(headers))) {
+        if (!isReceipt(name) && res.getHeader(name) === value) res.removeHeader(name)
+      }
     }
     return Reflect.apply(writeHead, res, args)
   })

@@ -3,7 +3,7 @@
 "use strict"
 
 const { setImmediate: nextTurn } = process.getBuiltinModule("node:timers/promises")
-const { isShared } = require("./caching.cjs")
+const { isReceipt, isShared } = require("./caching.cjs")
 const { latin1Headers } = require("./headers.cjs")
 
 /** @typedef {import("./ticket.cjs").Follower} Ticket */
@@ -52,7 +52,8 @@ async function followFetchResponse(method, verdict, ticket, respond) {
       else ticket.end("answered")
       revised = await ticket.report()
     }
-    const added = isShared((name) => response.headers.get(name)) ? {} : { ...verdict.headers, ...revised }
+    let added = { ...verdict.headers, ...revised }
+    if (isShared((name) => response.headers.get(name))) added = Object.fromEntries(Object.entries(added).filter(([name]) => isReceipt(name)))
     return withMissingHeaders(response, added, body)
   } catch (error) {
     await finish(ticket, "cut")

@@ -31,7 +31,7 @@ test("a handler sees the decision", async () => {
 
 test("a response that a CDN may serve to other callers has no counts", async () => {
   const cases = JSON.parse(readFileSync("caching.json", "utf8"))
-  const node = await fakeNode(() => ({ allowed: true, headers: { "X-RateLimit-Remaining": "7" } }))
+  const node = await fakeNode(() => ({ allowed: true, headers: { "X-RateLimit-Remaining": "7", "Stint-Counted": "receipt" } }))
   const limit = rateLimit(new Client([node], { timeout: PATIENCE }))
   for (const [kind, responses] of Object.entries(cases)) {
     for (const fields of responses) {
@@ -39,6 +39,7 @@ test("a response that a CDN may serve to other callers has no counts", async () 
       const given = await get(limit, (_, res) => res.writeHead(200, fields).end())
       const want = kind === "shared" ? undefined : "7"
       assert.deepEqual([set, given].map(({ headers }) => headers["x-ratelimit-remaining"]), [want, want], JSON.stringify(fields))
+      assert.equal(set.headers["stint-counted"], "receipt", JSON.stringify(fields))
     }
   }
 })

@@ -1,14 +1,20 @@
 """Keeps one caller's counts out of caches, which would serve them to others."""
 
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from email.utils import mktime_tz, parsedate_tz
 
 _CDN_HEADERS = ("cdn-cache-control", "cloudflare-cdn-cache-control", "surrogate-control")  # a CDN then ignores Cache-Control
 _HEADERS = frozenset((*_CDN_HEADERS, "cache-control", "expires"))
+_RECEIPT = "Stint-Counted"  # it is for stint proxy, which removes it
 
 
-def is_shared(headers: Iterable[tuple[str, str]]) -> bool:
+def allowed_headers(ours: Mapping[str, str], response: Iterable[tuple[str, str]]) -> Mapping[str, str]:
+    """Returns those of the policy's headers that a response with the given ones may have."""
+    return {name: value for name, value in ours.items() if name == _RECEIPT} if _is_shared(response) else ours
+
+
+def _is_shared(headers: Iterable[tuple[str, str]]) -> bool:
     """Says whether the headers of a response let a CDN serve it to other callers."""
     found: dict[str, list[str]] = {}
     for name, value in headers:

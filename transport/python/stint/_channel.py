@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
 from stint import Decision
-from stint._caching import is_shared
+from stint._caching import allowed_headers
 from stint._core.item import _Item
 from stint._core.job import _SETTLE_SECONDS
 from stint._core.node import _Node
@@ -313,10 +313,8 @@ def _has_result(future: asyncio.Future[Decision]) -> bool:
 def _with_headers(message: Message, verdict: Decision) -> Message:
     """Adds the policy's headers to a response, except those that the application has set."""
     headers = [(bytes(name).lower(), bytes(value)) for name, value in message.get("headers") or ()]
-    if is_shared(decode_headers(headers)):
-        return {**message, "headers": headers}
     present = dict(headers)
-    for name, value in verdict["headers"].items():
+    for name, value in allowed_headers(verdict["headers"], decode_headers(headers)).items():
         encoded = name.lower().encode("latin-1")
         if encoded not in present:
             headers.append((encoded, value.encode()))

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
 from stint import Decision
-from stint._caching import is_shared
+from stint._caching import allowed_headers
 from stint._core.check import _MAX_ATTRIBUTES, _texts
 from stint._core.cluster import _Cluster
 from stint._core.item import _Item, _encode_json
@@ -354,7 +354,7 @@ def policy_headers(headers: Mapping[str, str]) -> Headers:
 
 def with_policy_headers(headers: Headers, verdict: Decision) -> Headers:
     """Adds the policy's headers to a response, except those that the application has set."""
-    return headers if is_shared(headers) else with_missing(headers, policy_headers(verdict["headers"]))
+    return with_missing(headers, policy_headers(allowed_headers(verdict["headers"], headers)))
 
 
 def with_missing(headers: Headers, added: Headers) -> Headers:

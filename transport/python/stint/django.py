@@ -25,7 +25,7 @@ from django.views import View
 
 from stint import Client, Decision, _environ, _scope
 from stint._blocking import Reporter, cancel, correct, decide
-from stint._caching import is_shared
+from stint._caching import allowed_headers
 from stint._django_errors import is_failed_authentication, observe_rest_framework, status_in_django
 from stint._django_routes import place_of
 from stint._django_streams import observe_stream
@@ -151,9 +151,7 @@ def _adding_headers(run: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _add_headers(response: HttpResponseBase, verdict: Decision) -> None:
-    if is_shared(response.items()):
-        return
-    for name, value in policy_headers(verdict["headers"]):
+    for name, value in policy_headers(allowed_headers(verdict["headers"], response.items())):
         response.setdefault(name, value)
 
 

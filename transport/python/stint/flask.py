@@ -16,7 +16,7 @@ from werkzeug.exceptions import TooManyRequests
 
 from stint import Client, Decision
 from stint._blocking import correct, decide
-from stint._caching import is_shared
+from stint._caching import allowed_headers
 from stint._environ import PROXY_HINT, describe_caller
 from stint._flask_routes import place_in_group, place_of_view, watch_for_misplacement
 from stint._middleware import denial, denial_headers, denial_status
@@ -89,10 +89,8 @@ def _admit(client: Client, options: Options, locate: Callable[[Declaration], Pla
     def finish(response: Response) -> Response:
         if verdict:
             correct(client, admission, response.status_code)
-            if is_shared(response.headers):
-                return response
         present = {header.lower() for header, _ in response.headers}  # setdefault raises and catches an error for each
-        for header, text in verdict["headers"].items() if verdict else denial_headers(verdict):
+        for header, text in allowed_headers(verdict["headers"], response.headers).items() if verdict else denial_headers(verdict):
             if header.lower() not in present:
                 response.headers.add(header, text)
         return response

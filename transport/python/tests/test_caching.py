@@ -16,6 +16,7 @@ import stint.wsgi
 from django.http import HttpResponse
 from django.test import RequestFactory
 from fastapi.testclient import TestClient
+from stint._caching import allowed_headers
 from support import PATIENCE, FakeNode, response
 from test_frameworks import async_client
 from test_middleware import call_wsgi
@@ -33,6 +34,10 @@ class CachingTest(unittest.TestCase):
         for kind, responses in CASES.items():
             for fields in responses:
                 self.assertEqual("X-RateLimit-Remaining" in get(fields), kind == "own", fields)
+
+    def test_a_shared_response_keeps_the_receipt_for_the_proxy(self) -> None:
+        ours = {"X-RateLimit-Remaining": "4", "Stint-Counted": "receipt"}
+        self.assertEqual(allowed_headers(ours, [("Cache-Control", "public")]), {"Stint-Counted": "receipt"})
 
     def test_wsgi(self) -> None:
         def get(fields: dict[str, str]) -> Any:
