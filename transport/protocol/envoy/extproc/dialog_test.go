@@ -167,6 +167,17 @@ func TestAStreamEndsAtItsLimit(t *testing.T) {
 	})
 }
 
+func TestAPlainUploadWithoutALengthFinishes(t *testing.T) {
+	const text = "name: api\nkey: [ip]\nrules: { upload: { limits: 10000/1d, cost: { expr: request.size } } }\n"
+	for _, buffered := range []int{0, 1, 5000} {
+		withPolicy(t, text, transport.Allow, func(s *site) {
+			part := requestBody(strings.Repeat("x", 20_000), false)
+			x := s.talk(s.open(), upload("/upload"), wantsBody, requestBody(strings.Repeat("x", buffered), false), "RequestBody NONE/NONE")
+			s.talk(x, part, "RequestBody", part, "RequestBody").cancel()
+		})
+	}
+}
+
 // Invoices leave estimates out by default, so a client must not get one by leaving an upload.
 func TestAnUploadIsAnEstimateOnlyIfItMayGoOn(t *testing.T) {
 	pause := func(d time.Duration) func(*site, stream) {
