@@ -17,12 +17,13 @@ func answerWith(status int, header ...string) http.HandlerFunc {
 	}
 }
 
-// passing sends a request some times, and returns how many have passed the limits.
+// passing sends a request some times, and returns how many have passed the limits. A body may follow the target.
 func passing(limit func(http.Handler) http.Handler, api http.Handler, line string, times int) (passed int) {
 	method, target, _ := strings.Cut(line, " ")
+	target, body, _ := strings.Cut(target, " ")
 	for range times {
 		w := httptest.NewRecorder()
-		limit(api).ServeHTTP(w, httptest.NewRequest(method, target, nil))
+		limit(api).ServeHTTP(w, httptest.NewRequest(method, target, strings.NewReader(body)))
 		if w.Code != http.StatusTooManyRequests {
 			passed++
 		}
@@ -31,16 +32,17 @@ func passing(limit func(http.Handler) http.Handler, api http.Handler, line strin
 }
 
 func TestASpellingIsFreeOnlyIfTheResponseShowsAnotherRoute(t *testing.T) {
-	const login = "match: POST /login, limits: 3/1h"
+	const login, download = "match: POST /login, limits: 3/1h", "match: /download/, limits: 3/1h"
 	const free, counted = 10, 3
 	for name, c := range map[string]struct {
 		rule, line string
 		api        http.HandlerFunc
 		want       int
 	}{
-		"FastAPI adds a slash":   {"match: POST /signup/, limits: 3/1d", "POST /signup?a=b%20c", answerWith(307, "Location", "http://api/signup/?a=b+c"), free},
+		"FastAPI adds a slash":   {"match: POST /signup/, limits: 3/1d", "POST /signup?a=b%20c", answerWith(307, "Location", "http://example.com:8000/signup/?a=b+c"), free},
 		"Django adds a slash":    {"match: /signup/, limits: 3/1d requests", "POST /signup", answerWith(301, "Location", "/signup/"), free},
-		"Tomcat adds a slash":    {"match: /docs/, limits: 3/1d", "GET /docs", answerWith(302, "Location", "docs/"), free},
+		"the same with a body":   {"match: POST /signup/, limits: 3/1d", "POST /signup a=b", answerWith(307, "Location", "/signup/"), free},
+		"Go adds a slash":        {"match: /v1/docs/, limits: 3/1d", "GET /v1/docs", answerWith(301, "Location", "docs/"), free},
 		"no such route":          {login, "POST /Login", answerWith(404), free},
 		"no such method":         {login, "POST /login.json", answerWith(405), free},
 		"a quota for successes":  {login + ", outcomes: { not: 5xx }", "POST /Login", answerWith(404), free},
@@ -50,6 +52,14 @@ func TestASpellingIsFreeOnlyIfTheResponseShowsAnotherRoute(t *testing.T) {
 		"the same with 307":      {login, "POST /Login", answerWith(307, "Location", "/login?error=1"), counted},
 		"a right password":       {login, "POST /Login", answerWith(307, "Location", "/home"), counted},
 		"a wrong code":           {"match: /verify, limits: 3/1h", "GET /Verify?code=1", answerWith(302, "Location", "/verify"), counted},
+		"a code in the query":    {"match: POST /verify, limits: 3/1h", "POST /Verify?code=1", answerWith(404), counted},
+		"a code in the body":     {"match: POST /verify, limits: 3/1h", "POST /Verify code=1", answerWith(404), counted},
+		"a download from a CDN":  {download, "GET /Download/a.pdf", answerWith(307, "Location", "https://cdn.example.com/download/a.pdf"), counted},
+		"the same on this host":  {download, "GET /Download/a.pdf", answerWith(307, "Location", "/files/a.pdf"), counted},
+		"the same beside it":     {"match: /avatar, limits: 3/1h", "GET /Avatar", answerWith(307, "Location", "/avatar.png"), counted},
+		"back to the Referer":    {"match: /verify, limits: 3/1h", "GET /Verify?code=1", answerWith(302, "Location", "/verify?code=1"), counted},
+		"a rule for 307":         {login + ", outcomes: [200, 302, 307]", "POST /Login", answerWith(307, "Location", "/login"), counted},
+		"a 307 with a lockout":   {login + ", lockout: 1h", "POST /Login", answerWith(307, "Location", "/login"), counted},
 		"a wrong token":          {`match: "/reset/{token}", limits: 3/1h`, "GET /Reset/guess", answerWith(404), counted},
 		"the same below a route": {"match: /reset/, limits: 3/1h", "GET /Reset/guess", answerWith(404), counted},
 		"a rule for 404":         {login + ", outcomes: 4xx", "POST /Login", answerWith(404), counted},
@@ -93,11 +103,39 @@ func TestAStaticFileHasNothingToDoWithItsNamesake(t *testing.T) {
 	}
 }
 
+func TestAFallbackPageLimitsNoStaticFile(t *testing.T) {
+	page, script := answerWith(200, "Content-Type", "text/html"), answerWith(200, "Content-Type", "text/javascript")
+
+	limit := New(newNode(), parsed(t, "{ a: { match: /app, limits: 3/1h } }"))
+	passing(limit, page, "GET /app.png", 1)
+	passing(limit, page, "GET /app", 5)
+	if got := passing(limit, script, "GET /app.js", 5); got != 5 {
+		t.Errorf("after a page at /app.png, /app.js passes %d of 5 times, want 5", got)
+	}
+
+	limit = New(newNode(), parsed(t, "{ a: { match: /app, limits: 3/1h } }"))
+	passing(limit, page, "GET /app.js", 1) // as during a deployment
+	passing(limit, script, "GET /app.js", 1)
+	passing(limit, page, "GET /app", 5)
+	if got := passing(limit, script, "GET /app.js", 5); got != 5 {
+		t.Errorf("once /app.js is a script again, it passes %d of 5 times, want 5", got)
+	}
+
+	limit = New(newNode(), parsed(t, "{ a: { match: /app, limits: 3/1h } }"))
+	passing(limit, page, "GET /app.js", 2)
+	passing(limit, answerWith(304), "GET /app.js", 1)
+	passing(limit, page, "GET /app", 5)
+	if got := passing(limit, page, "GET /app.js", 5); got != 0 {
+		t.Errorf("after a 304, the route is served %d times as /app.js beyond its limit, want 0", got)
+	}
+}
+
 func TestAnotherRouteResetsNoCounter(t *testing.T) {
 	limit := New(newNode(), parsed(t, "{ a: { match: /login/, limits: 3/1h, outcomes: { count: 401, clear: [200, 3xx] } } }"))
 	passing(limit, answerWith(401), "POST /login/", 2)
 	passing(limit, answerWith(307, "Location", "/login/"), "POST /login", 1)
 	passing(limit, answerWith(200, "Content-Type", "text/css"), "GET /login.css", 1)
+	passing(limit, answerWith(200, "Content-Type", "text/html"), "POST /Login/", 1) // a catch-all
 	if got := passing(limit, answerWith(401), "POST /login/", 5); got != 1 {
 		t.Errorf("%d more wrong passwords pass, want 1", got)
 	}

@@ -341,6 +341,13 @@ func (plan *Plan) apply(rule *Rule, m *pattern.Pattern, paths pathSet, now bucke
 	}
 	plan.reasons.counted(plan, &c, m)
 	plan.add(c, m)
+	if c.isStandIn {
+		if account, ok := plan.accountKey(&c, m); ok {
+			plan.setLimits(&account, m, now)
+			plan.reasons.counted(plan, &account, m)
+			plan.add(account, m)
+		}
+	}
 	if c.hasOwnKey() {
 		plan.claim(rule, m, paths)
 	}
@@ -415,13 +422,23 @@ func (plan *Plan) include(c contribution) {
 // contribution returns the key under which a rule counts the caller, and the limits after
 // overrides. ok is false if the request has none of the rule's keys.
 func (plan *Plan) contribution(rule *Rule, m *pattern.Pattern, now bucket.Instant) (c contribution, ok bool) {
-	c, ok = plan.chooseKey(rule, m)
-	if !ok {
-		return c, false
+	if c, ok = plan.chooseKey(rule, m); ok {
+		plan.setLimits(&c, m, now)
 	}
+	return c, ok
+}
+
+// setLimits gives a contribution that has its key the limits after overrides.
+func (plan *Plan) setLimits(c *contribution, m *pattern.Pattern, now bucket.Instant) {
+	rule := c.rule
 	c.combination, c.value = rule.limitSets[plan.seesResponse], plan.distinctValue(rule, m)
 	if plan.seesResponse > 0 {
 		c.settling = rule.settling
+	}
+	if c.isStandIn && c.settling != nil && len(c.settling.Outcomes.Clear) > 0 {
+		own := *c.settling
+		own.Outcomes.Clear = nil
+		c.settling = &own
 	}
 	for j, o := range rule.sortedOverrides {
 		if plan.overrideApplies(o, c.by, m) && (o.Until.IsZero() || now < bucket.Instant(o.Until.UnixMicro())) {
@@ -431,12 +448,11 @@ func (plan *Plan) contribution(rule *Rule, m *pattern.Pattern, now bucket.Instan
 		}
 	}
 	if rule.Quota != nil && c.source.kind == fromRule {
-		plan.applyQuota(&c, m)
+		plan.applyQuota(c, m)
 	}
 	if rule.Renewal != nil {
-		plan.renew(&c, plan.billingDay(rule, m))
+		plan.renew(c, plan.billingDay(rule, m))
 	}
-	return c, true
 }
 
 // overrideApplies reports whether the key in use has all attributes of an override, with matching

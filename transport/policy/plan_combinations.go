@@ -37,6 +37,9 @@ type contribution struct {
 	unreadable   bool              // a part of the key was sent but cannot be parsed
 	dropped      bool              // a shadow rule whose key has too many limits
 
+	// isStandIn means that the key takes the place of one that needs an untrusted header. Several accounts share such
+	// a key, so the login of one must not clear it.
+	isStandIn        bool
 	hasUnboundedCost bool // see cost.Assessment.IsUnbounded
 }
 

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"net/http"
 	"slices"
 
 	"github.com/stint-limiter/stint/transport/policy/callers"
@@ -16,17 +17,22 @@ import (
 // If only such a header completes a key, the request counts by the sender's address. Skipping the rule would lift
 // its limit behind a gateway that the policy has forgotten to list.
 func (plan *Plan) chooseKey(rule *Rule, m *pattern.Pattern) (c contribution, ok bool) {
-	l := &plan.lookup
+	l, isStandIn := &plan.lookup, false
 	for i := range 2 * len(rule.Alternatives) {
 		a, unreadable := &rule.Alternatives[i%len(rule.Alternatives)], i >= len(rule.Alternatives)
-		k := plan.addBelievedKey(a, m, unreadable)
+		var k int
+		if l.KeyIsUntrusted(a.Parts...) {
+			k, isStandIn = plan.addBelievedKey(a, m, unreadable), true
+		} else {
+			k = plan.addKey(a, m, unreadable)
+		}
 		if k < 0 {
 			continue
 		}
 		if l.HoldsOnlyByUntrustedHeader(rule.When, m) && !l.IsSendersOwn(a.Parts) { // such as a pool for one customer
 			return plan.bySender(rule), true
 		}
-		return contribution{rule: rule, by: a, key: k, unreadable: unreadable}, true
+		return contribution{rule: rule, by: a, key: k, unreadable: unreadable, isStandIn: isStandIn}, true
 	}
 	needsUntrustedHeader := func(a callers.Alternative) (isComplete bool) {
 		if l.KeyIsUntrusted(a.Parts...) {
@@ -43,10 +49,7 @@ func (plan *Plan) chooseKey(rule *Rule, m *pattern.Pattern) (c contribution, ok 
 // addBelievedKey is addKey for the request without its untrusted headers.
 func (plan *Plan) addBelievedKey(a *callers.Alternative, m *pattern.Pattern, unreadable bool) (k int) {
 	l := &plan.lookup
-	switch {
-	case !l.KeyIsUntrusted(a.Parts...):
-		return plan.addKey(a, m, unreadable)
-	case slices.ContainsFunc(a.Parts, l.IsOnlyAnUntrustedHeader): // the usual case, which must not allocate
+	if slices.ContainsFunc(a.Parts, l.IsOnlyAnUntrustedHeader) { // the usual case, which must not allocate
 		return -1
 	}
 	l.AsBelieved(a.Parts, func() { k = plan.addKey(a, m, unreadable) })
@@ -62,10 +65,43 @@ func (plan *Plan) bySender(rule *Rule) contribution {
 	if k < 0 {
 		k = plan.addFixedKey(unknownSenderKey)
 	}
-	return contribution{rule: rule, by: &byAddress, key: k}
+	return contribution{rule: rule, by: &byAddress, key: k, isStandIn: true}
 }
 
-// addFixedKey is addKey for a key that has no value of the request.
+// accountKey returns a second key for a contribution whose own is a stand-in. It has the believed parts of the key that
+// was passed over, as in tenant=?,email=ann, so that many addresses cannot share the guessing of one password.
+func (plan *Plan) accountKey(standIn *contribution, m *pattern.Pattern) (c contribution, ok bool) {
+	l, rule := &plan.lookup, standIn.rule
+	for i := range rule.Alternatives {
+		a := &rule.Alternatives[i]
+		if a == standIn.by {
+			break
+		}
+		isPassedOver := standIn.by == &byAddress || l.KeyIsUntrusted(a.Parts...)
+		if !isPassedOver || !plan.namesAccount(rule, a.Parts) {
+			continue
+		}
+		if plan.scratch, ok = l.AppendBelievedParts(plan.scratch[:0], a, m); ok {
+			k := plan.addFixedKey(slices.Clone(plan.scratch))
+			plan.keys[k].spoofable = true
+			return contribution{rule: rule, by: a, key: k, isStandIn: true}, true
+		}
+	}
+	return c, false
+}
+
+// namesAccount reports whether a believed part of a key is what a client guesses at. Any other part, such as the model
+// in tenant+model, would make one quota of those of all tenants.
+func (plan *Plan) namesAccount(rule *Rule, parts callers.Key) bool {
+	l := &plan.lookup
+	countsFailures := len(rule.Outcomes.Clear) > 0 || !rule.Outcomes.Count(http.StatusOK)
+	return slices.ContainsFunc(parts, func(part int) bool {
+		isBelievedName := !l.KeyIsUntrusted(part) && !l.IsAlwaysPresent(callers.Key{part})
+		return isBelievedName && (countsFailures || l.IsLoginField(part))
+	})
+}
+
+// addFixedKey is addKey for a key whose text is given, and does not change.
 func (plan *Plan) addFixedKey(text []byte) int {
 	if k := plan.indexOfKey(text); k >= 0 {
 		return k

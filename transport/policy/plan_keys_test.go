@@ -2,8 +2,10 @@ package policy_test
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 
+	. "github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -45,4 +47,37 @@ func TestAnUntrustedHeaderFromAnUnknownAddressStillCounts(t *testing.T) {
 	r := policytest.NewRequest(t, "GET /", "X-User-Id: 42")
 	r.Edge, r.Peer = true, netip.Addr{}
 	policytest.WantPlan(t, p, r, "ip=?: all 5/1h")
+}
+
+func TestTheBelievedPartsOfAKeyCountOnlyForAnAccount(t *testing.T) {
+	for rule, want := range map[string][]string{
+		"key: [tenant+email]":                  {"ip=10.9.0.2", "tenant=?,email=ann"},
+		"key: [tenant+project], outcomes: 401": {"ip=10.9.0.2", "tenant=?,project=shop"},
+		"key: [email, tenant]":                 {"email=ann"},
+		"key: [tenant+project]":                {"ip=10.9.0.2"}, // all tenants would share one quota
+		"key: [tenant+verb], outcomes: 401":    {"ip=10.9.0.2"},
+		"key: [tenant], outcomes: 401":         {"ip=10.9.0.2"},
+	} {
+		p := policytest.Parse(t, `name: a
+client_ip: { trusted_proxies: [] }
+attributes:
+  tenant: { header: X-Tenant }
+  email: { json: email }
+  project: { query: project }
+  verb: { expr: request.method }
+rules: { all: { limits: 5/1h, `+rule+" } }\n")
+		r := policytest.NewRequest(t, "POST /?project=shop", "X-Tenant: acme", "Content-Type: application/json", `body {"email":"ann"}`, "from 10.9.0.2")
+		r.Edge = true
+		var plan Plan
+		if err := p.Plan(r, 0, &plan); err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, c := range plan.Checks {
+			got = append(got, string(c.Key))
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("under { %s }, the request counts for %q, want %q", rule, got, want)
+		}
+	}
 }

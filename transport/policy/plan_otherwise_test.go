@@ -63,6 +63,8 @@ func TestARuleForAllRequestsLeavesOtherwiseAlone(t *testing.T) {
   user: { header: X-User }
   who: [{ header: X-User }, { ip: 24/48 }]
   verb: { expr: request.method }
+  address: { expr: source.address }
+  section: { expr: 'request.path == "/a" ? "a" : ""' }
 rules:
   rest: { match: otherwise, key: [ip], limits: 3/1m }
   added: `
@@ -72,6 +74,7 @@ rules:
 		"{ key: [user, ip], limits: 10/1m }",
 		"{ key: [who], limits: 10/1m }",
 		"{ key: [verb+ip], limits: 10/1m }",
+		"{ key: [address], limits: 10/1m }",
 		"{ match: /, key: [ip], limits: 10/1m }",
 	} {
 		r := policytest.NewRequest(t, "GET /a", "X-User: ann")
@@ -84,6 +87,7 @@ rules:
 	for _, selecting := range []string{
 		"{ key: [user], limits: 10/1m }",
 		"{ key: [user+ip], limits: 10/1m }",
+		"{ key: [section], limits: 10/1m }",
 		"{ match: GET /, key: [ip], limits: 10/1m }",
 		"{ when: { user: ann }, key: [ip], limits: 10/1m }",
 	} {

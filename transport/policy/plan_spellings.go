@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
@@ -11,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/cost"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
+	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/work"
 )
 
@@ -139,16 +141,15 @@ func (plan *Plan) noteGrounds(c *contribution, m *pattern.Pattern, p price) {
 	if plan.seesResponse == 0 || max(plan.ground, p.ground) < bySpelling {
 		return
 	}
-	r := plan.lookup.Request
-	s := &work.Spelling{
-		Request:        work.Fingerprint(r.URI),
-		IsGet:          r.Method == http.MethodGet || r.Method == http.MethodHead,
-		CountsNotFound: plan.countsNotFound(c, m),
+	s := &work.Spelling{CountsNotFound: c.limitsGuesses() || plan.mayHaveGuess(m)}
+	if r := plan.lookup.Request; !c.limitsGuesses() {
+		s.Redirects = slices.Concat(work.RedirectsTo(r.Host, r.URI), work.RedirectsTo(r.Host, request.AliasOf(r)))
 	}
 	switch {
 	case plan.ground == byAssetSuffix:
-		s.Asset, s.TakesAssetSuffixes = plan.assetSuffix(), &c.rule.takesAssetSuffixes
-		s.IsUnreserved = !s.TakesAssetSuffixes.Load()
+		s.Asset, s.ServedSuffixes = plan.assetSuffix(), &c.rule.servedSuffixes
+		_, isServed := s.ServedSuffixes.Load(s.Asset)
+		s.IsUnreserved = !isServed
 	case plan.ground == bySpelling:
 	case p.ground == byAssetSuffix:
 		s.Asset, s.HitsAsSent, s.IsUnreserved = plan.assetSuffix(), int64(p.hitsAsSent), true
@@ -160,20 +161,26 @@ func (plan *Plan) noteGrounds(c *contribution, m *pattern.Pattern, p price) {
 	c.settling = &own
 }
 
-// countsNotFound reports whether a 404 may be what the rule is there to count. If /Reset/TOKEN were free for each wrong
-// token, a caller could guess without bound.
-func (plan *Plan) countsNotFound(c *contribution, m *pattern.Pattern) bool {
+// limitsGuesses reports whether the rule counts failures or has a lockout. A 404 or a redirect may be such a failure.
+func (c *contribution) limitsGuesses() bool {
 	o := &c.rule.Outcomes
-	countsFailures := o.Lists(http.StatusNotFound) || !o.Count(http.StatusOK) || !o.Count(http.StatusFound)
-	locksOut := slices.ContainsFunc(c.limits, func(l transport.Limit) bool { return l.LocksOut() })
-	mayGuessInPath := plan.ground >= bySpelling && m != nil && m.LeavesChoice(plan.lookup.Matched)
-	return countsFailures || locksOut || mayGuessInPath
+	countsFailures := o.Lists(http.StatusNotFound) || !o.Count(http.StatusOK) || len(o.Clear) > 0 || (o.Not && !o.Count(http.StatusFound))
+	return countsFailures || slices.ContainsFunc(c.limits, func(l transport.Limit) bool { return l.LocksOut() })
+}
+
+// mayHaveGuess reports whether the request has a part that its caller chooses. If /Reset/TOKEN or /Verify?code=1 were
+// free after each 404, a caller could guess without bound.
+func (plan *Plan) mayHaveGuess(m *pattern.Pattern) bool {
+	l := &plan.lookup
+	isInPath := plan.ground >= bySpelling && m != nil && m.LeavesChoice(l.Matched)
+	return isInPath || strings.Contains(l.Request.URI, "?") || l.MayHaveBody()
 }
 
 // spareAsset keeps the last check from denying a static file for what its namesake has spent or costs.
 //
 // /app.js must load although /app is at its limit, and only the response shows that /search.css is no stylesheet. So
-// a rule checks such requests only once this process has seen its route answer one. That first one is charged afterward.
+// a rule checks such requests only once this process has seen its route answer one with that suffix. That first one is
+// charged afterward.
 func (plan *Plan) spareAsset(last *transport.Check, s *work.Spelling) {
 	switch {
 	case s == nil || !s.IsUnreserved:

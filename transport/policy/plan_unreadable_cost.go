@@ -45,4 +45,6 @@ func (plan *Plan) includePriced(c contribution) {
 	}
 }
 
-func (c *contribution) isRefusal() bool { return c.rule.refusal != nil && c.combination == c.rule.refusal }
+func (c *contribution) isRefusal() bool {
+	return c.rule.refusal != nil && c.combination == c.rule.refusal
+}

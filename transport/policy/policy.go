@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"sync"
 	"sync/atomic"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -55,8 +56,8 @@ func (p *Policy) Source() string { return p.source }
 type Rule struct {
 	spec.Rule
 	Counters ruleCounters
-	// takesAssetSuffixes is set once the rule's route has answered a request such as /search.css. See Plan.spareAsset.
-	takesAssetSuffixes atomic.Bool
+	// servedSuffixes has css while the rule's route answers requests such as /search.css. See Plan.spareAsset.
+	servedSuffixes sync.Map
 
 	// These are set by compile.
 	sortedOverrides []*override          // most specific first

@@ -12,8 +12,10 @@ package laws
 // These are its exceptions:
 //
 //   - A request that fits a rule as it was sent costs its price, whatever the response. `outcomes` changes that.
-//   - A 404 stays as an assumed hit if the caller has chosen a part of the path, or if the rule counts failures.
+//   - A 404 stays as an assumed hit if the caller has chosen a part of the path, a query or a body.
+//   - A 404 or a redirect stays as an assumed hit if the rule counts failures or has a lockout.
 //   - Where Stint sees no response, a suffix such as .css is taken for a static file. `stint verify` fails then.
+//     So it is if the route answers with an error or a redirect, as a missing or moved file would.
 
 import (
 	"context"
@@ -67,6 +69,8 @@ type billedApp struct {
 	ceiling bill // the most that may be due, for an integration that sees the response
 }
 
+const cdn = "https://cdn.test"
+
 func generateBilledApp(g *rand.Rand) *billedApp {
 	app := &billedApp{exact: bill{}, served: bill{}, ceiling: bill{}}
 	app.framework = framework{g.IntN(2) == 0, g.IntN(2) == 0, g.IntN(3) == 0, []int{0, 301, 307, 308}[g.IntN(4)]}
@@ -75,6 +79,12 @@ func generateBilledApp(g *rand.Rand) *billedApp {
 		r.Path = "/v1/" + name + []string{"", "/"}[g.IntN(2)]
 		if r.Method == "POST" && g.IntN(2) == 0 { // as a login answers
 			r.Status, r.Location = []int{302, 303}[g.IntN(2)], []string{r.Path, "/home"}[g.IntN(2)]
+		}
+		switch g.IntN(6) {
+		case 0: // as a wrong code is answered
+			r.Status, r.Location = http.StatusNotFound, ""
+		case 1: // as a download is
+			r.Status, r.Location = []int{302, 307}[g.IntN(2)], cdn+r.Path
 		}
 		app.Routes = append(app.Routes, r)
 	}
@@ -142,9 +152,13 @@ func (app *billedApp) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 			}
 		}
 	case !isRouted:
+		if at := slices.IndexFunc(app.Routes, func(r billedRoute) bool { return request.URL.Query().Has(r.Name) }); at >= 0 {
+			app.ceiling[app.Routes[at].Name] += app.Routes[at].Price // it may have been a wrong code
+			app.ceiling["all"] += app.Routes[at].Price - 1
+		}
 		w.WriteHeader([]int{http.StatusNotFound, http.StatusMethodNotAllowed}[len(target)%2])
 	case lacksSlash && app.SlashStatus != 0:
-		http.Redirect(w, request, "http://api.test"+r.Path, app.SlashStatus)
+		http.Redirect(w, request, "http://"+request.Host+r.Path+"?"+request.URL.RawQuery, app.SlashStatus)
 	default:
 		app.served[r.Name] += r.Price
 		app.ceiling[r.Name] += r.Price
@@ -188,7 +202,9 @@ func callAsClient(t *testing.T, api http.Handler, method, target string) {
 		case http.StatusTooManyRequests:
 			time.Sleep(time.Second)
 		case http.StatusMovedPermanently, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
-			target = w.Header().Get("Location")
+			if target = strings.TrimSuffix(w.Header().Get("Location"), "?"); strings.HasPrefix(target, cdn) {
+				return
+			}
 		default:
 			return
 		}
@@ -201,7 +217,9 @@ var billingIntegrations = []string{"middleware", "/v1/auth", "middleware with a 
 func TestABillHasEachServedRequestOnceAtItsOwnPrice(t *testing.T) {
 	for seed := range uint64(*seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { compareBillWithLedger(t, rand.New(rand.NewPCG(seed, 7)), billingIntegrations[seed%3]) })
+			synctest.Test(t, func(t *testing.T) {
+				compareBillWithLedger(t, rand.New(rand.NewPCG(seed, 7)), billingIntegrations[seed%3])
+			})
 		})
 	}
 }
@@ -230,7 +248,11 @@ func compareBillWithLedger(t *testing.T, g *rand.Rand, integration string) {
 	for range 24 {
 		r := app.Routes[g.IntN(len(app.Routes))]
 		target := misspell(g, r)
-		if isUnseenAsset := !seesResponse && r.Method == "GET" && path.Ext(target) == ".css"; !isUnseenAsset {
+		isStylesheet := r.Method == "GET" && path.Ext(target) == ".css"
+		if r.Status == http.StatusNotFound {
+			target += "?" + r.Name + "=code"
+		}
+		if showsRoute := seesResponse && r.Status == http.StatusOK; showsRoute || !isStylesheet {
 			callAsClient(t, api, r.Method, target)
 		}
 	}

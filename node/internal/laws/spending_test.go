@@ -4,6 +4,7 @@ package laws
 //
 //   - Customers get the same responses and the same bills, whatever a stranger sends in their names.
 //   - A stranger gets no more requests with forged headers than without them.
+//   - A stranger gets no more guesses at one password than the limit, from whichever addresses and accounts.
 //   - A request whose cost or plan is absent, doubled or unreadable spends no more than some readable one, and has no
 //     higher limit. If it is refused, it spends nothing.
 //
@@ -11,6 +12,7 @@ package laws
 //
 //   - Callers share a counter under `key: everyone`, behind one address, and under a key such as email=?.
 //   - Anybody can name a key that clients write, such as a query parameter or the e-mail address of a login.
+//   - The logins of untrusted clients share the counter of an account, as in customer=?,email=ann.
 //   - Under `count_denied`, a refused request counts as any denied one does.
 //   - Without `trusted_proxies`, keys accept the headers of a peer on a private network, which may be the gateway.
 
@@ -83,7 +85,11 @@ func startSites(n *node, text string, count int) (sites []site) {
 	if err != nil {
 		n.Fatal(err)
 	}
-	application := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	application := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("password") == "wrong" {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	})
 	for _, p := range n.AllPolicies() {
 		sites = append(sites, site{n, p.Name, middleware.New(n.Server, p)(application)})
 	}
@@ -233,6 +239,32 @@ func TestAStrangerSpendsNothingOfACustomer(t *testing.T) {
 		}
 		if got := attacked.bills(isOfCustomer); !maps.Equal(got, want) {
 			n.Errorf("the customers' bills are %q, and without a stranger %q", got, want)
+		}
+	})
+}
+
+func TestAStrangerGainsNoGuessesAtAPassword(t *testing.T) {
+	forEachSpendingSeed(t, 8, func(n *node, g spendingGenerator) {
+		const limit = 5
+		s := startSites(n, fmt.Sprintf(`client_ip: { trusted_proxies: [%s] }
+attributes: { customer: %s, account: { query: account } }
+rules: { login: { key: %s, limits: %d/1h, outcomes: { count: 401, clear: 200 } } }
+`, gatewayPeer, g.oneOf("{ header: X-Customer }", `{ expr: 'request.headers["x-customer"].orValue("none")' }`),
+			g.oneOf("[customer+account]", "[customer+account, ip]", "[account+customer, account]"), limit), 1)[0]
+		victim, own := http.Header{"X-Customer": {customerIDs[0]}}, http.Header{"X-Customer": {customerIDs[1]}}
+		guesses := 0
+		for range 30 {
+			peer := fmt.Sprint("203.0.113.", 1+g.IntN(4))
+			if s.serve(visit{peer, "account=admin&password=wrong", victim}).Status == http.StatusUnauthorized {
+				guesses++
+			}
+			s.serve(visit{peer, "account=" + g.oneOf("admin", "mallory"), own})
+		}
+		if guesses != limit {
+			n.Errorf("the stranger gets %d guesses, want %d", guesses, limit)
+		}
+		if got := s.serve(visit{gatewayPeer, "account=admin", victim}); got.Status != http.StatusOK {
+			n.Errorf("the customer's login then gets %+v, want status 200", got)
 		}
 	})
 }

@@ -119,7 +119,6 @@ func (d *Reader) ReadAttributes(val *yaml.Node) {
 	})
 }
 
-
 func hasField(mapping *yaml.Node, name string) bool {
 	for i := 0; i < len(mapping.Content); i += 2 {
 		if mapping.Content[i].Value == name {

@@ -2,6 +2,7 @@ package callers
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/stint-limiter/stint/transport/policy/request"
 	"github.com/stint-limiter/stint/transport/policy/yamlfile"
@@ -17,8 +18,8 @@ func (p *Config) IsAlwaysPresent(key Key) bool {
 	return yamlfile.Every(key, func(a *int) bool { return slices.ContainsFunc(p.Attributes[*a].Sources, p.alwaysYields) })
 }
 
-// alwaysYields reports whether a source has a value in every request. An expression is taken to have one if all of its
-// inputs do, as a constant or request.method does.
+// alwaysYields reports whether a source has a value in every request. An expression can yield "" from any input, so
+// it has one only if it is a constant or one of plainVariables.
 func (p *Config) alwaysYields(s request.Source) bool {
 	switch s.Kind {
 	case request.FromIP, request.FromRequest:
@@ -28,9 +29,22 @@ func (p *Config) alwaysYields(s request.Source) bool {
 	case request.FromAttribute:
 		return p.IsAlwaysPresent(Key{s.Attribute})
 	case request.FromExpr:
-		return yamlfile.Every(s.Of, func(input *request.Source) bool { return p.alwaysYields(*input) })
+		return len(s.Of) == 0 || slices.Contains(plainVariables, strings.TrimSpace(s.Name))
 	}
 	return false
+}
+
+// plainVariables have a value in every request.
+var plainVariables = []string{"source.address", "request.host", "request.method", "request.path"}
+
+// IsLoginField reports whether an attribute is the field of a body in which a login names its account.
+func (p *Config) IsLoginField(attribute int) bool {
+	a := &p.Attributes[attribute]
+	return slices.ContainsFunc(a.LeafSources, func(s request.Source) bool {
+		isField := s.Kind == request.FromJSON || s.Kind == request.FromForm
+		name := string(leafOf(s.Kind, []byte(s.Name)))
+		return isField && (slices.Contains(loginFields, name) || slices.Contains(loginFields, a.Name))
+	})
 }
 
 // IsSpoofable reports whether a caller can choose the value of an attribute.

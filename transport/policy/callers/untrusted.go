@@ -109,6 +109,23 @@ func (l *Lookup) AsBelieved(parts Key, f func()) {
 	l.withoutHeaders(hidden, f)
 }
 
+// AppendBelievedParts is AppendKey with a question mark for each part that is untrusted or unreadable.
+func (l *Lookup) AppendBelievedParts(dst []byte, a *Alternative, m *pattern.Pattern) ([]byte, bool) {
+	from := len(dst)
+	for i, part := range a.Parts {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		ok := true
+		if l.KeyIsUntrusted(part) {
+			dst = appendPart(dst, l.Attributes[part].Name, unclearValue, true)
+		} else if dst, ok = l.AppendKey(dst, &Alternative{Parts: a.Parts[i : i+1]}, m, true); !ok {
+			return dst[:from], false
+		}
+	}
+	return l.shorten(dst, from), true
+}
+
 // HoldsOnlyByUntrustedHeader reports whether conditions that hold would not without the headers that keys do not accept.
 func (l *Lookup) HoldsOnlyByUntrustedHeader(when []Condition, m *pattern.Pattern) bool {
 	for i := range when {

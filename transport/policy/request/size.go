@@ -153,6 +153,15 @@ func (q *Reader) IsBodyUnseen() bool {
 	return !ignoresBody(r.Method)
 }
 
+// MayHaveBody reports whether the request may have a body. It does not read one.
+func (q *Reader) MayHaveBody() bool {
+	r := q.Request
+	if r.HasContentLength {
+		return r.ContentLength != 0
+	}
+	return r.Stream != nil || len(r.Body) > 0 || !ignoresBody(r.Method)
+}
+
 // ignoresBody reports whether APIs ignore the body of a request with this method.
 func ignoresBody(method string) bool {
 	return method == "GET" || method == "HEAD" || method == "OPTIONS" || method == "DELETE"

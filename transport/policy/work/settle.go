@@ -119,6 +119,7 @@ func (w *Work) FillAssumptions(all *lifetime.Assumptions) {
 // setCost determines the final cost.
 func (r *Reservation) setCost(a *Response, body Body) {
 	r.HasCost, r.IsVoid = true, r.losesRule(a)
+	r.noteSuffix(a)
 	if !r.counts(a) {
 		r.Assumption = lifetime.Assumption{}
 		return
@@ -255,7 +256,7 @@ func (r *Reservation) appendSettlement(checks []transport.Check, limits []transp
 	} else {
 		checks = r.appendRequestRefund(checks)
 	}
-	isOfRoute := !r.IsVoid && (r.Spelling == nil || r.Spelling.Asset == "" || r.Spelling.HitsAsSent > 0)
+	isOfRoute := r.Spelling == nil || r.Spelling.HitsAsSent > 0 // a catch-all may answer /Login with 200
 	if isOfRoute && !a.isUnknown() && r.Outcomes.Clears(a.Status) {
 		checks = append(checks, r.reset())
 	}

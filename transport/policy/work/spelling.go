@@ -6,8 +6,9 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
@@ -21,10 +22,8 @@ import (
 type Spelling struct {
 	// HitsAsSent is the cost if the request is for another route. It is 0 if the rule then does not apply.
 	HitsAsSent int64 `json:"hits_as_sent,omitempty"`
-	// Request is the [Fingerprint] of the URI.
-	Request uint64 `json:"request"`
-	// IsGet means that the method is GET or HEAD, which every redirect keeps.
-	IsGet bool `json:"get,omitempty"`
+	// Redirects come from [RedirectsTo]. They are empty if a redirect may be the route's own answer to a wrong guess.
+	Redirects []uint64 `json:"redirects,omitempty"`
 	// CountsNotFound means that a 404 may be the route's own answer to a wrong guess.
 	CountsNotFound bool `json:"counts_not_found,omitempty"`
 	// Asset is the suffix of a static file, if that is what makes the spelling.
@@ -34,19 +33,30 @@ type Spelling struct {
 
 	// Lifted are the limits that the check has left out for that reason. It is nil if the check has its own.
 	Lifted []transport.Limit `json:"-"`
-	// TakesAssetSuffixes is set if a response shows that the route is served under the suffix. It may be nil.
-	TakesAssetSuffixes *atomic.Bool `json:"-"`
+	// ServedSuffixes has as its keys the suffixes under which responses have shown the route. It may be nil.
+	ServedSuffixes *sync.Map `json:"-"`
 }
 
-// Fingerprint is the same for a URI and for a redirect to another spelling of it. It has the query, and only the last
-// name in the path, because a gateway may have removed a prefix. It is a hash, because either may be a secret.
-func Fingerprint(uri string) uint64 {
-	uri, _, _ = strings.Cut(uri, "#")
-	route, rawQuery, _ := strings.Cut(uri, "?")
-	route = strings.ToLower(pattern.Unescaped(route, false))
-	name, _, _ := strings.Cut(path.Base(strings.Replace(route, "index.php", "", 1)), ".")
-	query, _ := url.ParseQuery(rawQuery) // a framework may encode it anew
-	sum := sha256.Sum256([]byte(name + "?" + query.Encode()))
+// RedirectsTo returns the fingerprints of the locations that are only another spelling of a request's URI: with its host,
+// without it, and relative to its directory.
+func RedirectsTo(host, uri string) []uint64 {
+	u, err := url.ParseRequestURI(uri)
+	if err != nil {
+		return nil
+	}
+	return []uint64{
+		fingerprint(&url.URL{Host: host, Path: u.Path, RawQuery: u.RawQuery}),
+		fingerprint(&url.URL{Path: u.Path, RawQuery: u.RawQuery}),
+		fingerprint(&url.URL{Path: path.Base(u.Path), RawQuery: u.RawQuery}),
+	}
+}
+
+// fingerprint ignores the scheme, the port, case, a final slash and a PHP script. It is a hash, because the path or the
+// query may have a secret.
+func fingerprint(u *url.URL) uint64 {
+	route := strings.Replace(strings.ToLower(u.Path), "/index.php", "", 1)
+	query := u.Query().Encode() // a framework may encode it anew
+	sum := sha256.Sum256([]byte(strings.ToLower(u.Hostname()) + " " + strings.TrimSuffix(route, "/") + "?" + query))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
@@ -69,24 +79,24 @@ func (s *Spelling) IsRefutedBy(a *Response, outcomes Outcomes) bool {
 	case a.Status == http.StatusMethodNotAllowed:
 		return !outcomes.Lists(a.Status)
 	default:
-		return s.isRedirected(a)
+		return s.isRedirected(a) && !outcomes.Lists(a.Status)
 	}
 }
 
 // isRedirected reports whether the response asks for the same request in another spelling. Any other redirect may be
-// the route's own answer: a login sends 302 or 303 to itself for a wrong password, and any status to a home page.
+// the route's own answer: a login sends 302 or 303 to itself for a wrong password, and a download any status to a CDN.
 func (s *Spelling) isRedirected(a *Response) bool {
 	switch a.Status {
 	case http.StatusMovedPermanently, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
-	case http.StatusFound:
-		if !s.IsGet {
-			return false
-		}
 	default:
 		return false
 	}
 	location := a.Header("Location")
-	return len(location) == 1 && Fingerprint(location[0]) == s.Request
+	if len(location) != 1 {
+		return false
+	}
+	u, err := url.Parse(location[0])
+	return err == nil && slices.Contains(s.Redirects, fingerprint(u))
 }
 
 // losesRule reports whether the response shows that the reservation's rule does not apply.
@@ -94,13 +104,25 @@ func (r *Reservation) losesRule(a *Response) bool {
 	return r.Spelling != nil && r.Spelling.HitsAsSent == 0 && r.isForOtherRoute(a)
 }
 
-// appendLifted charges a request that has passed as an asset, and was none. The rule's next such request is checked.
+// noteSuffix lets the rule check requests with an asset's suffix in advance, from when its route has answered one until
+// the real file does. A 304 shows neither.
+func (r *Reservation) noteSuffix(a *Response) {
+	s := r.Spelling
+	switch {
+	case s == nil || s.ServedSuffixes == nil || a.isUnknown() || a.Header == nil:
+	case r.counts(a):
+		s.ServedSuffixes.Store(s.Asset, true)
+	case a.Status == http.StatusOK && pattern.IsAsset(s.Asset, a.Header):
+		s.ServedSuffixes.Delete(s.Asset)
+	}
+}
+
+// appendLifted charges a request that has passed as an asset, and was none.
 func (r *Reservation) appendLifted(checks []transport.Check) []transport.Check {
 	s := r.Spelling
 	if s == nil || s.Lifted == nil {
 		return checks
 	}
-	s.TakesAssetSuffixes.Store(true)
 	c := r.Check
 	c.Op, c.Job, c.Refundable = bucket.Once, DeriveJob(c.Job, refundJob), bucket.RefundableHits
 	c.Hits, c.Limits = r.Cost, nil

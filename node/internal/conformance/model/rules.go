@@ -25,6 +25,10 @@ type charge struct {
 	cost   int64
 	// isSpelled is set if the rule fits only another spelling of the path, and isPriceSpelled if the cost does.
 	isSpelled, isPriceSpelled bool
+	// mayHaveGuess is set if the request has a query or a body.
+	mayHaveGuess bool
+	// isStandIn is set if the caller takes the place of one that a spoofed header names.
+	isStandIn bool
 	// value is what a distinct limit counts.
 	value string
 	// billingDay is the day on which monthly limits start.
@@ -203,13 +207,17 @@ func (r evaluation) chargeOf(rule *Rule) []charge {
 	}
 	caller, ok := r.forKeys().callerOf(rule)
 	if ok && (r.forKeys().mayApply(rule) || r.isSendersOwn(caller)) {
+		passedOver, isStandIn := r.keysPassedOver(rule, caller)
+		if isStandIn {
+			return r.standInCharges(rule, caller, passedOver)
+		}
 		return r.chargeTo(rule, caller)
 	}
 	if _, isNamed := r.callerOf(rule); !ok && !isNamed {
 		return nil
 	}
 	sender, _ := r.callerBy("ip", false)
-	return r.chargeTo(rule, sender)
+	return r.standInCharges(rule, sender, r.keyOf(rule))
 }
 
 // chargeTo returns the charge of a rule to a caller.
@@ -240,6 +248,7 @@ func (r evaluation) chargeTo(rule *Rule, caller Caller) []charge {
 			return []charge{{rule: rule, caller: Caller{{"cost", unclearText}}, blocked: true, isRefusal: true}}
 		}
 	}
+	c.mayHaveGuess = len(r.request.Query)+len(r.request.JSON)+len(r.request.Form) > 0 || r.request.MalformedJSON
 	c.isPriceSpelled = rule.Cost != nil && len(rule.Cost.ByPattern) > 0 && c.cost > r.costAsSent(rule.Cost.ByPattern)
 	for _, limit := range c.limits {
 		if limit.Unit == Distinct {
@@ -259,21 +268,24 @@ func (rule *Rule) ownLimits() []Limit {
 // callerOf returns the first alternative of the key whose attributes are all present. If there is
 // none, it returns the first that lacks only unclear ones.
 func (r evaluation) callerOf(rule *Rule) (Caller, bool) {
-	key := rule.Key
-	if len(key) == 0 && len(rule.Descriptor) > 0 {
+	if len(rule.Key) == 0 && len(rule.Descriptor) > 0 {
 		return r.descriptorKey(rule), true
 	}
-	if len(key) == 0 {
-		key = r.policy.Key
-	}
 	for _, acceptUnclear := range []bool{false, true} {
-		for _, alternative := range key {
+		for _, alternative := range r.keyOf(rule) {
 			if caller, ok := r.callerBy(alternative, acceptUnclear); ok {
 				return caller, true
 			}
 		}
 	}
 	return nil, false
+}
+
+func (r evaluation) keyOf(rule *Rule) Key {
+	if len(rule.Key) == 0 {
+		return r.policy.Key
+	}
+	return rule.Key
 }
 
 func (r evaluation) callerBy(alternative string, acceptUnclear bool) (Caller, bool) {

@@ -45,7 +45,8 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 			reserved.hits = actual
 			c.mayHaveRefunds = true
 		}
-		if d.rule.Outcomes != nil && d.limit.Unit != Concurrent && hasStatus(d.rule.Outcomes.Clear, response.Status) {
+		mayClear := d.rule.Outcomes != nil && d.limit.Unit != Concurrent && !d.isStandIn && !d.isSpelled
+		if mayClear && hasStatus(d.rule.Outcomes.Clear, response.Status) {
 			m.checkReset(c)
 			c.spends, c.violations = nil, 0
 			c.tenants = nil

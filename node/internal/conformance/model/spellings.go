@@ -124,4 +124,6 @@ func (r evaluation) costAsSent(entries []PatternCost) int64 {
 
 // isVoid reports whether a response shows that the request was for another route than that of the rule. Only scenarios
 // without wildcards, outcomes and lockouts have a 404.
-func (c charge) isVoid(response APIResponse) bool { return c.isSpelled && response.Status == 404 }
+func (c charge) isVoid(response APIResponse) bool {
+	return c.isSpelled && !c.mayHaveGuess && response.Status == 404
+}

@@ -1,6 +1,9 @@
 package model
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // GatewayHeaders are the headers in generated requests that only a gateway may set.
 var GatewayHeaders = []string{"X-User-Id", "X-Plan", "X-Quota", "X-Org", "X-Cost", "X-Billing-Day"}
@@ -39,6 +42,65 @@ func (r evaluation) forKeys() evaluation {
 		return r
 	}
 	return r.withoutSpoofed()
+}
+
+// keysPassedOver returns the alternatives with a spoofed part that come before the caller's. isStandIn reports whether
+// any that was tried has such a part.
+func (r evaluation) keysPassedOver(rule *Rule, caller Caller) (passedOver Key, isStandIn bool) {
+	isSpoofed := func(alternative string) bool {
+		return slices.ContainsFunc(strings.Split(alternative, "+"), r.isSpoofableKey)
+	}
+	isUnclear := slices.ContainsFunc(caller, func(f Field) bool { return f.Value == unclearText })
+	for _, alternative := range r.keyOf(rule) {
+		isStandIn = isStandIn || isSpoofed(alternative)
+		if own, ok := r.forKeys().callerBy(alternative, isUnclear); ok && slices.Equal(own, caller) {
+			break
+		}
+		if isSpoofed(alternative) {
+			passedOver = append(passedOver, alternative)
+		}
+	}
+	return passedOver, isStandIn || (isUnclear && slices.ContainsFunc(r.keyOf(rule), isSpoofed))
+}
+
+// standInCharges returns the charges of a request whose key is not believed: one to the stand-in, and one to the account
+// that its believed parts name. No response clears either.
+func (r evaluation) standInCharges(rule *Rule, standIn Caller, passedOver Key) []charge {
+	charges := r.chargeTo(rule, standIn)
+	for _, alternative := range passedOver {
+		if account, ok := r.accountBy(rule, alternative); ok {
+			charges = append(charges, r.chargeTo(rule, account)...)
+			break
+		}
+	}
+	for i := range charges {
+		charges[i].isStandIn = true
+	}
+	return charges
+}
+
+// accountBy returns the caller of an alternative, with its spoofed parts unclear. ok is false unless a believed part is
+// the field of a login, or any name under a rule that counts failures.
+func (r evaluation) accountBy(rule *Rule, alternative string) (account Caller, ok bool) {
+	countsFailures := rule.Outcomes != nil && (len(rule.Outcomes.Clear) > 0 || !rule.Outcomes.count(200))
+	isField := func(s Source) bool { return s.Kind == FromJSON || s.Kind == FromForm }
+	isAddress := func(s Source) bool { return s.Kind == FromNetwork }
+	for name := range strings.SplitSeq(alternative, "+") {
+		if r.isSpoofableKey(name) {
+			account = append(account, Field{name, unclearText})
+			continue
+		}
+		part, isPresent := r.callerBy(name, true)
+		if !isPresent {
+			return nil, false
+		}
+		account = append(account, part...)
+		if a := r.policy.Attribute(name); a != nil && !slices.ContainsFunc(a.Sources, isAddress) {
+			isLogin := (name == "email" || name == "user") && slices.ContainsFunc(a.Sources, isField)
+			ok = ok || countsFailures || isLogin
+		}
+	}
+	return account, ok
 }
 
 // isSendersOwn reports whether a key has a part that no other client can state.

@@ -1,0 +1,64 @@
+package middleware
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/transport/testing/doortest"
+)
+
+// loginsUnder returns a function that logs in at an application with one rule, and reports whether that has passed.
+func loginsUnder(t *testing.T, rule string) func(peer, tenant, email string, status int) bool {
+	limit := New(newNode(), doortest.Policy(t, `name: api
+client_ip: { trusted_proxies: [10.0.0.1] }
+attributes: { tenant: { header: X-Tenant }, email: { json: email } }
+rules: { login: { limits: 5/15m, outcomes: { count: 401, clear: 200 }, `+rule+" } }\n"))
+	return func(peer, tenant, email string, status int) bool {
+		r := httptest.NewRequest(http.MethodPost, "/login", strings.NewReader(`{"email":"`+email+`"}`))
+		r.RemoteAddr = peer + ":4000"
+		r.Header.Set("Content-Type", "application/json")
+		r.Header.Set("X-Tenant", tenant)
+		w := httptest.NewRecorder()
+		limit(answerWith(status)).ServeHTTP(w, r)
+		return w.Code == status
+	}
+}
+
+func TestAnUntrustedHeaderGainsNoPasswordGuesses(t *testing.T) {
+	const stranger = "203.0.113.9"
+	for _, rule := range []string{"key: [tenant+email]", "key: [tenant+email, ip]", "key: [email], when: { tenant: [acme, own] }"} {
+		fromOne, fromMany := loginsUnder(t, rule), loginsUnder(t, rule)
+		accounts, guesses := 0, 0
+		for i := range 20 {
+			if fromOne(stranger, "acme", fmt.Sprint("victim", i), 401) {
+				accounts++
+			}
+			fromOne(stranger, "acme", "mallory", 200)
+
+			peer := fmt.Sprint("203.0.113.", 100+i)
+			if fromMany(peer, "acme", "admin", 401) {
+				guesses++
+			}
+			fromMany(peer, "own", "admin", 200) // the same name in the attacker's own tenant
+		}
+		if accounts != 5 || guesses != 5 {
+			t.Errorf("under { %s }, one address tries %d accounts, and many try %d passwords of one, want 5 and 5", rule, accounts, guesses)
+		}
+	}
+}
+
+func TestALoginBehindAGatewayClearsItsOwnCount(t *testing.T) {
+	const gateway = "10.0.0.1"
+	login := loginsUnder(t, "key: [tenant+email]")
+	for range 10 {
+		login("203.0.113.9", "acme", "ann", 401)
+	}
+	for round := range 5 {
+		if !login(gateway, "acme", "ann", 401) || !login(gateway, "acme", "ann", 401) || !login(gateway, "acme", "ann", 200) {
+			t.Fatalf("in round %d of two typos and a login, a request is denied", round)
+		}
+	}
+}
