@@ -53,7 +53,9 @@ async function followFetchResponse(method, verdict, ticket, respond) {
       revised = await ticket.report()
     }
     let added = { ...verdict.headers, ...revised }
-    if (isShared((name) => response.headers.get(name))) added = Object.fromEntries(Object.entries(added).filter(([name]) => isReceipt(name)))
+    if (isShared((name) => response.headers.get(name))) {
+      added = Object.fromEntries(Object.entries(added).filter(([name]) => isReceipt(name)))
+    }
     return withMissingHeaders(response, added, body)
   } catch (error) {
     await finish(ticket, "cut")

@@ -39,7 +39,7 @@ func TestASpellingIsFreeOnlyIfTheResponseShowsAnotherRoute(t *testing.T) {
 		api        http.HandlerFunc
 		want       int
 	}{
-		"FastAPI adds a slash":   {"match: POST /signup/, limits: 3/1d", "POST /signup?a=b%20c", answerWith(307, "Location", "http://example.com:8000/signup/?a=b+c"), free},
+		"FastAPI adds a slash":   {"match: POST /signup/, limits: 3/1d", "POST /signup?a=b%20c", answerWith(307, "Location", "http://example.com/signup/?a=b+c"), free},
 		"Django adds a slash":    {"match: /signup/, limits: 3/1d requests", "POST /signup", answerWith(301, "Location", "/signup/"), free},
 		"the same with a body":   {"match: POST /signup/, limits: 3/1d", "POST /signup a=b", answerWith(307, "Location", "/signup/"), free},
 		"Go adds a slash":        {"match: /v1/docs/, limits: 3/1d", "GET /v1/docs", answerWith(301, "Location", "docs/"), free},

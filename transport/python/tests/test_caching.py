@@ -51,7 +51,8 @@ class CachingTest(unittest.TestCase):
 
     def test_asgi(self) -> None:
         def get(fields: dict[str, str]) -> Any:
-            app = stint.asgi.RateLimitMiddleware(fastapi.Response(headers=fields), async_client(self.node), limits="5/1m", name="all")
+            answer = fastapi.Response(headers=fields)
+            app = stint.asgi.RateLimitMiddleware(answer, async_client(self.node), limits="5/1m", name="all")
             return TestClient(app).get("/").headers
 
         self.expect_counts(get)
