@@ -20,17 +20,18 @@ func IsOfNarrowRule(policies []*Policy, l *transport.Limit) bool {
 	return false
 }
 
-// IsForSingleRoutes reports whether a limit belongs to a rule that names routes, but no directory and no plan, as that of a
-// login does.
+// IsForSingleRoutes reports whether a limit belongs to a rule that names routes, but neither a whole API nor a plan, as
+// that of a login does.
 func IsForSingleRoutes(policies []*Policy, l *transport.Limit) bool {
 	return slices.ContainsFunc(policies, func(p *Policy) bool {
 		r := p.byName[l.Rule]
-		return p.Name == l.Policy && r != nil && len(r.Patterns) > 0 && len(r.When) == 0 && !r.hasDirectory()
+		return p.Name == l.Policy && r != nil && len(r.Patterns) > 0 && len(r.When) == 0 && !r.coversAPI()
 	})
 }
 
-func (r *Rule) hasDirectory() bool {
-	return slices.ContainsFunc(r.Patterns, func(m pattern.Pattern) bool { return m.IsPrefix() })
+// coversAPI is true for /api/ and /v1/, and false for /accounts/login/.
+func (r *Rule) coversAPI() bool {
+	return slices.ContainsFunc(r.Patterns, func(m pattern.Pattern) bool { return m.CoversAPI() })
 }
 
 // hasWiderRule is slow for a large policy, so [Rule.isNarrow] caches it.

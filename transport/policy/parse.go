@@ -111,6 +111,8 @@ func (d *parser) lint() {
 		DefaultKeyAt: d.defaultKeyAt,
 		IsBooked:     d.p.IsBooked,
 		DroppedKeys:  d.p.droppedKeys,
+
+		DoubtfullySpared: d.p.doubtfullySpared,
 	}
 	file.Check()
 }

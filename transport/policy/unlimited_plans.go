@@ -34,6 +34,22 @@ func (p *Policy) compileUnlimitedRules() {
 	}
 }
 
+// doubtfullySpared returns the rules that an unlimited plan spares although they may be its customers' main limit, as one
+// for POST /graphql may be.
+func (p *Policy) doubtfullySpared(name string) (rules []string) {
+	plan := p.byName[name]
+	for _, r := range p.rules {
+		hasOwnCondition := slices.ContainsFunc(plan.When, func(c callers.Condition) bool {
+			isOnAttribute := func(own callers.Condition) bool { return own.Attribute == c.Attribute }
+			return r.Condition(c.Attribute) != nil || slices.ContainsFunc(r.Exempt, func(e callers.Exemption) bool { return slices.ContainsFunc(e.When, isOnAttribute) })
+		})
+		if p.spares(plan, r) && !p.protects(r) && !p.countsStrangers(r) && !r.Shadow && !hasOwnCondition {
+			rules = append(rules, r.Name)
+		}
+	}
+	return rules
+}
+
 // spares reports whether a rule still applies to the callers of an unlimited plan.
 func (p *Policy) spares(plan, r *Rule) bool {
 	switch {
@@ -50,20 +66,20 @@ func (p *Policy) spares(plan, r *Rule) bool {
 func (p *Policy) protects(r *Rule) bool {
 	locksOut := slices.ContainsFunc(r.Limits, func(l transport.Limit) bool { return l.LocksOut() })
 	hasOutcomes := len(r.Outcomes.Statuses) > 0
-	isLogin := len(r.Patterns) > 0 && (locksOut || (hasOutcomes && p.countsStrangers(r)))
+	isLogin := len(r.Patterns) > 0 && ((locksOut && !r.coversAPI()) || (hasOutcomes && p.countsStrangers(r)))
 	return r.Blocked || isLogin || (hasOutcomes && !r.Outcomes.Count(http.StatusOK))
 }
 
 // isGeneralBeside reports whether other is a general limit, and r one for special routes.
 //
-// Among rules for the same sort of callers, the general one is wider. But a customers' limit for a whole directory, such
+// Among rules for the same sort of callers, the general one is wider. But a customers' limit for a whole API, such
 // as /v1/, is never special, so that adding a quota changes nothing for the plan. A limit for strangers, such as that of a login, is
 // special beside any for customers on other routes, and makes none of those special.
 func (p *Policy) isGeneralBeside(other, r *Rule) bool {
 	switch {
 	case other.Unlimited || other.Shadow || p.protects(other) || len(other.Descriptor) > 0 || other.Per != r.Per:
 		return false
-	case !p.countsStrangers(r) && r.hasDirectory():
+	case !p.countsStrangers(r) && r.coversAPI():
 		return false
 	case p.countsStrangers(other) == p.countsStrangers(r):
 		return other.isWiderThan(r)

@@ -94,7 +94,7 @@ func (k Kind) isRefutedBy(status int) bool {
 	switch k {
 	case NearRoutes, LongerRoutes, ShorterRoutes, OtherHosts, Roots, Traffic, Keyless:
 		return IsUnserved(status)
-	case Misses, RejectedTokens:
+	case Misses, RejectedTokens, IgnoredHeaders:
 		return isUnauthorized(status)
 	}
 	return false

@@ -81,6 +81,9 @@ const (
 	FurtherItems Kind = "further_items"
 	// Lookalikes has the similar headers and fields of requests that lacked it. The proof is a request that had it.
 	Lookalikes Kind = "lookalikes"
+	// IgnoredHeaders has the requests whose header for it no trusted proxy has sent, without values. The proof is one that such a
+	// proxy has sent.
+	IgnoredHeaders Kind = "ignored_headers"
 )
 
 // The kinds that are named after a pattern. Each has routes that it has nearly matched.

@@ -31,6 +31,7 @@ type Kind string
 const (
 	OfCondition Kind = "condition"
 	OfAttribute Kind = "attribute"
+	OfHeader    Kind = "header"
 	OfTable     Kind = "table"
 	OfPattern   Kind = "pattern"
 	OfKey       Kind = "key"
@@ -46,6 +47,7 @@ func Find(o *Outline, c *evidence.Counts, enough uint64) []Finding {
 	for i := range o.Attributes {
 		s.findMisspelledValues(&o.Attributes[i])
 		s.findAbsentAttribute(&o.Attributes[i])
+		s.findIgnoredHeader(&o.Attributes[i])
 	}
 	s.findRejectedTokens()
 	for _, t := range o.Tables {
@@ -87,6 +89,18 @@ func (s *search) findAbsentAttribute(a *Attribute) {
 		fmt.Sprintf("%s has %s been present: it comes from %s, but %s had %s.",
 			a.Name, s.never(evidence.Lookalikes, a.Name), a.Sources, requests(seen[0].Amount), seen[0].Text),
 		"If that is what you meant, correct the attribute's source.")
+}
+
+// findIgnoredHeader finds a gateway that the policy does not list, or an API key that it does not know as one.
+func (s *search) findIgnoredHeader(a *Attribute) {
+	ignored := s.TallyOf(evidence.IgnoredHeaders, a.Name).Amount
+	if !s.isCredible(ignored) || s.works(evidence.IgnoredHeaders, a.Name, ignored) {
+		return
+	}
+	s.add(OfHeader, a.Name,
+		fmt.Sprintf("%s has %s come from a trusted proxy: %s had %s, and were counted and billed without it.",
+			a.Name, s.never(evidence.IgnoredHeaders, a.Name), requests(ignored), a.Sources),
+		"If your gateway sets it, list the gateway in client_ip.trusted_proxies. If it is an API key that clients send, give it secret: true.")
 }
 
 // findRejectedTokens gives one finding for all attributes that read a claim.

@@ -21,9 +21,6 @@ import (
 // places, which must have one key. They do not if the author has chosen which sources are secret.
 func (p *Config) hideCredentials(attribute string, sources []request.Source, unstated []int) {
 	isNamed := caller.IsNamedAsCredential(attribute)
-	for i := range sources { // any client may send it, whether or not it is shown
-		sources[i].IsCredentialHeader = sources[i].IsCredentialHeader || (isNamed && sources[i].Kind == request.FromHeader)
-	}
 	hasStatedSecret := slices.ContainsFunc(sources, func(s request.Source) bool { return s.Secret })
 	hasCredential := slices.ContainsFunc(unstated, func(i int) bool { return !sources[i].Secret && p.yieldsCredential(&sources[i]) })
 	for _, i := range unstated {

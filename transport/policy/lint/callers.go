@@ -77,7 +77,7 @@ func (f *File) checkPlanHeaders() {
 		counts := func(r *spec.Rule) bool { return r.KeyWith(a) >= 0 }
 		switch chosen := f.Callers.Attributes[a].Compared; {
 		case !chosen && ip.Configured && !ip.TrustsAny() && slices.ContainsFunc(f.Policy.Rules, counts):
-			f.At(yamlfile.Warning, at, hint, "there are no trusted proxies, so callers can spoof %s: "+
+			f.At(yamlfile.Warning, at, hint+"; or, if it is an API key, add secret: true", "there are no trusted proxies, so callers can spoof %s: "+
 				"stint proxy ignores it, and counts them by the rule's next key or their address", header)
 			continue
 		case !chosen && !ip.Configured && slices.ContainsFunc(f.Policy.Rules, counts):

@@ -2,6 +2,7 @@ package lint
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/spec"
@@ -12,12 +13,23 @@ import (
 
 func (f *File) checkUnlimitedRules() {
 	for _, r := range f.Policy.Rules {
-		if !r.Unlimited || r.Otherwise || len(r.Descriptor) > 0 || len(r.When) > 0 {
+		if !r.Unlimited || r.Otherwise || len(r.Descriptor) > 0 {
+			continue
+		}
+		if len(r.When) > 0 {
+			f.checkSparedRules(r)
 			continue
 		}
 		for i := range r.Patterns {
 			f.CheckExemptRoot(r.At.Match[i], &r.Patterns[i])
 		}
+	}
+}
+
+func (f *File) checkSparedRules(plan *spec.Rule) {
+	if spared := f.DoubtfullySpared(plan.Name); len(spared) > 0 {
+		f.At(yamlfile.Warning, plan.At.Name, "to lift such a rule, give it an exempt with the plan's condition; to keep it, end this line with # stint:ignore",
+			"rule %s is unlimited, but the limits for single routes still apply to its callers: %s", yamlfile.Quote(plan.Name), strings.Join(spared, ", "))
 	}
 }
 

@@ -25,12 +25,14 @@ type File struct {
 	TimeZoneAt   *yaml.Node   // nil if the file has no time zone
 	DefaultKeyAt []*yaml.Node // by alternative of the policy's key
 
-	// These two ask the code that plans requests, so that a warning cannot disagree with it.
+	// These ask the code that plans requests, so that a warning cannot disagree with it.
 
 	// IsBooked reports whether an attribute is recorded with the usage of some key.
 	IsBooked func(attribute string) bool
 	// DroppedKeys returns the keys that are dropped if a request is counted by all of these.
 	DroppedKeys func(keys []callers.Key) []callers.Key
+	// DoubtfullySpared returns the limits for customers that still apply under an unlimited plan.
+	DoubtfullySpared func(plan string) []string
 }
 
 // Check reports the file's problems to its Reader. Problems at the same position are shown in the order of the checks.

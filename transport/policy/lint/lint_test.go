@@ -184,6 +184,8 @@ func TestCheckStatesWhatTheFileDoesNot(t *testing.T) {
 
 func TestWarningsAboutExemptions(t *testing.T) {
 	const plan = "attributes: { plan: { application: true } }\nkey: [ip]\nrules: { big: { when: { plan: big }, limits: unlimited }, "
+	const byUser = "attributes: { plan: { application: true }, user: { application: true } }\nkey: [user]\n" +
+		"rules: { big: { when: { plan: big }, limits: unlimited }, "
 	exempting := func(entry string) string {
 		return "exempt: [" + entry + "]\nrules: { all: { key: [ip], limits: 9/1m } }"
 	}
@@ -193,9 +195,12 @@ func TestWarningsAboutExemptions(t *testing.T) {
 		exempting("OPTIONS /"):      "",
 		exempting(`"GET /{$}"`):     "",
 		exempting("GET /static/"):   "",
-		"key: [ip]\nrules: { all: { limits: 9/1m }, home: { match: GET /, limits: unlimited } }":      `"GET /" exempts every GET`,
-		plan + "login: { match: POST /login, limits: 1/1m }, old: { match: /v0/, limits: blocked } }": "",
-		plan + "all: { limits: 1/1m }, small: { match: /a, when: { plan: small }, limits: 1/1m } }":   "",
+		"key: [ip]\nrules: { all: { limits: 9/1m }, home: { match: GET /, limits: unlimited } }":               `"GET /" exempts every GET`,
+		plan + "login: { match: POST /login, limits: 1/1m }, old: { match: /v0/, limits: blocked } }":          "",
+		plan + "all: { limits: 9/1m }, login: { match: POST /login, limits: 1/1m } }":                          "",
+		byUser + "all: { limits: 9/1m }, api: { match: POST /graphql, limits: 1/1m } }":                        "still apply to its callers: api",
+		byUser + "all: { limits: 9/1m }, api: { match: POST /graphql, limits: 1/1m, exempt: { plan: big } } }": "",
+		plan + "all: { limits: 1/1m }, small: { match: /a, when: { plan: small }, limits: 1/1m } }":            "",
 	} {
 		p, problems := policy.Parse("p.yaml", []byte("name: p\nclient_ip: { trusted_proxies: [] }\n"+text))
 		var out strings.Builder

@@ -27,7 +27,10 @@ func (w *Watch) Counts(p *spec.Policy) *evidence.Counts {
 		c.AddProof(evidence.NearRoutes, w.patterns[i].Text, &w.patterns[i].hasMatched)
 	}
 	for i := range w.attributes {
-		c.AddProof(evidence.Lookalikes, p.Identity.Attributes[w.attributes[i].index].Name, &w.attributes[i].wasPresent)
+		a := &w.attributes[i]
+		name := p.Identity.Attributes[a.index].Name
+		c.AddProof(evidence.Lookalikes, name, &a.wasPresent)
+		c.AddProof(evidence.IgnoredHeaders, name, &a.wasBelieved)
 	}
 	for i := range w.tables {
 		c.AddProof(evidence.Misses, p.Identity.Tables[w.tables[i].index].Name, &w.tables[i].hadRow)
@@ -71,6 +74,6 @@ func (w *Watch) FindingsOfOne(p *spec.Policy, traffic *Watch) []findings.Finding
 		counts = evidence.Merge(counts, traffic.Counts(p).AsBackground())
 	}
 	return slices.DeleteFunc(findings.Find(&w.outline, counts, 1), func(f findings.Finding) bool {
-		return f.Kind == findings.OfAddress || f.Kind == findings.OfExemption || f.Kind == findings.OfTable
+		return f.Kind == findings.OfAddress || f.Kind == findings.OfExemption || f.Kind == findings.OfTable || f.Kind == findings.OfHeader
 	})
 }

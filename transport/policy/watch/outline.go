@@ -151,8 +151,12 @@ func (w *Watch) watchAttributes(p *spec.Policy) {
 			o.Conditions = conditionsOn(p, i)
 		}
 		w.outline.Attributes = append(w.outline.Attributes, o)
+		var keyHeader string
+		if identifies && a.SetByGateway && len(a.Sources) == 1 && a.Sources[0].Kind == request.FromHeader {
+			keyHeader = a.Sources[0].Name
+		}
 		w.attributes = append(w.attributes, watchedAttribute{
-			index: i, search: p.Identity.NewSearch(i, identifies), showsValues: len(o.Conditions) > 0, isVerified: o.IsVerified,
+			index: i, search: p.Identity.NewSearch(i, identifies), showsValues: len(o.Conditions) > 0, isVerified: o.IsVerified, keyHeader: keyHeader,
 		})
 	}
 }

@@ -189,6 +189,7 @@ func (n *noter) noteAttributes() {
 		if a.isHelpedBy(l) {
 			s.prove(&a.wasPresent)
 		}
+		n.noteSender(a)
 		if a.search != nil && l.Values[a.index].State == request.Absent && !a.wasPresent.IsSettled() {
 			if text, found := l.AppendLookalike(s.scratch[:0], a.search); found {
 				s.add(evidence.Lookalikes, name, text)
@@ -202,6 +203,19 @@ func (n *noter) noteAttributes() {
 		if t := &n.watch.tables[i]; l.TablesWithoutRow.Has(t.index) && !t.hadRow.IsSettled() {
 			s.notes.Add(evidence.Misses, l.Tables[t.index].Name, nil)
 		}
+	}
+}
+
+// noteSender notes whether a header that identifies the caller is from a trusted proxy.
+func (n *noter) noteSender(a *watchedAttribute) {
+	l := n.Lookup
+	if a.keyHeader == "" || a.wasBelieved.IsSettled() || l.Request.Header == nil || len(l.Request.Header(a.keyHeader)) == 0 {
+		return
+	}
+	if l.KeyIsUntrusted(a.index) {
+		n.sample.notes.Add(evidence.IgnoredHeaders, l.Attributes[a.index].Name, nil)
+	} else {
+		n.sample.prove(&a.wasBelieved)
 	}
 }
 

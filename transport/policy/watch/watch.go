@@ -66,6 +66,9 @@ type watchedAttribute struct {
 	showsValues bool
 	isVerified  bool // see findings.Attribute
 	wasPresent  evidence.Proof
+	// keyHeader is the header that identifies callers only if a trusted proxy sends it, or "".
+	keyHeader   string
+	wasBelieved evidence.Proof
 	// extraPicks counts the requests that were sampled only because they had the attribute.
 	extraPicks atomic.Uint32
 }

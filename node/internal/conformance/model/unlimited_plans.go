@@ -1,6 +1,7 @@
 package model
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -21,8 +22,7 @@ func (p *Policy) spares(plan, rule *Rule) bool {
 	if len(plan.Match) > 0 && len(rule.Match) > 0 && !slices.ContainsFunc(rule.Match, isShared) {
 		return false
 	}
-	isDirectory := func(m Pattern) bool { return strings.HasSuffix(m.Path, "/") || strings.HasSuffix(m.Path, "...}") }
-	mayBeSpecial := len(rule.Match) > 0 && (p.countsStrangers(rule) || !slices.ContainsFunc(rule.Match, isDirectory))
+	mayBeSpecial := len(rule.Match) > 0 && (p.countsStrangers(rule) || !rule.coversAPI())
 	return p.protects(rule) || (mayBeSpecial && slices.ContainsFunc(p.Rules, func(wide Rule) bool {
 		isGeneral := !wide.Unlimited && !wide.Shadow && !p.protects(&wide) && len(wide.Descriptor) == 0 && wide.PerMessage == rule.PerMessage
 		isWider := wide.Otherwise || (wide.hasRoutesOf(rule) && !rule.hasRoutesOf(&wide))
@@ -35,8 +35,14 @@ func (p *Policy) spares(plan, rule *Rule) bool {
 
 func (p *Policy) protects(r *Rule) bool {
 	locksOut := len(r.Lockout) > 0 && len(withoutConcurrency(r.ownLimits())) > 0
-	isLogin := len(r.Match) > 0 && (locksOut || (r.Outcomes != nil && p.countsStrangers(r)))
+	isLogin := len(r.Match) > 0 && ((locksOut && !r.coversAPI()) || (r.Outcomes != nil && p.countsStrangers(r)))
 	return r.Blocked || isLogin || (r.Outcomes != nil && !r.Outcomes.count(200))
+}
+
+var wholeAPI = regexp.MustCompile(`^/((api|apis|rest|v\d\d?)/)*$`)
+
+func (r *Rule) coversAPI() bool {
+	return slices.ContainsFunc(r.Match, func(m Pattern) bool { return wholeAPI.MatchString(m.Path) })
 }
 
 // countsStrangers reports whether the first key of a rule has nothing but addresses and fields of the body.
