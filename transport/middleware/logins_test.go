@@ -57,8 +57,10 @@ func TestALoginBehindAGatewayClearsItsOwnCount(t *testing.T) {
 		login("203.0.113.9", "acme", "ann", 401)
 	}
 	for round := range 5 {
-		if !login(gateway, "acme", "ann", 401) || !login(gateway, "acme", "ann", 401) || !login(gateway, "acme", "ann", 200) {
-			t.Fatalf("in round %d of two typos and a login, a request is denied", round)
+		for _, status := range []int{401, 401, 200} {
+			if !login(gateway, "acme", "ann", status) {
+				t.Fatalf("in round %d of two typos and a login, a request is denied", round)
+			}
 		}
 	}
 }

@@ -107,7 +107,7 @@ func (g *grpcCall) finish(h http.Header, err error) {
 // noteUploadLimit ends the call if an error says that its request has spent a limit on request.size.
 func (g *grpcCall) noteUploadLimit(err error) {
 	if errors.Is(err, middleware.ErrUploadLimited) {
-		g.setEnd(endOfUpload)
+		_ = g.setEnd(endOfUpload) // an earlier reason stays
 	}
 }
 

@@ -17,6 +17,7 @@ var differences = []*difference{
 	},
 	{reason: "an unlimited plan spares logins and blocked routes", rewrite: limitPartners},
 	{reason: "a spelling that gets a 404 is free", rewrite: serveOtherSpellings},
+	untrustedHeadersChooseNoKey,
 }
 
 // replaceDeadOtherwise gives a route to an `otherwise` that stands beside a rule for all requests.

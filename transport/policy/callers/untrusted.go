@@ -116,7 +116,7 @@ func (l *Lookup) AppendBelievedParts(dst []byte, a *Alternative, m *pattern.Patt
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		ok := true
+		var ok bool
 		if l.KeyIsUntrusted(part) {
 			dst = appendPart(dst, l.Attributes[part].Name, unclearValue, true)
 		} else if dst, ok = l.AppendKey(dst, &Alternative{Parts: a.Parts[i : i+1]}, m, true); !ok {

@@ -67,7 +67,10 @@ class CachingTest(unittest.TestCase):
 
     def test_django(self) -> None:
         def get(fields: dict[str, str]) -> Any:
-            view = stint.django.rate_limit(self.limiter, "5/1m", name="all")(lambda _: HttpResponse(headers=fields))
+            @stint.django.rate_limit(self.limiter, "5/1m", name="all")
+            def view(_: object) -> HttpResponse:
+                return HttpResponse(headers=fields)
+
             return view(RequestFactory().get("/")).headers
 
         self.expect_counts(get)
