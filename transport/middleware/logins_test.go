@@ -31,10 +31,10 @@ func TestAnUntrustedHeaderGainsNoPasswordGuesses(t *testing.T) {
 	const stranger = "203.0.113.9"
 	for _, rule := range []string{"key: [tenant+email]", "key: [tenant+email, ip]", "key: [email], when: { tenant: [acme, own] }"} {
 		fromOne, fromMany := loginsUnder(t, rule), loginsUnder(t, rule)
-		accounts, guesses := 0, 0
+		ofOne, guesses := 0, 0
 		for i := range 20 {
-			if fromOne(stranger, "acme", fmt.Sprint("victim", i), 401) {
-				accounts++
+			if fromOne(stranger, "acme", "victim", 401) {
+				ofOne++
 			}
 			fromOne(stranger, "acme", "mallory", 200)
 
@@ -44,8 +44,8 @@ func TestAnUntrustedHeaderGainsNoPasswordGuesses(t *testing.T) {
 			}
 			fromMany(peer, "own", "admin", 200) // the same name in the attacker's own tenant
 		}
-		if accounts != 5 || guesses != 5 {
-			t.Errorf("under { %s }, one address tries %d accounts, and many try %d passwords of one, want 5 and 5", rule, accounts, guesses)
+		if ofOne != 5 || guesses != 5 {
+			t.Errorf("under { %s }, one address tries %d passwords of an account, and many try %d, want 5 and 5", rule, ofOne, guesses)
 		}
 	}
 }
@@ -60,6 +60,18 @@ func TestALoginBehindAGatewayClearsItsOwnCount(t *testing.T) {
 		for _, status := range []int{401, 401, 200} {
 			if !login(gateway, "acme", "ann", status) {
 				t.Fatalf("in round %d of two typos and a login, a request is denied", round)
+			}
+		}
+	}
+}
+
+func TestTheTyposOfAnOfficeDoNotAddUp(t *testing.T) {
+	for _, rule := range []string{"key: [tenant+email]", "key: [tenant+email, ip]"} {
+		login := loginsUnder(t, rule)
+		for i := range 8 {
+			login("203.0.113.9", "acme", fmt.Sprint("user", i), 401)
+			if !login("203.0.113.9", "acme", fmt.Sprint("user", i), 200) {
+				t.Errorf("under { %s }, the login of user %d is denied after one typo", rule, i)
 			}
 		}
 	}

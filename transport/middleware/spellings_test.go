@@ -91,6 +91,8 @@ func TestAStaticFileHasNothingToDoWithItsNamesake(t *testing.T) {
 			"GET /app.js.map": answerWith(200, "Content-Type", "application/json"),
 			"HEAD /app.CSS":   answerWith(200, "Content-Type", "text/css"),
 			"GET /app.woff2":  answerWith(200, "Content-Type", "application/octet-stream"),
+			"GET /app.webp":   answerWith(200, "Content-Type", "text/plain", "Last-Modified", "Sat, 09 Jan 2027 12:00:00 GMT"),
+			"GET /app.map":    answerWith(200, "Content-Type", "application/json", "Accept-Ranges", "bytes"),
 			"GET /app.png":    answerWith(404, "Content-Type", "text/html"),
 			"GET /app.svg":    answerWith(302, "Location", "/login"),
 		} {

@@ -340,13 +340,10 @@ func (plan *Plan) apply(rule *Rule, m *pattern.Pattern, paths pathSet, now bucke
 		plan.needResponse = append(plan.needResponse, rule)
 	}
 	plan.reasons.counted(plan, &c, m)
-	plan.add(c, m)
 	if c.isStandIn {
-		if account, ok := plan.accountKey(&c, m); ok {
-			plan.setLimits(&account, m, now)
-			plan.reasons.counted(plan, &account, m)
-			plan.add(account, m)
-		}
+		plan.addStandIn(c, m, now)
+	} else {
+		plan.add(c, m)
 	}
 	if c.hasOwnKey() {
 		plan.claim(rule, m, paths)

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 )
@@ -66,6 +67,22 @@ func (plan *Plan) bySender(rule *Rule) contribution {
 		k = plan.addFixedKey(unknownSenderKey)
 	}
 	return contribution{rule: rule, by: &byAddress, key: k, isStandIn: true}
+}
+
+// addStandIn adds a contribution whose key takes the place of an untrusted one, and that of its account if there is one.
+// The account then stops the guessing. So a login may clear the other count, and the typos of an office do not add up.
+func (plan *Plan) addStandIn(c contribution, m *pattern.Pattern, now bucket.Instant) {
+	account, hasAccount := plan.accountKey(&c, m)
+	if !hasAccount {
+		plan.add(c, m)
+		return
+	}
+	c.isStandIn = false
+	plan.setLimits(&c, m, now)
+	plan.add(c, m)
+	plan.setLimits(&account, m, now)
+	plan.reasons.counted(plan, &account, m)
+	plan.add(account, m)
 }
 
 // accountKey returns a second key for a contribution whose own is a stand-in. It has the believed parts of the key that

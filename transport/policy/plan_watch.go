@@ -33,6 +33,16 @@ func (p *Policy) Evidence() (*findings.Outline, *evidence.Counts) {
 	return w.Outline(), w.Counts(&p.spec)
 }
 
+// IgnoredHeaders returns the findings about headers that identify callers, but never come from a trusted proxy.
+func (p *Policy) IgnoredHeaders() []findings.Finding {
+	w := p.watch.Load()
+	if w == nil || !w.AwaitsTrustedHeader() {
+		return nil
+	}
+	all := findings.Find(w.Outline(), evidence.Merge(w.Counts(&p.spec)), findings.Enough)
+	return slices.DeleteFunc(all, func(f findings.Finding) bool { return f.Kind != findings.OfHeader })
+}
+
 // watchOf returns nil unless the rule's requests are counted.
 func (p *Policy) watchOf(rule *Rule) *watch.Watch {
 	if w := p.watch.Load(); w != nil && p.hasRule(rule) {

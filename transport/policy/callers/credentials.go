@@ -21,6 +21,11 @@ import (
 // places, which must have one key. They do not if the author has chosen which sources are secret.
 func (p *Config) hideCredentials(attribute string, sources []request.Source, unstated []int) {
 	isNamed := caller.IsNamedAsCredential(attribute)
+	for i := range sources {
+		// Any client may send X-Acme-Key for api_key, whether or not it is shown. But a gateway sets X-Api-Key-Id.
+		s := &sources[i]
+		s.IsCredentialHeader = s.IsCredentialHeader || (isNamed && s.Kind == request.FromHeader && strings.HasSuffix(s.Name, "-Key"))
+	}
 	hasStatedSecret := slices.ContainsFunc(sources, func(s request.Source) bool { return s.Secret })
 	hasCredential := slices.ContainsFunc(unstated, func(i int) bool { return !sources[i].Secret && p.yieldsCredential(&sources[i]) })
 	for _, i := range unstated {

@@ -71,6 +71,9 @@ func (t *Target) FitAssets(fit bool) {
 
 // IsAsset reports whether a response is the static file that a suffix promises. header returns the values of a header.
 func IsAsset(suffix string, header func(name string) []string) bool {
+	if len(header("Last-Modified")) > 0 || len(header("Accept-Ranges")) > 0 { // a file server, which may guess the type wrong
+		return true
+	}
 	media, _, _ := strings.Cut(strings.ToLower(strings.Join(header("Content-Type"), ",")), ";")
 	switch media = strings.TrimSpace(media); {
 	case media == "" || strings.HasSuffix(media, "/octet-stream"): // a file server does not know the suffix

@@ -14,6 +14,16 @@ import (
 // Outline returns the parts of the policy that traffic can contradict. It must not be modified.
 func (w *Watch) Outline() *findings.Outline { return &w.outline }
 
+// AwaitsTrustedHeader reports whether a header that identifies callers is not yet proven to come from a trusted proxy.
+func (w *Watch) AwaitsTrustedHeader() bool {
+	for i := range w.attributes {
+		if a := &w.attributes[i]; a.keyHeader != "" && !a.wasBelieved.IsSettled() {
+			return true
+		}
+	}
+	return false
+}
+
 // Counts returns what the requests of p have shown so far.
 func (w *Watch) Counts(p *spec.Policy) *evidence.Counts {
 	c := &evidence.Counts{Since: w.since.UnixMilli(), Rules: map[string]evidence.Rule{}, Tallies: w.collector.Tallies()}

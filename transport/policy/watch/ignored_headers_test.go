@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
 
@@ -34,5 +35,19 @@ func TestAKeyThatIsAlwaysIgnoredIsFound(t *testing.T) {
 		if got := w.Findings(); strings.Contains(got, "id has never come from a trusted proxy") != c.isFound || (got != "") != c.isFound {
 			t.Errorf("%s has the findings %q, want one about the header: %t", name, got, c.isFound)
 		}
+		if got := w.IgnoredHeaders(); (len(got) == 1) != c.isFound {
+			t.Errorf("%s: IgnoredHeaders() = %v, want one: %t", name, got, c.isFound)
+		}
+	}
+}
+
+func TestOnlyTheHeaderOfAKeyIsAcceptedFromAnyClient(t *testing.T) {
+	for header, isAccepted := range map[string]bool{"X-Acme-Key": true, "X-Token": true, "X-Api-Key-Id": false} {
+		p := policytest.Parse(t, "name: p\nclient_ip: { trusted_proxies: [] }\nattributes: { api_key: { header: "+header+" } }\n"+
+			"rules: { all: { key: [api_key, ip], limits: 9/1m } }")
+		r := policytest.NewRequest(t, "GET /", header+": k1")
+		r.Edge = true
+		want := map[bool]string{true: "api_key=" + policy.HashSecret(nil, []byte("k1")), false: "ip=192.0.2.1"}[isAccepted]
+		policytest.WantPlan(t, p, r, want+": all 9/1m")
 	}
 }

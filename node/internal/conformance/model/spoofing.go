@@ -64,9 +64,10 @@ func (r evaluation) keysPassedOver(rule *Rule, caller Caller) (passedOver Key, i
 }
 
 // standInCharges returns the charges of a request whose key is not believed: one to the stand-in, and one to the account
-// that its believed parts name. No response clears either.
+// that its believed parts name. No response clears the last of them.
 func (r evaluation) standInCharges(rule *Rule, standIn Caller, passedOver Key) []charge {
 	charges := r.chargeTo(rule, standIn)
+	ofStandIn := len(charges)
 	for _, alternative := range passedOver {
 		if account, ok := r.accountBy(rule, alternative); ok {
 			charges = append(charges, r.chargeTo(rule, account)...)
@@ -74,7 +75,7 @@ func (r evaluation) standInCharges(rule *Rule, standIn Caller, passedOver Key) [
 		}
 	}
 	for i := range charges {
-		charges[i].isStandIn = true
+		charges[i].isStandIn = i >= ofStandIn || len(charges) == ofStandIn // beside an account, the stand-in may be cleared
 	}
 	return charges
 }

@@ -21,6 +21,9 @@ func Attributes(policies []*policy.Policy, now time.Time) (findings []health.Fin
 			text := fmt.Sprintf("%s. The last such request was %v ago.", sentence, age.Round(time.Second))
 			findings = append(findings, health.Attributes.Happened(lastAt[warning], text))
 		}
+		for _, ignored := range p.IgnoredHeaders() {
+			findings = append(findings, health.Attributes.Holds("In policy "+p.Name+", "+ignored.Text+" "+ignored.Fix))
+		}
 	}
 	return findings
 }
