@@ -235,3 +235,12 @@ func TestManyWarningsDoNotHideAnError(t *testing.T) {
 		t.Errorf("Parse() has %s, want an error too", problems.Counts())
 	}
 }
+
+func TestAProblemShowsNoCredentialOfAURL(t *testing.T) {
+	_, problems := policy.Parse("p.yaml", []byte(`name: p
+jwt: { issuer: a, audience: api, jwks_url: "https://ann:zebra@id.example/keys?key=zebra", nosuch: 1 }
+rules: { all: { key: [ip], limits: 1/1m } }`))
+	if len(problems) == 0 || strings.Contains(problems[0].Source, "zebra") || !strings.Contains(problems[0].Source, "@id.example/keys?") {
+		t.Errorf("the problems are %+v, want the line with its URL, and without the password and the query", problems)
+	}
+}

@@ -106,6 +106,9 @@ func (d *Decoder) Fault(n *yaml.Node, prefix string, f Fault) bool {
 
 // Finish attaches the source lines, with secrets masked, and returns the problems in file order.
 func (d *Decoder) Finish() Problems {
+	if len(d.Problems) > 0 {
+		d.hideCredentialsOfURLs()
+	}
 	slices.SortFunc(d.secrets, func(a, b [2]int) int { return cmp.Or(b[0]-a[0], b[1]-a[1]) })
 	src := d.src
 	for _, s := range slices.Compact(d.secrets) { // one may be there twice, through an alias
@@ -181,6 +184,19 @@ func (d *Decoder) Hide(n *yaml.Node) {
 	}
 	for _, c := range n.Content {
 		d.Hide(c)
+	}
+}
+
+// urlCredentials matches a URL. Its groups are the user with the password, and the query.
+var urlCredentials = regexp.MustCompile(`https?://(?:([^/\s"'@]*)@)?[^\s"'?,]*(?:\?([^\s"',}]*))?`)
+
+func (d *Decoder) hideCredentialsOfURLs() {
+	for _, at := range urlCredentials.FindAllStringSubmatchIndex(d.src, -1) {
+		for group := range slices.Chunk(at[2:], 2) {
+			if group[0] >= 0 {
+				d.secrets = append(d.secrets, [2]int(group))
+			}
+		}
 	}
 }
 
