@@ -164,7 +164,7 @@ func TestStalledReaderOfTheAccessLog(t *testing.T) {
 	p := startObserved(t, emptyAPI, kit.TempFile(t, "shop.yaml", tracedPolicy), nil, "--access-log", fifo)
 	const requests = 150 // of 50 KB, which exceeds both buffers and the pipe
 	for range requests {
-		if status := p.send("GET", p.url+"/"+strings.Repeat("x", 50_000), ""); status != http.StatusOK {
+		if status := p.send("GET", p.url+strings.Repeat("/a-page-of-the-manual", 2400), ""); status != http.StatusOK {
 			t.Fatalf("got status %d, want 200", status)
 		}
 	}

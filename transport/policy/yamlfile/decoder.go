@@ -112,7 +112,8 @@ func (d *Decoder) Finish() Problems {
 	slices.SortFunc(d.secrets, func(a, b [2]int) int { return cmp.Or(b[0]-a[0], b[1]-a[1]) })
 	src := d.src
 	for _, s := range slices.Compact(d.secrets) { // one may be there twice, through an alias
-		src = src[:s[0]] + letter.ReplaceAllString(src[s[0]:s[1]], "*") + src[s[1]:]
+		end := min(s[1], len(src)) // masking a part of it may have made the source shorter
+		src = src[:s[0]] + letter.ReplaceAllString(src[s[0]:end], "*") + src[end:]
 	}
 	masked := NewSource(src)
 	for i := range d.Problems {
