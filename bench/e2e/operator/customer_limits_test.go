@@ -133,7 +133,7 @@ func (p *provider) showsPlans(b *browser) {
 	page := b.visit(p.link("newcomer"), "Free plan 0 of 50 per month", "Per key 0 of 300 per hour", "70 per hour for each model", "Further limits may apply")
 	b.expectNo(page, "Pro plan", "Enterprise", "only to some requests")
 	b.inspect("new")
-	b.expectNo(b.visit(p.link("big"), "Enterprise Unlimited"), "remaining", "Further limits")
+	b.expectNo(b.visit(p.link("big"), "Enterprise Unlimited", "Exports 0 of 1 per hour"), "Per key", "Models", "Further limits")
 	b.expectNo(b.visit(p.link("mixed"), "Free plan 0 of 50", "Pro plan 0 of 1,000"), "Enterprise")
 }
 

@@ -213,7 +213,7 @@ func TestCommandsSayWhomTheyHit(t *testing.T) {
 	})
 	kit.Expect(t, kit.ExitOK, "org=big covers at least 2 callers, with ", "block", "org=big", "--dry-run", at)
 	kit.Expect(t, kit.ExitOK, "org=big covers at least 2 callers, with ", "override", "set", "org=big", "1/1h", "--dry-run", at)
-	kit.Expect(t, kit.ExitOK, "customer=acme is one caller, with ", "reset", "api_key=safe-secret", "--dry-run", at)
+	kit.Expect(t, kit.ExitOK, "customer=acme is one caller, with ", "reset", "api_key=safe-secret", "--rule=api", "--dry-run", at)
 	p.expectDenied("dry runs", "")
 
 	var reach adminapi.Reach

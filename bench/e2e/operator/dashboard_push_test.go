@@ -111,7 +111,7 @@ rules:
 	b.waitFor("#result", "has the window of none", "“Replace all”")
 	b.fill("#change [name=limits]", "70/1w")
 	b.click("#change button", "Override")
-	b.waitFor("#result", "shop/all: 20/1h, 90/1w → 70/1w, 2/1h", `does not change rule "login"`)
+	b.waitFor("#result", "shop/all: 20/1h, 90/1w → 20/1h, 70/1w", `does not change rule "login"`)
 
 	b.click("#panel .undo button", "Undo")
 	b.waitFor("#panel .undo", "is undone")

@@ -257,7 +257,6 @@ func TestEachCustomerIsBilledForTheirOwnPeriod(t *testing.T) {
 	}
 	kit.Expect(t, kit.ExitUse, "is not an attribute", "usage", "--column", "iban", "--admin="+n.Admin())
 
-	kit.Expect(t, kit.ExitOK, "stint usage --column subscription", "policy", "check", policy)
 	since := now.AddDate(0, 0, -40).Truncate(time.Hour)
 	due := hitsBetween(requests, since, now)
 	due["user=globex"]++

@@ -83,9 +83,11 @@ func countersOf(p *policy.Policy, key string, now time.Time) []counter {
 		}
 	}
 	counters = withCredentials(counters, p, key, now)
+	possible := billing.RulesOf(p, key)
 	for _, narrower := range billing.NarrowerKeys(p, key) {
 		isOfRule := func(c counter) bool { return c.terms.Rule == narrower.Rule }
-		if slices.ContainsFunc(counters, isOfRule) {
+		mayApply := slices.ContainsFunc(possible, func(r billing.PossibleRule) bool { return r.Name == narrower.Rule })
+		if !mayApply || slices.ContainsFunc(counters, isOfRule) {
 			continue
 		}
 		for _, n := range policy.Callers([]*policy.Policy{p}, narrower.Key, at) {

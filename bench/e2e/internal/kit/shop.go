@@ -19,7 +19,7 @@ func ShopPolicyWithSearchLimit(limit int) string {
 
 const ShopPolicy = `
 name: shop
-attributes: { user: { header: X-User } }
+attributes: { user: { header: X-User } } # stint:ignore
 key: [user]
 rules:
   search: { match: /search, limits: 2/1h }

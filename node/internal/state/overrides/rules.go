@@ -27,12 +27,13 @@ func (e *Extent) IsNarrow(l *transport.Limit, policies []*policy.Policy) bool {
 	if slices.ContainsFunc(e.NotForRules, isRule) || policy.IsOfNarrowRule(policies, l) {
 		return true
 	}
-	// The rule is newer than the override. If the listed ones are gone, it may be one of them under a new name.
-	exists := func(listed string) bool {
+	// The rule is newer than the override. If a listed one is gone, it may be that under a new name.
+	isGone := func(listed string) bool {
 		policyName, rule, _ := strings.Cut(listed, "/")
-		return slices.ContainsFunc(policies, func(p *policy.Policy) bool { return p.Name == policyName && p.RuleNamed(rule) != nil })
+		return !slices.ContainsFunc(policies, func(p *policy.Policy) bool { return p.Name == policyName && p.RuleNamed(rule) != nil })
 	}
-	return len(e.ForRules) < maxListedRules && policy.IsForSingleRoutes(policies, l) && slices.ContainsFunc(e.ForRules, exists)
+	isListComplete := len(e.ForRules) > 0 && len(e.ForRules) < maxListedRules
+	return isListComplete && policy.IsForSingleRoutes(policies, l) && !slices.ContainsFunc(e.ForRules, isGone)
 }
 
 // Skips reports whether the override leaves a limit's rule alone.
