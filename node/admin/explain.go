@@ -21,6 +21,7 @@ func (a *api) explain(r *http.Request) (any, error) {
 	state := a.state(ctx)
 	state.Pauses = func(keys []string) []transport.Decision { return a.sendPauses(keys, 0, quickTimeout) }
 	state.Denials = func(of []overrides.Record) *denials.Report { return a.Denials(r.Context(), of) } // it has its own timeout
+	state.HasUsage = a.state(r.Context()).HasUsage                                                    // it decides which caller a value means, so it must not give up early
 	withUsage := q.Get("usage") != "false"
 	if !withUsage {
 		state.Usage = func([]overrides.Record) (none adminapi.Usage) { return none }
