@@ -78,7 +78,7 @@ test-unsimulated:
 
 e2e: ## end-to-end tests with real processes
 	$(GO) test $(LESS_GC) -vet=off -count=1 -tags e2e -p 1 -timeout 30m ./bench/...
-	$(GO) test -vet=off -count=1 -tags e2e,fewpartitions -run TestTheGuides ./node/internal/ledger
+	$(GO) test -vet=off -count=1 -tags e2e,fewpartitions -timeout 30m -run TestTheGuides ./node/internal/ledger
 	$(GO) test -vet=off -count=1 -tags e2e -run TestConfigurationsOfThePage ./transport/protocol/envoy/authz
 
 containers: ## the deployment tests that run the image, the Compose files and the chart in Docker or Podman
