@@ -23,7 +23,7 @@ import (
 // byHeader is the budget in money, whose customers are in a header as the guide prints it.
 var byHeader = tariff{
 	page: "ai-tokens.md", block: 1, answered: tariffs["money"].answered,
-	edits: []string{"prices.csv", "prices.csv, " + customers, "[private]", "[192.0.2.0/24]", "by: api_key", "by: customer"},
+	edits: []string{"prices.csv", "prices.csv, " + customers, "[127.0.0.1]", "[192.0.2.0/24]", "by: api_key", "by: customer"},
 }
 
 // An order is a kind of request, and what the guide says of it.
