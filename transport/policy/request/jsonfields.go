@@ -3,7 +3,6 @@ package request
 import (
 	"bytes"
 	"encoding/json"
-	"net/http"
 	"strconv"
 	"strings"
 
@@ -215,8 +214,7 @@ func (n *BodyFields) Add(sources []Source) {
 // MayNeedBodyOf reports whether any source could read the body of a request with a ContentLength.
 func (n *BodyFields) MayNeedBodyOf(r *Request) bool {
 	isMeasured := n.size && (r.ContentLength < 0 || len(r.contentCodings()) > 0)
-	mayNameMethod := n.Method && r.Method == http.MethodPost && r.HasSmallForm()
-	return isMeasured || mayNameMethod || len(n.json) > 0 || len(n.form) > 0
+	return isMeasured || len(n.json) > 0 || len(n.form) > 0
 }
 
 // Field records a field that was found. It implements fieldSink.

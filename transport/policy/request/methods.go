@@ -169,11 +169,25 @@ func hasPrefixFold(s, prefix string) bool {
 // formBuffers have room for a small form, and for the byte that shows a longer one.
 var formBuffers = sync.Pool{New: func() any { return new([SmallBody + 1]byte) }}
 
+// SetFormMethods gives a request the values of _method that middleware has found in its form. The form may have a
+// password, so it is then searched only if it has been sent for another reason.
+func SetFormMethods(r *Request, values []string) { r.formMethods, r.hasFormMethods = values, true }
+
 // ReadFormMethods adds the methods in the form of a POST that [Request.HasSmallForm]. A form is not always read, so
 // their targets are respellings: they add limits, and change nothing else.
 //
 // Unlike an attribute, a method is also taken from a form that is irregular, such as one in an unknown charset.
 func (l *Reader) ReadFormMethods() {
+	for _, value := range l.Request.formMethods {
+		eachMethodOf(value, l.addRespelledMethod)
+	}
+	if _, isSent := l.Request.Stream.(WholeBody); isSent || l.Request.Stream == nil || !l.Request.hasFormMethods {
+		l.readMethodsInBody()
+	}
+	l.Matched = &l.Targets[0]
+}
+
+func (l *Reader) readMethodsInBody() {
 	raw := l.Request.openBody()
 	if raw == nil {
 		return
@@ -192,7 +206,6 @@ func (l *Reader) ReadFormMethods() {
 			eachUsualMethod(l.addRespelledMethod)
 		}
 	}
-	l.Matched = &l.Targets[0]
 }
 
 // inflateForm decompresses a small form. ok is false if an application may find more in it than text.

@@ -76,6 +76,9 @@ type Request struct {
 
 	alias       string      // see SetAlias
 	headerNames HeaderNames // see SetHeaderNames
+
+	formMethods    []string // see SetFormMethods
+	hasFormMethods bool
 }
 
 // SetAlias gives a request a second URI, which differs from its own by the application's root path. It is no method,

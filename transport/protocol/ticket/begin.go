@@ -167,6 +167,7 @@ func (d *Door) requestOf(r *Request, policies []*policy.Policy) request.Request 
 		Peer: caller.ParseAddr(r.Peer), Attributes: r.Attributes, Callback: r.callback, Edge: true,
 	}
 	request.SetAlias(&out, r.PathAlias)
+	request.SetFormMethods(&out, r.Headers[MethodEntry])
 	request.SetHeaderNames(&out, request.HeaderMap(r.Headers))
 	_, hasIP := r.Attributes["ip"]
 	switch {

@@ -45,6 +45,10 @@ const (
 	UndefinedEntry = "(undefined)"
 )
 
+// MethodEntry, among the headers of a request, has the values of _method in its form. A node does not ask for a body
+// to find them.
+const MethodEntry = "(method)"
+
 // Content is a body, or a part of one.
 type Content struct {
 	// Body is for text.

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -71,6 +72,9 @@ func decide(begin, report Post, r *http.Request) (v ticket.Verdict, err error) {
 	maps.Copy(request.Headers, r.Header)
 	request.Attributes, _ = r.Context().Value(attributesKey{}).(map[string]string)
 	request.Peer, _, _ = net.SplitHostPort(r.RemoteAddr)
+	if methods := formMethods(r); methods != nil {
+		request.Headers[ticket.MethodEntry] = methods
+	}
 	v, err = call[ticket.Verdict](begin, ticket.BeginPath, "requests", request)
 	if err == nil && v.SendBody > 0 {
 		body, _ := io.ReadAll(r.Body)
@@ -92,6 +96,17 @@ func decide(begin, report Post, r *http.Request) (v ticket.Verdict, err error) {
 		err = fmt.Errorf("the node cannot decide: %s", v.Error)
 	}
 	return v, err
+}
+
+// formMethods returns the values of _method in a form, and leaves the body for the application.
+func formMethods(r *http.Request) []string {
+	if r.Method != http.MethodPost || !strings.HasPrefix(r.Header.Get("Content-Type"), "application/x-www-form-urlencoded") {
+		return nil
+	}
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	form, _ := url.ParseQuery(string(body))
+	return form["_method"]
 }
 
 // call sends one item, and returns its answer.
