@@ -126,7 +126,7 @@ func (n *Node) prepareKeys(w *workspace, checks []transport.Check, hashes []tabl
 func (n *Node) prefetchNext(w *workspace, checks []transport.Check) {
 	locations := w.locations[:0]
 	for i := range min(len(checks), table.MaxPrefetch) {
-		key := w.hasher.Key(checks[i].Key)
+		key := n.counterHash(w.hasher, checks[i].Key)
 		w.keys[i] = key
 		if p := key.Partition(ring.Partitions); n.routes[p].Load().here() {
 			locations = append(locations, table.Location{Partition: p, Key: key.Key})

@@ -101,7 +101,7 @@ type LimitState struct {
 // one for a distinct limit, or 0 if that is not known. A limit with Count 0 is lifted by an override.
 // Limits of policies that were never spent from are omitted; inline limits are always there.
 func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
-	hash := n.hasher.Load().Key(key)
+	hash := n.HashKey(key)
 	p := hash.Partition(ring.Partitions)
 	rt := n.routes[p].Load()
 	e := Explanation{
@@ -193,7 +193,7 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 			x.Share, x.CutBack = d.Share.Hits, d.Share.CutBack
 		}
 		if x.Spent > 0 {
-			x.entry = entryRef{n.hasher.Load().Key([]byte(cmp.Or(x.Key, e.Key))).ID(l.Window, l.Scope), l.Text}
+			x.entry = entryRef{n.HashKey([]byte(cmp.Or(x.Key, e.Key))).ID(l.Window, l.Scope), l.Text}
 		}
 		list = append(list, x)
 	}

@@ -7,8 +7,8 @@ import (
 
 // Other regions send their charges and totals with the hashes of the keys (package regions).
 
-// HashKey returns the hash by which the cluster knows a key.
-func (n *Node) HashKey(key []byte) table.KeyHash { return n.hasher.Load().Key(key) }
+// HashKey returns the hash by which the cluster knows the counters of a key.
+func (n *Node) HashKey(key []byte) table.KeyHash { return n.counterHash(n.hasher.Load(), key) }
 
 // HashKeyFingerprint returns a number that is equal in clusters with the same hash key.
 func (n *Node) HashKeyFingerprint() uint64 { return n.hasher.Load().Fingerprint() }

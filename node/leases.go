@@ -92,7 +92,7 @@ func (n *Node) Denied(r *transport.Request) (denied bool) {
 	defer n.workspaces.Put(w)
 	for i := range r.Checks {
 		c := &r.Checks[i]
-		key := hasher.Key(c.Key)
+		key := n.counterHash(hasher, c.Key)
 		var denial bucket.Outcome
 		var from lease.HoldID
 		if !n.mayUseCache(now, c, key, w) || n.routes[key.Partition(ring.Partitions)].Load().here() {

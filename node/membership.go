@@ -21,6 +21,7 @@ import (
 func (lp *loop) updateView() {
 	lp.view = lp.cfg.Gossip.View()
 	lp.followHashKey()
+	lp.followReleases()
 	lp.side.ViewChanged(lp.view)
 	lp.applySide()
 	lp.updateLinks()

@@ -54,6 +54,7 @@ type Node struct {
 	disconnected atomic.Pointer[[]uint64]         // see lost.go
 	leaveLoss    atomic.Pointer[error]            // see leaveloss.go
 	policies     policies
+	names        counterNames
 
 	// routes has one route per partition, never nil. Only the loop stores them.
 	routes       []atomic.Pointer[route]

@@ -28,6 +28,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/diagnosis/setupcheck"
 	"github.com/stint-limiter/stint/transport/lifetime"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // This file wires overrides, usage, events and policies, and exports what they offer.
@@ -140,6 +141,16 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 		Log:                s.logger("notices"),
 	})
 	return nil
+}
+
+// followPolicies tells the node of the active policies.
+func (s *Server) followPolicies(digests []peer.PolicyDigest) {
+	s.node.SetPolicies(digests)
+	if secrets := policy.SharedSecretsOf(s.policies.All()); len(secrets) > 0 {
+		s.node.SetSharedSecrets(secrets.Conceal)
+	} else {
+		s.node.SetSharedSecrets(nil)
+	}
 }
 
 // startChecker wraps the node in the checker that integrations call, and that records their usage.

@@ -168,7 +168,7 @@ func partsOf(s *Server) []lifecycle.Part {
 		{
 			Name: "checker",
 			Start: starts(func() {
-				s.policies.Subscribe(s.node.SetPolicies)
+				s.policies.Subscribe(s.followPolicies)
 				s.joinRegions()
 				s.startChecker()
 			}),

@@ -58,3 +58,48 @@ rules:
 		}
 	})
 }
+
+// A direct check has the secret in plain text, which a shared rule hashes.
+func TestSharedRuleWithASecret(t *testing.T) {
+	for name, hashKey := range map[string][]byte{"without a hash key": nil, "with one": []byte("a hash key of these tests alone!")} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				path := filepath.Join(t.TempDir(), "api.yaml")
+				if err := os.WriteFile(path, []byte(`name: api
+attributes: { api_key: { header: X-Api-Key } }
+rules: { exports: { key: [api_key], limits: 10/1h, shared: true } }
+`), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				s := start(t, Config{NoNetwork: true, Policies: []string{path}, HashKey: hashKey})
+				defer s.Close()
+				var plan policy.Plan
+				r := request.Request{Method: "GET", URI: "/", Attributes: map[string]string{"api_key": "sk_7"}}
+				if err := s.Policies()[0].Plan(&r, transport.NewClock().Wall().Now(), &plan); err != nil {
+					t.Fatal(err)
+				}
+				passed := 0
+				for range 10 {
+					byPolicy := transport.Request{Checks: plan.Checks}
+					s.Check(&byPolicy)
+					direct, err := s.Allow("api_key=sk_7", "10/1h")
+					if err != nil {
+						t.Fatal(err)
+					}
+					for _, isAllowed := range []bool{byPolicy.Decisions[0].Allowed, direct.Allowed} {
+						if isAllowed {
+							passed++
+						}
+					}
+				}
+				if passed != 10 {
+					t.Errorf("%d requests pass a shared limit of 10", passed)
+				}
+				rows := s.Usage(t.Context()).Entries
+				if len(rows) != 2 || rows[0].Key != string(plan.Checks[0].Key) || rows[1].Key != rows[0].Key {
+					t.Errorf("the usage is %+v, want the key %s for the rule and for direct checks", rows, plan.Checks[0].Key)
+				}
+			})
+		})
+	}
+}

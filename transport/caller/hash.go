@@ -74,6 +74,12 @@ func AppendPlainHash(dst, secret []byte) []byte {
 // IsHashed reports whether a value is a hash in the form that keys use.
 func IsHashed(value string) bool { return value != "" && ShortHash(value) == value }
 
+// IsKeyHash is IsHashed for a value as a key has it. It does not allocate.
+func IsKeyHash(value []byte) bool {
+	digits, hasPrefix := bytes.CutPrefix(value, []byte(HashPrefix))
+	return hasPrefix && len(value) == HashedLen && len(bytes.TrimLeft(digits, "0123456789abcdef")) == 0
+}
+
 // ShortHash returns a hash in the form that keys use, or "" if value is not a hash. It also accepts
 // uppercase, and all 64 digits as sha256sum prints them.
 func ShortHash(value string) string {

@@ -40,7 +40,7 @@ func (s *Checker) recordDeniedRequest(checks []transport.Check, decisions []tran
 		if _, isProbe := caller.CutBlockProbe(c.Key); isProbe {
 			continue
 		}
-		callers = appendWithParts(callers, c, s.withoutSecret(c, shownKey(c)))
+		callers = appendWithParts(callers, c, s.withoutSecret(c, s.shownKey(c)))
 		if c.Tenant != nil && !overrides.IsDirect(&c.Limits[0]) {
 			callers = appendKey(callers, c.Tenant.Name)
 		}

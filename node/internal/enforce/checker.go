@@ -229,12 +229,15 @@ func (s *Checker) match(c *transport.Check) *overrides.Match {
 }
 
 // shownKey returns the key by which operators know the caller of a check. A prefix that a client
-// adds is shown as a policy and rule name.
-func shownKey(c *transport.Check) []byte {
-	if c.Caller == 0 || !caller.OriginOf(c).IsOfProgram() {
-		return c.Key
+// adds is shown as a policy and rule name, and the secret of a shared rule as its hash.
+func (s *Checker) shownKey(c *transport.Check) []byte {
+	switch origin := caller.OriginOf(c); {
+	case origin == transport.FromDirectCheck:
+		return s.ConcealShared(c.Key)
+	case origin.IsOfProgram():
+		return c.Key[c.Caller:]
 	}
-	return c.Key[c.Caller:]
+	return c.Key
 }
 
 // blockedKey returns the key whose block has denied a check: its own, or another key of its request.
@@ -244,7 +247,7 @@ func (s *Checker) blockedKey(c *transport.Check) []byte {
 			return c.Address
 		}
 	}
-	return shownKey(c)
+	return s.shownKey(c)
 }
 
 // overrideClientChecks applies overrides and shadow mode to the checks of clients that evaluate a

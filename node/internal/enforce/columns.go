@@ -24,7 +24,7 @@ const (
 func (s *Checker) updateClientColumns(r *lifetime.Record) {
 	for i := range r.Checks {
 		if c := &r.Checks[i]; len(c.Columns) > 0 && len(c.Limits) > 0 {
-			c.Columns = s.updatedColumns(c.Limits[0].Policy, shownKey(c), c.Columns)
+			c.Columns = s.updatedColumns(c.Limits[0].Policy, s.shownKey(c), c.Columns)
 		}
 	}
 	for i := range r.Unlimited {

@@ -50,7 +50,7 @@ func (s *Checker) recordCorrection(c *transport.Check, correction usage.Decision
 	if correction.Hits == 0 && correction.Estimated == 0 && !correction.Undone {
 		return
 	}
-	correction.Key, correction.Corrects = shownKey(c), true
+	correction.Key, correction.Corrects = s.shownKey(c), true
 	correction.Columns = c.Columns
 	for k := range c.Limits {
 		if k == 0 || !sameRule(&c.Limits[k-1], &c.Limits[k]) {

@@ -57,14 +57,14 @@ func hasRequest(r *lifetime.Record) bool {
 }
 
 // repeatsKey reports whether an earlier check has counted the same request under the key of this one.
-func repeatsKey(r *lifetime.Record, check int) bool {
+func (s *Checker) repeatsKey(r *lifetime.Record, check int) bool {
 	if r.Scope == lifetime.Batch {
 		return false
 	}
-	key, isAllowed := shownKey(&r.Checks[check]), r.Decisions[check].Allowed
+	key, isAllowed := s.shownKey(&r.Checks[check]), r.Decisions[check].Allowed
 	for i := range check {
 		c, d := &r.Checks[i], &r.Decisions[i]
-		if bytes.Equal(shownKey(c), key) && d.Allowed == isAllowed && isDemand(c, d) && (isAllowed || denyingLimit(c, d) >= 0) {
+		if bytes.Equal(s.shownKey(c), key) && d.Allowed == isAllowed && isDemand(c, d) && (isAllowed || denyingLimit(c, d) >= 0) {
 			return true
 		}
 	}
@@ -84,7 +84,7 @@ func (s *Checker) sample(r *lifetime.Record, from, to int, isAllowed bool) {
 	for i := from; i < to; i++ {
 		c, d := &r.Checks[i], &r.Decisions[i]
 		if c.Tenant != nil {
-			id := targets.TenantID{Key: string(shownKey(c)), Tenant: string(c.Tenant.Name)}
+			id := targets.TenantID{Key: string(s.shownKey(c)), Tenant: string(c.Tenant.Name)}
 			if !slices.Contains(picked.Tenants, id) {
 				picked.Tenants = append(picked.Tenants, id)
 			}
@@ -108,7 +108,7 @@ func (s *Checker) denialOf(c *transport.Check, d *transport.Decision, by *transp
 
 // causeOf says why a limit has denied a check.
 func (s *Checker) causeOf(c *transport.Check, d *transport.Decision, by *transport.Limit) denials.Denial {
-	cause := denials.Denial{Key: shownKey(c), Rule: ruleOf(by), Limit: by.Text}
+	cause := denials.Denial{Key: s.shownKey(c), Rule: ruleOf(by), Limit: by.Text}
 	switch {
 	case d.Blocked || by.IsBlock():
 		cause.Reason, cause.Key, cause.Limit = targets.Blocked, s.blockedKey(c), ""

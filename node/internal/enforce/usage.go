@@ -107,14 +107,14 @@ func (s *Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
 			if by := denyingLimit(c, d); by >= 0 {
 				a := next()
 				*a = s.recordDenial(c, d, by)
-				a.IsRepeat = i > 0 && repeatsKey(r, i)
+				a.IsRepeat = i > 0 && s.repeatsKey(r, i)
 				hasDenial = true
 			}
 		case r.Ending.WasAllowed(): // otherwise another check has denied the request
 			for from, to := 0, 0; from < len(c.Limits); from = to {
 				to = from + len(firstRuleLimits(c.Limits[from:]))
 				a := next()
-				setAllowed(a, c, d, from, to)
+				s.setAllowed(a, c, d, from, to)
 				a.Hits = r.Hits(i)
 				if c.Limits[from].IsBlock() {
 					a.Hits = 1 // it passed in shadow mode, with a cost that only serves to exceed the limit
@@ -128,7 +128,7 @@ func (s *Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
 				}
 				setAssumption(a, r, i)
 				dropForeignAssumption(a)
-				a.IsRepeat = from > 0 || (i > 0 && repeatsKey(r, i))
+				a.IsRepeat = from > 0 || (i > 0 && s.repeatsKey(r, i))
 			}
 		}
 	}
@@ -182,8 +182,8 @@ func isRequest(c *transport.Check, d *transport.Decision) bool {
 }
 
 // setAllowed describes in a the usage of an allowed check under the rule that has Limits[from:to].
-func setAllowed(a *usage.Decision, c *transport.Check, d *transport.Decision, from, to int) {
-	a.Key = shownKey(c)
+func (s *Checker) setAllowed(a *usage.Decision, c *transport.Check, d *transport.Decision, from, to int) {
+	a.Key = s.shownKey(c)
 	a.Columns = c.Columns
 	a.Rule, a.Calendar = ruleOf(&c.Limits[from]), calendarOf(c.Limits[from:to])
 	a.Allowed = true
@@ -197,7 +197,7 @@ func setAllowed(a *usage.Decision, c *transport.Check, d *transport.Decision, fr
 // recordDenial reports a denied check to the denial log, and a block to the webhooks. It returns
 // the usage under the rule of the denying limit.
 func (s *Checker) recordDenial(c *transport.Check, d *transport.Decision, by int) usage.Decision {
-	key := shownKey(c)
+	key := s.shownKey(c)
 	if d.Blocked {
 		key = s.blockedKey(c)
 		s.notifyBlocked(c, key)
@@ -211,7 +211,7 @@ func (s *Checker) recordDenial(c *transport.Check, d *transport.Decision, by int
 	}
 	calendar := calendarOf(firstRuleLimits(c.Limits[first:]))
 	denial := usage.Decision{Key: key, Rule: ruleOf(&c.Limits[by]), Calendar: calendar, Limit: d.Limit, Remaining: d.Remaining}
-	if !d.Blocked || bytes.Equal(key, shownKey(c)) {
+	if !d.Blocked || bytes.Equal(key, s.shownKey(c)) {
 		denial.Columns = c.Columns
 	}
 	return denial
