@@ -10,12 +10,12 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // A fate is what a balancer does with the next request on a connection.
@@ -36,7 +36,7 @@ type balancer struct {
 	addrs []string
 
 	t         *testing.T
-	listeners []net.Listener
+	listeners []*net.TCPListener
 	isFrozen  atomic.Bool
 
 	stallOver   chan struct{}  // is closed by resume
@@ -72,6 +72,7 @@ func (b *balancer) listen(t *testing.T, addr string, secure *tls.Config) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	b.listeners = append(b.listeners, listener.(*net.TCPListener))
 	if secure != nil {
 		secure = secure.Clone()
 		secure.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
@@ -83,7 +84,6 @@ func (b *balancer) listen(t *testing.T, addr string, secure *tls.Config) {
 		listener = tls.NewListener(listener, secure)
 	}
 	t.Cleanup(func() { listener.Close() })
-	b.listeners = append(b.listeners, listener)
 	b.addrs = append(b.addrs, listener.Addr().String())
 	go func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
@@ -141,29 +141,21 @@ func (b *balancer) refuse() {
 	b.closeAll()
 }
 
-// dropSYNs replaces the listener by one whose queue is full, so that Linux ignores further connections.
+// dropSYNs makes Linux ignore further connections, with a socket filter that accepts no packet.
 func (b *balancer) dropSYNs() {
 	b.freeze()
-	b.listeners[0].Close()
-	addr := netip.MustParseAddrPort(b.addrs[0])
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	socket, err := b.listeners[0].SyscallConn()
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	syscall.CloseOnExec(fd)
-	b.t.Cleanup(func() { syscall.Close(fd) })
-	if err := errors.Join(
-		syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1),
-		syscall.Bind(fd, &syscall.SockaddrInet4{Addr: addr.Addr().As4(), Port: int(addr.Port())}),
-		syscall.Listen(fd, 0),
-	); err != nil {
+	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+	var filterErr error
+	err = socket.Control(func(fd uintptr) {
+		filterErr = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
+	})
+	if err := errors.Join(err, filterErr); err != nil {
 		b.t.Fatal(err)
 	}
-	queued, err := new(net.Dialer).DialContext(b.t.Context(), "tcp", b.addrs[0])
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	b.t.Cleanup(func() { queued.Close() })
 }
 
 func (b *balancer) nextCall(conn net.Conn) (fate, time.Duration) {
