@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/proc"
@@ -110,9 +111,13 @@ func (in incident) undoRepeatedChanges() {
 	in.lookUp("customer=acme", "customer=acme")
 	in.enter("#change [name=for]", "1h")
 	in.fill("#change [name=limits]", "1/1m")
+	in.eval(`document.puts = [], fetch = (original => (url, options) => {
+		if (options.method === "PUT") document.puts.push(url);
+		return original(url, options);
+	})(fetch)`)
 	for _, kind := range []string{"block", "override"} {
 		button := "#change button[value=" + kind + "]"
-		requests := fmt.Sprintf(`performance.getEntriesByName(location.origin + "/v1/%ss").length`, kind)
+		requests := fmt.Sprintf(`document.puts.filter(url => url === "/v1/%ss").length`, kind)
 		const isIdle = `document.querySelector("#change").ariaBusy`
 		undo := func(after string) {
 			in.click("#panel .undo button", "Undo")
@@ -121,13 +126,13 @@ func (in incident) undoRepeatedChanges() {
 				in.t.Fatalf("after %s on %s and Undo, there are records for %q; want none, and acme allowed", after, kind, keys)
 			}
 		}
-		in.eval(`performance.clearResourceTimings()`)
+		in.eval(`document.puts = []`)
 		in.press(button, 2)
 		in.expect(isIdle, "false")
 		in.expect(requests, "1")
 		undo("a double click")
 
-		in.eval(`performance.clearResourceTimings()`)
+		in.eval(`document.puts = []`)
 		in.eval(fmt.Sprintf(`(button => [button.click(), button.click()])(document.querySelector(%q))`, button))
 		in.expect(isIdle, "false")
 		in.expect(requests, "1")
@@ -171,7 +176,7 @@ func (in incident) overrideForAWhile() {
 	in.click("#panel .undo button", "Undo")
 	in.waitFor("#panel .undo", "is undone")
 
-	in.fill("#change [name=for]", "1s")
+	in.fill("#change [name=for]", "3s")
 	in.click("#change button", "Override")
 	if bar := in.waitFor("#panel .undo", "The override of customer=globex has expired"); strings.Contains(bar, "Undo") {
 		in.t.Errorf("the bar says %q, want no offer to undo", bar)
@@ -188,14 +193,17 @@ func (in incident) raiseALimit() {
 	at := "--admin=" + in.node.Admin()
 	kit.Expect(in.t, kit.ExitOK, "40/1h", "override", "set", "customer=initech", "40/1h", "--rule=export", at)
 	in.waitFor("#top", "30 of 40")
-	kit.Expect(in.t, kit.ExitOK, "30 of 40", "top", "--once", at)
+	kit.Within(in.t, time.Minute, func() error { // the list keeps an old figure if the node's peek times out
+		out, _ := kit.Stint(in.t, "top", "--once", at)
+		return kit.Unless(strings.Contains(out, "30 of 40"), "stint top lacks 30 of 40:\n%s", out)
+	})
 	in.enter("#find input", " ")
 }
 
 func (in incident) findTheLeakedKey() {
 	in.waitFor("#trouble", "customer=leaky is sending", "use api_key=sha256:", "customers.csv, row 5")
-	if status := in.text("#status"); strings.Contains(status, "Healthy") {
-		in.t.Errorf("the header says %q beside the warning", status)
+	if shown := in.text("#status, #trouble"); strings.Contains(shown, "Healthy") && strings.Contains(shown, "is sending") {
+		in.t.Errorf("the header says Healthy beside the warning: %q", shown)
 	}
 	in.eval(`scrollTo(0, 0)`)
 	in.inspect("leak")

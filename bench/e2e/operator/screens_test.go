@@ -56,12 +56,18 @@ func (b *browser) expectInView(selector string) {
 	}))([...document.querySelectorAll(%q)])`, selector), "true")
 }
 
-// press clicks the mouse on an element, once or as a double click.
+// press clicks the mouse on an element, once or as a double click. The element is pinned meanwhile, because a refresh
+// of the page could move it away between the measurement and the click.
 func (b *browser) press(selector string, clicks int) {
 	b.t.Helper()
 	var box struct{ X, Y, Width, Height float64 }
-	b.check("press "+selector, json.Unmarshal([]byte(b.eval(fmt.Sprintf(
-		`(e => (e.scrollIntoView({block: "nearest"}), JSON.stringify(e.getBoundingClientRect())))(document.querySelector(%q))`, selector))), &box))
+	b.check("press "+selector, json.Unmarshal([]byte(b.eval(fmt.Sprintf(`(e => {
+		e.scrollIntoView({block: "nearest"});
+		const {x, y} = e.getBoundingClientRect();
+		Object.assign(e.style, {position: "fixed", left: x + "px", top: y + "px", zIndex: 1000});
+		return JSON.stringify(e.getBoundingClientRect());
+	})(document.querySelector(%q))`, selector))), &box))
+	defer b.eval(fmt.Sprintf(`document.querySelector(%q).removeAttribute("style")`, selector))
 	for i := range clicks {
 		for _, kind := range []string{"mousePressed", "mouseReleased"} {
 			b.call("Input.dispatchMouseEvent", params{"type": kind, "x": box.X + box.Width/2, "y": box.Y + box.Height/2, "button": "left", "clickCount": i + 1}, nil)
