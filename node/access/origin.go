@@ -19,7 +19,7 @@ const otherHostCheckRefusal = "without tokens, only the node's own host may send
 var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip", "L5d-Client-Id"}
 
 // RestrictOtherHosts makes the Guard tell other hosts from its own. On a node without tokens, Wrap then
-// allows them only the routes for Route.Monitoring, and IsStranger is true of them. Call it before the Guard is shared.
+// allows them only the routes for Route.Monitoring, and IsOutsider is true of them. Call it before the Guard is shared.
 func (g *Guard) RestrictOtherHosts() { g.restrictsOtherHosts = true }
 
 // IsRestricted reports whether a request is from another host, and has no credentials with which it may
@@ -34,24 +34,24 @@ func (g *Guard) IsRestricted(r *http.Request) bool {
 	return r.TLS == nil || len(r.TLS.VerifiedChains) == 0
 }
 
-// IsStranger reports whether a port for checks is closed to the host at an address. It ignores the headers of proxies,
+// IsOutsider reports whether a port for checks is closed to the host at an address. It ignores the headers of proxies,
 // which a gateway on this host sends with each check.
-func (g *Guard) IsStranger(from netip.Addr) bool { return g.HasStrangers() && !ownhost.Has(from) }
+func (g *Guard) IsOutsider(from netip.Addr) bool { return g.HasOutsiders() && !ownhost.Has(from) }
 
-// HasStrangers reports whether IsStranger is true of any host.
-func (g *Guard) HasStrangers() bool { return g.restrictsOtherHosts && g.tokens == nil }
+// HasOutsiders reports whether IsOutsider is true of any host.
+func (g *Guard) HasOutsiders() bool { return g.restrictsOtherHosts && g.tokens == nil }
 
-// RefuseStranger returns the response to such a host, or nil if a route is open to all. route is "" for an
+// RefuseOutsider returns the response to such a host, or nil if a route is open to all. route is "" for an
 // integration without routes.
-func (g *Guard) RefuseStranger(route string) *transport.Problem {
+func (g *Guard) RefuseOutsider(route string) *transport.Problem {
 	if Routes[route].Open {
 		return nil
 	}
 	return g.refuse(otherHost, http.StatusForbidden, otherHostCheckRefusal)
 }
 
-// IsRefusalOfStranger reports whether RefuseStranger has returned a problem.
-func IsRefusalOfStranger(p *transport.Problem) bool { return p.Detail == otherHostCheckRefusal }
+// IsRefusalOfOutsider reports whether RefuseOutsider has returned a problem.
+func IsRefusalOfOutsider(p *transport.Problem) bool { return p.Detail == otherHostCheckRefusal }
 
 // isFromOwnHost is false for what a proxy on this host has forwarded, although that connects from a local address.
 func isFromOwnHost(r *http.Request) bool {

@@ -36,8 +36,8 @@ func (s *Server) openGRPC(l net.Listener) {
 			return refusal
 		}
 	}
-	if guard := s.access.guards[resources.GRPC]; guard.HasStrangers() { // finding a call's address allocates
-		c.Strangers = guard
+	if guard := s.access.guards[resources.GRPC]; guard.HasOutsiders() { // finding a call's address allocates
+		c.Outsiders = guard
 	}
 	s.clients.grpc = grpcserver.New(c)
 	s.serve("gRPC", func() error {

@@ -30,7 +30,7 @@ var doorOfRoute = map[string]string{
 // reportUnauthorized reports a request that a port's guard has rejected, if it is a check.
 func (d *doorSet) reportUnauthorized(route string, from netip.Addr, problem *transport.Problem) {
 	// Without tokens, a guard also rejects the requests of web pages, which are no mistake of a caller.
-	if door, isCheck := doorOfRoute[route]; isCheck && (d.hasTokens || access.IsRefusalOfStranger(problem)) {
+	if door, isCheck := doorOfRoute[route]; isCheck && (d.hasTokens || access.IsRefusalOfOutsider(problem)) {
 		d.refusals.Door(door)(refusal.Check{Cause: refusal.Token, From: from, Reason: problem.Detail})
 	}
 }

@@ -21,7 +21,7 @@ func (s *Server) openRESP(l net.Listener) {
 		Connections: s.budgets.Of(resources.RESP, resources.Connections),
 		Log:         s.logger("resp"),
 		Latency:     s.telemetry.latencyOf("resp"),
-		Strangers:   guard,
+		Outsiders:   guard,
 		Unauthorized: func(from netip.Addr, problem *transport.Problem) {
 			report(refusal.Check{Cause: refusal.Token, From: from, Reason: problem.Detail})
 		},

@@ -27,7 +27,7 @@ func (s *Server) open() {
 		Screen:       s.doors.auth.Screen,
 		MaxBody:      int(s.c.MaxBody),
 		Guard:        s.access.guards[resources.Checks].Check,
-		Strangers:    s.access.guards[resources.Checks],
+		Outsiders:    s.access.guards[resources.Checks],
 		Unauthorized: s.doors.reportUnauthorized,
 		IdleTimeout:  s.c.IdleTimeout,
 		Log:          s.logger("doors"),

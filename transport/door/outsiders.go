@@ -7,12 +7,12 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Strangers closes a port to some hosts. Its methods must be safe for concurrent use.
-type Strangers interface {
-	// IsStranger reports whether the host at an address is one of them.
-	IsStranger(from netip.Addr) bool
-	// RefuseStranger returns the error for such a host's request, or nil if the route is open to all.
-	RefuseStranger(route string) *transport.Problem
+// Outsiders closes a port to some hosts. Its methods must be safe for concurrent use.
+type Outsiders interface {
+	// IsOutsider reports whether the host at an address is one of them.
+	IsOutsider(from netip.Addr) bool
+	// RefuseOutsider returns the error for such a host's request, or nil if the route is open to all.
+	RefuseOutsider(route string) *transport.Problem
 }
 
 // RemoteAddress returns the IP address of a connection's other end. It is invalid if there is none.

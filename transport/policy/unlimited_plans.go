@@ -43,7 +43,7 @@ func (p *Policy) doubtfullySpared(name string) (rules []string) {
 			isOnAttribute := func(own callers.Condition) bool { return own.Attribute == c.Attribute }
 			return r.Condition(c.Attribute) != nil || slices.ContainsFunc(r.Exempt, func(e callers.Exemption) bool { return slices.ContainsFunc(e.When, isOnAttribute) })
 		})
-		if p.spares(plan, r) && !p.protects(r) && !p.countsStrangers(r) && !r.Shadow && !hasOwnCondition {
+		if p.spares(plan, r) && !p.protects(r) && !p.countsAnonymous(r) && !r.Shadow && !hasOwnCondition {
 			rules = append(rules, r.Name)
 		}
 	}
@@ -66,29 +66,29 @@ func (p *Policy) spares(plan, r *Rule) bool {
 func (p *Policy) protects(r *Rule) bool {
 	locksOut := slices.ContainsFunc(r.Limits, func(l transport.Limit) bool { return l.LocksOut() })
 	hasOutcomes := len(r.Outcomes.Statuses) > 0
-	isLogin := len(r.Patterns) > 0 && ((locksOut && !r.coversAPI()) || (hasOutcomes && p.countsStrangers(r)))
+	isLogin := len(r.Patterns) > 0 && ((locksOut && !r.coversAPI()) || (hasOutcomes && p.countsAnonymous(r)))
 	return r.Blocked || isLogin || (hasOutcomes && !r.Outcomes.Count(http.StatusOK))
 }
 
 // isGeneralBeside reports whether other is a general limit, and r one for special routes.
 //
 // Among rules for the same sort of callers, the general one is wider. But a customers' limit for a whole API, such
-// as /v1/, is never special, so that adding a quota changes nothing for the plan. A limit for strangers, such as that of a login, is
+// as /v1/, is never special, so that adding a quota changes nothing for the plan. A limit for anonymous callers, such as that of a login, is
 // special beside any for customers on other routes, and makes none of those special.
 func (p *Policy) isGeneralBeside(other, r *Rule) bool {
 	switch {
 	case other.Unlimited || other.Shadow || p.protects(other) || len(other.Descriptor) > 0 || other.Per != r.Per:
 		return false
-	case !p.countsStrangers(r) && r.coversAPI():
+	case !p.countsAnonymous(r) && r.coversAPI():
 		return false
-	case p.countsStrangers(other) == p.countsStrangers(r):
+	case p.countsAnonymous(other) == p.countsAnonymous(r):
 		return other.isWiderThan(r)
 	}
-	return p.countsStrangers(r) && !r.CoversRoutes(&other.Rule)
+	return p.countsAnonymous(r) && !r.CoversRoutes(&other.Rule)
 }
 
-// countsStrangers reports whether a rule's first key has nothing but addresses and fields of the body.
-func (p *Policy) countsStrangers(r *Rule) bool {
+// countsAnonymous reports whether a rule's first key has nothing but addresses and fields of the body.
+func (p *Policy) countsAnonymous(r *Rule) bool {
 	isInBody := func(s request.Source) bool { return s.Kind == request.FromJSON || s.Kind == request.FromForm }
 	return !slices.ContainsFunc(r.Keys[0], func(a int) bool {
 		return !p.identity.IsNetwork(a) && !slices.ContainsFunc(p.identity.Attributes[a].LeafSources, isInBody)

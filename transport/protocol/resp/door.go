@@ -16,7 +16,7 @@ type Door struct {
 	gate         *gate.Gate
 	limits       *transport.LimitCache
 	guard        Guard          // nil if no token is required
-	strangers    door.Strangers // see Config
+	outsiders    door.Outsiders // see Config
 	unauthorized func(from netip.Addr, problem *transport.Problem)
 	guardVersion atomic.Uint64 // incremented by Server.Forget
 	warnForeign  rate.Sometimes

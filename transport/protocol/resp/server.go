@@ -29,8 +29,8 @@ type Config struct {
 	// Guard authorizes tokens. If nil, no token is required. Call Server.Forget when its rules
 	// change.
 	Guard Guard
-	// Strangers is asked once for each connection. It may be nil. Unauthorized is told of what it rejects, and must be set with it.
-	Strangers    door.Strangers
+	// Outsiders is asked once for each connection. It may be nil. Unauthorized is told of what it rejects, and must be set with it.
+	Outsiders    door.Outsiders
 	Unauthorized func(from netip.Addr, problem *transport.Problem)
 	// IdleTimeout is how long a connection may wait for its next command. The default is 75
 	// minutes.
@@ -64,7 +64,7 @@ func New(c Config) *Server {
 			gate:         gate.New(door.Config{Checker: c.Checker, Log: c.Log, Latency: c.Latency}),
 			limits:       transport.NewLimitCache(),
 			guard:        c.Guard,
-			strangers:    c.Strangers,
+			outsiders:    c.Outsiders,
 			unauthorized: c.Unauthorized,
 
 			warnForeign: rate.Sometimes{Interval: time.Minute},
@@ -109,9 +109,9 @@ func (s *Server) Serve(l net.Listener) error {
 
 func (s *Server) conn(nc net.Conn) *conn {
 	c := &conn{Conn: socket.Direct(nc), server: s, session: session{door: &s.door, id: s.ids.Add(1)}}
-	if strangers := s.door.strangers; strangers != nil {
+	if outsiders := s.door.outsiders; outsiders != nil {
 		c.session.from = door.RemoteAddress(nc)
-		c.session.isStranger = strangers.IsStranger(c.session.from)
+		c.session.isOutsider = outsiders.IsOutsider(c.session.from)
 	}
 	c.lastUsed.Store(time.Now().UnixNano())
 	return c

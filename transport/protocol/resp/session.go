@@ -16,7 +16,7 @@ type session struct {
 	name  string // by CLIENT SETNAME
 
 	from       netip.Addr
-	isStranger bool // see Config.Strangers
+	isOutsider bool // see Config.Outsiders
 
 	transaction *transaction // nil outside MULTI
 	// executing holds the remaining commands of a transaction after EXEC. They run before any new
@@ -30,8 +30,8 @@ type session struct {
 // authorize returns the error reply for an unauthorized client, or "". The guard's approval is
 // cached until Server.Forget is called.
 func (s *session) authorize() string {
-	if s.isStranger {
-		p := s.door.strangers.RefuseStranger("")
+	if s.isOutsider {
+		p := s.door.outsiders.RefuseOutsider("")
 		s.door.unauthorized(s.from, p)
 		return "-NOPERM " + p.Detail
 	}
@@ -85,7 +85,7 @@ func (s *session) setName(name []byte) string {
 
 // reset restores the session's initial state.
 func (s *session) reset() {
-	*s = session{door: s.door, id: s.id, from: s.from, isStranger: s.isStranger}
+	*s = session{door: s.door, id: s.id, from: s.from, isOutsider: s.isOutsider}
 }
 
 // A Guard authorizes a token, which is "" if the client sent none. It returns nil to accept, a

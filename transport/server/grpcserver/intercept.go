@@ -81,8 +81,8 @@ func (s *Server) guard(ctx context.Context, method, token string) error {
 }
 
 func (s *Server) refusal(ctx context.Context, method, token string) *transport.Problem {
-	if s.Strangers != nil && s.Strangers.IsStranger(grpccall.Peer(ctx)) {
-		return s.Strangers.RefuseStranger(path.Dir(method))
+	if s.Outsiders != nil && s.Outsiders.IsOutsider(grpccall.Peer(ctx)) {
+		return s.Outsiders.RefuseOutsider(path.Dir(method))
 	}
 	if s.Guard == nil {
 		return nil

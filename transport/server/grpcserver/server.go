@@ -65,9 +65,9 @@ type Config struct {
 	// such as /grpc.health.v1.Health/Check. header returns a value from the call's metadata, or "".
 	// If Guard is nil, all calls are accepted.
 	Guard func(method string, header func(name string) string) *transport.Problem
-	// Strangers gets the name of a service, with its leading slash, as the route. It may be nil.
-	Strangers door.Strangers
-	// Unauthorized is told of each call that Guard or Strangers rejects. It may be nil.
+	// Outsiders gets the name of a service, with its leading slash, as the route. It may be nil.
+	Outsiders door.Outsiders
+	// Unauthorized is told of each call that Guard or Outsiders rejects. It may be nil.
 	Unauthorized func(method string, from netip.Addr, problem *transport.Problem)
 	// Shed is told of each call that a flood has left no time for. It must be quick, and may be nil.
 	Shed func(method string)

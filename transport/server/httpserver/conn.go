@@ -36,7 +36,7 @@ type conn struct {
 	checkReadAt                 time.Time // of the last call of HasGivenUp
 	isDeciding                  bool      // that call has returned false, and nothing was written since
 	handshakeFailed             bool
-	isStranger                  bool // see Config.Strangers
+	isOutsider                  bool // see Config.Outsiders
 	cached                      cachedHead
 	guardVersion                uint64 // Server.guardVersion before the guard saw the current request
 
@@ -65,7 +65,7 @@ type tlsConn struct{ *conn }
 // conn wraps an accepted connection.
 func (s *Server) conn(nc net.Conn) *conn {
 	c := &conn{Conn: socket.Direct(nc), accepted: nc, server: s, fresh: true, waiting: true}
-	c.isStranger = s.config.Strangers != nil && s.config.Strangers.IsStranger(door.RemoteAddress(nc))
+	c.isOutsider = s.config.Outsiders != nil && s.config.Outsiders.IsOutsider(door.RemoteAddress(nc))
 	c.lastUsed.Store(time.Now().UnixNano())
 	return c
 }

@@ -42,8 +42,8 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	c.guardVersion = s.guardVersion.Load()
 	name, to := s.route(ctx.Path(), &ctx.Request.Header)
 	no := s.refusal(name, to, &ctx.Request.Header)
-	if no == nil && c.isStranger {
-		no = s.config.Strangers.RefuseStranger(string(name))
+	if no == nil && c.isOutsider {
+		no = s.config.Outsiders.RefuseOutsider(string(name))
 	}
 	if no != nil {
 		if to != nil && s.config.Unauthorized != nil {

@@ -43,9 +43,9 @@ type Config struct {
 	// the path and headers, so a large body is rejected before it is read. If nil, all requests are
 	// accepted. Call Server.Forget when its rules change.
 	Guard func(path []byte, h *fasthttp.RequestHeader) *transport.Problem
-	// Strangers is asked once for each connection. It may be nil.
-	Strangers door.Strangers
-	// Unauthorized is told of each request that Guard or Strangers rejects. route is its key in Routes. It may be nil.
+	// Outsiders is asked once for each connection. It may be nil.
+	Outsiders door.Outsiders
+	// Unauthorized is told of each request that Guard or Outsiders rejects. route is its key in Routes. It may be nil.
 	Unauthorized func(route string, from netip.Addr, problem *transport.Problem)
 	// Screen sees the head of a request for a route in Below whose body exceeds
 	// transport.MaxRequest or would leave less than half of the memory for bodies. If it writes a

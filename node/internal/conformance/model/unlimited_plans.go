@@ -22,20 +22,20 @@ func (p *Policy) spares(plan, rule *Rule) bool {
 	if len(plan.Match) > 0 && len(rule.Match) > 0 && !slices.ContainsFunc(rule.Match, isShared) {
 		return false
 	}
-	mayBeSpecial := len(rule.Match) > 0 && (p.countsStrangers(rule) || !rule.coversAPI())
+	mayBeSpecial := len(rule.Match) > 0 && (p.countsAnonymous(rule) || !rule.coversAPI())
 	return p.protects(rule) || (mayBeSpecial && slices.ContainsFunc(p.Rules, func(wide Rule) bool {
 		isGeneral := !wide.Unlimited && !wide.Shadow && !p.protects(&wide) && len(wide.Descriptor) == 0 && wide.PerMessage == rule.PerMessage
 		isWider := wide.Otherwise || (wide.hasRoutesOf(rule) && !rule.hasRoutesOf(&wide))
-		if !isGeneral || p.countsStrangers(&wide) == p.countsStrangers(rule) {
+		if !isGeneral || p.countsAnonymous(&wide) == p.countsAnonymous(rule) {
 			return isGeneral && isWider
 		}
-		return p.countsStrangers(rule) && !rule.hasRoutesOf(&wide)
+		return p.countsAnonymous(rule) && !rule.hasRoutesOf(&wide)
 	}))
 }
 
 func (p *Policy) protects(r *Rule) bool {
 	locksOut := len(r.Lockout) > 0 && len(withoutConcurrency(r.ownLimits())) > 0
-	isLogin := len(r.Match) > 0 && ((locksOut && !r.coversAPI()) || (r.Outcomes != nil && p.countsStrangers(r)))
+	isLogin := len(r.Match) > 0 && ((locksOut && !r.coversAPI()) || (r.Outcomes != nil && p.countsAnonymous(r)))
 	return r.Blocked || isLogin || (r.Outcomes != nil && !r.Outcomes.count(200))
 }
 
@@ -45,11 +45,11 @@ func (r *Rule) coversAPI() bool {
 	return slices.ContainsFunc(r.Match, func(m Pattern) bool { return wholeAPI.MatchString(m.Path) })
 }
 
-// countsStrangers reports whether the first key of a rule has nothing but addresses and fields of the body.
-func (p *Policy) countsStrangers(rule *Rule) bool {
-	isOfStranger := func(s Source) bool { return s.Kind == FromNetwork || s.Kind == FromJSON || s.Kind == FromForm }
+// countsAnonymous reports whether the first key of a rule has nothing but addresses and fields of the body.
+func (p *Policy) countsAnonymous(rule *Rule) bool {
+	isAnonymous := func(s Source) bool { return s.Kind == FromNetwork || s.Kind == FromJSON || s.Kind == FromForm }
 	return !slices.ContainsFunc(strings.Split(p.keysOf(rule)[0], "+"), func(name string) bool {
-		return name != "ip" && name != Everyone && !slices.ContainsFunc(p.Attribute(name).Sources, isOfStranger)
+		return name != "ip" && name != Everyone && !slices.ContainsFunc(p.Attribute(name).Sources, isAnonymous)
 	})
 }
 
