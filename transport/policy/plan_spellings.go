@@ -168,8 +168,8 @@ func (c *contribution) limitsGuesses() bool {
 	return countsFailures || slices.ContainsFunc(c.limits, func(l transport.Limit) bool { return l.LocksOut() })
 }
 
-// mayHaveGuess reports whether the request has a part that its caller chooses. If /Reset/TOKEN or /Verify?code=1 were
-// free after each 404, a caller could guess without bound.
+// mayHaveGuess reports whether the request has a part that its caller chooses, as /Reset/TOKEN and /Verify?code=1 do.
+// The route itself may answer such a request with 404.
 func (plan *Plan) mayHaveGuess(m *pattern.Pattern) bool {
 	l := &plan.lookup
 	isInPath := plan.ground >= bySpelling && m != nil && m.LeavesChoice(l.Matched)

@@ -235,16 +235,22 @@ func (r *Reservation) countCost(doubts []Doubt, lacksUsage bool) {
 
 // appendSettlement appends the checks that report the final cost under some of the limits.
 func (r *Reservation) appendSettlement(checks []transport.Check, limits []transport.Limit, a *Response) []transport.Check {
-	counts := r.counts(a)
+	counts, hits := r.counts(a), r.Cost
+	if r.mayHaveAnsweredGuess(a) {
+		counts = true
+		if r.Meter == nil {
+			hits = r.Estimate
+		}
+	}
 	c := r.Check
-	c.Op, c.Limits, c.Hits = bucket.Settle, limits, r.Cost
+	c.Op, c.Limits, c.Hits = bucket.Settle, limits, hits
 	if counts {
 		c.Refundable = bucket.RefundableHits // the request counts even if it cost nothing
 	}
-	if counts && r.Cost == 0 {
+	if counts && hits == 0 {
 		c.Value = 0 // a settlement of 0 hits would refund the distinct value that it names
 	}
-	if counts && r.Cost == r.Check.Hits {
+	if counts && hits == r.Check.Hits {
 		c.Hits = bucket.AsReserved
 	}
 	checks = append(checks, c)

@@ -24,7 +24,7 @@ type Spelling struct {
 	HitsAsSent int64 `json:"hits_as_sent,omitempty"`
 	// Redirects come from [RedirectsTo]. They are empty if a redirect may be the route's own answer to a wrong guess.
 	Redirects []uint64 `json:"redirects,omitempty"`
-	// CountsNotFound means that a 404 may be the route's own answer to a wrong guess.
+	// CountsNotFound means that a 404 is likely enough to be the route's own answer that it stays in the bill, as assumed.
 	CountsNotFound bool `json:"counts_not_found,omitempty"`
 	// Asset is the suffix of a static file, if that is what makes the spelling.
 	Asset string `json:"asset,omitempty"`
@@ -63,6 +63,12 @@ func fingerprint(u *url.URL) uint64 {
 // isForOtherRoute reports whether the response shows that the request has not reached the route of its spelling.
 func (r *Reservation) isForOtherRoute(a *Response) bool {
 	return r.Spelling != nil && r.Spelling.IsRefutedBy(a, r.Outcomes)
+}
+
+// mayHaveAnsweredGuess reports whether a 404 that is left out of the bill must still spend the limit. The route may have
+// sent it for a wrong guess in a header or a cookie.
+func (r *Reservation) mayHaveAnsweredGuess(a *Response) bool {
+	return a.Status == http.StatusNotFound && r.isForOtherRoute(a) && r.Spelling.Asset == "" && r.Outcomes.Count(a.Status)
 }
 
 // IsRefutedBy reports whether a response is not that of the route, whose rule has these outcomes.

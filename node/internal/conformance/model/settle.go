@@ -60,7 +60,7 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 func (d limitRequest) actualCost(response APIResponse) int64 {
 	cost := d.rule.Cost
 	switch {
-	case d.limit.Unit == Concurrent || !d.rule.Outcomes.count(response.Status) || d.isVoid(response):
+	case d.limit.Unit == Concurrent || !d.rule.Outcomes.count(response.Status):
 		return 0
 	case d.limit.Unit != Hits || cost == nil || cost.Answer == "":
 		return d.estimate()

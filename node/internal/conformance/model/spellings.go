@@ -122,7 +122,7 @@ func (r evaluation) costAsSent(entries []PatternCost) int64 {
 	return highest
 }
 
-// isVoid reports whether a response shows that the request was for another route than that of the rule. Only scenarios
+// isVoid reports whether a response takes the request off the rule's bill. Its hits stay spent. Only scenarios
 // without wildcards, outcomes and lockouts have a 404.
 func (c charge) isVoid(response APIResponse) bool {
 	return c.isSpelled && !c.mayHaveGuess && response.Status == 404

@@ -74,11 +74,13 @@ func (m *Model) recordUnlimited(charges []charge) {
 // recordSettled replaces the estimates of a job with its final cost.
 func (m *Model) recordSettled(job *Job, response APIResponse) {
 	for _, d := range onePerCharge(job.limitRequests) {
+		billed := d.actualCost(response)
 		if d.isVoid(response) {
 			m.usageOf(d.rule.Name).Allowed--
+			billed = 0
 		}
 		if d.limit.Unit == Hits {
-			m.usageOf(d.rule.Name).Hits += d.actualCost(response) - d.estimate()
+			m.usageOf(d.rule.Name).Hits += billed - d.estimate()
 		}
 	}
 }
