@@ -161,7 +161,7 @@ func (plan *Plan) addCheck(key *plannedKey, c *combination, like *contribution) 
 		}
 		plan.settlings = append(plan.settlings, Settling{SettlementRule: like.settling})
 	}
-	if applyOverrides := plan.policy.applyOverrides; applyOverrides != nil && !like.isRefusal() {
+	if applyOverrides := plan.policy.applyOverrides; applyOverrides != nil {
 		blocked := hasBlocked(last.Limits)
 		applyOverrides(last)
 		plan.lookup.AsBelieved(like.by.Parts, func() {

@@ -56,6 +56,7 @@ const (
 	fromRule     sourceKind = iota // its `limits`, or the `else` of a quota
 	fromOverride                   // one of its `overrides`
 	fromQuota                      // the request
+	fromRefusal                    // none of them, because the request's cost is unreadable
 )
 
 // override returns the override of the rule that has given the limits, or nil.

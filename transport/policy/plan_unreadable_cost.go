@@ -8,10 +8,8 @@ import (
 )
 
 // Without `max`, nothing bounds a cost that cannot be read. Any number of hits could be too few, or more than the
-// caller has meant to spend. So the rule refuses the request, with a check that no node allows.
-
-// unreadableCostKey is the key of that check. The caller's own would bring its overrides, which could let it pass.
-var unreadableCostKey = []byte("cost=?")
+// caller has meant to spend. So the rule refuses the request, with a check that no node allows. Only an unlimited
+// override lifts that check.
 
 // newRefusal returns the limit of that check, or nil if the rule's cost is always known.
 func (r *Rule) newRefusal(policy string) *combination {
@@ -34,17 +32,11 @@ func (plan *Plan) refusesUnboundedCost(c *contribution) bool {
 
 // includePriced makes a contribution count, or the refusal that takes its place.
 func (plan *Plan) includePriced(c contribution) {
-	if !c.hasUnboundedCost || !plan.refusesUnboundedCost(&c) {
-		plan.include(c)
-		return
+	if c.hasUnboundedCost && plan.refusesUnboundedCost(&c) {
+		c = contribution{
+			rule: c.rule, by: c.by, key: c.key, combination: c.rule.refusal, source: limitSource{kind: fromRefusal},
+			cost: blockedCost.Hits, assumed: c.assumed,
+		}
 	}
-	k := plan.addFixedKey(unreadableCostKey)
-	isRefused := plan.keys[k].rules > 0 // by an earlier rule
-	if !isRefused {
-		plan.include(contribution{rule: c.rule, by: c.by, key: k, combination: c.rule.refusal, cost: blockedCost.Hits})
-	}
-}
-
-func (c *contribution) isRefusal() bool {
-	return c.rule.refusal != nil && c.combination == c.rule.refusal
+	plan.include(c)
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/admission"
 	"github.com/stint-limiter/stint/transport/dryrun"
 	"github.com/stint-limiter/stint/transport/local"
@@ -15,9 +14,8 @@ import (
 )
 
 // askUnder returns a function that sends requests of one caller through a rule.
-func askUnder(t *testing.T, rule string, overrides func(*transport.Check)) func(line string, more ...string) *response.Answer {
+func askUnder(t *testing.T, rule string) func(line string, more ...string) *response.Answer {
 	p := policytest.Parse(t, "name: a\nkey: [ip]\ndenied: { status: 402, body: spent, cors: '*' }\nrules: { pages: { "+rule+" } }\n")
-	p.SetOverrides(overrides)
 	trial := dryrun.NewTrial(p, local.New(0, admission.BusyPartitions, 1<<8))
 	return func(line string, more ...string) *response.Answer {
 		t.Helper()
@@ -37,26 +35,19 @@ func sentHeaders(a *response.Answer) http.Header {
 }
 
 func TestAnUnreadableCostWithoutMaxIsRefused(t *testing.T) {
-	raise := func(c *transport.Check) {
-		raised := c.Limits[0]
-		raised.Count, raised.Role = 90000, transport.RoleOrdinary
-		c.Limits = []transport.Limit{raised}
+	ask := askUnder(t, "limits: 50000/month fixed_window, cost: { query: per_page }")
+	a := ask("GET /?per_page=undefined")
+	if a.Allowed || a.Status != http.StatusBadRequest || !strings.Contains(string(a.Body), "send the query parameter per_page once, as a number") {
+		t.Errorf("per_page=undefined gets %d %s, want 400 with the parameter's name", a.Status, a.Body)
 	}
-	for want, overrides := range map[string]func(*transport.Check){"49980": nil, "89980": raise} {
-		ask := askUnder(t, "limits: 50000/month fixed_window, cost: { query: per_page }", overrides)
-		a := ask("GET /?per_page=undefined")
-		if a.Allowed || a.Status != http.StatusBadRequest || !strings.Contains(string(a.Body), "send the query parameter per_page once, as a number") {
-			t.Errorf("per_page=undefined gets %d %s, want 400 with the parameter's name", a.Status, a.Body)
-		}
-		if h := sentHeaders(a); h.Get("Access-Control-Allow-Origin") != "*" || h.Get("Retry-After")+h.Get("X-RateLimit-Remaining") != "" {
-			t.Errorf("the refusal has the headers %v, want those of CORS and none about a limit", h)
-		}
-		if h := sentHeaders(ask("GET /?per_page=undefined", "Content-Type: application/grpc")); h.Get("Grpc-Status") != "3" {
-			t.Errorf("a gRPC call gets the headers %v, want the status INVALID_ARGUMENT", h)
-		}
-		if got := sentHeaders(ask("GET /?per_page=20")).Get("X-RateLimit-Remaining"); got != want {
-			t.Errorf("after the refusals, per_page=20 leaves %s hits, want %s", got, want)
-		}
+	if h := sentHeaders(a); h.Get("Access-Control-Allow-Origin") != "*" || h.Get("Retry-After")+h.Get("X-RateLimit-Remaining") != "" {
+		t.Errorf("the refusal has the headers %v, want those of CORS and none about a limit", h)
+	}
+	if h := sentHeaders(ask("GET /?per_page=undefined", "Content-Type: application/grpc")); h.Get("Grpc-Status") != "3" {
+		t.Errorf("a gRPC call gets the headers %v, want the status INVALID_ARGUMENT", h)
+	}
+	if got := sentHeaders(ask("GET /?per_page=20")).Get("X-RateLimit-Remaining"); got != "49980" {
+		t.Errorf("after the refusals, per_page=20 leaves %s hits, want 49980", got)
 	}
 }
 
@@ -67,7 +58,7 @@ func TestAnUnreadableCostThatNeedsNoRefusal(t *testing.T) {
 		"limits: 500/1h requests, cost: { query: per_page }",
 		"limits: 500/1h, cost: { query: per_page }, match: /other",
 	} {
-		if a := askUnder(t, rule, nil)("GET /?per_page=all"); !a.Allowed {
+		if a := askUnder(t, rule)("GET /?per_page=all"); !a.Allowed {
 			t.Errorf("under { %s }, per_page=all gets %d %s, want it allowed", rule, a.Status, a.Body)
 		}
 	}

@@ -31,6 +31,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -324,6 +325,21 @@ func TestAnUnreadableRequestSpendsNoMoreThanAReadableOne(t *testing.T) {
 			if !isRefusedForFree && !isServedFairly {
 				n.Errorf("plan %q with per_page %q gets %+v and spends %d, but the largest readable request gets %+v and spends %d",
 					plan, page, got, hits, readable, maxHits)
+			}
+		}
+	})
+}
+
+func TestOnlyAnUnlimitedOverrideLetsAnUnreadableCostPass(t *testing.T) {
+	pages := shopRule{Name: "pages", Fields: "cost: { query: per_page }", Rates: []rate{{Count: 500, Window: "1h"}}}
+	runShop(t, shopPolicy{TimeZone: "UTC"}.with(pages), func(s *shop) {
+		for _, c := range []struct {
+			limit string
+			want  int
+		}{{"900/1h", 0}, {"unlimited", 1}} {
+			s.order("PUT /v1/overrides", adminapi.ChangeRequest{Key: customerKey, Limits: []string{c.limit}})
+			if got := s.send(itemsRoute+"?per_page=all", 1); got != c.want {
+				s.Errorf("under the override %s, %d requests with per_page=all pass, want %d", c.limit, got, c.want)
 			}
 		}
 	})

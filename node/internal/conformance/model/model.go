@@ -75,11 +75,8 @@ func (m *Model) limitRequests(request Request, via Integration, now time.Time) [
 		if c.unlimited {
 			continue
 		}
-		if c.isRefusal && slices.ContainsFunc(limitRequests, func(d limitRequest) bool { return d.isRefusal }) {
-			continue // the first rule reports it
-		}
-		if !c.isRefusal {
-			c = m.applyOverride(c, now)
+		if overridden := m.applyOverride(c, now); !c.isRefusal || overridden.lifted != nil {
+			c = overridden
 		}
 		c.inShadow = m.isInShadow(c, now)
 		hasQuotaLockout := c.rule.Quota != nil && len(c.rule.Lockout) > 0

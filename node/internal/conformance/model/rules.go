@@ -245,7 +245,7 @@ func (r evaluation) chargeTo(rule *Rule, caller Caller) []charge {
 		c.cost = max(rule.Cost.Default, 1)
 		countsHits := slices.ContainsFunc(c.limits, func(l Limit) bool { return l.Unit == Hits })
 		if countsHits && !c.blocked && !rule.Shadow && (r.isInShadow == nil || !r.isInShadow(rule)) {
-			return []charge{{rule: rule, caller: Caller{{"cost", unclearText}}, blocked: true, isRefusal: true}}
+			return []charge{{rule: rule, caller: c.caller, blocked: true, isRefusal: true}}
 		}
 	}
 	c.mayHaveGuess = len(r.request.Query)+len(r.request.JSON)+len(r.request.Form) > 0 || r.request.MalformedJSON

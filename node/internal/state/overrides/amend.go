@@ -18,6 +18,9 @@ func (s *Match) Apply(o *Limits, own []transport.Limit, now time.Time) []transpo
 	if o.IsUnlimited() {
 		return policy.Overridden(own, nil, false)
 	}
+	if own[0].Text == transport.UnreadableCost { // no other limit bounds that cost
+		return own
+	}
 	without := own // what the caller has without o
 	if o.Inherits || (o.Amends && o.MayKeepRates()) {
 		if next := s.after(o, &own[0], now); next != nil {
