@@ -78,7 +78,7 @@ func asAnnounced(record []byte) []byte {
 
 // causeToSend returns a cause that nodes of 0.12.0 know. They refuse a whole batch for any other.
 func causeToSend(cause lifetime.Cause) lifetime.Cause {
-	if cause == lifetime.Spelling {
+	if cause == lifetime.Spelling || cause == lifetime.CallerUntrusted {
 		return lifetime.CostUnreadable // it also makes an estimate, and lists rules
 	}
 	return cause

@@ -33,6 +33,8 @@ const (
 	CostUnreadable Cause = "cost_unreadable"
 	// Spelling means that the rule or the price fits the request only in another spelling, as /login fits /Login.
 	Spelling Cause = "spelling"
+	// CallerUntrusted means that the request counts for its sender's address, because an untrusted header names its caller.
+	CallerUntrusted Cause = "caller_untrusted"
 	// CountUnclear means that the reported tokens have counted, and may not be all. The record says whether
 	// that makes the cost an estimate.
 	CountUnclear Cause = "count_unclear"
@@ -44,7 +46,9 @@ const (
 )
 
 // Causes lists the causes that the record of a client can have.
-var Causes = [...]Cause{ResponseUnseen, PriceUnknown, CostUnreadable, CountUnclear, ResponseCut, StatusUnseen, BodyUnseen, Spelling}
+var Causes = [...]Cause{
+	ResponseUnseen, PriceUnknown, CostUnreadable, CountUnclear, ResponseCut, StatusUnseen, BodyUnseen, Spelling, CallerUntrusted,
+}
 
 // RuleSeparator occurs in no rule's name.
 const RuleSeparator = ", "
@@ -66,7 +70,11 @@ func (a Assumption) IsEstimate() bool {
 // ListsRules reports whether the assumption is that some rules count the request at all. They share their check
 // with others, so the subject lists them, with RuleSeparator between them.
 func (a Assumption) ListsRules() bool {
-	return a.Subject != "" && (a.Cause == StatusUnseen || a.Cause == BodyUnseen || a.Cause == CostUnreadable || a.Cause == Spelling)
+	switch a.Cause {
+	case StatusUnseen, BodyUnseen, CostUnreadable, Spelling, CallerUntrusted:
+		return a.Subject != ""
+	}
+	return false
 }
 
 // Spares reports whether the cost is exact under one of the check's rules, because the assumption is about others.

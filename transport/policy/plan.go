@@ -381,7 +381,7 @@ func (plan *Plan) priced(c contribution, m *pattern.Pattern) contribution {
 		c.cost, c.assumed, c.hasUnboundedCost = blockedCost.Hits, lifetime.Assumption{}, false
 	} else {
 		c.settling = c.rule.Cost.Settlement(c.settling, &plan.lookup, m)
-		c.choice = plan.assumedChoice(c.rule, m)
+		c.choice = cmp.Or(plan.assumedCaller(&c), plan.assumedChoice(c.rule, m))
 	}
 	if plan.ground != asSent || p.ground != asSent {
 		plan.noteGrounds(&c, m, p)

@@ -3,12 +3,25 @@ package policy
 import (
 	"slices"
 
+	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy/callers"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 )
 
 // This file finds what a plan assumes beyond the amount of a cost: that a rule counts the request at all.
+
+// assumedCaller returns why a contribution may be for the wrong caller, or "". A stand-in that is no address has identified
+// itself. Marking its hits would let it hold back its own bill with a header.
+func (plan *Plan) assumedCaller(c *contribution) lifetime.Cause {
+	if !c.isStandIn {
+		return ""
+	}
+	if _, isAddress := caller.Address(plan.keys[c.key].text); isAddress || c.by == &byAddress {
+		return lifetime.CallerUntrusted
+	}
+	return ""
+}
 
 // assumedChoice returns why a rule that applies might not, had Stint seen the whole request. Otherwise it returns "".
 func (plan *Plan) assumedChoice(r *Rule, m *pattern.Pattern) lifetime.Cause {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stint-limiter/stint/transport/lifetime"
 	. "github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/testing/policytest"
 )
@@ -47,6 +48,32 @@ func TestAnUntrustedHeaderFromAnUnknownAddressStillCounts(t *testing.T) {
 	r := policytest.NewRequest(t, "GET /", "X-User-Id: 42")
 	r.Edge, r.Peer = true, netip.Addr{}
 	policytest.WantPlan(t, p, r, "ip=?: all 5/1h")
+}
+
+func TestABillMarksAnAddressThatStandsInForAnUntrustedCaller(t *testing.T) {
+	for _, c := range []struct {
+		key  string
+		more []string
+		want lifetime.Cause
+	}{
+		{"[user, ip]", []string{"X-User-Id: 42", "from 10.9.0.2"}, lifetime.CallerUntrusted},
+		{"[user]", []string{"X-User-Id: 42", "from 10.9.0.2"}, lifetime.CallerUntrusted},
+		{"[user, project]", []string{"X-User-Id: 42", "from 10.9.0.2"}, ""},
+		{"[user, ip]", []string{"X-User-Id: 42", "from 10.0.0.1"}, ""},
+		{"[user, ip]", []string{"from 10.9.0.2"}, ""},
+	} {
+		p := policytest.Parse(t, "name: a\nclient_ip: { trusted_proxies: [10.0.0.1] }\n"+
+			"attributes: { user: { header: X-User-Id }, project: { query: project } }\nrules: { all: { limits: 5/1h, key: "+c.key+" } }\n")
+		r := policytest.NewRequest(t, "GET /?project=shop", c.more...)
+		r.Edge = true
+		var plan Plan
+		if err := p.Plan(r, policytest.Now, &plan); err != nil {
+			t.Fatal(err)
+		}
+		if got := plan.Assumptions().Of(0).Cause; got != c.want {
+			t.Errorf("under the key %s, a request with %q has the cause %q, want %q", c.key, c.more, got, c.want)
+		}
+	}
 }
 
 func TestTheBelievedPartsOfAKeyCountOnlyForAnAccount(t *testing.T) {

@@ -177,7 +177,7 @@ func (c *cluster) begin(d *Door, r Request) Verdict {
 }
 
 func get(path string) Request {
-	return Request{Method: "GET", Path: path, Peer: "203.0.113.9", Headers: Headers{"x-user-id": {"ann"}}}
+	return Request{Method: "GET", Path: path, Peer: "10.0.0.9", Headers: Headers{"x-user-id": {"ann"}}}
 }
 
 func (c *cluster) expectState(d *Door, r Report, want State) Result {
