@@ -3,13 +3,16 @@
 "use strict"
 
 const CDN_HEADERS = ["cdn-cache-control", "cloudflare-cdn-cache-control", "surrogate-control"] // a CDN then ignores Cache-Control
+const SHARES_AUTHORIZED = /public|s-maxage|must-revalidate/i // see RFC 9111, section 3.5
 
 /**
  * Says whether the headers of a response let a CDN serve it to other callers.
  * @param {(name: string) => unknown} header returns the value for a name in lower case
+ * @param {boolean} isAuthorized whether the request has an Authorization header
  */
-function isShared(header) {
+function isShared(header, isAuthorized) {
   if (CDN_HEADERS.some((name) => readCaching(header(name)).isShared)) return true
+  if (isAuthorized && !SHARES_AUTHORIZED.test(String(header("cache-control")))) return false
   const { isShared, isStated } = readCaching(header("cache-control"))
   const expires = String(header("expires") ?? "")
   if (isStated || !expires) return isShared

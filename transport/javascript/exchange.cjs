@@ -17,19 +17,20 @@ const { latin1Headers, setHeaders } = require("./headers.cjs")
 function followResponse(req, res, verdict, ticket) {
   if (ticket) new Exchange(ticket, req, res).observe()
   setHeaders(res, verdict.headers)
-  if (req.method === "GET" || req.method === "HEAD") removeIfShared(res, verdict.headers)
+  if (req.method === "GET" || req.method === "HEAD") removeIfShared(res, verdict.headers, "authorization" in req.headers)
 }
 
 /**
  * Takes the policy's headers off a response that turns out to be for all callers, unless the handler has replaced them.
  * @param {import("node:http").ServerResponse} res
  * @param {Record<string, string>} headers
+ * @param {boolean} isAuthorized
  */
-function removeIfShared(res, headers) {
+function removeIfShared(res, headers, isAuthorized) {
   const { writeHead } = res
   Reflect.set(res, "writeHead", (/** @type {any[]} */ ...args) => {
     const given = args.find((argument) => argument && typeof argument === "object")
-    if (!res.headersSent && isShared((name) => givenHeader(given, name) ?? res.getHeader(name))) {
+    if (!res.headersSent && isShared((name) => givenHeader(given, name) ?? res.getHeader(name), isAuthorized)) {
       for (const [name, value] of Object.entries(latin1Headers(headers))) {
         if (!isReceipt(name) && res.getHeader(name) === value) res.removeHeader(name)
       }

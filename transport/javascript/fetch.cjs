@@ -31,12 +31,12 @@ async function readFetchBody(request, wanted) {
 
 /**
  * Runs the application, and returns its response with the policy's headers. The ticket ends with the response's body.
- * @param {string} method
+ * @param {Request} request
  * @param {import("./ticket.cjs").Verdict} verdict
  * @param {Ticket | undefined} ticket
  * @param {() => Promise<Response | undefined>} respond
  */
-async function followFetchResponse(method, verdict, ticket, respond) {
+async function followFetchResponse(request, verdict, ticket, respond) {
   try {
     const response = await respond()
     if (!response) {
@@ -48,12 +48,12 @@ async function followFetchResponse(method, verdict, ticket, respond) {
     let revised = {}
     if (ticket) {
       ticket.start(response.status, Object.fromEntries(response.headers))
-      if (body && method !== "HEAD") body = await followBody(ticket, body.getReader())
+      if (body && request.method !== "HEAD") body = await followBody(ticket, body.getReader())
       else ticket.end("answered")
       revised = await ticket.report()
     }
     let added = { ...verdict.headers, ...revised }
-    if (isShared((name) => response.headers.get(name))) {
+    if (isShared((name) => response.headers.get(name), request.headers.has("authorization"))) {
       added = Object.fromEntries(Object.entries(added).filter(([name]) => isReceipt(name)))
     }
     return withMissingHeaders(response, added, body)

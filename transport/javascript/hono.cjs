@@ -48,7 +48,7 @@ function rateLimit(client, options = {}) {
       else followHandshake(req.socket, verdict, ticket)
       return proceed()
     }
-    const response = await followFetchResponse(c.req.method, verdict, ticket, async () => {
+    const response = await followFetchResponse(c.req.raw, verdict, ticket, async () => {
       await proceed()
       return c.finalized ? c.res : undefined
     })

@@ -16,8 +16,8 @@ func mayBeCached(r *http.Request) bool {
 }
 
 // removeIfShared removes the headers that still have our values from a response for all callers.
-func removeIfShared(h http.Header, ours []response.Header) {
-	if !response.IsShared(func(name string) []string { return h[name] }) {
+func removeIfShared(h http.Header, r *http.Request, ours []response.Header) {
+	if !response.IsShared(func(name string) []string { return h[name] }, r.Header["Authorization"] != nil) {
 		return
 	}
 	for _, own := range ours {

@@ -20,14 +20,23 @@ func TestAResponseForOtherCallersHasNoCounts(t *testing.T) {
 			"copies":  func(w http.ResponseWriter) { io.Copy(w, io.LimitReader(strings.NewReader("text"), 4)) },
 			"flushes": func(w http.ResponseWriter) { w.(http.Flusher).Flush() },
 		} {
-			for caching, wantCounts := range map[string]bool{"max-age=60": false, "private, max-age=60": true} {
-				w := httptest.NewRecorder()
+			for _, c := range []struct {
+				caching    string
+				sent       http.Header
+				wantCounts bool
+			}{
+				{"max-age=60", http.Header{}, false},
+				{"private, max-age=60", http.Header{}, true},
+				{"max-age=60", http.Header{"Authorization": {"Bearer a"}}, true},
+			} {
+				w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)
+				r.Header = c.sent
 				limit(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-					w.Header().Set("Cache-Control", caching)
+					w.Header().Set("Cache-Control", c.caching)
 					respond(w)
-				})).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
-				if got := w.Result().Header; (got.Get("X-RateLimit-Remaining") != "") != wantCounts {
-					t.Errorf("under %s, a handler that %s sends %v, want counts: %t", kind, way, got, wantCounts)
+				})).ServeHTTP(w, r)
+				if got := w.Result().Header; (got.Get("X-RateLimit-Remaining") != "") != c.wantCounts {
+					t.Errorf("under %s, a handler that %s sends %v, want counts: %t", kind, way, got, c.wantCounts)
 				}
 			}
 		}

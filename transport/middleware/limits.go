@@ -125,7 +125,7 @@ func LimitWith(checker transport.Checker, config LimitConfig) func(http.Handler)
 				next.ServeHTTP(w, r)
 			default:
 				watched := &statusWatcher{ResponseWriter: w, onStatus: func(status int) {
-					removeIfShared(w.Header(), headers)
+					removeIfShared(w.Header(), r, headers)
 					// A handler that is canceled may just return, which would look like a success.
 					if needsStatus && r.Context().Err() == nil {
 						l.correct(ofRequest, callerKey, decided, status)

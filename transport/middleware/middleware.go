@@ -90,8 +90,8 @@ func With(c Config) func(http.Handler) http.Handler {
 			}
 			var watched *statusWatcher
 			if !isProxy && len(c.Headers) > 0 && mayBeCached(r) {
-				header := w.Header()
-				watched = &statusWatcher{ResponseWriter: w, onStatus: func(int) { removeIfShared(header, c.Headers) }}
+				header, asked := w.Header(), r
+				watched = &statusWatcher{ResponseWriter: w, onStatus: func(int) { removeIfShared(header, asked, c.Headers) }}
 				w = watched
 			}
 			if l.BlockWatcher() != nil {

@@ -20,4 +20,8 @@ func TestAResponseForOtherCallersHasNoCounts(t *testing.T) {
 			t.Errorf("with Cache-Control: %s, got %v, want X-RateLimit-Remaining %q", c.caching, resp.Header, c.wantRemaining)
 		}
 	}
+	resp, _ := s.send(t, "GET /", nil, "X-Caching", "max-age=60", "Authorization", "Bearer a")
+	if got := resp.Header.Get("X-RateLimit-Remaining"); got != "4" {
+		t.Errorf("a request with Authorization gets %v, want X-RateLimit-Remaining 4", resp.Header)
+	}
 }

@@ -143,7 +143,7 @@ func (a *responseWriter) SetQuotaPage() { a.quota = true }
 // users search for X-RateLimit-Limit as the API's documentation writes it.
 func (a *responseWriter) finish() {
 	h := a.Header()
-	isShared := a.forwarded && response.IsShared(func(name string) []string { return h[name] })
+	isShared := a.forwarded && response.IsShared(func(name string) []string { return h[name] }, a.request.Header["Authorization"] != nil)
 	for i := range a.policyHeaders {
 		own := &a.policyHeaders[i]
 		isReplaced := slices.ContainsFunc(a.policyHeaders[i+1:], func(later policyHeader) bool { return later.canonical == own.canonical })

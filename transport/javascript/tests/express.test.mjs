@@ -33,12 +33,19 @@ test("a response that a CDN may serve to other callers has no counts", async () 
   const cases = JSON.parse(readFileSync("caching.json", "utf8"))
   const node = await fakeNode(() => ({ allowed: true, headers: { "X-RateLimit-Remaining": "7", "Stint-Counted": "receipt" } }))
   const limit = rateLimit(new Client([node], { timeout: PATIENCE }))
+  /** @type {import("express").RequestHandler} */
+  const authorize = (req, _, next) => {
+    req.headers.authorization = "Bearer a"
+    next()
+  }
   for (const [kind, responses] of Object.entries(cases)) {
     for (const fields of responses) {
       const set = await get(limit, (_, res) => res.set(fields).end())
       const given = await get(limit, (_, res) => res.writeHead(200, fields).end())
-      const want = kind === "shared" ? undefined : "7"
+      const want = kind === "own" ? "7" : undefined
       assert.deepEqual([set, given].map(({ headers }) => headers["x-ratelimit-remaining"]), [want, want], JSON.stringify(fields))
+      const authorized = await get(authorize, limit, (_, res) => res.set(fields).end())
+      assert.equal(authorized.headers["x-ratelimit-remaining"], kind === "shared" ? undefined : "7", JSON.stringify(fields))
       assert.equal(set.headers["stint-counted"], "receipt", JSON.stringify(fields))
     }
   }

@@ -2,6 +2,7 @@ package response
 
 import (
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,17 +29,25 @@ func (a *Answer) forbidCaching(d *Denied) {
 // cdnHeaders are meant for CDNs alone, which then ignore Cache-Control.
 var cdnHeaders = []string{"Cdn-Cache-Control", "Cloudflare-Cdn-Cache-Control", "Surrogate-Control"}
 
+// sharesAuthorized matches the directives without which a cache must not share the response to a request with
+// Authorization. See RFC 9111, section 3.5.
+var sharesAuthorized = regexp.MustCompile(`(?i)public|s-maxage|must-revalidate`)
+
 // IsShared reports whether the headers of a response let a CDN serve it to other callers. Such a response gets none
-// of the policy's headers. header returns the values for a canonical name.
+// of the policy's headers. header returns the values for a canonical name. isAuthorized says that the request has
+// an Authorization header.
 //
 // `public, max-age=0`, the default of many frameworks, does not: each caller's request is checked again.
 //
 // The Python and JavaScript packages do the same, and share the cases in client/testdata/caching.json.
-func IsShared(header func(name string) []string) bool {
+func IsShared(header func(name string) []string, isAuthorized bool) bool {
 	for _, name := range cdnHeaders {
 		if isShared, _ := readCaching(header(name)); isShared {
 			return true
 		}
+	}
+	if isAuthorized && !slices.ContainsFunc(header("Cache-Control"), sharesAuthorized.MatchString) {
+		return false
 	}
 	isShared, isStated := readCaching(header("Cache-Control"))
 	if expires := header("Expires"); !isStated && len(expires) > 0 {

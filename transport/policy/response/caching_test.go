@@ -22,12 +22,14 @@ func TestIsShared(t *testing.T) {
 			for name, value := range fields {
 				header.Set(name, value)
 			}
-			if got, want := IsShared(header.Values), kind == "shared"; got != want {
-				t.Errorf("IsShared(%v) = %t, want %t", header, got, want)
+			for isAuthorized, want := range map[bool]bool{false: kind != "own", true: kind == "shared"} {
+				if got := IsShared(header.Values, isAuthorized); got != want {
+					t.Errorf("IsShared(%v, %t) = %t, want %t", header, isAuthorized, got, want)
+				}
 			}
 		}
 	}
-	if header := (http.Header{"Cache-Control": {"public", "no-store"}}); IsShared(header.Values) {
+	if header := (http.Header{"Cache-Control": {"public", "no-store"}}); IsShared(header.Values, false) {
 		t.Errorf("IsShared(%v) = true, want false", header)
 	}
 }

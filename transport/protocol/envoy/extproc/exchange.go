@@ -108,7 +108,7 @@ func (x *exchange) handle(in *proc.ProcessingRequest, skipped error) (isDone boo
 	case x.phase == awaitingBody && in.GetRequestTrailers() != nil: // the body is empty
 		err = x.decide(trailersOfRequest, gate.RemoteBody{})
 	case x.lacksVerdict() && isLocalReply(in): // the API has not had the request
-		x.send(responseHeadersAnswer(in, nil))
+		x.send(x.responseHeadersAnswer(in, nil))
 		x.phase = done
 	case x.phase == awaitingBody && in.GetResponseHeaders() != nil:
 		err = errors.New("a request has passed without a verdict, because Envoy did not send its body: set allow_mode_override: true")
@@ -139,7 +139,7 @@ func (x *exchange) follow(in *proc.ProcessingRequest) error {
 		x.run.onUpload(&proc.HttpBody{EndOfStream: true})
 		x.send(trailersOfRequest.answer(nil))
 	case in.GetResponseHeaders() != nil && x.phase == awaitingHeaders:
-		x.send(responseHeadersAnswer(in, x.headers))
+		x.send(x.responseHeadersAnswer(in, x.headers))
 		x.phase = done
 	case in.GetResponseHeaders() != nil && x.phase == running:
 		return x.onResponseHeaders(in)

@@ -56,8 +56,9 @@ func modeOf(requestBody, responseBody modes.ProcessingMode_BodySendMode) *modes.
 }
 
 // responseHeadersAnswer sets the policy's headers, in place of the API's own.
-func responseHeadersAnswer(in *proc.ProcessingRequest, headers []response.Header) *proc.ProcessingResponse {
-	if response.IsShared(headerList(in.GetResponseHeaders().GetHeaders().GetHeaders()).values) {
+func (x *exchange) responseHeadersAnswer(in *proc.ProcessingRequest, headers []response.Header) *proc.ProcessingResponse {
+	sent := headerList(in.GetResponseHeaders().GetHeaders().GetHeaders())
+	if len(headers) > 0 && response.IsShared(sent.values, x.request.Header("Authorization") != nil) {
 		headers = nil
 	}
 	common := &proc.CommonResponse{HeaderMutation: &proc.HeaderMutation{SetHeaders: optionsOf(headers)}}

@@ -113,7 +113,7 @@ func (x *exchange) onResponseHeaders(in *proc.ProcessingRequest) error {
 	}
 	r.follower.Start(status, from)
 	r.follower.Sent(0)
-	out := responseHeadersAnswer(in, c.Headers)
+	out := x.responseHeadersAnswer(in, c.Headers)
 	switch {
 	case in.GetResponseHeaders().EndOfStream, from == admission.FromGateway:
 		x.end()
