@@ -11,6 +11,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/state/overrides"
 	"github.com/stint-limiter/stint/node/internal/usage/usagehistory"
 	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/caller/codekey"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/billing"
 )
@@ -74,6 +75,7 @@ func (st *State) soleKey(s *subject, unresolved error, period usagehistory.Query
 		period.Key = key
 		return !st.HasUsage(period)
 	})
+	used = st.withoutHashesInCode(used, period)
 	switch {
 	case len(used) == 0:
 		return idleKey, err
@@ -81,6 +83,18 @@ func (st *State) soleKey(s *subject, unresolved error, period usagehistory.Query
 		return used[0], nil
 	}
 	return "", severalKeys(s.text, used)
+}
+
+// withoutHashesInCode omits the hash of a value in code if its readable key is listed too. That one's report has both.
+func (st *State) withoutHashesInCode(keys []string, period usagehistory.Query) []string {
+	period.Policy = cmp.Or(period.Policy, codekey.Policy)
+	for _, key := range slices.Clone(keys) {
+		period.Key = codekey.Hashed(key)
+		if i := slices.Index(keys, period.Key); i >= 0 && period.Policy == codekey.Policy && st.HasUsage(period) {
+			keys = slices.Delete(keys, i, i+1)
+		}
+	}
+	return keys
 }
 
 // keysEverCounted returns each key under which a subject may have usage.

@@ -184,6 +184,16 @@ func MergeLive(nodes []Live) Live {
 		all.Networks = append(all.Networks, node.Networks...)
 		all.Points = append(all.Points, node.Points...)
 	}
+	readable := FindReadableKeys(func(yield func(string, Rule) bool) {
+		for _, flow := range all.Keys {
+			if !yield(flow.Key, flow.Rule) {
+				return
+			}
+		}
+	})
+	for i, flow := range all.Keys {
+		all.Keys[i].Key = readable.Of(flow.Key, flow.Rule)
+	}
 	all.Rules = mergeFlows(all.Rules)
 	all.Keys = busiestFlows(mergeFlows(all.Keys))
 	all.Networks = busiestFlows(mergeFlows(all.Networks))

@@ -67,8 +67,19 @@ func Merge(reports []Report) (out Report) {
 	recent := NewTotal(0)
 	recent.useMinRemaining = true
 	var since [][]RuleTotal
+	readable := FindReadableKeys(func(yield func(string, Rule) bool) {
+		for i := range reports {
+			for _, e := range reports[i].Entries {
+				if !yield(e.Key, e.Rule) {
+					return
+				}
+			}
+		}
+	})
 	for i := range reports {
 		r := reports[i]
+		r.Entries = slices.Clone(r.Entries)
+		readable.Rename(r.Entries)
 		out.Requests.add(r.Requests)
 		out.Seconds = max(out.Seconds, r.Seconds)
 		out.Allowed += r.Allowed

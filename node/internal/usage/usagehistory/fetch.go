@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/usage"
+	"github.com/stint-limiter/stint/transport/caller/codekey"
 )
 
 // A part selects the keys whose hash leaves index when it is divided by count.
@@ -53,14 +54,34 @@ type fetching struct {
 	*reporter
 	interval interval
 	keys     part
+	only     filter
 	totals   map[int64]*usage.Total // by the start of their period; protected by reporter.mu
 	// diskErrors has the nodes whose responses lack a part, with the reason. It is protected by reporter.mu.
 	diskErrors map[string]string
+	// needsReadableKeys says that the totals may be wrong without reporter.readable. It is protected by reporter.mu.
+	needsReadableKeys bool
 }
+
+// A filter selects usage as the fields of a Query do.
+type filter struct{ key, policy string }
 
 // fetch adds up one part of the keys of an interval, for each of its periods.
 func (g *reporter) fetch(ctx context.Context, in interval, keys part) (map[int64]*usage.Total, error) {
-	f := &fetching{g, in, keys, map[int64]*usage.Total{}, map[string]string{}}
+	f, err := g.fetchOnly(ctx, in, keys, filter{g.Key, g.Policy})
+	if err == nil && f.needsReadableKeys && g.readable == nil {
+		if g.readable, err = g.findReadableKeys(ctx); err == nil && len(g.readable) > 0 {
+			return g.fetch(ctx, in, keys)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f.totals, nil
+}
+
+// fetchOnly makes one round of requests.
+func (g *reporter) fetchOnly(ctx context.Context, in interval, keys part, only filter) (*fetching, error) {
+	f := &fetching{reporter: g, interval: in, keys: keys, only: only, totals: map[int64]*usage.Total{}, diskErrors: map[string]string{}}
 	failures := map[string]error{}
 	var all sync.WaitGroup
 	for name, source := range g.nodes {
@@ -77,7 +98,7 @@ func (g *reporter) fetch(ctx context.Context, in interval, keys part) (map[int64
 		return nil, err
 	}
 	if g.replaceStopped(ctx, f.newlyFailed(failures), in.spans) {
-		return g.fetch(ctx, in, keys)
+		return g.fetchOnly(ctx, in, keys, only)
 	}
 	for name, why := range f.diskErrors {
 		g.result.Failed[name] = why
@@ -102,7 +123,7 @@ func (g *reporter) fetch(ctx context.Context, in interval, keys part) (map[int64
 	if tooMany != nil {
 		return nil, tooMany
 	}
-	return f.totals, g.Sink.Progress()
+	return f, g.Sink.Progress()
 }
 
 // newlyFailed returns the nodes that have not delivered their part for the first time.
@@ -136,30 +157,36 @@ func (g *reporter) replaceStopped(ctx context.Context, failed []string, spans []
 }
 
 func (f *fetching) queryNode(ctx context.Context, name string, source Source) error {
-	for _, s := range f.interval.spans {
-		if err := f.querySpan(ctx, name, source, s); err != nil {
-			return err
+	filters := []filter{f.only}
+	for _, key := range f.hashesElsewhere() {
+		filters = append(filters, filter{key, codekey.Policy})
+	}
+	for _, only := range filters {
+		for _, s := range f.interval.spans {
+			if err := f.querySpan(ctx, name, source, s, only); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
 // querySpan queries one node. If the response does not fit in one message, it halves the span.
-func (f *fetching) querySpan(ctx context.Context, name string, source Source, s Span) error {
+func (f *fetching) querySpan(ctx context.Context, name string, source Source, s Span, only filter) error {
 	query := NodeQuery{
 		Unit:   s.Unit,
 		From:   s.From.Unix(),
 		To:     s.To.Unix(),
 		Each:   f.interval.isBatch,
 		ByRule: f.ByRule,
-		Key:    f.Key,
-		Policy: f.Policy,
+		Key:    only.key,
+		Policy: only.policy,
 		Rule:   f.Rule,
 		Runs:   f.plan.runsFor(name),
 	}
 	query.Columns = f.Columns
 	query.ByCalendar = f.BillingPeriod != nil
-	if f.Key == "" && !f.ByRule {
+	if only.key == "" && !f.ByRule {
 		query.Part, query.Parts = f.keys.index, f.keys.count
 	}
 	request := Request{NodeQuery: query}
@@ -176,16 +203,16 @@ func (f *fetching) querySpan(ctx context.Context, name string, source Source, s 
 		return fmt.Errorf("the response of %s for a single %s is too large", name, s.Unit)
 	case a.TooLong:
 		first, second := s.halves()
-		if err := f.querySpan(ctx, name, source, first); err != nil {
+		if err := f.querySpan(ctx, name, source, first, only); err != nil {
 			return err
 		}
-		return f.querySpan(ctx, name, source, second)
+		return f.querySpan(ctx, name, source, second, only)
 	}
-	return f.merge(name, &a, s)
+	return f.merge(name, &a, s, only != f.only)
 }
 
-// merge adds one response to the totals.
-func (f *fetching) merge(name string, a *Response, s Span) error {
+// merge adds one response to the totals. If isExtra is set, the totals of its rules are there already.
+func (f *fetching) merge(name string, a *Response, s Span, isExtra bool) error {
 	limits := newDecodeLimits() // for the whole response
 	for _, p := range a.Periods {
 		start := p.Start
@@ -194,11 +221,16 @@ func (f *fetching) merge(name string, a *Response, s Span) error {
 		} else if start < s.From.Unix() || start >= s.To.Unix() || s.Unit.startOf(start) != start {
 			return fmt.Errorf("the response from %s covers a different time range", name)
 		}
-		sums, err := decode(p.Block, func(key string, _ usage.Rule) bool { return f.keys.has(key) }, limits)
+		sums, err := decode(p.Block, func(key string, r usage.Rule) bool { return f.keys.has(f.readable.Of(key, r)) }, limits)
 		if err != nil {
 			return fmt.Errorf("response from %s: %w", name, err)
 		}
+		f.readable.Rename(sums.Entries)
+		if isExtra {
+			sums = usage.Sums{Entries: sums.Entries}
+		}
 		f.mu.Lock()
+		f.needsReadableKeys = f.needsReadableKeys || f.mayHaveTwoKeys(&sums)
 		if f.totals[start] == nil {
 			f.totals[start] = newPartTotal()
 			if f.BillingPeriod != nil {

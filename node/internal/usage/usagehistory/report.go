@@ -79,6 +79,8 @@ type reporter struct {
 	absent  map[string]string // the states of the members that do not respond
 	// withoutDay has the first customers whose billing day no table has.
 	withoutDay map[string]bool
+	// readable is nil until a response may need it: see spellings.go.
+	readable usage.ReadableKeys
 
 	mu     sync.Mutex // protects the rest while nodes are queried in parallel
 	result Result
