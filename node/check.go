@@ -39,6 +39,9 @@ func (n *Node) Check(r *transport.Request) {
 	if n.ends.HasUndos() {
 		n.awaitUndos(r)
 	}
+	if n.former.lastHit.Load() != 0 {
+		n.carryFormerCounters(r)
+	}
 	w := n.workspaces.Get().(*workspace)
 	now := n.decide(r, w, nil)
 	w.counts.add(r.Decisions)

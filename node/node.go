@@ -55,6 +55,7 @@ type Node struct {
 	leaveLoss    atomic.Pointer[error]            // see leaveloss.go
 	policies     policies
 	names        counterNames
+	former       formerCounters
 
 	// routes has one route per partition, never nil. Only the loop stores them.
 	routes       []atomic.Pointer[route]
@@ -174,6 +175,7 @@ func New(cfg Config) (*Node, error) {
 	hasRestored := false
 	if n.saver != nil {
 		hasRestored = lp.restore()
+		n.former.hasRestored.Store(n.HasCounters())
 		n.background.Go(func() { n.saver.Run(n.stop) })
 	}
 	lp.startSide(hasRestored)

@@ -57,6 +57,7 @@ func (n *Node) SnapshotSaveFailure() error { return n.saver.Stats().Failure }
 
 // MergeSnapshot adds the counters that a stopped node has left under Config.Data. This node must be ready, and the only member.
 func (n *Node) MergeSnapshot(name string) {
+	n.former.hasRestored.Store(true)
 	if loss := n.saver.Merge(name); loss != "" {
 		n.queue.runInLoop(func(lp *loop) { lp.lostCounters.noteDropped(loss) })
 	}

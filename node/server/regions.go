@@ -102,6 +102,7 @@ func (s *Server) beforeReady(ctx context.Context) {
 	if s.regions != nil {
 		s.regions.AwaitRecords(ctx)
 	}
+	s.followFormerNames()
 	s.keys.Pull(ctx)
 	s.startTables(ctx)
 }

@@ -144,6 +144,8 @@ func (s *Server) openDoors() {
 func (s *Server) startWatchers() {
 	s.watchMovedCallers()
 	s.watchClocks()
+	s.followFormerNames()
+	s.tasks.Every(formerNamesPoll, s.followFormerNames)
 	s.watch.Follow(s.node, func() int { return s.node.Gossip().View().CountLive() }, s.tasks)
 	s.tasks.Go(func() { s.dataDir.Watch(s.tasks.Running, s.isMember) })
 	if s.c.Data != "" {

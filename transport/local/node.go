@@ -6,6 +6,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/caller/codekey"
 	"github.com/stint-limiter/stint/transport/local/tablecheck"
 )
 
@@ -43,7 +44,11 @@ func (n *Node) Check(r *transport.Request) {
 }
 
 func (n *Node) decide(c *transport.Check) (d transport.Decision) {
-	key := n.hasher.Key(c.Key)
+	name := c.Key
+	if codekey.HasPlainValue(name) {
+		name = codekey.AppendCounterName(nil, name)
+	}
+	key := n.hasher.Key(name)
 	n.limits = tablecheck.AppendLimits(n.limits[:0], n.Now, c, key)
 	if c.Each {
 		d.Each = make([]bucket.State, len(c.Limits))

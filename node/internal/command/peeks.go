@@ -2,10 +2,10 @@ package command
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/admin/adminapi"
+	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller/codekey"
 )
@@ -33,32 +33,40 @@ func (st *State) peeksWithRepeats(s *subject) []transport.Check {
 
 func (st *State) peeksOfCaller(s *subject) []transport.Check {
 	list := slices.Concat(s.Own, s.Derived)
+	isHidden := map[string]bool{} // by readable key
 	for _, p := range s.programs {
-		for _, key := range s.keysInProgram(p) {
+		keys := s.keysInProgram(p)
+		if p.Policy == codekey.Policy {
+			keys = st.oneKeyPerValue(s, keys, isHidden)
+		}
+		for _, key := range keys {
 			list = append(list, st.peeksOfProgram(p, key)...)
 		}
 	}
-	return append(list, st.peeksOfSecretInCode(s)...)
+	return list
 }
 
-// peeksOfSecretInCode covers the limits in code that take the subject's value for a credential, and have no recent
-// usage to show it.
-func (st *State) peeksOfSecretInCode(s *subject) (list []transport.Check) {
-	for _, p := range s.programs {
-		if p.Policy != codekey.Policy {
+// oneKeyPerValue leaves one of the two keys that a value has under a limit in code, because they name the same counters.
+// It is the hash if the usage has only that.
+func (st *State) oneKeyPerValue(s *subject, keys []string, isHidden map[string]bool) []string {
+	for _, key := range slices.Clone(keys) {
+		hashed := codekey.Hashed(key)
+		if hashed == "" {
 			continue
 		}
-		keys := s.keysInProgram(p)
-		for _, key := range keys {
-			if hashed := codekey.OfSecret(key); strings.HasPrefix(key, codekey.Prefix) && !slices.Contains(keys, hashed) {
-				list = append(list, st.peeksOfProgram(p, hashed)...)
-			}
+		if _, isKnown := isHidden[key]; !isKnown {
+			isHidden[key] = !s.hasReached(key) && (s.hasReached(hashed) || st.wasCounted(hashed) && !st.wasCounted(key))
+		}
+		keys = slices.DeleteFunc(keys, func(other string) bool { return other == hashed })
+		if isHidden[key] {
+			keys[slices.Index(keys, key)] = hashed
 		}
 	}
-	if len(list) == 0 {
-		return nil
-	}
-	return st.withHits(list)
+	return keys
+}
+
+func (s *subject) hasReached(key string) bool {
+	return slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Key == key })
 }
 
 // peeksOfGroup covers the members that had usage in the last minute, because the others are not known. It also adds

@@ -10,6 +10,7 @@
 //   - A change touches only what it names (naming_test.go).
 //   - A change stays made (permanence_test.go).
 //   - The past does not decide (past_test.go).
+//   - One caller has one counter and one row (caller_test.go).
 //   - Nobody spends what is another's (spending_test.go).
 //   - A bill has each served request once, at its own price (bill_test.go).
 //   - A command that succeeds has done it (success_test.go).

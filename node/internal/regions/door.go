@@ -43,6 +43,8 @@ type blockResponse struct {
 	charges.Result
 	// Records is the checksum of the receiver's table of records.
 	Records uint64 `json:"records"`
+	// NamesByHash is false while a member of the receiver's region runs release 0.12.0. See node.Node.UsesFormerNames.
+	NamesByHash bool `json:"names_by_hash,omitempty"`
 }
 
 // Handle responds to another region. The port's guard has verified its token.
@@ -111,7 +113,7 @@ func (s *Service) handleBlock(from *link, message []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	response := blockResponse{Records: s.config.Manager.State().Checksum()}
+	response := blockResponse{Records: s.config.Manager.State().Checksum(), NamesByHash: !s.config.Node.HasOlderMember()}
 	if len(block.Charges) > 0 {
 		response.Result = charges.Apply(s.config.Node, block, from.now(), time.Now().Add(applyTimeout))
 		from.traffic.countReceived(&response.Result)

@@ -27,6 +27,7 @@ type link struct {
 	queuedBytes atomic.Int64 // queue.Bytes
 	hasTried    atomic.Bool  // the first comparison of records has ended
 	mayMerge    atomic.Bool  // see checkJoin
+	isOlder     atomic.Bool  // the region needs the former names of counters
 	traffic     traffic
 
 	mu        sync.Mutex // protects the following fields, and those of the streams
@@ -165,8 +166,17 @@ func (l *link) start(s *stream, now bucket.Instant) {
 		if err == nil {
 			err = json.Unmarshal(text, &response)
 		}
+		if err == nil {
+			l.isOlder.Store(!response.NamesByHash)
+			l.service.followReleases()
+		}
 		l.finish(s, &response, err)
 	})
+}
+
+// followReleases tells the node whether another region needs the former names of counters.
+func (s *Service) followReleases() {
+	s.config.Node.SetOlderRegion(slices.ContainsFunc(s.links, func(l *link) bool { return l.isOlder.Load() }))
 }
 
 var errUndecided = errors.New("its nodes could not decide all charges")

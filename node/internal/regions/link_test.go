@@ -253,3 +253,15 @@ func TestALinkNamesItsProblem(t *testing.T) {
 		})
 	}
 }
+
+func TestARegionLearnsWhetherAnotherHasAnOlderMember(t *testing.T) {
+	whenJoined(t, func(w *world, eu, us *member) {
+		for _, isOlder := range []bool{true, false} {
+			w.change(func() { us.hasOlderMember = isOlder })
+			time.Sleep(time.Minute)
+			if eu.hasOlderRegion.Load() != isOlder || us.hasOlderRegion.Load() {
+				w.Errorf("the regions see an older one: %v and %v, want %v and false", eu.hasOlderRegion.Load(), us.hasOlderRegion.Load(), isOlder)
+			}
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -37,6 +38,7 @@ type regionState struct {
 	rejection   string // of all pushed files
 
 	isStarting     bool
+	hasOlderMember bool
 	lacksRecords   bool
 	hasNoHolders   bool
 	withoutRegions string                  // the member that has no --regions
@@ -51,6 +53,8 @@ type member struct {
 	clock   *transport.Clock
 	service *Service
 	place   table.Regions
+
+	hasOlderRegion atomic.Bool
 }
 
 var hasher = table.NewHasher(nil)
@@ -62,6 +66,8 @@ func (m *member) HashKeyFingerprint() uint64       { return m.state().fingerprin
 func (m *member) Stats() node.Stats                { return node.Stats{Missing: m.state().missing} }
 func (m *member) State() *state.State              { return m.records }
 func (m *member) Synchronized() bool               { return !m.state().lacksRecords }
+func (m *member) HasOlderMember() bool             { return m.state().hasOlderMember }
+func (m *member) SetOlderRegion(exists bool)       { m.hasOlderRegion.Store(exists) }
 func (m *member) Gossip() node.Gossip              { return gossip{of: m} }
 
 func (m *member) SetRegions(r table.Regions) {

@@ -24,6 +24,8 @@ type Node interface {
 	Phase() node.Phase
 	HashKeyFingerprint() uint64
 	SetRegions(table.Regions)
+	HasOlderMember() bool
+	SetOlderRegion(exists bool)
 
 	Gossip() node.Gossip
 	Stats() node.Stats

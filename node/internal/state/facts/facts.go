@@ -1,5 +1,5 @@
 // Package facts has the small records that change no limit: regions' joins, revoked links, accepted gaps, forgotten
-// members and resets for other regions. Of two records with one identity, the last writer wins.
+// members, resets for other regions, and the time of an upgrade. Of two records with one identity, the last writer wins.
 package facts
 
 import (
@@ -14,6 +14,7 @@ var Kinds = []*replica.Kind{
 	{Name: acceptedGapKind, Decode: replica.JSON[AcceptedGap], Merge: replica.Latest, Effect: replica.Notifies},
 	{Name: linkEpochKind, Decode: replica.JSON[LinkEpoch], Merge: replica.Latest},
 	{Name: forgottenKind, Decode: replica.JSON[Forgotten], Merge: replica.Latest},
+	{Name: formerNamesKind, Decode: replica.JSON[FormerNames], Merge: replica.Latest},
 	{Name: joinKind, Decode: replica.JSON[Join], Merge: replica.Latest},
 	{Name: admissionKind, Decode: replica.JSON[Admission], Merge: replica.Latest},
 	{Name: retirementKind, Decode: replica.JSON[Retirement], Merge: replica.Latest},

@@ -1,0 +1,72 @@
+//go:build e2e
+
+package compat
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/caller/codelimit"
+	"github.com/stint-limiter/stint/transport/client"
+)
+
+// spendInCode spends a hit of a long quota in code, and fails unless the counter then has so many.
+func spendInCode(t *testing.T, n *proc.Node, key []byte, want uint32) {
+	t.Helper()
+	rule, err := codelimit.NewRule("api", []string{"100/30d"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	remote, err := client.New(client.Config{Addrs: []string{n.Checks()}, Timeout: 10 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer remote.Close()
+	r := transport.Request{Checks: []transport.Check{rule.Check(key)}, Deadline: time.Now().Add(10 * time.Second)}
+	remote.Check(&r)
+	if d := r.Decisions[0]; 100-d.Remaining != want {
+		t.Errorf("%s at %s: %d hits count (via %s), want %d", key, n.Name, 100-d.Remaining, d.Via, want)
+	}
+}
+
+// The last release names a counter by a readable value, and this one by its hash. The counts stay, also those of callers
+// that are idle until the upgrade is over.
+func TestLimitsInCodeKeepTheirCountsThroughAnUpgrade(t *testing.T) {
+	t.Parallel()
+	c := startReleased(t, 2)
+	busy, idle := codelimit.ValueKey("busy"), func(i int) []byte { return codelimit.ValueKey(fmt.Sprint("idle", i)) }
+	spendInCode(t, c.Nodes[0], busy, 1)
+	for i := range 4 {
+		spendInCode(t, c.Nodes[1], idle(i), 1)
+	}
+
+	restartAs(t, c, c.Nodes[0], kit.Binary)
+	spendInCode(t, c.Nodes[0], busy, 2)
+	spendInCode(t, c.Nodes[1], busy, 3)
+
+	restartAs(t, c, c.Nodes[1], kit.Binary)
+	spendInCode(t, c.Nodes[1], busy, 4)
+	spendInCode(t, c.Nodes[0], busy, 5)
+	spendInCode(t, c.Nodes[0], codelimit.SecretKey("busy"), 6)
+	for i := range 4 {
+		spendInCode(t, c.Nodes[i%2], idle(i), 2)
+	}
+}
+
+func TestLimitsInCodeKeepTheirCountsInASnapshotOfARelease(t *testing.T) {
+	t.Parallel()
+	c := startReleased(t, 1, "--data", t.TempDir())
+	n := c.Nodes[0]
+	for _, user := range []string{"ann", "bob"} {
+		spendInCode(t, n, codelimit.ValueKey(user), 1)
+	}
+	restartAs(t, c, n, kit.Binary)
+	spendInCode(t, n, codelimit.ValueKey("ann"), 2)
+	restartAs(t, c, n, kit.Binary)
+	spendInCode(t, n, codelimit.ValueKey("ann"), 3)
+	spendInCode(t, n, codelimit.ValueKey("bob"), 2)
+}
