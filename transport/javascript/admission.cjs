@@ -41,6 +41,7 @@ const { Ticket } = require("./ticket.cjs")
 /**
  * @typedef {object} Framework what `limits` needs to know of it
  * @property {string} proxyHint how it learns the client's address behind a proxy
+ * @property {(request: any) => Promise<unknown>} [bodyOf] returns the parsed body, if that is not `request.body`
  */
 
 const ASKS_FOR_CALLERS = "(callers)" // the entry of the headers that asks a node to describe its policy

@@ -5,7 +5,7 @@
 const { MAX_HITS } = require("./core/check.cjs")
 const { newID } = require("./core/id.cjs")
 const { parseLimit } = require("./core/share.cjs")
-const { secretKey, valueKey } = require("./keys.cjs")
+const { valueKey } = require("./keys.cjs")
 
 const POLICY = "code"
 
@@ -27,7 +27,7 @@ function resetOf(key, limits) {
 }
 
 /**
- * Only a request shows whether a value counts as a credential, so both its keys are reset.
+ * Older nodes count a value and its hash apart, so both are reset.
  * @param {string} name
  * @param {string | readonly string[]} limits
  * @param {unknown} caller
@@ -36,7 +36,7 @@ function resetsOfCaller(name, limits, caller) {
   const text = String(caller ?? "")
   if (!text) throw new TypeError("resetCaller needs a caller: pass what the limit's key returns, or the client's address")
   const rates = ratesOf("limits", limits)
-  return [...new Set([valueKey(text), secretKey(text)])].map((key) => resetOf(keyInCode(name, key), rates))
+  return [...new Set([valueKey(text), valueKey(text, true)])].map((key) => resetOf(keyInCode(name, key), rates))
 }
 
 /**

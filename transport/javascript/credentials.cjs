@@ -1,123 +1,109 @@
-// Finds out whether the result of a key function is a credential, which nodes then get only as a hash.
+// Finds out whether a key is a credential of its request. Nodes get such a key only as a hash.
 //
-// It is not enough that the request has the result as a credential. A user could send its own ID as X-Api-Key, and get a
-// second counter. So the function is called again, to see whether it reads that credential.
+// A user can hide its own ID by sending it as X-Api-Key. That gains nothing, because a value and its hash are one caller.
 
 "use strict"
 
-/** @typedef {{ name: string, secret: string, written: string }} Credential */
+const { unescape } = process.getBuiltinModule("node:querystring")
 
-// Each may also begin with x-. One table of cases tests all clients.
-const HEADERS = [
-  "access-key", "access-token", "api-key", "api-secret", "api-token", "apikey", "app-key", "auth-key", "auth-token",
-  "authorization", "client-secret", "cookie", "goog-api-key", "id-token", "ocp-apim-subscription-key", "password",
-  "private-token", "proxy-authorization", "rapidapi-key", "refresh-token", "session-token", "shopify-access-token",
-  "subscription-key",
+/** @typedef {Generator<[name: string, value: unknown]>} Values */
+
+// The names are those that a policy takes for a credential's. One table of cases tests all clients.
+const KNOWN_NAMES = [
+  "accesskey", "accesstoken", "apikey", "apisecret", "apitoken", "appkey", "authkey", "authtoken", "authorization",
+  "clientsecret", "cookie", "googapikey", "idtoken", "key", "ocpapimsubscriptionkey", "password", "privatetoken",
+  "proxyauthorization", "rapidapikey", "refreshtoken", "sessiontoken", "shopifyaccesstoken", "subscriptionkey", "token",
 ]
-const SPELLINGS = new Set(HEADERS.flatMap((name) => [name, `x-${name}`]))
-const PARAMETERS = new Set([...HEADERS.map(folded), "key", "token"])
+const LAST_WORDS = ["apikey", "apitoken", "authtoken", "credential", "jwt", "passphrase", "password", "secret"]
+const BEFORE_KEY = [
+  "access", "admin", "api", "app", "application", "auth", "client", "functions", "ingest", "licence", "license", "master",
+  "private", "secret", "service", "session", "subscription", "write",
+]
+const BEFORE_HARMLESS_TOKEN = ["continuation", "cursor", "idempotency", "max", "next", "page", "pagination", "per", "sync"]
+const QUESTIONS = ["has", "is", "no", "with"]
 const SESSION_COOKIE = /sess|(^|[^a-z])sid$/i
-const MIN_PART = 8 // a shorter value may be a part of the result by chance
+const SIGNED_ID = /^(?:s:)?([^.:|]{16,})[.:|]/ // as in s:ID.SIGNATURE; a shorter ID is rather a user's
+const MIN_PART = 8 // a shorter value may be a part of the key by chance
 
 /**
- * Returns the credentials of a request that a result is or contains.
- * @param {string} result
- * @param {import("./admission.cjs").Incoming} incoming
+ * Says whether a key is or contains a credential.
+ * @param {string} key
+ * @param {Pick<import("./admission.cjs").Incoming, "headers" | "path">} head
+ * @param {any} request the framework's
+ * @param {unknown} body what the application has parsed
  */
-function credentialsIn(result, incoming) {
-  return credentialsOf(incoming)
-    .filter(({ secret }) => secret === result || (secret.length >= MIN_PART && result.includes(secret)))
+function isCredential(key, { headers, path }, request, body = request.body) {
+  const isInKey = (/** @type {unknown} */ secret) =>
+    typeof secret === "string" && (secret === key || (secret.length >= MIN_PART && key.includes(secret)))
+  const query = path.includes("?") ? new URLSearchParams(path.slice(path.indexOf("?"))) : []
+  for (const values of [headerValues(headers), query, bodyFields(body)]) {
+    for (const [name, value] of values) if (isInKey(value) && namesCredential(name)) return true
+  }
+  for (const [name, value] of cookieValues(headers.cookie)) {
+    if (isInKey(value) && (SESSION_COOKIE.test(name) || namesCredential(name))) return true
+  }
+  // A new session of express-session or @fastify/session is in no cookie yet.
+  return isInKey(request.sessionID ?? request.session?.sessionId)
 }
 
 /**
- * Says whether a key function reads one of some credentials.
- * @template {object} R
- * @param {(request: R) => unknown} key
- * @param {R} request
- * @param {Credential[]} credentials
- */
-async function readsAny(key, request, credentials) {
-  let hasRead = false
-  const note = (/** @type {string} */ readAs, /** @type {string} */ text) => {
-    const named = credentials.filter(({ name }) => folded(name) === folded(readAs))
-    hasRead ||= named.some(({ secret, written }) => text.includes(secret) || text === written)
-  }
-  try {
-    await key(watched(request, note))
-  } catch {
-    // It has already succeeded with the real request.
-  }
-  return hasRead
-}
-
-/**
- * Returns a stand-in that reports each text that is read from an object, with the name of the property or the argument.
- * @template {object} T
- * @param {T} object
- * @param {(name: string, text: string) => void} note
- * @returns {T}
- */
-function watched(object, note) {
-  const watch = (/** @type {unknown} */ name, /** @type {unknown} */ value) => {
-    if (typeof value === "string" && typeof name === "string") note(name, value)
-    return typeof value === "object" && value !== null && !(value instanceof Promise) ? watched(value, note) : value
-  }
-  // A proxy of the object itself could not replace the properties of a frozen one.
-  return new Proxy(Object.create(Object.getPrototypeOf(object)), {
-    has: (_, name) => name in object,
-    set: () => true, // the first call has made that change
-    get(_, name) {
-      const value = Reflect.get(object, name)
-      if (typeof value !== "function") return watch(name, value)
-      return (/** @type {unknown[]} */ ...args) => watch(args[0], value.apply(object, args))
-    },
-    ownKeys: () => Object.keys(object),
-    getOwnPropertyDescriptor: (_, name) => (Object.hasOwn(object, name) ? { enumerable: true, configurable: true } : undefined),
-  })
-}
-
-/** @param {import("./admission.cjs").Incoming} incoming */
-function credentialsOf({ headers, path }) {
-  /** @type {Credential[]} */
-  const all = []
-  for (const name in headers) {
-    if (!SPELLINGS.has(name)) continue
-    const written = String(headers[name])
-    all.push(...secretsIn(written).map((secret) => ({ name, secret, written })))
-    if (name === "cookie") all.push(...cookiesIn(written))
-  }
-  if (!path.includes("?")) return all
-  for (const [name, secret] of new URLSearchParams(path.slice(path.indexOf("?")))) {
-    if (PARAMETERS.has(folded(name))) all.push({ name, secret, written: secret })
-  }
-  return all
-}
-
-/**
- * Returns the value of a header, what follows its scheme, and the secret of Basic authentication.
- * @param {string} line
- */
-function secretsIn(line) {
-  const [, scheme = "", token = ""] = /^(\S+) +(.*)/.exec(line) ?? []
-  if (scheme.toLowerCase() !== "basic") return [line, token]
-  const [user, ...password] = Buffer.from(token, "base64").toString().split(":")
-  return [line, token, password.join(":") || user]
-}
-
-/** @param {string} line */
-function cookiesIn(line) {
-  // A cookie is escaped as a query parameter is, except that + and & stand for themselves.
-  const pairs = new URLSearchParams(line.replace(/[+&]/g, encodeURIComponent).replace(/;\s*/g, "&"))
-  const known = [...pairs].filter(([name]) => PARAMETERS.has(folded(name)) || SESSION_COOKIE.test(name))
-  return known.map(([name, secret]) => ({ name, secret, written: secret }))
-}
-
-/**
- * Returns apikey for X-Api-Key, api_key and apiKey.
+ * The last words decide, so api_key_id, max_tokens, sort_key and page_token are none.
  * @param {string} name
  */
-function folded(name) {
-  return name.toLowerCase().replace(/^x[-_]|[-_]/g, "")
+function namesCredential(name) {
+  const words = (name.match(/[A-Z]+[a-z]*|[a-z]+/g) ?? []).map((word) => word.toLowerCase())
+  if (words[0] === "x") words.shift()
+  if (QUESTIONS.includes(words[0])) return false
+  if (KNOWN_NAMES.includes(words.join(""))) return true
+  const [last, before] = words.toReversed()
+  if (last === "key") return BEFORE_KEY.includes(before)
+  if (last === "token") return !BEFORE_HARMLESS_TOKEN.includes(before)
+  return LAST_WORDS.includes(last)
 }
 
-module.exports = { credentialsIn, readsAny }
+/**
+ * Yields the value of each header, what follows its scheme, and the secret of Basic authentication.
+ * @param {import("node:http").IncomingHttpHeaders} headers
+ * @returns {Values}
+ */
+function* headerValues(headers) {
+  for (const [name, line] of Object.entries(headers)) {
+    yield [name, line]
+    const [, scheme, token] = /^(\S+) +(.+)/.exec(String(line)) ?? []
+    if (!scheme || name === "cookie") continue
+    yield [name, token]
+    if (scheme.toLowerCase() !== "basic") continue
+    const [user, ...password] = Buffer.from(token, "base64").toString().split(":")
+    yield [name, password.join(":") || user]
+  }
+}
+
+/**
+ * Yields the value of each cookie as it was sent, decoded, and without its signature.
+ * @returns {Values}
+ */
+function* cookieValues(line = "") {
+  for (const pair of line ? String(line).split(";") : []) {
+    const [name, ...parts] = pair.trim().split("=")
+    const sent = parts.join("=")
+    const decoded = unescape(sent.replace(/^"|"$/g, ""))
+    for (const value of [sent, decoded, SIGNED_ID.exec(decoded)?.[1]]) yield [name, value]
+  }
+}
+
+/**
+ * @param {unknown} body
+ * @returns {Values}
+ */
+function* bodyFields(body) {
+  if (!body || typeof body !== "object" || Array.isArray(body) || ArrayBuffer.isView(body)) return
+  const objects = new Set([body]) // a parser's own objects can refer to each other
+  for (const object of objects) {
+    for (const [name, value] of object instanceof FormData ? object : Object.entries(object)) {
+      yield [name, value]
+      if (value && [Object.prototype, null].includes(Object.getPrototypeOf(value))) objects.add(value)
+    }
+  }
+}
+
+module.exports = { isCredential }

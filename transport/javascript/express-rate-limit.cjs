@@ -14,7 +14,7 @@
 const { newID } = require("./core/id.cjs")
 const { parseLimit } = require("./core/share.cjs")
 const { Hits } = require("./store-hits.cjs")
-const { storeKey } = require("./store-keys.cjs")
+const { StoreKeys } = require("./store-keys.cjs")
 
 /** @import { Count, LibraryOptions, StintStore as Declared } from "./express-rate-limit.cjs" */
 /** @import { CheckFields, Client, Decision } from "./stint.cjs" */
@@ -31,27 +31,30 @@ const firstCounts = new WeakMap()
 class StintStore {
   localKeys = false
   #client
+  #keys
   /** @type {LibraryOptions | undefined} */
   #libraryOptions
   // The count of the limit that the nodes get. It is the library's limit, so that operators see that and its denials.
   // It stays MAX_HITS if the library has no fixed limit.
   #ownCount = MAX_HITS
-  /** @type {Hits | undefined} Async contexts slow down all promises, so only a limiter that decrements has them. */
+  /** @type {Hits | undefined} Only a limiter that decrements has them. */
   #hits
 
   /**
    * @param {Client} client
-   * @param {{ prefix: string }} options
+   * @param {{ prefix: string, secret?: boolean | undefined }} options
    */
   constructor(client, options) {
     if (typeof client?.allow !== "function") throw new TypeError("the first argument of StintStore must be a Client")
-    const { prefix, ...unused } = options ?? {}
+    const { prefix, secret, ...unused } = options ?? {}
     if (typeof prefix !== "string" || !/^[ -~]{1,64}$/.test(prefix) || /["\\]/.test(prefix)) {
       const rule = "1 to 64 ASCII characters, without quotes or backslashes"
       throw new TypeError(`prefix must name the limiter, as in { prefix: "api" }, with ${rule}; got ${JSON.stringify(prefix)}`)
     }
     if (Object.keys(unused).length > 0) throw new TypeError(`StintStore has no option ${Object.keys(unused).join(", ")}`)
+    if (typeof (secret ?? false) !== "boolean") throw new TypeError("secret must be true or false")
     this.#client = client
+    this.#keys = new StoreKeys(prefix, secret)
     this.prefix = prefix
   }
 
@@ -88,7 +91,8 @@ class StintStore {
     /** @type {import("./store-hits.cjs").Hit} */
     const hit = { key, state: "counted" }
     this.#hits?.begin(hit)
-    const decision = await this.#send(key, this.#ownCount, { hits: 1 })
+    const checkKey = this.#keys.of(String(key))
+    const decision = await this.#send(checkKey, this.#ownCount, { hits: 1 })
     if (decision.allowed) return this.#countOf(decision, this.#ownCount)
     hit.state = "uncounted"
     this.#throwUnlessCountDenies(decision)
@@ -100,7 +104,7 @@ class StintStore {
     }
 
     // The library counts its own denials, which the node has not.
-    const charge = await this.#send(key, MAX_HITS, { hits: 1, charge: true, record: false })
+    const charge = await this.#send(checkKey, MAX_HITS, { hits: 1, charge: true, record: false })
     hit.state = "unrecorded"
     this.#hits?.noteDenied(hit)
     return charge.limit === MAX_HITS ? this.#countOf(charge, MAX_HITS) : this.#exceeded(decision)
@@ -111,8 +115,9 @@ class StintStore {
     const state = this.#hits?.take(key) ?? "counted"
     if (state === "uncounted") return // it would free the hit of another request
     try {
+      const checkKey = this.#keys.of(String(key), false) // it may run in the context of another request
       // If the decrement of a denied request were recorded, it would lower the usage and other regions' counts.
-      await this.#send(key, this.#ownCount, { hits: -1, record: state === "counted" })
+      await this.#send(checkKey, this.#ownCount, { hits: -1, record: state === "counted" })
     } catch (error) {
       this.#warnOnce(`a request that should be skipped still counts: ${error}`)
     }
@@ -120,7 +125,7 @@ class StintStore {
 
   /** @type {Declared["resetKey"]} */
   resetKey(key) {
-    const resetting = this.#send(key, this.#ownCount, { hits: -MAX_HITS }).then(() => {})
+    const resetting = this.#send(this.#keys.of(String(key)), this.#ownCount, { hits: -MAX_HITS }).then(() => {})
     resetting.catch((error) => this.#warnOnce(`cannot reset a key: ${error}`))
     return resetting
   }
@@ -129,7 +134,7 @@ class StintStore {
   async get(key) {
     // The own limit goes first, because `stint explain` shows the limit that a node has got.
     for (const count of new Set([this.#ownCount, MAX_HITS])) {
-      const decision = await this.#send(key, count, { hits: 0 })
+      const decision = await this.#send(this.#keys.of(String(key)), count, { hits: 0 })
       if (decision.allowed) return decision.reset_ms > 0 ? this.#countOf(decision, count) : undefined
       if (count === MAX_HITS) return this.#exceeded(decision)
     }
@@ -152,7 +157,7 @@ class StintStore {
   }
 
   /**
-   * @param {string} key
+   * @param {string} key of the check
    * @param {number} count of the limit
    * @param {CheckFields & { record?: boolean }} fields
    */
@@ -161,7 +166,7 @@ class StintStore {
     // With an id, a retry counts once. The check also goes to the holder, past leases and cached denials.
     const id = fields.hits === 0 ? undefined : newID()
     const options = { id, ...fields } // V8 is slow to add a property after a spread
-    const decision = await this.#client.allow(storeKey(this.prefix, String(key)), limit, options)
+    const decision = await this.#client.allow(key, limit, options)
     if (decision.status === 400) throw new TypeError(`Stint cannot count under ${limit}: ${decision.error}`)
     if (decision.via === "unavailable" || decision.via === "local") {
       throw new Error(`Stint is unavailable: ${decision.error || "no node could decide in time"}`)

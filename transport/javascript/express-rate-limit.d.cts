@@ -15,8 +15,11 @@ export type LibraryOptions = {
 
 /** Keeps the counts of one limiter in a Stint cluster. If no node can decide, it throws, whatever the client's onError. */
 export class StintStore {
-  /** Stores with the same prefix and window share their counts. */
-  constructor(client: Client, options: { prefix: string })
+  /**
+   * Stores with the same prefix and window share their counts. `secret` says whether nodes get only a hash of each key.
+   * By default they do, unless the key's request shows it to be no credential.
+   */
+  constructor(client: Client, options: { prefix: string, secret?: boolean | undefined })
 
   localKeys: boolean
   prefix: string

@@ -13,7 +13,7 @@ const { encodeParsed, incomingRequest } = require("./request.cjs")
 
 /** @type {typeof import("./hono.cjs").rateLimit} */
 function rateLimit(client, options = {}) {
-  const admission = new Admission(client, options, { proxyHint: "return the address that it sets from `key`" })
+  const admission = new Admission(client, options, { proxyHint: "return the address that it sets from `key`", bodyOf })
 
   /** @type {import("hono").MiddlewareHandler} */
   const middleware = async (/** @type {import("hono").Context} */ c, next) => {
@@ -153,6 +153,16 @@ function incomingWithoutServer(c) {
     hasClientLeft: () => raw.signal.aborted,
     isAnswered: () => false,
   }
+}
+
+/**
+ * Returns the form or the JSON that the application has read.
+ * @param {import("hono").Context} c
+ */
+async function bodyOf({ req }) {
+  if (Object.keys(req.bodyCache).length === 0) return undefined
+  const isForm = req.bodyCache.formData || req.header("content-type")?.includes("form")
+  return (isForm ? req.parseBody() : req.json()).catch(() => undefined)
 }
 
 /**

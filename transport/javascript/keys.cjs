@@ -14,6 +14,9 @@ const MAPPED = "::ffff:" // how a server that listens on IPv6 begins the address
 const PRIVATE = /^ip=(127\.|10\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1\/|f[cd][\da-f]{2}:)/
 const BARE = /^[\w.@~:+/-]+$/ // more than in a policy, so that key=user:42 needs no quotes in a shell
 const INVISIBLE = /[\p{Cc}\p{Cs}\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/gu
+const IN_CODE = "\x01code\x1f"
+const PLAIN_CALLER = /^(\p{Cc}code\p{Cc}\P{Cc}*\p{Cc}key=)(?!sha256:[\da-f]{16}$)(?:"(.+)"|(.+))$/u
+const ESCAPES = /((?:\\x[\da-f]{2})+)|\\(.)/g
 
 /**
  * Reads an address as proxies write it, with an optional port, brackets and zone.
@@ -79,19 +82,31 @@ function isPrivate(text) {
 
 /**
  * Returns a key such as key=42 for the result of a key function. An address followed by anything else is no address.
+ * An address is never hashed. A client could otherwise send its own as a credential, and get a second counter.
  * @param {string} text
  */
-function valueKey(text) {
+function valueKey(text, isSecret = false) {
   const isAddress = text.includes(":") ? isIPv6(text) && !text.includes("%") : isIPv4(text)
-  return isAddress ? addressKey(text) : `key=${written(text)}`
+  return isAddress ? addressKey(text) : `key=${isSecret ? hashed(text) : written(text)}`
 }
 
 /**
- * Is valueKey for a credential.
- * @param {string} text
+ * Returns the same for the keys of a limit in code that have a value and its hash, because they are one caller.
+ * @param {string} key
  */
-function secretKey(text) {
-  return `key=sha256:${sha256(text).slice(0, 16)}`
+function countedKey(key) {
+  const isInCode = typeof key === "string" && key.startsWith(IN_CODE)
+  const [, start, quoted, bare] = (isInCode && PLAIN_CALLER.exec(key)) || []
+  if (!start) return key
+  const unescaped = quoted?.replace(ESCAPES, (_, bytes, character) => {
+    return character ?? Buffer.from(bytes.replaceAll("\\x", ""), "hex").toString()
+  })
+  return start + hashed(unescaped ?? bare)
+}
+
+/** @param {string} value */
+function hashed(value) {
+  return `sha256:${sha256(value).slice(0, 16)}`
 }
 
 /** @param {string} text */
@@ -103,7 +118,7 @@ function sha256(text) {
 function written(value) {
   const inHex = (/** @type {string} */ character) => Buffer.from(character).toString("hex").replace(/../g, "\\x$&")
   const text = BARE.test(value) ? value : `"${value.replace(/["\\]/g, "\\$&").replace(INVISIBLE, inHex)}"`
-  return Buffer.byteLength(text) > MAX_VALUE_BYTES ? `sha256:${sha256(value).slice(0, 16)}` : text
+  return Buffer.byteLength(text) > MAX_VALUE_BYTES ? hashed(value) : text
 }
 
 /** @param {string} address */
@@ -111,4 +126,4 @@ function shortestIPv6(address) {
   return new URL(`http://[${address}]`).hostname.slice(1, -1)
 }
 
-module.exports = { parseAddress, parseNetwork, isInNetwork, addressKey, isPrivate, valueKey, secretKey, sha256 }
+module.exports = { parseAddress, parseNetwork, isInNetwork, addressKey, isPrivate, valueKey, countedKey, sha256 }

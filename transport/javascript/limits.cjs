@@ -8,8 +8,8 @@ const { POLICY, keyInCode, ratesOf } = require("./code-keys.cjs")
 const { MAX_HITS } = require("./core/check.cjs")
 const { Counting } = require("./counting.cjs")
 const { PAGE_TYPE, denialPage, prefersPage } = require("./denial-page.cjs")
-const { credentialsIn, readsAny } = require("./credentials.cjs")
-const { addressKey, isPrivate, parseAddress, secretKey, valueKey } = require("./keys.cjs")
+const { isCredential } = require("./credentials.cjs")
+const { addressKey, isPrivate, parseAddress, valueKey } = require("./keys.cjs")
 const { Declaration, MAX_NAME, NOT_IN_NAME } = require("./names.cjs")
 const { Decision } = require("./stint.cjs")
 const { trailOf } = require("./trail.cjs")
@@ -34,6 +34,7 @@ class Limits {
   #cluster
   #limits
   #key
+  #secret
   #skip
   #limitsFor
   #cost
@@ -45,11 +46,12 @@ class Limits {
    * @param {import("./middleware.cjs").Options<R, any>} options
    * @param {import("./admission.cjs").Framework} framework
    */
-  constructor(cluster, { limits, key, name, skip, limitsFor, cost, countIf, resetIf }, framework) {
+  constructor(cluster, { limits, key, secret, name, skip, limitsFor, cost, countIf, resetIf }, framework) {
     if (!cluster) throw new TypeError("limits needs a Client: use rateLimit(new Client([…]), { limits })")
     this.#cluster = cluster
     this.#limits = checkedRates("limits", limits)
     this.#key = key
+    this.#secret = secret
     this.#skip = skip
     this.#limitsFor = limitsFor
     this.#cost = cost
@@ -76,10 +78,9 @@ class Limits {
       return { verdict: new Decision({ allowed: true }) }
     }
     const result = this.#key?.(request)
-    const value = typeof result === "string" ? result : await result
-    const credentials = value && typeof value === "string" ? credentialsIn(value, incoming) : []
-    const isSecret = this.#key && credentials.length > 0 && (await readsAny(this.#key, request, credentials))
-    const caller = isSecret ? secretKey(String(value)) : this.#callerOf(incoming, value)
+    const text = textOfKey(typeof result === "string" ? result : await result)
+    const body = text && this.#secret === undefined && this.#framework.bodyOf ? await this.#framework.bodyOf(request) : undefined
+    const caller = text ? valueKey(text, this.#secret ?? isCredential(text, incoming, request, body)) : this.#addressOf(incoming)
     /** @type {Check} */
     const check = { key: keyInCode(rule, caller), limits: this.#limits }
     const ownLimits = this.#limitsFor && (await this.#limitsFor(request))
@@ -132,16 +133,8 @@ class Limits {
     return cluster.count({ policy: POLICY, rule }, verdict)
   }
 
-  /**
-   * @param {Incoming} incoming
-   * @param {import("./stint.cjs").Value | null | undefined} value the result of the key function
-   */
-  #callerOf({ peer = "", headers }, value) {
-    if (typeof value !== "string" && nameOfObject({ value })) {
-      throw new TypeError("the key function returned an object: return a string or a number")
-    }
-    const text = value === false ? "" : String(value ?? "") // false comes from `isLoggedIn && user.id`
-    if (text) return valueKey(text)
+  /** @param {Incoming} incoming */
+  #addressOf({ peer = "", headers }) {
     if (this.#key && CREDENTIAL_HEADERS.some((name) => headers[name])) {
       this.#cluster.warnOnce(`the key of ${this.declaration} is empty for a request with credentials, so that ` +
         "counts by address: unless they were wrong, add the limit after your authentication")
@@ -179,6 +172,14 @@ class Limits {
     const violated = window && hasSeveralLimits ? `${verdict.rule}-${window}` : verdict.rule
     verdict.body = JSON.stringify({ ...QUOTA_EXCEEDED, "violated-policies": [violated] })
   }
+}
+
+/** @param {import("./stint.cjs").Value | null | undefined} value the result of the key function */
+function textOfKey(value) {
+  if (typeof value !== "string" && nameOfObject({ value })) {
+    throw new TypeError("the key function returned an object: return a string or a number")
+  }
+  return value === false ? "" : String(value ?? "") // false comes from `isLoggedIn && user.id`
 }
 
 /** @param {string} by the deciding limit, which may be no rate */

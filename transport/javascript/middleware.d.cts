@@ -10,6 +10,8 @@ export type Options<R, D> = {
   limits?: string | readonly string[] | undefined
   /** Returns who is counted under `limits`. By default, and for undefined, that is the client's address. */
   key?: ((request: R) => Returned<Value>) | undefined
+  /** Whether nodes get only a hash of the key. By default they do if it is a credential of the request. */
+  secret?: boolean | undefined
   /** Limits with the same name count together. By default, each route counts alone. */
   name?: string | undefined
   /** Exempts a request from `limits` by returning true, or a promise of that. Only Express and Fastify pass the response. */

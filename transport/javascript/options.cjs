@@ -3,7 +3,7 @@
 "use strict"
 
 const FUNCTIONS = ["key", "skip", "limitsFor", "countIf", "resetIf", "onDenied", "attributes"]
-const OF_LIMITS = ["limits", "key", "name", "skip", "limitsFor", "cost", "countIf", "resetIf", "onDenied"]
+const OF_LIMITS = ["limits", "key", "secret", "name", "skip", "limitsFor", "cost", "countIf", "resetIf", "onDenied"]
 const OF_POLICY = ["policy", "attributes", "fallback", "fallbackBy"]
 
 /** @type {Record<string, string | undefined>} What replaces the options of express-rate-limit and @fastify/rate-limit. */
@@ -44,7 +44,8 @@ function validateOptions(options) {
   for (const name of FUNCTIONS.filter((name) => given.includes(name))) {
     if (typeof options[name] !== "function") throw new TypeError(`${name} must be a function`)
   }
-  const { cost = 1, countIf } = options
+  const { cost = 1, countIf, secret = false } = options
+  if (typeof secret !== "boolean") throw new TypeError("secret must be true or false: it says whether nodes get only a hash")
   if (countIf?.length > 0 && STATUSES.every((status) => refunds(countIf, status))) {
     throw new TypeError("countIf counts no response. It gets the status, as in countIf: (status) => status >= 400")
   }

@@ -2,28 +2,76 @@
 
 "use strict"
 
+const { AsyncLocalStorage } = process.getBuiltinModule("node:async_hooks")
+const { subscribe } = process.getBuiltinModule("node:diagnostics_channel")
 const { isIP, isIPv6 } = process.getBuiltinModule("node:net")
 const { keyInCode } = require("./code-keys.cjs")
+const { isCredential } = require("./credentials.cjs")
 const { addressKey, valueKey } = require("./keys.cjs")
 
-/**
- * @param {string} prefix becomes the rule
- * @param {string} key the library's
- */
-function storeKey(prefix, key) {
-  return keyInCode(prefix, callerOf(key))
+const MAX_SHOWN = 10_000
+
+/** @type {import("node:async_hooks").AsyncLocalStorage<import("node:http").ServerResponse> | undefined} */
+let responses
+
+/** The library passes no request, but Node.js announces each one before Express gets it. */
+function followRequests() {
+  if (responses) return
+  responses = new AsyncLocalStorage()
+  subscribe("http.server.request.start", (/** @type {any} */ { response }) => responses?.enterWith(response))
+}
+
+/** The keys of one store. In doubt it hides a key. */
+class StoreKeys {
+  #prefix
+  #secret
+  /** @type {Set<string>} Keys that were no credentials of their requests. Older nodes count a value and its hash apart. */
+  #shown = new Set()
+
+  /**
+   * @param {string} prefix becomes the rule
+   * @param {boolean | undefined} secret
+   */
+  constructor(prefix, secret) {
+    this.#prefix = prefix
+    this.#secret = secret
+    if (secret === undefined) followRequests()
+  }
+
+  /**
+   * Returns the key of a check.
+   * @param {string} key the library's
+   */
+  of(key, mayUseRequest = true) {
+    return keyInCode(this.#prefix, addressIn(key) ?? valueKey(key, this.#secret ?? !this.#mayShow(key, mayUseRequest)))
+  }
+
+  /**
+   * @param {string} key
+   * @param {boolean} mayUseRequest
+   */
+  #mayShow(key, mayUseRequest) {
+    const response = responses?.getStore()
+    // The callbacks of a pooled connection keep the context of the request that has opened it.
+    if (!mayUseRequest || !response || response.writableEnded || response.destroyed) return this.#shown.has(key)
+    const { req } = response
+    if (isCredential(key, { headers: req.headers, path: req.url ?? "" }, req)) return false
+    if (this.#shown.size >= MAX_SHOWN) this.#shown.clear()
+    this.#shown.add(key)
+    return true
+  }
 }
 
 /**
  * The library has chosen which addresses count together, so an IPv6 address or network keeps its length.
  * @param {string} key
  */
-function callerOf(key) {
-  if (key.includes("%")) return valueKey(key)
+function addressIn(key) {
+  if (key.includes("%")) return undefined
   if (isIP(key)) return addressKey(key, 128).replace(/\/128$/, "")
   const [, address = "", length] = /^(.+)\/([1-9]\d?|1[01]\d|12[0-7])$/.exec(key) ?? []
   const network = isIPv6(address) ? addressKey(address, Number(length)) : ""
-  return network === `ip=${key}` ? network : valueKey(key)
+  return network === `ip=${key}` ? network : undefined
 }
 
-module.exports = { storeKey }
+module.exports = { StoreKeys }

@@ -46,9 +46,10 @@ type LimitConfig struct {
 	// Limits has 1 to 16 rates, such as "5/1m".
 	Limits []string
 	// Key returns who is counted. If it is nil or returns "", the request counts by its address.
-	// If the result has a credential of the request, Key is called again with an altered one. If the result
-	// then differs, nodes get only its hash.
 	Key func(*http.Request) string
+	// Secret says whether nodes get only a hash of the key, as with new(true). If it is nil, they do if the key
+	// is a credential of the request.
+	Secret *bool
 	// Skip exempts a request by returning true. No node sees such a request, and it gets no rate limit headers.
 	Skip func(*http.Request) bool
 	// LimitsFor returns the request's rates, such as those of its user's plan. If it returns none, Limits apply.
@@ -221,7 +222,7 @@ func reportsTighterLimit(header http.Header, answer *response.Answer) bool {
 
 func (l *codeLimiter) callerOf(r *http.Request, described *request.Request) []byte {
 	if l.Key != nil {
-		if value := l.Key(r); value != "" && isCredential(l.Key, r, value) {
+		if value, isSecret := l.keyOf(r); value != "" && isSecret {
 			return codelimit.SecretKey(value)
 		} else if value != "" {
 			return codelimit.ValueKey(value)

@@ -18,7 +18,7 @@ func ResetCaller(checker transport.Checker, name string, limits []string, caller
 	if caller == "" {
 		return errors.New("reset a caller: pass what the limit's Key returns, or the client's address")
 	}
-	// Only a request shows whether a value counts as a credential, so both its keys are reset.
+	// Older nodes count a value and its hash apart, so both are reset.
 	for _, key := range [][]byte{codelimit.ValueKey(caller), codelimit.SecretKey(caller)} {
 		if decide(checker, rule.Reset(key)).Decisions[0].Via == transport.ViaUnavailable {
 			return fmt.Errorf("reset a caller of %q: no node has responded", name)

@@ -1,98 +1,127 @@
 package middleware
 
 import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// Nodes get the result of a key function only as a hash if it is a credential. It is not enough that the request
-// has the result as a credential: a user could send its own ID as X-Api-Key, and get a second counter. So the
-// function is called again with another credential, to see whether it takes the result from there.
+// Nodes get a key only as a hash if it is a credential of its request. A user can hide its own ID by sending it as
+// X-Api-Key. That gains nothing, because a value and its hash are one caller.
 
-// minCredentialPart is the length from which a credential is not a part of the result by chance.
-const minCredentialPart = 8
+const (
+	// minCredentialPart is the length from which a credential is not a part of the key by chance.
+	minCredentialPart = 8
+	maxKeptJSON       = 1 << 20
+)
 
-// isCredential reports whether a key function has taken its result from a credential of the request.
-func isCredential(key func(*http.Request) string, r *http.Request, result string) (is bool) {
-	d := decoy{original: r, result: result}
-	d.alterHeaders()
-	d.alterQuery()
-	if d.request == nil {
-		return false
+// signedID matches the start of a cookie such as s:ID.SIGNATURE. A shorter ID is rather a user's.
+var signedID = regexp.MustCompile(`^(?:s:)?([^.:|]{16,})[.:|]`)
+
+// keyOf calls Key, and reports whether its result is a secret.
+func (l *codeLimiter) keyOf(r *http.Request) (key string, isSecret bool) {
+	if l.Secret != nil {
+		return l.Key(r), *l.Secret
 	}
-	defer func() {
-		r.Body = d.request.Body // the function may have read it, and replaced it
-		is = recover() != nil || is
-	}()
-	return key(d.request) != result
-}
-
-// A decoy is a request in which the credentials are altered that a result is or contains.
-type decoy struct {
-	original *http.Request
-	result   string
-	request  *http.Request // nil until there is such a credential
-}
-
-func (d *decoy) isInResult(secret string) bool {
-	return secret == d.result || (len(secret) >= minCredentialPart && strings.Contains(d.result, secret))
-}
-
-func (d *decoy) copy() *http.Request {
-	if d.request == nil {
-		d.request = d.original.Clone(d.original.Context())
+	var body keptBody
+	if r.Body != nil && r.Body != http.NoBody && strings.Contains(r.Header.Get("Content-Type"), "json") {
+		body.ReadCloser = r.Body
+		r.Body = &body
+		defer body.release(r)
 	}
-	return d.request
+	key = l.Key(r)
+	k := keyText(key)
+	return key, key != "" && (k.hasHeader(r) || k.hasCookie(r) || k.hasParameter(r) || k.hasField(body.fields()))
 }
 
-func (d *decoy) alterHeaders() {
-	for name, lines := range d.original.Header {
-		for i, line := range lines {
+// A keptBody keeps what Key reads of a body. A request has its parsed form, but no parsed JSON.
+type keptBody struct {
+	io.ReadCloser
+	read       bytes.Buffer
+	isReleased bool
+}
+
+func (b *keptBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if !b.isReleased && b.read.Len() < maxKeptJSON {
+		b.read.Write(p[:n])
+	}
+	return n, err
+}
+
+func (b *keptBody) release(r *http.Request) {
+	b.isReleased = true // Key may have made b a part of a new body
+	if r.Body == io.ReadCloser(b) {
+		r.Body = b.ReadCloser
+	}
+}
+
+func (b *keptBody) fields() (fields map[string]any) {
+	if b.read.Len() > 0 {
+		_ = json.NewDecoder(&b.read).Decode(&fields) // anything but an object has none
+	}
+	return fields
+}
+
+// A keyText is the result of Key. Its methods report whether it is or contains a credential from a part of a request.
+type keyText string
+
+func (k keyText) has(secret string) bool {
+	return secret == string(k) || (len(secret) >= minCredentialPart && strings.Contains(string(k), secret))
+}
+
+func namesCredential(name string) bool {
+	return caller.IsCredentialParameter(name) || caller.IsNamedAsCredential(name)
+}
+
+func (k keyText) hasHeader(r *http.Request) bool {
+	for name, lines := range r.Header {
+		for _, line := range lines {
 			_, token, _ := strings.Cut(line, " ")
-			if (d.isInResult(line) || d.isInResult(strings.TrimSpace(token))) && caller.IsCredentialHeader(name) {
-				d.copy().Header[name][i] = altered(line)
+			if (k.has(line) || (name != "Cookie" && k.has(strings.TrimSpace(token)))) && namesCredential(name) {
+				return true
 			}
 		}
 	}
-	if user, password, ok := d.original.BasicAuth(); ok && d.isInResult(password) {
-		d.copy().SetBasicAuth(user, altered(password))
-	} else if ok && password == "" && d.isInResult(user) {
-		d.copy().SetBasicAuth(altered(user), "")
-	}
-	for i, line := range d.original.Header["Cookie"] {
-		for pair := range strings.SplitSeq(line, ";") {
-			name, value, _ := strings.Cut(strings.TrimSpace(pair), "=")
-			if d.isInResult(strings.Trim(value, `"`)) && caller.IsCredentialCookie(name) {
-				lines := d.copy().Header["Cookie"]
-				lines[i] = strings.Replace(lines[i], pair, altered(pair), 1)
+	user, password, _ := r.BasicAuth()
+	return k.has(cmp.Or(password, user))
+}
+
+func (k keyText) hasCookie(r *http.Request) bool {
+	return slices.ContainsFunc(r.Cookies(), func(cookie *http.Cookie) bool {
+		decoded, _ := url.PathUnescape(cookie.Value)
+		signed := signedID.FindStringSubmatch(decoded)
+		isInKey := k.has(cookie.Value) || k.has(decoded) || (signed != nil && k.has(signed[1]))
+		return isInKey && (caller.IsCredentialCookie(cookie.Name) || namesCredential(cookie.Name))
+	})
+}
+
+func (k keyText) hasParameter(r *http.Request) bool {
+	for _, form := range []url.Values{r.URL.Query(), r.PostForm} {
+		for name, values := range form {
+			if slices.ContainsFunc(values, k.has) && namesCredential(name) {
+				return true
 			}
 		}
 	}
+	return false
 }
 
-func (d *decoy) alterQuery() {
-	for pair := range strings.SplitSeq(d.original.URL.RawQuery, "&") {
-		name, escaped, _ := strings.Cut(pair, "=")
-		value, _ := url.QueryUnescape(escaped)
-		if !d.isInResult(value) || !caller.IsCredentialParameter(name) {
-			continue
-		}
-		r := d.copy()
-		r.URL.RawQuery = strings.Replace(r.URL.RawQuery, pair, name+"="+url.QueryEscape(altered(value)), 1)
-		if i := slices.Index(r.Form[name], value); i >= 0 {
-			r.Form[name][i] = altered(value)
+func (k keyText) hasField(fields map[string]any) bool {
+	for name, value := range fields {
+		text, _ := value.(string)
+		inner, _ := value.(map[string]any)
+		if (k.has(text) && namesCredential(name)) || k.hasField(inner) {
+			return true
 		}
 	}
-}
-
-// altered returns a text of the same form with another last character. The text must not be empty.
-func altered(text string) string {
-	if strings.HasSuffix(text, "0") {
-		return text[:len(text)-1] + "1"
-	}
-	return text[:len(text)-1] + "0"
+	return false
 }

@@ -2,9 +2,11 @@ package middleware
 
 import (
 	"bytes"
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 
@@ -13,50 +15,92 @@ import (
 	"github.com/stint-limiter/stint/transport/testing/fake"
 )
 
-func TestACredentialInCodeIsHashed(t *testing.T) {
-	const secret = "sk_live_0123456789"
-	hashed := string(codelimit.SecretKey(secret))
-	header := func(name string) func(*http.Request) string {
-		return func(r *http.Request) string { return r.Header.Get(name) }
-	}
-	for name, c := range map[string]struct {
-		key  func(*http.Request) string
-		want string
-	}{
-		"a header":    {header("X-Api-Key"), hashed},
-		"a token":     {func(r *http.Request) string { return strings.Fields(r.Header.Get("X-Auth-Token"))[1] }, hashed},
-		"a password":  {func(r *http.Request) string { _, password, _ := r.BasicAuth(); return password }, hashed},
-		"a parameter": {func(r *http.Request) string { return r.URL.Query().Get("api_key") }, hashed},
-		"a form":      {func(r *http.Request) string { return r.FormValue("api_key") }, hashed},
-		"a cookie":    {func(r *http.Request) string { return r.CookiesNamed("sid")[0].Value }, hashed},
-		"a part":      {func(r *http.Request) string { return "eu:" + r.Header.Get("X-Api-Key") }, string(codelimit.SecretKey("eu:" + secret))},
+const liveKey = "sk_live_0123456789"
 
-		// A user gets no second counter by sending its ID as a credential.
-		"a similar header": {header("X-Api-Key-Id"), "key=" + secret},
-		"a user's name":    {func(r *http.Request) string { user, _, _ := r.BasicAuth(); return user }, "key=ann"},
-		"the body": {func(r *http.Request) string {
-			body, _ := io.ReadAll(r.Body)
-			r.Body = io.NopCloser(bytes.NewReader(body))
-			return string(body)
-		}, "key=" + secret},
-	} {
-		var got string
-		node := newNode()
-		checker := fake.Func(func(r *transport.Request) {
-			got = string(r.Checks[0].Key[r.Checks[0].Caller:])
-			node.Check(r)
-		})
-		r := httptest.NewRequest("POST", "/?page=1&api_key="+secret, strings.NewReader(secret))
-		r.Header = http.Header{
-			"X-Api-Key": {secret}, "X-Api-Key-Id": {secret}, "X-Auth-Token": {"Bearer " + secret}, "Cookie": {"theme=dark; sid=" + secret},
+// isHidden reports whether a limit sends only the hash of its key, which must be want.
+func isHidden(t *testing.T, config LimitConfig, r *http.Request, want string) bool {
+	t.Helper()
+	var got string
+	node := newNode()
+	checker := fake.Func(func(r *transport.Request) {
+		got = string(r.Checks[0].Key[r.Checks[0].Caller:])
+		node.Check(r)
+	})
+	calls, key := 0, config.Key
+	config.Name, config.Limits = "api", []string{"5/1m"}
+	config.Key = func(r *http.Request) string {
+		if calls++; key != nil {
+			return key(r)
 		}
-		r.SetBasicAuth("ann", secret)
-		through(LimitBy(checker, "api", c.key, "5/1m"), r)
-		if got != c.want {
-			t.Errorf("a key from %s counts as %s, want %s", name, got, c.want)
+		return want
+	}
+	through(LimitWith(checker, config), r)
+	hashed := string(codelimit.SecretKey(want))
+	if calls != 1 || (got != hashed && got != "key="+want) {
+		t.Errorf("after %d calls of Key, the caller is %s, want one call and %s or its hash", calls, got, want)
+	}
+	return got == hashed
+}
+
+// The packages for Python and JavaScript run the same cases.
+func TestACredentialInCodeIsHashed(t *testing.T) {
+	var cases struct {
+		CredentialNames string `json:"credential_names"`
+		OtherNames      string `json:"other_names"`
+		Credentials     []struct {
+			Name, Key, Query string
+			Headers          map[string]string
+			Hidden           bool
 		}
-		if body, _ := io.ReadAll(r.Body); string(body) != secret || r.Header.Get("X-Api-Key") != secret {
-			t.Errorf("after a key from %s, the handler gets the body %q and the headers %v, want them unchanged", name, body, r.Header)
+	}
+	text, err := os.ReadFile("../client/testdata/callers.json")
+	if err != nil || json.Unmarshal(text, &cases) != nil || len(cases.Credentials) == 0 {
+		t.Fatalf("cannot read the cases: %v", err)
+	}
+	for _, c := range cases.Credentials {
+		r := httptest.NewRequest("GET", "/?"+c.Query, nil)
+		for name, value := range c.Headers {
+			r.Header.Set(name, value)
+		}
+		if got := isHidden(t, LimitConfig{}, r, c.Key); got != c.Hidden {
+			t.Errorf("%s is hidden: %v, want %v", c.Name, got, c.Hidden)
+		}
+	}
+	for names, want := range map[string]bool{cases.CredentialNames: true, cases.OtherNames: false} {
+		for name := range strings.FieldsSeq(names) {
+			r := httptest.NewRequest("GET", "/", nil)
+			r.Header.Set(name, liveKey)
+			if got := isHidden(t, LimitConfig{}, r, liveKey); got != want {
+				t.Errorf("the header %s is hidden: %v, want %v", name, got, want)
+			}
+		}
+	}
+}
+
+func TestSecretSettlesWhetherAKeyIsHashed(t *testing.T) {
+	if !isHidden(t, LimitConfig{Secret: new(true)}, httptest.NewRequest("GET", "/", nil), liveKey) {
+		t.Error("a key is shown although Secret is true")
+	}
+	if isHidden(t, LimitConfig{Secret: new(false)}, httptest.NewRequest("GET", "/?api_key="+liveKey, nil), liveKey) {
+		t.Error("a key is hidden although Secret is false")
+	}
+}
+
+func TestAKeyFromJSONLeavesTheBodyToTheHandler(t *testing.T) {
+	const body = `{"user":"ann","auth":{"api_key":"` + liveKey + `"}}`
+	for key, want := range map[string]bool{liveKey: true, "ann": false} {
+		r := httptest.NewRequest("POST", "/", strings.NewReader(body))
+		r.Header.Set("Content-Type", "application/json")
+		config := LimitConfig{Key: func(r *http.Request) string {
+			read, _ := io.ReadAll(r.Body)
+			r.Body = io.NopCloser(bytes.NewReader(read))
+			return key
+		}}
+		if got := isHidden(t, config, r, key); got != want {
+			t.Errorf("%s is hidden: %v, want %v", key, got, want)
+		}
+		if left, _ := io.ReadAll(r.Body); string(left) != body {
+			t.Errorf("the handler gets the body %q, want it unchanged", left)
 		}
 	}
 }

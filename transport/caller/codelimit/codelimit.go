@@ -5,10 +5,12 @@
 package codelimit
 
 import (
+	"bytes"
 	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -17,7 +19,8 @@ import (
 )
 
 const (
-	maxName = 64
+	maxName   = 64
+	valueName = "key="
 	// maxValue is the longest value, with its quotes, that a key contains unhashed.
 	maxValue   = 128
 	ipv6Prefix = 64
@@ -100,19 +103,47 @@ func AddressKey(ip netip.Addr) []byte {
 	return netip.PrefixFrom(ip, ipv6Prefix).Masked().AppendTo([]byte("ip="))
 }
 
-// ValueKey returns a key such as key=42 for the result of a key function. An address followed by anything else
-// is no address.
+// ValueKey returns a key such as key=42 for the result of a key function.
 func ValueKey(value string) []byte {
-	if ip, err := netip.ParseAddr(value); err == nil && ip.Zone() == "" {
+	if ip, ok := addressIn(value); ok {
 		return AddressKey(ip)
 	}
-	const name = "key="
-	key := caller.AppendValue([]byte(name), []byte(value), bare.MatchString(value))
-	if len(key) > len(name)+maxValue {
+	key := caller.AppendValue([]byte(valueName), []byte(value), bare.MatchString(value))
+	if len(key) > len(valueName)+maxValue {
 		return SecretKey(value)
 	}
 	return key
 }
 
 // SecretKey is ValueKey for a credential. A program does not have the cluster's hash key.
-func SecretKey(value string) []byte { return caller.AppendPlainHash([]byte("key="), []byte(value)) }
+//
+// An address is never hashed. A client could otherwise send its own as a credential, and get a second counter.
+func SecretKey(value string) []byte {
+	if ip, ok := addressIn(value); ok {
+		return AddressKey(ip)
+	}
+	return caller.AppendPlainHash([]byte(valueName), []byte(value))
+}
+
+// addressIn parses a value that is an address. An address followed by anything else is none.
+func addressIn(value string) (ip netip.Addr, ok bool) {
+	ip, err := netip.ParseAddr(value)
+	return ip, err == nil && ip.Zone() == ""
+}
+
+// CountedKey returns the same for the checks' keys that have a value and its hash, because they are one caller.
+func CountedKey(key []byte) []byte {
+	policy, _, at := caller.CutRule(key)
+	written, hasValue := bytes.CutPrefix(key[at:], []byte(valueName))
+	if string(policy) != transport.CodePolicy || !hasValue {
+		return key
+	}
+	value := string(written)
+	if caller.IsHashed(value) {
+		return key
+	}
+	if unquoted, err := strconv.Unquote(value); err == nil {
+		value = unquoted
+	}
+	return caller.AppendPlainHash(bytes.Clone(key[:at+len(valueName)]), []byte(value))
+}

@@ -2,6 +2,7 @@
 
 "use strict"
 
+const { countedKey } = require("../keys.cjs")
 const { Decision } = require("./decision.cjs")
 
 /** @import { Fields } from "./check.cjs" */
@@ -19,7 +20,7 @@ class DenialCache {
 
   /** @param {Fields} check */
   find(check) {
-    const denial = this.#denials.get(check.key)
+    const denial = this.#denials.size > 0 && this.#denials.get(countedKey(check.key))
     if (!denial || !isPlain(check) || check.limits.join("\n") !== denial.limits || (check.hits ?? 1) < denial.hits) return
     const now = performance.now()
     if (now >= denial.until) return
@@ -36,10 +37,11 @@ class DenialCache {
    */
   store(check, decision, version, asked) {
     if (decision.allowed || !decision.by || version !== this.version || !isPlain(check)) return
-    if (!this.#denials.delete(check.key) && this.#denials.size >= MAX_DENIALS) this.#denials.clear()
+    const key = countedKey(check.key)
+    if (!this.#denials.delete(key) && this.#denials.size >= MAX_DENIALS) this.#denials.clear()
     const until = asked + (decision.never ? DENIAL_FOR : Math.min(decision.retry_ms - 1, DENIAL_FOR))
     const denial = { limits: check.limits.join("\n"), hits: check.hits ?? 1, received: performance.now(), until }
-    this.#denials.set(check.key, { ...denial, decision: new Decision(decision) })
+    this.#denials.set(key, { ...denial, decision: new Decision(decision) })
   }
 
   /**
@@ -53,7 +55,7 @@ class DenialCache {
     if (refunds.length === 0) return send()
     const drop = () => {
       this.version++
-      for (const { fields } of refunds) this.#denials.delete(fields.key)
+      for (const { fields } of refunds) this.#denials.delete(countedKey(fields.key))
     }
     drop()
     return send().finally(drop)

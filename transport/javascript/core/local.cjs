@@ -3,6 +3,7 @@
 "use strict"
 
 const { createHash } = process.getBuiltinModule("node:crypto")
+const { countedKey } = require("../keys.cjs")
 const { MAX_HITS, MAX_PAUSE } = require("./check.cjs")
 const { FirstHitWindow, TokenBucket, Window } = require("./counters.cjs")
 const { Decision, invalid, unanswered } = require("./decision.cjs")
@@ -278,9 +279,12 @@ function setLast(map, name, value) {
   map.set(name, value)
 }
 
-/** @param {unknown[]} parts */
-function digest(...parts) {
-  return createHash("sha256").update(JSON.stringify(parts)).digest("base64")
+/**
+ * @param {string} key
+ * @param {unknown[]} parts
+ */
+function digest(key, ...parts) {
+  return createHash("sha256").update(JSON.stringify([countedKey(key), parts])).digest("base64")
 }
 
 /**

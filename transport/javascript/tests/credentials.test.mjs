@@ -6,83 +6,107 @@ import { readFileSync } from "node:fs"
 import http from "node:http"
 import { test } from "node:test"
 import express from "express"
+import { rateLimit as libraryLimit } from "express-rate-limit"
 import Fastify from "fastify"
 import { Hono } from "hono"
 import { Client } from "stint-limiter"
 import { rateLimit } from "stint-limiter/express"
+import { StintStore } from "stint-limiter/express-rate-limit"
 import { rateLimit as fastifyLimit } from "stint-limiter/fastify"
 import { rateLimit as honoLimit } from "stint-limiter/hono"
 import { PATIENCE, fakeNode, listen } from "./support.mjs"
 
 const SECRET = "sk_live_0123456789"
-const TARGET = `/?api_key=${SECRET}`
-const EVERYWHERE = { "x-api-key": SECRET, authorization: `Bearer ${SECRET}`, cookie: `a=1; session=${SECRET}`, "x-user": SECRET }
+const CASES = JSON.parse(readFileSync("callers.json", "utf8"))
 const hashed = (text = SECRET) => `key=sha256:${createHash("sha256").update(text).digest("hex").slice(0, 16)}`
 
 let caller = ""
 const node = await fakeNode(({ key }) => {
   caller = key.split("\x1f")[2]
-  return { allowed: true, via: "holder" }
+  return { allowed: true, via: "holder", limit: 5, remaining: 4 }
 })
 const limiter = new Client([node], { timeout: PATIENCE })
 const options = { limits: "5/1m", name: "api" }
 
 /**
- * @param {(req: any) => any} key
- * @param {Record<string, string>} headers
+ * @param {any} middleware
+ * @param {RequestInit} [init]
  */
-async function inExpress(key, headers = EVERYWHERE) {
-  const app = express()
-  app.use((req, res, next) => {
-    Object.assign(req, { apiKey: SECRET, cookies: Object.freeze({ session: SECRET }), session: { user: SECRET } })
-    next()
-  })
-  app.use(rateLimit(limiter, { ...options, key }), (req, res) => void res.end())
-  await fetch(`http://${await listen(http.createServer(app))}${TARGET}`, { headers })
+async function through(middleware, query = "", init) {
+  const app = express().use(express.json(), middleware, (req, res) => void res.end())
+  caller = ""
+  await fetch(`http://${await listen(http.createServer(app))}/?${query}`, init)
   return caller
 }
 
-test("a credential is hashed", async () => {
-  /** @type {((req: any) => any)[]} */
-  const keys = [
-    (req) => req.get("X-API-Key"),
-    (req) => req.headers.authorization.split(" ")[1],
-    ({ query }) => query.api_key,
-    (req) => req.cookies.session,
-    async (req) => req.apiKey,
-  ]
-  for (const key of keys) assert.equal(await inExpress(key), hashed(), String(key))
-  assert.equal(await inExpress((req) => `${req.method}:${req.get("x-api-key")}`), hashed(`GET:${SECRET}`))
+/** @type {Record<string, (own: { key: () => string, secret?: boolean }, query?: string, headers?: any) => Promise<string>>} */
+const integrations = {
+  Express: (own, query, headers) => through(rateLimit(limiter, { ...options, ...own }), query, { headers }),
+  async Fastify(own, query = "", headers = {}) {
+    const app = Fastify().addHook("onRequest", fastifyLimit(limiter, { ...options, ...own }))
+    await app.get("/", async () => "").inject({ url: `/?${query}`, headers })
+    return caller
+  },
+  async Hono(own, query = "", headers = {}) {
+    await new Hono().use(honoLimit(limiter, { ...options, ...own })).request(`/?${query}`, { headers })
+    return caller
+  },
+  "express-rate-limit"({ key, secret }, query, headers) {
+    const store = new StintStore(limiter, { prefix: "api", secret })
+    return through(libraryLimit({ keyGenerator: async () => key(), store }), query, { headers })
+  },
+}
+
+for (const [name, callerOf] of Object.entries(integrations)) {
+  test(`the shared cases in ${name}`, async (t) => {
+    for (const { name, key, hidden, query, headers } of CASES.credentials) {
+      const keyFunction = t.mock.fn(() => key)
+      assert.equal(await callerOf({ key: keyFunction }, query, headers), hidden ? hashed(key) : `key=${key}`, name)
+      assert.equal(keyFunction.mock.callCount(), 1, name)
+    }
+  })
+
+  test(`the option secret settles it in ${name}`, async () => {
+    assert.equal(await callerOf({ key: () => SECRET, secret: true }), hashed())
+    assert.equal(await callerOf({ key: () => SECRET, secret: false }, `api_key=${SECRET}`), `key=${SECRET}`)
+  })
+}
+
+test("the names of credentials", async () => {
+  const callerBy = (/** @type {string} */ name) => integrations.Hono({ key: () => SECRET }, "", { [name]: SECRET })
+  for (const name of CASES.credential_headers.split(" ")) {
+    const callers = [await callerBy(name), await callerBy(`x-${name}`), await callerBy(`${name}-id`)]
+    assert.deepEqual(callers, [hashed(), hashed(), `key=${SECRET}`], name)
+  }
+  for (const name of CASES.credential_names.split(" ")) assert.equal(await callerBy(name), hashed(), name)
+  for (const name of CASES.other_names.split(" ")) assert.equal(await callerBy(name), `key=${SECRET}`, name)
 })
 
-test("a user gets no second counter by sending its ID as a credential", async () => {
-  assert.equal(await inExpress((req) => req.get("x-user")), `key=${SECRET}`)
-  assert.equal(await inExpress((req) => req.session.user), `key=${SECRET}`)
+test("the fields of a parsed body", async () => {
+  const body = JSON.stringify({ user: "ann", auth: { apiKey: SECRET } })
+  const init = { method: "POST", headers: { "content-type": "application/json" }, body }
+  const callerBy = (/** @type {(req: any) => string} */ key) => through(rateLimit(limiter, { ...options, key }), "", init)
+  assert.equal(await callerBy((req) => req.body.auth.apiKey), hashed())
+  assert.equal(await callerBy((req) => req.body.user), "key=ann")
 })
 
-test("the ID that a function finds for a credential is shown, and found once", async () => {
-  let calls = 0
-  assert.equal(await inExpress((req) => req.get("x-api-key") && `acme-${++calls}`), "key=acme-1")
-  assert.equal(calls, 1)
-})
-
-test("Fastify and Hono", async () => {
-  for (const [name, want] of [["x-api-key", hashed()], ["x-user", `key=${SECRET}`]]) {
-    const fastify = Fastify()
-    fastify.addHook("onRequest", fastifyLimit(limiter, { ...options, key: (request) => String(request.headers[name]) }))
-    await fastify.get("/", async () => "").inject({ url: TARGET, headers: EVERYWHERE })
-    assert.equal(caller, want, `Fastify, ${name}`)
-    caller = ""
-    const hono = new Hono().use(honoLimit(limiter, { ...options, key: (c) => c.req.header(name) }))
-    await hono.request(TARGET, { headers: EVERYWHERE })
-    assert.equal(caller, want, `Hono, ${name}`)
+test("a store hides a key that it has not seen with its request", async () => {
+  const store = new StintStore(limiter, { prefix: "api" })
+  await through(libraryLimit({ keyGenerator: () => "ann", store }))
+  for (const [key, want] of [["ann", "key=ann"], [SECRET, hashed()], ["192.0.2.1", "ip=192.0.2.1"]]) {
+    await store.resetKey(key)
+    assert.equal(caller, want)
   }
 })
 
-test("all known headers", async () => {
-  const callerBy = (/** @type {string} */ name) => inExpress((req) => req.get(name), { [name]: SECRET })
-  for (const name of JSON.parse(readFileSync("callers.json", "utf8")).credential_headers.split(" ")) {
-    const callers = [await callerBy(name), await callerBy(`x-${name}`), await callerBy(`${name}-id`)]
-    assert.deepEqual(callers, [hashed(), hashed(), `key=${SECRET}`], name)
+test("a caller gets no second counter by sending its key as a credential", async () => {
+  for (const user of Object.keys(CASES.keys)) {
+    const limit = honoLimit(new Client("memory://"), { limits: "1/1h", name: "api", key: (c) => c.req.query("user") })
+    const app = new Hono().use(limit).get("/", (c) => c.text(""))
+    const statuses = []
+    for (const query of [[["user", user]], [["user", user], ["api_key", user]], [["user", "another"]]]) {
+      statuses.push((await app.request(`/?${new URLSearchParams(query)}`)).status)
+    }
+    assert.deepEqual(statuses, [200, 429, 200], user)
   }
 })

@@ -6,7 +6,7 @@ from typing import Any
 
 from stint._core.check import _MAX_HITS, _text
 from stint._core.share import _parse_limit
-from stint._keys import secret_key, value_key
+from stint._keys import value_key
 
 POLICY = "code"
 
@@ -21,12 +21,13 @@ def reset_of(key: str, limits: Sequence[str]) -> dict[str, Any]:
 
 
 def resets_of_caller(name: str, limits: str | Sequence[str], caller: object) -> list[dict[str, Any]]:
-    """Only a request shows whether a value counts as a credential, so both its keys are reset."""
+    """Older nodes count a value and its hash apart, so both are reset."""
     text = _text(caller)
     if not text:
         raise ValueError("reset_caller needs a caller: pass what the limit's key returns, or the client's address")
     rates = rates_of("limits", limits)
-    return [reset_of(key_in_code(name, key), rates) for key in dict.fromkeys((value_key(text), secret_key(text)))]
+    keys = dict.fromkeys((value_key(text), value_key(text, is_secret=True)))
+    return [reset_of(key_in_code(name, key), rates) for key in keys]
 
 
 def rates_of(option: str, limits: str | Sequence[str]) -> list[str]:

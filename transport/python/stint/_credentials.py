@@ -1,234 +1,121 @@
-"""Finds out whether the result of a key function is a credential, which nodes then get only as a hash.
+"""Finds out whether a key is a credential of its request. Nodes get such a key only as a hash.
 
-It is not enough that the request has the result as a credential. A user could send its own ID as X-Api-Key, and get a
-second counter. So the function is called again, to see whether it takes the result from there.
+A user can hide its own ID by sending it as X-Api-Key. That gains nothing, because a value and its hash are one caller.
 """
 
 import base64
 import contextlib
+import json
 import re
-from collections.abc import Awaitable, Callable, Iterable, Iterator
-from typing import Any, NamedTuple
-from urllib.parse import unquote, unquote_plus
+from collections.abc import Iterator, Mapping
+from typing import Any
+from urllib.parse import parse_qsl, unquote
 
-from stint._core.check import _text
-
-# Each may also begin with x-. One table of cases tests all clients.
-HEADERS = (
-    "access-key access-token api-key api-secret api-token apikey app-key auth-key auth-token authorization client-secret cookie "
-    "goog-api-key id-token ocp-apim-subscription-key password private-token proxy-authorization rapidapi-key refresh-token "
-    "session-token shopify-access-token subscription-key"
+# The names are those that a policy takes for a credential's. One table of cases tests all clients.
+_KNOWN_NAMES = frozenset((
+    "accesskey accesstoken apikey apisecret apitoken appkey authkey authtoken authorization clientsecret cookie googapikey "
+    "idtoken key ocpapimsubscriptionkey password privatetoken proxyauthorization rapidapikey refreshtoken sessiontoken "
+    "shopifyaccesstoken subscriptionkey token"
+).split())
+_LAST_WORDS = "apikey apitoken authtoken credential jwt passphrase password secret".split()
+_BEFORE_KEY = (
+    "access admin api app application auth client functions ingest licence license master private secret service session "
+    "subscription write"
 ).split()
-
-_SPELLINGS = [prefix + name for name in HEADERS for prefix in ("", "x-")]
-_IN_ENVIRON = {"HTTP_" + name.upper().replace("-", "_"): name for name in _SPELLINGS}
-_IN_SCOPE = {name.encode(): name for name in _SPELLINGS}
-_PARAMETERS = {name.replace("-", "") for name in HEADERS} | {"key", "token"}
+_BEFORE_HARMLESS_TOKEN = "continuation cursor idempotency max next page pagination per sync".split()
+_QUESTIONS = ("has", "is", "no", "with")
+_WORD = re.compile(r"[A-Z]+[a-z]*|[a-z]+")
 _SESSION_COOKIE = re.compile(r"sess|(^|[^a-z])sid$", re.IGNORECASE)
-_MIN_PART = 8  # a shorter value may be a part of the result by chance
-QUERY = "?"  # stands for the query among the names of headers
+_SIGNED_ID = re.compile(r"(?:s:)?([^.:|]{16,})[.:|]")  # as in s:ID.SIGNATURE; a shorter ID is rather a user's
+_MIN_PART = 8  # a shorter value may be a part of the key by chance
+_MAX_JSON_BYTES = 1 << 20
 
 
-class Secret(str):
-    """The result of a key function that has a credential."""
+def is_credential(key: str, request: Any) -> bool:
+    """Reports whether a key is or contains a credential. Takes a framework's request, an environ or a scope."""
+    def is_in_key(secret: object) -> bool:
+        return isinstance(secret, str) and (secret == key or (len(secret) >= _MIN_PART and secret in key))
+
+    headers, query = _head_of(request)
+    values = [*_header_values(headers), *(parse_qsl(query) if query else ()), *_body_fields(request)]
+    if any(is_in_key(value) and _names_credential(name) for name, value in values):
+        return True
+    cookies = _cookie_values(headers)
+    if any(is_in_key(value) and (_SESSION_COOKIE.search(name) or _names_credential(name)) for name, value in cookies):
+        return True
+    session = getattr(request, "session", None) if hasattr(request, "META") else None
+    return is_in_key(getattr(session, "session_key", None))  # a new session of Django is in no cookie yet
 
 
-class _Credential(NamedTuple):
-    name: str
-    secret: str
-    place: str  # the header that has it, or QUERY
-    written: str  # as that has it
+def _names_credential(name: str) -> bool:
+    """The last words decide, so api_key_id, max_tokens, sort_key and page_token are none."""
+    words = [word.lower() for word in _WORD.findall(name)]
+    if words[:1] == ["x"]:
+        del words[0]
+    if not words or words[0] in _QUESTIONS:
+        return False
+    if "".join(words) in _KNOWN_NAMES:
+        return True
+    match words:
+        case [*_, before, "key"]:
+            return before in _BEFORE_KEY
+        case [*_, before, "token"]:
+            return before not in _BEFORE_HARMLESS_TOKEN
+    return words[-1] in _LAST_WORDS
 
 
-def concealing(function: Callable[[Any], Any], request: Any) -> Any:
-    """Returns the result of a key function, as a Secret if it has a credential."""
-    result = function(request)
-    if probe := _Probe.of(request, result):
-        with probe:
-            probe.result = function(probe.request)
-        return probe.verdict()
-    return result
-
-
-async def concealing_async(function: Callable[[Any], Awaitable[Any]], request: Any) -> Any:
-    result = await function(request)
-    if probe := _Probe.of(request, result):
-        with probe:
-            probe.result = await function(probe.request)
-        return probe.verdict()
-    return result
-
-
-def concealing_declared(declared: set[tuple[str, str]], request: Any, result: Any) -> Any:
-    """Is `concealing` for a function to which its framework passes parts of the request, each with a place and a name."""
-    is_secret = any((found.place, found.name) in declared for found in _credentials_in(result, _raw(request)))
-    return Secret(result) if is_secret else result
-
-
-async def concealing_repeated(repeats: Iterable[Callable[[Any], Awaitable[bool]]], request: Any, result: Any) -> Any:
-    """Is `concealing` for a result that several functions have produced. Each of `repeats` calls one of them again.
-
-    It returns False if it cannot. That function may have read the credential, so the result is then a Secret.
-    """
-    for repeat in repeats:
-        probe = None if isinstance(result, Secret) else _Probe.of(request, result)
-        if not probe:
-            break
-        with probe:
-            if not await repeat(probe.request):
-                return Secret(_text(result) or "")
-        result = probe.verdict()
-    return result
-
-
-class _Probe:
-    """The second call of a key function. A framework's request is watched. An environ or a scope has no accessors to
-    watch, so the function gets a copy with other credentials."""
-
-    def __init__(self, request: Any, first: str, credentials: list[_Credential]) -> None:
-        self._original = request
-        self._first = first
-        self._credentials = credentials
-        self._has_read = False
-        self.result: Any = None
-        self._unwatched: dict[str, Any] = {}
-        self.request = _with_decoys(request, credentials) if isinstance(request, dict) else _Watched(request, "", self._note)
-
-    @classmethod
-    def of(cls, request: Any, result: Any) -> _Probe | None:
-        text = result.decode("latin-1") if isinstance(result, bytes) else result
-        credentials = _credentials_in(text, _raw(request))
-        return cls(request, result, credentials) if credentials else None
-
-    def __enter__(self) -> None:
-        """Flask's request is also a global, which the function may read instead of its parameter."""
-        if hasattr(self._original, "url_rule"):
-            self._unwatched = {name: getattr(self._original, name) for name in ("headers", "args", "cookies", "authorization")}
-        for name, part in self._unwatched.items():
-            if part is not None:
-                setattr(self._original, name, _Watched(part, name, self._note))
-
-    def __exit__(self, _: object, error: BaseException | None, __: object) -> bool:
-        """The function has already succeeded with the real request, so its errors are ignored."""
-        for name, part in self._unwatched.items():
-            setattr(self._original, name, part)
-        if isinstance(self.request, dict) and "wsgi.input" in self.request:  # it may have read the body, and replaced it
-            self._original["wsgi.input"] = self.request["wsgi.input"]
-        return isinstance(error, Exception)
-
-    def verdict(self) -> Any:
-        is_secret = self.result != self._first if isinstance(self.request, dict) else self._has_read
-        return Secret(_text(self._first) or "") if is_secret else self._first
-
-    def _note(self, name: str, text: str) -> None:
-        for credential in self._credentials:
-            names = (_folded(credential.name), *(("token", "password") if credential.name == "authorization" else ()))
-            if _folded(name) in names and (credential.secret in text or text == credential.written):
-                self._has_read = True
-
-
-class _Watched:
-    """Stands for an object, and reports each text that is read from it with the name under which it was read."""
-
-    def __init__(self, target: Any, name: str, note: Callable[[str, str], None]) -> None:
-        vars(self)["_stint"] = (target, name, note)
-
-    def _watch(self, name: object, value: Any) -> Any:
-        note = self._stint[2]
-        if isinstance(value, str):
-            note(str(name), value)
-        is_plain = value is None or isinstance(value, (str, bytes, int, float, type, Awaitable))
-        return value if is_plain else _Watched(value, str(name), note)
-
-    def __getattr__(self, name: str) -> Any:
-        return self._watch(name, getattr(self._stint[0], name))
-
-    def __getitem__(self, name: Any) -> Any:
-        return self._watch(name, self._stint[0][name])
-
-    def __call__(self, *args: Any, **options: Any) -> Any:
-        return self._watch(args[0] if args else self._stint[1], self._stint[0](*args, **options))
-
-    def __contains__(self, name: object) -> bool:
-        return name in self._stint[0]
-
-    def __iter__(self) -> Iterator[Any]:
-        yield from self._stint[0]
-
-    def __bool__(self) -> bool:
-        return bool(self._stint[0])
-
-    def __str__(self) -> str:
-        return str(self._stint[0])
-
-
-def _raw(request: Any) -> dict[str, Any]:
-    """Returns the environ or the scope of a request."""
-    if isinstance(request, dict):
-        return request
-    return getattr(request, "META", None) or getattr(request, "environ", None) or getattr(request, "scope", {})
-
-
-def _credentials_in(result: object, raw: dict[str, Any]) -> list[_Credential]:
-    """Returns the credentials of a request that a result is or contains."""
-    if not isinstance(result, str) or not result:
-        return []
-    return [
-        found for found in _credentials_of(raw)
-        if found.secret == result or (len(found.secret) >= _MIN_PART and found.secret in result)
-    ]
-
-
-def _credentials_of(raw: dict[str, Any]) -> Iterator[_Credential]:
+def _head_of(request: Any) -> tuple[list[tuple[str, str]], str]:
+    """Returns the headers, with their names in lower case, and the query."""
+    raw = request
+    if not isinstance(request, dict):
+        raw = getattr(request, "META", None) or getattr(request, "environ", None) or getattr(request, "scope", {})
     if "REQUEST_METHOD" in raw:
-        headers = [(_IN_ENVIRON[key], str(raw[key])) for key in _IN_ENVIRON.keys() & raw.keys()]
-        query = raw.get("QUERY_STRING", "")
-    else:
-        headers = [(_IN_SCOPE[name], value.decode("latin-1")) for name, value in raw.get("headers", ()) if name in _IN_SCOPE]
-        query = raw.get("query_string", b"").decode("latin-1")
+        headers = [(name[5:].lower(), str(line)) for name, line in raw.items() if name.startswith("HTTP_")]
+        return headers, raw.get("QUERY_STRING", "")
+    headers = [(name.decode("latin-1").lower(), line.decode("latin-1")) for name, line in raw.get("headers", ())]
+    return headers, raw.get("query_string", b"").decode("latin-1")
+
+
+def _header_values(headers: list[tuple[str, str]]) -> Iterator[tuple[str, str]]:
+    """Yields the value of each header, what follows its scheme, and the secret of Basic authentication."""
     for name, line in headers:
-        for secret in _secrets_in(line):
-            yield _Credential(name, secret, name, line)
-        for pair in line.split(";") if name == "cookie" else ():
-            cookie, _, value = pair.strip().partition("=")
-            if _folded(cookie) in _PARAMETERS or _SESSION_COOKIE.search(cookie):
-                yield from (_Credential(cookie, secret, name, pair) for secret in {value, unquote(value.strip('"'))})
-    for pair in query.split("&") if query else ():
-        parameter, _, value = pair.partition("=")
-        if _folded(parameter) in _PARAMETERS:
-            yield _Credential(parameter, unquote_plus(value), QUERY, pair)
+        yield name, line
+        scheme, _, token = line.partition(" ")
+        if token and name != "cookie":
+            yield name, token.strip()
+        if scheme.lower() == "basic":
+            with contextlib.suppress(ValueError):
+                user, _, password = base64.b64decode(token).decode().partition(":")
+                yield name, password or user
 
 
-def _secrets_in(line: str) -> Iterator[str]:
-    """Yields the value of a header, what follows its scheme, and the secret of Basic authentication."""
-    yield line
-    scheme, _, token = line.partition(" ")
-    yield token.strip()
-    if scheme.lower() == "basic":
-        with contextlib.suppress(ValueError):
-            user, _, password = base64.b64decode(token).decode().partition(":")
-            yield password or user
+def _cookie_values(headers: list[tuple[str, str]]) -> Iterator[tuple[str, str]]:
+    """Yields the value of each cookie as it was sent, decoded, and without its signature."""
+    for pair in (pair for name, line in headers if name == "cookie" for pair in line.split(";")):
+        name, _, sent = pair.strip().partition("=")
+        decoded = unquote(sent.strip('"'))
+        yield name, sent
+        yield name, decoded
+        if signed := _SIGNED_ID.match(decoded):
+            yield name, signed[1]
 
 
-def _with_decoys(raw: dict[str, Any], credentials: list[_Credential]) -> dict[str, Any]:
-    def altered(place: str, text: str) -> str:
-        for written in {credential.written for credential in credentials if credential.place == place}:
-            text = text.replace(written, written[:-1] + ("0" if written[-1] != "0" else "1"))
-        return text
-
-    copy = dict(raw)
-    if "REQUEST_METHOD" in raw:
-        copy.update({key: altered(_IN_ENVIRON[key], str(raw[key])) for key in _IN_ENVIRON.keys() & raw.keys()})
-        copy["QUERY_STRING"] = altered(QUERY, raw.get("QUERY_STRING", ""))
-    else:
-        copy["state"] = dict(raw.get("state", {}))  # what the function stores there for a decoy must not reach the handler
-        copy["headers"] = [
-            (name, altered(_IN_SCOPE.get(name, ""), value.decode("latin-1")).encode("latin-1")) for name, value in raw["headers"]
-        ]
-        copy["query_string"] = altered(QUERY, raw.get("query_string", b"").decode("latin-1")).encode("latin-1")
-    return copy
-
-
-def _folded(name: str) -> str:
-    """Returns apikey for X-Api-Key, HTTP_X_API_KEY and api_key."""
-    return name.lower().replace("_", "-").removeprefix("http-").removeprefix("x-").replace("-", "")
+def _body_fields(request: Any) -> Iterator[tuple[str, object]]:
+    """Looks only at what a framework has kept of the body, because its public attributes would read it."""
+    if isinstance(request, dict):
+        request = request.get("werkzeug.request")
+    kept = getattr(request, "__dict__", {})
+    if "_request" in kept:  # Django REST framework wraps Django's
+        kept = {**vars(kept["_request"]), **kept}
+    forms_and_json = [kept.get(name) for name in ("form", "_form", "_post", "_json", "_full_data")]
+    bodies = [body for body in (*forms_and_json, *kept.get("_cached_json", ())) if isinstance(body, Mapping)]
+    read = kept.get("_body") or kept.get("_cached_data")  # Django leaves JSON to the application
+    if read and not any(bodies) and len(read) <= _MAX_JSON_BYTES:
+        with contextlib.suppress(ValueError, RecursionError):
+            bodies.append(json.loads(read))
+    while bodies:
+        body = bodies.pop()
+        for name, value in body.items() if isinstance(body, Mapping) else ():
+            yield str(name), value
+            if isinstance(value, dict):
+                bodies.append(value)

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from stint import Decision
 from stint._core.check import _is_refund
 from stint._core.item import _Item
+from stint._keys import counted_key
 
 _MAX_SECONDS = 1.0  # bounds how late the client notices a raised limit, or a refund through another client
 _MAX_KEYS = 4096
@@ -30,7 +31,7 @@ class DenialCache:
         self._denials: dict[str, _Denial] = {}
 
     def find(self, check: Mapping[str, Any]) -> Decision | None:
-        denial = self._denials.get(check.get("key", ""))
+        denial = self._denials.get(counted_key(check.get("key", ""))) if self._denials else None
         if denial is None or not _is_plain(check) or check["limits"] != denial.limits or check["hits"] < denial.hits:
             return None
         now = time.monotonic()
@@ -45,15 +46,16 @@ class DenialCache:
         if decision or not decision["by"] or version != self.version or not _is_plain(check):
             return
         seconds = _MAX_SECONDS if decision["never"] else min((decision["retry_ms"] - 1) / 1000, _MAX_SECONDS)
-        if self._denials.pop(check["key"], None) is None and len(self._denials) >= _MAX_KEYS:
+        key = counted_key(check["key"])
+        if self._denials.pop(key, None) is None and len(self._denials) >= _MAX_KEYS:
             del self._denials[next(iter(self._denials))]
         denial = _Denial(check["limits"], check["hits"], time.monotonic(), asked + seconds, Decision(decision))
-        self._denials[check["key"]] = denial
+        self._denials[key] = denial
 
     @contextlib.contextmanager
     def refunds(self, items: Sequence[_Item]) -> Iterator[None]:
         """Drops the denials of the keys that the items may refund or pause, before and after they are sent."""
-        keys = [item.fields.get("key", "") for item in items if _changes_denials(item.fields)]
+        keys = [counted_key(item.fields.get("key", "")) for item in items if _changes_denials(item.fields)]
         self._drop(keys)
         try:
             yield

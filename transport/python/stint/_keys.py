@@ -6,6 +6,7 @@ One table of cases tests all clients.
 import hashlib
 import ipaddress
 import re
+from typing import Any
 
 type Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
@@ -18,6 +19,8 @@ _OCTET = "(?:25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])"
 _IPV4 = re.compile(r"\.".join([_OCTET] * 4))  # many times as fast as the module ipaddress
 _MAYBE_IPV6 = re.compile(r"[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*")
 _WITH_PORT = re.compile(r"\[(.*)\](?::[0-9]{1,5})?|([^:]*):[0-9]{1,5}")
+_PLAIN_IN_CODE = re.compile(r'(\x01code\x1f[^\x1f]*\x1fkey=)(?!sha256:[0-9a-f]{16}$)(?:"(.+)"|(.+))')
+_ESCAPE = re.compile(rb"\\(?:x([0-9a-f]{2})|(.))")
 
 
 def parse_address(text: str) -> Address | None:
@@ -50,19 +53,28 @@ def is_private(text: str) -> bool:
     return bool(_PRIVATE.match(address_key(text, 128)))
 
 
-def value_key(text: str) -> str:
-    """Returns a key such as key=42 for the result of a key function. An address followed by anything else is no address."""
+def value_key(text: str, is_secret: bool = False) -> str:
+    """Returns a key such as key=42 for the result of a key function. An address followed by anything else is no address.
+
+    An address is never hashed. A client could otherwise send its own as a credential, and get a second counter.
+    """
     is_address = (_MAYBE_IPV6.fullmatch(text) and parse_address(text)) if ":" in text else _IPV4.fullmatch(text)
-    return address_key(text) if is_address else f"key={_written(text)}"
+    if is_address:
+        return address_key(text)
+    return f"key={_hashed(_utf8(text)) if is_secret else _written(text)}"
 
 
-def secret_key(text: str) -> str:
-    """Is value_key for a credential."""
-    return f"key={_hashed(text)}"
+def counted_key(key: Any) -> Any:
+    """Returns the same for the keys of a limit in code that have a value and its hash, because they are one caller."""
+    match = _PLAIN_IN_CODE.fullmatch(key) if isinstance(key, str) else None
+    if not match:
+        return key
+    value = _ESCAPE.sub(lambda escape: escape[2] or bytes.fromhex(escape[1].decode()), _utf8(match[2] or match[3]))
+    return match[1] + _hashed(value)
 
 
-def _hashed(value: str) -> str:
-    return "sha256:" + hashlib.sha256(_utf8(value)).hexdigest()[:16]
+def _hashed(value: bytes) -> str:
+    return "sha256:" + hashlib.sha256(value).hexdigest()[:16]
 
 
 def _written(value: str) -> str:
@@ -71,7 +83,7 @@ def _written(value: str) -> str:
         escaped = value.replace("\\", "\\\\").replace('"', '\\"')
         written = '"' + _INVISIBLE.sub(lambda match: "".join(f"\\x{byte:02x}" for byte in _utf8(match[0])), escaped) + '"'
     if len(written.encode()) > _MAX_VALUE_BYTES:
-        return _hashed(value)
+        return _hashed(_utf8(value))
     return written
 
 

@@ -15,8 +15,8 @@ from stint._core.cluster import _Cluster
 from stint._core.item import _Item, _automatic_id, _encode_json
 from stint._core.key_prefix import _with_key_prefix
 from stint._denial_page import PAGE_TYPE, denial_page, prefers_page
-from stint._credentials import Secret
-from stint._keys import address_key, is_private, parse_address, secret_key, value_key
+from stint._credentials import is_credential
+from stint._keys import address_key, is_private, parse_address, value_key
 from stint._names import MAX_NAME, NOT_IN_NAME, Declaration
 from stint._targets import header_lines
 
@@ -35,6 +35,7 @@ _QUOTA_EXCEEDED = {
 class Terms(NamedTuple):
     """What the application's functions have returned for a request."""
 
+    request: Any  # what they got
     key: object = None
     limits: Any = None  # of limits_for
     cost: Any = None
@@ -47,12 +48,14 @@ class Limits:
     """
 
     def __init__(
-        self, cluster: _Cluster, framework: str, limits: str | Sequence[str], has_key: bool, name: str | None, proxy_hint: str
+        self, cluster: _Cluster, framework: str, limits: str | Sequence[str], has_key: bool, name: str | None,
+        secret: bool | None, proxy_hint: str,
     ) -> None:
         self._cluster = cluster
         self._limits = _checked_rates("limits", limits)
         self._encoded_limits = _encode_json(self._limits)
         self._has_key = has_key
+        self._secret = secret
         self._proxy_hint = proxy_hint
         if name is not None and (not 1 <= len(name) <= MAX_NAME or NOT_IN_NAME.search(name)):
             raise ValueError(f"name must have 1 to {MAX_NAME} ASCII characters, without quotes or backslashes; got {name!r}")
@@ -61,7 +64,7 @@ class Limits:
     def check(self, rule: str, request: Mapping[str, Any], terms: Terms, wants_receipt: bool) -> dict[str, Any]:
         """Returns the check of a request."""
         limits = _checked_rates("the result of limits_for", terms.limits) if terms.limits else self._limits
-        check: dict[str, Any] = {"key": key_in_code(rule, self._caller(request, terms.key)), "limits": limits}
+        check: dict[str, Any] = {"key": key_in_code(rule, self._caller(request, terms)), "limits": limits}
         if terms.cost is not None:
             check["hits"] = _hits_of_cost(terms.cost)
         if wants_receipt:
@@ -96,12 +99,13 @@ class Limits:
                 f"let it set X-Forwarded-For, and {self._proxy_hint}"
             )
 
-    def _caller(self, request: Mapping[str, Any], value: object) -> str:
+    def _caller(self, request: Mapping[str, Any], terms: Terms) -> str:
+        value = terms.key
         if value is not None and type(value).__str__ is object.__str__ and not isinstance(value, (int, float, tuple)):
             # Its text may have its address in memory, which would give each request a limit of its own.
             raise TypeError(f"the key function returned a {type(value).__name__}: return a string, a number or None")
         if value is not False and (text := _text(value)):  # False comes from `is_logged_in and user.id`
-            return secret_key(text) if isinstance(value, Secret) else value_key(text)
+            return value_key(text, is_credential(text, terms.request) if self._secret is None else self._secret)
         if self._has_key and any(request["headers"].get(name) for name in _CREDENTIAL_HEADERS):
             self._cluster.warn_once(
                 f"the key of {self.declaration} is empty for a request with credentials, so that counts by address: "

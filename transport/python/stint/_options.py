@@ -1,6 +1,5 @@
 """Validates the options that all middleware has, and begins the admission of each request by them."""
 
-import functools
 import inspect
 import re
 from collections.abc import Awaitable, Callable, MutableMapping, Sequence
@@ -9,7 +8,6 @@ from typing import Any, SupportsFloat, TypedDict
 from stint import Decision
 from stint._core.cluster import _Cluster
 from stint._counting import Counting
-from stint._credentials import concealing, concealing_async
 from stint._fallback import Fallback
 from stint._limits import Limits, Terms, require_one_parameter
 from stint._middleware import Admission, Exemption, LimitsAdmission, PolicyAdmission, Supplied
@@ -23,6 +21,7 @@ class LimitOptions[F](TypedDict, total=False):
     """The options beside `limits`. F is a function of the framework's request.
 
     key:        returns who is counted; by default, and for None, the client's address
+    secret:     whether nodes get only a hash of the key; by default, if it is a credential of the request
     name:       limits with the same name count together
     skip:       returns True to exempt a request
     limits_for: returns the request's rates, such as those of its user's plan; for None, `limits` apply
@@ -33,6 +32,7 @@ class LimitOptions[F](TypedDict, total=False):
     """
 
     key: F | None
+    secret: bool | None
     name: str | None
     skip: F | None
     limits_for: F | None
@@ -57,7 +57,7 @@ class MiddlewareOptions[F](LimitOptions[F], total=False):
     fallback_by: str | None
 
 
-_OF_LIMITS = ("key", "name", "skip", "limits_for", "cost", "count_if", "reset_if", "on_denied")
+_OF_LIMITS = ("key", "secret", "name", "skip", "limits_for", "cost", "count_if", "reset_if", "on_denied")
 _OF_POLICY = ("policy", "attributes", "fallback", "fallback_by")
 OPTION_NAMES = ("limits", *_OF_LIMITS, *_OF_POLICY)
 # Those of Flask-Limiter, slowapi and django-ratelimit.
@@ -76,6 +76,8 @@ def _validate(limits: object, given: dict[str, Any], parameter: str | None) -> N
         raise ValueError(f'{misplaced[0]} needs limits, such as limits="5/1m"')
     if misplaced:
         raise ValueError(f"limits replaces {', '.join(_OF_POLICY)}: for both, add a second middleware")
+    if not isinstance(given.get("secret"), bool | None):
+        raise TypeError("secret must be True or False: it says whether nodes get only a hash of the key")
     cost = given.get("cost")
     if cost is not None and not callable(cost) and not (isinstance(cost, SupportsFloat) and float(cost) > 0):
         raise ValueError(f"cost must be a number above 0, or a function of the request; got {cost!r}")
@@ -117,7 +119,7 @@ class Options:
         self._cluster = cluster
         self._limits = None
         if limits is not None:
-            self._limits = Limits(cluster, framework, limits, key is not None, given.get("name"), proxy_hint)
+            self._limits = Limits(cluster, framework, limits, key is not None, given.get("name"), given.get("secret"), proxy_hint)
         self.declaration = self._limits.declaration if self._limits else None
         self._policy = given.get("policy")
         self._fallback = Fallback(cluster, given.get("fallback"), given.get("fallback_by"), attributes is not None)
@@ -131,26 +133,19 @@ class Options:
                 raise TypeError("skip must not be async here: return True or False")
             if self.exempts(is_skipped):
                 return SKIPPED
+        result = adapt(self.function)(request) if self.function else None
         if not self._limits:
-            return adapt(self.function)(request) if self.function else None
-        key = concealing(adapt(self.function), request) if self.function else None
+            return result
         limits = adapt(self.limits_for)(request) if self.limits_for else None
         cost = adapt(self.cost)(request) if callable(self.cost) else self.cost
         if cost is not None and inspect.isawaitable(cost):
             raise TypeError("cost must not be async here: return a number")
-        return Terms(key, limits, cost)
+        return Terms(request, result, limits, cost)
 
     async def await_terms(self, key: object, request: Any, call: Callable[[Any, Any], Awaitable[Any]]) -> Terms:
-        """Takes the result of the key function, and calls the others as `await_result` does."""
+        """Takes the result of the key function, and passes each other function to `call` with the request."""
         limits = await call(self.limits_for, request) if self.limits_for else None
-        return Terms(key, limits, await call(self.cost, request) if callable(self.cost) else self.cost)
-
-    async def await_result(self, request: Any, call: Callable[[Any, Any], Awaitable[Any]]) -> Any:
-        """Returns the result of `function`. `call` takes a function and a request, and calls it in the framework's way."""
-        if not self.function:
-            return None
-        function = functools.partial(call, self.function)
-        return await (concealing_async(function, request) if self._limits else function(request))
+        return Terms(request, key, limits, await call(self.cost, request) if callable(self.cost) else self.cost)
 
     def note_failed_handler(self, error: Exception) -> None:
         """A handler that was written for another limiter may read what only that one's errors have."""

@@ -9,12 +9,16 @@ import functools
 import hashlib
 import ipaddress
 import re
+import sys
+import traceback
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from limits.limits import GRANULARITIES
 
+from stint._code_keys import key_in_code
+from stint._credentials import is_credential
 from stint._keys import address_key, value_key
 
 MAX_AMOUNT = 4_294_967_294  # a counter has room for one more hit, which shows that the limit is exceeded
@@ -38,13 +42,26 @@ class Counter(NamedTuple):
 class Keys:
     """The keys of one storage. Threads can share it."""
 
-    def __init__(self, prefix: str, warn_once: Callable[[str], None]) -> None:
+    def __init__(self, prefix: str, secret: bool | None, warn_once: Callable[[str], None]) -> None:
         self._prefix = prefix
+        self._secret = secret
         self._warn_once = warn_once
         self._rules: set[str] = set()
-        self.counter = functools.lru_cache(_CACHED_KEYS)(self._read)
+        self._read_cached = functools.lru_cache(_CACHED_KEYS)(self._read)
 
-    def _read(self, key: str) -> Counter:
+    def counter(self, key: str) -> Counter:
+        plain, hidden, caller = self._read_cached(key)
+        if plain == hidden:  # as for an address
+            return plain
+        is_secret = self._secret
+        if is_secret is None:
+            request = _current_request()
+            # A credential with a slash reaches beyond the caller.
+            is_secret = request is None or is_credential(caller, request) or is_credential(key, request)
+        return hidden if is_secret else plain
+
+    def _read(self, key: str) -> tuple[Counter, Counter, str]:
+        """Returns the counter with its caller in plain text, the same with the hash, and the caller."""
         match = _KEY.fullmatch(key)
         if not match or match[5] not in GRANULARITIES:
             raise ValueError(f"the key {key!r} does not end with its limit, as in 5/1/minute: use RateLimitItem.key_for")
@@ -62,8 +79,12 @@ class Keys:
         name = start + _escaped("/".join([*route, amount, multiples, unit]))
         if namespace != _DEFAULT_NAMESPACE:
             name += " " + _escaped(namespace)
-        check_key = f"\x01code\x1f{self._rule(name)}\x1f{_caller(caller) if identifiers else 'everyone'}"
-        return Counter(check_key, int(amount), int(multiples) * GRANULARITIES[unit].GRANULARITY.seconds)
+        rule, seconds = self._rule(name), int(multiples) * GRANULARITIES[unit].GRANULARITY.seconds
+        plain, hidden = (
+            Counter(key_in_code(rule, _caller(caller, is_secret) if identifiers else "everyone"), int(amount), seconds)
+            for is_secret in (False, True)
+        )
+        return plain, hidden, caller
 
     def _rule(self, name: str) -> str:
         if len(name) > _MAX_NAME:
@@ -78,9 +99,21 @@ class Keys:
         return name
 
 
-def _caller(text: str) -> str:
+def _current_request() -> Any:
+    """The library passes no request. Flask has a global one, and slowapi has it in a variable of a calling function."""
+    flask = sys.modules.get("flask")
+    if flask and flask.has_request_context():
+        return flask.request._get_current_object()
+    for frame, _ in traceback.walk_stack(sys._getframe(2)):
+        request = frame.f_locals.get("request")
+        if hasattr(request, "query_params") or hasattr(request, "META"):  # of Starlette or Django
+            return request
+    return None
+
+
+def _caller(text: str, is_secret: bool) -> str:
     """The library counts each IPv6 address by itself, and not by its network."""
-    return address_key(text, 128).removesuffix("/128") if _is_address(text) else value_key(text)
+    return address_key(text, 128).removesuffix("/128") if _is_address(text) else value_key(text, is_secret)
 
 
 def _is_address(text: str) -> bool:

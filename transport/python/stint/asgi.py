@@ -45,7 +45,7 @@ class RateLimitMiddleware:
             return
         options = self._options
         is_skipped = options.exempts(await _result_of(options.skip, scope))
-        result = SKIPPED if is_skipped else await options.await_result(scope, _result_of)
+        result = SKIPPED if is_skipped else await _result_of(options.function, scope)
         if options.declaration and not is_skipped:
             result = await options.await_terms(result, scope, _result_of)
 

@@ -8,7 +8,7 @@
 
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Unpack
 
 from fastapi import Depends, HTTPException
@@ -16,10 +16,9 @@ from fastapi.requests import HTTPConnection
 
 from stint import Decision
 from stint._channel import Application, Channel, Send
-from stint._fastapi_dependencies import KeyDependency, limits_below
 from stint._incoming import Receive
 from stint._limits import Terms, signature_of
-from stint._names import Place, mark
+from stint._names import Declaration, Place, limits_on, mark
 from stint._options import SKIPPED, MiddlewareOptions, Options
 from stint._scope import PROXY_HINT, Scope, included_route, root_path_of, route_of
 from stint.aio import Client
@@ -112,12 +111,6 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
 
     FastAPI takes about as long for each further dependency as a node for a check. So plain functions are called directly.
     """
-    function = options.function
-    key_dependency = KeyDependency(function) if options.declaration and function and not _is_plain(function) else None
-
-    async def concealed(connection: HTTPConnection, result: Any) -> Any:
-        return await key_dependency.conceal(connection, result) if key_dependency else result
-
     async def admit_key(connection: HTTPConnection, key: Any) -> Decision:
         has_terms = options.declaration and key is not SKIPPED
         return await admit(connection, await options.await_terms(key, connection, _call) if has_terms else key)
@@ -127,10 +120,10 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
             return await admit_key(connection, result)
         if options.skip and options.exempts(await _call(options.skip, connection)):
             return await admit(connection, SKIPPED)
-        return await admit_key(connection, await options.await_result(connection, _call))
+        return await admit_key(connection, await _call(options.function, connection) if options.function else None)
 
     async def with_dependencies(connection: HTTPConnection, result: Any = Depends(_functions_of(options))) -> Decision:
-        return await admit_key(connection, await concealed(connection, result))
+        return await admit_key(connection, result)
 
     async def with_dependent_terms(
         connection: HTTPConnection,
@@ -140,8 +133,7 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
     ) -> Decision:
         if result is SKIPPED:
             return await admit(connection, SKIPPED)
-        key = await concealed(connection, result)
-        return await admit(connection, Terms(key, limits, cost if callable(options.cost) else options.cost))
+        return await admit(connection, Terms(connection, result, limits, cost if callable(options.cost) else options.cost))
 
     if not all(map(_is_plain, filter(callable, (options.limits_for, options.cost)))):
         return with_dependent_terms
@@ -155,12 +147,8 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
 def _functions_of(options: Options) -> Callable[..., Any]:
     """Returns a dependency with the result of `key` or `attributes`, unless `skip` exempts the request."""
     function = options.function or _no_function
-
-    async def of_request(connection: HTTPConnection) -> Any:
-        return await options.await_result(connection, _call)
-
-    if options.declaration and _is_plain(function):
-        function = of_request
+    if options.declaration:
+        function = _as_dependency(function)
     if not options.skip:
         return function
 
@@ -172,7 +160,14 @@ def _functions_of(options: Options) -> Callable[..., Any]:
 
 def _place_of(scope: Scope) -> Place:
     dependant = getattr(included_route(scope), "dependant", None) or getattr(scope.get("route"), "dependant", None)
-    return Place(route_of(scope), list(dict.fromkeys(limits_below(dependant))))
+    return Place(route_of(scope), list(dict.fromkeys(_limits_below(dependant))))
+
+
+def _limits_below(dependant: Any) -> Iterator[Declaration]:
+    """Yields the limits among dependencies, in the order in which FastAPI calls them."""
+    for inner in getattr(dependant, "dependencies", ()):
+        yield from _limits_below(inner)
+        yield from limits_on(inner.call)
 
 
 def _is_plain(function: Callable[..., Any]) -> bool:

@@ -66,7 +66,10 @@ class _Common(TimestampedSlidingWindow):
             client = client_type(target.addresses, on_error="deny", **of_client)
         except ValueError as error:
             raise ConfigurationError(f"cannot use the Stint storage: {error}") from None
-        self._keys = Keys(str(options.pop("key_prefix")), client._cluster.warn_once)
+        secret = options.pop("secret", None)
+        if not isinstance(secret, bool | None):
+            raise ConfigurationError("cannot use the Stint storage: secret must be True or False")
+        self._keys = Keys(str(options.pop("key_prefix")), secret, client._cluster.warn_once)
         self._latest_window = LatestWindow()
         if options:  # such as those of the previous storage
             client._cluster.warn_once(f"the storage does not use the option {', '.join(options)}")
@@ -90,6 +93,7 @@ class StintStorage(_Common, limits.storage.Storage, limits.storage.MovingWindowS
 
     uri:        stint://HOST:PORT,HOST:PORT, with TOKEN@ before the first host if the nodes require one
     key_prefix: names the application, so that its counters are its own; if the Limiter has a key_prefix, give the same
+    secret:     whether nodes get only a hash of each caller; by default, unless a current request shows it to be no credential
 
     The options token, timeout, tls and trace_context are those of stint.Client. key_prefix and timeout can also be in
     the URI's query.

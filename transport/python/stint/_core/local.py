@@ -14,6 +14,7 @@ from stint._core.check import _MAX_HITS, _MAX_PAUSE_SECONDS, _hits_of, _is_refun
 from stint._core.counters import _FirstHitWindow, _TokenBucket, _Window
 from stint._core.decision import Decision, _invalid
 from stint._core.share import _shares_of
+from stint._keys import counted_key
 
 lazy from stint._core.share import _Share
 
@@ -221,8 +222,8 @@ class _Local:
                 counter.refund(now, -check["hits"] if share.counts_hits or is_reset else 1, _own_part(share, check))
 
 
-def _digest(*parts: object) -> bytes:
-    return hashlib.blake2b(ascii(parts).encode(), digest_size=16).digest()
+def _digest(key: object, *parts: object) -> bytes:
+    return hashlib.blake2b(ascii((counted_key(key), parts)).encode(), digest_size=16).digest()
 
 
 def _digest_of_check(check: Mapping[str, Any]) -> bytes:
