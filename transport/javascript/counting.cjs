@@ -1,7 +1,7 @@
 // Corrects the counters of a limit in code by the status of a response.
 //
-// A request spends before the application runs, so that guesses in parallel cannot exceed the limit. If it never gets a
-// response, or no node takes the correction, its hits stay spent.
+// A request spends before the application runs, so that guesses in parallel cannot exceed the limit. If its client
+// leaves before the response, or no node takes the correction, its hits stay spent.
 
 "use strict"
 
@@ -22,6 +22,7 @@ class Counting {
   ending
   isEndReported = false
 
+  #hasStarted = false
   #status = 0 // until the correction is sent
   #cluster
   #conditions
@@ -43,12 +44,14 @@ class Counting {
   /** @param {number} status */
   start(status) {
     if (!this.ending) this.#status = status
+    this.#hasStarted = true
   }
 
   write() {}
 
   /** @type {Follower["end"]} */
   end(ending) {
+    if (ending === "cut" && !this.#hasStarted) this.start(500) // the application has failed
     this.ending ??= ending
   }
 

@@ -91,6 +91,26 @@ func TestAClientThatLeavesResetsNothing(t *testing.T) {
 	}
 }
 
+func TestAPanicCountsAs500(t *testing.T) {
+	var got []int
+	limit := LimitWith(newNode(), LimitConfig{Name: "api", Limits: []string{"1/1h"}, CountIf: func(status int) bool {
+		got = append(got, status)
+		return status < http.StatusInternalServerError
+	}})
+	func() {
+		defer func() {
+			if cause := recover(); cause != "bug" {
+				t.Errorf("the server gets the panic %v, want the handler's", cause)
+			}
+		}()
+		handler := limit(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") }))
+		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/", nil))
+	}()
+	if next := statusesOf(limit, "? ?"); !slices.Equal(got, []int{500, 200}) || !slices.Equal(next, []int{200, 429}) {
+		t.Errorf("CountIf got %v, and the requests after the panic %v, want [500 200] and [200 429]", got, next)
+	}
+}
+
 func TestResetCaller(t *testing.T) {
 	const secret = "sk_live_0123456789"
 	node, limits := newNode(), []string{"1/1h"}

@@ -43,6 +43,7 @@ class Channel:
         self._send = send
         self._own_root_path = own_root_path
         self._exchanges: list[_Exchange] = []
+        self._counted: list[tuple[Client, Admission]] = []  # the limits that read the response's status
         self._has_responded = False
         self._is_refused = False  # the application's response goes nowhere
 
@@ -50,6 +51,15 @@ class Channel:
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        try:
+            # The server responds to an error with 500. A client that has caused it by leaving gets no refund.
+            if kind and issubclass(kind, Exception) and not self._incoming.has_client_left:
+                for client, admission in self._counted:
+                    await _correct(client, admission, 500)
+        finally:
+            await self._close(kind)
+
+    async def _close(self, kind: type[BaseException] | None) -> None:
         try:
             if self._exchanges:
                 await _finish_all(self._exchanges, kind)
@@ -96,6 +106,7 @@ class Channel:
         else:
             self._send = _adding_headers(self._send, verdict)
         if options.reads_status:
+            self._counted.append((client, admission))
             self._send = _correcting(client, admission, self._send)
         return verdict
 
@@ -342,11 +353,16 @@ def _as_denial(send: Send, verdict: Decision) -> Send:
 def _correcting(client: Client, admission: Admission, send: Send) -> Send:
     """Applies count_if and reset_if before the client gets the response, whose next request then finds it done."""
     async def send_corrected(message: Message) -> None:
-        if message["type"] in _MESSAGES_WITH_HEADERS and (items := admission.corrections(message.get("status", 101))):
-            await asyncio.shield(asyncio.gather(*(client._sender.submit(_CHECK, item) for item in items)))
+        if message["type"] in _MESSAGES_WITH_HEADERS:
+            await _correct(client, admission, message.get("status", 101))
         await send(message)
 
     return send_corrected
+
+
+async def _correct(client: Client, admission: Admission, status: int) -> None:
+    if items := admission.corrections(status):
+        await asyncio.shield(asyncio.gather(*(client._sender.submit(_CHECK, item) for item in items)))
 
 
 def _encode(headers: Headers) -> list[tuple[bytes, bytes]]:

@@ -1,7 +1,7 @@
 """Corrects the counters of a limit in code by the status of a response. It does no I/O.
 
-A request spends before the application runs, so that guesses in parallel cannot exceed the limit. If it never gets a
-response, or no node takes the correction, its hits stay spent.
+A request spends before the application runs, so that guesses in parallel cannot exceed the limit. If its client
+leaves before the response, or no node takes the correction, its hits stay spent.
 """
 
 from collections.abc import Callable, Mapping

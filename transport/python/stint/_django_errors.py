@@ -5,6 +5,8 @@ from collections.abc import Callable
 from typing import Any
 
 from django.core.exceptions import BadRequest, PermissionDenied, SuspiciousOperation
+from django.core.signals import got_request_exception
+from django.dispatch import receiver
 from django.http import Http404
 from django.http.multipartparser import MultiPartParserError
 
@@ -14,6 +16,17 @@ _STATUSES = {Http404: 404, PermissionDenied: 403, BadRequest: 400, SuspiciousOpe
 def status_in_django(error: Exception) -> int | None:
     """Returns the status that Django itself gives an exception. A decorator never sees that response."""
     return next((status for kind, status in _STATUSES.items() if isinstance(error, kind)), None)
+
+
+def on_crash(request: Any, note: Callable[[], None]) -> None:
+    """Calls `note` if nothing handles the view's exception, so that Django responds with 500."""
+    request.META.setdefault("stint.on_crash", []).append(note)
+
+
+@receiver(got_request_exception)
+def _note_crash(request: Any = None, **_: object) -> None:
+    for note in getattr(request, "META", {}).pop("stint.on_crash", ()):
+        note()
 
 
 def is_failed_authentication(error: Exception) -> bool:

@@ -26,7 +26,7 @@ from django.views import View
 from stint import Client, Decision, _environ, _scope
 from stint._blocking import Reporter, cancel, correct, decide
 from stint._caching import allowed_headers
-from stint._django_errors import is_failed_authentication, observe_rest_framework, status_in_django
+from stint._django_errors import is_failed_authentication, observe_rest_framework, on_crash, status_in_django
 from stint._django_routes import place_of
 from stint._django_streams import observe_stream
 from stint._middleware import (
@@ -323,19 +323,16 @@ class _Exchange:
         return await sync_to_async(self.respond)(response) if self._admission else self.respond(response)
 
     def note_error(self, error: Exception, options: Options) -> None:
-        """Applies count_if and reset_if to a view's exception. If its status never becomes known, the hits stay spent."""
+        """Applies count_if and reset_if to a view's exception. If other middleware answers that, the hits stay spent."""
         if not self._admission or (is_failed_authentication(error) and options.count_if and options.count_if(401)):
             return
-        if observe_rest_framework(self._request, self._respond_to_error):
+        on_crash(self._request, functools.partial(correct, self._client, self._admission, 500))
+        if observe_rest_framework(self._request, self.respond):
             return
         if status := status_in_django(error):
             correct(self._client, self._admission, status)
         else:  # Django Ninja may have a handler for it
-            vars(self._request).setdefault("_stint_uncorrected", []).append(self._respond_to_error)
-
-    def _respond_to_error(self, response: HttpResponseBase) -> None:
-        if response.status_code != 500:  # which a catch-all handler gives to an unknown exception
-            self.respond(response)
+            vars(self._request).setdefault("_stint_uncorrected", []).append(self.respond)
 
     def leave(self) -> None:
         self._has_client_left = True

@@ -10,7 +10,7 @@ import inspect
 from collections.abc import Callable, Sequence
 from typing import Any, Unpack
 
-from flask import Blueprint, Flask, Request, Response, after_this_request, current_app, request
+from flask import Blueprint, Flask, Request, Response, after_this_request, current_app, request, request_tearing_down
 from flask.views import View
 from werkzeug.exceptions import TooManyRequests
 
@@ -85,6 +85,9 @@ def _admit(client: Client, options: Options, locate: Callable[[Declaration], Pla
     admission = options.begin(describe_caller(environ), options.result_for(own_request, _as_blocking), environ, locate)
     verdict = environ["stint.decision"] = decide(client, admission, read_body=lambda _: None, has_client_left=lambda: False)
 
+    if verdict and options.reads_status:
+        environ.setdefault("stint.on_error", []).append(functools.partial(correct, client, admission, 500))
+
     @after_this_request  # which also covers abort()
     def finish(response: Response) -> Response:
         if verdict:
@@ -96,6 +99,14 @@ def _admit(client: Client, options: Options, locate: Callable[[Declaration], Pla
         return response
 
     return None if verdict else _response_to(verdict, options)
+
+
+@request_tearing_down.connect
+def _note_error(app: Flask, exc: BaseException | None = None, **_: object) -> None:
+    """With PROPAGATE_EXCEPTIONS, an error gets its 500 from the server, and no function of Flask sees that response."""
+    if isinstance(exc, Exception):
+        for note in request.environ.pop("stint.on_error", ()):
+            note()
 
 
 def _as_blocking(function: Callable[..., Any]) -> Callable[..., Any]:

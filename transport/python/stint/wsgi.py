@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import inspect
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Unpack
@@ -10,7 +11,7 @@ from stint import Client, Decision
 from stint._blocking import Reporter, correct, decide
 from stint._environ import PROXY_HINT, change_headers, counted, describe_environ, has_client_left, read_ahead
 from stint._middleware import (
-    MAX_DRAIN_SECONDS, Headers, Ticket, denial, denial_headers, denial_status, with_missing, with_policy_headers,
+    MAX_DRAIN_SECONDS, Admission, Headers, Ticket, denial, denial_headers, denial_status, with_missing, with_policy_headers,
 )
 from stint._options import MiddlewareOptions, Options
 from stint._stack import MIDDLEWARE, link
@@ -65,7 +66,22 @@ class RateLimitMiddleware:
             correct(self._client, admission, int(status[:3]))
             return start_response(status, with_policy_headers(headers, verdict), exc_info)
 
-        return self.app(environ, start_with_headers)
+        with self._error_is_500(admission):
+            body = self.app(environ, start_with_headers)
+        is_lazy = self._options.reads_status and inspect.isgenerator(body)  # it may raise before it starts its response
+        return self._generated(body, admission) if is_lazy else body
+
+    def _generated(self, body: Iterable[bytes], admission: Admission) -> Iterator[bytes]:
+        with self._error_is_500(admission):
+            yield from body
+
+    @contextlib.contextmanager
+    def _error_is_500(self, admission: Admission) -> Iterator[None]:
+        try:
+            yield
+        except Exception:
+            correct(self._client, admission, 500)
+            raise
 
     def _deny(self, environ: dict[str, Any], start_response: Callable[..., Any], verdict: Decision) -> Iterable[bytes]:
         own: _Application | None = self._options.on_denied(environ, verdict) if self._options.on_denied else None

@@ -19,10 +19,12 @@ import stint.fastapi
 import stint.flask
 import stint.wsgi
 import test_frameworks  # noqa: F401 (it configures Django)
+import werkzeug
 from django.core.exceptions import BadRequest, PermissionDenied
 from django.http import Http404, HttpResponse
 from django.test import Client as DjangoClient, override_settings
 from django.urls import path
+from django.utils.deprecation import MiddlewareMixin
 from fastapi import Depends, FastAPI, HTTPException, Request, Response
 from fastapi.testclient import TestClient
 from support import NODE, PATIENCE, refusing_node, unique
@@ -44,7 +46,7 @@ def status_for(request: Any) -> int:
 
 
 class FlaskTest(unittest.TestCase):
-    """Each application responds to /?status=401 with that status."""
+    """Each application responds to /?status=401 with that status, and raises an error for /?status=crash."""
 
     address = NODE
 
@@ -67,6 +69,16 @@ class FlaskTest(unittest.TestCase):
     def test_only_failures_count(self) -> None:
         got = self.statuses("? ? ?status=401 ? ?status=401 ?", count_if=lambda status: status == 401)
         self.assertEqual(got, [200, 200, 401, 200, 401, 429])
+
+    def test_an_exception_is_a_500(self) -> None:
+        seen = []
+
+        def count_if(status: int) -> bool:
+            seen.append(status)
+            return status < 500
+
+        self.assertEqual(self.statuses("?status=crash " * 3 + "? ? ?", count_if=count_if), [500, 500, 500, 200, 200, 429])
+        self.assertEqual(seen, [500, 500, 500, 200, 200])
 
     def test_a_success_resets(self) -> None:
         got = self.statuses("?status=401 ? ?status=401 ?status=401 ?", reset_if=lambda status: status == 200)
@@ -147,7 +159,7 @@ class DjangoTest(FlaskTest):
 
     def serve_patterns(self, patterns: list[Any], **settings: Any) -> Callable[[str], Any]:
         self.enterContext(override_settings(**{"ROOT_URLCONF": tuple(patterns), "MIDDLEWARE": [], **settings}))
-        return DjangoClient().get
+        return DjangoClient(raise_request_exception=False).get
 
     def own_response(self, status: int) -> Any:
         return HttpResponse("slow down", status=status)
@@ -179,6 +191,11 @@ class NinjaTest(DjangoTest):
         return self.serve_patterns([path("", api.urls)])
 
 
+class WrongPassword(MiddlewareMixin):
+    def process_exception(self, request: Any, error: Exception) -> HttpResponse:
+        return HttpResponse(status=401)
+
+
 class DjangoErrorsTest(unittest.TestCase):
     """Each view raises an error under a limit of 1. The status of the second request shows whether the first has counted."""
 
@@ -198,11 +215,12 @@ class DjangoErrorsTest(unittest.TestCase):
             limited = api.urls
         elif framework == "rest":
             limited = importlib.import_module("rest_framework.decorators").api_view(["GET"])(limited)
-        with override_settings(ROOT_URLCONF=(path("", limited),), MIDDLEWARE=[]):
+        with override_settings(ROOT_URLCONF=(path("", limited),), MIDDLEWARE=self.middleware):
             return [DjangoClient(raise_request_exception=False).get("/").status_code for _ in range(2)][1]
 
     def setUp(self) -> None:
         self.enterContext(override_settings(REST_FRAMEWORK={"DEFAULT_AUTHENTICATION_CLASSES": [], "UNAUTHENTICATED_USER": None}))
+        self.middleware: list[str] = []
         self.rest = importlib.import_module("rest_framework.exceptions")
 
     def test_a_known_status_reaches_the_conditions(self) -> None:
@@ -215,10 +233,15 @@ class DjangoErrorsTest(unittest.TestCase):
             got = [self.second_status(framework, error, **condition) for condition in conditions]
             self.assertEqual(got, [status, 429, status], (framework, error))
 
-    def test_an_unknown_status_counts(self) -> None:
-        for framework in ("django", "async django", "ninja", "rest"):
+    def test_any_other_error_is_a_500(self) -> None:
+        for framework in ("django", "async django", "ninja", "async ninja", "rest"):
             for error in (ValueError(), KeyError()):
-                self.assertEqual(self.second_status(framework, error, count_if=lambda status: False), 429, (framework, error))
+                got = [self.second_status(framework, error, count_if=status.__eq__) for status in (401, 500)]
+                self.assertEqual(got, [500, 429], (framework, error))
+
+    def test_an_error_that_other_middleware_answers_counts(self) -> None:
+        self.middleware = [f"{__name__}.WrongPassword"]
+        self.assertEqual(self.second_status("django", ValueError(), count_if=lambda status: status == 401), 429)
 
     def test_a_wrong_password_counts_as_401_and_as_the_403_that_is_sent(self) -> None:
         error = self.rest.AuthenticationFailed
@@ -236,11 +259,11 @@ class FastAPITest(FlaskTest):
         self.api = self.new_app(**options)
 
         @self.api.get("/")
-        async def endpoint(status: int = 200) -> None:
-            if status != 200:
-                raise HTTPException(status)
+        async def endpoint(status: str = "200") -> None:
+            if status != "200":
+                raise HTTPException(int(status))
 
-        return lambda url: TestClient(self.api).get(url)
+        return lambda url: TestClient(self.api, raise_server_exceptions=False).get(url)
 
     def own_response(self, status: int) -> Any:
         return Response("slow down", status)
@@ -297,6 +320,22 @@ class FrameworksTest(unittest.TestCase):
         got = [TestClient(app).get(url) for url in ("/?n=2", "/?n=4&plan=pro", "/?plan=pro", "/?plan=pro")]
         self.assertEqual([each.status_code for each in got], [402, 200, 200, 402])
         self.assertIn("Retry-After", got[-1].headers)
+
+    def test_an_error_that_reaches_the_wsgi_server_is_a_500(self) -> None:
+        def crash(*_: Any) -> Any:
+            raise KeyError
+
+        def generator(*_: Any) -> Any:
+            yield crash()
+
+        options: Any = {"limits": "1/1h", "name": "api", "count_if": lambda status: status != 500}
+        in_flask = flask.Flask(__name__)
+        in_flask.config["PROPAGATE_EXCEPTIONS"] = True
+        in_flask.add_url_rule("/", "a", stint.flask.rate_limit(stint.Client("memory://"), **options)(crash))
+        apps: Any = [stint.wsgi.RateLimitMiddleware(app, stint.Client("memory://"), **options) for app in (crash, generator)]
+        for app in [in_flask, *apps] * 2:  # a denial would raise nothing
+            with self.assertRaises(KeyError):
+                werkzeug.Client(app).get("/")
 
     def test_a_condition_without_a_result_frees_nothing(self) -> None:
         app = flask.Flask(__name__)

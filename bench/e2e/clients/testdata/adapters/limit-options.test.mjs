@@ -22,7 +22,8 @@ import { rateLimit as forWebSocket } from "stint-limiter/websocket"
 import { NODE, PATIENCE, listen, refusingNode } from "./support.mjs"
 
 const queryOf = (request, name) => (request.query ? request.query[name] : request.req.query(name))
-const statusFor = (request) => Number(queryOf(request, "status") ?? 200)
+const crash = () => assert.fail("the handler has a bug")
+const statusFor = (request) => (queryOf(request, "crash") ? crash() : Number(queryOf(request, "status") ?? 200))
 const fetcher = (address) => (url) => fetch(`http://${address}${url}`)
 const honoApp = (client, options) => new Hono().get("/", forHono(client, options), (c) => c.text("", statusFor(c)))
 
@@ -69,6 +70,11 @@ for (const [title, { serve, onDenied, url = NODE, isOutage = false }] of Object.
     test("a refund has the cost", () => expect({ countIf, cost: 2 }, "? ? ?status=401 ?", [200, 200, 401, 429]))
     test("a condition without a result frees nothing", () => expect({ countIf() {}, resetIf: () => 1 }, "? ? ?", [200, 200, 429]))
 
+    test("an exception is a 500", (t) => {
+      t.mock.method(console, "error", () => {})
+      return expect({ countIf: (status) => status < 500 }, "?crash=1 ?crash=1 ?crash=1 ? ? ?", [500, 500, 500, 200, 200, 429])
+    })
+
     test("a success resets", () => {
       return expect({ resetIf: (status) => status === 200 }, "?status=401 ? ?status=401 ?status=401 ?", [401, 200, 401, 401, 429])
     })
@@ -101,6 +107,12 @@ for (const [title, { serve, onDenied, url = NODE, isOutage = false }] of Object.
     })
   })
 }
+
+test("an exception that Hono passes on is a 500", async () => {
+  const app = honoApp(new Client("memory://"), { limits: "1/1h", countIf: (status) => status !== 500 }).onError(crash)
+  await assert.rejects(app.request("/?crash=1"))
+  assert.equal((await app.request("/")).status, 200)
+})
 
 test("guesses in parallel cannot exceed the limit", async () => {
   const { promise: released, resolve: release } = Promise.withResolvers()
