@@ -7,6 +7,7 @@ const { followResponse } = require("./exchange.cjs")
 const { expressPlace } = require("./express-routes.cjs")
 const { headOfDenial, replaceRequestHeaders, setHeaders } = require("./headers.cjs")
 const { mark } = require("./names.cjs")
+const { respondUnlessAnswered } = require("./own-denial.cjs")
 const { incomingRequest } = require("./request.cjs")
 
 /** @import { Request, Response } from "./express.cjs" */
@@ -32,13 +33,11 @@ function rateLimit(client, options = {}) {
       setHeaders(res, headers)
       res.statusCode = status
       await options.onDenied(/** @type {any} */ (req), res, verdict)
+      respondUnlessAnswered(res, admission, () => deny(res, verdict))
       return false
     }
     if (!verdict.allowed) {
-      const { status, headers, body } = verdict.answer()
-      setHeaders(res, headers)
-      res.statusCode = status
-      res.end(Buffer.from(body))
+      deny(res, verdict)
       return false
     }
     followResponse(req, res, verdict, ticket)
@@ -53,6 +52,17 @@ function rateLimit(client, options = {}) {
     admit(req, res, next).then((admitted) => admitted && next(), fail)
   }
   return mark(middleware, admission.declaration)
+}
+
+/**
+ * @param {Response} res
+ * @param {import("./ticket.cjs").Verdict} verdict
+ */
+function deny(res, verdict) {
+  const { status, headers, body } = verdict.answer()
+  setHeaders(res, headers)
+  res.statusCode = status
+  res.end(Buffer.from(body))
 }
 
 module.exports = { rateLimit }

@@ -7,6 +7,7 @@ const { followResponse } = require("./exchange.cjs")
 const { fastifyPlace, markHook } = require("./fastify-routes.cjs")
 const { followHandshake, incomingHandshake } = require("./handshake.cjs")
 const { headOfDenial, latin1Headers, replaceRequestHeaders } = require("./headers.cjs")
+const { respondUnlessAnswered } = require("./own-denial.cjs")
 const { incomingRequest } = require("./request.cjs")
 
 /** @import { AnyReply, AnyRequest } from "./fastify.cjs" */
@@ -36,13 +37,14 @@ function rateLimit(client, options = {}) {
     Reflect.set(request, "stint", verdict)
     if (!verdict.allowed && options.onDenied) {
       const { status, headers } = headOfDenial(verdict)
-      const payload = await options.onDenied(/** @type {any} */ (request), reply.code(status).headers(headers), verdict)
+      const result = options.onDenied(/** @type {any} */ (request), reply.code(status).headers(headers), verdict)
+      const payload = result === reply ? undefined : await result // a reply is a promise of its own end
       if (payload !== undefined && !reply.sent) reply.send(payload) // as for a route's handler
+      else respondUnlessAnswered(res, admission, () => deny(reply, verdict))
       return false
     }
     if (!verdict.allowed) {
-      const { status, headers, body } = verdict.answer()
-      reply.code(status).headers(latin1Headers(headers)).send(Buffer.from(body))
+      deny(reply, verdict)
       return false
     }
     if (socket) followHandshake(socket, verdict, ticket)
@@ -60,6 +62,15 @@ function rateLimit(client, options = {}) {
     admit(request, reply).then((admitted) => admitted && done(), fail)
   }
   return markHook(hook, admission.declaration)
+}
+
+/**
+ * @param {AnyReply} reply
+ * @param {import("./ticket.cjs").Verdict} verdict
+ */
+function deny(reply, verdict) {
+  const { status, headers, body } = verdict.answer()
+  reply.code(status).headers(latin1Headers(headers)).send(Buffer.from(body))
 }
 
 module.exports = { rateLimit }

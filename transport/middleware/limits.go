@@ -64,7 +64,8 @@ type LimitConfig struct {
 	// ResetIf clears the caller's hits and lockouts by returning true for the status of a response.
 	ResetIf func(status int) bool
 	// OnDenied writes the status and the body for a denied request. The rate limit headers and Retry-After
-	// are already set. By default the response is that of a policy.
+	// are already set. If it writes nothing, the response has only the status. By default
+	// the response is that of a policy.
 	OnDenied func(http.ResponseWriter, *http.Request, Denial)
 }
 
@@ -199,7 +200,11 @@ func (l *codeLimiter) admit(
 	switch {
 	case answer.Allowed:
 	case l.OnDenied != nil:
-		l.OnDenied(w, r, Denial{Status: answer.Status, Retry: decision.Retry})
+		watched := &statusWatcher{ResponseWriter: w, onStatus: func(int) {}}
+		l.OnDenied(watched, r, Denial{Status: answer.Status, Retry: decision.Retry})
+		if !watched.hasStatus { // the server would respond with 200
+			w.WriteHeader(answer.Status)
+		}
 	default:
 		w.WriteHeader(answer.Status)
 		_, _ = w.Write(answer.Body)

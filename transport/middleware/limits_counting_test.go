@@ -53,6 +53,7 @@ func TestOptionsOfALimitInCode(t *testing.T) {
 		"a refund has the cost":  {LimitConfig{CountIf: isFailure, Cost: cost}, "?cost=2 ?cost=2&status=401 ?", []int{200, 401, 429}},
 		"a cost is at least 1":   {LimitConfig{Cost: cost}, "?cost=3 ?cost=-5 ?cost=0 ?cost=-5", []int{429, 200, 200, 429}},
 		"a plan has its limits":  {LimitConfig{LimitsFor: plan}, "? ? ? ?plan=3/1h ?plan=3/1h", []int{200, 200, 429, 200, 429}},
+		"a silent OnDenied":      {LimitConfig{OnDenied: func(http.ResponseWriter, *http.Request, Denial) {}}, "? ? ?", []int{200, 200, 429}},
 		"a bad plan spends none": {LimitConfig{LimitsFor: plan}, "?plan=3/day ? ? ?", []int{500, 200, 200, 429}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,12 +12,12 @@ from typing import Any, Unpack
 
 from flask import Blueprint, Flask, Request, Response, after_this_request, current_app, request, request_tearing_down
 from flask.views import View
-from werkzeug.exceptions import TooManyRequests
 
 from stint import Client, Decision
 from stint._blocking import correct, decide
 from stint._caching import allowed_headers
 from stint._environ import PROXY_HINT, describe_caller
+from stint._flask_denial import handled_denial
 from stint._flask_routes import place_in_group, place_of_view, watch_for_misplacement
 from stint._middleware import denial, denial_headers, denial_status
 from stint._names import Declaration, Place, mark
@@ -119,20 +119,9 @@ _is_async = functools.lru_cache(maxsize=_CACHED_FUNCTIONS)(inspect.iscoroutinefu
 
 def _response_to(verdict: Decision, options: Options) -> Response:
     own = _as_blocking(options.on_denied)(request, verdict) if options.on_denied else None
-    status, headers, body = denial(verdict, request.method)
-    if own is None and status == TooManyRequests.code and _has_handler_for_429():
-        try:
-            own = current_app.handle_http_exception(TooManyRequests(verdict["by"], retry_after=verdict.retry_after or None))
-        except Exception as error:
-            options.note_failed_handler(error)
-    if own is None:
+    response = handled_denial(verdict, options) if own is None else current_app.make_response(own)
+    if response is None:
+        status, headers, body = denial(verdict, request.method)
         return Response(body, status, headers)
-    response = current_app.make_response(own)
     response.status_code = denial_status(response.status_code, verdict)
     return response
-
-
-def _has_handler_for_429() -> bool:
-    """A handler for every exception is left out, because it may turn a denial into a 500."""
-    scopes = (current_app.error_handler_spec.get(name, {}) for name in (*request.blueprints, None))
-    return any(TooManyRequests in handlers.get(TooManyRequests.code, ()) for handlers in scopes)

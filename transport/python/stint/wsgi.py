@@ -16,16 +16,20 @@ from stint._middleware import (
 from stint._options import MiddlewareOptions, Options
 from stint._stack import MIDDLEWARE, link
 
+lazy from stint._flask_denial import handled_denial
+
 __all__ = ["RateLimitMiddleware"]
 
 _Application = Callable[[dict[str, Any], Any], Iterable[bytes]]
+
+_MAX_WRAPPERS = 32  # of middleware around an application
 
 
 class RateLimitMiddleware:
     """Applies `limits`, such as "100/1m", to each request, or else the nodes' policies, as stint proxy does.
 
     MiddlewareOptions describes the other options. Their functions get the environ, and on_denied returns a WSGI
-    application, such as a Response of Werkzeug.
+    application, such as a Response of Werkzeug. Without it, Flask's error handler for 429 answers a denial by `limits`.
 
     The application finds the decision in environ["stint.decision"].
     """
@@ -85,6 +89,9 @@ class RateLimitMiddleware:
 
     def _deny(self, environ: dict[str, Any], start_response: Callable[..., Any], verdict: Decision) -> Iterable[bytes]:
         own: _Application | None = self._options.on_denied(environ, verdict) if self._options.on_denied else None
+        if own is None and self._options.declaration and (flask_app := _flask_in(self.app)):
+            with flask_app.request_context(environ):
+                own = handled_denial(verdict, self._options)
         if own is None:
             status, headers, body = denial(verdict, environ["REQUEST_METHOD"])
             start_response(_status_line(status), headers)
@@ -95,6 +102,16 @@ class RateLimitMiddleware:
             return start_response(line, with_missing(headers, denial_headers(verdict)), exc_info)
 
         return own(environ, start_with_headers)
+
+
+def _flask_in(app: object) -> Any:
+    """Returns the Flask application that middleware wraps, if that has a handler for 429."""
+    for _ in range(_MAX_WRAPPERS):
+        app = getattr(app, "__self__", app)  # of the method wsgi_app
+        if any(handlers.get(429) for handlers in getattr(app, "error_handler_spec", {}).values()):
+            return app
+        app = getattr(app, "app", None)
+    return None
 
 
 def _status_line(status: int) -> str:

@@ -147,7 +147,15 @@ class WSGITest(FlaskTest):
         app: Any = flask.Flask(__name__)
         app.add_url_rule("/", "a", lambda: ("", status_for(flask.request)))
         app.wsgi_app = stint.wsgi.RateLimitMiddleware(app.wsgi_app, self.limiter, **options)
+        self.app = app
         return lambda url: app.test_client().get(url)
+
+    def test_the_handler_of_flask_for_429_answers(self) -> None:
+        get = self.serve(limits="1/1h", name=self.name)
+        self.app.register_error_handler(429, lambda error: f"{flask.request.path} is over {error.description}")
+        get("/")
+        got = get("/")
+        self.assertEqual((got.status_code, got.text, got.headers["X-RateLimit-Limit"]), (429, "/ is over 1/1h", "1"))
 
 
 class DjangoTest(FlaskTest):

@@ -108,6 +108,25 @@ for (const [title, { serve, onDenied, url = NODE, isOutage = false }] of Object.
   })
 }
 
+for (const title of ["Express", "Fastify"]) {
+  test(`${title} sends the default denial if onDenied does not respond`, async () => {
+    let unanswered
+    const onDenied = (request, response) => (unanswered = response.status(429))
+    const get = await setups[title].serve(new Client("memory://"), { limits: "1/1h", name: "silent", onDenied })
+    await get("/")
+    const got = await get("/")
+    assert.deepEqual([got.status, (await got.json()).status], [429, 429])
+    assert.doesNotThrow(() => unanswered.send("too late"))
+  })
+
+  test(`in ${title}, onDenied may respond from a callback`, async () => {
+    const onDenied = (request, response) => void setImmediate(() => response.send("later"))
+    const get = await setups[title].serve(new Client("memory://"), { limits: "1/1h", name: "later", onDenied })
+    await get("/")
+    assert.equal(await (await get("/")).text(), "later")
+  })
+}
+
 test("an exception that Hono passes on is a 500", async () => {
   const app = honoApp(new Client("memory://"), { limits: "1/1h", countIf: (status) => status !== 500 }).onError(crash)
   await assert.rejects(app.request("/?crash=1"))

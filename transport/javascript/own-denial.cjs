@@ -1,0 +1,29 @@
+// Keeps a request from hanging if the application's onDenied does not respond.
+
+"use strict"
+
+const { startTimer, stopTimer } = require("./core/timers.cjs")
+
+const PATIENCE = 1000 // a function that has returned may still respond from a callback, as res.render does
+
+/**
+ * Sends the default denial unless the response starts soon. Call it when onDenied has returned.
+ * @param {import("node:http").ServerResponse} res
+ * @param {Pick<import("./admission.cjs").Admission<any>, "warnOnce">} admission
+ * @param {() => void} respond
+ */
+function respondUnlessAnswered(res, admission, respond) {
+  const isOver = () => res.headersSent || res.destroyed
+  if (isOver()) return
+  const timer = startTimer(() => {
+    if (isOver()) return
+    admission.warnOnce("onDenied has not responded, so denials get the default response: respond before its promise resolves")
+    res.once("finish", () => { // a late response would throw in its callback, which ends the process
+      for (const name of ["setHeader", "removeHeader", "writeHead", "write", "end"]) Reflect.set(res, name, () => res)
+    })
+    respond()
+  }, PATIENCE)
+  res.once("close", () => stopTimer(timer))
+}
+
+module.exports = { respondUnlessAnswered }
