@@ -44,7 +44,7 @@ class Client {
     const target = targetOf(addresses)
     const nodes = target.addresses.map((address) => new Node(address, tls))
     if (tls && nodes.length > 0 && !nodes.some((node) => node.isTLS)) {
-      warn("tls is set, but nothing is encrypted: start the URL with stints://, or each address with https://")
+      throw new TypeError("tls is set, but nothing is encrypted: start the URL with stints://, or each address with https://")
     }
     nodes.push(...nodes.splice(0, Math.floor(Math.random() * nodes.length))) // spreads the load across the nodes
     const settings = { ...target, token: token || target.token, timeout: timeout ?? target.timeout }

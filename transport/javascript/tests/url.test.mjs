@@ -65,3 +65,8 @@ test("an outage is reported under the prefix", async (t) => {
   const [[{ policy, rule }]] = await once(reports, address)
   assert.deepEqual([policy, rule], ["(direct)", "shop"])
 })
+
+test("tls needs an encrypted address", () => {
+  assert.throws(() => new Client("stint://a:1", { tls: {} }), /nothing is encrypted/)
+  for (const url of ["stints://a:1", ["a:1", "https://a:1"], "memory://"]) assert.doesNotThrow(() => new Client(url, { tls: {} }))
+})

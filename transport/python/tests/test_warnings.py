@@ -69,10 +69,9 @@ class WarningsTest(unittest.TestCase):
             self.assertEqual("key_prefix does not apply" in "".join(client._cluster._warned), warns, (query, limits))
 
     def test_tls_without_an_encrypted_address(self) -> None:
-        cases: list[Any] = [("stint://a:1", True), ("stints://a:1", False), (["a:1", "https://a:1"], False), ("memory://", False)]
-        for addresses, warns in cases:
-            client = stint.Client(addresses, tls=trusted_context())
-            self.assertEqual("nothing is encrypted" in "".join(client._cluster._warned), warns, addresses)
+        self.assertRaisesRegex(ValueError, "nothing is encrypted", stint.Client, "stint://a:1", tls=trusted_context())
+        for addresses in ("stints://a:1", ["a:1", "https://a:1"], "memory://"):
+            self.assertFalse(stint.Client(addresses, tls=trusted_context())._cluster._warned, addresses)
 
     def test_an_empty_key_despite_credentials(self) -> None:
         token = {"Authorization": "Token a"}

@@ -69,7 +69,7 @@ class _Cluster:
         self._counts = dict.fromkeys(Stats._fields, 0)
         self._warned: set[str] = set()
         if tls and self.nodes and not any(node.https for node in self.nodes):
-            self.warn_once("tls is set, but nothing is encrypted: start the URL with stints://, or each address with https://")
+            raise ValueError("tls is set, but nothing is encrypted: start the URL with stints://, or each address with https://")
 
     def item_of(self, check: dict[str, Any]) -> _Item:
         return _Item.of_check(_with_key_prefix(self.key_prefix, check))
