@@ -12,6 +12,7 @@ const { TICKS, startTimer, stopTimer } = require("./timers.cjs")
 const MAX_NODES = 255 // a position must fit into a byte
 const MAX_LOOKUPS = 2 // of one name at once: a late one, and its replacement. Node.js runs no more than two.
 const LATE_SHARE = 0.75 // of the timeout. The only replacement starts late, so that a short outage of DNS is over.
+const SILENT_SHARE = 4.5 // of the timeout, since that replacement. A slow resolver has responded by then.
 const LOOKUP_PAUSE = 5000
 const URGENT_LOOKUP_PAUSE = 1000 // while a node fails, because its replacement may have another address
 const STALE_AFTER = 2 * LOOKUP_PAUSE // without a lookup, which means that the client was idle or the process frozen
@@ -45,6 +46,7 @@ class DNSNames {
   #listed
   #graceEnds = -Infinity
   #lateAfter
+  #silentAfter
 
   /**
    * @param {Node[]} listed
@@ -53,6 +55,7 @@ class DNSNames {
   constructor(listed, timeout) {
     this.grace = Math.min(timeout * GRACE_SHARE, MAX_GRACE)
     this.#lateAfter = timeout * LATE_SHARE
+    this.#silentAfter = timeout * SILENT_SHARE
     this.#listed = listed
     this.nodes = listed
     for (const node of listed.filter(({ dnsName }) => dnsName)) {
@@ -103,8 +106,10 @@ class DNSNames {
       let ticks = 0
       const endIfOver = () => {
         if (ticks < TICKS && !isOver()) return
-        // One slow lookup is no reason for later calls to fail at once, because a second may be quick.
-        if (ticks === TICKS) for (const name of this.names.values()) name.isSilent = name.running >= MAX_LOOKUPS
+        // Slow lookups are no reason for later calls to fail at once, because each of those would pass unchecked.
+        for (const name of ticks === TICKS ? this.names.values() : []) {
+          name.isSilent = name.running >= MAX_LOOKUPS && ageOf(name) >= this.#silentAfter
+        }
         stopTimer(timer)
         this.#listeners.delete(endIfOver)
         resolve((time * ticks) / TICKS)

@@ -37,6 +37,19 @@ test("the error says what the lookup did", async () => {
   assert.match(await errorWith(["silent.test"], 50), /not resolved in time/)
 })
 
+test("calls stop waiting only for lookups that have been silent for long", async (t) => {
+  t.mock.timers.enable({ apis: ["Date"], now: Date.now() })
+  const client = new Client("silent.test:7070", { timeout: 50 })
+  const [name] = Reflect.get(client, Symbol.for("stint.cluster")).dns.names.values()
+  const silences = []
+  for (const passed of [0, 50, 50, 200]) {
+    t.mock.timers.tick(passed)
+    await client.allow("a", "5/1m")
+    silences.push(name.isSilent)
+  }
+  assert.deepEqual(silences, [false, false, false, true])
+})
+
 /**
  * Returns a client whose name has resolved to the fake node, and whose lookups the test controls from then on.
  * @param {import("node:test").TestContext} t

@@ -142,8 +142,10 @@ class BlockingTest(unittest.TestCase):
 
     def test_calls_stop_waiting_for_silent_lookups(self) -> None:
         self.connect("silent.test", timeout=0.05)
-        self.allow()
-        self.allow()
+        (name,) = self.client._cluster.dns.names.values()
+        while not name.is_silent:
+            self.allow()
+        self.assertGreaterEqual(len(name.running()), 4)
         self.client._cluster.timeout = PATIENCE * 10
         self.assertIn("not resolved in time", self.allow()["error"])
 

@@ -15,7 +15,7 @@ from stint._core.node import _Node
 from stint._core.timers import _LATE_SHARE, _TICKS
 
 _MAX_NODES = 255  # a position must fit into a byte
-_SILENT_LOOKUPS = 3  # of one name that run at once
+_SILENT_LOOKUPS = 4  # of one name that run at once. That takes over five timeouts, in which a slow resolver responds.
 _LOOKUP_PAUSE = 5
 _URGENT_LOOKUP_PAUSE = 1  # while a node fails, because its replacement may have another address
 _STALE_SECONDS = 2 * _LOOKUP_PAUSE  # without a lookup, which means that the client was idle or the process frozen
