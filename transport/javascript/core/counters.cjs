@@ -2,6 +2,8 @@
 
 "use strict"
 
+const { DAY } = require("./duration.cjs")
+
 /** @import { Share } from "./share.cjs" */
 
 const SLOTS = 20 // of a local window: hits count for up to a twentieth longer
@@ -86,6 +88,34 @@ class FirstHitWindow extends Window {
   }
 }
 
+/** A window whose hits end when a node's would. */
+class FixedWindow extends Window {
+  /**
+   * @param {number} now
+   * @param {number} amount
+   */
+  spend(now, amount) {
+    const date = Date.now()
+    super.spend(now + this.#end(date) - date - this.share.ms, amount)
+  }
+
+  /** @param {number} date */
+  #end(date) {
+    const { ms, counter, text } = this.share
+    const isMonth = counter.startsWith("month")
+    if (!isMonth && ms !== DAY && ms !== 7 * DAY) return (Math.floor(date / ms) + 1) * ms
+    const [, zone = "UTC"] = /time_zone=(\S+)/.exec(text) ?? []
+    const [, renewsOn = 1] = /renews_on=(\d+)/.exec(text) ?? []
+    let day = Reflect.get(globalThis, "Temporal").Instant.fromEpochMilliseconds(date).toZonedDateTimeISO(zone).toPlainDate()
+    const startsWindow = () => {
+      return isMonth ? day.day === Math.min(Number(renewsOn), day.daysInMonth) : ms === DAY || day.dayOfWeek === 1
+    }
+    do day = day.add({ days: 1 })
+    while (!startsWindow())
+    return day.toZonedDateTime(zone).epochMilliseconds
+  }
+}
+
 /** Has the methods of Window. */
 class TokenBucket {
   deniedUntil = 0
@@ -131,4 +161,4 @@ class TokenBucket {
   }
 }
 
-module.exports = { Window, FirstHitWindow, TokenBucket }
+module.exports = { Window, FirstHitWindow, FixedWindow, TokenBucket }

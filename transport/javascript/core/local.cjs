@@ -5,7 +5,7 @@
 const { createHash } = process.getBuiltinModule("node:crypto")
 const { countedKey } = require("../keys.cjs")
 const { MAX_HITS, MAX_PAUSE } = require("./check.cjs")
-const { FirstHitWindow, TokenBucket, Window } = require("./counters.cjs")
+const { FirstHitWindow, FixedWindow, TokenBucket, Window } = require("./counters.cjs")
 const { Decision, invalid, unanswered } = require("./decision.cjs")
 const { Invalid } = require("./errors.cjs")
 const { parseLimit, sharesOf } = require("./share.cjs")
@@ -37,7 +37,7 @@ class Local {
   /**
    * @param {number} instances
    * @param {object} options
-   * @param {boolean} [options.isLikeNode] otherwise windows are coarser, and first-hit windows slide like all others
+   * @param {boolean} [options.isLikeNode] otherwise windows are coarser, and all of them slide
    * @param {() => number} [options.now] a clock in milliseconds that never runs backward
    */
   constructor(instances, { isLikeNode = false, now = () => performance.now() } = {}) {
@@ -192,6 +192,7 @@ class Local {
   #newCounter(share) {
     if (share.kind === "token_bucket") return new TokenBucket(share)
     if (this.#isLikeNode && share.text.includes("first_hit_window")) return new FirstHitWindow(share)
+    if (this.#isLikeNode && share.text.includes("fixed_window")) return new FixedWindow(share)
     return new Window(share, this.#isLikeNode)
   }
 

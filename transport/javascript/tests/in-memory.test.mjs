@@ -1,6 +1,7 @@
 // A client with the URL memory://.
 
 import assert from "node:assert/strict"
+import { readFileSync } from "node:fs"
 import { test } from "node:test"
 import { Client, Denied } from "stint-limiter"
 import { rateLimit } from "stint-limiter/express"
@@ -27,6 +28,18 @@ test("a steady caller gets its limit", async (t) => {
   t.mock.method(Date, "now", () => now)
   const client = new Client("memory://")
   for (let n = 0; n < 500; n++, now += 60_000 / 99) assert.ok((await client.allow("a", "100/1m")).allowed, `request ${n}`)
+})
+
+test("a fixed window ends with the calendar", async (t) => {
+  const cases = JSON.parse(readFileSync("limits.json", "utf8")).fixed_windows
+  let now = 0
+  t.mock.method(Date, "now", () => now)
+  for (const [limit, text] of Object.entries(cases.ends)) {
+    now = Date.parse(cases.now)
+    const [client, end, got] = [new Client("memory://"), Date.parse(text), /** @type {boolean[]} */ ([])]
+    for (now of [now, end - 1000, end, end + 1000]) got.push((await client.allow("a", limit)).allowed)
+    assert.deepEqual(got, [true, false, true, false], limit)
+  }
 })
 
 test("it takes the time zones of a node", async () => {

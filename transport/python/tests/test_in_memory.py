@@ -1,10 +1,13 @@
 """A client with the URL memory://."""
 
 import asyncio
+import json
+import pathlib
 import subprocess
 import sys
 import threading
 import unittest
+from datetime import datetime
 from typing import Any
 from unittest import mock
 
@@ -25,6 +28,15 @@ class MemoryTest(unittest.TestCase):
             with mock.patch("time.time", return_value=1e9 + n * 60 / 99):
                 denied += not client.allow("a", "100/1m")
         self.assertEqual(denied, 0)
+
+    def test_a_fixed_window_ends_with_the_calendar(self) -> None:
+        cases = json.loads(pathlib.Path("limits.json").read_text())["fixed_windows"]
+        for limit, text in cases["ends"].items():
+            client, end, got = stint.Client("memory://"), datetime.fromisoformat(text).timestamp(), []
+            for now in (datetime.fromisoformat(cases["now"]).timestamp(), end - 1, end, end + 1):
+                with mock.patch("time.time", return_value=now):
+                    got.append(bool(client.allow("a", limit)))
+            self.assertEqual(got, [True, False, True, False], limit)
 
     def test_it_takes_the_time_zones_of_a_node(self) -> None:
         for zone in ("Europe/Berlin", "UTC", "Asia/Kolkata", "Europe/Bonn", "Europe", "europe/berlin"):

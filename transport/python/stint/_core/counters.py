@@ -1,11 +1,17 @@
 """The counters of local limits."""
 
+import contextlib
 import math
+
+lazy import calendar
+lazy import datetime
+lazy import zoneinfo
 
 lazy from stint._core.share import _Share
 
 _SLOTS = 20  # of a local window: hits count for up to a twentieth longer
 _FINE_SLOTS = 1000  # of a window that stands in for a node's
+_DAY = 86_400
 
 
 class _Window:
@@ -54,6 +60,33 @@ class _FirstHitWindow(_Window):
         if not self.used(now):
             self._start = now
         super().spend(self._start, amount)
+
+
+class _FixedWindow(_Window):
+    """A window whose hits end when a node's would. It needs the wall clock."""
+
+    __slots__ = ()
+
+    def spend(self, now: float, amount: int, own: object = None) -> None:
+        super().spend(self._end(now) - self.share.seconds, amount)
+
+    def _end(self, now: float) -> float:
+        seconds, is_month = self.share.seconds, self.share.counter.startswith("month")
+        if not is_month and seconds not in (_DAY, 7 * _DAY):
+            return (now // seconds + 1) * seconds
+        options = dict(word.split("=", 1) for word in self.share.text.split() if "=" in word)
+        zone: datetime.tzinfo = datetime.UTC
+        with contextlib.suppress(KeyError):  # it has no zone, or the system lacks that
+            zone = zoneinfo.ZoneInfo(options["time_zone"])
+
+        def starts_window(day: datetime.date) -> bool:
+            if is_month:
+                return day.day == min(int(options.get("renews_on", 1)), calendar.monthrange(day.year, day.month)[1])
+            return seconds == _DAY or day.weekday() == calendar.MONDAY
+
+        today = datetime.datetime.fromtimestamp(now, zone).date()
+        first = next(filter(starts_window, (today + datetime.timedelta(days) for days in range(1, 32))))
+        return datetime.datetime.combine(first, datetime.time(), zone).timestamp()
 
 
 class _TokenBucket:

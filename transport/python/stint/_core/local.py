@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from stint._core.check import _MAX_HITS, _MAX_PAUSE_SECONDS, _hits_of, _is_refund
-from stint._core.counters import _FirstHitWindow, _TokenBucket, _Window
+from stint._core.counters import _FirstHitWindow, _FixedWindow, _TokenBucket, _Window
 from stint._core.decision import Decision, _invalid
 from stint._core.share import _shares_of
 from stint._keys import counted_key
@@ -31,7 +31,7 @@ class _Local:
 
     def __init__(self, instances: int, is_like_node: bool = False) -> None:
         self._instances = instances
-        self._is_like_node = is_like_node  # otherwise windows are coarser, and first-hit windows slide like all others
+        self._is_like_node = is_like_node  # otherwise windows are coarser, and all of them slide
         self._counters: OrderedDict[bytes, _Window | _TokenBucket] = OrderedDict()  # the least recently used first
         self._denials: OrderedDict[bytes, tuple[float, int, str]] = OrderedDict()  # the nodes': its end, hits and limit
         self._jobs: OrderedDict[bytes, tuple[float, int]] = OrderedDict()  # when it was allowed, and its hits
@@ -169,6 +169,8 @@ class _Local:
         counter = self._counters.get(_digest(check["key"], share.counter))
         if counter is None and self._is_like_node and "first_hit_window" in share.text:
             return _FirstHitWindow(share)
+        if counter is None and self._is_like_node and "fixed_window" in share.text:
+            return _FixedWindow(share)
         if counter is None:
             return _TokenBucket(share) if share.kind == "token_bucket" else _Window(share, is_fine=self._is_like_node)
         counter.share = share
