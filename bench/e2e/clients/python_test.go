@@ -90,6 +90,12 @@ print(next(f for f in files("stint-limiter") if f.name == "LICENSE").read_text()
 	}
 }
 
+func TestThePolicyOfThePythonGuideIsStrict(t *testing.T) {
+	t.Parallel()
+	policy := kit.TempFile(t, "api.yaml", examples(t, pythonGuide, "yaml", "## ASGI middleware"))
+	kit.Expect(t, kit.ExitOK, "3 rules", "policy", "check", "--strict", policy)
+}
+
 func expectTypeHints(p *project) {
 	p.t.Helper()
 	p.write("mistake.py", "import stint\nstint.Client([]).allow('a', '1/1m', hits='2')\n")

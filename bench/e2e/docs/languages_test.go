@@ -75,10 +75,10 @@ type snippetCase struct {
 	name, addr, token string
 	limits            []string
 	failsClosed       bool
-	hasEmptyKey       bool
-	timesOut          bool   // the other cases get a longer timeout, which a busy machine does not exceed
-	want              string // a pattern for the results
-	wantLog           string // a pattern for the log; by default, it must be empty
+	key               *string // by default, the snippet's
+	timesOut          bool    // the other cases get a longer timeout, which a busy machine does not exceed
+	want              string  // a pattern for the results
+	wantLog           string  // a pattern for the log; by default, it must be empty
 }
 
 func TestOtherLanguages(t *testing.T) { // not parallel, because it compiles Java
@@ -96,7 +96,8 @@ func TestOtherLanguages(t *testing.T) { // not parallel, because it compiles Jav
 	cases := []snippetCase{
 		{name: "the third check must wait for an hour", addr: guarded.Checks(), token: strings.TrimSpace(string(token)),
 			limits: []string{"2/1h", "2/1h", "2/1h"}, want: `0 0 3[56]\d\d`},
-		{name: "an empty key is counted", addr: open.Checks(), hasEmptyKey: true, limits: []string{"1/1h", "1/1h"}, want: `\d+ 3[56]\d\d`},
+		{name: "an empty key is counted", addr: open.Checks(), key: new(""), limits: []string{"1/1h", "1/1h"}, want: `\d+ 3[56]\d\d`},
+		{name: "a long key is counted", addr: open.Checks(), key: new(strings.Repeat("é", 257)), limits: []string{"1/1h", "1/1h"}, want: `\d+ 3[56]\d\d`},
 		{name: "an invalid check is logged, and the next works", addr: open.Checks(), failsClosed: true,
 			limits: []string{"10/60", "2/1h"}, want: "1 0", wantLog: "has no unit"},
 		{name: "a node that is down fails open", addr: kit.Loopback(kit.FreePorts(t, 1)[0]),
@@ -188,8 +189,8 @@ func (s snippet) run(t *testing.T, c snippetCase) (results, log string) {
 	cmd.Args = append(cmd.Args, kit.TempFile(t, s.file, s.withMain(code)))
 	cmd.Args = append(cmd.Args, c.limits...)
 	cmd.Env = []string{"LC_ALL=C.UTF-8", "KEY=" + s.key()}
-	if c.hasEmptyKey {
-		cmd.Env[1] = "KEY="
+	if c.key != nil {
+		cmd.Env[1] = "KEY=" + *c.key
 	}
 	if c.token != "" {
 		cmd.Env = append(cmd.Env, "STINT_TOKEN="+c.token)

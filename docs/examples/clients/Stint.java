@@ -9,7 +9,7 @@ public class Stint {
     static final Gson GSON = new Gson();
 
     public static long retryAfter(String key, String limit) throws InterruptedException {
-        var check = Map.of("key", key == null || key.isEmpty() ? "anonymous" : key, "limits", List.of(limit));
+        var check = Map.of("key", key == null || key.isEmpty() ? "anonymous" : shortened(key), "limits", List.of(limit));
         var body = GSON.toJson(Map.of("checks", List.of(check), "timeout_ms", 900));
         var request = HttpRequest.newBuilder(URL)
             .header("Authorization", "Bearer " + System.getenv().getOrDefault("STINT_TOKEN", ""))
@@ -34,5 +34,11 @@ public class Stint {
             System.err.println("stint: " + e);
             return FAIL_OPEN ? 0 : 1;
         }
+    }
+
+    // Stint refuses a key of over 512 bytes.
+    static String shortened(String key) {
+        var bytes = key.getBytes(StandardCharsets.UTF_8);
+        return bytes.length > 512 ? UUID.nameUUIDFromBytes(bytes).toString() : key;
     }
 }

@@ -1,3 +1,4 @@
+import hashlib
 import logging
 import math
 import os
@@ -11,6 +12,8 @@ HEADERS = {"Content-Type": "application/msgpack", "Authorization": "Bearer " + o
 http = urllib3.PoolManager(headers=HEADERS, timeout=1, retries=False)
 
 def retry_after(key: str, limit: str) -> int:
+    if key and len(key.encode()) > 512:  # Stint refuses it
+        key = hashlib.sha256(key.encode()).hexdigest()
     body = msgpack.packb({"checks": [{"key": key or "anonymous", "limits": [limit]}], "timeout_ms": 900})
     try:
         response = http.request("POST", URL, body=body)

@@ -6,9 +6,13 @@ function retry_after(string $key, string $limit): int
 {
     static $curl = null;
     $curl ??= curl_init(STINT_URL);
+    // Stint refuses a key of over 512 bytes, and JSON replaces an invalid byte with three.
+    if (strlen($key) > 512 || !preg_match('//u', $key)) {
+        $key = hash('sha256', $key);
+    }
     $request = ['checks' => [['key' => $key === '' ? 'anonymous' : $key, 'limits' => [$limit]]], 'timeout_ms' => 900];
     curl_setopt_array($curl, [
-        CURLOPT_POSTFIELDS => json_encode($request, JSON_INVALID_UTF8_SUBSTITUTE),
+        CURLOPT_POSTFIELDS => json_encode($request),
         CURLOPT_HTTPHEADER => ['Content-Type: application/json', 'Authorization: Bearer ' . getenv('STINT_TOKEN')],
         CURLOPT_RETURNTRANSFER => true,
         CURLOPT_TIMEOUT => 1,

@@ -1,3 +1,4 @@
+require "digest"
 require "json"
 require "net/http"
 
@@ -8,6 +9,7 @@ module Stint
   def self.retry_after(key, limit)
     key = key.to_s.dup.force_encoding("UTF-8").scrub
     key = "anonymous" if key.empty?
+    key = Digest::SHA256.hexdigest(key) if key.bytesize > 512 # Stint refuses a longer one
     body = JSON.generate(checks: [{ key: key, limits: [limit] }], timeout_ms: 900)
     headers = { "Content-Type" => "application/json", "Authorization" => "Bearer #{ENV["STINT_TOKEN"]}" }
     response = connection.post(URL.path, body, headers)
