@@ -28,7 +28,7 @@ _WORD = re.compile(r"[A-Z]+[a-z]*|[a-z]+")
 _SESSION_COOKIE = re.compile(r"sess|(^|[^a-z])sid$", re.IGNORECASE)
 _SIGNED_ID = re.compile(r"(?:s:)?([^.:|]{16,})[.:|]")  # as in s:ID.SIGNATURE; a shorter ID is rather a user's
 _MIN_PART = 8  # a shorter value may be a part of the key by chance
-_MAX_JSON_BYTES = 1 << 20
+_MAX_BODY_BYTES = 1 << 20
 
 
 def is_credential(key: str, request: Any) -> bool:
@@ -109,10 +109,10 @@ def _body_fields(request: Any) -> Iterator[tuple[str, object]]:
         kept = {**vars(kept["_request"]), **kept}
     forms_and_json = [kept.get(name) for name in ("form", "_form", "_post", "_json", "_full_data")]
     bodies = [body for body in (*forms_and_json, *kept.get("_cached_json", ())) if isinstance(body, Mapping)]
-    read = kept.get("_body") or kept.get("_cached_data")  # Django leaves JSON to the application
-    if read and not any(bodies) and len(read) <= _MAX_JSON_BYTES:
+    read = kept.get("_body") or kept.get("_cached_data")  # the application may have parsed it by itself
+    if read and not any(bodies) and len(read) <= _MAX_BODY_BYTES:
         with contextlib.suppress(ValueError, RecursionError):
-            bodies.append(json.loads(read))
+            bodies.append(json.loads(read) if read.lstrip().startswith(b"{") else dict(parse_qsl(read.decode())))
     while bodies:
         body = bodies.pop()
         for name, value in body.items() if isinstance(body, Mapping) else ():
