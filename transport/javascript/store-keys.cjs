@@ -11,15 +11,10 @@ const { addressKey, valueKey } = require("./keys.cjs")
 
 const MAX_SHOWN = 10_000
 
-/** @type {import("node:async_hooks").AsyncLocalStorage<import("node:http").ServerResponse> | undefined} */
-let responses
-
-/** The library passes no request, but Node.js announces each one before Express gets it. */
-function followRequests() {
-  if (responses) return
-  responses = new AsyncLocalStorage()
-  subscribe("http.server.request.start", (/** @type {any} */ { response }) => responses?.enterWith(response))
-}
+// The library passes no request, but Node.js announces each one before Express gets it.
+/** @type {import("node:async_hooks").AsyncLocalStorage<import("node:http").ServerResponse>} */
+const responses = new AsyncLocalStorage()
+subscribe("http.server.request.start", (/** @type {any} */ { response }) => responses.enterWith(response))
 
 /** The keys of one store. In doubt it hides a key. */
 class StoreKeys {
@@ -35,7 +30,6 @@ class StoreKeys {
   constructor(prefix, secret) {
     this.#prefix = prefix
     this.#secret = secret
-    if (secret === undefined) followRequests()
   }
 
   /**
@@ -51,7 +45,7 @@ class StoreKeys {
    * @param {boolean} mayUseRequest
    */
   #mayShow(key, mayUseRequest) {
-    const response = responses?.getStore()
+    const response = responses.getStore()
     // The callbacks of a pooled connection keep the context of the request that has opened it.
     if (!mayUseRequest || !response || response.writableEnded || response.destroyed) return this.#shown.has(key)
     const { req } = response

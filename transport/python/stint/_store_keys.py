@@ -11,13 +11,14 @@ import ipaddress
 import re
 import sys
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from limits.limits import GRANULARITIES
 
 from stint._code_keys import key_in_code
+from stint._core.check import _text
 from stint._credentials import is_credential
 from stint._keys import address_key, value_key
 
@@ -50,17 +51,26 @@ class Keys:
         self._read_cached = functools.lru_cache(_CACHED_KEYS)(self._read)
 
     def counter(self, key: str) -> Counter:
-        plain, hidden, caller = self._read_cached(key)
-        if plain == hidden:  # as for an address
-            return plain
-        is_secret = self._secret
-        if is_secret is None:
-            request = _current_request()
-            # A credential with a slash reaches beyond the caller.
-            is_secret = request is None or is_credential(caller, request) or is_credential(key, request)
-        return hidden if is_secret else plain
+        plain, hidden, caller = self._read_cached(key, self._caller_with_slash() if self._secret else "")
+        if self._secret is not None or plain == hidden:  # they are equal for an address
+            return hidden if self._secret else plain
+        whole = self._caller_with_slash()
+        request = _current_request()
+        is_secret = request is None or is_credential(whole or caller, request)
+        if whole and is_secret and request is not None:
+            self._warn_once("a key has a credential with a slash, so reports show it: set the storage's option secret to True")
+        # Its rule has the rest of such a key. If that depended on the request, a caller could get a second counter.
+        return hidden if is_secret and not whole else plain
 
-    def _read(self, key: str) -> tuple[Counter, Counter, str]:
+    def _caller_with_slash(self) -> str:
+        """Returns the caller if it has a slash. Only the arguments of the library's strategy show where it ends."""
+        identifiers = next((found for found in _variables("identifiers") if isinstance(found, tuple)), ())
+        texts = [_text(identifier) or "" for identifier in identifiers]
+        if self._prefix and texts[:1] == [self._prefix]:
+            del texts[0]
+        return texts[0] if texts and "/" in texts[0] else ""
+
+    def _read(self, key: str, whole_caller: str) -> tuple[Counter, Counter, str]:
         """Returns the counter with its caller in plain text, the same with the hash, and the caller."""
         match = _KEY.fullmatch(key)
         if not match or match[5] not in GRANULARITIES:
@@ -74,6 +84,8 @@ class Keys:
         elif self._prefix:
             start = _escaped(self._prefix) + " "
         caller, *route = identifiers[1:].split("/")
+        if whole_caller:
+            caller, route = whole_caller, route[whole_caller.count("/"):]
         if route and _is_address(route[0]) and not _is_address(caller):
             self._warn_once("operators cannot name callers that follow a key_prefix: add ?key_prefix=NAME to the storage's URI")
         name = start + _escaped("/".join([*route, amount, multiples, unit]))
@@ -104,11 +116,14 @@ def _current_request() -> Any:
     flask = sys.modules.get("flask")
     if flask and flask.has_request_context():
         return flask.request._get_current_object()
-    for frame, _ in traceback.walk_stack(sys._getframe(2)):
-        request = frame.f_locals.get("request")
-        if hasattr(request, "query_params") or hasattr(request, "META"):  # of Starlette or Django
-            return request
-    return None
+    requests = (found for found in _variables("request") if hasattr(found, "query_params") or hasattr(found, "META"))
+    return next(requests, None)  # of Starlette or Django
+
+
+def _variables(name: str) -> Iterator[object]:
+    """Yields the value of a variable in each calling function, from the innermost."""
+    for frame, _ in traceback.walk_stack(sys._getframe()):
+        yield frame.f_locals.get(name)
 
 
 def _caller(text: str, is_secret: bool) -> str:

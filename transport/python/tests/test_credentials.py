@@ -10,11 +10,13 @@ from typing import Any
 import fastapi
 import flask
 import httpx
+import limits
 import stint
 import stint.aio
 import stint.asgi
 import stint.fastapi
 import stint.flask
+import stint.limits
 import stint.wsgi
 import werkzeug
 from starlette.requests import Request
@@ -30,7 +32,7 @@ def hashed(text: str) -> str:
 
 class CredentialsTest(unittest.TestCase):
     def setUp(self) -> None:
-        self.node = FakeNode(self, lambda _: response(b'{"decisions":[{"allowed":true,"via":"holder"}]}'))
+        self.node = FakeNode(self, lambda _: response(b'{"decisions":[{"allowed":true,"via":"holder","limit":5}]}'))
 
     def caller(self) -> str:
         return str(self.node.checks.get_nowait()["key"].split("\x1f")[2])
@@ -112,6 +114,23 @@ class CredentialsTest(unittest.TestCase):
         self.assertEqual(self.in_wsgi(lambda _: SECRET, f"api_key={SECRET}", secret=False), f"key={SECRET}")
         with self.assertRaisesRegex(TypeError, "secret must be True or False"):
             self.in_wsgi(lambda _: SECRET, secret="false")
+
+    def in_storage(self, caller: str, **options: Any) -> str:
+        """Returns the rule and the caller."""
+        storage = stint.limits.StintStorage(f"stint://{self.node.address}", timeout=PATIENCE, **options)
+        limits.strategies.FixedWindowRateLimiter(storage).hit(limits.parse("5/hour"), caller, "login")
+        return " ".join(self.node.checks.get_nowait()["key"].split("\x1f")[1:])
+
+    def test_the_storage_for_limits(self) -> None:
+        rule = "login/5/1/hour"
+        with flask.Flask(__name__).test_request_context(headers={"X-Api-Key": SECRET}):
+            self.assertEqual(self.in_storage(SECRET), f"{rule} {hashed(SECRET)}")
+            self.assertEqual(self.in_storage("ann"), f"{rule} key=ann")
+            self.assertEqual(self.in_storage(SECRET, secret=False), f"{rule} key={SECRET}")
+            self.assertEqual(self.in_storage("ab/cd=", secret=True), f"{rule} {hashed('ab/cd=')}")
+        self.assertEqual(self.in_storage("ann"), f"{rule} {hashed('ann')}", "without a request")
+        self.assertEqual(self.in_storage("192.0.2.1"), f"{rule} ip=192.0.2.1")
+        self.assertEqual(self.in_storage("org/7"), f"7/{rule} key=org", "a node needs the text to apply a block of org/7")
 
     def test_a_caller_gets_no_second_counter_by_sending_its_key_as_a_credential(self) -> None:
         for value in CASES["keys"]:
