@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/transport/caller/codelimit"
 	"github.com/stint-limiter/stint/transport/client"
 	"github.com/stint-limiter/stint/transport/middleware"
@@ -54,6 +55,11 @@ func TestAKeyHasOneCounterAndStaysSecret(t *testing.T) {
 			p := &project{t: t, dir: dir, node: node, env: []string{"NODE_ADDRESS=" + node.Checks()}}
 			maps.Copy(want, sendKeys(&caller{t: t, url: p.startKeyedApp(command)}, name))
 		})
+	}
+
+	// It sends the value too, for older nodes.
+	if err := middleware.ResetCaller(goClientOf(t, node), "go", []string{"4/1h"}, keyMarker+"-key-go"); err != nil {
+		t.Fatal(err)
 	}
 
 	var report string
@@ -116,11 +122,6 @@ func (p *project) startKeyedApp(command string) (url string) {
 		p.serve(addr, strings.Replace(command, "PORT", kit.PortOf(addr), 1))
 		return "http://" + addr
 	}
-	nodes, err := client.New(client.Config{Addrs: []string{p.node.Checks()}, Timeout: patience})
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	p.t.Cleanup(func() { nodes.Close() })
 	var calls atomic.Int64
 	key := func(r *http.Request) string {
 		calls.Add(1)
@@ -137,9 +138,19 @@ func (p *project) startKeyedApp(command string) (url string) {
 		return cmp.Or(r.Header.Get("X-User"), r.Header.Get("X-Api-Key"), r.FormValue("api_key"), body.APIKey, token)
 	}
 	respond := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, calls.Load()) })
-	server := httptest.NewServer(middleware.LimitBy(nodes, "go", key, "4/1h")(respond))
+	server := httptest.NewServer(middleware.LimitBy(goClientOf(p.t, p.node), "go", key, "4/1h")(respond))
 	p.t.Cleanup(server.Close)
 	return server.URL
+}
+
+func goClientOf(t *testing.T, node *proc.Node) *client.Client {
+	t.Helper()
+	c, err := client.New(client.Config{Addrs: []string{node.Checks()}, Timeout: patience})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
 }
 
 func allowedByKey(t *testing.T, usage string) map[string]int {
