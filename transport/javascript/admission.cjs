@@ -8,7 +8,8 @@ const { Fingerprint } = require("./fingerprint.cjs")
 const { headerObject } = require("./headers.cjs")
 const { Limits } = require("./limits.cjs")
 const { usesLimits, validateOptions } = require("./options.cjs")
-const { hasSmallForm } = require("./targets.cjs")
+const { EVERYTHING, Reads, UNKNOWN } = require("./reads.cjs")
+const { SMALL_FORM_BYTES, hasSmallForm, methodsInForm } = require("./targets.cjs")
 const { Ticket } = require("./ticket.cjs")
 
 /** @typedef {import("./stint.cjs").Attributes} Attributes */
@@ -45,6 +46,7 @@ const { Ticket } = require("./ticket.cjs")
  */
 
 const ASKS_FOR_CALLERS = "(callers)" // the entry of the headers that asks a node to describe its policy
+const UNDECIDED = 204 // the status of a verdict if the node lacks something that was withheld
 const MAX_NEW_TURNS = 2 // how often a request begins again after it has lost its place in a queue
 const COMPRESSED_BYTES = 8 << 20 // what a compressed body is taken to weigh, because the node inflates it
 
@@ -58,6 +60,7 @@ class Admission {
   #attributes
   #fallback
   #fingerprint
+  #reads = UNKNOWN
   #supplied = new SuppliedAttributes()
 
   /**
@@ -127,49 +130,66 @@ class Admission {
     const object = returned && nameOfObject(returned)
     if (object) cluster.warnOnce(`the attribute ${object} is an object or a promise, so all callers share it: return a string`)
     const attributes = this.#attributes ? this.#supplied.complete(returned) : undefined
-    const { method, path, peer, size } = incoming
-    const headers = headersOf(incoming.headers, cluster.trace())
-    /** @type {object} */
-    let request = { method, path: escaped(path), headers, peer, size, attributes, policy: this.#policy }
     const fingerprint = cluster.learnsHolders ? this.#fingerprint.of(incoming, attributes) : undefined
-    /** @type {object} */
-    let options = { fingerprint }
-    const asking = this.#fallback?.asking()
-    const first = asking ? { ...request, headers: { ...headers, [ASKS_FOR_CALLERS]: asking } } : request
-    let verdict = await cluster.call("begin", first, options)
-    if (verdict.callers) {
-      this.#fallback?.noteCallers(verdict.callers)
-      this.#fingerprint = new Fingerprint(this.#policy, verdict.callers)
-      delete verdict.callers
-    }
-    const hasReadBody = Boolean(verdict.send_body)
-    let body
-    if (verdict.send_body) {
-      body = await incoming.readAhead(verdict.send_body + 1) // the last byte shows whether it is longer
-      if (!body) return undefined
-      if (!body.bytes) cluster.warnOnce("a rule reads a body that other middleware has consumed: add rateLimit before it")
-      const isTooLong = !body.bytes || body.bytes.length > verdict.send_body
-      request = { ...request, headers: { ...headers, ...body.headers }, ...(isTooLong && { too_long: true }) }
-      const weight = incoming.headers["content-encoding"] ? COMPRESSED_BYTES : undefined
-      if (!isTooLong) options = { fingerprint, attached: body.bytes, weight }
-      verdict = await cluster.call("begin", request, options)
-    }
-    for (let newTurns = 0; verdict.queued && !incoming.hasClientLeft(); ) {
-      verdict = await cluster.call("wait", { ticket: verdict.ticket }, { first: verdict.owner })
-      if (verdict.error && newTurns++ < MAX_NEW_TURNS) verdict = await cluster.call("begin", request, options)
+    let reads = this.#reads
+    let newTurns = 0
+    let body, asked, verdict, hasReadBody
+    for (;;) {
+      if (asked || (!body && (reads.wantsMethodOf(incoming) || reads.wantsFieldsOf(incoming)))) {
+        body = await incoming.readAhead((asked?.send_body ?? SMALL_FORM_BYTES) + 1) // the last byte shows whether it is longer
+        if (!body) return undefined
+        if (asked && !body.bytes) this.warnOnce("a rule reads a body that other middleware has consumed: add rateLimit before it")
+      }
+      const { request, attached, isComplete } = describe(incoming, reads, body, asked)
+      const asking = this.#fallback?.asking()
+      Object.assign(request.headers, cluster.trace(), asking && { [ASKS_FOR_CALLERS]: asking })
+      Object.assign(request, { attributes, policy: this.#policy })
+      const weight = attached && incoming.headers["content-encoding"] ? COMPRESSED_BYTES : undefined
+      hasReadBody = Boolean(attached || asked)
+      verdict = await cluster.call("begin", request, { fingerprint, attached, weight })
+      const known = this.#learn(verdict) ?? reads
+      const isUndecided = verdict.status === UNDECIDED
+      reads = isUndecided ? reads.and(known) : known
+      const asksForBody = verdict.send_body && !isComplete
+      if (asksForBody) asked = verdict
+      if (isUndecided || asksForBody) continue
+      if (!verdict.queued) break
+      while (verdict.queued && !incoming.hasClientLeft()) {
+        verdict = await cluster.call("wait", { ticket: verdict.ticket }, { first: verdict.owner })
+      }
+      for (const text of verdict.warnings ?? []) cluster.warnOnce(text)
+      if (!verdict.error || newTurns++ === MAX_NEW_TURNS) break
     }
     if (verdict.unsupported) {
       cluster.warnOnce("/v1/begin is not found, so the policy sees no headers, bodies or responses: " +
         "let the gateway in front of the nodes pass /v1/begin, /v1/wait and /v1/end")
       return this.#check(incoming, returned)
     }
-    for (const text of verdict.warnings ?? []) cluster.warnOnce(text)
     if (verdict.via === "unavailable" && hasSmallForm(incoming)) { // it may name the method of a closed route
       if (incoming.isParsed?.()) body ??= await incoming.readAhead(0)
       incoming = { ...incoming, form: body?.bytes?.toString("latin1") }
     }
     verdict = this.#fallback?.complete(incoming, returned ? valuesOf(returned) : {}, verdict, hasReadBody) ?? verdict
     return cluster.count({ policy: this.#policy }, verdict)
+  }
+
+  /**
+   * Takes what a verdict says about the policy.
+   * @param {Verdict} verdict
+   * @returns {Reads | undefined} nothing if the request has had the right list, or no node has answered
+   */
+  #learn(verdict) {
+    const { callers, reads, warnings = [] } = verdict
+    delete verdict.callers
+    delete verdict.reads
+    for (const text of warnings) this.warnOnce(text)
+    if (callers) {
+      this.#fallback?.noteCallers(callers)
+      this.#fingerprint = new Fingerprint(this.#policy, callers)
+    }
+    if (verdict.error || verdict.unsupported || (reads && !reads.version)) return undefined
+    this.#reads = reads ? new Reads(reads) : EVERYTHING
+    return this.#reads
   }
 
   /**
@@ -191,13 +211,31 @@ function escaped(path) {
 }
 
 /**
- * Returns the headers of a request in the API's format.
- * @param {import("node:http").IncomingHttpHeaders} headers
- * @param {Record<string, string>} [trace]
+ * Returns a request for /v1/begin, with only what the policy reads. `isComplete` means that no more of the body can follow.
+ * @param {Incoming} incoming
+ * @param {Reads} reads
+ * @param {Body | undefined} body
+ * @param {Verdict | undefined} asked the last verdict that has asked for the body
  */
-function headersOf(headers, trace) {
-  const all = headerObject(":authority" in headers ? { ...headers, host: hostOf(headers) } : headers)
-  return trace ? { ...all, ...trace } : all
+function describe(incoming, reads, body, asked) {
+  const { method, path, peer, size } = incoming
+  const own = ":authority" in incoming.headers ? { ...incoming.headers, host: hostOf(incoming.headers) } : incoming.headers
+  const headers = headerObject(reads.headersOf(own))
+  headers["(reads)"] = reads.version
+  // A node that names nothing must not decide without the headers. The others ignore this peek.
+  const request = { method, path: escaped(path), headers, peer, size, peek: reads === UNKNOWN || undefined }
+  const bytes = body?.bytes
+  const isTooLong = asked && (!bytes || bytes.length > Number(asked.send_body))
+  if (isTooLong) return { request: { ...request, too_long: true }, isComplete: true }
+  if (!bytes) return { request }
+
+  const read = { ...incoming, headers: /** @type {Incoming["headers"]} */ ({ ...own, ...body.headers }) }
+  if (reads.wantsMethodOf(incoming)) headers["(method)"] = methodsInForm({ ...read, form: bytes.toString("latin1") })
+  const wantsFields = asked ? asked.send_fields : reads.wantsFieldsOf(incoming)
+  const excerpt = wantsFields ? reads.excerptOf(read, bytes) : undefined
+  if (!excerpt && !asked) return { request }
+  Object.assign(headers, body.headers, excerpt && { "(excerpt)": "1" })
+  return { request: { ...request, size: Math.max(size, bytes.length) }, attached: excerpt ?? bytes, isComplete: !excerpt }
 }
 
 /** @param {import("node:http").IncomingHttpHeaders} headers */

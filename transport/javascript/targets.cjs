@@ -35,7 +35,8 @@ const OVERRIDE_HEADERS = ["x-http-method-override", "x-http-method", "x-method-o
 const USUAL_OVERRIDES = ["GET", "PUT", "PATCH", "DELETE"]
 const MAX_OTHER_OVERRIDES = 3
 const COMPRESSION = /gzip|deflate|br|zstd/i
-const METHOD_PART = /; *name="?_method"?\r\n(?:.+\r\n)*\r\n(.*)/g
+const METHOD_FIELD = /^[[ ]*[_. ]method(?:[[\]\0]|$)/i // as leniently as a node
+const METHOD_PART = /;\s*name\s*=\s*"?\[?_method\b.*?(?:\n\r?\n([^\r\n]*)|$)/gis
 const READING_METHODS = ["GET", "HEAD"]
 const SMALL_FORM_BYTES = 16 << 10
 const SCRIPT = "index.php"
@@ -132,13 +133,18 @@ function withoutScript(path) {
   return { ...path, segments: segments.filter(Boolean) }
 }
 
-/** @param {Request} request */
+/**
+ * Returns the values of `_method`. A compressed form has "?", which may be any method.
+ * @param {Request} request
+ */
 function methodsInForm(request) {
   const { form } = request
   if (!form || form.length > SMALL_FORM_BYTES || !hasSmallForm(request)) return []
-  if (headerLines(request, "content-encoding").some((line) => COMPRESSION.test(line))) return USUAL_OVERRIDES
-  const isMultipart = form.startsWith("--") // the Content-Type does not tell, because a parsed form is encoded anew
-  return isMultipart ? [...form.matchAll(METHOD_PART)].map(([, method]) => method) : new URLSearchParams(form).getAll("_method")
+  if (headerLines(request, "content-encoding").some((line) => COMPRESSION.test(line))) return ["?"]
+  const isMultipart = /^\s*multipart\//i.test(headerLines(request, "content-type")[0]) && form.includes("\n") // or encoded anew
+  if (isMultipart) return [...form.matchAll(METHOD_PART)].map(([, method = ""]) => method)
+  const fields = [...new URLSearchParams(form.replaceAll(";", "&"))]
+  return fields.filter(([name]) => METHOD_FIELD.test(name)).map(([, method]) => method)
 }
 
 /** @param {Request} request */
@@ -274,4 +280,4 @@ function matchesSegment([before, after], segment) {
   return segment.length > before.length + after.length && segment.startsWith(before) && segment.endsWith(after)
 }
 
-module.exports = { targetsOf, matches, hasSmallForm, headerLines, queryValues }
+module.exports = { SMALL_FORM_BYTES, targetsOf, matches, hasSmallForm, methodsInForm, headerLines, queryValues }

@@ -8,6 +8,7 @@ const { headerObject } = require("./headers.cjs")
  * @typedef {import("./stint.cjs").Decision & {
  *   send_body?: number, queued?: boolean, unsupported?: boolean, warnings?: string[], request_headers?: Record<string, string>,
  *   ticket?: string, owner?: unknown, renew_ms?: number, report_start?: boolean, report_body?: boolean, drain?: boolean,
+ *   send_fields?: boolean, report_headers?: string[], reads?: import("./reads.cjs").Described,
  *   state?: string, slot_lost?: boolean, callers?: import("./callers.cjs").Described }} Verdict
  *   an answer of /v1/begin, /v1/wait or /v1/end
  */
@@ -95,7 +96,8 @@ class Ticket {
   start(status, headers) {
     const mayBeCanceled = this.hasClientLeft && (!this.#drainPause || this.watchesConnection)
     this.#status = mayBeCanceled && status >= 500 ? 499 : Math.trunc(status)
-    this.#headers = headerObject(headers)
+    const read = this.verdict.report_headers
+    this.#headers = headerObject(read ? Object.fromEntries(read.map((name) => [name, headers[name]])) : headers)
     this.#length = Number(headers["content-length"] ?? Infinity)
   }
 

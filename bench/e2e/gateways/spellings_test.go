@@ -49,8 +49,7 @@ func TestSpellings(t *testing.T) {
 		t.Run(f.name, func(t *testing.T) { runSpellings(t, f, false) })
 		t.Run(f.name+" with middleware", func(t *testing.T) {
 			node := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "api.yaml", routesPolicy), "--drain", "0s").Nodes[0]
-			withoutForms := slices.DeleteFunc(slices.Clone(overridesOfOrders), func(r request) bool { return r.body != "" })
-			expectRoutesHold(t, f.start(t, []string{node.Checks()}, withPolicy), withoutForms)
+			expectRoutesHold(t, f.start(t, []string{node.Checks()}, withPolicy))
 		})
 	}
 }
@@ -79,11 +78,11 @@ func runSpellings(t *testing.T, f framework, obeysOverrides bool) {
 		}
 	}
 
-	expectRoutesHold(t, startProxy(t, routesPolicy, app).address, overridesOfOrders)
+	expectRoutesHold(t, startProxy(t, routesPolicy, app).address)
 }
 
 // expectRoutesHold takes the address of a shop under routesPolicy.
-func expectRoutesHold(t *testing.T, address string, overrides []request) {
+func expectRoutesHold(t *testing.T, address string) {
 	t.Helper()
 	for _, r := range []request{{method: http.MethodGet, target: "/items"}, {target: "/exports"}, {method: http.MethodDelete, target: "/orders"}} {
 		path := r.target
@@ -92,7 +91,7 @@ func expectRoutesHold(t *testing.T, address string, overrides []request) {
 			expectUnhandled(t, address, r, path)
 		}
 	}
-	for _, r := range overrides {
+	for _, r := range overridesOfOrders {
 		if got := sendTo(address, r); got.status != http.StatusTooManyRequests {
 			t.Errorf("%+v after the last deletion: %v, want 429", r, got)
 		}

@@ -132,7 +132,7 @@ class Batch {
    * @param {Node} other
    */
   #promptFailover(other) {
-    const peeks = this.#items.filter((item) => !item.attached).map(({ json, fields: { key, limits } }) => {
+    const peeks = this.#items.filter((item) => !item.attached && !item.fields.peek).map(({ json, fields: { key, limits } }) => {
       return this.#route === ROUTES.begin ? `${json.slice(0, -1)},"peek":true}` : JSON.stringify({ key, limits, hits: 0 })
     })
     if (peeks.length > 0) this.#cluster.peek(other, this.#route, peeks)

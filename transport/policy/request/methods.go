@@ -18,9 +18,9 @@ import (
 // A POST can stand for another method. Only the application knows which of those that a request names it honors, so
 // the request also counts as a POST. Otherwise an ignored header could bypass a limit on logins.
 
-// methodOverrideHeaders name a method, as in X-HTTP-Method-Override: DELETE. Rails, Laravel, Symfony, Express and
+// MethodOverrideHeaders name a method, as in X-HTTP-Method-Override: DELETE. Rails, Laravel, Symfony, Express and
 // ASP.NET can honor them.
-var methodOverrideHeaders = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"}
+var MethodOverrideHeaders = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"}
 
 // methodOverrideParameter does the same in the query or in a form, as in POST /items/7?_method=DELETE.
 const methodOverrideParameter = "_method"
@@ -106,8 +106,8 @@ func (l *Reader) HasOverride() bool {
 }
 
 func (l *Reader) eachOverride(r *Request, f func(method string, isUnclear bool)) {
-	for i := 0; i < len(methodOverrideHeaders) && r.Header != nil; i++ {
-		for _, value := range r.Header(methodOverrideHeaders[i]) {
+	for i := 0; i < len(MethodOverrideHeaders) && r.Header != nil; i++ {
+		for _, value := range r.Header(MethodOverrideHeaders[i]) {
 			eachMethodOf(value, f)
 		}
 	}
@@ -143,10 +143,14 @@ func (r *Request) HasSmallForm() bool {
 	} else if r.Stream != nil || (r.Body == nil && r.ReadBody != nil) {
 		length = -1
 	}
+	return IsSmallForm(r.firstContentType(), length)
+}
+
+// IsSmallForm is HasSmallForm for a Content-Type and a length, which is -1 if it is not declared.
+func IsSmallForm(media string, length int64) bool {
 	if length == 0 || length > SmallBody {
 		return false
 	}
-	media := r.firstContentType()
 	return hasPrefixFold(media, "application/x-www-form-urlencoded") || (length > 0 && (media == "" || isMultipart(media)))
 }
 

@@ -79,6 +79,7 @@ type Request struct {
 
 	formMethods    []string // see SetFormMethods
 	hasFormMethods bool
+	readsWholeBody *bool // see WatchWholeBody
 }
 
 // SetAlias gives a request a second URI, which differs from its own by the application's root path. It is no method,
@@ -87,6 +88,9 @@ func SetAlias(r *Request, uri string) { r.alias = uri }
 
 // AliasOf returns the URI from SetAlias, or "".
 func AliasOf(r *Request) string { return r.alias }
+
+// WatchWholeBody makes a policy set isRead if it reads the body as a whole, and not just fields of it.
+func WatchWholeBody(r *Request, isRead *bool) { r.readsWholeBody = isRead }
 
 // A Callback is what is known of the function with which an application supplies attributes.
 type Callback struct {

@@ -157,6 +157,9 @@ func (q *Reader) Read(dst []byte, s *Source, m *pattern.Pattern) (out []byte, ok
 }
 
 func (q *Reader) readBody(s *Source) bool {
+	if isRead := q.Request.readsWholeBody; isRead != nil && IsWholeBody(*s) {
+		*isRead = true
+	}
 	if q.body == nil {
 		q.body = openBody(q.Request, q.BodyFields, q.smallOnly)
 	}
@@ -339,3 +342,9 @@ func IsTable(s Source) bool { return s.Kind == FromTable }
 
 // IsOfBody reports whether a source reads the body, or its size.
 func IsOfBody(s Source) bool { return s.Kind == FromJSON || s.Kind == FromForm || s.Kind == FromSize }
+
+// IsField reports whether a source reads JSON or a form.
+func IsField(s Source) bool { return s.Kind == FromJSON || s.Kind == FromForm }
+
+// IsWholeBody reports whether a source is an expression's request.json as a whole.
+func IsWholeBody(s Source) bool { return s.Kind == FromJSON && s.Name == "" }

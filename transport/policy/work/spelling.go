@@ -60,6 +60,11 @@ func fingerprint(u *url.URL) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
+// HasSpelling reports whether the response must show that a request has reached the route that it resembles.
+func (w *Work) HasSpelling() bool {
+	return slices.ContainsFunc(w.reservations, func(r Reservation) bool { return r.Spelling != nil })
+}
+
 // isForOtherRoute reports whether the response shows that the request has not reached the route of its spelling.
 func (r *Reservation) isForOtherRoute(a *Response) bool {
 	return r.Spelling != nil && r.Spelling.IsRefutedBy(a, r.Outcomes)

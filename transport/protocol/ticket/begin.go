@@ -100,9 +100,23 @@ func (d *Door) begin(r *Request, from netip.Addr, timeout time.Duration) Verdict
 		}
 		return d.cannotDecide(err)
 	}
+	if !r.withholds() {
+		return d.beginUnder(policies, r, nil, timeout)
+	}
+	in := d.inputsOf(r.Policy, policies)
+	v := d.beginUnder(policies, r, in, timeout)
+	v.Reads = in.answerTo(r)
+	return v
+}
+
+// beginUnder takes nil for in if the middleware withholds nothing.
+func (d *Door) beginUnder(policies []*policy.Policy, r *Request, in *inputs, timeout time.Duration) Verdict {
 	request := d.requestOf(r, policies)
-	if r.Peek {
+	if r.Peek && !r.isFirst() {
 		return d.peek(policies, &request, timeout)
+	}
+	if in != nil && in.areWithheldFrom(r) {
+		return Verdict{Status: http.StatusNoContent}
 	}
 	for _, p := range policies {
 		if p.ShowsQuota(&request) {
@@ -110,10 +124,12 @@ func (d *Door) begin(r *Request, from netip.Addr, timeout time.Duration) Verdict
 		}
 	}
 	b := &beginning{call: admission.NewCall(), headers: r.Headers, namesHolder: r.namesHolder, warnings: d.warnings(r, &request, policies)}
+	b.inputs = in
 	b.call.Request, b.call.Timeout = request, timeout
 	b.call.Integration = setupcheck.Middleware
 	d.setBody(b, r)
-	b.call.BodyBeforeKey = b.call.Unread != nil && slices.ContainsFunc(policies, func(p *policy.Policy) bool {
+	mayLackBody := b.call.Unread != nil && (!b.isExcerpt || in.readsWholeBody)
+	b.call.BodyBeforeKey = mayLackBody && slices.ContainsFunc(policies, func(p *policy.Policy) bool {
 		return p.Identity().Names.MayNeedBodyOf(&b.call.Request) // middleware takes no send_body from a queue
 	})
 	if gate.LongestWait(policies) > 0 {
@@ -129,6 +145,10 @@ type beginning struct {
 	headers  Headers
 	warnings []string
 	received int64 // the least size of a body that is too long to send
+
+	inputs    *inputs // nil if the middleware withholds nothing
+	isExcerpt bool    // the body has only the fields of inputs
+	wholeBody wholeBodyNeed
 
 	namesHolder bool
 }
@@ -202,6 +222,10 @@ func (d *Door) setBody(b *beginning, r *Request) {
 	}
 	d.gate.SetBody(b.call, body)
 	b.received = body.AtLeast
+	request.WatchWholeBody(&b.call.Request, &b.wholeBody.isNeeded)
+	if b.isExcerpt = b.inputs != nil && r.Headers[excerptEntry] != nil; b.isExcerpt {
+		b.call.Unread = &b.wholeBody
+	}
 }
 
 func (d *Door) decide(b *beginning, policies []*policy.Policy) {
@@ -218,7 +242,8 @@ func (d *Door) conclude(b *beginning) Verdict {
 	c := b.call
 	if c.Problem == &admission.BodyRequired {
 		c.Release()
-		return Verdict{SendBody: d.gate.MaxBody}
+		fieldsWillDo := b.inputs != nil && !b.isExcerpt && !b.wholeBody.isNeeded
+		return Verdict{SendBody: d.gate.MaxBody, SendFields: fieldsWillDo}
 	}
 	v := verdictOf(c)
 	if b.namesHolder {

@@ -3,7 +3,7 @@
 // change in any release.
 //
 //	/v1/begin ─ denied, or allowed at a final cost
-//	    ├────── send_body ─► /v1/begin again
+//	    ├────── send_body, or new reads ─► /v1/begin again
 //	    ├────── queued ────► /v1/wait, until it has a verdict
 //	    └────── allowed, with a ticket ─► /v1/end: running, …, and the ending
 //
@@ -19,6 +19,7 @@
 //	parse.go     reads a batch and its attachments
 //	parallel.go  handles the items of a batch concurrently
 //	begin.go     decides a request
+//	reads.go     what middleware must send, and what it may withhold
 //	warnings.go  what has no effect on middleware
 //	holders.go   where a caller's next request should go
 //	resent.go    the verdicts of a call that middleware sends again

@@ -61,6 +61,7 @@ type Door struct {
 	warned                   sync.Map      // the warnings that were logged
 	policyWarnings           sync.Map      // of *policyWarnings, by the name of the policy
 	closedVersions           sync.Map      // of closedVersion, by Request.Policy
+	inputs                   sync.Map      // of *inputs, by Request.Policy
 	warnExpired, warnRefused rate.Sometimes
 
 	reports             map[State]*gate.Counter

@@ -73,6 +73,11 @@ type Verdict struct {
 
 	// SendBody means that nothing is decided, because the policy reads up to this many bytes of the body.
 	SendBody int64 `json:"send_body,omitempty"`
+	// SendFields means that an excerpt with Reads.Fields will do for SendBody.
+	SendFields bool `json:"send_fields,omitempty"`
+	// Reads is set if the request has the entry "(reads)" among its headers. With the status 204 nothing is decided,
+	// because the request lacks some of them.
+	Reads *Reads `json:"reads,omitempty"`
 	// Queued means that nothing is decided, and that WaitPath has the verdict for Ticket.
 	Queued bool `json:"queued,omitempty"`
 	// Error means that this node cannot decide. Nothing was spent.
@@ -85,6 +90,8 @@ type Verdict struct {
 	ReportStart bool `json:"report_start,omitempty"`
 	// ReportBody means that the response's body must be reported.
 	ReportBody bool `json:"report_body,omitempty"`
+	// ReportHeaders are the only headers of the response that must be reported. It is set beside Reads.
+	ReportHeaders []string `json:"report_headers,omitempty"`
 	// Drain means that the application must finish its response even if the client leaves.
 	Drain bool `json:"drain,omitempty"`
 	// RequestHeaders replace headers of the request. An empty value removes one.

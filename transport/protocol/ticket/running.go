@@ -80,6 +80,9 @@ func (d *Door) run(b *beginning, v *Verdict) bool {
 	needs, enforced := c.Work.Needs()
 	v.Ticket, v.RenewMs = r.ticket, milliseconds(min(cmp.Or(c.Work.RenewEvery(), renewEvery), renewEvery))
 	v.ReportStart, v.ReportBody, v.Drain = c.Work.NeedsStart(), needs.Body, enforced.Tokens
+	if b.inputs != nil {
+		v.ReportHeaders = b.inputs.reportHeaders(c)
+	}
 	c.Request = request.Request{} // it refers to the body of the call
 	c.Run()
 	r.expiry = time.AfterFunc(Lifetime, r.expire)

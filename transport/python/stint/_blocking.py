@@ -23,14 +23,15 @@ def decide(
     client: Client, admission: Admission, read_body: Callable[[int], bytes | None], has_client_left: Callable[[], bool]
 ) -> Decision:
     """Returns the verdict of a request. read_body raises OSError if the body is incomplete."""
-    while call := admission.call:
-        admission.record(call, client._call(_Batch(client._cluster, call.route, [call.item], call.first, call.trace)))
-        if admission.wanted_bytes:
+    while admission.wanted_bytes or admission.call:
+        if call := admission.call:
+            admission.record(call, client._call(_Batch(client._cluster, call.route, [call.item], call.first, call.trace)))
+        else:
             try:
                 admission.attach(read_body(admission.wanted_bytes))
             except OSError:
                 return Decision(_INCOMPLETE)
-        elif admission.verdict.get("queued") and has_client_left():
+        if admission.verdict.get("queued") and has_client_left():
             cancel(client, admission.verdict)
             return Decision(_INCOMPLETE)
     return admission.verdict

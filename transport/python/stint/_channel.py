@@ -119,14 +119,14 @@ class Channel:
         return response is not None
 
     async def _decide(self, client: Client, admission: Admission, scope: Scope, request: dict[str, Any]) -> Decision | None:
-        while call := admission.call:
-            if call.route is _CHECK:
+        while admission.wanted_bytes or admission.call:
+            if not (call := admission.call):
+                admission.attach(await self._incoming.read_ahead(admission.wanted_bytes))
+            elif call.route is _CHECK:
                 admission.record(call, await client._sender.check(call.item, call.trace))
             else:
                 admission.record(call, await _verdict_of(client, call))
-            if admission.wanted_bytes:
-                admission.attach(await self._incoming.read_ahead(admission.wanted_bytes))
-            elif admission.verdict.get("queued"):
+            if admission.verdict.get("queued"):
                 self._watch(scope, request)
             if self._incoming.has_client_left:
                 _give_back(client, admission.verdict)

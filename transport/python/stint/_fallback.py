@@ -11,6 +11,7 @@ from stint._closed_routes import ClosedRoutes
 from stint._code_keys import rates_of
 from stint._core.cluster import _Cluster
 from stint._fingerprint import Fingerprint
+from stint._reads import UNKNOWN
 
 _ASKS_FOR_CALLERS = "(callers)"  # the entry of the headers that asks a node to describe its policy
 _REFRESH_SECONDS = 1  # after which the policy may have changed
@@ -29,6 +30,7 @@ class Fallback:
         self._callers = Callers()
         self._closed = ClosedRoutes()
         self.fingerprint = Fingerprint({})  # it comes with the same description of the policy
+        self.reads = UNKNOWN  # what the last node has said that the policy reads
         self._refresh_at = 0.0
         if by and by != "ip" and not (self._limits and has_attributes):
             raise ValueError(f"fallback_by needs a fallback, and an attributes function that returns {by!r}")

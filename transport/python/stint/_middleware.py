@@ -18,11 +18,14 @@ from stint._core.routes import _BEGIN, _CHECK, _WAIT, _Route
 from stint._counting import Counting
 from stint._fallback import Fallback
 from stint._limits import Limits, Terms, share_headers
+from stint._reads import EVERYTHING, UNKNOWN, Reads
+from stint._targets import SMALL_FORM_BYTES, methods_in_form
 
 MAX_DRAIN_SECONDS = 600  # how long a response that counts tokens goes on after its client has left
 _PART_BYTES = 256 << 10  # of a response body in one report
 _COMPRESSED_BYTES = 8 << 20  # what a compressed body is taken to weigh, because the node inflates it
 _CLIENT_LEFT = 499
+_UNDECIDED = 204  # the status of a verdict if the node lacks something that was withheld
 _MAX_NEW_TURNS = 2  # how often a request begins again after it has lost its place in a queue
 _ATTRIBUTE_NAME = re.compile(r"[a-z][a-z0-9_-]{0,31}")
 _PARTS_OF_REQUEST = ("method", "path", "host", "ip")
@@ -64,9 +67,10 @@ class Supplied:
 
 
 class Admission(abc.ABC):
-    """One request until it has a verdict. While `call` is set, send it and pass the answer to `record`.
+    """One request until it has a verdict.
 
-    If `wanted_bytes` is then set, read that much of the body, or all of it, and pass it to `attach`.
+    If `wanted_bytes` is set, read that much of the body, or all of it, and pass it to `attach`.
+    Otherwise, if `call` is set, send it and pass the answer to `record`.
     """
 
     verdict: Decision  # is set by `record`, or from the start if there is no call
@@ -74,7 +78,7 @@ class Admission(abc.ABC):
     def __init__(self, call: Call | None) -> None:
         self.call = call
         self.wanted_bytes = 0
-        self.form = b""  # the body, if it has been read: in an outage it may name the method of a closed route
+        self.form = b""  # the body, if it has been read: it may name another method
 
     @abc.abstractmethod
     def record(self, call: Call, answer: Decision) -> None:
@@ -150,43 +154,91 @@ class PolicyAdmission(Admission):
         self._fallback = fallback
         self._request = request
         self._new_turns = 0
-        self._has_body = False
+        self._reads = fallback.reads
+        self._body: bytes | None = None
+        self._has_read = False  # the body is None then if the application has consumed it
+        self._asked: Decision | None = None  # the last verdict that has asked for the body
+        self._has_body = False  # the last call has had some of it
+        self._is_complete = False  # no more of it can follow
         request["headers"].update(cluster.trace())
         if attributes is not None:
             request["attributes"] = attributes
         if policy:
             request["policy"] = policy
         self._caller = fallback.fingerprint.of(request) if cluster.learns_holders else None
-        self._begin = Call(_BEGIN, _Item.of(fallback.asking(request), caller=self._caller))
-        super().__init__(self._begin)
+        super().__init__(None)
+        self.verdict = Decision(allowed=False)  # the client may leave while its body is read
+        self._begin()
 
     def record(self, call: Call, answer: Decision) -> None:
-        self._fallback.note_callers(answer)
-        self.verdict = answer
+        self._learn(call, answer)
+        self.call, self.verdict = None, answer
         if answer.get("queued"):
             ticket = _Item({"ticket": answer["ticket"]}, _encode_json(answer["ticket"]).encode())
             self.call = Call(_WAIT, ticket, answer._node)
         elif call.route is _WAIT and answer["error"] and self._new_turns < _MAX_NEW_TURNS:
             self._new_turns += 1
-            self.call = self._begin
-        elif answer.get("send_body") and not self._has_body:
+            self._begin()
+        elif answer["status"] == _UNDECIDED:
+            self._begin()
+        elif answer.get("send_body") and not self._is_complete:
+            self._asked = answer
             self.wanted_bytes = answer["send_body"] + 1  # the last byte shows whether it is longer
         elif answer.get("unsupported") and call.route is _BEGIN:
             self.call = self._check()
         else:
-            self.call = None
             self._finish(answer)
 
     def attach(self, body: bytes | None) -> None:
         """Takes the start of the body, or None if the application has consumed it."""
-        if body is None or len(body) >= self.wanted_bytes:  # policies cannot read it
-            item = _Item.of({**self._request, "too_long": True}, caller=self._caller)
-        else:
-            weight = _COMPRESSED_BYTES if "content-encoding" in self._request["headers"] else 0
-            item = _Item.of(self._request, body, weight, self._caller)
-        self.call = self._begin = Call(_BEGIN, item)
+        self._body, self._has_read, self.wanted_bytes = body, True, 0
         self.form = body or self.form
-        self.wanted_bytes, self._has_body = 0, True
+        self._begin()
+
+    def _learn(self, call: Call, answer: Decision) -> None:
+        """Takes what a verdict says about the policy. Its `reads` is empty if the request has had the right list."""
+        self._fallback.note_callers(answer)
+        for text in answer.get("warnings", ()):
+            self._cluster.warn_once(text)
+        described = answer.pop("reads", None)
+        if call.route is _BEGIN and described != {} and not answer["error"] and not answer.get("unsupported"):
+            known = self._fallback.reads = Reads(described) if described else EVERYTHING
+            self._reads = self._reads | known if answer["status"] == _UNDECIDED else known
+
+    def _begin(self) -> None:
+        """Sets a call with only what the policy reads, unless that needs the body first."""
+        whole, reads = self._request, self._reads
+        wants_method = reads.wants_method_of(whole)
+        if not self._has_read and (wants_method or reads.wants_fields_of(whole)):
+            self.wanted_bytes = SMALL_FORM_BYTES + 1
+            return
+        request = {**whole, "headers": reads.headers_of(whole)}
+        request["headers"]["(reads)"] = reads.version
+        if reads is UNKNOWN:  # a node that names nothing must not decide without the headers. The others ignore this peek.
+            request["peek"] = True
+        if wants_method:
+            request["headers"]["(method)"] = methods_in_form({**whole, "form": self.form.decode("latin-1")})
+        attached = self._add_body(request)
+        self._has_body = bool(self._asked is not None or attached)
+        weight = _COMPRESSED_BYTES if attached and "content-encoding" in whole["headers"] else 0
+        self.call = Call(_BEGIN, _Item.of(self._fallback.asking(request), attached, weight, self._caller))
+
+    def _add_body(self, request: dict[str, Any]) -> bytes | None:
+        """Describes the body in a request, and returns the bytes to attach."""
+        body, asked = self._body, self._asked
+        if asked is not None and (body is None or len(body) > asked["send_body"]):  # policies cannot read it
+            request["too_long"] = self._is_complete = True
+            return None
+        if body is None:
+            return None
+        wants_fields = self._reads.wants_fields_of(request) if asked is None else asked.get("send_fields")
+        excerpt = self._reads.excerpt_of(self._request, body) if wants_fields else None
+        if excerpt is None:
+            self._is_complete = asked is not None
+            return body if self._is_complete else None
+        request["headers"]["(excerpt)"] = "1"
+        request["size"] = max(request["size"], len(body))
+        return excerpt
 
     def _check(self) -> Call:
         self._cluster.warn_once(
@@ -204,8 +256,6 @@ class PolicyAdmission(Admission):
         return Call(_CHECK, _Item.of_check({"attributes": attributes, "policy": request.get("policy"), "render": True}))
 
     def _finish(self, verdict: Decision) -> None:
-        for text in verdict.get("warnings", ()):
-            self._cluster.warn_once(text)
         request = {**self._request, "form": self.form.decode("latin-1")} if self.form and verdict._unanswered else self._request
         self.verdict = self._fallback.complete(request, verdict, self._has_body)
         self._cluster.count({"policy": self._request.get("policy")}, self.verdict)
@@ -244,8 +294,9 @@ class Ticket:
         # As at the proxy, a client that leaves before the response cannot pay less by it. One that is drained gets its
         # real outcome, because its application has not been told.
         self.status = _CLIENT_LEFT if self.is_abandoned() and (status >= 500 or not self.drains) else status
-        self._headers = header_object(headers)
-        self.length = content_length(self._headers.get("content-length"))
+        by_name = header_object(headers)
+        self._headers = {name: by_name[name] for name in self.verdict.get("report_headers", by_name) if name in by_name}
+        self.length = content_length(by_name.get("content-length"))
 
     def write(self, part: bytes) -> None:
         self._written += len(part)

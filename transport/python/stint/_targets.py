@@ -19,8 +19,9 @@ _OVERRIDE_HEADERS = ("x-http-method-override", "x-http-method", "x-method-overri
 _USUAL_OVERRIDES = ("GET", "PUT", "PATCH", "DELETE")
 _MAX_OTHER_OVERRIDES = 3
 _COMPRESSION = re.compile(r"gzip|deflate|br|zstd", re.IGNORECASE)
-_METHOD_PART = re.compile(r'; *name="?_method"?\r\n(?:[^\r\n]+\r\n)*\r\n([^\r\n]*)')
-_SMALL_FORM_BYTES = 16 << 10
+_METHOD_FIELD = re.compile(r"[\[ ]*[_. ]method(?:[\[\]\0]|$)", re.I)  # as leniently as a node
+_METHOD_PART = re.compile(r';\s*name\s*=\s*"?\[?_method\b.*?(?:\n\r?\n([^\r\n]*)|\Z)', re.I | re.S)
+SMALL_FORM_BYTES = 16 << 10
 _SCRIPT = "index.php"
 
 
@@ -62,7 +63,7 @@ def targets_of(request: Mapping[str, Any], policy: Mapping[str, Any]) -> list[Ta
         if routed := path and _without_script(path):
             targets.append(Target(target.method, target.host, routed, routed, routed, is_respelled=True))
     if policy.get("method_override"):
-        in_form = _with_overrides(methods, _methods_in_form(request))[len(methods):]
+        in_form = _with_overrides(methods, methods_in_form(request))[len(methods):]
         targets += [target._replace(method=method, is_respelled=True) for method in in_form for target in targets]
     return targets
 
@@ -118,21 +119,23 @@ def _with_overrides(earlier: Sequence[str], named: Sequence[str]) -> list[str]:
     return methods
 
 
-def _methods_in_form(request: Mapping[str, Any]) -> list[str]:
+def methods_in_form(request: Mapping[str, Any]) -> list[str]:
+    """Returns the values of `_method`. A compressed form has "?", which may be any method."""
     form: str = request.get("form", "")
-    if len(form) > _SMALL_FORM_BYTES or not _has_small_form(request):
+    if len(form) > SMALL_FORM_BYTES or not has_small_form(request):
         return []
     if any(_COMPRESSION.search(line) for line in header_lines(request, "content-encoding")):
-        return list(_USUAL_OVERRIDES)
-    if form.startswith("--"):  # the Content-Type does not tell, because a parsed form is encoded anew
+        return ["?"]
+    media = "".join(header_lines(request, "content-type")).lstrip().lower()
+    if media.startswith("multipart/") and "\n" in form:  # otherwise it was parsed, and is encoded anew
         return _METHOD_PART.findall(form)
-    return [value for name, value in parse_qsl(form) if name == "_method"]
+    return [value for name, value in parse_qsl(form.replace(";", "&")) if _METHOD_FIELD.match(name)]
 
 
-def _has_small_form(request: Mapping[str, Any]) -> bool:
+def has_small_form(request: Mapping[str, Any]) -> bool:
     size: int = request.get("size", 0)
     media = next(iter(header_lines(request, "content-type")), "").strip().lower()
-    if request["method"] != "POST" or size == 0 or size > _SMALL_FORM_BYTES:
+    if request["method"] != "POST" or size == 0 or size > SMALL_FORM_BYTES:
         return False
     return media.startswith("application/x-www-form-urlencoded") or (size > 0 and (not media or media.startswith("multipart/")))
 

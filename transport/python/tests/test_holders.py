@@ -72,6 +72,8 @@ class Cluster(unittest.TestCase):
         if "key" in item:
             return response(json.dumps({"decisions": [answer], "node": name, "holders": [""]}).encode())
         user = item["attributes"]["user"] if item["route"] == "/v1/check" else item["headers"]["x-user"]
+        if not user:  # the middleware's first request withholds it
+            return response(json.dumps({"verdicts": [{"allowed": False, "status": 204}], "node": name}).encode())
         if name == self.hanging:
             self.peeked.wait(PATIENCE)
         elif user == self.hanging and (item.get("peek") or item.get("hits") == 0):

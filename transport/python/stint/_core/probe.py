@@ -72,5 +72,6 @@ def _prompt_failover(batch: _Batch, start_peek: Callable[[_Peek, _Node], None]) 
     Each partition fails over by itself, so no other keys will do.
     """
     others = [node for node in batch.cluster.order(None) if node is not batch.holder]
-    if others:
-        start_peek(_Peek(batch.cluster, batch.route, [item.fields for item in batch.items]), others[0])
+    peeks = [item.fields for item in batch.items if "peek" not in item.fields]  # a node decides a middleware's first request
+    if others and peeks:
+        start_peek(_Peek(batch.cluster, batch.route, peeks), others[0])

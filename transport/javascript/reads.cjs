@@ -1,0 +1,176 @@
+// Withholds from the nodes what their policy does not read. Names are sent without their values, so that a node can
+// report a mistyped one, and can tell whether it lacks something.
+
+"use strict"
+
+const { SMALL_FORM_BYTES, hasSmallForm, headerLines } = require("./targets.cjs")
+
+/** @typedef {import("./admission.cjs").Incoming} Incoming */
+/** @typedef {import("node:http").IncomingHttpHeaders} Headers */
+/**
+ * @typedef {{ version?: string, headers?: string[], cookies?: string[], fields?: string[], field_routes?: string[],
+ *   form_method?: boolean }} Described the field `reads` of a verdict
+ */
+
+const MAX_TEXT_BYTES = 64 << 10 // of a form or JSON. A longer one would take too long to parse.
+const MULTIPART = /^multipart\/form-data; *(?:charset=utf-8; *)?boundary=("?)([\w'()+,./:=?-]+)\1$/i
+const PART_HEAD =
+  /^\r\ncontent-disposition: form-data; name="([^"\\\r\n]*)"(?:; filename="[^"\r\n]*")?(?:\r\ncontent-[tl].*)*\r\n\r\n/i
+const JSON_TYPE = /^(?:(?:application|text)\/|[^;]*\+)json *(?:;|$)/i
+const JSON_TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|[{}[\]]|-?\d[\d.eE+-]*/g
+const NO_PLAIN_FORM = /^(?:\xef\xbb\xbf)?\s*(?:[{[]|$)|[^\s -\xff]/
+
+class Reads {
+  #described
+  #headers
+  #cookies
+  #fields
+
+  /** @param {Described} described */
+  constructor(described) {
+    this.version = described.version ?? ""
+    this.#described = described
+    this.#headers = described.headers && new Set(described.headers)
+    this.#cookies = new Set(described.cookies?.map(folded))
+    this.#fields = new Set(described.fields?.map(folded))
+  }
+
+  /**
+   * Returns what either reads. A request's next call may reach either node.
+   * @param {Reads} other
+   */
+  and(other) {
+    const [a, b] = [this.#described, other.#described]
+    if (!a.headers || !b.headers) return EVERYTHING
+    const both = (/** @type {"headers" | "cookies" | "fields"} */ name) => [...(a[name] ?? []), ...(b[name] ?? [])]
+    const lists = { headers: both("headers"), cookies: both("cookies"), fields: both("fields") }
+    return new Reads({ ...b, ...lists, version: `${a.version} ${b.version}`, form_method: a.form_method || b.form_method })
+  }
+
+  /** @param {Incoming} incoming */
+  wantsMethodOf(incoming) {
+    return Boolean(this.#described.form_method) && hasSmallForm(incoming)
+  }
+
+  /**
+   * Says whether a node would probably ask for the fields of a small body.
+   * @param {Incoming} incoming
+   */
+  wantsFieldsOf({ method, path, size }) {
+    const isSmall = size > 0 && size <= SMALL_FORM_BYTES
+    return isSmall && this.#described.field_routes?.some((route) => `${method} ${path}`.startsWith(route))
+  }
+
+  /** @param {Headers} headers */
+  headersOf(headers) {
+    if (!this.#headers) return headers
+    /** @type {Headers} */
+    const sent = {}
+    for (const name of Object.keys(headers)) sent[name] = this.#headers.has(name) ? headers[name] : ""
+    if (headers.cookie && !sent.cookie) sent.cookie = withholdPairs(headers.cookie, /[^;]+/g, this.#cookies)
+    return sent
+  }
+
+  /**
+   * Returns a body with only the values that the policy reads. Its structure and its repeated fields stay, so a node
+   * judges it like the whole. Returns nothing for a body that parsers may read in different ways.
+   * @param {Incoming} incoming
+   * @param {Buffer} bytes
+   */
+  excerptOf(incoming, bytes) {
+    if (incoming.headers["content-encoding"]) return undefined
+    const type = headerLines(incoming, "content-type").join("\n")
+    const boundary = MULTIPART.exec(type)?.[2]
+    if (!boundary && bytes.length > MAX_TEXT_BYTES) return undefined
+    const text = bytes.toString("latin1")
+    let excerpt
+    if (boundary) {
+      excerpt = text.split(`--${boundary}`).map((part) => this.#withholdPart(part)).join(`--${boundary}`)
+    } else if ((JSON_TYPE.test(type) || !text.includes("=")) && isJSON(text)) {
+      excerpt = this.#withholdJSON(text)
+    } else if (/^application\/x-www-form-urlencoded/i.test(type) && !NO_PLAIN_FORM.test(text)) {
+      excerpt = withholdPairs(text, /[^&;]+/g, this.#fields)
+    }
+    return excerpt === undefined ? undefined : Buffer.from(excerpt, "latin1")
+  }
+
+  /** @param {string} part */
+  #withholdPart(part) {
+    const head = PART_HEAD.exec(part)
+    return !head || isAmong(head[1], this.#fields) ? part : head[0] + part.slice(head[0].length).slice(-2)
+  }
+
+  /** @param {string} text */
+  #withholdJSON(text) {
+    const enclosing = [false] // whether each open object or list is read as a whole
+    let isRead = false
+    return text.replace(JSON_TOKEN, (token, quoted, colon) => {
+      if (colon) {
+        const name = JSON.parse(Buffer.from(quoted, "latin1").toString()).split(".").at(-1)
+        isRead = enclosing.at(-1) || this.#fields.has(folded(name))
+      } else if (token === "{" || token === "[") {
+        enclosing.push(isRead)
+      } else if (token === "}" || token === "]") {
+        enclosing.pop()
+        isRead = Boolean(enclosing.at(-1))
+      } else if (!isRead && token !== '""') {
+        return quoted ? '"x"' : "0"
+      }
+      return token
+    })
+  }
+}
+
+/**
+ * @param {string} text
+ * @param {RegExp} pairs
+ * @param {Set<string>} names those to keep
+ */
+function withholdPairs(text, pairs, names) {
+  return text.replace(pairs, (pair) => {
+    const [name] = pair.split("=", 1)
+    if (isAmong(name, names)) return pair
+    return name === pair ? "x" : `${name}=`
+  })
+}
+
+/**
+ * Accepts each spelling under which a node finds a cookie or a form's field, such as User%5BEmail%5D[0] for user[email].
+ * @param {string} sent as Latin-1
+ * @param {Set<string>} names
+ */
+function isAmong(sent, names) {
+  if (names.size === 0) return false
+  if (/^[\w .-]*$/.test(sent)) return names.has(folded(sent))
+  const text = Buffer.from(sent, "latin1").toString()
+  const [name] = (new URLSearchParams(`n=${text}`).get("n") ?? "").split("\0")
+  const spellings = [text, name, name.replace(/\][^\]]*$/, "]")]
+  return spellings.some((spelling) => names.has(folded(spelling)) || names.has(folded(spelling.replace(/[[\]]\d+[[\]]*$/, ""))))
+}
+
+/** @param {string} name */
+function folded(name) {
+  return name.toUpperCase().toLowerCase().replace(/[^a-z0-9]/g, "")
+}
+
+/** @param {string} text */
+function isJSON(text) {
+  try {
+    return typeof JSON.parse(text) === "object"
+  } catch {
+    return false
+  }
+}
+
+/** What is sent until a node has answered. It has no secrets, and is enough for many policies. */
+const UNKNOWN = new Reads({
+  version: "",
+  headers: [
+    "host", "accept", "accept-encoding", "content-type", "content-encoding", "transfer-encoding", "origin", "user-agent",
+    "x-forwarded-for", "traceparent",
+  ],
+})
+/** What a node gets that names nothing, as those of 0.12.0 do. */
+const EVERYTHING = new Reads({ version: "*" })
+
+module.exports = { Reads, UNKNOWN, EVERYTHING }

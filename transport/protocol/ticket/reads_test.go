@@ -1,0 +1,64 @@
+package ticket
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/transport/testing/doortest"
+)
+
+func TestARequestThatLacksWhatThePolicyReadsSpendsNothing(t *testing.T) {
+	inCluster(t, func(c *cluster, d *Door) {
+		begin := func(version, user string) Verdict {
+			headers := Headers{readsEntry: {version}, "X-User-Id": {user}, "Authorization": {""}}
+			return c.begin(d, Request{Method: "GET", Path: "/plain", Peer: "127.0.0.1", Headers: headers, Peek: version == ""})
+		}
+		var current string
+		for _, stale := range []string{"", "older"} {
+			v := begin(stale, "")
+			if v.Status != http.StatusNoContent || v.Reads == nil || !slices.Contains(v.Reads.Headers, "x-user-id") {
+				t.Fatalf("a request without its user under the list %q got %+v, want 204 and the list", stale, v)
+			}
+			current = v.Reads.Version
+		}
+		for i, version := range []string{current, "", "older", "older " + current, nothingWithheld} {
+			v := begin(version, "ann")
+			if !v.Allowed || int(v.Remaining) != 4-i || (v.Reads.Version == "") != (version == current) {
+				t.Errorf("a request with its user under the list %q got %+v and %+v, want %d remaining, and the list if it is new", version, v, v.Reads, 4-i)
+			}
+		}
+	})
+}
+
+func TestReadsOfSeveralPolicies(t *testing.T) {
+	policies := doortest.Policies(t, `name: shop
+client_ip: { trusted_proxies: [10.0.0.1], headers: [X-Client] }
+attributes: { email: { json: user.email }, session: { cookie: sid } }
+rules:
+  login: { match: "POST /orgs/{org}/login", key: [email], limits: 5/1h }
+  pages: { match: GET /, key: [session], limits: 5/1h }
+`, `name: models
+rules:
+  chat: { key: [ip], limits: 500/1h, cost: { header: X-Estimate, max: 9, answer: { header: X-Cost } } }
+`)()
+	in := new(Door).inputsOf("", policies)
+	beyond := func(all, own []string) []string {
+		return slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(lowered(slices.Clone(own)), name) })
+	}
+	for want, got := range map[string][]string{
+		"x-client x-estimate": beyond(in.Headers, ownHeaders),
+		"x-cost":              beyond(in.responseHeaders, ownResponseHeaders),
+		"sid":                 in.Cookies,
+		"email":               in.Fields,
+		"POST /orgs/":         in.FieldRoutes,
+	} {
+		if strings.Join(got, " ") != want {
+			t.Errorf("the policies read %q, want %q", got, want)
+		}
+	}
+	if !in.FormMethod {
+		t.Error("FormMethod is not set, although a form can name GET")
+	}
+}
