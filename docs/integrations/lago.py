@@ -58,7 +58,7 @@ HELD_CAUSES = {
     "cost_unreadable": "a value that decides the cost or the rule could not be read from the request",
     "spelling": "the rule or the price fits only another spelling of the path; "
                 "if your API serves the route there, list that spelling in the policy",
-    "caller_untrusted": "an untrusted client has named the caller in a header; if that is your gateway, list it in trusted_proxies",
+    "caller_untrusted": "an untrusted client has named the caller; if that is your gateway, list it in trusted_proxies",
     "charge_denied": "Envoy may have refused these requests; "
                      "if it sends costs after the response, pass --bill-denied with this rule; if in advance, write them off",
 }
