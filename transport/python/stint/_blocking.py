@@ -34,7 +34,7 @@ def decide(
         if admission.verdict.get("queued") and has_client_left():
             cancel(client, admission.verdict)
             return Decision(_INCOMPLETE)
-    return admission.verdict
+    return admission.conclude()
 
 
 def correct(client: Client, admission: Admission, status: int) -> None:

@@ -131,7 +131,7 @@ class Channel:
             if self._incoming.has_client_left:
                 _give_back(client, admission.verdict)
                 return None
-        return admission.verdict
+        return admission.conclude()
 
     def _observe(self, client: Client, verdict: Decision, scope: Scope, request: dict[str, Any]) -> None:
         if "extensions" in scope:  # these would send a body that the middleware does not see
@@ -325,7 +325,7 @@ def _with_headers(message: Message, verdict: Decision) -> Message:
     """Adds the policy's headers to a response, except those that the application has set."""
     headers = [(bytes(name).lower(), bytes(value)) for name, value in message.get("headers") or ()]
     present = dict(headers)
-    for name, value in allowed_headers(verdict["headers"], decode_headers(headers)).items():
+    for name, value in allowed_headers(verdict, decode_headers(headers)).items():
         encoded = name.lower().encode("latin-1")
         if encoded not in present:
             headers.append((encoded, value.encode()))

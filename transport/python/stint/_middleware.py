@@ -3,7 +3,7 @@
 import abc
 import re
 import string
-from collections.abc import Iterable, Iterator, Mapping, MutableMapping
+from collections.abc import Container, Iterable, Iterator, Mapping, MutableMapping
 from http import HTTPStatus
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote_to_bytes
@@ -75,14 +75,20 @@ class Admission(abc.ABC):
 
     verdict: Decision  # is set by `record`, or from the start if there is no call
 
-    def __init__(self, call: Call | None) -> None:
+    def __init__(self, call: Call | None, headers: Container[str] = ()) -> None:
         self.call = call
+        self._is_authorized = "authorization" in headers
         self.wanted_bytes = 0
         self.form = b""  # the body, if it has been read: it may name another method
 
     @abc.abstractmethod
     def record(self, call: Call, answer: Decision) -> None:
         """Sets the next call, or the verdict."""
+
+    def conclude(self) -> Decision:
+        """Returns the verdict, once there is no call."""
+        self.verdict._is_authorized = self._is_authorized
+        return self.verdict
 
     def attach(self, body: bytes | None) -> None:
         """Only a policy reads the body."""
@@ -111,7 +117,7 @@ class LimitsAdmission(Admission):
         terms: Terms, trace: dict[str, str],
     ) -> None:
         check = limits.check(rule, request, terms, wants_receipt=counting.count_if is not None)
-        super().__init__(Call(_CHECK, limits.item_of(check), trace=trace))
+        super().__init__(Call(_CHECK, limits.item_of(check), trace=trace), request["headers"])
         self._limits = limits
         self._counting = counting
         self._uncorrected: dict[str, Any] | None = None  # the check that it has sent, until the response starts
@@ -166,7 +172,7 @@ class PolicyAdmission(Admission):
         if policy:
             request["policy"] = policy
         self._caller = fallback.fingerprint.of(request) if cluster.learns_holders else None
-        super().__init__(None)
+        super().__init__(None, request["headers"])
         self.verdict = Decision(allowed=False)  # the client may leave while its body is read
         self._begin()
 
@@ -405,7 +411,7 @@ def policy_headers(headers: Mapping[str, str]) -> Headers:
 
 def with_policy_headers(headers: Headers, verdict: Decision) -> Headers:
     """Adds the policy's headers to a response, except those that the application has set."""
-    return with_missing(headers, policy_headers(allowed_headers(verdict["headers"], headers)))
+    return with_missing(headers, policy_headers(allowed_headers(verdict, headers)))
 
 
 def with_missing(headers: Headers, added: Headers) -> Headers:

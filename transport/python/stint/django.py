@@ -151,7 +151,7 @@ def _adding_headers(run: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _add_headers(response: HttpResponseBase, verdict: Decision) -> None:
-    for name, value in policy_headers(allowed_headers(verdict["headers"], response.items())):
+    for name, value in policy_headers(allowed_headers(verdict, response.items())):
         response.setdefault(name, value)
 
 

@@ -93,7 +93,7 @@ def _admit(client: Client, options: Options, locate: Callable[[Declaration], Pla
         if verdict:
             correct(client, admission, response.status_code)
         present = {header.lower() for header, _ in response.headers}  # setdefault raises and catches an error for each
-        for header, text in allowed_headers(verdict["headers"], response.headers).items() if verdict else denial_headers(verdict):
+        for header, text in allowed_headers(verdict, response.headers).items() if verdict else denial_headers(verdict):
             if header.lower() not in present:
                 response.headers.add(header, text)
         return response

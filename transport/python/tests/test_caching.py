@@ -23,11 +23,13 @@ from test_middleware import call_wsgi
 
 CASES = json.loads(pathlib.Path("caching.json").read_text())
 COUNTED = b'{"decisions":[{"allowed":true,"via":"holder","by":"5/1m","limit":5,"remaining":4,"reset_ms":1000}]}'
+VERDICT = b'{"decisions":[{"allowed":true,"headers":{"X-RateLimit-Remaining":"4"}}]}'
 
 
 class CachingTest(unittest.TestCase):
     def setUp(self) -> None:
         self.node = FakeNode(self, lambda _: response(COUNTED))
+        self.policy_node = FakeNode(self, lambda _: response(VERDICT))
         self.limiter = stint.Client([self.node.address], timeout=PATIENCE)
 
     def expect_counts(self, get: Callable[[dict[str, str]], Any]) -> None:
@@ -37,7 +39,19 @@ class CachingTest(unittest.TestCase):
 
     def test_a_shared_response_keeps_the_receipt_for_the_proxy(self) -> None:
         ours = {"X-RateLimit-Remaining": "4", "Stint-Counted": "receipt"}
-        self.assertEqual(allowed_headers(ours, [("Cache-Control", "public")]), {"Stint-Counted": "receipt"})
+        self.assertEqual(allowed_headers(stint.Decision(headers=ours), [("Cache-Control", "public")]), {"Stint-Counted": "receipt"})
+
+    def test_a_response_to_a_request_with_authorization_must_say_that_it_is_shared(self) -> None:
+        app = flask.Flask(__name__)
+        limit = stint.flask.rate_limit(self.limiter, "5/1m", name="all")
+        app.add_url_rule("/", "home", limit(lambda: ("", flask.request.args.to_dict())))
+        for kind, responses in CASES.items():
+            for fields in responses:
+                answer = fastapi.Response(headers=fields)
+                of_policy = TestClient(stint.asgi.RateLimitMiddleware(answer, async_client(self.policy_node)))
+                sent = {"Authorization": "Bearer a"}
+                for got in (app.test_client().get("/", query_string=fields, headers=sent), of_policy.get("/", headers=sent)):
+                    self.assertEqual("X-RateLimit-Remaining" in got.headers, kind != "shared", fields)
 
     def test_wsgi(self) -> None:
         def get(fields: dict[str, str]) -> Any:

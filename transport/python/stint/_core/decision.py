@@ -35,6 +35,7 @@ class Decision(dict[str, Any]):
 
     _node: _Node | None = None  # the node that issued its ticket, or gave it a place in a queue
     _unanswered: Literal["", "failure", "timeout"] = ""  # why no node has the check in its usage
+    _is_authorized = False  # its request has an Authorization header
 
     def __init__(self, fields: Mapping[str, Any] | Iterable[tuple[str, Any]] = (), **more: Any) -> None:
         super().__init__(_ZERO_FIELDS, shadow=[], headers={})
