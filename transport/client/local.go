@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
-	"github.com/stint-limiter/stint/transport/caller/codelimit"
+	"github.com/stint-limiter/stint/transport/caller/codekey"
 	"github.com/stint-limiter/stint/transport/local"
 )
 
@@ -152,7 +152,7 @@ func (l *localLimiter) decide(check *transport.Check) transport.Decision {
 // decideUnder decides a check as a node would if it had these limits.
 func (l *localLimiter) decideUnder(check *transport.Check, limits []transport.Limit) transport.Decision {
 	own := *check
-	own.Key = append(binary.LittleEndian.AppendUint64(nil, l.salt), codelimit.CountedKey(check.Key)...)
+	own.Key = append(binary.LittleEndian.AppendUint64(nil, l.salt), codekey.CounterName(check.Key)...)
 	own.Limits = limits
 	own.Renewer = bucket.RenewedByCaller // a client does not send it
 	l.mu.Lock()

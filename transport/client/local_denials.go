@@ -9,7 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/caller/codelimit"
+	"github.com/stint-limiter/stint/transport/caller/codekey"
 )
 
 const (
@@ -37,7 +37,7 @@ type knownDenial struct {
 func hashOfCheck(c *transport.Check) uint64 {
 	var h maphash.Hash
 	h.SetSeed(keySeed)
-	_, _ = h.Write(codelimit.CountedKey(c.Key))
+	_, _ = h.Write(codekey.CounterName(c.Key))
 	var limits uint64 // a sum, because their order does not matter
 	for i := range c.Limits {
 		limits += maphash.Comparable(keySeed, [2]uint64{c.Limits[i].Scope, uint64(c.Limits[i].Count)})

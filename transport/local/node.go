@@ -44,11 +44,7 @@ func (n *Node) Check(r *transport.Request) {
 }
 
 func (n *Node) decide(c *transport.Check) (d transport.Decision) {
-	name := c.Key
-	if codekey.HasPlainValue(name) {
-		name = codekey.AppendCounterName(nil, name)
-	}
-	key := n.hasher.Key(name)
+	key := n.hasher.Key(codekey.CounterName(c.Key))
 	n.limits = tablecheck.AppendLimits(n.limits[:0], n.Now, c, key)
 	if c.Each {
 		d.Each = make([]bucket.State, len(c.Limits))

@@ -32,6 +32,14 @@ func AppendCounterName(dst, whole []byte) []byte {
 	return appendHashed(append(dst, whole[:at]...), whole[at:])
 }
 
+// CounterName returns the name of the counters of any check's whole key.
+func CounterName(whole []byte) []byte {
+	if HasPlainValue(whole) {
+		return AppendCounterName(nil, whole)
+	}
+	return whole
+}
+
 // Hashed returns the other key of the caller key=VALUE, or "" for any other key.
 func Hashed(key string) string {
 	if !strings.HasPrefix(key, Prefix) || IsHashed(key) {

@@ -5,12 +5,10 @@
 package codelimit
 
 import (
-	"bytes"
 	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -129,21 +127,4 @@ func SecretKey(value string) []byte {
 func addressIn(value string) (ip netip.Addr, ok bool) {
 	ip, err := netip.ParseAddr(value)
 	return ip, err == nil && ip.Zone() == ""
-}
-
-// CountedKey returns the same for the checks' keys that have a value and its hash, because they are one caller.
-func CountedKey(key []byte) []byte {
-	policy, _, at := caller.CutRule(key)
-	written, hasValue := bytes.CutPrefix(key[at:], []byte(valueName))
-	if string(policy) != transport.CodePolicy || !hasValue {
-		return key
-	}
-	value := string(written)
-	if caller.IsHashed(value) {
-		return key
-	}
-	if unquoted, err := strconv.Unquote(value); err == nil {
-		value = unquoted
-	}
-	return caller.AppendPlainHash(bytes.Clone(key[:at+len(valueName)]), []byte(value))
 }

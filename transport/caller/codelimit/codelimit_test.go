@@ -25,10 +25,6 @@ func TestKeys(t *testing.T) {
 		if string(check.Key) != "\x01code\x1fPOST /login\x1f"+want || string(check.Key[check.Caller:]) != want || check.Limits[0].Origin != transport.FromCode {
 			t.Errorf("%q has the key %q with its caller at %d, want the caller %q", value, check.Key, check.Caller, want)
 		}
-		hidden := rule.Check(SecretKey(value)).Key
-		if got := [2]string{string(CountedKey(check.Key)), string(CountedKey(hidden))}; got != [2]string{string(hidden), string(hidden)} {
-			t.Errorf("%q and its hash count as %q, want %q for both", value, got, hidden)
-		}
 	}
 }
 
