@@ -30,6 +30,10 @@ func LooksLikeBlock(l *bucket.Limit, hits int64) bool {
 // so it cannot change.
 func BlockProbeLimit() bucket.Limit { return bucket.Limit{Count: 999_999_937, Window: 1009} }
 
+// RefusalLimit returns the numbers of the RoleBlock by which a rule refuses a request whose cost it cannot read. A client
+// sends no Text, so they are part of the protocol.
+func RefusalLimit() bucket.Limit { return bucket.Limit{Count: 1, Window: 1013} }
+
 // RoleOfSent returns the role of a limit that a client has sent.
 func RoleOfSent(l *bucket.Limit) Role {
 	if probe := BlockProbeLimit(); l.Count == probe.Count && l.Window == probe.Window {
@@ -51,6 +55,9 @@ func RoleOfText(text string) Role {
 
 // IsBlock reports whether the limit has RoleBlock.
 func (l *Limit) IsBlock() bool { return l.Role == RoleBlock }
+
+// IsRefusal reports whether the limit is a RoleBlock with the numbers of RefusalLimit.
+func (l *Limit) IsRefusal() bool { return l.IsBlock() && l.Window == RefusalLimit().Window }
 
 // IsUnlimited reports whether the limit has RoleUnlimited.
 func (l *Limit) IsUnlimited() bool { return l.Role == RoleUnlimited }

@@ -16,7 +16,7 @@ func (r *Rule) newRefusal(policy string) *combination {
 	if r.Cost.From.Name == "" || r.Cost.Max > 0 {
 		return nil
 	}
-	limit := transport.NewLimit(policy, r.Name, blockedLimit)
+	limit := transport.NewLimit(policy, r.Name, transport.RefusalLimit())
 	limit.Role, limit.Text = transport.RoleBlock, transport.UnreadableCost
 	return r.newCombination([]transport.Limit{limit})
 }

@@ -33,6 +33,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/server"
+	"github.com/stint-limiter/stint/transport/client"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -333,6 +334,12 @@ func TestAnUnreadableRequestSpendsNoMoreThanAReadableOne(t *testing.T) {
 func TestOnlyAnUnlimitedOverrideLetsAnUnreadableCostPass(t *testing.T) {
 	pages := shopRule{Name: "pages", Fields: "cost: { query: per_page }", Rates: []rate{{Count: 500, Window: "1h"}}}
 	runShop(t, shopPolicy{TimeZone: "UTC"}.with(pages), func(s *shop) {
+		remote, err := client.New(client.Config{Addrs: []string{fmt.Sprintf("%s:%d", address, server.DefaultPort)}, Dial: s.config.Network.Dial})
+		if err != nil {
+			s.Fatal(err)
+		}
+		defer remote.Close()
+		api := middleware.With(middleware.Config{Checker: remote, Policies: s.Policies})(http.NotFoundHandler())
 		for _, c := range []struct {
 			limit string
 			want  int
@@ -340,6 +347,12 @@ func TestOnlyAnUnlimitedOverrideLetsAnUnreadableCostPass(t *testing.T) {
 			s.order("PUT /v1/overrides", adminapi.ChangeRequest{Key: customerKey, Limits: []string{c.limit}})
 			if got := s.send(itemsRoute+"?per_page=all", 1); got != c.want {
 				s.Errorf("under the override %s, %d requests with per_page=all pass, want %d", c.limit, got, c.want)
+			}
+			w := httptest.NewRecorder()
+			r := httptest.NewRequest("GET", itemsRoute+"?per_page=all", nil)
+			api.ServeHTTP(w, middleware.WithAttributes(r, map[string]string{"customer": "acme"}))
+			if isRefused := w.Code == http.StatusBadRequest; isRefused != (c.want == 0) {
+				s.Errorf("under the override %s, the middleware with a client answers per_page=all with %d", c.limit, w.Code)
 			}
 		}
 	})

@@ -23,7 +23,7 @@ from test_middleware import call_wsgi
 
 CASES = json.loads(pathlib.Path("caching.json").read_text())
 COUNTED = b'{"decisions":[{"allowed":true,"via":"holder","by":"5/1m","limit":5,"remaining":4,"reset_ms":1000}]}'
-VERDICT = b'{"decisions":[{"allowed":true,"headers":{"X-RateLimit-Remaining":"4"}}]}'
+VERDICT = b'{"verdicts":[{"allowed":true,"headers":{"X-RateLimit-Remaining":"4"}}]}'
 
 
 class CachingTest(unittest.TestCase):

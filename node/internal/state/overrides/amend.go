@@ -18,7 +18,7 @@ func (s *Match) Apply(o *Limits, own []transport.Limit, now time.Time) []transpo
 	if o.IsUnlimited() {
 		return policy.Overridden(own, nil, false)
 	}
-	if own[0].Text == transport.UnreadableCost { // no other limit bounds that cost
+	if own[0].IsRefusal() { // no other limit bounds that cost
 		return own
 	}
 	without := own // what the caller has without o
