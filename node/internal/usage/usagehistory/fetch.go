@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/usage"
-	"github.com/stint-limiter/stint/transport/caller/codekey"
 )
 
 // A part selects the keys whose hash leaves index when it is divided by count.
@@ -32,8 +31,12 @@ func eachPart(p part, f func(part) error) error {
 	if !errors.Is(err, errTooManyKeys) || p.count >= maxParts {
 		return err
 	}
+	return eachQuarter(p, func(quarter part) error { return eachPart(quarter, f) })
+}
+
+func eachQuarter(p part, f func(part) error) error {
 	for i := range 4 {
-		if err := eachPart(part{p.index + i*p.count, 4 * p.count}, f); err != nil {
+		if err := f(part{p.index + i*p.count, 4 * p.count}); err != nil {
 			return err
 		}
 	}
@@ -64,6 +67,14 @@ type fetching struct {
 
 // A filter selects usage as the fields of a Query do.
 type filter struct{ key, policy string }
+
+// A target is what one query reads.
+type target struct {
+	filter
+	keys part
+	// isExtra says that the query is for hashesElsewhere. The totals of its rules come with another one.
+	isExtra bool
+}
 
 // fetch adds up one part of the keys of an interval, for each of its periods.
 func (g *reporter) fetch(ctx context.Context, in interval, keys part) (map[int64]*usage.Total, error) {
@@ -157,11 +168,7 @@ func (g *reporter) replaceStopped(ctx context.Context, failed []string, spans []
 }
 
 func (f *fetching) queryNode(ctx context.Context, name string, source Source) error {
-	filters := []filter{f.only}
-	for _, key := range f.hashesElsewhere() {
-		filters = append(filters, filter{key, codekey.Policy})
-	}
-	for _, only := range filters {
+	for _, only := range append(f.hashesElsewhere(), target{filter: f.only, keys: f.keys}) {
 		for _, s := range f.interval.spans {
 			if err := f.querySpan(ctx, name, source, s, only); err != nil {
 				return err
@@ -172,7 +179,7 @@ func (f *fetching) queryNode(ctx context.Context, name string, source Source) er
 }
 
 // querySpan queries one node. If the response does not fit in one message, it halves the span.
-func (f *fetching) querySpan(ctx context.Context, name string, source Source, s Span, only filter) error {
+func (f *fetching) querySpan(ctx context.Context, name string, source Source, s Span, only target) error {
 	query := NodeQuery{
 		Unit:   s.Unit,
 		From:   s.From.Unix(),
@@ -187,17 +194,22 @@ func (f *fetching) querySpan(ctx context.Context, name string, source Source, s 
 	query.Columns = f.Columns
 	query.ByCalendar = f.BillingPeriod != nil
 	if only.key == "" && !f.ByRule {
-		query.Part, query.Parts = f.keys.index, f.keys.count
+		query.Part, query.Parts = only.keys.index, only.keys.count
 	}
 	request := Request{NodeQuery: query}
 	a, err := source(ctx, request)
 	for i := 1; i < attempts && err != nil && ctx.Err() == nil; i++ {
 		a, err = source(ctx, request)
 	}
+	canSplit, isLongBatch := query.Parts > 0 && query.Parts < maxParts, a.TooLong && f.interval.isBatch
 	switch {
 	case err != nil:
 		return err
-	case (a.ManyKeys && query.Parts > 0 && query.Parts < maxParts) || (a.TooLong && f.interval.isBatch):
+	case only.isExtra && canSplit && (a.ManyKeys || isLongBatch): // a smaller round would send the same query
+		return eachQuarter(only.keys, func(keys part) error {
+			return f.querySpan(ctx, name, source, s, target{only.filter, keys, true})
+		})
+	case (a.ManyKeys && canSplit) || isLongBatch:
 		return errTooManyKeys
 	case a.ManyKeys || (a.TooLong && s.isOneUnit()):
 		return fmt.Errorf("the response of %s for a single %s is too large", name, s.Unit)
@@ -208,12 +220,18 @@ func (f *fetching) querySpan(ctx context.Context, name string, source Source, s 
 		}
 		return f.querySpan(ctx, name, source, second, only)
 	}
-	return f.merge(name, &a, s, only != f.only)
+	return f.merge(name, &a, s, only.isExtra)
 }
 
-// merge adds one response to the totals. If isExtra is set, the totals of its rules are there already.
+// merge adds one response to the totals.
 func (f *fetching) merge(name string, a *Response, s Span, isExtra bool) error {
 	limits := newDecodeLimits() // for the whole response
+	keep := func(key string, r usage.Rule) bool {
+		if isExtra {
+			return f.isElsewhere(key)
+		}
+		return f.keys.has(f.readable.Of(key, r))
+	}
 	for _, p := range a.Periods {
 		start := p.Start
 		if !f.interval.isBatch {
@@ -221,7 +239,7 @@ func (f *fetching) merge(name string, a *Response, s Span, isExtra bool) error {
 		} else if start < s.From.Unix() || start >= s.To.Unix() || s.Unit.startOf(start) != start {
 			return fmt.Errorf("the response from %s covers a different time range", name)
 		}
-		sums, err := decode(p.Block, func(key string, r usage.Rule) bool { return f.keys.has(f.readable.Of(key, r)) }, limits)
+		sums, err := decode(p.Block, keep, limits)
 		if err != nil {
 			return fmt.Errorf("response from %s: %w", name, err)
 		}

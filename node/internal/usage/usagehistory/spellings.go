@@ -50,12 +50,25 @@ func (g *reporter) findReadableKeys(ctx context.Context) (found usage.ReadableKe
 	return found, err
 }
 
-// hashesElsewhere returns the hashed keys that belong to the rows of this round, and that its query does not select.
-func (f *fetching) hashesElsewhere() (keys []string) {
-	for hashed, readable := range f.readable {
-		if f.keys.has(readable) && (f.Key != "" || !f.keys.has(hashed)) {
-			keys = append(keys, hashed)
+// maxKeyQueries is the number of hashed keys up to which each has a query. One for all limits in code is larger.
+const maxKeyQueries = 4
+
+// hashesElsewhere returns the queries for the keys for which isElsewhere holds.
+func (f *fetching) hashesElsewhere() (queries []target) {
+	for hashed := range f.readable {
+		if !f.isElsewhere(hashed) {
+			continue
 		}
+		if len(queries) == maxKeyQueries {
+			return []target{{filter{policy: codekey.Policy}, allKeys, true}}
+		}
+		queries = append(queries, target{filter{hashed, codekey.Policy}, allKeys, true})
 	}
-	return keys
+	return queries
+}
+
+// isElsewhere reports whether a key is a hash that belongs to a row of this round, and that its query does not select.
+func (f *fetching) isElsewhere(key string) bool {
+	readable, isHash := f.readable[key]
+	return isHash && f.keys.has(readable) && (f.Key != "" || !f.keys.has(key))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,7 +23,7 @@ func TestAValueAndItsHashHaveOneRow(t *testing.T) {
 	}
 	secret := codekey.Hashed("key=secret")
 	want := map[string]int64{secret + " api": 7, "key=0 search": 1, codekey.Hashed("key=0") + " search": 2}
-	for i := range 8 {
+	for i := range 40 {
 		key := fmt.Sprint("key=", i)
 		add(codekey.Hashed(key), inCode, 2)
 		add(key, inCode, 3)
@@ -32,7 +33,11 @@ func TestAValueAndItsHashHaveOneRow(t *testing.T) {
 	add("key=0", search, 1) // a policy's attribute may have that name too
 	add(codekey.Hashed("key=0"), search, 2)
 
+	var keyQueries atomic.Int64
 	inParts := func(ctx context.Context, q Request) (Response, error) {
+		if codekey.IsHashed(q.Key) {
+			keyQueries.Add(1)
+		}
 		if q.Parts == 1 {
 			return Response{ManyKeys: true}, nil
 		}
@@ -55,7 +60,11 @@ func TestAValueAndItsHashHaveOneRow(t *testing.T) {
 		"one key": {Export{Query: ofOne}, map[string]int64{"key=0 api": 5, "key=0 search": 1}},
 	} {
 		for size, source := range map[string]Source{"small": sourceOf(h), "large": inParts} {
+			keyQueries.Store(0)
 			result := reportOf(t, Cluster{Nodes: map[string]Source{h.Self.Node: source}}, c.export)
+			if sent := keyQueries.Load(); sent >= 20 {
+				t.Errorf("%s, %s: %d queries for single callers, want only a few", name, size, sent)
+			}
 			got := map[string]int64{}
 			for _, period := range result.Periods {
 				for _, row := range period.Entries {
