@@ -79,6 +79,10 @@ func setDefaultDeadline(r *transport.Request) {
 // those of the checks' keys, or is nil.
 func (n *Node) decide(r *transport.Request, w *workspace, hashes []table.KeyHash) bucket.Instant {
 	n.markActive()
+	var unmarked []int
+	if n.former.lastHit.Load() != 0 {
+		unmarked = n.markResets(r, hashes)
+	}
 	w.remote = w.remote[:0]
 	w.remoteKeys = [8]uint64{}
 	w.hasher = n.hasher.Load()
@@ -111,6 +115,9 @@ func (n *Node) decide(r *transport.Request, w *workspace, hashes []table.KeyHash
 	if len(w.remote) > 0 {
 		setDefaultDeadline(r)
 		n.forward(now, r, w)
+	}
+	for _, i := range unmarked { // a carry could undo the reset, so its sender must repeat it
+		n.applyFailureMode(&r.Checks[i], &r.Decisions[i])
 	}
 	return now
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
@@ -76,7 +77,7 @@ func (lp *loop) followReleases() {
 func (n *Node) setOlder(flag *atomic.Bool, exists bool) {
 	if flag.Load() && !exists {
 		n.ExpectFormerCounters(n.clock.Now())
-		n.former.round.Add(1)
+		raiseTo(&n.former.usedAt, time.Now().UnixMilli())
 	}
 	flag.Store(exists)
 }

@@ -175,7 +175,6 @@ func New(cfg Config) (*Node, error) {
 	hasRestored := false
 	if n.saver != nil {
 		hasRestored = lp.restore()
-		n.former.hasRestored.Store(n.HasCounters())
 		n.background.Go(func() { n.saver.Run(n.stop) })
 	}
 	lp.startSide(hasRestored)

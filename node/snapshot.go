@@ -21,7 +21,7 @@ func (lp *loop) newSaver() *snapshot.Saver {
 	}
 	return snapshot.NewSaver(snapshot.SaverConfig{
 		Dir: lp.cfg.Data, Node: lp.cfg.Name, Table: lp.table, Now: lp.clock.Now, Log: lp.log, Versions: lp.versions,
-		Cluster: lp.snapshotCluster(),
+		Cluster: lp.snapshotCluster(), NamesByHash: func() bool { return !lp.UsesFormerNames() },
 	})
 }
 
@@ -57,7 +57,8 @@ func (n *Node) SnapshotSaveFailure() error { return n.saver.Stats().Failure }
 
 // MergeSnapshot adds the counters that a stopped node has left under Config.Data. This node must be ready, and the only member.
 func (n *Node) MergeSnapshot(name string) {
-	n.former.hasRestored.Store(true)
+	header, _ := snapshot.ReadHeader(snapshot.Path(n.cfg.Data, name), time.Now()) // Merge reports the error
+	n.noteNamesOf(header)
 	if loss := n.saver.Merge(name); loss != "" {
 		n.queue.runInLoop(func(lp *loop) { lp.lostCounters.noteDropped(loss) })
 	}
@@ -79,6 +80,9 @@ func (lp *loop) restore() (hasRestored bool) {
 	var got []hold.Restored
 	header, _ := snapshot.ReadHeader(snapshot.Path(lp.cfg.Data, lp.cfg.Name), time.Now()) // Restore reports the error
 	loss := lp.saver.Restore(func(p int, v hold.Version) { got = append(got, hold.Restored{Partition: p, Version: v}) })
+	if lp.HasCounters() {
+		lp.noteNamesOf(header)
+	}
 	lp.lostCounters.noteDropped(loss)
 	lp.lostCounters.restored, lp.lostCounters.snapshotAt = map[int]hold.Version{}, header.Written
 	now := lp.watchdog.Now()

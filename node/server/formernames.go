@@ -19,7 +19,8 @@ const (
 func (s *Server) followFormerNames() {
 	state, now := s.manager.State(), time.Now()
 	at := state.Facts.FormerNamesAt()
-	isNews := s.node.HasRestored() && at.IsZero() || s.node.UsesFormerNames() && now.Sub(at) > formerNamesRenewal/2
+	needsRenewal := s.node.UsesFormerNames() && now.Sub(at) > formerNamesRenewal/2
+	isNews := needsRenewal || at.Before(s.node.FormerNamesUsedAt())
 	if isNews {
 		at = now
 	}
@@ -31,4 +32,5 @@ func (s *Server) followFormerNames() {
 			s.log.Warn("cannot record the upgrade of the counters", "error", err)
 		}
 	}
+	s.node.SetCarryRound(uint64(state.Facts.FormerNamesAt().UnixMilli()))
 }

@@ -17,6 +17,11 @@ import (
 // spendInCode spends a hit of a long quota in code, and fails unless the counter then has so many.
 func spendInCode(t *testing.T, n *proc.Node, key []byte, want uint32) {
 	t.Helper()
+	checkInCode(t, n, key, 1, want)
+}
+
+func checkInCode(t *testing.T, n *proc.Node, key []byte, hits int64, want uint32) {
+	t.Helper()
 	rule, err := codelimit.NewRule("api", []string{"100/30d"})
 	if err != nil {
 		t.Fatal(err)
@@ -27,6 +32,7 @@ func spendInCode(t *testing.T, n *proc.Node, key []byte, want uint32) {
 	}
 	defer remote.Close()
 	r := transport.Request{Checks: []transport.Check{rule.Check(key)}, Deadline: time.Now().Add(10 * time.Second)}
+	r.Checks[0].Hits = hits
 	remote.Check(&r)
 	if d := r.Decisions[0]; 100-d.Remaining != want {
 		t.Errorf("%s at %s: %d hits count (via %s), want %d", key, n.Name, 100-d.Remaining, d.Via, want)
@@ -61,12 +67,20 @@ func TestLimitsInCodeKeepTheirCountsInASnapshotOfARelease(t *testing.T) {
 	t.Parallel()
 	c := startReleased(t, 1, "--data", t.TempDir())
 	n := c.Nodes[0]
-	for _, user := range []string{"ann", "bob"} {
+	for _, user := range []string{"ann", "bob", "cy"} {
 		spendInCode(t, n, codelimit.ValueKey(user), 1)
 	}
 	restartAs(t, c, n, kit.Binary)
 	spendInCode(t, n, codelimit.ValueKey("ann"), 2)
+	checkInCode(t, n, codelimit.SecretKey("cy"), -transport.MaxHits, 0)
 	restartAs(t, c, n, kit.Binary)
 	spendInCode(t, n, codelimit.ValueKey("ann"), 3)
 	spendInCode(t, n, codelimit.ValueKey("bob"), 2)
+	checkInCode(t, n, codelimit.ValueKey("cy"), 0, 0)
+
+	// A second upgrade carries the counts of a rollback.
+	restartAs(t, c, n, binaryOf(t, proc.Released))
+	spendInCode(t, n, codelimit.ValueKey("cy"), 2)
+	restartAs(t, c, n, kit.Binary)
+	spendInCode(t, n, codelimit.ValueKey("cy"), 3)
 }

@@ -4,6 +4,9 @@
 // reads the former counter, and raises the new one to at least as many hits. So a carry can be repeated, by any node and
 // at any time, and never counts a hit twice. The former counter stays until it expires.
 //
+// A later carry would undo a refund or a reset, however. So the first carry, or a reset, leaves a mark under the new
+// name, and a counter with a mark is not raised.
+//
 // Only hits are carried. A lockout, a pause, a slot or a reservation stays with the former counter.
 package carry
 
@@ -24,6 +27,8 @@ type Node interface {
 type Counter struct {
 	From, To table.KeyHash
 	Limit    transport.Limit
+	// Round tells upgrades apart. After a rollback the former counter has new hits, so earlier marks must not count.
+	Round uint64
 }
 
 // maxParts bounds the parts of a sliding window that get a time of their own. One series of jobs must have room for them.
@@ -40,20 +45,37 @@ type part struct {
 // CanCarry reports whether a limit has a number of hits to carry.
 func CanCarry(l *transport.Limit) bool { return l.Unit < bucket.Slots && !l.IsBlock() }
 
-// Raise carries counters, and reports for each whether that has succeeded. It takes up to three round trips.
+// LongestCount returns for how long a hit can count. A sliding window keeps it for up to a slot beyond its length.
+func LongestCount(l *transport.Limit) bucket.Instant {
+	longest := bucket.Instant(l.Window.Longest().Microseconds())
+	if l.Algorithm == bucket.TokenBucket {
+		longest = table.Lifetime(&l.Limit)
+	}
+	return longest + longest/8
+}
+
+// Raise carries counters, and reports for each whether that has succeeded. It takes up to four round trips.
 func Raise(n Node, counters []Counter, deadline time.Time) (isDone []bool) {
 	var peeks batch
 	for i := range counters {
 		c := &counters[i]
 		peeks.add(c.From, transport.Check{Limits: plain(&c.Limit)})
 		peeks.add(c.To, transport.Check{Limits: plain(&c.Limit)})
+		peeks.add(c.To, transport.Check{Limits: c.markLimit()})
 	}
 	states := peeks.decide(n, deadline)
 	isDone = make([]bool, len(counters))
+	hasHits := make([]bool, len(counters))
 	var parts []part
 	for i := range counters {
-		from, to := &states[2*i], &states[2*i+1]
-		if isDone[i] = isDecided(from) && isDecided(to); isDone[i] && from.Current > to.Current {
+		from, to, mark := &states[3*i], &states[3*i+1], &states[3*i+2]
+		if isDecided(mark) && mark.Current > 0 {
+			isDone[i] = true
+			continue
+		}
+		isDone[i] = isDecided(from) && isDecided(to) && isDecided(mark)
+		hasHits[i] = from.Current > 0
+		if isDone[i] && from.Current > to.Current {
 			parts = appendParts(parts, i, &counters[i].Limit, min(from.Current-to.Current, transport.MaxHits))
 		}
 	}
@@ -69,16 +91,41 @@ func Raise(n Node, counters []Counter, deadline time.Time) (isDone []bool) {
 	for i, d := range charges.decide(n, deadline) {
 		isDone[parts[i].counter] = isDone[parts[i].counter] && isDecided(&d)
 	}
+	var carried []Counter
+	var positions []int
+	for i := range counters {
+		if isDone[i] && hasHits[i] {
+			carried, positions = append(carried, counters[i]), append(positions, i)
+		}
+	}
+	for k, isMarked := range Mark(n, carried, deadline) {
+		isDone[positions[k]] = isMarked
+	}
 	return isDone
 }
 
-// Clear resets the former counters. Otherwise another carry would undo a reset of the new ones.
-func Clear(n Node, counters []Counter, deadline time.Time) {
-	var resets batch
+// Mark ends the carrying of counters, and reports for each whether that has succeeded. It does not read From.
+func Mark(n Node, counters []Counter, deadline time.Time) (isDone []bool) {
+	var marks batch
 	for i := range counters {
-		resets.add(counters[i].From, transport.Check{Limits: plain(&counters[i].Limit), Hits: -transport.MaxHits})
+		c := &counters[i]
+		limits := c.markLimit()
+		id := c.To.ID(limits[0].Window, limits[0].Scope)
+		marks.add(c.To, transport.Check{Limits: limits, Op: bucket.Charge, Job: table.JobInSeries(id.Key^id.Entry, 0), Hits: 1})
 	}
-	resets.decide(n, deadline)
+	for _, d := range marks.decide(n, deadline) {
+		isDone = append(isDone, isDecided(&d))
+	}
+	return isDone
+}
+
+// markLimit returns the limit of the counter that is the mark. It outlasts the former hits. It has room for a second
+// hit, because a full table cannot evict a counter that denies.
+func (c *Counter) markLimit() []transport.Limit {
+	// Each region has its own former counters. An odd number of milliseconds keeps a mark out of table.IsCompared.
+	window := min(bucket.Window(LongestCount(&c.Limit)/1000), bucket.MaxWindow-1) | 1
+	limit := bucket.Limit{Count: 2, Window: window, Algorithm: bucket.FirstHitWindow}
+	return []transport.Limit{{Limit: limit, Scope: ^c.Limit.Scope + c.Round}}
 }
 
 // appendParts divides the newest hits of a counter. Only those of a sliding window expire at different times.

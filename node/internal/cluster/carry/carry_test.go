@@ -102,13 +102,33 @@ func TestTwoNodesCarryOnce(t *testing.T) {
 	}
 }
 
-func TestAResetStays(t *testing.T) {
-	h, c := newHolder(t, "100/month fixed_window")
+func TestARefundStays(t *testing.T) {
+	for _, text := range []string{"100/1h", "100/1h token_bucket", "100/month fixed_window", "100/366d"} {
+		h, c := newHolder(t, text)
+		h.spend(c.From, c, 40)
+		h.raise(c)
+		want := h.spend(c.To, c, -30)
+		h.wait(5 * time.Minute) // until the jobs of the carry are forgotten
+		if isDone, got := h.raise(c), h.spend(c.To, c, 0); !isDone || got > want {
+			t.Errorf("%s: %d hits count after a refund (done: %v), want at most %d", text, got, isDone, want)
+		}
+		if mark := c.markLimit()[0]; !mark.Valid() || table.IsCompared(mark.Window, mark.Algorithm) {
+			t.Errorf("%s: the mark %+v is invalid, or reaches other regions", text, mark.Limit)
+		}
+	}
+}
+
+func TestAMarkLastsForOneRound(t *testing.T) {
+	h, c := newHolder(t, "100/30d")
 	h.spend(c.From, c, 40)
-	Clear(h, []Counter{c}, time.Time{})
-	h.raise(c)
-	if got := h.spend(c.To, c, 0); got != 0 {
-		t.Errorf("%d hits count after a reset", got)
+	Mark(h, []Counter{c}, time.Time{})
+	h.wait(29 * 24 * time.Hour)
+	for _, want := range []uint64{0, 40} {
+		h.raise(c)
+		if got := h.spend(c.To, c, 0); got != want {
+			t.Errorf("round %d: %d hits count, want %d", c.Round, got, want)
+		}
+		c.Round++
 	}
 }
 

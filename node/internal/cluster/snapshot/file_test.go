@@ -43,7 +43,7 @@ func written(t *testing.T, ps ...Partition) string {
 
 func rewrite(t *testing.T, path string, ps ...Partition) {
 	t.Helper()
-	if err := Create(path, Header{ours, "n0", noon}, ps...); err != nil {
+	if err := Create(path, Header{ours, "n0", noon, false}, ps...); err != nil {
 		t.Fatal(err)
 	}
 	if st, err := os.Stat(path); err != nil || st.Mode() != 0o600 {
@@ -82,7 +82,7 @@ func TestWhatWasWrittenIsRead(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(ps, three) {
 		t.Fatalf("%v\n got %v\nwant %v", err, ps, three)
 	}
-	if info.Header != (Header{ours, "n0", noon}) || info.Used != 3 || info.Lost != 0 || info.Age != time.Minute || info.ClockBack || info.SetAside != "" {
+	if info.Header != (Header{ours, "n0", noon, false}) || info.Used != 3 || info.Lost != 0 || info.Age != time.Minute || info.ClockBack || info.SetAside != "" {
 		t.Errorf("Read() = %+v; want the written header, 3 partitions and an age of a minute", info)
 	}
 	if want := []time.Duration{time.Minute, time.Minute - 300*time.Millisecond, 58 * time.Second}; !reflect.DeepEqual(ages, want) {
@@ -108,7 +108,7 @@ func TestOldSnapshotStays(t *testing.T) {
 			t.Errorf("%s: %d partitions, %v; want %d", when, len(ps), err, want)
 		}
 	}
-	if err := Create(path, Header{ours, "n0", noon}, three[1], three[0]); err == nil {
+	if err := Create(path, Header{ours, "n0", noon, false}, three[1], three[0]); err == nil {
 		t.Error("partitions in another order were accepted")
 	}
 	still("after it was given up", 1)
@@ -135,14 +135,14 @@ func TestWriterRefusesBadPartitions(t *testing.T) {
 		{Index: 0}, // again
 	} {
 		path := Path(t.TempDir(), "n0")
-		if err := Create(path, Header{ours, "n0", noon}, Partition{}, p); err == nil {
+		if err := Create(path, Header{ours, "n0", noon, false}, Partition{}, p); err == nil {
 			t.Errorf("partition %d with %d bytes accepted", p.Index, len(p.Entries))
 		}
 		if got := files(t, path); got != "" {
 			t.Errorf("left in the directory: %s; want nothing", got)
 		}
 	}
-	if err := Create(Path(t.TempDir(), "n0"), Header{ours, strings.Repeat("n", 256), noon}); err == nil {
+	if err := Create(Path(t.TempDir(), "n0"), Header{ours, strings.Repeat("n", 256), noon, false}); err == nil {
 		t.Error("a name of 256 bytes accepted")
 	}
 }
@@ -254,10 +254,10 @@ func TestSnapshotWithAHashKey(t *testing.T) {
 	path, with := Path(t.TempDir(), "n0"), ours
 	with.Key = hashkey.Derive([]byte("a secret"))
 	for _, c := range []Cluster{with, ours} {
-		if err := Create(path, Header{c, "n0", noon}, three[0]); err != nil {
+		if err := Create(path, Header{c, "n0", noon, false}, three[0]); err != nil {
 			t.Fatal(err)
 		}
-		if info, ps, _, err := all(path, c, noon); err != nil || info.Header != (Header{c, "n0", noon}) || len(ps) != 1 {
+		if info, ps, _, err := all(path, c, noon); err != nil || info.Header != (Header{c, "n0", noon, false}) || len(ps) != 1 {
 			t.Errorf("Read() = %+v, %v; want the written header and one partition", info, err)
 		}
 		if h, err := ReadHeader(path, noon); err != nil || h.Cluster != c {
@@ -408,7 +408,7 @@ func TestPrepareDir(t *testing.T) {
 
 func FuzzRead(f *testing.F) {
 	dir := f.TempDir()
-	if err := Create(Path(dir, "n0"), Header{ours, "n0", noon}, three...); err != nil {
+	if err := Create(Path(dir, "n0"), Header{ours, "n0", noon, false}, three...); err != nil {
 		f.Fatal(err)
 	}
 	good, err := os.ReadFile(Path(dir, "n0"))

@@ -23,8 +23,10 @@ type Cluster struct {
 // A Header says where a snapshot comes from.
 type Header struct {
 	Cluster
-	Node    string    // the node that wrote it, at most 255 bytes
+	Node    string    // the node that wrote it, at most 254 bytes
 	Written time.Time // by that node's wall clock, to the microsecond
+	// NamesByHash says that the node no longer named its counters as release 0.12.0 does.
+	NamesByHash bool
 }
 
 var (
@@ -41,6 +43,8 @@ const (
 	version     = 1  // without a hash key
 	versionKey  = 2  // with one
 	headerFixed = 38 // size of magic and headerFields
+	// namesByHashMark follows the node's name. Release 0.12.0 ignores that field, and refuses any other addition.
+	namesByHashMark = "\x00"
 )
 
 // headerFields follow the magic. They are followed by the node's name, the constants, the hash key
@@ -60,10 +64,14 @@ func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
 // encode returns the header of a snapshot with count partitions.
 func (h *Header) encode(count int) ([]byte, error) {
-	if len(h.Node) > 255 || len(h.Constants) > 255 || h.Partitions < 1 || h.Partitions > 1<<16 {
+	if len(h.Node) > 254 || len(h.Constants) > 255 || h.Partitions < 1 || h.Partitions > 1<<16 {
 		return nil, fmt.Errorf("snapshot: header too large: name of %d bytes, constants of %d bytes, %d partitions; "+
-			"the maximums are 255, 255 and 65536",
+			"the maximums are 254, 255 and 65536",
 			len(h.Node), len(h.Constants), h.Partitions)
+	}
+	node := h.Node
+	if h.NamesByHash {
+		node += namesByHashMark
 	}
 	f := headerFields{
 		Version:    version,
@@ -71,9 +79,9 @@ func (h *Header) encode(count int) ([]byte, error) {
 		Written:    h.Written.UnixMicro(),
 		HashKey:    h.HashKey,
 		Partitions: uint32(h.Partitions),
-		NodeLength: uint8(len(h.Node)), ConstantLength: uint8(len(h.Constants)),
+		NodeLength: uint8(len(node)), ConstantLength: uint8(len(h.Constants)),
 	}
-	texts := h.Node + h.Constants
+	texts := node + h.Constants
 	if h.Key != hashkey.Public {
 		f.Version, texts = versionKey, texts+string(h.Key[:])
 	}

@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
@@ -143,9 +144,9 @@ func (r *reader) header() (h Header, count int, err error) {
 	}
 	h = Header{
 		Cluster: Cluster{HashKey: f.HashKey, Partitions: int(f.Partitions), Constants: string(b[node:texts])},
-		Node:    string(b[:node]),
 		Written: time.UnixMicro(f.Written).UTC(),
 	}
+	h.Node, h.NamesByHash = strings.CutSuffix(string(b[:node]), namesByHashMark)
 	copy(h.Key[:], b[texts:size])
 	r.sum = 0
 	return h, int(f.Count), nil

@@ -23,7 +23,7 @@ func TestRecordedSnapshots(t *testing.T) {
 		{"version 2", withKey, recordedVersion2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			path, header := Path(t.TempDir(), "n0"), Header{c.cluster, "n0", noon}
+			path, header := Path(t.TempDir(), "n0"), Header{c.cluster, "n0", noon, false}
 			if err := Create(path, header, partitions...); err != nil {
 				t.Fatal(err)
 			}

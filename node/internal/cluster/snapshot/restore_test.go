@@ -117,7 +117,7 @@ func TestBadEntriesWithGoodChecksum(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Create(path, Header{h.saver.cfg.Cluster, "n0", h.wall}, ps...); err != nil {
+	if err := Create(path, Header{h.saver.cfg.Cluster, "n0", h.wall, false}, ps...); err != nil {
 		t.Fatal(err)
 	}
 	h.start(1000)

@@ -144,6 +144,7 @@ func (s *Saver) prepareReplace(now time.Time) error {
 // not while it writes.
 func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition, last bool) (size int64, entries int, err error) {
 	cluster := s.cluster.Load()
+	namesByHash := s.cfg.NamesByHash != nil && s.cfg.NamesByHash()
 	exportEntries := func(p *Partition) error {
 		if timeUp() {
 			return errNotInTime
@@ -167,7 +168,7 @@ func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition, last
 	}
 	var next *flock.Flock
 	err = s.replace(s.file.path, func(out io.Writer) (err error) {
-		size, err = write(out, Header{*cluster, s.cfg.Node, begun}, all, exportEntries)
+		size, err = write(out, Header{*cluster, s.cfg.Node, begun, namesByHash}, all, exportEntries)
 		if err != nil {
 			return err
 		}

@@ -42,7 +42,7 @@ type Saver struct {
 	stats Stats
 }
 
-// A SaverConfig configures a Saver. Only Wall is optional.
+// A SaverConfig configures a Saver. Only Wall and NamesByHash are optional.
 type SaverConfig struct {
 	Dir, Node string // see Path
 	Cluster   Cluster
@@ -54,6 +54,8 @@ type SaverConfig struct {
 	Versions func() []hold.Version
 	Log      *slog.Logger
 	Wall     func() time.Time // default: time.Now
+	// NamesByHash returns that field of the next Header.
+	NamesByHash func() bool
 }
 
 // NewSaver returns a Saver. It has done nothing yet.

@@ -11,8 +11,8 @@ const (
 	formerNamesKey  = "0.12.0"
 )
 
-// FormerNames says that counters may have had the names of release 0.12.0 when it was written. It never expires, so
-// that it also says that the cluster's later snapshots have today's names.
+// FormerNames says that counters may have had the names of release 0.12.0 when it was written. It never expires,
+// because hits can count for a year.
 type FormerNames struct{ replica.Header }
 
 // NewFormerNames returns the one record of its kind.
