@@ -12,8 +12,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// After an upgrade, a key may have hits under the former name of its counters (counternames.go). The first check of
-// each counter at this node carries them over. That ends for a limit once all those hits must have expired.
+// After an upgrade, a key may have hits under the former name of its counters (counternames.go), or under what its
+// policy then meant (transport.Check.FormerKey, transport.Limit.Former). The first check of each counter at this node carries
+// them over. That ends for a limit once all those hits must have expired.
 
 // carriedSlots bounds the memory for the counters that were carried. One that is forgotten is carried again, without effect.
 const carriedSlots = 1 << 18
@@ -76,17 +77,18 @@ func (n *Node) formerCountersOf(checks []transport.Check) (counters []carry.Coun
 	var listed map[uint64]bool // by fingerprint
 	for i := range checks {
 		c := &checks[i]
-		if !n.hasFormerName(c.Key) {
-			continue
+		formerKey, isRenamed := c.Key, n.hasFormerName(c.Key)
+		if c.FormerKey != "" {
+			formerKey, isRenamed = []byte(c.FormerKey), true
 		}
 		counter := carry.Counter{Round: n.former.round.Load()}
 		for k := range c.Limits {
 			l := &c.Limits[k]
-			if !n.mayHaveFormerHits(l) {
+			if (!isRenamed && l.Former == nil) || !n.mayHaveFormerHits(l) {
 				continue
 			}
 			if counter.From == (table.KeyHash{}) {
-				counter.From, counter.To = n.hasher.Load().Key(c.Key), n.HashKey(c.Key)
+				counter.From, counter.To = n.hasher.Load().Key(formerKey), n.HashKey(c.Key)
 			}
 			counter.Limit = *l
 			if slot, fingerprint := n.former.slotOf(&counter); slot.Load() != fingerprint && !listed[fingerprint] {

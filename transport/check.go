@@ -68,6 +68,8 @@ type Limit struct {
 	// IsOverride marks a limit of a direct check whose key has an operator's override. A check that is sent
 	// again still has the limit, and the node must not take it for one that the caller has sent.
 	IsOverride bool
+	// Former is what release 0.12.0 took this limit for, if that was another counter. A node carries its hits over.
+	Former *bucket.Limit `json:"-"`
 }
 
 // Blocked is the Text of a limit that denies every request. Such a limit counts nothing, because
@@ -131,6 +133,9 @@ type Check struct {
 	// Address is another key of the same request, such as the client's address "ip=203.0.113.9". A
 	// block of that key denies the check too. It is never sent to other nodes.
 	Address []byte
+	// FormerKey is the Key that release 0.12.0 gave this caller, or "" if it is the same. A node carries its hits over.
+	// It has a secret, and is never sent or shown.
+	FormerKey string `json:"-"`
 	// Columns has what a policy's tables say about the key's customer, for usage reports. It is valid as
 	// long as Key, and is not sent with the check.
 	Columns []byte

@@ -336,7 +336,11 @@ func readOverrideLimits(d *parser, o *spec.Override, key, val *yaml.Node) {
 	// The rule's limits are already parsed, because `limits` precedes `overrides` in ruleFields.
 	for i := range o.Limits {
 		l := &o.Limits[i]
-		if kept := Override(d.rule.Limits, Continuing(d.rule.Limits, l.Limit, at[i].Value)); kept != l.Limit {
+		continued := Continuing(d.rule.Limits, l.Limit, at[i].Value)
+		if continued != l.Limit {
+			l.Former = new(Override(d.rule.Limits, l.Limit))
+		}
+		if kept := Override(d.rule.Limits, continued); kept != l.Limit {
 			l.Limit = kept
 			l.Text = kept.String()
 			l.Scope = kept.Scope(d.p.Name, d.rule.Name)

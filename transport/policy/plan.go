@@ -95,6 +95,7 @@ type Plan struct {
 type plannedKey struct {
 	text      []byte // a slice of Plan.keyText
 	columns   []byte // likewise; see transport.Check.Columns
+	former    string // see transport.Check.FormerKey
 	rules     int    // the number of rules that count by it; 0 if it was dropped
 	spoofable bool
 	enforced  bool // a rule that can deny counts by it

@@ -141,6 +141,7 @@ func (plan *Plan) dropExcessShadows(k int) {
 func (plan *Plan) addCheck(key *plannedKey, c *combination, like *contribution) {
 	plan.Checks = append(plan.Checks, transport.Check{
 		Key:         key.text,
+		FormerKey:   key.former,
 		Columns:     key.columns,
 		Limits:      c.limits,
 		Hits:        int64(like.cost),
@@ -227,8 +228,13 @@ func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unreadable 
 		plan.keyText = plan.keyText[:from]
 		return i
 	}
+	var former string
+	if plan.scratch, ok = plan.lookup.AppendFormerKey(plan.scratch[:0], a.Parts, m); ok && !a.Whole {
+		former = string(plan.scratch)
+	}
 	plan.keys = append(plan.keys, plannedKey{
 		text:      text,
+		former:    former,
 		columns:   plan.readColumns(a.Parts, m),
 		spoofable: a.Spoofable && !unreadable,
 	})

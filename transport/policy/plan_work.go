@@ -37,7 +37,7 @@ func (plan *Plan) reservation(check int, d *transport.Decision) work.Reservation
 		Outcomes: &settling.Outcomes,
 		Spelling: settling.Spelling,
 	}
-	r.Check.Key, r.Check.Each = bytes.Clone(c.Key), false
+	r.Check.Key, r.Check.FormerKey, r.Check.Each = bytes.Clone(c.Key), "", false
 	r.Assumption = plan.assumptions.Of(check)
 	r.Check.Columns = bytes.Clone(c.Columns)
 	r.Check.Tenant = c.Tenant.Clone()

@@ -84,3 +84,42 @@ func TestLimitsInCodeKeepTheirCountsInASnapshotOfARelease(t *testing.T) {
 	restartAs(t, c, n, kit.Binary)
 	spendInCode(t, n, codelimit.ValueKey("cy"), 3)
 }
+
+// The last release counts client_token in plain text, and takes the override for a sliding window.
+const changedMeanings = `name: api
+client_ip: { trusted_proxies: [] }
+attributes: { api_key: { query: client_token }, user: { query: user } }
+rules:
+  keys: { match: /keys, key: [api_key], limits: 100/30d }
+  users:
+    match: /users
+    key: [user]
+    limits: 10/30d token_bucket
+    overrides: [{ key: { user: ann }, limits: 100/30d }]
+`
+
+func TestAPolicyKeepsItsCountsThroughAnUpgrade(t *testing.T) {
+	t.Parallel()
+	c := startReleased(t, 2, "--policy", kit.TempFile(t, "api.yaml", changedMeanings))
+	spend := func(n *proc.Node, want int) {
+		t.Helper()
+		for _, path := range []string{"/keys?client_token=abc", "/users?user=ann"} {
+			var response struct{ Decisions []struct{ Remaining int } }
+			check := map[string]any{"attributes": map[string]string{"method": "GET", "path": path, "ip": "192.0.2.1"}}
+			request := map[string]any{"checks": []any{check}, "timeout_ms": 10_000}
+			if err := proc.Call(t.Context(), "POST", "http://"+n.Checks()+"/v1/check", request, &response); err != nil {
+				t.Fatal(err)
+			}
+			if got := 100 - response.Decisions[0].Remaining; got != want {
+				t.Errorf("%s at %s: %d hits count, want %d", path, n.Name, got, want)
+			}
+		}
+	}
+	spend(c.Nodes[0], 1)
+	spend(c.Nodes[1], 2)
+	restartAs(t, c, c.Nodes[0], kit.Binary)
+	spend(c.Nodes[0], 3)
+	restartAs(t, c, c.Nodes[1], kit.Binary)
+	spend(c.Nodes[1], 4)
+	spend(c.Nodes[0], 5)
+}

@@ -244,6 +244,7 @@ type Attribute struct {
 	Secret bool
 	// SecretByDefault means that it is Secret, although the file does not say so (credentials.go).
 	SecretByDefault bool
+	wasShown        bool // see request.Source.WasShown
 	Lower           bool
 	Sizes           request.PrefixLengths // of `ip`, and of attributes that are the client's network
 }
@@ -294,6 +295,7 @@ func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 	}
 	a.SetByGateway = a.SetByGateway && (hasExpr || !a.Spoofable)
 	a.SecretByDefault = a.Secret && yamlfile.Every(sources, func(s *request.Source) bool { return s.SecretByDefault == s.Secret })
+	a.wasShown = slices.ContainsFunc(sources, func(s request.Source) bool { return s.WasShown })
 	// A client can invent an API key too, but that makes no gateway's header beside it a credential.
 	a.Spoofable = a.Spoofable || slices.ContainsFunc(sources, func(s request.Source) bool { return s.SecretByDefault && s.IsCredentialHeader })
 	return a

@@ -203,7 +203,7 @@ func (l *Lookup) DescribeInputs(s *request.Source, m *pattern.Pattern) string {
 		text := expr.Describe(input, value)
 		if of.Kind == request.FromAttribute {
 			text = l.Describe(of.Attribute, m)
-		} else if isText && (of.IsCredentialHeader || l.yieldsCredential(of)) {
+		} else if isText && (of.IsCredentialHeader || yieldsCredential(of)) {
 			text = input.Text() + " is present"
 		}
 		if !slices.Contains(shown, text) {

@@ -112,7 +112,7 @@ func (d *Reader) ReadAttributes(val *yaml.Node) {
 				sources = append(sources, s)
 			}
 		}
-		d.Callers.hideCredentials(name.Value, sources, unstated)
+		hideCredentials(name.Value, sources, unstated)
 		d.Callers.Attributes = append(d.Callers.Attributes, d.Callers.NewAttribute(name.Value, sources))
 		d.NameAt = append(d.NameAt, name)
 		d.Used = append(d.Used, false)

@@ -74,7 +74,9 @@ type Source struct {
 	Table, Column int              // for FromTable: its index among the policy's tables, and that of the source among the table's
 	Claim         int              // for FromClaim: its index among the claims that the policy reads
 	// SecretByDefault means that it is Secret only because it reads a known credential.
-	SecretByDefault    bool
+	SecretByDefault bool
+	// WasShown means that release 0.12.0 did not take it for a secret.
+	WasShown           bool
 	IsCredentialHeader bool // see caller.IsCredentialHeader and caller.IsNamedAsCredential
 	AsSent             bool // for FromAttribute: the expression gets the text of a secret, and not its hash
 	// AlternateFormats are the attribute's sources that parse the body in the other format: forms

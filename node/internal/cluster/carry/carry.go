@@ -59,7 +59,7 @@ func Raise(n Node, counters []Counter, deadline time.Time) (isDone []bool) {
 	var peeks batch
 	for i := range counters {
 		c := &counters[i]
-		peeks.add(c.From, transport.Check{Limits: plain(&c.Limit)})
+		peeks.add(c.From, transport.Check{Limits: c.formerLimit()})
 		peeks.add(c.To, transport.Check{Limits: plain(&c.Limit)})
 		peeks.add(c.To, transport.Check{Limits: c.markLimit()})
 	}
@@ -76,7 +76,7 @@ func Raise(n Node, counters []Counter, deadline time.Time) (isDone []bool) {
 		isDone[i] = isDecided(from) && isDecided(to) && isDecided(mark)
 		hasHits[i] = from.Current > 0
 		if isDone[i] && from.Current > to.Current {
-			parts = appendParts(parts, i, &counters[i].Limit, min(from.Current-to.Current, transport.MaxHits))
+			parts = appendParts(parts, i, &counters[i].formerLimit()[0], min(from.Current-to.Current, transport.MaxHits))
 		}
 	}
 	ages := agesOf(n, counters, parts, deadline)
@@ -147,8 +147,8 @@ func agesOf(n Node, counters []Counter, parts []part, deadline time.Time) []time
 	var peeks batch
 	var positions []int
 	for i, p := range parts {
-		if c := &counters[p.counter]; c.Limit.Algorithm == bucket.SlidingWindow || c.Limit.Algorithm == bucket.FirstHitWindow {
-			limits := plain(&c.Limit)
+		c := &counters[p.counter]
+		if limits := c.formerLimit(); limits[0].Algorithm == bucket.SlidingWindow || limits[0].Algorithm == bucket.FirstHitWindow {
 			limits[0].Count = uint32(p.newer + 1)
 			peeks.add(c.From, transport.Check{Limits: limits})
 			positions = append(positions, i)
@@ -161,6 +161,19 @@ func agesOf(n Node, counters []Counter, parts []part, deadline time.Time) []time
 		}
 	}
 	return ages
+}
+
+// formerLimit returns the limit of the former counter.
+func (c *Counter) formerLimit() []transport.Limit {
+	l := &c.Limit
+	if l.Former == nil {
+		return plain(l)
+	}
+	former := transport.NewLimit(l.Policy, l.Rule, l.Former.In(l.PolicyZone).Renewing(l.BillingDay))
+	if l.Shared {
+		former.Share()
+	}
+	return plain(&former)
 }
 
 // plain returns a limit that has the same counter, and only counts hits.
