@@ -68,6 +68,7 @@ func doors(b *testing.B, c door.Config) map[string]func() {
 		}
 	}
 	request := httptest.NewRequest("GET", "/items", nil)
+	request.RemoteAddr = "10.0.0.1:1234" // a gateway, whose header is believed
 	request.Header.Set("X-User", "42")
 	limited := middleware.With(c)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	checkRequest := &auth.CheckRequest{Attributes: &auth.AttributeContext{Request: &auth.AttributeContext_Request{
