@@ -1,10 +1,11 @@
 // Finds out whether a key is a credential of its request. Nodes get such a key only as a hash.
 //
-// A user can hide its own ID by sending it as X-Api-Key. That gains nothing, because a value and its hash are one caller.
+// A user can hide most IDs by sending them as X-Api-Key. The counter stays the same, but wildcards and bills lack the ID.
 
 "use strict"
 
 const { unescape } = process.getBuiltinModule("node:querystring")
+const { MAX_VALUE_BYTES } = require("./keys.cjs")
 
 /** @typedef {Generator<[name: string, value: unknown]>} Values */
 
@@ -22,8 +23,17 @@ const BEFORE_KEY = [
 const BEFORE_HARMLESS_TOKEN = ["continuation", "cursor", "idempotency", "max", "next", "page", "pagination", "per", "sync"]
 const QUESTIONS = ["has", "is", "no", "with"]
 const SESSION_COOKIE = /sess|(^|[^a-z])sid$/i
-const SIGNED_ID = /^(?:s:)?([^.:|]{16,})[.:|]/ // as in s:ID.SIGNATURE; a shorter ID is rather a user's
+const SIGNED_ID = /^s:([^.]{16,})\./ // express-session's s:ID.SIGNATURE; a shorter ID is rather a user's
+const NUMBER_OR_EMAIL = /^(\d{1,19}|[\w.+'-]+@[\w.-]+\.[A-Za-z]{2,})$/
 const MIN_PART = 8 // a shorter value may be a part of the key by chance
+
+/**
+ * A hash would not protect such a key, so only the option `secret` hides it.
+ * @param {string} key
+ */
+function isGuessable(key) {
+  return key.length <= MAX_VALUE_BYTES && NUMBER_OR_EMAIL.test(key)
+}
 
 /**
  * Says whether a key is or contains a credential.
@@ -33,6 +43,8 @@ const MIN_PART = 8 // a shorter value may be a part of the key by chance
  * @param {unknown} body what the application has parsed
  */
 function isCredential(key, { headers, path }, request, body = request.body) {
+  if (isGuessable(key)) return false
+  if (key.length > MAX_VALUE_BYTES) return true // it is hashed anyway, and slow to search
   const isInKey = (/** @type {unknown} */ secret) =>
     typeof secret === "string" && (secret === key || (secret.length >= MIN_PART && key.includes(secret)))
   const query = path.includes("?") ? new URLSearchParams(path.slice(path.indexOf("?"))) : []
@@ -99,11 +111,11 @@ function* bodyFields(body) {
   if (!body || typeof body !== "object" || Array.isArray(body) || ArrayBuffer.isView(body)) return
   const objects = new Set([body]) // a parser's own objects can refer to each other
   for (const object of objects) {
-    for (const [name, value] of object instanceof FormData ? object : Object.entries(object)) {
+    for (const [name, value] of Object.entries(object)) {
       yield [name, value]
       if (value && [Object.prototype, null].includes(Object.getPrototypeOf(value))) objects.add(value)
     }
   }
 }
 
-module.exports = { isCredential }
+module.exports = { isCredential, isGuessable }

@@ -91,6 +91,7 @@ class StintStore {
     /** @type {import("./store-hits.cjs").Hit} */
     const hit = { key, state: "counted" }
     this.#hits?.begin(hit)
+    this.#keys.learn(String(key))
     const checkKey = this.#keys.of(String(key))
     const decision = await this.#send(checkKey, this.#ownCount, { hits: 1 })
     if (decision.allowed) return this.#countOf(decision, this.#ownCount)
@@ -115,9 +116,8 @@ class StintStore {
     const state = this.#hits?.take(key) ?? "counted"
     if (state === "uncounted") return // it would free the hit of another request
     try {
-      const checkKey = this.#keys.of(String(key), false) // it may run in the context of another request
       // If the decrement of a denied request were recorded, it would lower the usage and other regions' counts.
-      await this.#send(checkKey, this.#ownCount, { hits: -1, record: state === "counted" })
+      await this.#send(this.#keys.of(String(key)), this.#ownCount, { hits: -1, record: state === "counted" })
     } catch (error) {
       this.#warnOnce(`a request that should be skipped still counts: ${error}`)
     }

@@ -126,4 +126,4 @@ function shortestIPv6(address) {
   return new URL(`http://[${address}]`).hostname.slice(1, -1)
 }
 
-module.exports = { parseAddress, parseNetwork, isInNetwork, addressKey, isPrivate, valueKey, countedKey, sha256 }
+module.exports = { MAX_VALUE_BYTES, parseAddress, parseNetwork, isInNetwork, addressKey, isPrivate, valueKey, countedKey, sha256 }

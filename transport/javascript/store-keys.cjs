@@ -6,7 +6,7 @@ const { AsyncLocalStorage } = process.getBuiltinModule("node:async_hooks")
 const { subscribe } = process.getBuiltinModule("node:diagnostics_channel")
 const { isIP, isIPv6 } = process.getBuiltinModule("node:net")
 const { keyInCode } = require("./code-keys.cjs")
-const { isCredential } = require("./credentials.cjs")
+const { isCredential, isGuessable } = require("./credentials.cjs")
 const { addressKey, valueKey } = require("./keys.cjs")
 
 const MAX_SHOWN = 10_000
@@ -20,7 +20,7 @@ subscribe("http.server.request.start", (/** @type {any} */ { response }) => resp
 class StoreKeys {
   #prefix
   #secret
-  /** @type {Set<string>} Keys that were no credentials of their requests. Older nodes count a value and its hash apart. */
+  /** @type {Set<string>} Keys that were no credentials of their requests. An override with a wildcard misses a hash. */
   #shown = new Set()
 
   /**
@@ -36,23 +36,22 @@ class StoreKeys {
    * Returns the key of a check.
    * @param {string} key the library's
    */
-  of(key, mayUseRequest = true) {
-    return keyInCode(this.#prefix, addressIn(key) ?? valueKey(key, this.#secret ?? !this.#mayShow(key, mayUseRequest)))
+  of(key) {
+    return keyInCode(this.#prefix, addressIn(key) ?? valueKey(key, this.#secret ?? !(this.#shown.has(key) || isGuessable(key))))
   }
 
   /**
+   * Compares a key with the current request. That is the key's own only for an increment, and not in an admin's route.
    * @param {string} key
-   * @param {boolean} mayUseRequest
    */
-  #mayShow(key, mayUseRequest) {
+  learn(key) {
     const response = responses.getStore()
     // The callbacks of a pooled connection keep the context of the request that has opened it.
-    if (!mayUseRequest || !response || response.writableEnded || response.destroyed) return this.#shown.has(key)
+    if (this.#secret !== undefined || isIP(key) || !response || response.writableEnded || response.destroyed) return
     const { req } = response
-    if (isCredential(key, { headers: req.headers, path: req.url ?? "" }, req)) return false
     if (this.#shown.size >= MAX_SHOWN) this.#shown.clear()
-    this.#shown.add(key)
-    return true
+    if (isCredential(key, { headers: req.headers, path: req.url ?? "" }, req)) this.#shown.delete(key)
+    else this.#shown.add(key)
   }
 }
 

@@ -12,10 +12,11 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/caller/codelimit"
 )
 
-// Nodes get a key only as a hash if it is a credential of its request. A user can hide its own ID by sending it as
-// X-Api-Key. That gains nothing, because a value and its hash are one caller.
+// Nodes get a key only as a hash if it is a credential of its request. A user can hide most IDs by sending them as
+// X-Api-Key. The counter stays the same, but wildcards and bills lack the ID.
 
 const (
 	// minCredentialPart is the length from which a credential is not a part of the key by chance.
@@ -23,8 +24,11 @@ const (
 	maxKeptJSON       = 1 << 20
 )
 
-// signedID matches the start of a cookie such as s:ID.SIGNATURE. A shorter ID is rather a user's.
-var signedID = regexp.MustCompile(`^(?:s:)?([^.:|]{16,})[.:|]`)
+// signedID matches the start of express-session's s:ID.SIGNATURE. A shorter ID is rather a user's.
+var signedID = regexp.MustCompile(`^s:([^.]{16,})\.`)
+
+// guessable matches a number or an email address. A hash would not protect such a key, so only Secret hides it.
+var guessable = regexp.MustCompile(`^(\d{1,19}|[\w.+'-]+@[\w.-]+\.[A-Za-z]{2,})$`)
 
 // keyOf calls Key, and reports whether its result is a secret.
 func (l *codeLimiter) keyOf(r *http.Request) (key string, isSecret bool) {
@@ -38,8 +42,14 @@ func (l *codeLimiter) keyOf(r *http.Request) (key string, isSecret bool) {
 		defer body.release(r)
 	}
 	key = l.Key(r)
+	if len(key) > codelimit.MaxValue { // it is hashed anyway, and slow to search
+		return key, true
+	}
+	if key == "" || guessable.MatchString(key) {
+		return key, false
+	}
 	k := keyText(key)
-	return key, key != "" && (k.hasHeader(r) || k.hasCookie(r) || k.hasParameter(r) || k.hasField(body.fields()))
+	return key, k.hasHeader(r) || k.hasCookie(r) || k.hasParameter(r) || k.hasField(body.fields())
 }
 
 // A keptBody keeps what Key reads of a body. A request has its parsed form, but no parsed JSON.

@@ -77,8 +77,16 @@ func TestACredentialInCodeIsHashed(t *testing.T) {
 	}
 }
 
+func TestALongKeyIsNotComparedWithTheRequest(t *testing.T) {
+	long := strings.Repeat("k", codelimit.MaxValue+1)
+	l := &codeLimiter{Key: func(*http.Request) string { return long }}
+	if _, isSecret := l.keyOf(httptest.NewRequest("GET", "/", nil)); !isSecret {
+		t.Error("a key that is hashed for its length is no secret, so the request was searched for it")
+	}
+}
+
 func TestSecretSettlesWhetherAKeyIsHashed(t *testing.T) {
-	if !isHidden(t, LimitConfig{Secret: new(true)}, httptest.NewRequest("GET", "/", nil), liveKey) {
+	if !isHidden(t, LimitConfig{Secret: new(true)}, httptest.NewRequest("GET", "/", nil), "42") {
 		t.Error("a key is shown although Secret is true")
 	}
 	if isHidden(t, LimitConfig{Secret: new(false)}, httptest.NewRequest("GET", "/?api_key="+liveKey, nil), liveKey) {

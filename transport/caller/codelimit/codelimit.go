@@ -19,8 +19,8 @@ import (
 const (
 	maxName   = 64
 	valueName = "key="
-	// maxValue is the longest value, with its quotes, that a key contains unhashed.
-	maxValue   = 128
+	// MaxValue is the longest value, with its quotes, that a key contains unhashed.
+	MaxValue   = 128
 	ipv6Prefix = 64
 )
 
@@ -107,7 +107,7 @@ func ValueKey(value string) []byte {
 		return AddressKey(ip)
 	}
 	key := caller.AppendValue([]byte(valueName), []byte(value), bare.MatchString(value))
-	if len(key) > len(valueName)+maxValue {
+	if len(key) > len(valueName)+MaxValue {
 		return SecretKey(value)
 	}
 	return key

@@ -68,6 +68,7 @@ for (const [name, callerOf] of Object.entries(integrations)) {
 
   test(`the option secret settles it in ${name}`, async () => {
     assert.equal(await callerOf({ key: () => SECRET, secret: true }), hashed())
+    assert.equal(await callerOf({ key: () => "42", secret: true }), hashed("42"))
     assert.equal(await callerOf({ key: () => SECRET, secret: false }, `api_key=${SECRET}`), `key=${SECRET}`)
   })
 }
@@ -93,10 +94,28 @@ test("the fields of a parsed body", async () => {
 test("a store hides a key that it has not seen with its request", async () => {
   const store = new StintStore(limiter, { prefix: "api" })
   await through(libraryLimit({ keyGenerator: () => "ann", store }))
-  for (const [key, want] of [["ann", "key=ann"], [SECRET, hashed()], ["192.0.2.1", "ip=192.0.2.1"]]) {
+  for (const [key, want] of [["ann", "key=ann"], [SECRET, hashed()], ["42", "key=42"], ["192.0.2.1", "ip=192.0.2.1"]]) {
     await store.resetKey(key)
     assert.equal(caller, want)
   }
+})
+
+test("a store hides the credential that an admin's route names", async () => {
+  const store = new StintStore(limiter, { prefix: "api" })
+  libraryLimit({ store })
+  for (const method of /** @type {const} */ (["get", "resetKey", "decrement"])) {
+    /** @type {import("express").RequestHandler} */
+    const route = (req, res) => store[method](SECRET).then(() => res.end())
+    assert.equal(await through(route), hashed(), method)
+  }
+})
+
+test("a long key is not compared with the request", async () => {
+  const key = (/** @type {any} */ req) => {
+    req.body = Object.defineProperty({}, "field", { enumerable: true, get: () => assert.fail("the body is searched") })
+    return "k".repeat(129)
+  }
+  assert.equal(await through(rateLimit(limiter, { ...options, key })), hashed("k".repeat(129)))
 })
 
 test("a caller gets no second counter by sending its key as a credential", async () => {

@@ -1,6 +1,6 @@
 """Finds out whether a key is a credential of its request. Nodes get such a key only as a hash.
 
-A user can hide its own ID by sending it as X-Api-Key. That gains nothing, because a value and its hash are one caller.
+A user can hide most IDs by sending them as X-Api-Key. The counter stays the same, but wildcards and bills lack the ID.
 """
 
 import base64
@@ -10,6 +10,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 from urllib.parse import parse_qsl, unquote
+
+from stint._keys import MAX_VALUE_BYTES
 
 # The names are those that a policy takes for a credential's. One table of cases tests all clients.
 _KNOWN_NAMES = frozenset((
@@ -26,9 +28,16 @@ _BEFORE_HARMLESS_TOKEN = "continuation cursor idempotency max next page paginati
 _QUESTIONS = ("has", "is", "no", "with")
 _WORD = re.compile(r"[A-Z]+[a-z]*|[a-z]+")
 _SESSION_COOKIE = re.compile(r"sess|(^|[^a-z])sid$", re.IGNORECASE)
-_SIGNED_ID = re.compile(r"(?:s:)?([^.:|]{16,})[.:|]")  # as in s:ID.SIGNATURE; a shorter ID is rather a user's
+_SIGNED_ID = re.compile(r"s:([^.]{16,})\.")  # express-session's s:ID.SIGNATURE; a shorter ID is rather a user's
+_NUMBER_OR_EMAIL = re.compile(r"[0-9]{1,19}|[\w.+'-]+@[\w.-]+\.[A-Za-z]{2,}", re.ASCII)
 _MIN_PART = 8  # a shorter value may be a part of the key by chance
 _MAX_BODY_BYTES = 1 << 20
+_MAX_FIELDS = 10_000
+
+
+def is_guessable(key: str) -> bool:
+    """A hash would not protect such a key, so only the option `secret` hides it."""
+    return len(key) <= MAX_VALUE_BYTES and bool(_NUMBER_OR_EMAIL.fullmatch(key))
 
 
 def is_credential(key: str, request: Any) -> bool:
@@ -36,8 +45,16 @@ def is_credential(key: str, request: Any) -> bool:
     def is_in_key(secret: object) -> bool:
         return isinstance(secret, str) and (secret == key or (len(secret) >= _MIN_PART and secret in key))
 
+    if is_guessable(key):
+        return False
+    if len(key) > MAX_VALUE_BYTES:  # it is hashed anyway, and slow to search
+        return True
     headers, query = _head_of(request)
-    values = [*_header_values(headers), *(parse_qsl(query) if query else ()), *_body_fields(request)]
+    try:
+        parameters = parse_qsl(query, max_num_fields=_MAX_FIELDS) if query else []
+    except ValueError:  # any of them may be the key
+        return True
+    values = [*_header_values(headers), *parameters, *_body_fields(request)]
     if any(is_in_key(value) and _names_credential(name) for name, value in values):
         return True
     cookies = _cookie_values(headers)
@@ -112,7 +129,8 @@ def _body_fields(request: Any) -> Iterator[tuple[str, object]]:
     read = kept.get("_body") or kept.get("_cached_data")  # the application may have parsed it by itself
     if read and not any(bodies) and len(read) <= _MAX_BODY_BYTES:
         with contextlib.suppress(ValueError, RecursionError):
-            bodies.append(json.loads(read) if read.lstrip().startswith(b"{") else dict(parse_qsl(read.decode())))
+            is_json = read.lstrip().startswith(b"{")
+            bodies.append(json.loads(read) if is_json else dict(parse_qsl(read.decode(), max_num_fields=_MAX_FIELDS)))
     while bodies:
         body = bodies.pop()
         for name, value in body.items() if isinstance(body, Mapping) else ():

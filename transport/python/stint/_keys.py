@@ -10,7 +10,7 @@ from typing import Any
 
 type Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
-_MAX_VALUE_BYTES = 128
+MAX_VALUE_BYTES = 128
 _NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
 _PRIVATE = re.compile(r"ip=(127\.|10\.|192\.168\.|172\.(1[6-9]|2[0-9]|3[01])\.|::1/|f[cd][0-9a-f]{2}:)")
 _BARE = re.compile(r"[A-Za-z0-9._@~:+/-]+")  # more than in a policy, so that key=user:42 needs no quotes in a shell
@@ -82,7 +82,7 @@ def _written(value: str) -> str:
     if not _BARE.fullmatch(value):
         escaped = value.replace("\\", "\\\\").replace('"', '\\"')
         written = '"' + _INVISIBLE.sub(lambda match: "".join(f"\\x{byte:02x}" for byte in _utf8(match[0])), escaped) + '"'
-    if len(written.encode()) > _MAX_VALUE_BYTES:
+    if len(written.encode()) > MAX_VALUE_BYTES:
         return _hashed(_utf8(value))
     return written
 

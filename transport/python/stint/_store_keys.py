@@ -19,7 +19,7 @@ from limits.limits import GRANULARITIES
 
 from stint._code_keys import key_in_code
 from stint._core.check import _text
-from stint._credentials import is_credential
+from stint._credentials import is_credential, is_guessable
 from stint._keys import address_key, value_key
 
 MAX_AMOUNT = 4_294_967_294  # a counter has room for one more hit, which shows that the limit is exceeded
@@ -30,6 +30,7 @@ _MAX_NAME = 64
 _ESCAPED = re.compile(r'[^!-~]|["\\%]')  # a space separates the parts of a name
 _CACHED_KEYS = 1024  # a request with rate limit headers takes three operations
 _MANY_RULES = 500  # a node names 1,000
+_REQUEST_ATTRIBUTES = ("query_params", "get_full_path")  # of Starlette and of Django
 
 
 class Counter(NamedTuple):
@@ -56,9 +57,9 @@ class Keys:
             return hidden if self._secret else plain
         whole = self._caller_with_slash()
         request = _current_request()
-        is_secret = request is None or is_credential(whole or caller, request)
+        is_secret = not is_guessable(caller) if request is None else is_credential(whole or caller, request)
         if whole and is_secret and request is not None:
-            self._warn_once("a key has a credential with a slash, so reports show it: set the storage's option secret to True")
+            self._warn_once("a key with a slash may have a credential, and reports show it: set the storage's option secret")
         # Its rule has the rest of such a key. If that depended on the request, a caller could get a second counter.
         return hidden if is_secret and not whole else plain
 
@@ -116,8 +117,9 @@ def _current_request() -> Any:
     flask = sys.modules.get("flask")
     if flask and flask.has_request_context():
         return flask.request._get_current_object()
-    requests = (found for found in _variables("request") if hasattr(found, "query_params") or hasattr(found, "META"))
-    return next(requests, None)  # of Starlette or Django
+    # Only the type is safe to ask, because a proxy such as Flask's raises an error outside a request.
+    requests = (found for found in _variables("request") if any(hasattr(type(found), name) for name in _REQUEST_ATTRIBUTES))
+    return next(requests, None)
 
 
 def _variables(name: str) -> Iterator[object]:

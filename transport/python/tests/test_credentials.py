@@ -6,6 +6,7 @@ import json
 import pathlib
 import unittest
 from typing import Any
+from unittest import mock
 
 import fastapi
 import flask
@@ -109,8 +110,14 @@ class CredentialsTest(unittest.TestCase):
         self.assertEqual(self.in_flask(lambda request: "ann", data={"api_key": SECRET}), "key=ann")
         self.assertEqual(self.read_by_view, f"api_key={SECRET}".encode())
 
+    def test_a_long_key_and_a_huge_query_are_not_searched(self) -> None:
+        with mock.patch("stint._credentials._head_of", side_effect=AssertionError):
+            self.assertEqual(self.in_wsgi(lambda _: "k" * 129), hashed("k" * 129))
+        self.assertEqual([self.in_wsgi(lambda _: "ann", "a=1&" * count) for count in (9_999, 10_000)], ["key=ann", hashed("ann")])
+
     def test_the_option_secret_settles_it(self) -> None:
         self.assertEqual(self.in_wsgi(lambda _: SECRET, secret=True), hashed(SECRET))
+        self.assertEqual(self.in_wsgi(lambda _: 42, secret=True), hashed("42"))
         self.assertEqual(self.in_wsgi(lambda _: SECRET, f"api_key={SECRET}", secret=False), f"key={SECRET}")
         with self.assertRaisesRegex(TypeError, "secret must be True or False"):
             self.in_wsgi(lambda _: SECRET, secret="false")
@@ -131,6 +138,10 @@ class CredentialsTest(unittest.TestCase):
         self.assertEqual(self.in_storage("ann"), f"{rule} {hashed('ann')}", "without a request")
         self.assertEqual(self.in_storage("192.0.2.1"), f"{rule} ip=192.0.2.1")
         self.assertEqual(self.in_storage("org/7"), f"7/{rule} key=org", "a node needs the text to apply a block of org/7")
+
+    def test_the_storage_outside_a_request_of_flask(self) -> None:
+        request = flask.request  # noqa: F841 (the storage looks for this name)
+        self.assertEqual([self.in_storage(key).split()[1] for key in ("ann", "42")], [hashed("ann"), "key=42"])
 
     def test_a_caller_gets_no_second_counter_by_sending_its_key_as_a_credential(self) -> None:
         for value in CASES["keys"]:
