@@ -106,14 +106,28 @@ class FixedWindow extends Window {
     if (!isMonth && ms !== DAY && ms !== 7 * DAY) return (Math.floor(date / ms) + 1) * ms
     const [, zone = "UTC"] = /time_zone=(\S+)/.exec(text) ?? []
     const [, renewsOn = 1] = /renews_on=(\d+)/.exec(text) ?? []
-    let day = Reflect.get(globalThis, "Temporal").Instant.fromEpochMilliseconds(date).toZonedDateTimeISO(zone).toPlainDate()
+    let midnight = Math.floor(wallTime(date, zone) / DAY) * DAY
     const startsWindow = () => {
-      return isMonth ? day.day === Math.min(Number(renewsOn), day.daysInMonth) : ms === DAY || day.dayOfWeek === 1
+      const day = new Date(midnight)
+      const daysInMonth = new Date(Date.UTC(day.getUTCFullYear(), day.getUTCMonth() + 1, 0)).getUTCDate()
+      return isMonth ? day.getUTCDate() === Math.min(Number(renewsOn), daysInMonth) : ms === DAY || day.getUTCDay() === 1
     }
-    do day = day.add({ days: 1 })
+    do midnight += DAY
     while (!startsWindow())
-    return day.toZonedDateTime(zone).epochMilliseconds
+    // The zone's offset may change near that midnight, which may then come twice or never.
+    const offsets = [midnight - DAY, midnight + DAY].map((near) => wallTime(near, zone) - near)
+    return Math.min(...offsets.map((offset) => midnight - offset).filter((start) => wallTime(start, zone) >= midnight))
   }
+}
+
+/**
+ * Returns what the clocks of a zone show at a date, as if that were UTC. Some runtimes lack Temporal.
+ * @param {number} date
+ * @param {string} timeZone
+ */
+function wallTime(date, timeZone) {
+  if (timeZone === "UTC") return date
+  return Date.parse(`${new Date(date).toLocaleString("sv", { timeZone }).replace(" ", "T")}Z`) // Swedish dates follow ISO 8601
 }
 
 /** Has the methods of Window. */

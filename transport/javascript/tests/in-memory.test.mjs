@@ -34,6 +34,7 @@ test("a fixed window ends with the calendar", async (t) => {
   const cases = JSON.parse(readFileSync("limits.json", "utf8")).fixed_windows
   let now = 0
   t.mock.method(Date, "now", () => now)
+  t.mock.property(/** @type {any} */ (globalThis), "Temporal", undefined) // as in other runtimes
   for (const [limit, text] of Object.entries(cases.ends)) {
     now = Date.parse(cases.now)
     const [client, end, got] = [new Client("memory://"), Date.parse(text), /** @type {boolean[]} */ ([])]
