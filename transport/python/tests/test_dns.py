@@ -143,7 +143,9 @@ class BlockingTest(unittest.TestCase):
     def test_calls_stop_waiting_for_silent_lookups(self) -> None:
         self.connect("silent.test", timeout=0.05)
         (name,) = self.client._cluster.dns.names.values()
+        deadline = time.monotonic() + PATIENCE
         while not name.is_silent:
+            self.assertLess(time.monotonic(), deadline, "the name never counts as silent")
             self.allow()
         self.assertGreaterEqual(len(name.running()), 4)
         self.client._cluster.timeout = PATIENCE * 10
