@@ -23,6 +23,7 @@ class Counting {
   isEndReported = false
 
   #hasStarted = false
+  #hasFailed = false // before its response, so the status is a guess
   #status = 0 // until the correction is sent
   #cluster
   #conditions
@@ -50,8 +51,12 @@ class Counting {
   write() {}
 
   /** @type {Follower["end"]} */
-  end(ending) {
-    if (ending === "cut" && !this.#hasStarted) this.start(500) // the application has failed
+  end(ending, error) {
+    if (ending === "cut" && !this.#hasStarted) {
+      const own = error?.status ?? error?.statusCode
+      this.#hasFailed = true
+      this.start(own >= 400 && own <= 599 ? own : 500)
+    }
     this.ending ??= ending
   }
 
@@ -77,12 +82,14 @@ class Counting {
     const { key, limits, hits = 1 } = this.#check
     const { via, receipt } = this.verdict
     const checks = []
-    if (this.#answerOf("countIf", status) === false) {
+    // An outer handler may turn an exception into a 401. So a limit that counts only failures keeps the hits of a crash.
+    const isCrash = this.#hasFailed && status >= 500
+    if (this.#answerOf("countIf", status) === false && (!isCrash || this.#answerOf("countIf", 200))) {
       const refund = { key, limits, hits: -hits }
       if (via === "local") local.giveBack(refund)
       else if (receipt || memory) checks.push({ ...refund, receipt, id: newID() })
     }
-    if (this.#answerOf("resetIf", status) === true) {
+    if (!this.#hasFailed && this.#answerOf("resetIf", status) === true) {
       const reset = resetOf(key, limits)
       local.giveBack(reset)
       checks.push(reset)

@@ -37,8 +37,11 @@ function rateLimit(client, options = {}) {
     Reflect.set(request, "stint", verdict)
     if (!verdict.allowed && options.onDenied) {
       const { status, headers } = headOfDenial(verdict)
-      const result = options.onDenied(/** @type {any} */ (request), reply.code(status).headers(headers), verdict)
-      const payload = result === reply ? undefined : await result // a reply is a promise of its own end
+      reply.code(status).headers(headers)
+      Reflect.set(reply, "then", undefined) // a function that returns the reply would otherwise wait for its end
+      const payload = await Promise.try(options.onDenied, /** @type {any} */ (request), reply, verdict)
+        .then((result) => (result === reply ? undefined : result))
+        .finally(() => Reflect.deleteProperty(reply, "then"))
       if (payload !== undefined && !reply.sent) reply.send(payload) // as for a route's handler
       else respondUnlessAnswered(res, admission, () => deny(reply, verdict))
       return false

@@ -58,7 +58,7 @@ async function followFetchResponse(request, verdict, ticket, respond) {
     }
     return withMissingHeaders(response, added, body)
   } catch (error) {
-    await finish(ticket, "cut")
+    await finish(ticket, "cut", error)
     throw error
   }
 }
@@ -147,9 +147,10 @@ async function followBody(ticket, reader) {
 /**
  * @param {Ticket | undefined} ticket
  * @param {"cut" | "abandoned"} ending
+ * @param {unknown} [error] the application's
  */
-async function finish(ticket, ending) {
-  ticket?.end(ending)
+async function finish(ticket, ending, error) {
+  ticket?.end(ending, error)
   await ticket?.report()
 }
 

@@ -5,6 +5,7 @@
 const { startTimer, stopTimer } = require("./core/timers.cjs")
 
 const PATIENCE = 1000 // a function that has returned may still respond from a callback, as res.render does
+const WRITERS = ["setHeader", "setHeaders", "appendHeader", "removeHeader", "writeHead", "write", "end"]
 
 /**
  * Sends the default denial unless the response starts soon. Call it when onDenied has returned.
@@ -18,9 +19,8 @@ function respondUnlessAnswered(res, admission, respond) {
   const timer = startTimer(() => {
     if (isOver()) return
     admission.warnOnce("onDenied has not responded, so denials get the default response: respond before its promise resolves")
-    res.once("finish", () => { // a late response would throw in its callback, which ends the process
-      for (const name of ["setHeader", "removeHeader", "writeHead", "write", "end"]) Reflect.set(res, name, () => res)
-    })
+    const mute = () => WRITERS.forEach((name) => Reflect.set(res, name, () => res))
+    res.once("finish", mute).once("close", mute) // a late response would throw in its callback, which ends the process
     respond()
   }, PATIENCE)
   res.once("close", () => stopTimer(timer))

@@ -120,7 +120,7 @@ class Ticket {
     this.#drainPause?.refresh()
   }
 
-  /** @param {NonNullable<Ticket["ending"]>} ending */
+  /** @type {(ending: NonNullable<Ticket["ending"]>, error?: any) => void} A limit in code reads the application's error. */
   end(ending) {
     this.ending ??= ending
   }

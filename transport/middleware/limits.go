@@ -58,8 +58,8 @@ type LimitConfig struct {
 	// Cost returns the hits that a request spends. Anything below 1 costs 1.
 	Cost func(*http.Request) int
 	// CountIf refunds a request by returning false for the status of its response. A request spends before its
-	// handler runs, so that guesses in parallel cannot exceed the limit. A panic counts as a 500. The request
-	// stays counted if its context ends before the response.
+	// handler runs, so that guesses in parallel cannot exceed the limit. A panic is refunded if CountIf counts a
+	// 200 and no 500. The request stays counted if its context ends before the response.
 	CountIf func(status int) bool
 	// ResetIf clears the caller's hits and lockouts by returning true for the status of a response.
 	ResetIf func(status int) bool
@@ -133,7 +133,12 @@ func LimitWith(checker transport.Checker, config LimitConfig) func(http.Handler)
 						l.correct(ofRequest, callerKey, decided, status)
 					}
 				}}
-				defer watched.note(http.StatusInternalServerError) // has an effect only after a panic
+				defer func() {
+					if hasPanicked := !watched.hasStatus; hasPanicked {
+						removeIfShared(w.Header(), r, headers)
+						l.correctPanic(r, decided)
+					}
+				}()
 				next.ServeHTTP(watched, r)
 				watched.note(http.StatusOK)
 			}

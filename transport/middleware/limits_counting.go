@@ -3,6 +3,7 @@ package middleware
 import (
 	"errors"
 	"fmt"
+	"net/http"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller/codelimit"
@@ -30,11 +31,23 @@ func ResetCaller(checker transport.Checker, name string, limits []string, caller
 // correct applies CountIf and ResetIf to a request that was allowed.
 func (l *codeLimiter) correct(rule *codelimit.Rule, callerKey []byte, allowed *transport.Request, status int) {
 	if l.CountIf != nil && !l.CountIf(status) {
-		for _, refund := range transport.AppendRefunds(nil, allowed.Checks, allowed.Decisions) {
-			decide(l.checker, refund)
-		}
+		l.refund(allowed)
 	}
 	if l.ResetIf != nil && l.ResetIf(status) {
 		decide(l.checker, rule.Reset(callerKey))
+	}
+}
+
+// correctPanic applies CountIf to a request whose handler has panicked. An outer handler may turn that into a 401, so a
+// limit that counts only failures keeps the hits.
+func (l *codeLimiter) correctPanic(r *http.Request, allowed *transport.Request) {
+	if l.CountIf != nil && r.Context().Err() == nil && !l.CountIf(http.StatusInternalServerError) && l.CountIf(http.StatusOK) {
+		l.refund(allowed)
+	}
+}
+
+func (l *codeLimiter) refund(allowed *transport.Request) {
+	for _, refund := range transport.AppendRefunds(nil, allowed.Checks, allowed.Decisions) {
+		decide(l.checker, refund)
 	}
 }

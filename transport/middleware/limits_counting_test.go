@@ -92,23 +92,30 @@ func TestAClientThatLeavesResetsNothing(t *testing.T) {
 	}
 }
 
-func TestAPanicCountsAs500(t *testing.T) {
-	var got []int
-	limit := LimitWith(newNode(), LimitConfig{Name: "api", Limits: []string{"1/1h"}, CountIf: func(status int) bool {
-		got = append(got, status)
-		return status < http.StatusInternalServerError
-	}})
-	func() {
-		defer func() {
-			if cause := recover(); cause != "bug" {
-				t.Errorf("the server gets the panic %v, want the handler's", cause)
-			}
+func TestAPanicIsRefundedOnlyByAQuotaOfSuccesses(t *testing.T) {
+	for name, c := range map[string]struct {
+		config LimitConfig
+		want   []int
+	}{
+		"a quota of successes": {LimitConfig{CountIf: func(status int) bool { return status < 500 }}, []int{200, 429}},
+		"a limit on failures":  {LimitConfig{CountIf: func(status int) bool { return status == 401 }}, []int{429, 429}},
+		"a limit on crashes":   {LimitConfig{CountIf: func(status int) bool { return status != 404 }}, []int{429, 429}},
+		"a reset":              {LimitConfig{ResetIf: func(status int) bool { return status != 401 }}, []int{429, 429}},
+	} {
+		c.config.Name, c.config.Limits = "api", []string{"1/1h"}
+		limit := LimitWith(newNode(), c.config)
+		func() {
+			defer func() {
+				if cause := recover(); cause != "bug" {
+					t.Errorf("the server gets the panic %v, want the handler's", cause)
+				}
+			}()
+			handler := limit(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") }))
+			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/", nil))
 		}()
-		handler := limit(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") }))
-		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/", nil))
-	}()
-	if next := statusesOf(limit, "? ?"); !slices.Equal(got, []int{500, 200}) || !slices.Equal(next, []int{200, 429}) {
-		t.Errorf("CountIf got %v, and the requests after the panic %v, want [500 200] and [200 429]", got, next)
+		if got := statusesOf(limit, "? ?"); !slices.Equal(got, c.want) {
+			t.Errorf("under %s, the requests after a panic got %v, want %v", name, got, c.want)
+		}
 	}
 }
 

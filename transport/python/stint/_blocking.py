@@ -37,9 +37,9 @@ def decide(
     return admission.conclude()
 
 
-def correct(client: Client, admission: Admission, status: int) -> None:
+def correct(client: Client, admission: Admission, outcome: int | Exception) -> None:
     """Applies count_if and reset_if. Call it before the client gets the response, whose next request then finds it done."""
-    if items := admission.corrections(status):
+    if items := admission.corrections(outcome):
         client._call(_Batch(client._cluster, _CHECK, items))
 
 

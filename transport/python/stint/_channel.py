@@ -50,12 +50,12 @@ class Channel:
     async def __aenter__(self) -> Channel:
         return self
 
-    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
         try:
-            # The server responds to an error with 500. A client that has caused it by leaving gets no refund.
-            if kind and issubclass(kind, Exception) and not self._incoming.has_client_left:
+            # A client that has caused an error by leaving gets no refund.
+            if isinstance(error, Exception) and not self._incoming.has_client_left:
                 for client, admission in self._counted:
-                    await _correct(client, admission, 500)
+                    await _correct(client, admission, error)
         finally:
             await self._close(kind)
 
@@ -360,8 +360,8 @@ def _correcting(client: Client, admission: Admission, send: Send) -> Send:
     return send_corrected
 
 
-async def _correct(client: Client, admission: Admission, status: int) -> None:
-    if items := admission.corrections(status):
+async def _correct(client: Client, admission: Admission, outcome: int | Exception) -> None:
+    if items := admission.corrections(outcome):
         await asyncio.shield(asyncio.gather(*(client._sender.submit(_CHECK, item) for item in items)))
 
 

@@ -21,20 +21,29 @@ class Counting(NamedTuple):
     count_if: Callable[[int], object] | None
     reset_if: Callable[[int], object] | None
 
-    def corrections(self, check: Mapping[str, Any], decision: Decision, status: int) -> list[_Item]:
+    def corrections(self, check: Mapping[str, Any], decision: Decision, outcome: int | Exception) -> list[_Item]:
         """Takes an allowed check. Corrects the local limits, and returns the checks for the nodes, in their order."""
         checks = []
-        if self.count_if and not _answer_of("count_if", self.count_if, status):
+        if self.count_if and not _counts(self.count_if, outcome):
             refund = {"key": check["key"], "limits": check["limits"], "hits": -_hits_of(check)}
             if decision["via"] == "local":
                 self.cluster.local.give_back(refund)
             elif decision["receipt"] or self.cluster.memory:
                 checks.append({**refund, "receipt": decision["receipt"]})
-        if self.reset_if and _answer_of("reset_if", self.reset_if, status):
+        if self.reset_if and isinstance(outcome, int) and _answer_of("reset_if", self.reset_if, outcome):
             reset = reset_of(check["key"], check["limits"])
             self.cluster.local.give_back(reset)
             checks.append(reset)
         return [_Item.of_check(each) for each in checks]
+
+
+def _counts(count_if: Callable[[int], object], outcome: int | Exception) -> bool:
+    """Outer middleware may turn an exception into a 401. So a limit that counts only failures keeps the hits of a crash."""
+    if isinstance(outcome, int):
+        return _answer_of("count_if", count_if, outcome)
+    own = (getattr(outcome, name, None) for name in ("status_code", "code"))  # as in Starlette and Werkzeug
+    status = next((each for each in own if isinstance(each, int) and 400 <= each <= 599), 500)
+    return _counts(count_if, status) or (status >= 500 and not _counts(count_if, 200))
 
 
 def _answer_of(option: str, function: Callable[[int], object], status: int) -> bool:

@@ -2,11 +2,25 @@
 
 from typing import Any
 
-from flask import Response, current_app, request
+from flask import Flask, Response, current_app, request
 from werkzeug.exceptions import TooManyRequests
 
 from stint import Decision
 from stint._options import Options
+
+
+def handled_denial_in(app: Flask, environ: dict[str, Any], verdict: Decision, options: Options) -> Response | None:
+    """Is handled_denial for middleware. The context opens the session and runs the teardown functions, which may fail."""
+    try:
+        context = app.request_context(environ)
+        try:
+            context.push()  # if this fails, `with` would leave the context in the thread
+            return handled_denial(verdict, options)
+        finally:
+            context.pop()
+    except Exception as error:
+        options.note_failed_handler(error)
+        return None
 
 
 def handled_denial(verdict: Decision, options: Options) -> Response | None:

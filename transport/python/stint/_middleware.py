@@ -93,7 +93,7 @@ class Admission(abc.ABC):
     def attach(self, body: bytes | None) -> None:
         """Only a policy reads the body."""
 
-    def corrections(self, status: int) -> list[_Item]:
+    def corrections(self, outcome: int | Exception) -> list[_Item]:
         """Returns the checks to send before the client gets an allowed request's response. Only its first call has any."""
         return []
 
@@ -140,9 +140,9 @@ class LimitsAdmission(Admission):
         if not self.verdict and self.verdict["by"]:
             self._limits.note_denial(self._request, call.item.fields)
 
-    def corrections(self, status: int) -> list[_Item]:
+    def corrections(self, outcome: int | Exception) -> list[_Item]:
         check, self._uncorrected = self._uncorrected, None
-        return self._counting.corrections(check, self.verdict, status) if check else []
+        return self._counting.corrections(check, self.verdict, outcome) if check else []
 
 
 class PolicyAdmission(Admission):

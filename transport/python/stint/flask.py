@@ -86,7 +86,7 @@ def _admit(client: Client, options: Options, locate: Callable[[Declaration], Pla
     verdict = environ["stint.decision"] = decide(client, admission, read_body=lambda _: None, has_client_left=lambda: False)
 
     if verdict and options.reads_status:
-        environ.setdefault("stint.on_error", []).append(functools.partial(correct, client, admission, 500))
+        environ.setdefault("stint.on_error", []).append(functools.partial(correct, client, admission))
 
     @after_this_request  # which also covers abort()
     def finish(response: Response) -> Response:
@@ -103,10 +103,10 @@ def _admit(client: Client, options: Options, locate: Callable[[Declaration], Pla
 
 @request_tearing_down.connect
 def _note_error(app: Flask, exc: BaseException | None = None, **_: object) -> None:
-    """With PROPAGATE_EXCEPTIONS, an error gets its 500 from the server, and no function of Flask sees that response."""
+    """With PROPAGATE_EXCEPTIONS, an error leaves Flask, and no function of Flask sees its response."""
     if isinstance(exc, Exception):
         for note in request.environ.pop("stint.on_error", ()):
-            note()
+            note(exc)
 
 
 def _as_blocking(function: Callable[..., Any]) -> Callable[..., Any]:

@@ -16,7 +16,7 @@ from stint._middleware import (
 from stint._options import MiddlewareOptions, Options
 from stint._stack import MIDDLEWARE, link
 
-lazy from stint._flask_denial import handled_denial
+lazy from stint._flask_denial import handled_denial_in
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -70,28 +70,27 @@ class RateLimitMiddleware:
             correct(self._client, admission, int(status[:3]))
             return start_response(status, with_policy_headers(headers, verdict), exc_info)
 
-        with self._error_is_500(admission):
+        with self._correcting_errors(admission):
             body = self.app(environ, start_with_headers)
         is_lazy = self._options.reads_status and inspect.isgenerator(body)  # it may raise before it starts its response
         return self._generated(body, admission) if is_lazy else body
 
     def _generated(self, body: Iterable[bytes], admission: Admission) -> Iterator[bytes]:
-        with self._error_is_500(admission):
+        with self._correcting_errors(admission):
             yield from body
 
     @contextlib.contextmanager
-    def _error_is_500(self, admission: Admission) -> Iterator[None]:
+    def _correcting_errors(self, admission: Admission) -> Iterator[None]:
         try:
             yield
-        except Exception:
-            correct(self._client, admission, 500)
+        except Exception as error:
+            correct(self._client, admission, error)
             raise
 
     def _deny(self, environ: dict[str, Any], start_response: Callable[..., Any], verdict: Decision) -> Iterable[bytes]:
         own: _Application | None = self._options.on_denied(environ, verdict) if self._options.on_denied else None
         if own is None and self._options.declaration and (flask_app := _flask_in(self.app)):
-            with flask_app.request_context(environ):
-                own = handled_denial(verdict, self._options)
+            own = handled_denial_in(flask_app, environ, verdict, self._options)
         if own is None:
             status, headers, body = denial(verdict, environ["REQUEST_METHOD"])
             start_response(_status_line(status), headers)

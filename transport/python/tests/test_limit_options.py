@@ -9,6 +9,7 @@ import pathlib
 import unittest
 from collections.abc import Callable
 from typing import Any
+from unittest import mock
 
 import flask
 import stint
@@ -71,14 +72,8 @@ class FlaskTest(unittest.TestCase):
         self.assertEqual(got, [200, 200, 401, 200, 401, 429])
 
     def test_an_exception_is_a_500(self) -> None:
-        seen = []
-
-        def count_if(status: int) -> bool:
-            seen.append(status)
-            return status < 500
-
-        self.assertEqual(self.statuses("?status=crash " * 3 + "? ? ?", count_if=count_if), [500, 500, 500, 200, 200, 429])
-        self.assertEqual(seen, [500, 500, 500, 200, 200])
+        got = self.statuses("?status=crash " * 3 + "? ? ?", count_if=lambda status: status != 500)
+        self.assertEqual(got, [500, 500, 500, 200, 200, 429])
 
     def test_a_success_resets(self) -> None:
         got = self.statuses("?status=401 ? ?status=401 ?status=401 ?", reset_if=lambda status: status == 200)
@@ -156,6 +151,57 @@ class WSGITest(FlaskTest):
         get("/")
         got = get("/")
         self.assertEqual((got.status_code, got.text, got.headers["X-RateLimit-Limit"]), (429, "/ is over 1/1h", "1"))
+
+    def test_a_denial_outlasts_a_failure_of_the_session_or_of_a_teardown(self) -> None:
+        get = self.serve(limits="1/1h", name=self.name)
+        self.app.register_error_handler(429, lambda error: "slow down")
+        get("/")
+        with mock.patch.object(self.app.session_interface, "open_session", side_effect=OSError):
+            self.assertEqual((get("/").json["status"], flask.has_request_context()), (429, False))
+        self.app.teardown_request_funcs[None].append(mock.Mock(side_effect=OSError))
+        self.assertEqual(get("/").json["status"], 429)
+
+
+class OuterHandlerTest(unittest.TestCase):
+    """Each view raises an error that leaves its application, so a limit of 1 cannot see the response."""
+
+    def serve(self, framework: str, error: Exception, **options: Any) -> Any:
+        def view() -> str:
+            raise error
+
+        if framework == "asgi":
+            api = FastAPI()
+            api.get("/")(view)
+            api.add_middleware(stint.asgi.RateLimitMiddleware, client=stint.aio.Client("memory://"), **options)
+            return TestClient(api)
+        app: Any = flask.Flask(__name__)
+        app.testing = True
+        if framework == "wsgi":
+            app.wsgi_app = stint.wsgi.RateLimitMiddleware(lambda *_: [view().encode()], stint.Client("memory://"), **options)
+        else:
+            app.get("/")(stint.flask.rate_limit(stint.Client("memory://"), **options)(view))
+        return app.test_client()
+
+    def test_which_errors_count(self) -> None:
+        class Forbidden(Exception):
+            status_code = 403
+
+        cases: list[tuple[Exception, dict[str, Any], bool]] = [
+            (KeyError(), {"count_if": lambda status: status == 401}, True),
+            (KeyError(), {"count_if": lambda status: status == 200}, False),
+            (KeyError(), {"reset_if": lambda status: status != 401}, True),
+            (Forbidden(), {"count_if": lambda status: status == 401}, False),
+            (Forbidden(), {"count_if": lambda status: status < 500}, True),
+        ]
+        for framework in ("flask", "wsgi", "asgi"):
+            for number, (error, options, counts) in enumerate(cases):
+                with self.subTest(framework, number=number):
+                    get = self.serve(framework, error, limits="1/1h", name="login", **options).get
+                    self.assertRaises(type(error), get, "/")
+                    if counts:
+                        self.assertEqual(get("/").status_code, 429)
+                    else:
+                        self.assertRaises(type(error), get, "/")
 
 
 class DjangoTest(FlaskTest):

@@ -111,12 +111,14 @@ for (const [title, { serve, onDenied, url = NODE, isOutage = false }] of Object.
 for (const title of ["Express", "Fastify"]) {
   test(`${title} sends the default denial if onDenied does not respond`, async () => {
     let unanswered
-    const onDenied = (request, response) => (unanswered = response.status(429))
+    const onDenied = async (request, response) => (unanswered = response.status(429))
     const get = await setups[title].serve(new Client("memory://"), { limits: "1/1h", name: "silent", onDenied })
     await get("/")
     const got = await get("/")
     assert.deepEqual([got.status, (await got.json()).status], [429, 429])
     assert.doesNotThrow(() => unanswered.send("too late"))
+    const res = unanswered.raw ?? unanswered
+    assert.doesNotThrow(() => res.appendHeader("Vary", "Accept").setHeaders(new Map()))
   })
 
   test(`in ${title}, onDenied may respond from a callback`, async () => {
@@ -127,10 +129,39 @@ for (const title of ["Express", "Fastify"]) {
   })
 }
 
+test("a late response does not throw if the client has left during the default denial", async () => {
+  const { promise: closed, resolve } = Promise.withResolvers()
+  const onDenied = (req, res) => {
+    res.once("close", () => resolve(res))
+    res.end = () => res.writeHead(429).destroy()
+  }
+  const get = await onExpress.serve(new Client("memory://"), { limits: "1/1h", name: "left", onDenied })
+  await get("/")
+  await assert.rejects(get("/"))
+  const res = await closed
+  assert.doesNotThrow(() => res.send("too late"))
+})
+
 test("an exception that Hono passes on is a 500", async () => {
   const app = honoApp(new Client("memory://"), { limits: "1/1h", countIf: (status) => status !== 500 }).onError(crash)
   await assert.rejects(app.request("/?crash=1"))
   assert.equal((await app.request("/")).status, 200)
+})
+
+test("an exception that an outer handler may turn into a 401 frees no guess", async () => {
+  const countIf = (status) => status === 401
+  for (const [options, status, counts] of [
+    [{ countIf }, undefined, true],
+    [{ resetIf: (status) => status !== 401 }, undefined, true],
+    [{ countIf }, 403, false],
+    [{ countIf: (status) => status < 500 }, 403, true],
+  ]) {
+    const app = honoApp(new Client("memory://"), { limits: "1/1h", ...options }).onError((error) => {
+      throw Object.assign(error, { status })
+    })
+    await assert.rejects(app.request("/?crash=1"))
+    assert.equal((await app.request("/")).status, counts ? 429 : 200, `${Object.values(options)} with the status ${status}`)
+  }
 })
 
 test("guesses in parallel cannot exceed the limit", async () => {
