@@ -89,6 +89,12 @@ def _validate(limits: object, given: dict[str, Any], parameter: str | None) -> N
         require_one_parameter(parameter, **functions, cost=cost if callable(cost) else None)
 
 
+async def result_of(function: Callable[..., Any] | None, *arguments: Any) -> Any:
+    """Calls an optional function of the application, which may be async."""
+    result = function(*arguments) if function else None
+    return await result if isinstance(result, Awaitable) else result
+
+
 class Options:
     """A middleware applies either its own limits or the nodes' policies. Threads can share it.
 
@@ -142,10 +148,18 @@ class Options:
             raise TypeError("cost must not be async here: return a number")
         return Terms(request, result, limits, cost)
 
-    async def await_terms(self, key: object, request: Any, call: Callable[[Any, Any], Awaitable[Any]]) -> Terms:
-        """Takes the result of the key function, and passes each other function to `call` with the request."""
-        limits = await call(self.limits_for, request) if self.limits_for else None
-        return Terms(request, key, limits, await call(self.cost, request) if callable(self.cost) else self.cost)
+    async def await_result(self, request: Any) -> Any:
+        """Is result_for in an event loop."""
+        if self.exempts(await result_of(self.skip, request)):
+            return SKIPPED
+        return await self.await_terms(await result_of(self.function, request), request)
+
+    async def await_terms(self, result: object, request: Any) -> Any:
+        """Takes the result of `key` or `attributes`, and calls the other functions."""
+        if not self._limits or result is SKIPPED:
+            return result
+        limits = await result_of(self.limits_for, request)
+        return Terms(request, result, limits, await result_of(self.cost, request) if callable(self.cost) else self.cost)
 
     def note_failed_handler(self, error: Exception) -> None:
         """A handler that was written for another limiter may read what only that one's errors have."""

@@ -1,12 +1,12 @@
 """ASGI middleware, for FastAPI, Starlette, Django and other frameworks that run on asyncio."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Unpack
 
 from stint._channel import Application, Channel, Send
 from stint._incoming import Receive
 from stint._names import Declaration, Place
-from stint._options import SKIPPED, MiddlewareOptions, Options
+from stint._options import MiddlewareOptions, Options
 from stint._scope import PROXY_HINT, Scope, root_path_of, route_of
 from stint._stack import MIDDLEWARE, link, place_in_stack
 from stint.aio import Client
@@ -43,20 +43,11 @@ class RateLimitMiddleware:
         if scope["type"] not in ("http", "websocket"):
             await self.app(scope, receive, send)
             return
-        options = self._options
-        is_skipped = options.exempts(await _result_of(options.skip, scope))
-        result = SKIPPED if is_skipped else await _result_of(options.function, scope)
-        if options.declaration and not is_skipped:
-            result = await options.await_terms(result, scope, _result_of)
+        result = await self._options.await_result(scope)
 
         def locate(declaration: Declaration) -> Place:
             return place_in_stack(declaration, route_of(scope), scope.get("app"))
 
         async with Channel(receive, send, self._own_root_path) as channel:
-            if await channel.admit(self._client, scope, scope, options, result, locate):
+            if await channel.admit(self._client, scope, scope, self._options, result, locate):
                 await self.app(scope, channel.receive, channel.send)
-
-
-async def _result_of(function: Callable[[Scope], object] | None, scope: Scope) -> object:
-    result = function(scope) if function else None
-    return await result if isinstance(result, Awaitable) else result

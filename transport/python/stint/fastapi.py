@@ -19,7 +19,7 @@ from stint._channel import Application, Channel, Send
 from stint._incoming import Receive
 from stint._limits import Terms, signature_of
 from stint._names import Declaration, Place, limits_on, mark
-from stint._options import SKIPPED, MiddlewareOptions, Options
+from stint._options import SKIPPED, MiddlewareOptions, Options, result_of
 from stint._scope import PROXY_HINT, Scope, included_route, root_path_of, route_of
 from stint.aio import Client
 
@@ -111,19 +111,13 @@ def _dependency_of(options: Options, admit: Callable[[HTTPConnection, Any], Awai
 
     FastAPI takes about as long for each further dependency as a node for a check. So plain functions are called directly.
     """
-    async def admit_key(connection: HTTPConnection, key: Any) -> Decision:
-        has_terms = options.declaration and key is not SKIPPED
-        return await admit(connection, await options.await_terms(key, connection, _call) if has_terms else key)
+    async def with_dependencies(connection: HTTPConnection, result: Any = Depends(_functions_of(options))) -> Decision:
+        return await admit(connection, await options.await_terms(result, connection))
 
     async def calling_functions(connection: HTTPConnection, result: Any = _NOT_GIVEN) -> Decision:
         if result is not _NOT_GIVEN:  # the application's own dependency calls this one
-            return await admit_key(connection, result)
-        if options.skip and options.exempts(await _call(options.skip, connection)):
-            return await admit(connection, SKIPPED)
-        return await admit_key(connection, await _call(options.function, connection) if options.function else None)
-
-    async def with_dependencies(connection: HTTPConnection, result: Any = Depends(_functions_of(options))) -> Decision:
-        return await admit_key(connection, result)
+            return await with_dependencies(connection, result)
+        return await admit(connection, await options.await_result(connection))
 
     async def with_dependent_terms(
         connection: HTTPConnection,
@@ -178,14 +172,9 @@ def _is_plain(function: Callable[..., Any]) -> bool:
 
 def _as_dependency(function: Callable[..., Any]) -> Callable[..., Any]:
     async def with_request(connection: HTTPConnection) -> Any:
-        return await _call(function, connection)
+        return await result_of(function, connection)
 
     return with_request if _is_plain(function) else function
-
-
-async def _call(plain: Callable[..., Any], connection: HTTPConnection) -> Any:
-    result = plain(connection)
-    return await result if isinstance(result, Awaitable) else result
 
 
 async def _no_function() -> None:

@@ -9,6 +9,7 @@ from typing import Any, Protocol, SupportsFloat
 
 from stint._core.check import _MAX_HITS, _whole
 from stint._core.log import _log
+from stint._core.share import _whole_ms
 
 lazy from stint._core.decision import Decision
 
@@ -72,7 +73,7 @@ class _Slot:
     @staticmethod
     def of(limits: Sequence[str], decision: Decision) -> _Slot | None:
         """Returns None if the job holds no slot."""
-        lifetimes = [_parse_duration(text) for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
+        lifetimes = [_whole_ms(text) / 1000 for text in re.findall(r"concurrent\s+max=(\S+)", "\n".join(limits))]
         is_held = lifetimes and all(lifetimes) and decision["via"] not in ("unavailable", "full")
         return _Slot(min(lifetimes)) if is_held else None
 
@@ -81,9 +82,3 @@ class _Slot:
         if decision and decision["via"] != "unavailable":
             self.expires = sent + self.lifetime
         return not decision["never"] and time.monotonic() < self.expires
-
-
-def _parse_duration(text: str) -> float:
-    """Returns the seconds in a duration such as 1h30m or 1.5h."""
-    units = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
-    return sum(float(number) * units[unit] for number, unit in re.findall(r"([\d.]+)(ms|[smhdw])", text))
