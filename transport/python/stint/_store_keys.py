@@ -28,6 +28,7 @@ _KEY = re.compile(r"([^/]*)(/.*)?/(-?[0-9]+)/([0-9]+)/([^/]+)", re.DOTALL)
 _DEFAULT_NAMESPACE = "LIMITER"
 _MAX_NAME = 64
 _ESCAPED = re.compile(r'[^!-~]|["\\%]')  # a space separates the parts of a name
+_BASE64 = re.compile(r"[A-Za-z0-9+/]{22}")  # enough of it for a random key of 128 bits
 _CACHED_KEYS = 1024  # a request with rate limit headers takes three operations
 _MANY_RULES = 500  # a node names 1,000
 _REQUEST_ATTRIBUTES = ("query_params", "get_full_path")  # of Starlette and of Django
@@ -57,10 +58,13 @@ class Keys:
             return hidden if self._secret else plain
         whole = self._caller_with_slash()
         request = _current_request()
-        is_secret = not is_guessable(caller) if request is None else is_credential(whole or caller, request)
+        is_secret = not is_guessable(whole or caller) if request is None else is_credential(whole or caller, request)
+        if is_secret and _BASE64.search(whole) and not whole.islower():
+            return self._read_cached(key, whole)[1]
         if whole and is_secret and request is not None:
             self._warn_once("a key with a slash may have a credential, and reports show it: set the storage's option secret")
-        # Its rule has the rest of such a key. If that depended on the request, a caller could get a second counter.
+        # Its rule has the rest of any other key with a slash.
+        # If that depended on the request, a user could get a second counter for an ID such as org/7.
         return hidden if is_secret and not whole else plain
 
     def _caller_with_slash(self) -> str:

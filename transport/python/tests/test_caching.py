@@ -39,9 +39,10 @@ class CachingTest(unittest.TestCase):
 
     def test_a_shared_response_keeps_the_receipt_for_the_proxy(self) -> None:
         ours = {"X-RateLimit-Remaining": "4", "Stint-Counted": "receipt"}
-        self.assertEqual(allowed_headers(stint.Decision(headers=ours), [("Cache-Control", "public")]), {"Stint-Counted": "receipt"})
+        verdict = stint.Decision(headers=ours)
+        self.assertEqual(allowed_headers(verdict, [("Cache-Control", "public")]), {"Stint-Counted": "receipt"})
 
-    def test_a_response_to_a_request_with_authorization_must_say_that_it_is_shared(self) -> None:
+    def test_max_age_does_not_share_an_authorized_response(self) -> None:
         app = flask.Flask(__name__)
         limit = stint.flask.rate_limit(self.limiter, "5/1m", name="all")
         app.add_url_rule("/", "home", limit(lambda: ("", flask.request.args.to_dict())))

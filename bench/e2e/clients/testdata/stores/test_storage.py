@@ -78,6 +78,16 @@ class OperatorTest(unittest.TestCase):
         self.caller += "0"
         self.expect("+")
 
+    def test_a_key_in_base64_is_hidden_whole(self):
+        app = flask.Flask("shop")
+        limiter = flask_limiter.Limiter(lambda: flask.request.headers["X-Api-Key"], app=app, storage_uri=URI)
+        app.get("/")(limiter.limit("2/hour")(lambda: "hello"))
+        tail = f"Tail{random.randrange(1 << 59, 1 << 60)}=="
+        for key in ("Head/" + tail, "/" + tail):
+            statuses = [app.test_client().get("/", headers={"X-Api-Key": key}).status_code for _ in range(3)]
+            self.assertEqual(statuses, [200, 200, 429])
+        self.assertNotIn(tail.rstrip("="), stint("top", "--once", "--rows", "1000"))
+
     def test_block(self):
         self.expect("+")
         stint("block", self.caller)
