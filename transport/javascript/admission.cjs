@@ -133,14 +133,16 @@ class Admission {
     const fingerprint = cluster.learnsHolders ? this.#fingerprint.of(incoming, attributes) : undefined
     let reads = this.#reads
     let newTurns = 0
-    let body, asked, verdict, hasReadBody
+    let body, asked, verdict, hasReadBody, wantsMethod
     for (;;) {
-      if (asked || (!body && (reads.wantsMethodOf(incoming) || reads.wantsFieldsOf(incoming)))) {
+      wantsMethod ||= verdict?.send_method || reads.wantsMethodOf(incoming)
+      if (asked || (!body && (wantsMethod || reads.wantsFieldsOf(incoming)))) {
         body = await incoming.readAhead((asked?.send_body ?? SMALL_FORM_BYTES) + 1) // the last byte shows whether it is longer
         if (!body) return undefined
         if (asked && !body.bytes) this.warnOnce("a rule reads a body that other middleware has consumed: add rateLimit before it")
       }
       const { request, attached, isComplete } = describe(incoming, reads, body, asked)
+      if (wantsMethod) request.headers["(method)"] = methodsInBody(incoming, body)
       const asking = this.#fallback?.asking()
       Object.assign(request.headers, cluster.trace(), asking && { [ASKS_FOR_CALLERS]: asking })
       Object.assign(request, { attributes, policy: this.#policy })
@@ -230,12 +232,20 @@ function describe(incoming, reads, body, asked) {
   if (!bytes) return { request }
 
   const read = { ...incoming, headers: /** @type {Incoming["headers"]} */ ({ ...own, ...body.headers }) }
-  if (reads.wantsMethodOf(incoming)) headers["(method)"] = methodsInForm({ ...read, form: bytes.toString("latin1") })
   const wantsFields = asked ? asked.send_fields : reads.wantsFieldsOf(incoming)
   const excerpt = wantsFields ? reads.excerptOf(read, bytes) : undefined
   if (!excerpt && !asked) return { request }
   Object.assign(headers, body.headers, excerpt && { "(excerpt)": "1" })
   return { request: { ...request, size: Math.max(size, bytes.length) }, attached: excerpt ?? bytes, isComplete: !excerpt }
+}
+
+/**
+ * @param {Incoming} incoming
+ * @param {Body | undefined} body
+ */
+function methodsInBody(incoming, body) {
+  const headers = /** @type {Incoming["headers"]} */ ({ ...incoming.headers, ...body?.headers })
+  return methodsInForm({ ...incoming, headers, form: body?.bytes?.toString("latin1") })
 }
 
 /** @param {import("node:http").IncomingHttpHeaders} headers */

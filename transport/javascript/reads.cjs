@@ -8,14 +8,15 @@ const { SMALL_FORM_BYTES, hasSmallForm, headerLines } = require("./targets.cjs")
 /** @typedef {import("./admission.cjs").Incoming} Incoming */
 /** @typedef {import("node:http").IncomingHttpHeaders} Headers */
 /**
- * @typedef {{ version?: string, headers?: string[], cookies?: string[], fields?: string[], field_routes?: string[],
- *   form_method?: boolean }} Described the field `reads` of a verdict
+ * @typedef {{ version?: string, headers?: string[], cookies?: string[], fields?: string[], nested_fields?: string[],
+ *   field_routes?: string[], method_paths?: string[] }} Described the field `reads` of a verdict
  */
 
 const MAX_TEXT_BYTES = 64 << 10 // of a form or JSON. A longer one would take too long to parse.
+const MAX_PARTS = 1000 // of a multipart form, for the same reason
 const MULTIPART = /^multipart\/form-data; *(?:charset=utf-8; *)?boundary=("?)([\w'()+,./:=?-]+)\1$/i
-const PART_HEAD =
-  /^\r\ncontent-disposition: form-data; name="([^"\\\r\n]*)"(?:; filename="[^"\r\n]*")?(?:\r\ncontent-[tl].*)*\r\n\r\n/i
+const DISPOSITION = /content-disposition: *form-data; *name=("[^"\\\r\n]{0,999}"|[^\s";]{1,999})(?:;.*)?/
+const PART_HEAD = new RegExp(String.raw`^(?:\r\n.+){0,4}\r\n${DISPOSITION.source}(?:\r\n.+){0,4}\r\n\r\n`, "i")
 const JSON_TYPE = /^(?:(?:application|text)\/|[^;]*\+)json *(?:;|$)/i
 const JSON_TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|[{}[\]]|-?\d[\d.eE+-]*/g
 const NO_PLAIN_FORM = /^(?:\xef\xbb\xbf)?\s*(?:[{[]|$)|[^\s -\xff]/
@@ -25,6 +26,8 @@ class Reads {
   #headers
   #cookies
   #fields
+  #formFields
+  #nestedFields
 
   /** @param {Described} described */
   constructor(described) {
@@ -33,6 +36,8 @@ class Reads {
     this.#headers = described.headers && new Set(described.headers)
     this.#cookies = new Set(described.cookies?.map(folded))
     this.#fields = new Set(described.fields?.map(folded))
+    this.#formFields = new Set([...this.#fields, folded("_method")]) // a node looks for it in any form that it gets
+    this.#nestedFields = new Set(described.nested_fields?.map(folded))
   }
 
   /**
@@ -42,14 +47,18 @@ class Reads {
   and(other) {
     const [a, b] = [this.#described, other.#described]
     if (!a.headers || !b.headers) return EVERYTHING
-    const both = (/** @type {"headers" | "cookies" | "fields"} */ name) => [...(a[name] ?? []), ...(b[name] ?? [])]
+    /** @param {"headers" | "cookies" | "fields" | "nested_fields"} name */
+    const both = (name) => [...(a[name] ?? []), ...(b[name] ?? [])]
     const lists = { headers: both("headers"), cookies: both("cookies"), fields: both("fields") }
-    return new Reads({ ...b, ...lists, version: `${a.version} ${b.version}`, form_method: a.form_method || b.form_method })
+    return new Reads({ ...b, ...lists, nested_fields: both("nested_fields"), version: `${a.version} ${b.version}` })
   }
 
-  /** @param {Incoming} incoming */
+  /**
+   * Says whether a node would probably ask for the `_method` of a form.
+   * @param {Incoming} incoming
+   */
   wantsMethodOf(incoming) {
-    return Boolean(this.#described.form_method) && hasSmallForm(incoming)
+    return hasSmallForm(incoming) && this.#described.method_paths?.some((start) => incoming.path.startsWith(start))
   }
 
   /**
@@ -78,18 +87,20 @@ class Reads {
    * @param {Buffer} bytes
    */
   excerptOf(incoming, bytes) {
-    if (incoming.headers["content-encoding"]) return undefined
+    if (this === EVERYTHING || incoming.headers["content-encoding"]) return undefined
     const type = headerLines(incoming, "content-type").join("\n")
     const boundary = MULTIPART.exec(type)?.[2]
     if (!boundary && bytes.length > MAX_TEXT_BYTES) return undefined
     const text = bytes.toString("latin1")
     let excerpt
     if (boundary) {
-      excerpt = text.split(`--${boundary}`).map((part) => this.#withholdPart(part)).join(`--${boundary}`)
+      const parts = text.split(`--${boundary}`, MAX_PARTS + 2)
+      if (parts.length > MAX_PARTS + 1) return undefined
+      excerpt = parts.map((part) => this.#withholdPart(part)).join(`--${boundary}`)
     } else if ((JSON_TYPE.test(type) || !text.includes("=")) && isJSON(text)) {
       excerpt = this.#withholdJSON(text)
     } else if (/^application\/x-www-form-urlencoded/i.test(type) && !NO_PLAIN_FORM.test(text)) {
-      excerpt = withholdPairs(text, /[^&;]+/g, this.#fields)
+      excerpt = withholdPairs(text, /[^&;]+/g, this.#formFields)
     }
     return excerpt === undefined ? undefined : Buffer.from(excerpt, "latin1")
   }
@@ -97,22 +108,25 @@ class Reads {
   /** @param {string} part */
   #withholdPart(part) {
     const head = PART_HEAD.exec(part)
-    return !head || isAmong(head[1], this.#fields) ? part : head[0] + part.slice(head[0].length).slice(-2)
+    return !head || isAmong(head[1].replaceAll('"', ""), this.#formFields) ? part : head[0] + part.slice(head[0].length).slice(-2)
   }
 
   /** @param {string} text */
   #withholdJSON(text) {
     const enclosing = [false] // whether each open object or list is read as a whole
-    let isRead = false
+    let isRead = false // the next value, if it is a scalar
+    let isReadWhole = false // the next value, if it is an object or a list
     return text.replace(JSON_TOKEN, (token, quoted, colon) => {
       if (colon) {
-        const name = JSON.parse(Buffer.from(quoted, "latin1").toString()).split(".").at(-1)
-        isRead = enclosing.at(-1) || this.#fields.has(folded(name))
+        const name = folded(JSON.parse(Buffer.from(quoted, "latin1").toString()).split(".").at(-1))
+        isReadWhole = enclosing.at(-1) || this.#nestedFields.has(name)
+        isRead = isReadWhole || this.#fields.has(name)
       } else if (token === "{" || token === "[") {
-        enclosing.push(isRead)
+        enclosing.push(isReadWhole)
+        isRead = isReadWhole
       } else if (token === "}" || token === "]") {
         enclosing.pop()
-        isRead = Boolean(enclosing.at(-1))
+        isRead = isReadWhole = Boolean(enclosing.at(-1))
       } else if (!isRead && token !== '""') {
         return quoted ? '"x"' : "0"
       }
@@ -150,7 +164,7 @@ function isAmong(sent, names) {
 
 /** @param {string} name */
 function folded(name) {
-  return name.toUpperCase().toLowerCase().replace(/[^a-z0-9]/g, "")
+  return name.toLowerCase().toUpperCase().replace(/[^A-Z0-9\x80-\uffff]/g, "")
 }
 
 /** @param {string} text */

@@ -2,6 +2,8 @@
 
 "use strict"
 
+const { unzipSync } = process.getBuiltinModule("node:zlib")
+
 /** @typedef {Pick<import("./admission.cjs").Incoming, "method" | "path" | "headers" | "size" | "form">} Request */
 /**
  * Routers disagree. Some take more characters for separators, and some of those do not resolve `..`.
@@ -34,7 +36,7 @@ const TOKEN = /^[A-Z\d!#$%&'*+.^_`|~-]+$/
 const OVERRIDE_HEADERS = ["x-http-method-override", "x-http-method", "x-method-override"]
 const USUAL_OVERRIDES = ["GET", "PUT", "PATCH", "DELETE"]
 const MAX_OTHER_OVERRIDES = 3
-const COMPRESSION = /gzip|deflate|br|zstd/i
+const COMPRESSION = /gzip|deflate|br|zstd/g
 const METHOD_FIELD = /^[[ ]*[_. ]method(?:[[\]\0]|$)/i // as leniently as a node
 const METHOD_PART = /;\s*name\s*=\s*"?\[?_method\b.*?(?:\n\r?\n([^\r\n]*)|$)/gis
 const READING_METHODS = ["GET", "HEAD"]
@@ -134,14 +136,39 @@ function withoutScript(path) {
 }
 
 /**
- * Returns the values of `_method`. A compressed form has "?", which may be any method.
+ * Returns the values of `_method`. A form that cannot be decompressed has "?", which may be any method.
  * @param {Request} request
  */
 function methodsInForm(request) {
   const { form } = request
   if (!form || form.length > SMALL_FORM_BYTES || !hasSmallForm(request)) return []
-  if (headerLines(request, "content-encoding").some((line) => COMPRESSION.test(line))) return ["?"]
-  const isMultipart = /^\s*multipart\//i.test(headerLines(request, "content-type")[0]) && form.includes("\n") // or encoded anew
+  const text = inflated(form, headerLines(request, "content-encoding").join().toLowerCase().match(COMPRESSION)?.join())
+  if (text === undefined) return ["?"]
+  const [media] = headerLines(request, "content-type")
+  return [...methodsIn(form, media), ...methodsIn(text, media)] // not every application decompresses
+}
+
+/**
+ * Returns "" for a form that is not compressed, and nothing for one that a node could not read either.
+ * @param {string} form
+ * @param {string | undefined} codings separated by commas
+ */
+function inflated(form, codings) {
+  if (!codings || (codings === "gzip" && !form.startsWith("\x1f\x8b"))) return ""
+  if (codings !== "gzip" && codings !== "deflate") return undefined
+  try {
+    return unzipSync(Buffer.from(form, "latin1"), { maxOutputLength: SMALL_FORM_BYTES }).toString("latin1")
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * @param {string} form
+ * @param {string} media
+ */
+function methodsIn(form, media) {
+  const isMultipart = /^\s*multipart\//i.test(media) && form.includes("\n") // or encoded anew
   if (isMultipart) return [...form.matchAll(METHOD_PART)].map(([, method = ""]) => method)
   const fields = [...new URLSearchParams(form.replaceAll(";", "&"))]
   return fields.filter(([name]) => METHOD_FIELD.test(name)).map(([, method]) => method)

@@ -41,7 +41,6 @@ func (p *Policy) compileMethodOverride() {
 			p.addOfOtherMethod(r, m)
 		}
 	}
-	id.Names.Method = len(p.ofOtherMethods) > 0
 }
 
 func (p *Policy) noteMethodIn(sources []request.Source) {
@@ -74,9 +73,20 @@ func (p *Policy) addOfOtherMethod(r *Rule, m *pattern.Pattern) {
 // pattern on this path. Other forms stay unread, because some integrations must fetch a body first.
 func (plan *Plan) needsFormMethod() bool {
 	l := &plan.lookup
-	if l.Initials&l.Overridable == 0 || l.Request.Method != http.MethodPost || !l.Request.HasSmallForm() {
-		return false
-	}
+	return l.Initials&l.Overridable != 0 && l.Request.Method == http.MethodPost && l.Request.HasSmallForm() && plan.hasOtherMethod()
+}
+
+// HasOtherMethod reports whether the policy has a pattern on the path of a POST that only another method can match.
+// It is no method, because those of a Policy are documented.
+func HasOtherMethod(p *Policy, r *request.Request) bool {
+	var plan Plan
+	plan.Begin(p, r, 1)
+	defer plan.lookup.End()
+	return plan.hasOtherMethod()
+}
+
+func (plan *Plan) hasOtherMethod() bool {
+	l := &plan.lookup
 	for _, m := range plan.policy.ofOtherMethods {
 		for i := range l.Targets {
 			if m.MatchURL(&l.Targets[i], l.IgnoreCase) != pattern.Unmatched {

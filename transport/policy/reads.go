@@ -18,6 +18,8 @@ type Inputs struct {
 	Request, Response []request.Source
 	// FieldRoutes are the starts of the requests whose body fields a rule probably reads, such as "POST /login".
 	FieldRoutes []string
+	// MethodPaths are the starts of the paths on which the _method of a form probably matters, such as "/items/".
+	MethodPaths []string
 }
 
 // InputsOf is no method, because those of a Policy are documented.
@@ -47,6 +49,9 @@ func InputsOf(p *Policy) (in Inputs) {
 			in.FieldRoutes = append(in.FieldRoutes, startsOf(r.Patterns)...)
 		}
 	}
+	for _, m := range p.ofOtherMethods {
+		in.MethodPaths = append(in.MethodPaths, pathStartOf(m))
+	}
 	return in
 }
 
@@ -66,27 +71,32 @@ func readsOnlyFields(identity *callers.Config, r *Rule) bool {
 	return slices.ContainsFunc(sources, request.IsField) && !slices.ContainsFunc(sources, request.IsWholeBody)
 }
 
-// startsOf returns each method of the patterns with the path up to the first wildcard.
+// startsOf returns each method of the patterns with the start of its path.
 func startsOf(patterns []pattern.Pattern) (starts []string) {
 	if len(patterns) == 0 {
 		patterns = []pattern.Pattern{{}}
 	}
 	for _, m := range patterns {
-		var path strings.Builder
-		for _, segment := range m.Segments {
-			path.WriteString("/")
-			if segment.Wild {
-				break
-			}
-			path.WriteString(segment.Text)
-		}
 		methods := m.Methods
 		if len(methods) == 0 {
 			methods = []string{http.MethodPost, http.MethodPut, http.MethodPatch}
 		}
 		for _, method := range methods {
-			starts = append(starts, method+" "+cmp.Or(path.String(), "/"))
+			starts = append(starts, method+" "+pathStartOf(&m))
 		}
 	}
 	return starts
+}
+
+// pathStartOf returns the path of a pattern up to the first wildcard.
+func pathStartOf(m *pattern.Pattern) string {
+	var path strings.Builder
+	for _, segment := range m.Segments {
+		path.WriteString("/")
+		if segment.Wild {
+			break
+		}
+		path.WriteString(segment.Text)
+	}
+	return cmp.Or(path.String(), "/")
 }

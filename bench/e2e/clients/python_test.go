@@ -59,7 +59,7 @@ func TestPythonPackage(t *testing.T) {
 	t.Run("tests", func(t *testing.T) {
 		runPythonTests(in(t, fromGit), "test_client test_aio test_middleware test_frameworks test_limits test_outage test_httpx "+
 			"test_connections test_url test_in_memory test_warnings test_closed_routes test_dns test_credentials test_limit_options "+
-			"test_caching test_holders")
+			"test_caching test_holders test_reads")
 	})
 	t.Run("licence", func(t *testing.T) {
 		installed := in(t, fromGit).run(`python3 -c 'from importlib.metadata import files

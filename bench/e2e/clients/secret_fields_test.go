@@ -104,6 +104,7 @@ func TestMiddlewareSendsOnlyWhatThePolicyReads(t *testing.T) {
 	const (
 		form, json, multipart = "application/x-www-form-urlencoded", "application/json", "multipart/form-data; boundary=b"
 		part                  = "--b\r\nContent-Disposition: form-data; name=\"%s\"\r\n\r\n%s\r\n"
+		dotNETPart            = "--b\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Disposition: form-data; name=%s\r\n\r\n%s\r\n"
 	)
 	g, dir := installApps(t)
 	policy, data := filepath.Join(dir, "api.yaml"), t.TempDir()
@@ -123,6 +124,9 @@ func TestMiddlewareSendsOnlyWhatThePolicyReads(t *testing.T) {
 			{line: "POST /login", contentType: multipart, remaining: 46, begins: 1,
 				body: fmt.Sprintf(part, "password", "MARK_password") + fmt.Sprintf(part, "email", "USER") + "--b--\r\n"},
 			{line: "POST /Login", contentType: form, body: "email=USER&password=MARK_password", remaining: 45, begins: 2},
+			{line: "POST /login", contentType: multipart, remaining: 44, begins: 1,
+				body: fmt.Sprintf(dotNETPart, "password", "MARK_password") + fmt.Sprintf(dotNETPart, "email", "USER") + "--b--\r\n"},
+			{line: "POST /login", contentType: json, body: `{"email":{"password":"MARK_password"}}`, begins: 1},
 			{line: "POST /plain", contentType: form, body: "password=MARK_password&_method=get", remaining: 98, begins: 1},
 		} {
 			x.sends = "bearer session"

@@ -91,7 +91,8 @@ func expectRoutesHold(t *testing.T, address string) {
 			expectUnhandled(t, address, r, path)
 		}
 	}
-	for _, r := range overridesOfOrders {
+	respelled := request{target: "//orders", headers: []string{formType}, body: "_method=delete"} // a node must ask middleware for it
+	for _, r := range append([]request{respelled}, overridesOfOrders...) {
 		if got := sendTo(address, r); got.status != http.StatusTooManyRequests {
 			t.Errorf("%+v after the last deletion: %v, want 429", r, got)
 		}

@@ -194,8 +194,6 @@ type BodyFields struct {
 	json []WantedField
 	form []string
 	size bool
-	// Method means that a rule is for a method that the form of a POST can name.
-	Method bool
 }
 
 func (n *BodyFields) Add(sources []Source) {

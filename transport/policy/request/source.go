@@ -348,5 +348,11 @@ func IsOfBody(s Source) bool { return s.Kind == FromJSON || s.Kind == FromForm |
 // IsField reports whether a source reads JSON or a form.
 func IsField(s Source) bool { return s.Kind == FromJSON || s.Kind == FromForm }
 
+// ReadsNestedValues reports whether a source is an expression's JSON field whose inner values matter, and not just their
+// names and number.
+func ReadsNestedValues(s Source) bool {
+	return s.Shape != nil && (s.Shape.All || s.Shape.Item != nil || len(s.Shape.Fields) > 0)
+}
+
 // IsWholeBody reports whether a source is an expression's request.json as a whole.
 func IsWholeBody(s Source) bool { return s.Kind == FromJSON && s.Name == "" }

@@ -115,8 +115,10 @@ func (d *Door) beginUnder(policies []*policy.Policy, r *Request, in *inputs, tim
 	if r.Peek && !r.isFirst() {
 		return d.peek(policies, &request, timeout)
 	}
-	if in != nil && in.areWithheldFrom(r) {
-		return Verdict{Status: http.StatusNoContent}
+	if in != nil {
+		if sendMethod := r.lacksMethod(policies, &request); sendMethod || in.areWithheldFrom(r) {
+			return Verdict{Status: http.StatusNoContent, SendMethod: sendMethod}
+		}
 	}
 	for _, p := range policies {
 		if p.ShowsQuota(&request) {

@@ -1,6 +1,34 @@
 package ticket
 
-import "testing"
+import (
+	"net/http"
+	"testing"
+)
+
+func TestOnlyTheMethodIsAskedForAndOnlyWhereItMatters(t *testing.T) {
+	inCluster(t, func(c *cluster, d *Door) {
+		for name, x := range map[string]struct {
+			path    string
+			methods []string
+			isAsked bool
+		}{
+			"a route of GET":                   {path: "/plain", isAsked: true},
+			"another spelling of it":           {path: "//%70lain/", isAsked: true},
+			"a form without a method":          {path: "/plain", methods: []string{}},
+			"a path that only starts the same": {path: "/plainer"},
+		} {
+			r := Request{Method: "POST", Path: x.path, Size: 9, Peer: "127.0.0.1"}
+			r.Headers = Headers{readsEntry: {nothingWithheld}, "Content-Type": {"application/x-www-form-urlencoded"}}
+			if x.methods != nil {
+				r.Headers[MethodEntry] = x.methods
+			}
+			v := c.begin(d, r)
+			if v.SendMethod != x.isAsked || (v.Status == http.StatusNoContent) != x.isAsked || v.SendBody != 0 {
+				t.Errorf("%s got %+v, want SendMethod to be %t, and no SendBody", name, v, x.isAsked)
+			}
+		}
+	})
+}
 
 func TestAFormIsNotAskedForItsMethod(t *testing.T) {
 	inCluster(t, func(c *cluster, d *Door) {

@@ -40,7 +40,7 @@ func (h *Headers) UnmarshalJSONFrom(decoder *jsontext.Decoder) error {
 		}
 		if earlier := all[name]; earlier != nil {
 			all[name] = append(earlier, lines[from:]...)
-		} else if len(lines) > from {
+		} else if len(lines) > from || name == MethodEntry { // empty, it says that the form names no method
 			all[name] = slices.Clip(lines[from:])
 		}
 	}

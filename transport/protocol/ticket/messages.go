@@ -75,6 +75,8 @@ type Verdict struct {
 	SendBody int64 `json:"send_body,omitempty"`
 	// SendFields means that an excerpt with Reads.Fields will do for SendBody.
 	SendFields bool `json:"send_fields,omitempty"`
+	// SendMethod means that nothing is decided, because the request lacks MethodEntry. The status is then 204.
+	SendMethod bool `json:"send_method,omitempty"`
 	// Reads is set if the request has the entry "(reads)" among its headers. With the status 204 nothing is decided,
 	// because the request lacks some of them.
 	Reads *Reads `json:"reads,omitempty"`

@@ -24,7 +24,7 @@ const (
 	// readsEntry has the versions of Reads that the request satisfies, separated by spaces. It is empty if the
 	// middleware knows none. Such a request also has Peek, which is meant only for nodes that do not know the entry.
 	readsEntry = "(reads)"
-	// excerptEntry means that the body has only the values of Reads.Fields.
+	// excerptEntry means that the body has only the values of Reads.Fields and of _method.
 	excerptEntry = "(excerpt)"
 )
 
@@ -40,10 +40,12 @@ type Reads struct {
 	Cookies []string `json:"cookies,omitempty"`
 	// Fields are those of a form, and the last names of the paths in JSON.
 	Fields []string `json:"fields,omitempty"`
+	// NestedFields are those of Fields that are also read if their value is an object or a list.
+	NestedFields []string `json:"nested_fields,omitempty"`
 	// FieldRoutes are starts of a method and a path, such as "POST /login". Sending their fields at once saves a call.
 	FieldRoutes []string `json:"field_routes,omitempty"`
-	// FormMethod asks for MethodEntry with every small form.
-	FormMethod bool `json:"form_method,omitempty"`
+	// MethodPaths are starts of a path, such as "/items/". Sending MethodEntry at once with their small forms saves a call.
+	MethodPaths []string `json:"method_paths,omitempty"`
 }
 
 // ownHeaders are those that a node reads under any policy.
@@ -80,7 +82,9 @@ func (d *Door) inputsOf(name string, policies []*policy.Policy) *inputs {
 		in.add(p)
 	}
 	in.Headers, in.responseHeaders = sortedSet(lowered(in.Headers)), sortedSet(lowered(in.responseHeaders))
-	in.Cookies, in.Fields, in.FieldRoutes = sortedSet(in.Cookies), sortedSet(in.Fields), sortedSet(in.FieldRoutes)
+	for _, names := range []*[]string{&in.Cookies, &in.Fields, &in.NestedFields, &in.FieldRoutes, &in.MethodPaths} {
+		*names = sortedSet(*names)
+	}
 	hash := fnv.New64a()
 	_ = json.NewEncoder(hash).Encode(in.Reads) // neither the type nor the hash can fail
 	in.Version = strconv.FormatUint(hash.Sum64(), 36)
@@ -93,7 +97,7 @@ func (in *inputs) add(p *policy.Policy) {
 	in.of = append(in.of, weak.Make(p))
 	in.Headers = append(in.Headers, p.Identity().ClientIP.Headers...)
 	in.FieldRoutes = append(in.FieldRoutes, read.FieldRoutes...)
-	in.FormMethod = in.FormMethod || p.Identity().Names.Method
+	in.MethodPaths = append(in.MethodPaths, read.MethodPaths...)
 	for _, s := range read.Request {
 		switch {
 		case s.Kind == request.FromCookie:
@@ -103,7 +107,11 @@ func (in *inputs) add(p *policy.Policy) {
 		case request.IsWholeBody(s):
 			in.readsWholeBody = true
 		case s.Kind == request.FromJSON:
-			in.Fields = append(in.Fields, s.Name[strings.LastIndexByte(s.Name, '.')+1:])
+			name := s.Name[strings.LastIndexByte(s.Name, '.')+1:]
+			in.Fields = append(in.Fields, name)
+			if request.ReadsNestedValues(s) {
+				in.NestedFields = append(in.NestedFields, name)
+			}
 		case s.Kind == request.FromForm:
 			in.Fields = append(in.Fields, s.Name)
 		}
@@ -142,10 +150,17 @@ func (in *inputs) areWithheldFrom(r *Request) bool {
 	}
 	isWithheld := func(name string) bool { return slices.Contains(r.Headers.values(name), "") }
 	readsCookies := len(in.Cookies) > 0 || slices.Contains(in.Headers, "cookie")
-	isForm := r.Method == http.MethodPost && request.IsSmallForm(r.Headers.first("Content-Type"), r.Size)
-	lacksMethod := in.FormMethod && isForm && r.Headers[MethodEntry] == nil
 	return slices.ContainsFunc(in.Headers, isWithheld) || (readsCookies && r.Headers["Cookie"] != nil) ||
-		r.Headers[excerptEntry] != nil || lacksMethod
+		r.Headers[excerptEntry] != nil
+}
+
+// lacksMethod reports whether the _method of a form could matter, and neither it nor the form has been sent.
+func (r *Request) lacksMethod(policies []*policy.Policy, parsed *request.Request) bool {
+	isForm := r.Method == http.MethodPost && request.IsSmallForm(r.Headers.first("Content-Type"), r.Size)
+	if !isForm || r.Headers[MethodEntry] != nil || r.isGiven() {
+		return false
+	}
+	return slices.ContainsFunc(policies, func(p *policy.Policy) bool { return policy.HasOtherMethod(p, parsed) })
 }
 
 // isKnown is the Verdict.Reads of middleware that has the right list.

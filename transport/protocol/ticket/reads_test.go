@@ -35,9 +35,10 @@ func TestARequestThatLacksWhatThePolicyReadsSpendsNothing(t *testing.T) {
 func TestReadsOfSeveralPolicies(t *testing.T) {
 	policies := doortest.Policies(t, `name: shop
 client_ip: { trusted_proxies: [10.0.0.1], headers: [X-Client] }
-attributes: { email: { json: user.email }, session: { cookie: sid } }
+attributes: { email: { json: user.email }, session: { cookie: sid }, team: { expr: 'request.json.teams[0]' } }
 rules:
   login: { match: "POST /orgs/{org}/login", key: [email], limits: 5/1h }
+  teams: { match: "DELETE /teams/{id}", key: [team], limits: 5/1h }
   pages: { match: GET /, key: [session], limits: 5/1h }
 `, `name: models
 rules:
@@ -48,17 +49,16 @@ rules:
 		return slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(lowered(slices.Clone(own)), name) })
 	}
 	for want, got := range map[string][]string{
-		"x-client x-estimate": beyond(in.Headers, ownHeaders),
-		"x-cost":              beyond(in.responseHeaders, ownResponseHeaders),
-		"sid":                 in.Cookies,
-		"email":               in.Fields,
-		"POST /orgs/":         in.FieldRoutes,
+		"x-client x-estimate":        beyond(in.Headers, ownHeaders),
+		"x-cost":                     beyond(in.responseHeaders, ownResponseHeaders),
+		"sid":                        in.Cookies,
+		"email teams":                in.Fields,
+		"teams":                      in.NestedFields,
+		"DELETE /teams/ POST /orgs/": in.FieldRoutes,
+		"/ /teams/":                  in.MethodPaths,
 	} {
 		if strings.Join(got, " ") != want {
 			t.Errorf("the policies read %q, want %q", got, want)
 		}
-	}
-	if !in.FormMethod {
-		t.Error("FormMethod is not set, although a form can name GET")
 	}
 }

@@ -164,6 +164,7 @@ class PolicyAdmission(Admission):
         self._body: bytes | None = None
         self._has_read = False  # the body is None then if the application has consumed it
         self._asked: Decision | None = None  # the last verdict that has asked for the body
+        self._is_method_asked = False  # a verdict has asked for the form's `_method`
         self._has_body = False  # the last call has had some of it
         self._is_complete = False  # no more of it can follow
         request["headers"].update(cluster.trace())
@@ -186,6 +187,7 @@ class PolicyAdmission(Admission):
             self._new_turns += 1
             self._begin()
         elif answer["status"] == _UNDECIDED:
+            self._is_method_asked |= "send_method" in answer
             self._begin()
         elif answer.get("send_body") and not self._is_complete:
             self._asked = answer
@@ -214,7 +216,7 @@ class PolicyAdmission(Admission):
     def _begin(self) -> None:
         """Sets a call with only what the policy reads, unless that needs the body first."""
         whole, reads = self._request, self._reads
-        wants_method = reads.wants_method_of(whole)
+        wants_method = self._is_method_asked or reads.wants_method_of(whole)
         if not self._has_read and (wants_method or reads.wants_fields_of(whole)):
             self.wanted_bytes = SMALL_FORM_BYTES + 1
             return

@@ -12,10 +12,11 @@ from urllib.parse import unquote
 from stint._targets import SMALL_FORM_BYTES, has_small_form, header_lines
 
 _MAX_TEXT_BYTES = 64 << 10  # of a form or JSON. A longer one would take too long to parse.
+_MAX_PARTS = 1000  # of a multipart form, for the same reason
 _MULTIPART = re.compile(r"""multipart/form-data; *(?:charset=utf-8; *)?boundary=("?)([\w'()+,./:=?-]+)\1""", re.I | re.A)
 _PART_HEAD = re.compile(
-    r'\r\ncontent-disposition: form-data; name="([^"\\\r\n]*)"(?:; filename="[^"\r\n]*")?'
-    r'(?:\r\ncontent-[tl][^\r\n]*)*\r\n\r\n',
+    r'(?:\r\n[^\r\n]+){0,4}\r\ncontent-disposition: *form-data; *name=("[^"\\\r\n]{0,999}"|[^\s";]{1,999})(?:;[^\r\n]*)?'
+    r'(?:\r\n[^\r\n]+){0,4}\r\n\r\n',
     re.I,
 )
 _JSON_TYPE = re.compile(r"(?:(?:application|text)/|[^;]*\+)json *(?:;|$)", re.I)
@@ -32,18 +33,22 @@ class Reads:
         self._headers = set(described.get("headers", ()))
         self._cookies = set(map(_folded, described.get("cookies", ())))
         self._fields = set(map(_folded, described.get("fields", ())))
+        self._form_fields = self._fields | {_folded("_method")}  # a node looks for it in any form that it gets
+        self._nested_fields = set(map(_folded, described.get("nested_fields", ())))
         self._field_routes = tuple(described.get("field_routes", ()))
+        self._method_paths = tuple(described.get("method_paths", ()))
 
     def __or__(self, other: Reads) -> Reads:
         """Returns what either reads. A request's next call may reach either node."""
         if EVERYTHING in (self, other):
             return EVERYTHING
         a, b = self._described, other._described
-        lists = {name: [*a.get(name, ()), *b.get(name, ())] for name in ("headers", "cookies", "fields")}
+        lists = {name: [*a.get(name, ()), *b.get(name, ())] for name in ("headers", "cookies", "fields", "nested_fields")}
         return Reads({**a, **b, **lists, "version": f"{self.version} {other.version}"})
 
     def wants_method_of(self, request: Mapping[str, Any]) -> bool:
-        return "form_method" in self._described and has_small_form(request)
+        """Reports whether a node would probably ask for the `_method` of a form."""
+        return has_small_form(request) and request["path"].startswith(self._method_paths)
 
     def wants_fields_of(self, request: Mapping[str, Any]) -> bool:
         """Reports whether a node would probably ask for the fields of a small body."""
@@ -66,16 +71,19 @@ class Reads:
         """
         media = "\n".join(header_lines(request, "content-type"))
         multipart = _MULTIPART.fullmatch(media)
-        if "content-encoding" in request["headers"] or (not multipart and len(body) > _MAX_TEXT_BYTES):
+        is_too_long = not multipart and len(body) > _MAX_TEXT_BYTES
+        if self is EVERYTHING or "content-encoding" in request["headers"] or is_too_long:
             return None
         text = body.decode("latin-1")
         if multipart:
             delimiter = "--" + multipart[2]
+            if text.count(delimiter) > _MAX_PARTS:
+                return None
             excerpt = delimiter.join(map(self._withhold_part, text.split(delimiter)))
         elif (_JSON_TYPE.match(media) or "=" not in text) and _is_json(text):
             excerpt = self._withhold_json(text)
         elif media.lower().startswith("application/x-www-form-urlencoded") and not _NO_PLAIN_FORM.search(text):
-            excerpt = _withhold_pairs(text, "[^&;]+", self._fields)
+            excerpt = _withhold_pairs(text, "[^&;]+", self._form_fields)
         else:
             return None
         return excerpt.encode("latin-1")
@@ -84,28 +92,30 @@ class Reads:
         if isinstance(value, list):
             return [self._withhold_cookies(line) for line in value]
         if isinstance(value, dict):
-            return {"latin1": self._withhold_cookies(value["latin1"])}
-        return _withhold_pairs(value, "[^;]+", self._cookies)
+            return {"latin1": _withhold_pairs(value["latin1"], "[^;]+", self._cookies)}
+        return _utf8(_withhold_pairs(value.encode().decode("latin-1"), "[^;]+", self._cookies))
 
     def _withhold_part(self, part: str) -> str:
         head = _PART_HEAD.match(part)
-        return part if not head or _is_among(head[1], self._fields) else head[0] + part[head.end():][-2:]
+        return part if not head or _is_among(head[1].strip('"'), self._form_fields) else head[0] + part[head.end():][-2:]
 
     def _withhold_json(self, text: str) -> str:
         enclosing = [False]  # whether each open object or list is read as a whole
-        is_read = False
+        is_read = is_read_whole = False  # the next value if it is a scalar, and if it is an object or a list
 
         def replace(match: re.Match[str]) -> str:
-            nonlocal is_read
+            nonlocal is_read, is_read_whole
             token, quoted, colon = match.group(0, 1, 2)
             if colon:
-                name = json.loads(_utf8(quoted)).rpartition(".")[2]
-                is_read = enclosing[-1] or _folded(name) in self._fields
+                name = _folded(json.loads(_utf8(quoted)).rpartition(".")[2])
+                is_read_whole = enclosing[-1] or name in self._nested_fields
+                is_read = is_read_whole or name in self._fields
             elif token in ("{", "["):
-                enclosing.append(is_read)
+                enclosing.append(is_read_whole)
+                is_read = is_read_whole
             elif token in ("}", "]"):
                 enclosing.pop()
-                is_read = enclosing[-1]
+                is_read = is_read_whole = enclosing[-1]
             elif not is_read and token != '""':
                 return '"x"' if quoted else "0"
             return token
@@ -133,7 +143,7 @@ def _is_among(sent: str, names: set[str]) -> bool:
 
 
 def _folded(name: str) -> str:
-    return re.sub("[^a-z0-9]", "", name.casefold())
+    return re.sub(r"[^a-z0-9\x80-\U0010ffff]", "", name.casefold())
 
 
 def _utf8(latin1: str) -> str:

@@ -1,6 +1,7 @@
 """Reads a request's method, host and path in every way that a node does, and matches a policy's patterns."""
 
 import re
+import zlib
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 from urllib.parse import parse_qsl, unquote
@@ -18,7 +19,7 @@ _TOKEN = re.compile(r"[A-Z0-9!#$%&'*+.^_`|~-]+")
 _OVERRIDE_HEADERS = ("x-http-method-override", "x-http-method", "x-method-override")
 _USUAL_OVERRIDES = ("GET", "PUT", "PATCH", "DELETE")
 _MAX_OTHER_OVERRIDES = 3
-_COMPRESSION = re.compile(r"gzip|deflate|br|zstd", re.IGNORECASE)
+_COMPRESSION = re.compile(r"gzip|deflate|br|zstd")
 _METHOD_FIELD = re.compile(r"[\[ ]*[_. ]method(?:[\[\]\0]|$)", re.I)  # as leniently as a node
 _METHOD_PART = re.compile(r';\s*name\s*=\s*"?\[?_method\b.*?(?:\n\r?\n([^\r\n]*)|\Z)', re.I | re.S)
 SMALL_FORM_BYTES = 16 << 10
@@ -120,13 +121,32 @@ def _with_overrides(earlier: Sequence[str], named: Sequence[str]) -> list[str]:
 
 
 def methods_in_form(request: Mapping[str, Any]) -> list[str]:
-    """Returns the values of `_method`. A compressed form has "?", which may be any method."""
+    """Returns the values of `_method`. A form that cannot be decompressed has "?", which may be any method."""
     form: str = request.get("form", "")
     if len(form) > SMALL_FORM_BYTES or not has_small_form(request):
         return []
-    if any(_COMPRESSION.search(line) for line in header_lines(request, "content-encoding")):
+    inflated = _inflated(form, _COMPRESSION.findall(",".join(header_lines(request, "content-encoding")).lower()))
+    if inflated is None:
         return ["?"]
     media = "".join(header_lines(request, "content-type")).lstrip().lower()
+    return _methods_in(form, media) + _methods_in(inflated, media)  # not every application decompresses
+
+
+def _inflated(form: str, codings: list[str]) -> str | None:
+    """Returns "" for a form that is not compressed, and None for one that a node could not read either."""
+    if not codings or (codings == ["gzip"] and not form.startswith("\x1f\x8b")):
+        return ""
+    if codings not in (["gzip"], ["deflate"]):
+        return None
+    stream = zlib.decompressobj(zlib.MAX_WBITS | 32)  # either header
+    try:
+        text = stream.decompress(form.encode("latin-1"), SMALL_FORM_BYTES)
+    except zlib.error:
+        return None
+    return text.decode("latin-1") if stream.eof and not stream.unused_data else None
+
+
+def _methods_in(form: str, media: str) -> list[str]:
     if media.startswith("multipart/") and "\n" in form:  # otherwise it was parsed, and is encoded anew
         return _METHOD_PART.findall(form)
     return [value for name, value in parse_qsl(form.replace(";", "&")) if _METHOD_FIELD.match(name)]
