@@ -36,6 +36,7 @@ var leftOut = map[string]string{
 	"Checks.Address":     "the client has sent a blocked request under its blocked key",
 	"Checks.Caller":      "the node derives it from the rule's name in the key",
 	"Checks.Each":        onlyAnswers,
+	"Checks.FormerKey":   "it has a secret",
 	"Checks.Job":         "it connects a check with its settlement, which is left out",
 	"Checks.OnSplit":     onlyDecides,
 	"Checks.Pause":       "a pause is no request, and has no record",
@@ -44,6 +45,8 @@ var leftOut = map[string]string{
 	"Checks.Unavailable": onlyDecides,
 	"Checks.Value":       onlyDecides,
 	"Checks.Waiter":      onlyDecides,
+
+	"Checks.Limits.Former": onlyDecides,
 
 	"Checks.Tenant.Headroom": onlyDecides,
 	"Checks.Tenant.Probe":    onlyDecides,

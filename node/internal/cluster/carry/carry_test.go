@@ -136,7 +136,9 @@ func TestAnUndecidedCarryIsNotDone(t *testing.T) {
 	h, c := newHolder(t, "100/month fixed_window")
 	h.spend(c.From, c, 40)
 	h.before = func() { h.isDown = true }
-	if h.raise(c) || h.raise(c) {
-		t.Error("a carry is done without a holder")
+	for attempt := range 2 {
+		if h.raise(c) {
+			t.Errorf("attempt %d is done without a holder", attempt)
+		}
 	}
 }
