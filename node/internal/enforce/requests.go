@@ -110,7 +110,7 @@ func (s *Checker) denialOf(c *transport.Check, d *transport.Decision, by *transp
 func (s *Checker) causeOf(c *transport.Check, d *transport.Decision, by *transport.Limit) denials.Denial {
 	cause := denials.Denial{Key: s.shownKey(c), Rule: ruleOf(by), Limit: by.Text}
 	switch {
-	case d.Blocked || by.IsBlock():
+	case d.Blocked || (by.IsBlock() && !by.IsRefusal()):
 		cause.Reason, cause.Key, cause.Limit = targets.Blocked, s.blockedKey(c), ""
 	case d.Via == transport.ViaUnavailable:
 		cause.Reason = targets.Unavailable

@@ -17,6 +17,7 @@ package laws
 //   - Without `trusted_proxies`, keys accept the headers of a peer on a private network, which may be the gateway.
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -33,6 +34,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/server"
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/client"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -347,6 +349,10 @@ func TestOnlyAnUnlimitedOverrideLetsAnUnreadableCostPass(t *testing.T) {
 			s.order("PUT /v1/overrides", adminapi.ChangeRequest{Key: customerKey, Limits: []string{c.limit}})
 			if got := s.send(itemsRoute+"?per_page=all", 1); got != c.want {
 				s.Errorf("under the override %s, %d requests with per_page=all pass, want %d", c.limit, got, c.want)
+			}
+			var explained json.RawMessage
+			if s.admin("GET /v1/explain?key="+customerKey, nil, &explained); !strings.Contains(string(explained), transport.UnreadableCost) {
+				s.Errorf("explain does not name the cause of the refusal: %s", explained)
 			}
 			w := httptest.NewRecorder()
 			r := httptest.NewRequest("GET", itemsRoute+"?per_page=all", nil)
