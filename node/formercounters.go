@@ -61,10 +61,11 @@ func raiseTo(value *atomic.Int64, least int64) {
 
 // carryFormerCounters prepares the counters of a request.
 func (n *Node) carryFormerCounters(r *transport.Request) {
-	counters := n.formerCountersOf(r.Checks)
-	if len(counters) == 0 {
+	counters, toClear := n.formerCountersOf(r.Checks)
+	if len(counters)+len(toClear) == 0 {
 		return
 	}
+	carry.Clear(n, toClear, carryDeadline(r))
 	for i, isDone := range carry.Raise(n, counters, carryDeadline(r)) {
 		if slot, fingerprint := n.former.slotOf(&counters[i]); isDone {
 			slot.Store(fingerprint)
@@ -72,8 +73,8 @@ func (n *Node) carryFormerCounters(r *transport.Request) {
 	}
 }
 
-// formerCountersOf returns the counters that this node has yet to carry.
-func (n *Node) formerCountersOf(checks []transport.Check) (counters []carry.Counter) {
+// formerCountersOf returns the counters that this node has yet to carry, and those that the checks reset.
+func (n *Node) formerCountersOf(checks []transport.Check) (counters, toClear []carry.Counter) {
 	var listed map[uint64]bool // by fingerprint
 	for i := range checks {
 		c := &checks[i]
@@ -91,7 +92,9 @@ func (n *Node) formerCountersOf(checks []transport.Check) (counters []carry.Coun
 				counter.From, counter.To = n.hasher.Load().Key(formerKey), n.HashKey(c.Key)
 			}
 			counter.Limit = *l
-			if slot, fingerprint := n.former.slotOf(&counter); slot.Load() != fingerprint && !listed[fingerprint] {
+			if isReset(c) {
+				toClear = append(toClear, counter)
+			} else if slot, fingerprint := n.former.slotOf(&counter); slot.Load() != fingerprint && !listed[fingerprint] {
 				if listed == nil {
 					listed = map[uint64]bool{}
 				}
@@ -100,8 +103,10 @@ func (n *Node) formerCountersOf(checks []transport.Check) (counters []carry.Coun
 			}
 		}
 	}
-	return counters
+	return counters, toClear
 }
+
+func isReset(c *transport.Check) bool { return c.Hits == -transport.MaxHits && c.Receipt == 0 }
 
 // markResets marks the counters that a request resets as carried, and returns the checks for which that has failed.
 // It takes every key, because a hash does not tell whether it has a former name. hashes is as for decide.
@@ -110,7 +115,7 @@ func (n *Node) markResets(r *transport.Request, hashes []table.KeyHash) (unmarke
 	var positions []int
 	for i := range r.Checks {
 		c := &r.Checks[i]
-		if c.Hits != -transport.MaxHits || c.Receipt != 0 || n.UsesFormerNames() {
+		if !isReset(c) || n.UsesFormerNames() {
 			continue
 		}
 		counter := carry.Counter{To: n.HashKey(c.Key), Round: n.former.round.Load()}

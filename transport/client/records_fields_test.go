@@ -46,14 +46,13 @@ var leftOut = map[string]string{
 	"Checks.Value":       onlyDecides,
 	"Checks.Waiter":      onlyDecides,
 
-	"Checks.Limits.Former": onlyDecides,
-
 	"Checks.Tenant.Headroom": onlyDecides,
 	"Checks.Tenant.Probe":    onlyDecides,
 	"Checks.Tenant.Weight":   onlyDecides,
 
 	"Checks.Limits.BillingDay":  "the text of a monthly limit has its day",
 	"Checks.Limits.CountDenied": onlyDecides,
+	"Checks.Limits.Former":      onlyDecides,
 	"Checks.Limits.PolicyZone":  "the text of a calendar limit has its zone",
 	"Checks.Limits.Scope":       "the node counts under the scope of an inline limit, with the rule's name in the key",
 	"Checks.Limits.Shadow":      "Decisions.Shadowed says what a shadow limit would have denied",

@@ -162,7 +162,7 @@ func (v *View) AppendPeeks(all []transport.Check) []transport.Check {
 		from := len(all)
 		all = AppendPeeks(all, v.Rule, v.Check.Key, v.Check.Limits)
 		for i := range all[from:] {
-			all[from+i].Tenant = v.Check.Tenant
+			all[from+i].Tenant, all[from+i].FormerKey = v.Check.Tenant, v.Check.FormerKey
 		}
 		return all
 	}

@@ -95,15 +95,15 @@ rules:
     match: /users
     key: [user]
     limits: 10/30d token_bucket
-    overrides: [{ key: { user: ann }, limits: 100/30d }]
+    overrides: [{ key: { user: [ann, bob] }, limits: 100/30d }]
 `
 
 func TestAPolicyKeepsItsCountsThroughAnUpgrade(t *testing.T) {
 	t.Parallel()
 	c := startReleased(t, 2, "--policy", kit.TempFile(t, "api.yaml", changedMeanings))
-	spend := func(n *proc.Node, want int) {
+	spend := func(n *proc.Node, name string, want int) {
 		t.Helper()
-		for _, path := range []string{"/keys?client_token=abc", "/users?user=ann"} {
+		for _, path := range []string{"/keys?client_token=" + name, "/users?user=" + name} {
 			var response struct{ Decisions []struct{ Remaining int } }
 			check := map[string]any{"attributes": map[string]string{"method": "GET", "path": path, "ip": "192.0.2.1"}}
 			request := map[string]any{"checks": []any{check}, "timeout_ms": 10_000}
@@ -115,11 +115,21 @@ func TestAPolicyKeepsItsCountsThroughAnUpgrade(t *testing.T) {
 			}
 		}
 	}
-	spend(c.Nodes[0], 1)
-	spend(c.Nodes[1], 2)
+	for _, name := range []string{"ann", "bob"} {
+		spend(c.Nodes[0], name, 1)
+		spend(c.Nodes[1], name, 2)
+	}
+
 	restartAs(t, c, c.Nodes[0], kit.Binary)
-	spend(c.Nodes[0], 3)
+	upgraded := "--admin=" + c.Nodes[0].Admin()
+	for _, attribute := range []string{"api_key", "user"} {
+		kit.Expect(t, kit.ExitOK, `"remaining":98`, "explain", attribute+"=ann", "--json", upgraded)
+		kit.Expect(t, kit.ExitOK, "reset", "reset", attribute+"=bob", upgraded)
+	}
+	spend(c.Nodes[0], "ann", 3)
+	spend(c.Nodes[1], "bob", 1)
+
 	restartAs(t, c, c.Nodes[1], kit.Binary)
-	spend(c.Nodes[1], 4)
-	spend(c.Nodes[0], 5)
+	spend(c.Nodes[1], "ann", 4)
+	spend(c.Nodes[0], "ann", 5)
 }

@@ -104,6 +104,15 @@ func Raise(n Node, counters []Counter, deadline time.Time) (isDone []bool) {
 	return isDone
 }
 
+// Clear resets the former counters. A member of the former release still decides by them, and no mark outlasts its upgrade.
+func Clear(n Node, counters []Counter, deadline time.Time) {
+	var resets batch
+	for i := range counters {
+		resets.add(counters[i].From, transport.Check{Limits: counters[i].formerLimit(), Hits: -transport.MaxHits})
+	}
+	resets.decide(n, deadline)
+}
+
 // Mark ends the carrying of counters, and reports for each whether that has succeeded. It does not read From.
 func Mark(n Node, counters []Counter, deadline time.Time) (isDone []bool) {
 	var marks batch
