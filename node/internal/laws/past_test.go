@@ -178,3 +178,26 @@ func TestThePastDoesNotDecide(t *testing.T) {
 		})
 	}
 }
+
+// Both teams remove a policy that a rename has removed long ago, and take that back.
+func TestARollbackLeavesTheHeirOfAnEarlierRenameAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		defer time.Sleep(2 * time.Minute) // for idle connections and memberlist's last probes
+		defer n.stop()
+		n.start(settings{Files: []string{"store"}})
+		store := []string{"store"}
+		for _, c := range []command{
+			{Push: "logins", Limit: 127, Remove: store}, {Push: "cms", Limit: 424}, {Push: "logins", Limit: 375},
+			{Push: "cms", Limit: 749, Remove: store}, {Push: "logins", Limit: 968, Remove: store},
+			{Rollback: "logins"}, {Rollback: "cms"},
+		} {
+			if !c.run(n) {
+				t.Fatalf("%+v is refused", c)
+			}
+		}
+		if got := fmt.Sprint(n.limitOf("logins"), n.limitOf("cms")); got != "375 424" {
+			t.Errorf("logins and cms have the limits %s, want 375 424", got)
+		}
+	})
+}

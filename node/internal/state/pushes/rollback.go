@@ -157,7 +157,7 @@ func (d *Draft) parentOf(v *Version) *Version {
 func (d *Draft) areOfOneRename(a, b *Version) bool {
 	endsRename := func(from, to *Version) bool {
 		parent := d.parentOf(from)
-		return parent != nil && parent.State == Removed && slices.Contains(parent.Heirs, to.Policy)
+		return to.State == OwnFiles && parent != nil && parent.State == Removed && slices.Contains(parent.Heirs, to.Policy)
 	}
 	isOfOneOrigin := a.Origin == b.Origin
 	removesOne := isOfOneOrigin && (a.State == Removed) != (b.State == Removed)
