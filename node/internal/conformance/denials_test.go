@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
 	"github.com/stint-limiter/stint/node/internal/conformance/model"
+	"github.com/stint-limiter/stint/transport"
 )
 
 // checkDenials compares each denial that a caller has received with what explain reports for every key of its request.
@@ -124,6 +125,9 @@ func (v *denialViews) checkReported(view *denialView, denial model.Denial) error
 		}
 		isCause := func(got adminapi.DenialCause) bool {
 			hasLimit := isLimit(got.Limit, want.Limit) || (want.Limit.Count == 0 && got.Reason == "block")
+			if want.IsRefusal {
+				hasLimit = got.Limit == transport.UnreadableCost
+			}
 			return got.Rule.Rule == want.Rule.Name && isKey(got.Key) && hasLimit && slices.ContainsFunc(got.Spans, covers)
 		}
 		if slices.ContainsFunc(view.causes, isCause) {

@@ -19,6 +19,8 @@ type DenialCause struct {
 	Rule   *Rule
 	Caller Caller
 	Limit  Limit
+	// IsRefusal is set if the rule cannot read the request's cost.
+	IsRefusal bool
 }
 
 // Denials returns the denied requests so far.
@@ -30,7 +32,7 @@ func (m *Model) logDenial(all, denying []limitRequest, now time.Time) {
 		denial.Callers = append(denial.Callers, d.callers()...)
 	}
 	for _, d := range denying {
-		denial.Causes = append(denial.Causes, DenialCause{Rule: d.rule, Caller: d.caller, Limit: d.limit})
+		denial.Causes = append(denial.Causes, DenialCause{Rule: d.rule, Caller: d.caller, Limit: d.limit, IsRefusal: d.isRefusal})
 	}
 	m.denials = append(m.denials, denial)
 }
