@@ -18,6 +18,7 @@ var differences = []*difference{
 	{reason: "an unlimited plan spares logins and blocked routes", rewrite: limitPartners},
 	{reason: "a spelling that gets a 404 is in no bill", rewrite: serveOtherSpellings},
 	untrustedHeadersChooseNoKey,
+	explainShowsTheSendersKey,
 }
 
 // replaceDeadOtherwise gives a route to an `otherwise` that stands beside a rule for all requests.
