@@ -62,3 +62,15 @@ rules:
 		}
 	}
 }
+
+func TestOnlyAStaleListCanHaveWithheldSomething(t *testing.T) {
+	in := &inputs{Version: "now", Headers: []string{"x-user-id"}, Cookies: []string{"sid"}}
+	for _, sent := range []Headers{{"X-User-Id": {""}}, {"Cookie": {"sid="}}, {excerptEntry: {"1"}}} {
+		for version, want := range map[string]bool{"older": true, "now": false, "older now": false, nothingWithheld: false} {
+			sent[readsEntry] = []string{version}
+			if got := in.areWithheldFrom(&Request{Headers: sent}); got != want {
+				t.Errorf("areWithheldFrom(%v) = %t, want %t", sent, got, want)
+			}
+		}
+	}
+}

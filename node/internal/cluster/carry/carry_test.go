@@ -18,6 +18,8 @@ type holder struct {
 	table *table.Table
 	// before runs once before the next charge.
 	before func()
+	// after runs after each call.
+	after  func()
 	isDown bool
 }
 
@@ -37,6 +39,9 @@ func (h *holder) CheckHashed(r *transport.Request, keys []table.KeyHash) {
 	if before := h.before; before != nil && r.Checks[0].Hits > 0 {
 		h.before = nil
 		before()
+	}
+	if h.after != nil {
+		defer h.after()
 	}
 	r.Decisions = make([]transport.Decision, len(r.Checks))
 	for i := range r.Checks {
@@ -140,5 +145,27 @@ func TestAnUndecidedCarryIsNotDone(t *testing.T) {
 		if h.raise(c) {
 			t.Errorf("attempt %d is done without a holder", attempt)
 		}
+	}
+}
+
+func TestAHigherCountStays(t *testing.T) {
+	h, c := newHolder(t, "100/1h")
+	h.spend(c.From, c, 10)
+	h.spend(c.To, c, 40)
+	if isDone, got := h.raise(c), h.spend(c.To, c, 0); !isDone || got != 40 {
+		t.Errorf("%d hits count (done: %v), want 40", got, isDone)
+	}
+}
+
+func TestAFailedChargeLeavesNoMark(t *testing.T) {
+	h, c := newHolder(t, "100/1h")
+	h.spend(c.From, c, 40)
+	h.before = func() {
+		h.isDown = true
+		h.after = func() { h.isDown = false }
+	}
+	h.raise(c)
+	if isDone, got := h.raise(c), h.spend(c.To, c, 0); !isDone || got != 40 {
+		t.Errorf("%d hits count after the second attempt (done: %v), want 40", got, isDone)
 	}
 }
