@@ -16,7 +16,6 @@ var differences = []*difference{
 		},
 	},
 	{reason: "an unlimited plan spares logins and blocked routes", rewrite: limitPartners},
-	{reason: "a spelling that gets a 404 is in no bill", rewrite: serveOtherSpellings},
 	untrustedHeadersChooseNoKey,
 	explainShowsTheSendersKey,
 }

@@ -50,12 +50,3 @@ func (g *generator) addSpellings() {
 		g.steps = append(g.steps, step{check: object{"attributes": object{"ip": "203.0.113.200", "method": method, "path": path}}})
 	}
 }
-
-// serveOtherSpellings lets the API serve /Search where it would have answered with 404.
-func serveOtherSpellings(forOlder, forNewer *scenario) {
-	for _, s := range slices.Concat(forOlder.steps, forNewer.steps) {
-		if r := s.request; r != nil && strings.HasPrefix(r.target, "/Search") && r.status == 404 {
-			r.status = 200
-		}
-	}
-}
