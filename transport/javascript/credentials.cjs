@@ -24,7 +24,7 @@ const BEFORE_HARMLESS_TOKEN = ["continuation", "cursor", "idempotency", "max", "
 const QUESTIONS = ["has", "is", "no", "with"]
 const SESSION_COOKIE = /sess|(^|[^a-z])sid$/i
 const SIGNED_ID = /^s:([^.]{16,})\./ // express-session's s:ID.SIGNATURE; a shorter ID is rather a user's
-const NUMBER_OR_EMAIL = /^(\d{1,19}|[\w.+'-]+@[\w.-]+\.[A-Za-z]{2,})$/
+const NUMBER_OR_EMAIL = /^(\d{1,10}|[\w.+'-]+@[\w.-]+\.[A-Za-z]{2,})$/
 const MIN_PART = 8 // a shorter value may be a part of the key by chance
 
 /**

@@ -28,7 +28,7 @@ const (
 var signedID = regexp.MustCompile(`^s:([^.]{16,})\.`)
 
 // guessable matches a number or an email address. A hash would not protect such a key, so only Secret hides it.
-var guessable = regexp.MustCompile(`^(\d{1,19}|[\w.+'-]+@[\w.-]+\.[A-Za-z]{2,})$`)
+var guessable = regexp.MustCompile(`^(\d{1,10}|[\w.+'-]+@[\w.-]+\.[A-Za-z]{2,})$`)
 
 // keyOf calls Key, and reports whether its result is a secret.
 func (l *codeLimiter) keyOf(r *http.Request) (key string, isSecret bool) {
