@@ -203,6 +203,8 @@ func partsOf(s *Server) []lifecycle.Part {
 				HasData: c.hasUsageOf,
 				Merge:   func(name string) error { return s.history.Import(c.Data, name) },
 				Apply:   func(dir, name string) error { return s.history.Import(dir, name) },
+			}, {
+				File: datafile.UsageJournal, // the functions of datafile.Usage cover it
 			}},
 		},
 		{

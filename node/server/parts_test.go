@@ -166,7 +166,7 @@ func TestEveryStoreReachesHealthAndTheExitStatus(t *testing.T) {
 			for i := range p.Stores {
 				store := &p.Stores[i]
 				isKeptCurrent := slices.Contains([]datafile.Role{datafile.State, datafile.History, datafile.Cache}, store.File.Role)
-				if isKeptCurrent && store.Failure == nil {
+				if isKeptCurrent && store.Failure == nil && store.File != datafile.UsageJournal {
 					t.Errorf("health cannot tell whether %s is saved", store.File.Suffix)
 				}
 				fail := func() error { return errors.New("broken " + store.File.Suffix) }

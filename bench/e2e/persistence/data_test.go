@@ -92,7 +92,8 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	spend(30)
 	check("in the end", 25)
 	list, err := os.ReadDir(dir)
-	list = slices.DeleteFunc(list, func(f os.DirEntry) bool { return filepath.Ext(f.Name()) == ".denials" }) // only after a denial
+	list = slices.DeleteFunc(list, func(f os.DirEntry) bool { return filepath.Ext(f.Name()) == ".denials" })       // only after a denial
+	list = slices.DeleteFunc(list, func(f os.DirEntry) bool { return filepath.Ext(f.Name()) == ".usage-journal" }) // only between commits
 	// NAME.node, NAME.roster, NAME.snapshot, NAME.steering and NAME.usage
 	if err != nil || len(list) != 5*len(c.Nodes) {
 		t.Errorf("the directory has %v, %v; want five files for each node", list, err)

@@ -23,7 +23,7 @@ func (m *Memory) DropImported(name string) {
 	if m.node.IsNamed || !old.hasOnlyHistory() {
 		return
 	}
-	if err := old.remove(datafile.Usage); err != nil {
+	if err := old.remove(historyFiles...); err != nil {
 		m.log.Warn("cannot delete the usage history of an earlier host name", "error", err, "hint", "this node has a copy, so you can delete it")
 	}
 }

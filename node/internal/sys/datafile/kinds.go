@@ -10,18 +10,19 @@ import (
 // Health names them in this order. Snapshot must stay before Overrides, because stored checksums cover the files with
 // the role State in this order.
 var (
-	Snapshot    = declare(".snapshot", State, "the snapshot of the counters")
-	Roster      = declare(".roster", Cache, "the roster of members")
-	Usage       = declare(".usage", History, "the usage history")
-	Overrides   = declare(".steering", State, "overrides, blocks and pushed policies")
-	Events      = declare(".notices", Queue, "pending webhook events")
-	Regions     = declare(".regions", Queue, "charges for other regions")
-	Undelivered = declare(".undelivered.jsonl", Queue, "undelivered webhook events")
-	Keys        = declare(".jwks", Cache, "JWT keys")
-	Tables      = declare(".tables", Cache, "tables from URLs") // a directory
-	Denials     = declare(".denials", Cache, "recent denials")
-	Requests    = declare(".requests", Leftover, "running requests")
-	Record      = declare(".node", Label, "the record of whose files these are")
+	Snapshot     = declare(".snapshot", State, "the snapshot of the counters")
+	Roster       = declare(".roster", Cache, "the roster of members")
+	Usage        = declare(".usage", History, "the usage history")
+	UsageJournal = declare(".usage-journal", History, "the latest changes of the usage history")
+	Overrides    = declare(".steering", State, "overrides, blocks and pushed policies")
+	Events       = declare(".notices", Queue, "pending webhook events")
+	Regions      = declare(".regions", Queue, "charges for other regions")
+	Undelivered  = declare(".undelivered.jsonl", Queue, "undelivered webhook events")
+	Keys         = declare(".jwks", Cache, "JWT keys")
+	Tables       = declare(".tables", Cache, "tables from URLs") // a directory
+	Denials      = declare(".denials", Cache, "recent denials")
+	Requests     = declare(".requests", Leftover, "running requests")
+	Record       = declare(".node", Label, "the record of whose files these are")
 )
 
 // A Kind is one of a node's files.

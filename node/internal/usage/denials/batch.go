@@ -118,6 +118,16 @@ func (s *Store) TakeUnsent(isFirst bool) iter.Seq[*Batch] {
 	})
 }
 
+// TakeUnsaved yields the logs and the copies that have changed since the last call. With isFirst it yields
+// the unchanged ones too.
+func (s *Store) TakeUnsaved(isFirst bool) iter.Seq[*Batch] {
+	return s.batches(func(l *Log) bool {
+		isDue := l.isUnsaved || isFirst
+		l.isUnsaved = false
+		return isDue
+	})
+}
+
 // Search returns the logs of the matching callers, as far as they fit into a message. It prefers the most denied.
 func (s *Store) Search(matches func(caller string) bool) *Batch {
 	type found struct {

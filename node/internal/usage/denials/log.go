@@ -88,7 +88,8 @@ type Log struct {
 	// Dropped is the last denial of a row that has made room for another, in Unix milliseconds, or 0.
 	Dropped int64 `json:"dropped_ms,omitempty"`
 
-	isUnsent bool // see Store.TakeUnsent
+	isUnsent  bool // see Store.TakeUnsent
+	isUnsaved bool // see Store.TakeUnsaved
 }
 
 // rowOf returns the row that counts a denial. A new one has no span yet.

@@ -91,6 +91,7 @@ func logOf(logs []*Log, origin uint64) *Log {
 
 // account adds the memory of a log that has changed to its part, which must be locked.
 func (s *Store) account(p *part, l *Log, now time.Time) {
+	l.isUnsaved = true
 	p.bytes += l.bytes()
 	if p.bytes > s.partBytes {
 		s.evict(p, now)

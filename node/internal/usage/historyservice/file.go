@@ -22,6 +22,7 @@ func (h *Service) Traffic(since time.Time) (_ usagehistory.Traffic, isKnown bool
 // Flush saves all that the node has counted so far, and waits for the disk unless that hangs. It requires Config.Data.
 func (h *Service) Flush() error {
 	h.history.Rotate(time.Now())
+	h.history.CommitNext()
 	return h.saver.Flush(saver.HangsAfter + h.writeTime())
 }
 

@@ -198,7 +198,10 @@ func (h *Service) save(now time.Time, isLast bool) error {
 		return errClosed
 	}
 	h.isClosed = isLast
-	err := h.history.Save(now)
+	if isLast {
+		h.history.CommitNext()
+	}
+	err := h.history.SaveChanges(now)
 	if err == nil {
 		h.config.Files.UsageSaved(h.history.Self.Start)
 		h.saved.send()

@@ -72,7 +72,7 @@ func FileTraffic(dir, node string, since time.Time) (t Traffic) {
 	return t
 }
 
-// CopyFile writes the file as of its last save, while saves go on. begin gets its size, and returns where to write.
+// CopyFile writes the file as of its last commit, while saves go on. begin gets its size, and returns where to write.
 func (h *History) CopyFile(begin func(size int64) (io.Writer, error)) error {
 	d := h.disk
 	d.mu.RLock()

@@ -36,6 +36,8 @@ type disk struct {
 	log  *slog.Logger
 	// wasSetAside is only for the goroutine that writes.
 	wasSetAside bool
+	// journaled is fileIndex.journaled for a file that is open to be imported.
+	journaled map[blockID][]byte
 
 	mu      sync.RWMutex // protects the rest; read holds it shared
 	db      *bbolt.DB    // nil: the file is not open

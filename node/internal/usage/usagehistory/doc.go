@@ -14,5 +14,5 @@
 // part of the keys at a time (report.go). Each row gets the columns that were booked with it (columns.go), and
 // the gaps that can touch it (report_gaps.go).
 //
-// One goroutine writes new blocks to disk (save.go). Queries read the disk. Nothing else waits for it.
+// One goroutine writes new blocks to disk (save.go, journal.go). Queries read the disk. Nothing else waits for it.
 package usagehistory

@@ -32,7 +32,7 @@ type block struct {
 	slices, entries, size int
 	// arrival numbers the blocks in the order in which this node received them.
 	arrival uint64
-	data    []byte // nil once it is on disk
+	data    []byte // nil once it is in the database
 	// isReplicated is set once another node is known to have had it.
 	isReplicated bool
 }
@@ -75,6 +75,8 @@ type History struct {
 	disk     *disk         // nil if the history is only in memory
 	inFlight chan struct{} // a semaphore for the requests that are being handled
 	saveDue  chan struct{}
+	// journal is nil until the first commit, and after a failed save. It is only for the goroutine that saves.
+	journal *journal
 	// imported has the arguments for Config.Imported. It is only for the goroutine that saves.
 	imported []string
 

@@ -134,6 +134,7 @@ func (d *disk) openToImport(wait time.Duration) (index fileIndex, err error) {
 	if err != nil {
 		_ = d.close()
 	}
+	d.journaled = index.journaled
 	index.addLegacyRun(d.node, info.ModTime().Unix())
 	return index, err
 }

@@ -18,12 +18,14 @@ import (
 //	quarters            the same for quarters of an hour
 //	state               "state" → the runs and horizons as JSON
 //	                    "incidents" → the runs that have any, which the state may lack
+//	                    "journal" → the ID of the journal that continues this state (journal.go)
 //	minute, hour, day   start, serial → a block of this node's legacy run (formats.go)
 const (
 	blocksBucket   = "blocks"
 	quartersBucket = "quarters"
 	stateBucket    = "state"
 	incidentsKey   = "incidents"
+	journalKey     = "journal"
 
 	legacyKeySize = 16
 	keyHeadSize   = 25
@@ -33,12 +35,17 @@ const (
 type state struct {
 	Runs     []run    `json:"runs"`
 	Horizons horizons `json:"horizons"`
+	// journalID is nil in a file from before journals.
+	journalID []byte
 }
 
 // A fileIndex is what a file has, without the data of its blocks.
 type fileIndex struct {
 	state
 	blocks []block
+	// journaled has the data of the blocks that are in the journal. journalDamage says why a part of that is unread.
+	journaled     map[blockID][]byte
+	journalDamage error
 	// hasLegacyRun is set if the file has data from before runs.
 	hasLegacyRun bool
 }
@@ -115,9 +122,12 @@ func (d *disk) list(tx *bbolt.Tx, index *fileIndex) error {
 		if err := json.Unmarshal(bucket.Get([]byte(stateBucket)), &index.state); err != nil {
 			return fmt.Errorf("%w: %w", errDamaged, err)
 		}
-		return index.restoreIncidents(bucket.Get([]byte(incidentsKey)))
+		index.journalID = slices.Clone(bucket.Get([]byte(journalKey)))
+		if err := index.restoreIncidents(bucket.Get([]byte(incidentsKey))); err != nil {
+			return err
+		}
 	}
-	return nil
+	return d.replayJournal(index)
 }
 
 // write deletes and stores blocks, and replaces the state unless it is nil. A damaged file is set aside.
@@ -173,7 +183,7 @@ func (d *disk) update(tx *bbolt.Tx, dropped []blockID, blocks []block, s *state)
 			return err
 		}
 	}
-	return nil
+	return put([]byte(stateBucket), []byte(journalKey), s.journalID)
 }
 
 // read calls f with the data of blocks, which is valid until f returns. It does not call f if the
@@ -189,7 +199,8 @@ func (d *disk) read(ids []blockID, f func(data [][]byte)) error {
 			data := make([][]byte, len(ids))
 			for i, id := range ids {
 				name, key := d.locate(id)
-				if bucket := tx.Bucket(name); bucket != nil {
+				data[i] = d.journaled[id]
+				if bucket := tx.Bucket(name); bucket != nil && data[i] == nil {
 					data[i] = bucket.Get(key)
 				}
 				if data[i] == nil {

@@ -45,7 +45,7 @@ func (c *cluster) start(name, path string) *clusterNode {
 }
 
 func (c *cluster) save(n *clusterNode) {
-	if err := n.Save(c.now); err != nil {
+	if err := n.SaveChanges(c.now); err != nil {
 		c.t.Fatal(err)
 	}
 }

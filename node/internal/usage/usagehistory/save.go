@@ -1,6 +1,7 @@
 package usagehistory
 
 import (
+	"crypto/rand"
 	"errors"
 	"slices"
 	"time"
@@ -13,17 +14,18 @@ type Stats struct {
 	Saved    time.Time // when the file was last up to date, or zero
 	Saves    uint64
 	Failures uint64 // failed saves
-	Bytes    int64  // of the file
+	Bytes    int64  // of the file and its journal
 }
 
 // A saveState is how the disk differs from the index.
 type saveState struct {
-	stats     Stats
-	isLoaded  bool // the index has the blocks of the file
-	dirty     bool
-	isFailing bool
-	dropped   []blockID
-	writtenAt time.Time // of the last attempt
+	stats      Stats
+	isLoaded   bool // the index has the blocks of the file
+	dirty      bool
+	mustCommit bool // see CommitNext
+	isFailing  bool
+	dropped    []blockID
+	writtenAt  time.Time // of the last attempt
 	// fragmentation is how many bytes of the file have proved unusable.
 	fragmentation int64
 }
@@ -42,7 +44,7 @@ func (h *History) Stats() *Stats {
 	return new(h.saving.stats)
 }
 
-// UnsavedBytes returns the size of the blocks that are only in memory.
+// UnsavedBytes returns the size of the blocks that the database lacks.
 func (h *History) UnsavedBytes() int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -74,9 +76,22 @@ func (h *History) waitsForDisk() bool {
 	return !h.saving.isLoaded || h.unsavedBytes > h.memory
 }
 
-// Save writes all unsaved changes. It blocks for as long as the disk does, so only one goroutine
-// calls it, and nothing waits for that one.
+// CommitNext makes the next save leave everything in the database, and nothing in its journal.
+func (h *History) CommitNext() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.saving.mustCommit = true
+}
+
+// Save is SaveChanges after CommitNext.
 func (h *History) Save(now time.Time) error {
+	h.CommitNext()
+	return h.SaveChanges(now)
+}
+
+// SaveChanges writes all unsaved changes. It blocks for as long as the disk does, so only one goroutine
+// calls it, and nothing waits for that one.
+func (h *History) SaveChanges(now time.Time) error {
 	if h.disk == nil {
 		return nil
 	}
@@ -120,6 +135,9 @@ func (h *History) load(now time.Time) error {
 	if err != nil {
 		return err
 	}
+	if stored.journalDamage != nil {
+		h.Log.Error("the latest changes of the usage history are corrupt", "error", stored.journalDamage, "hint", "reports name what is missing")
+	}
 	stored.addLegacyRun(h.Self.Node, began)
 	hasLostOldName, err := h.importOthers(&stored, now)
 	if err != nil {
@@ -143,7 +161,9 @@ func (h *History) load(now time.Time) error {
 // addStored indexes blocks and runs of the file. The caller holds h.mu.
 func (h *History) addStored(stored *fileIndex) {
 	for _, b := range stored.blocks {
-		if h.blocks[b.blockID] == nil {
+		if data := stored.journaled[b.blockID]; data != nil {
+			h.put(b.blockID, data)
+		} else if h.blocks[b.blockID] == nil {
 			h.index(b)
 		}
 	}
@@ -152,39 +172,72 @@ func (h *History) addStored(stored *fileIndex) {
 	}
 }
 
+// changes are what the database lacks.
+type changes struct {
+	dropped  []blockID
+	blocks   []block
+	state    state
+	arrivals uint64 // History.arrivals at that time
+}
+
 func (h *History) write(now time.Time) error {
+	hasJournal := h.journal != nil && h.journal.file.Size() > 0
 	h.mu.Lock()
-	if !h.saving.dirty && now.Sub(h.saving.writtenAt) < idleSaveEvery {
+	mustCommit := h.saving.mustCommit || h.journal == nil
+	isDue := h.saving.dirty || (mustCommit && hasJournal) || now.Sub(h.saving.writtenAt) >= idleSaveEvery
+	h.saving.mustCommit = false
+	if !isDue {
 		h.mu.Unlock()
 		return nil
 	}
-	var blocks []block
+	c := &changes{dropped: slices.Clone(h.saving.dropped), state: state{Runs: h.runsSince(0), Horizons: h.horizons}, arrivals: h.arrivals}
 	for _, b := range h.blocks {
 		if b.data != nil {
-			blocks = append(blocks, *b)
+			c.blocks = append(c.blocks, *b)
 		}
 	}
-	dropped := slices.Clone(h.saving.dropped)
-	state := state{Runs: h.runsSince(0), Horizons: h.horizons}
 	h.saving.dirty, h.saving.writtenAt = false, now
 	h.mu.Unlock()
 
-	if err := h.disk.write(dropped, blocks, &state, now); err != nil {
+	var isSaved bool
+	var err error
+	if !mustCommit {
+		isSaved, err = h.journal.tryAppend(c, now)
+	}
+	if !isSaved && err == nil {
+		err = h.commit(c, now)
+	}
+	if err != nil {
+		h.journal = nil
 		return err
 	}
-	size := h.disk.size()
+	size := h.disk.size() + h.journal.file.Size()
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.saving.dropped = h.saving.dropped[len(dropped):]
-	for i := range blocks {
-		if b := h.blocks[blocks[i].blockID]; b != nil && b.arrival == blocks[i].arrival {
+	h.saving.stats.Saves++
+	h.saving.stats.Bytes = size
+	return nil
+}
+
+// commit writes changes to the database, and begins a new journal.
+func (h *History) commit(c *changes, now time.Time) error {
+	c.state.journalID = []byte(rand.Text())
+	if err := h.disk.write(c.dropped, c.blocks, &c.state, now); err != nil {
+		return err
+	}
+	h.journal = h.disk.newJournal(c, now)
+	_ = h.journal.file.Remove() // one that stays has another ID, and is ignored
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.saving.dropped = h.saving.dropped[len(c.dropped):]
+	for i := range c.blocks {
+		if b := h.blocks[c.blocks[i].blockID]; b != nil && b.arrival == c.blocks[i].arrival {
 			h.unsavedBytes -= int64(len(b.data))
 			b.data = nil
 		}
 	}
-	h.saving.stats.Saves++
-	h.saving.stats.Bytes = size
 	return nil
 }
 
