@@ -131,6 +131,7 @@ func withinBudget(c *Config, next http.Handler) http.Handler {
 			Next:        http.MaxBytesHandler(next, longest),
 		}
 		h.ServeHTTP(w, r)
+		discardRest(w, r)
 	})
 }
 

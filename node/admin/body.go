@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/node/admin/adminapi"
+	"github.com/stint-limiter/stint/transport/sys/socket"
 	"github.com/stint-limiter/stint/transport/sys/textfile"
 )
 
@@ -37,8 +38,8 @@ func readJSON(r *http.Request, into any) error {
 			err = &json.SyntaxError{Offset: d.InputOffset()}
 		}
 	}
-	if tooLong := new(http.MaxBytesError); errors.As(err, &tooLong) && tooLong.Limit > maxChangeBody {
-		return pushTooLarge(tooLong.Limit)
+	if tooLong, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return problem(http.StatusRequestEntityTooLarge, describeTooLarge(tooLong.Limit))
 	}
 	if err != nil {
 		return errors.New(describeBodyError(err, into))
@@ -49,12 +50,24 @@ func readJSON(r *http.Request, into any) error {
 // maxChangeBody limits the body of every request except a push.
 const maxChangeBody = 64 << 10
 
-func pushTooLarge(limit int64) error {
-	if limit < maxPushBody {
-		return fmt.Errorf("not enough memory: this node accepts a request body of at most %d bytes; push less, "+
+func describeTooLarge(limit int64) string {
+	switch {
+	case limit <= maxChangeBody:
+		return fmt.Sprintf("the request body exceeds %d bytes", limit)
+	case limit < maxPushBody:
+		return fmt.Sprintf("not enough memory: this node accepts a request body of at most %d bytes; push less, "+
 			"or give the nodes more memory", limit)
 	}
-	return fmt.Errorf("the request body exceeds %d bytes; the policy files may total %d bytes", limit, adminapi.MaxPolicies)
+	return fmt.Sprintf("the request body exceeds %d bytes; the policy files may total %d bytes", limit, adminapi.MaxPolicies)
+}
+
+// discardRest reads what a handler has left of a long body. If the server closed the connection while the client is
+// still sending, the client would see a reset instead of the response.
+func discardRest(w http.ResponseWriter, r *http.Request) {
+	mayBeLong := r.ContentLength < 0 || r.ContentLength > maxChangeBody
+	if r.ProtoMajor == 1 && mayBeLong && http.NewResponseController(w).Flush() == nil {
+		_, _ = io.CopyN(io.Discard, r.Body, socket.LingerBytes) // the server's ReadTimeout bounds this
+	}
 }
 
 // describeBodyError explains a decoding error. A field's `want` tag describes its valid values.
