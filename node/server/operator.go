@@ -265,15 +265,25 @@ func (s *Server) handlePeerQueries() {
 
 func (s *Server) newPortalBackend() *portal.Backend {
 	return &portal.Backend{
-		BaseURL:   s.c.CustomerPages,
-		Sealer:    s.auth,
-		Node:      s.node,
-		NoNetwork: s.c.NoNetwork,
-		Manager:   s.manager,
-		Directory: s.directory,
-		Policies:  s.policies.All,
-		Callers:   s.doors.callers,
+		BaseURL:       s.c.CustomerPages,
+		Sealer:        s.auth,
+		Node:          s.node,
+		MayBeOutdated: s.mayBeOutdated,
+		Manager:       s.manager,
+		Directory:     s.directory,
+		Policies:      s.policies.All,
+		Callers:       s.doors.callers,
 	}
+}
+
+// mayBeOutdated reports whether the node may have missed changes while it was down: it has yet to synchronize, or it
+// serves without having met any of the members that it expects.
+func (s *Server) mayBeOutdated() bool {
+	if s.c.NoNetwork {
+		return false
+	}
+	gossip := s.node.Gossip()
+	return !s.manager.Synchronized() || (len(gossip.View().Members) == 1 && !gossip.Alone() && !s.node.Stats().IsOnlyMember)
 }
 
 // openPortal creates the door for customer pages, if they are enabled.

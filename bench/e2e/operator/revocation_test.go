@@ -6,8 +6,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/proc"
 )
 
 // A revoked link stays revoked when all nodes restart. Without --data, the other links end too.
@@ -79,5 +81,49 @@ func TestRevokedLinksNeverComeBack(t *testing.T) {
 			expect("a new link", link("user=4"), http.StatusOK)
 			expect("the revoked link beside a new one", revoked, http.StatusNotFound)
 		})
+	}
+}
+
+func TestANodeThatMissedARevocationServesNoLinkAlone(t *testing.T) {
+	t.Parallel()
+	c := kit.StartCluster(t, 2, "--data", t.TempDir(), "--drain", "0", "--join-wait", "1s", "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy),
+		"--secret-file", kit.TempFile(t, "secret", "a secret of the whole cluster"), "--customer-pages", "https://limits.example.com")
+	informed, missed := c.Nodes[0], c.Nodes[1]
+	at := "--admin=" + informed.Admin()
+	link := func(key string) string {
+		out, _ := kit.Stint(t, "customer", "link", key, at)
+		url, _, _ := strings.Cut(out, "\n")
+		return strings.TrimPrefix(url, "https://limits.example.com")
+	}
+	status := func(n *proc.Node, link string) int {
+		got, _ := kit.Fetch(t, http.DefaultClient, "http://"+n.Checks()+link)
+		return got
+	}
+	revoked, other := link("user=4"), link("user=5")
+	stop := func(n *proc.Node) {
+		if err := n.Stop(time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
+	stop(missed)
+	kit.Expect(t, kit.ExitOK, "are revoked", "customer", "revoke", "user=4", at)
+	if got := status(informed, other); got != http.StatusOK {
+		t.Errorf("a link at the node that stayed: status %d, want 200", got)
+	}
+	stop(informed)
+	restart := func(n *proc.Node) {
+		if err := c.Restart(n); err != nil {
+			t.Fatal(err)
+		}
+		kit.BecomesReady(t, n)
+	}
+	restart(missed)
+	if got := status(missed, revoked); got != http.StatusServiceUnavailable {
+		t.Errorf("the revoked link at the node that is alone: status %d, want 503", got)
+	}
+	restart(informed)
+	kit.WaitFor(t, "the revocation", func() bool { return status(missed, revoked) == http.StatusNotFound })
+	if got := status(missed, other); got != http.StatusOK {
+		t.Errorf("another link after the nodes have met: status %d, want 200", got)
 	}
 }

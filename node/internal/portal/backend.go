@@ -19,11 +19,12 @@ type Backend struct {
 	BaseURL string
 	Sealer  Sealer
 	// Node is peeked at directly, so that a blocked customer still sees their counts.
-	Node      transport.Checker
-	NoNetwork bool
-	Manager   *manage.Manager
-	Directory *enforce.Directory
-	Policies  func() []*policy.Policy
+	Node transport.Checker
+	// MayBeOutdated reports whether the node's peers may have revocations that it lacks.
+	MayBeOutdated func() bool
+	Manager       *manage.Manager
+	Directory     *enforce.Directory
+	Policies      func() []*policy.Policy
 	// Callers returns the callers that a key names, with their limits.
 	Callers func(key string) []policy.Named
 
@@ -42,8 +43,7 @@ func (s *Backend) Labels(policyName, key string) inspect.Labels {
 
 // Epoch implements Config.Epoch.
 func (s *Backend) Epoch() (stamp int64, synchronized bool) {
-	synchronized = s.NoNetwork || s.Manager.Synchronized()
-	return s.Manager.State().Facts.LinkEpoch(), synchronized
+	return s.Manager.State().Facts.LinkEpoch(), !s.MayBeOutdated()
 }
 
 // NewLink returns a link to the page of a customer's key.
