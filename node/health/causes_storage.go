@@ -84,7 +84,7 @@ var (
 	Budget = declare(Cause{
 		Name:        "budget",
 		Severity:    Warning,
-		Summary:     "a port has refused clients for lack of resources",
+		Summary:     "a port has refused clients for lack of resources, or there is little room for changes",
 		Advice:      "Raise the limit that the warning names.",
 		ClearsAfter: 5 * time.Minute, // a burst must still show when the operator comes to look
 	})

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/stint-limiter/stint/node/health"
 	"github.com/stint-limiter/stint/node/internal/command"
 	"github.com/stint-limiter/stint/node/internal/health/diagnose"
+	"github.com/stint-limiter/stint/node/internal/sys/resources"
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
@@ -30,6 +32,7 @@ func (s *Server) watchHealth() {
 		s.reloadFaults,
 		s.doors.refusalFaults,
 		s.budgetFaults,
+		s.stateFaults,
 		func(time.Time) []health.Finding { return diagnose.AssumedCosts(s.history.CostFaults()) },
 		func(now time.Time) []health.Finding { return diagnose.UsageKeys(s.history.Overflow(), now) },
 		func(now time.Time) []health.Finding { return diagnose.Certificate(s.cert, s.c.TLSCert, now) },
@@ -123,4 +126,12 @@ func (s *Server) budgetFaults(now time.Time) []health.Finding {
 		derived = append(derived, s.doors.proc.Streams(), s.doors.proc.Uploads())
 	}
 	return diagnose.Budgets(s.watch.Refusals(now, derived...), s.node.WasShortOfCPU)
+}
+
+// stateFaults warns before an operator's changes are refused.
+func (s *Server) stateFaults(time.Time) []health.Finding {
+	if text := cmp.Or(s.stateBudget.Shortage(), s.manager.State().Overrides.Shortage(resources.NearlyFullPercent)); text != "" {
+		return []health.Finding{health.Budget.Holds(text).Of(resources.StateShare)}
+	}
+	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/policies/fetched"
 	"github.com/stint-limiter/stint/node/internal/portal"
 	"github.com/stint-limiter/stint/node/internal/regions/charges"
+	"github.com/stint-limiter/stint/node/internal/sys/resources"
 	"github.com/stint-limiter/stint/node/internal/usage"
 	"github.com/stint-limiter/stint/node/internal/usage/customers"
 	"github.com/stint-limiter/stint/node/internal/usage/denials"
@@ -128,8 +129,12 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 	s.policies.WaitForKeys()
 	s.denialStore = denials.NewStore(startID, s.stateBudget.DenialBytes(), time.Now())
 	// What the node starts with is never rejected, so the budget applies only from here on.
-	s.stateBudget.Track(records.Bytes, s.policies.Bytes, s.tables.Bytes, s.tokens.Cache.Bytes, s.regionBytes, s.denialStore.Bytes)
-	records.Overrides.SetBudget(s.stateBudget.Admit, s.stateBudget.Free)
+	s.stateBudget.Track(resources.StateUsers{
+		Changes:   []func() int64{records.Bytes, s.policies.Bytes, s.tables.Bytes},
+		Overrides: records.Overrides.TotalBytes,
+		Caches:    []func() int64{s.tokens.Cache.Bytes, s.regionBytes, s.denialStore.Bytes},
+	})
+	records.Overrides.SetBudget(s.stateBudget.AdmitOverride, s.stateBudget.Free)
 	records.Pushes.SetFreeBytes(s.stateBudget.Free)
 	s.policies.SetBudget(s.stateBudget)
 	s.notifier = notify.New(notify.Config{

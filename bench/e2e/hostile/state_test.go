@@ -55,13 +55,14 @@ func wantNoMemory(t *testing.T, what string, err error) {
 	}
 }
 
-// A small node with a full counter table takes records until their budget is used, while a
+// A small node with a full counter table takes records until they would evict counters, while a
 // dashboard of an older release reads the whole list.
 func TestRecordsInSmallMemory(t *testing.T) {
 	for path, limits := range map[string][]string{"/v1/blocks": nil, "/v1/overrides": {"10/1s", "1000/1h"}} {
 		t.Run(strings.TrimPrefix(path, "/v1/"), func(t *testing.T) {
 			c := newSmallNode(t, 256, false)
 			c.fill()
+			counters := c.metric("stint_lines")
 			polling, stop := context.WithCancel(t.Context())
 			var poller sync.WaitGroup
 			poller.Go(func() {
@@ -85,6 +86,15 @@ func TestRecordsInSmallMemory(t *testing.T) {
 				t.Errorf("stint override list has %d records, want %d", strings.Count(out, "ip=10."), accepted)
 			}
 			wantNoMemory(t, "a push of a large table", c.push(1, withTable("t.csv", "api_key,plan\n"+hashedRows(100_000, "%s,pro\n"))...))
+			if err := c.push(1, withTable("t.csv", "api_key,plan\n"+hashedRows(1000, "%s,pro\n"))...); err != nil {
+				t.Errorf("a push of a small table = %v, want nil", err)
+			}
+			if out, _ := kit.Stint(t, "health", "--admin", c.Admin()); !strings.Contains(out, "memory for changes is nearly full") {
+				t.Errorf("stint health prints %q, want a warning of the memory for changes", out)
+			}
+			if left := c.metric("stint_lines"); left < counters {
+				t.Errorf("%.0f of %.0f counters are left, want all", left, counters)
+			}
 			began := time.Now()
 			if err := c.change(http.MethodDelete, path, adminapi.ChangeRequest{Key: address(0)}); err != nil {
 				t.Errorf("DELETE %s = %v, want nil", path, err)
@@ -95,13 +105,16 @@ func TestRecordsInSmallMemory(t *testing.T) {
 	}
 }
 
-// A small node with a full counter table replaces a table with the maximum number of rows, by push
-// and by reload.
+// A small node replaces a table with the maximum number of rows, by push and by reload, while counters fill the rest
+// of its memory.
 func TestTablesInSmallMemory(t *testing.T) {
 	c := newSmallNode(t, 256, false)
-	c.fill()
 	asJSONTable := withTable("t.json", `[["api_key","plan"]`+hashedRows(100_000, `,["%s","pro"]`)+"]")
 	asYAML := withTable("t.yaml", "- [api_key, plan]\n"+hashedRows(100_000, "- [%s, pro]\n"))
+	if err := c.push(1, asJSONTable...); err != nil {
+		t.Fatal(err)
+	}
+	c.fill()
 	for _, how := range []struct {
 		name  string
 		apply func(...adminapi.PolicyFile) error

@@ -66,8 +66,25 @@ func (e *entry) totalBytes() int64 {
 // Bytes implements replica.Index.
 func (t *Table) Bytes() int64 { return t.bytes.Load() }
 
+// TotalBytes is Bytes with the memory of the records in the store.
+func (t *Table) TotalBytes() int64 { return t.totalBytes.Load() }
+
+// Shortage returns a warning for the operator if percent of a maximum number of records is reached, or else "".
+func (t *Table) Shortage(percent int) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	const warning = "%d of at most %d %soverrides and blocks are set. Beyond that, new ones are refused. Remove some."
+	if active := t.listed.Len(); active*100 >= MaxRecords*percent {
+		return fmt.Sprintf(warning, active, MaxRecords, "")
+	}
+	if wildcards := len(t.index.Load().groups); wildcards*100 >= maxWildcards*percent {
+		return fmt.Sprintf(warning, wildcards, maxWildcards, "wildcard ")
+	}
+	return ""
+}
+
 // SetBudget makes Put call admit with the bytes that a new override or block adds, and return its error. free returns
-// how much of the budget is unused. Neither may call the store or the table, except for Bytes. Call SetBudget before
+// how much of the budget is unused. Neither may call the store or the table, except for Bytes and TotalBytes. Call SetBudget before
 // the first Put.
 func (t *Table) SetBudget(admit func(bytes int64) error, free func() int64) {
 	t.admit, t.freeBytes = admit, free
@@ -108,6 +125,7 @@ const smallGrowth = 64
 // count adds an entry to the totals and the list. Call uncount before changing e.inactive.
 func (t *Table) count(e *entry) {
 	t.bytes.Add(e.bytes())
+	t.totalBytes.Add(e.totalBytes())
 	if e.inactive {
 		t.inactive++
 		t.inactiveBytes += e.totalBytes()
@@ -122,6 +140,7 @@ func (t *Table) count(e *entry) {
 
 func (t *Table) uncount(e *entry) {
 	t.bytes.Add(-e.bytes())
+	t.totalBytes.Add(-e.totalBytes())
 	if e.inactive {
 		t.inactive--
 		t.inactiveBytes -= e.totalBytes()

@@ -19,7 +19,8 @@ type Table struct {
 	store     *replica.Store          // nil in the table of Applies
 	admit     func(bytes int64) error // see SetBudget; nil: memory is not limited
 	freeBytes func() int64            // see SetBudget; may be nil
-	bytes     atomic.Int64            // written under mu
+
+	bytes, totalBytes atomic.Int64 // written under mu
 
 	plain *plainValues // has its own lock
 

@@ -48,7 +48,7 @@ type Config struct {
 	Log            *slog.Logger
 
 	members int   // cluster size, rounded up; 0: at most memberStep
-	state   int64 // bytes of policies, overrides and blocks, rounded down
+	state   int64 // the bytes that the table has given to policies, overrides and blocks
 }
 
 // A Watch tracks how much memory this process may use. The limit of a container can change while
@@ -65,6 +65,8 @@ type Watch struct {
 	bounds        atomic.Pointer[map[[2]string]bound] // those of plan, for other goroutines
 	pool          *budget.Pool
 	lender        tableLender
+
+	deductedChanges int64 // the bytes of StateUsers.Changes that the table has given up
 }
 
 const (
@@ -93,6 +95,7 @@ func (w *Watch) open() {
 	w.Shares = newShares(w.plan, w.pool, w.cfg.Log)
 	w.State = &State{log: w.cfg.Log}
 	w.State.maxBytes.Store(w.plan.state)
+	w.State.forChanges.Store(w.plan.state)
 }
 
 // replan recomputes all budgets.
@@ -139,20 +142,41 @@ func (w *Watch) observeMembers(members int) bool {
 	return true
 }
 
-// followState deducts the memory of policies, overrides and blocks from the table's budget, and
-// reports whether it has changed.
-func (w *Watch) followState() bool {
-	used := w.State.used() / stateStep * stateStep
-	if used == w.cfg.state {
+// followState deducts the memory of policies, overrides and blocks from the table's budget, and reports whether that
+// has changed. What they have overdrawn is deducted when counters expire.
+func (w *Watch) followState(table Table) bool {
+	changes := sumOf(w.State.users.Changes)
+	room, overdraft := w.roomForChanges(table)
+	w.deductedChanges = max(min(changes, room), changes-maxOverdraft*overdraft)
+	deducted := (w.deductedChanges + sumOf(w.State.users.Caches)) / stateStep * stateStep
+	if deducted == w.cfg.state {
 		return false
 	}
-	if maxSize := w.State.maxBytes.Load(); used > maxSize && w.cfg.state <= maxSize {
-		w.cfg.Log.Warn("policies, overrides and blocks exceed their memory budget", "used_mb", used>>20, "budget_mb", maxSize>>20,
-			"hint", "they were stored earlier or accepted by a larger node; raise this node's memory limit")
-	}
-	w.cfg.state = used
+	w.cfg.state = deducted
 	w.replan()
 	return true
+}
+
+// roomForChanges returns what changes can take while the table keeps its counters, and one part of their overdraft.
+func (w *Watch) roomForChanges(table Table) (room, overdraft int64) {
+	if w.limit == 0 {
+		return 2 * maxStateBytes, 0
+	}
+	both := w.cfg.state + w.plan.tableBytes
+	needed := max(bytesFor(table.Entries()*counterGrowthPercent/100), both/minTableDivisor)
+	return w.deductedChanges + max(w.plan.tableBytes-w.lender.lentBytes()-needed, 0), both / overdraftDivisor
+}
+
+// sizeState updates the budget of the state.
+func (w *Watch) sizeState(table Table) {
+	state := w.plan.state
+	if lent := w.lender.lentBytes(); lent > 0 { // the state grows into the table's memory too
+		state = min(state, w.cfg.state+max(w.plan.tableBytes-lent, 0)/100*statePercent)
+	}
+	room, overdraft := w.roomForChanges(table)
+	w.State.maxBytes.Store(state)
+	w.State.forChanges.Store(room)
+	w.State.overdraft.Store(overdraft)
 }
 
 // limitHeap sets the soft limit of the heap. It deducts the table's bytes, which the garbage
@@ -196,7 +220,7 @@ func (w *Watch) followLimits(table Table, members int) {
 	if changed {
 		w.cfg.Log.Info("memory limit changed", "memory_mb", w.limit>>20, "max_lines", w.MaxEntries())
 	}
-	if w.followState() || grown || changed {
+	if w.followState(table) || grown || changed {
 		w.Shares.resize(w.plan, w.pool)
 		w.lender.resize(table, w.plan.tableBytes, w.cfg.MaxEntries)
 	}
@@ -207,11 +231,7 @@ func (w *Watch) rebalance(table Table) {
 	w.lender.observe(w.limit, liveBytes())
 	w.pool.Repay()
 	w.limitHeap(table.EntryBytes())
-	state := w.plan.state
-	if lent := w.lender.lentBytes(); lent > 0 { // the state grows into the table's memory too
-		state = min(state, w.cfg.state+max(w.plan.tableBytes-lent, 0)/100*statePercent)
-	}
-	w.State.maxBytes.Store(state)
+	w.sizeState(table)
 }
 
 // readLimit returns the memory limit of the process.

@@ -13,6 +13,16 @@ const (
 	StateShare = "state"
 	// stateStep is the granularity with which the table gives way to the state.
 	stateStep = 1 << 20
+	// NearlyFullPercent is how much of a maximum is in use when health warns.
+	NearlyFullPercent = 80
+	// The overdraft comes out of what the table reserves for incoming replicas. Each of its parts is 1/overdraftDivisor
+	// of the memory of table and state.
+	overdraftDivisor = 16
+	// Overrides and blocks may use its first part, and policies also the second. The third is for the changes that a node
+	// with fewer counters has accepted. Beyond it the table evicts, because the process would else be killed.
+	overrideOverdraft, policyOverdraft, maxOverdraft = 1, 2, 3
+	// Beside the state, the table keeps room for counterGrowthPercent of its entries, and 1/minTableDivisor of the memory.
+	counterGrowthPercent, minTableDivisor = 110, 5
 	// loadHeadroom is what loading a policy may use beyond the budget. It comes out of the
 	// allowance for garbage in programBytes, so the collector runs more often while it is in use.
 	loadHeadroom = 24 << 20
@@ -24,40 +34,113 @@ const (
 
 // A State is the memory budget for what operators configure: policies with their tables, overrides
 // and blocks. It is safe for concurrent use, except for Track.
+//
+// The state takes its memory from the counter table, and must evict no counter. So it can grow by what the table does
+// not need, and by an overdraft, with which a node whose table is full still takes ordinary changes.
 type State struct {
 	log      *slog.Logger
-	users    []func() int64
+	users    StateUsers
 	maxBytes atomic.Int64
-	refused  atomic.Uint64
+	// forChanges is what StateUsers.Changes can take without the overdraft, while the table keeps its counters.
+	forChanges atomic.Int64
+	overdraft  atomic.Int64 // one of its parts
+	refused    atomic.Uint64
 }
 
-// Track names the functions that return how many bytes are in use. Call it before Watch.Follow.
-func (s *State) Track(users ...func() int64) { s.users = users }
+// StateUsers has the functions that return how many bytes are in use.
+type StateUsers struct {
+	Changes   []func() int64 // what operators have configured
+	Overrides func() int64   // the part of Changes that overrides and blocks use; may be nil
+	// Caches grow with the traffic. They get no overdraft, so that a flood leaves it to the blocks that end the flood.
+	Caches []func() int64
+}
 
-func (s *State) used() (bytes int64) {
-	for _, user := range s.users {
+// Track sets the users. Call it before Watch.Follow.
+func (s *State) Track(users StateUsers) { s.users = users }
+
+func (s *State) used() int64 { return sumOf(s.users.Changes) + sumOf(s.users.Caches) }
+
+func sumOf(users []func() int64) (bytes int64) {
+	for _, user := range users {
 		bytes += user()
 	}
 	return bytes
 }
 
-// Admit returns an error for the operator if this many more bytes do not fit.
+// A ceiling is how large the whole state may become through one kind of change.
+type ceiling struct {
+	bytes        int64
+	isByCounters bool // the budget has room, but the counters need it
+}
+
+// besideCounters returns how large the whole state can be without the overdraft.
+func (s *State) besideCounters() int64 { return s.forChanges.Load() + sumOf(s.users.Caches) }
+
+func (s *State) ceilingOf(budget, overdraftParts int64) ceiling {
+	besideCounters := s.besideCounters() + overdraftParts*s.overdraft.Load()
+	return ceiling{bytes: min(budget, besideCounters), isByCounters: besideCounters < budget}
+}
+
+func (s *State) overrideCeiling() ceiling { return s.ceilingOf(s.maxBytes.Load(), overrideOverdraft) }
+
+// policyBudget does not count overrides and blocks, so that a script which sets many keeps no push out.
+func (s *State) policyBudget() int64 {
+	if s.users.Overrides == nil {
+		return s.maxBytes.Load()
+	}
+	return s.maxBytes.Load() + s.users.Overrides()
+}
+
+// Admit returns an error for the operator if this many more bytes of policies or tables do not fit.
 func (s *State) Admit(bytes int64) error {
-	used, maxSize := s.used(), s.maxBytes.Load()
-	if bytes <= 0 || used+bytes <= maxSize {
+	return s.admit(bytes, s.ceilingOf(s.policyBudget(), policyOverdraft))
+}
+
+// AdmitOverride is Admit for an override or a block.
+func (s *State) AdmitOverride(bytes int64) error { return s.admit(bytes, s.overrideCeiling()) }
+
+func (s *State) admit(bytes int64, c ceiling) error {
+	used := s.used()
+	if bytes <= 0 || used+bytes <= c.bytes {
 		return nil
 	}
 	s.CountRefusal()
-	return fmt.Errorf("not enough memory: policies, overrides and blocks use %.1f of this node's %.1f MiB for them, "+
-		"and this change needs %d KiB more; remove some, or give the nodes more memory",
-		float64(used)/(1<<20), float64(maxSize)/(1<<20), (bytes+1023)>>10)
+	return fmt.Errorf("not enough memory: %s, and this change needs %d KiB more; %s", c.describe(used), (bytes+1023)>>10, c.remedy())
+}
+
+func (c ceiling) describe(used int64) string {
+	if c.isByCounters {
+		return fmt.Sprintf("policies, overrides and blocks use %.1f of the %.1f MiB that they can have without evicting this node's counters",
+			float64(used)/(1<<20), float64(c.bytes)/(1<<20))
+	}
+	return fmt.Sprintf("policies, overrides and blocks use %.1f of this node's %.1f MiB for them", float64(used)/(1<<20), float64(c.bytes)/(1<<20))
+}
+
+func (c ceiling) remedy() string {
+	if c.isByCounters {
+		return "remove some, give the nodes more memory, or lower --max-counters"
+	}
+	return "remove some, or give the nodes more memory"
+}
+
+// Shortage returns a warning for the operator if changes will soon be refused, or else "".
+func (s *State) Shortage() string {
+	used, c := s.used(), s.overrideCeiling()
+	if used*100 < c.bytes*NearlyFullPercent {
+		return ""
+	}
+	return fmt.Sprintf("The memory for changes is nearly full: %s. Beyond that, overrides and blocks are refused. To make room, %s.",
+		c.describe(used), c.remedy())
 }
 
 // Free returns how much of the budget is unused.
 func (s *State) Free() int64 { return max(s.maxBytes.Load()-s.used(), 0) }
 
 // LoadCapacity returns how many bytes loading a policy may use temporarily.
-func (s *State) LoadCapacity() int64 { return s.Free() + loadHeadroom }
+func (s *State) LoadCapacity() int64 {
+	budget := max(s.maxBytes.Load(), min(s.policyBudget(), s.besideCounters()))
+	return max(budget-s.used(), 0) + loadHeadroom
+}
 
 // TokenCacheBytes returns how much of the budget the cache of verified tokens may use.
 func (s *State) TokenCacheBytes() int64 {
