@@ -48,6 +48,7 @@
 //
 //	export*.go               change tracking and encoding; changed_partitions.go lists what has changed
 //	import_*.go              validating and applying an export; import_formats.go reads older stored formats
+//	patch*.go                saving only what has changed, and reading it back
 //	peer_clock.go            how far the clocks of other nodes are ahead
 //	generation*.go           adding up, compacting, merging and retiring generations
 //	end_*.go                 keeping releases, settlements, refunds and resets final across merges

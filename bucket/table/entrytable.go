@@ -246,6 +246,22 @@ func (t *entryTable) ofKey(key uint64) []entry {
 	return t.Items[first:end]
 }
 
+// eachBetween calls f, in order, with the entries whose keys are from first to last.
+func (t *entryTable) eachBetween(first, last uint64, f func(*entry)) {
+	if t.count == 0 {
+		return
+	}
+	for i := t.search(ID{Key: first}); i < t.size(); i++ {
+		switch e := t.at(i); {
+		case e.IsEmpty():
+		case e.ID.Key > last:
+			return
+		default:
+			f(e)
+		}
+	}
+}
+
 const entrySize = 64
 
 // bytes returns the size of the array in bytes.

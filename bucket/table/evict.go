@@ -264,6 +264,7 @@ func (c *candidate) evict(now bucket.Instant) (dropped int) {
 	if isCounter(c.entry) {
 		p.table.evict.history.add(c.entry.ID, c.entry.Spent(now).Hits, p.table.maxEntries.Load())
 	}
+	p.markUnsaved(c.entry)
 	if auxKindOf(c.entry) == auxEnd {
 		dropped = p.removeEverywhere(c.entry.ID) // an incomplete account would apply twice
 	} else {

@@ -117,6 +117,7 @@ func (p *Partition) evictJobRecord(now bucket.Instant) bool {
 	if oldest.IsActive(now) {
 		p.table.jobsEvicted.Add(1)
 	}
+	p.markUnsaved(oldest)
 	in.removeEntry(oldest)
 	p.release(1)
 	return true

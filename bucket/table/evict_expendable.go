@@ -55,7 +55,13 @@ func (p *Partition) dropExpendable() {
 		return
 	}
 	for gen := range p.generations {
-		p.release(gen.removeIf(isExpendable))
+		p.release(gen.removeIf(func(e *entry) bool {
+			if !isExpendable(e) {
+				return false
+			}
+			p.markUnsaved(e)
+			return true
+		}))
 	}
 	p.setExpendable(false)
 }

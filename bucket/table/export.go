@@ -106,7 +106,7 @@ func (p *Partition) Snapshot(now bucket.Instant, shortWindows bool) *Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	export := p.export(new(Export), clamp(now), true, shortWindows, false)
-	p.exportHistories(export, clamp(now), shortWindows)
+	p.exportHistories(export, clamp(now), shortWindows, &allSections)
 	p.exportSpacings(export)
 	return export
 }
@@ -126,7 +126,7 @@ func (p *Partition) ExportChanges(now bucket.Instant, shortWindows bool) *Export
 	}
 	p.markSpacingsChanged()
 	export := p.changesLocked(new(Export), clamp(now), true)
-	p.exportHistories(export, clamp(now), true)
+	p.exportHistories(export, clamp(now), true, &allSections)
 	p.exportSpacings(export)
 	return export
 }
@@ -183,19 +183,12 @@ func (gen *generation) eachChanged(ranges *keyRanges, f func(*entry)) {
 	}
 	ranges.each(func(first, _ uint64) { gen.prefetchEntry(first) }) // so that the cache misses overlap
 	ranges.each(func(first, last uint64) {
-		for i := gen.search(ID{Key: first}); i < gen.size(); i++ {
-			e := gen.at(i)
-			if e.IsEmpty() {
-				continue
-			}
-			if e.ID.Key > last {
-				break
-			}
+		gen.eachBetween(first, last, func(e *entry) {
 			if e.IsChanged() {
 				f(e)
 				e.ClearChanged()
 			}
-		}
+		})
 	})
 }
 

@@ -83,10 +83,11 @@ func (p *Partition) SetSeq(seq uint64) {
 	p.own.seq = max(p.own.seq, seq)
 }
 
-// recordChange tracks a change for replication.
+// recordChange tracks a change for replication, and for the next patch.
 func (p *Partition) recordChange(e *entry) {
 	if e.ID.Entry >= minReplicatedID {
 		p.own.seq++
+		p.markUnsaved(e)
 		if !e.IsChanged() || !p.isListed {
 			p.markChanged(e)
 		}

@@ -62,6 +62,7 @@ func (p *Partition) compactOldest() {
 	p.retired.add(retired...)
 	p.table.compacted.Add(1)
 	p.exportAllNext = true
+	p.unsaved = allSections
 	p.clearEvictHint()
 }
 

@@ -80,6 +80,7 @@ func (p *Partition) Apply(pr *Prepared) {
 // the previous export omitted: the entries of short windows, and spacings.
 func (p *Partition) applyEntry(gen *generation, e *entry, now bucket.Instant, newer bool) int {
 	p.mayHavePauses = p.mayHavePauses || auxKindOf(e) == auxPause
+	p.markUnsaved(e)
 	existing, expired := gen.find(e.ID, e.Family()), now >= e.Expiry()
 	switch {
 	case existing == nil && !expired:
@@ -170,6 +171,7 @@ func (p *Partition) merge(pr *Prepared, hasCommonPast bool) {
 	p.limitGenerations()
 	p.own.seq++
 	p.exportAllNext = true
+	p.unsaved = allSections
 	p.clearEvictHint()
 }
 

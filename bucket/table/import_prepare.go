@@ -48,6 +48,14 @@ func (p *Partition) PrepareInto(pr *Prepared, now bucket.Instant, export *Export
 }
 
 func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, fit fitting) error {
+	if err := pr.convert(now, export); err != nil {
+		return err
+	}
+	return p.reserveFor(pr, fit)
+}
+
+// convert sets pr to the entries of an export.
+func (pr *Prepared) convert(now bucket.Instant, export *Export) error {
 	if pr.partition != nil {
 		panic("bucket: PrepareInto called with a Prepared that is still in use")
 	}
@@ -72,6 +80,12 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, fi
 			return err
 		}
 	}
+	return nil
+}
+
+// reserveFor reserves the capacity for converted entries.
+func (p *Partition) reserveFor(pr *Prepared, fit fitting) error {
+	now, offered := pr.asOf, pr.len()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n := pr.len(); !pr.full && p.entryCount()+n <= MaxPartitionEntries && p.table.reserve(n) {
@@ -87,7 +101,7 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, fi
 		_, total = p.capacityFor(pr)
 	}
 	if total > MaxPartitionEntries || !p.reserveNew(now, pr, fit) {
-		return fmt.Errorf("prepare %d counters in addition to %d: %w", export.Len(), p.entryCount(), ErrFull)
+		return fmt.Errorf("prepare %d counters in addition to %d: %w", offered, p.entryCount(), ErrFull)
 	}
 	pr.partition = p
 	p.preparedCount++

@@ -38,9 +38,9 @@ const (
 //
 // Package node/internal/cluster/hold decides which node holds a partition.
 //
-// Its size is 256 bytes, so that no two partitions share a cache line. The order of the fields
-// matters: a check touches the first two cache lines, and the third if it marks an entry as
-// changed.
+// Its size is 384 bytes, so that no two partitions share a cache line. The order of the fields
+// matters: a check touches the first two cache lines, the third if it marks an entry as
+// changed, and one of the last two if it spends.
 type Partition struct {
 	mu     sync.Mutex // protects following fields
 	access AccessState
@@ -82,6 +82,8 @@ type Partition struct {
 	evictCursor        int          // the index at which the next eviction resumes
 	evaluationBuf      []evaluation // scratch memory for checks
 	fair               fair.Set     // the tenants of the fair limits in this epoch
+
+	unsaved sectionSet // the sections for the next patch
 }
 
 // SetState opens, freezes or closes the partition, and sets its epoch. Take uses the same lock, so
@@ -141,6 +143,7 @@ func (p *Partition) clearLocked() int {
 	p.retired = nil
 	p.own.seq++
 	p.changedRanges = keyRanges{}
+	p.unsaved = allSections
 	p.exportAllNext = false
 	p.hasReplica = false
 	p.mayHavePauses = false

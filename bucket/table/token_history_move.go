@@ -85,15 +85,16 @@ func layerIn(e *entry) (l savedLayer, ok bool) {
 	return l, part&isLayer != 0
 }
 
-// exportHistories adds the histories to the own generation of an export, as far as the importer has room.
-func (p *Partition) exportHistories(export *Export, now bucket.Instant, shortWindows bool) {
+// exportHistories adds the histories of the buckets in some sections to the own generation of an export, as far as
+// the importer has room.
+func (p *Partition) exportHistories(export *Export, now bucket.Instant, shortWindows bool, sections *sectionSet) {
 	if p.memory == nil || len(p.memory.histories) == 0 {
 		return
 	}
 	own := &export.Generations[0]
 	room := MaxPartitionEntries - p.entryCount()
 	for counterID, h := range p.memory.histories {
-		isBucketExported := shortWindows || !isShort(counterID)
+		isBucketExported := (shortWindows || !isShort(counterID)) && sections.has(sectionOf(counterID.Key))
 		if !isBucketExported || now >= h.until || len(h.layers) > room {
 			continue
 		}
