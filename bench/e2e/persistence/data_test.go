@@ -94,6 +94,7 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	list, err := os.ReadDir(dir)
 	list = slices.DeleteFunc(list, func(f os.DirEntry) bool { return filepath.Ext(f.Name()) == ".denials" })       // only after a denial
 	list = slices.DeleteFunc(list, func(f os.DirEntry) bool { return filepath.Ext(f.Name()) == ".usage-journal" }) // only between commits
+	list = slices.DeleteFunc(list, func(f os.DirEntry) bool { return filepath.Ext(f.Name()) == ".journal" })       // only between snapshots
 	// NAME.node, NAME.roster, NAME.snapshot, NAME.steering and NAME.usage
 	if err != nil || len(list) != 5*len(c.Nodes) {
 		t.Errorf("the directory has %v, %v; want five files for each node", list, err)

@@ -36,8 +36,8 @@ func TestTheFolderIsSynced(t *testing.T) {
 		t.Fatal(err)
 	}
 	quoted := regexp.QuoteMeta(dir)
-	want := regexp.MustCompile(`(?s)fsync\(\d+<` + quoted + `/n0\.snapshot\.new>` +
-		`.*rename\w*\([^\n]*n0\.snapshot\.new"[^\n]*n0\.snapshot"` +
+	want := regexp.MustCompile(`(?s)fsync\(\d+<` + quoted + `/\.tmp-n0\.snapshot\d+>` +
+		`.*rename\w*\([^\n]*\.tmp-n0\.snapshot\d+"[^\n]*n0\.snapshot"` +
 		`.*fsync\(\d+<` + quoted + `>`)
 	kit.Within(t, 10*time.Second, func() error {
 		calls, err := os.ReadFile(trace)

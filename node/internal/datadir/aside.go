@@ -132,11 +132,13 @@ func movePast(own fileSet, dir string) error {
 	return err
 }
 
-// moveTo moves some files of a set to a directory, in the given order.
+// moveTo moves some files of a set, with their journals, to a directory, in the given order.
 func (s fileSet) moveTo(dir string, kinds []datafile.Kind) error {
 	for _, kind := range kinds {
-		if err := os.Rename(s.path(kind), kind.Path(dir, s.name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
+		for _, suffix := range []string{"", datafile.JournalSuffix} {
+			if err := os.Rename(s.path(kind)+suffix, kind.Path(dir, s.name)+suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
 		}
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/lifecycle"
@@ -67,7 +66,7 @@ func (a archive) addStore(name string, store lifecycle.Store) error {
 // addEntry is an fs.WalkDirFunc.
 func (a archive) addEntry(path string, entry fs.DirEntry, err error) error {
 	switch {
-	case err != nil, strings.HasSuffix(path, datafile.TempSuffix):
+	case err != nil, datafile.IsUnfinished(path):
 	case entry.IsDir():
 		err = a.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: path + "/", Mode: 0o700, Uid: os.Getuid(), Gid: os.Getgid()})
 	default:

@@ -150,7 +150,7 @@ func TestEveryKindOfFileIsInherited(t *testing.T) {
 		}
 	}
 	v := newVolume(t)
-	copied := []string{".snapshot", ".steering", ".jwks", ".tables/plans"}
+	copied := []string{".snapshot", ".snapshot.journal", ".steering", ".jwks", ".tables/plans"}
 	moved := []string{".notices", ".regions", ".undelivered.jsonl"}
 	for _, suffix := range slices.Concat(copied, moved) {
 		v.write("a"+suffix, suffix)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
@@ -97,7 +98,8 @@ func listOthers(dir, self string) (sets []fileSet) {
 func LastWritten(dir string) (last time.Time) {
 	files, _ := os.ReadDir(dir) // whoever uses the directory reports the error
 	for _, file := range files {
-		if _, isKept := cutSuffix(file.Name(), slices.Concat(stateFiles, historyFiles)); !isKept {
+		base := strings.TrimSuffix(file.Name(), datafile.JournalSuffix)
+		if _, isKept := cutSuffix(base, slices.Concat(stateFiles, historyFiles)); !isKept {
 			continue
 		}
 		if info, err := file.Info(); err == nil && info.Size() > 0 && info.ModTime().After(last) {
@@ -153,7 +155,7 @@ func (s fileSet) saveRecord(r record) error {
 
 func (s fileSet) remove(kinds ...datafile.Kind) (err error) {
 	for _, kind := range kinds {
-		err = errors.Join(err, os.RemoveAll(s.path(kind)))
+		err = errors.Join(err, os.RemoveAll(s.path(kind)), os.RemoveAll(datafile.JournalPath(s.path(kind))))
 	}
 	return err
 }

@@ -57,6 +57,9 @@ func copySet(to, from fileSet) error {
 		if err := copyOne(to.path(kind), from.path(kind)); err != nil {
 			return err
 		}
+		if err := copyPath(datafile.JournalPath(to.path(kind)), datafile.JournalPath(from.path(kind))); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -119,7 +119,7 @@ func (u *Unread) describe(names []string) string {
 	}
 	return fmt.Sprintf("%s has files of %s that no running node uses. This node is named %s, and has not read their counters, overrides and blocks. "+
 		"To use them instead of its present ones, restart it with --name %[4]s. If they are another node's, start that node. "+
-		"If they are obsolete, delete %[4]s.snapshot and %[4]s.steering.", u.own.dir, textlist.Names(names), u.own.name, names[0])
+		"If they are obsolete, delete %[4]s.snapshot* and %[4]s.steering.", u.own.dir, textlist.Names(names), u.own.name, names[0])
 }
 
 // DescribeReplacedSnapshot reports a snapshot that the node has found in the place of its own while it ran, and has

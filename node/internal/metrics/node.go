@@ -148,10 +148,10 @@ func (from *Sources) collectNode(to scrape) {
 				"Time since the snapshot on disk was last up to date. Absent until there is a snapshot.",
 				max(time.Since(f.Saved), 0))
 		}
-		to.metric("snapshot_bytes", "Size of the last snapshot.", f.Bytes)
-		to.metric("snapshot_seconds", "Time taken to write the last snapshot.", f.Took)
-		to.metric("snapshot_saves_total", "Snapshots written.", f.Saves)
-		to.metric("snapshot_failures_total", "Failed attempts to write a snapshot.", f.Failures)
+		to.metric("snapshot_bytes", "Size of the last whole snapshot.", f.Bytes)
+		to.metric("snapshot_seconds", "Time taken by the last save of the counters.", f.Took)
+		to.metric("snapshot_saves_total", "Saves of the counters, as a whole snapshot or to its journal.", f.Saves)
+		to.metric("snapshot_failures_total", "Failed attempts to save the counters.", f.Failures)
 		to.metric("snapshot_restored_partitions", "Partitions restored from the snapshot at startup.", f.Restored)
 		to.metric("snapshot_lost_partitions", "Partitions in the snapshot that could not be restored at startup.", f.Lost)
 	}

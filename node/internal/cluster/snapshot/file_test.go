@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"io"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -364,7 +365,7 @@ func TestLengthIsCheckedBeforeAllocation(t *testing.T) {
 		b := lie(entries)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		if _, err := read(bytes.NewReader(b), ours, noon, nil); !errors.Is(err, ErrDamaged) {
+		if _, _, err := read(bytes.NewReader(b), ours, nil); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%d: %v; want ErrDamaged", entries, err)
 		}
 		runtime.ReadMemStats(&after)
@@ -375,13 +376,26 @@ func TestLengthIsCheckedBeforeAllocation(t *testing.T) {
 	// The file may be as long as the length says, and the length still too large for a partition.
 	b := append(lie(MaxEntryBytes + 1)[:at+partHeadSize], make([]byte, MaxEntryBytes+1)...)
 	b = binary.LittleEndian.AppendUint32(b, checksum(b[at:]))
-	_, err = read(bytes.NewReader(b), ours, noon, func(*Partition, time.Duration) error {
+	_, _, err = read(bytes.NewReader(b), ours, func(*Partition) error {
 		t.Error("a partition that is too large was used")
 		return nil
 	})
 	if !errors.Is(err, ErrDamaged) {
 		t.Error(err)
 	}
+}
+
+// read is Read for a snapshot in memory.
+func read(in io.Reader, want Cluster, use func(*Partition) error) (used, lost int, err error) {
+	r := newReader(in)
+	h, count, err := r.header()
+	if err == nil {
+		err = h.checkCluster(want)
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	return r.partitions(h, count, use)
 }
 
 func TestPrepareDir(t *testing.T) {
@@ -420,15 +434,15 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(magic))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		last := -1
-		info, err := read(bytes.NewReader(b), ours, noon, func(p *Partition, age time.Duration) error {
-			if p.Index <= last || p.Index >= ours.Partitions || len(p.Entries) > MaxEntryBytes || age < 0 {
-				t.Errorf("partition %d after %d, age %v, with %d bytes", p.Index, last, age, len(p.Entries))
+		used, lost, err := read(bytes.NewReader(b), ours, func(p *Partition) error {
+			if p.Index <= last || p.Index >= ours.Partitions || len(p.Entries) > MaxEntryBytes || p.After < 0 {
+				t.Errorf("partition %d after %d, offset %v, with %d bytes", p.Index, last, p.After, len(p.Entries))
 			}
 			last = p.Index
 			return nil
 		})
-		if (err == nil && info.Lost > 0) || info.Used < 0 || info.Lost < 0 {
-			t.Errorf("Read() = %+v, %v; want an error if anything was lost, and no negative count", info, err)
+		if (err == nil && lost > 0) || used < 0 || lost < 0 {
+			t.Errorf("read() = %d, %d, %v; want an error if anything was lost, and no negative count", used, lost, err)
 		}
 	})
 }

@@ -34,7 +34,7 @@ func (s *Saver) SaveFinal(ctx context.Context) {
 		defer cancel()
 	}
 	saved := make(chan error, 1)
-	go func() { saved <- s.save(func() bool { return ctx.Err() != nil }, true) }()
+	go func() { saved <- s.save(func() bool { return ctx.Err() != nil }, saveLast) }()
 	var err error
 	select {
 	case err = <-saved:

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
@@ -109,7 +110,9 @@ type Partition struct {
 	Index   int
 	Version hold.Version  // the version of the entries
 	After   time.Duration // how long after Header.Written the entries were exported, to the microsecond
-	Entries []byte        // in package table's encoding
+	Entries []byte        // in package table's encoding; nil if only the journal has the partition
+
+	patches []table.Patch // from the journal; At is the time since Header.Written
 }
 
 const (

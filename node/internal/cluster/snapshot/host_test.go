@@ -31,6 +31,7 @@ type node struct {
 	saver    *Saver
 	versions []hold.Version
 	got      map[int]hold.Version
+	loss     string // what Restore has returned
 }
 
 func newHost(t *testing.T) *host {
@@ -55,7 +56,7 @@ func (h *host) start(maxEntries int) {
 		Now: func() bucket.Instant { return bucket.Instant(h.wall.UnixMicro()) }, Wall: func() time.Time { return h.wall },
 		Versions: func() []hold.Version { return h.versions }, Log: slog.New(slog.NewTextHandler(&h.log, nil)),
 	})
-	h.saver.Restore(func(p int, v hold.Version) { h.got[p] = v })
+	h.loss = h.saver.Restore(func(p int, v hold.Version) { h.got[p] = v })
 }
 
 // hold makes the node the holder of all partitions under an epoch.
@@ -69,7 +70,7 @@ func (h *host) hold(epoch uint64) {
 }
 
 // save saves the table as Run does.
-func (h *host) save() { h.saver.save(func() bool { return false }, false) }
+func (h *host) save() { h.saver.save(func() bool { return false }, saveChanges) }
 
 // take spends hits of a limit, and returns its state.
 func (h *host) take(key, limit string, hits uint32) bucket.State {

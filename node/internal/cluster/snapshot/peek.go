@@ -1,35 +1,25 @@
 package snapshot
 
 import (
-	"bufio"
-	"os"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// HasEntries reports whether a snapshot has an entry that has not expired. Damage ends the search.
+// HasEntries reports whether a snapshot with its journal has an entry that has not expired. It changes no file.
 func HasEntries(path string, now time.Time) bool {
-	f, err := os.Open(path)
+	h, err := ReadHeader(path, now)
 	if err != nil {
 		return false
 	}
-	defer f.Close()
-	r := &reader{in: bufio.NewReader(f)}
-	h, _, err := r.header()
-	if err != nil {
-		return false
-	}
-	for {
-		var p Partition
-		if end, err := r.partition(&p); end || err != nil {
-			return false
+	scratch := table.NewTable(table.Config{Partitions: 1}).Partition(0)
+	defer scratch.Clear()
+	_, _ = readWithJournal(path, h.Cluster, now, func(p *Partition, age time.Duration) error { // what is intact counts
+		if scratch.Len() > 0 {
+			return nil
 		}
-		if export, _, err := table.ReadExport(p.Entries); err == nil {
-			export.DropExpired(max(now.Sub(h.Written), 0))
-			if export.Len() > 0 {
-				return true
-			}
-		}
-	}
+		return restore(scratch, p, bucket.Instant(now.UnixMicro()), age, (*table.Partition).Replace)
+	})
+	return scratch.Len() > 0
 }

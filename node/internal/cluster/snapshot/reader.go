@@ -21,8 +21,9 @@ const MaxAge = 366 * 24 * time.Hour
 
 // Info says what Read found.
 type Info struct {
+	// Header has, in Written, the time of the journal's last batch if there is one.
 	Header
-	// Age is how old the snapshot is by the wall clock, at least 0.
+	// Age is the time since Written by the wall clock, at least 0.
 	Age time.Duration
 	// ClockBack reports that the snapshot is dated in the future, so the wall clock was set back.
 	ClockBack bool
@@ -31,10 +32,14 @@ type Info struct {
 	// SetAside is the new name of a damaged or foreign file; "" if there is none or it could not be
 	// renamed.
 	SetAside string
+	// JournalError says why some of the journal could not be used. The changes before that point were.
+	JournalError error
+	// JournalSetAside is SetAside for the journal, which is renamed after such an error or with its snapshot.
+	JournalSetAside string
 }
 
-// Read calls use for every partition whose checksum is right, in order, with the age of its
-// entries. The Partition is only valid until use returns. If use returns an error, the partition
+// Read calls use for every partition whose checksum is right, with its changes from the journal and the
+// age of its Entries. The Partition is only valid until use returns. If use returns an error, the partition
 // counts as lost.
 //
 // Errors are
@@ -45,38 +50,54 @@ type Info struct {
 //
 // After each of them a node can start with what it got.
 func Read(path string, want Cluster, now time.Time, use func(p *Partition, age time.Duration) error) (Info, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return Info{}, fmt.Errorf("read snapshot: %w", err)
-	}
-	defer f.Close()
-	st, err := f.Stat()
-	if err != nil {
-		return Info{}, fmt.Errorf("read snapshot: %w", err)
-	}
-	if !st.Mode().IsRegular() {
-		return Info{}, fmt.Errorf("read snapshot: %s is not a regular file", path)
-	}
-	info, err := read(f, want, now, use)
-	how := ""
-	switch {
-	case errors.Is(err, ErrDamaged):
-		how = "damaged"
-	case errors.Is(err, ErrForeign):
+	info, err := readWithJournal(path, want, now, use)
+	how := "damaged"
+	if errors.Is(err, ErrForeign) {
 		how = "foreign"
-	default:
-		return info, err
 	}
-	aside, renamed := datafile.SetAside(path, how, now)
-	if renamed != nil {
-		return info, errors.Join(err, renamed)
+	isUnusable := errors.Is(err, ErrDamaged) || errors.Is(err, ErrForeign)
+	if isUnusable {
+		aside, renamed := datafile.SetAside(path, how, now)
+		if renamed != nil {
+			return info, errors.Join(err, renamed)
+		}
+		info.SetAside = aside
 	}
-	info.SetAside = aside
+	if isUnusable || info.JournalError != nil {
+		if aside, renamed := datafile.SetAside(datafile.JournalPath(path), how, now); renamed == nil {
+			info.JournalSetAside = aside
+		}
+	}
 	return info, err
 }
 
+func openRegular(path string) (*os.File, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("read snapshot: %w", err)
+	}
+	st, err := f.Stat()
+	if err == nil && !st.Mode().IsRegular() {
+		err = fmt.Errorf("%s is not a regular file", path)
+	}
+	if err != nil {
+		f.Close()
+		return nil, fmt.Errorf("read snapshot: %w", err)
+	}
+	return f, nil
+}
+
+// setAge returns ErrOld if the files are too old.
+func (info *Info) setAge(written, now time.Time) error {
+	info.Written, info.Age, info.ClockBack = written, max(now.Sub(written), 0), now.Before(written)
+	if info.Age > MaxAge {
+		return fmt.Errorf("%w: it was written on %s", ErrOld, written.Format(time.DateOnly))
+	}
+	return nil
+}
+
 // ReadHeader returns the header of a snapshot that Read would use: the header is intact, and not
-// too old.
+// too old. Its Written is that of Info.
 func ReadHeader(path string, now time.Time) (Header, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -84,10 +105,12 @@ func ReadHeader(path string, now time.Time) (Header, error) {
 	}
 	defer f.Close()
 	h, _, err := (&reader{in: bufio.NewReader(f)}).header()
-	if err == nil && now.Sub(h.Written) > MaxAge {
-		err = ErrOld
+	if err != nil {
+		return h, err
 	}
-	return h, err
+	info := Info{Header: h}
+	err = info.setAge(lastWritten(path, h), now)
+	return info.Header, err
 }
 
 // A reader reads a file piece by piece into one reused buffer.
@@ -96,6 +119,8 @@ type reader struct {
 	buf bytes.Buffer
 	sum uint32 // checksum of what was read after the header
 }
+
+func newReader(in io.Reader) *reader { return &reader{in: bufio.NewReaderSize(in, 256<<10)} }
 
 // next returns the next n bytes, which are valid until the next call. The buffer grows only with
 // the bytes actually read, so a corrupt n allocates nothing.
@@ -152,48 +177,33 @@ func (r *reader) header() (h Header, count int, err error) {
 	return h, int(f.Count), nil
 }
 
-func read(in io.Reader, want Cluster, now time.Time, use func(*Partition, time.Duration) error) (Info, error) {
-	r := &reader{in: bufio.NewReaderSize(in, 256<<10)}
-	h, count, err := r.header()
-	info := Info{Header: h}
-	if err != nil {
-		return info, err
-	}
-	if err := h.checkCluster(want); err != nil {
-		return info, err
-	}
-	info.Age = now.Sub(h.Written)
-	if info.Age < 0 {
-		info.Age, info.ClockBack = 0, true
-	}
-	if info.Age > MaxAge {
-		return info, fmt.Errorf("%w: it was written on %s", ErrOld, h.Written.Format(time.DateOnly))
-	}
+// partitions reads what follows the header, which has declared count partitions.
+func (r *reader) partitions(h Header, count int, use func(*Partition) error) (used, lost int, err error) {
 	end, last := false, -1
 	for !end && err == nil {
 		var p Partition
 		end, err = r.partition(&p)
 		switch {
 		case errors.Is(err, errChecksum): // if the block's lengths are right, the next one is found
-			info.Lost, err = info.Lost+1, nil
+			lost, err = lost+1, nil
 		case end || err != nil:
-		case p.Index <= last || p.Index >= want.Partitions || use(&p, max(info.Age-p.After, 0)) != nil:
-			info.Lost++
+		case p.Index <= last || p.Index >= h.Partitions || use(&p) != nil:
+			lost++
 		default:
-			info.Used++
+			used++
 			last = p.Index
 		}
 	}
 	switch {
-	case err == nil && info.Lost > 0:
-		err = fmt.Errorf("%w: %d of its %d partitions", ErrDamaged, info.Lost, count)
+	case err == nil && lost > 0:
+		err = fmt.Errorf("%w: %d of its %d partitions", ErrDamaged, lost, count)
 	case err == nil:
-		err = r.tail(count, info.Used)
+		err = r.tail(count, used)
 	}
 	if err != nil {
-		info.Lost = max(count-info.Used, info.Lost)
+		lost = max(count-used, lost)
 	}
-	return info, err
+	return used, lost, err
 }
 
 // errChecksum: the checksum of a block is wrong. Its length may still be right.

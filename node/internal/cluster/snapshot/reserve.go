@@ -92,19 +92,21 @@ func IsInUse(dir, node string) bool {
 	return !isFree || !p.isCurrent() // the node unlocks a file that it has just replaced
 }
 
-// readAll reads the whole snapshot, so that a broken disk shows before the node has started. It
-// first removes an unfinished snapshot that a crash may have left.
+// readAll reads the whole snapshot and its journal, so that a broken disk shows before the node has started. It
+// first removes the unfinished files that a crash may have left.
 func (p *lockedFile) readAll() error {
-	if err := os.Remove(p.path + datafile.TempSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove incomplete snapshot: %w; remove it manually", err)
-	}
-	f, err := os.Open(p.path)
-	if err == nil {
-		_, err = io.Copy(io.Discard, f)
-		f.Close()
-	}
-	if err != nil {
-		return readError(p.path, err)
+	for _, path := range []string{p.path, datafile.JournalPath(p.path)} {
+		if err := datafile.RemoveUnfinished(path); err != nil {
+			return err
+		}
+		f, err := os.Open(path)
+		if err == nil {
+			_, err = io.Copy(io.Discard, f)
+			f.Close()
+		}
+		if isAbsentJournal := path != p.path && errors.Is(err, fs.ErrNotExist); err != nil && !isAbsentJournal {
+			return readError(path, err)
+		}
 	}
 	return nil
 }

@@ -11,9 +11,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
-
-var errTrailingData = errors.New("trailing data after a partition's counters")
 
 // Restore loads the snapshot into the table, whose partitions must be closed and empty. It calls
 // got for each restored partition. If the snapshot is unusable, it logs why, and the node starts
@@ -33,7 +32,7 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) (loss string) {
 	wall, now := s.cfg.Wall(), s.cfg.Now() // in this order, so that no hit becomes older than it is
 	full, before := 0, s.cfg.Table.Stats()
 	info, err := Read(path, s.cfg.Cluster, wall, func(p *Partition, age time.Duration) error {
-		err := s.restore(p, now, age, (*table.Partition).Replace)
+		err := restore(s.cfg.Table.Partition(p.Index), p, now, age, (*table.Partition).Replace)
 		switch {
 		case errors.Is(err, table.ErrFull):
 			full++
@@ -65,6 +64,11 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) (loss string) {
 	if err != nil && !errors.Is(err, ErrOld) {
 		loss = describeDropped(cmp.Or(info.SetAside, path), err)
 	}
+	if info.JournalError != nil {
+		log.Warn("the snapshot's journal is corrupt", "why", info.JournalError, "now", info.JournalSetAside,
+			"hint", "the counters were restored as of "+info.Written.Format(time.RFC3339)+", and the journal was moved aside")
+		loss = cmp.Or(loss, describeJournalLoss(path, info))
+	}
 	if info.ClockBack {
 		log.Warn("snapshot time is in the future", "written", info.Written,
 			"hint", "check whether the clock moved backward; the snapshot's hits count as if they were spent now")
@@ -92,12 +96,12 @@ func (s *Saver) Merge(node string) (loss string) {
 	}
 	wall, now := s.cfg.Wall(), s.cfg.Now()
 	info, err := Read(path, *s.cluster.Load(), wall, func(p *Partition, age time.Duration) error {
-		return s.restore(p, now, age, (*table.Partition).MergeUnrelated)
+		return restore(s.cfg.Table.Partition(p.Index), p, now, age, (*table.Partition).MergeUnrelated)
 	})
 	if err != nil && !errors.Is(err, ErrOld) {
 		return describeDropped(cmp.Or(info.SetAside, path), err)
 	}
-	return ""
+	return describeJournalLoss(path, info)
 }
 
 func describeDropped(path string, err error) string {
@@ -105,20 +109,18 @@ func describeDropped(path string, err error) string {
 	return fmt.Sprintf("This node has dropped counters of its snapshot: %s. The file is kept as %s.", cause, path)
 }
 
-// restore loads one partition's entries into the table. They were exported `age` ago, so they are
-// staged as of then. Entries that have expired since are skipped, to save capacity.
-func (s *Saver) restore(p *Partition, now bucket.Instant, age time.Duration, apply func(*table.Partition, *table.Prepared)) error {
-	ls, rest, err := table.ReadExport(p.Entries)
-	if err != nil {
-		return err
+// describeJournalLoss returns "" if the whole journal was used.
+func describeJournalLoss(path string, info Info) string {
+	if info.JournalError == nil {
+		return ""
 	}
-	if len(rest) > 0 || !ls.Full {
-		return errTrailingData
-	}
-	ls.DropExpired(age)
-	part := s.cfg.Table.Partition(p.Index)
+	return describeDropped(cmp.Or(info.JournalSetAside, datafile.JournalPath(path)), info.JournalError)
+}
+
+// restore loads the entries of p, which were exported `age` ago, and its changes.
+func restore(part *table.Partition, p *Partition, now bucket.Instant, age time.Duration, apply func(*table.Partition, *table.Prepared)) error {
 	var ready table.Prepared
-	if err := part.PrepareWhatFits(&ready, now.Add(-age), ls); err != nil {
+	if err := part.PrepareStored(&ready, now, p.stored(now, age)); err != nil {
 		return err
 	}
 	apply(part, &ready)

@@ -119,7 +119,7 @@ func TestFileThatCannotBeWritten(t *testing.T) {
 			return write(w)
 		})
 	}
-	h.save()
+	_ = h.saver.SaveNow()
 	h.says("cannot save")
 	if list, _ := os.ReadDir(h.dir); len(list) != 1 {
 		t.Errorf("in the directory: %v; want one file", list)

@@ -31,12 +31,16 @@ type Saver struct {
 
 	saveSem chan struct{} // semaphore, held during a save; protects the following fields
 	file    *lockedFile   // the snapshot on disk, and the right to replace it
-	// what the file has of each partition, so that an unchanged table need not be written again;
-	// nil: this Saver did not write it
-	saved   []hold.Version
-	failing bool   // the last save failed, and the log said so
-	ended   bool   // the final save was done or the Saver has ended: nothing is saved any more
-	buf     []byte // memory for the entries of one partition
+	// what the files have of each partition, so that an unchanged table need not be written again;
+	// nil: this Saver did not write them
+	saved []hold.Version
+	// journal is nil if the next change needs a whole snapshot.
+	journal *journalWriter
+	// needsSnapshot says that the files lack changes which the table no longer lists, as after a failed save.
+	needsSnapshot bool
+	failing       bool   // the last save failed, and the log said so
+	ended         bool   // the final save was done or the Saver has ended: nothing is saved any more
+	buf           []byte // memory for the entries of one partition
 
 	mu    sync.Mutex // protects stats
 	stats Stats
@@ -80,7 +84,7 @@ func (s *Saver) SetCluster(c Cluster) { s.cluster.Store(&c) }
 // Stats are counters, for metrics.
 type Stats struct {
 	Saves, Failures uint64
-	Bytes           int64         // size of the last snapshot
+	Bytes           int64         // size of the last whole snapshot
 	Took            time.Duration // how long the last save took
 	Saved           time.Time     // when the snapshot on disk was last up to date; zero: never
 	Failure         error         // why the latest save has failed or is overdue; nil: it is neither
@@ -134,7 +138,7 @@ func (s *Saver) Run(stop <-chan struct{}) {
 		What: "snapshot", Every: Every, Log: s.cfg.Log.With("file", s.file.path), IsFresh: true,
 		Save: func(_ time.Time, last bool) error {
 			if !last { // that is for SaveFinal
-				_ = s.save(timeUp, false) // it counts and logs a failure, as it does for SaveNow
+				_ = s.save(timeUp, saveChanges) // it counts and logs a failure, as it does for SaveNow
 			}
 			return nil
 		},

@@ -1,49 +1,96 @@
-// Package datafile replaces files under --data atomically: after a power failure there is either
-// the complete old file or the complete new one. It also sets aside files that cannot be used.
-//
-// General-purpose libraries do not fit: they do not sync the directory, and each kill during a
-// write leaves another temporary file behind. Here the next write replaces the unfinished one.
+// Package datafile writes the files under --data so that a crash or a power failure leaves them readable. It replaces
+// a file atomically, or appends to its journal. It also sets aside files that cannot be used.
 package datafile
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/moby/sys/atomicwriter"
 )
 
-// TempSuffix ends the name of a file until it is complete.
-const TempSuffix = ".new"
-
-// Replace writes a temporary file, and renames it to path. After an error the previous file is
-// still there, unless only the sync of the directory failed.
+// Replace writes a file, and waits until it is on disk. After an error the previous file is still there.
+// Only one goroutine at a time may replace a path.
 func Replace(path string, write func(io.Writer) error) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	path = followLink(path)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), RemoveUnfinished(path)); err != nil {
 		return err
 	}
-	os.Remove(path + TempSuffix) // it may belong to another user, or be a symlink
-	f, err := os.OpenFile(path+TempSuffix, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	ctx, discard := context.WithCancel(context.Background())
+	defer discard()
+	f, err := atomicwriter.NewWithContext(ctx, path, 0o600)
 	if err != nil {
 		return err
 	}
+	_, _ = f.Write(nil) // without any write, Close would keep the previous file; it cannot fail unless the next ones do
 	w := bufio.NewWriterSize(f, 64<<10)
-	if err := errors.Join(write(w), w.Flush(), f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(path+TempSuffix))
-	}
-	if err := os.Rename(path+TempSuffix, path); err != nil {
+	if err := errors.Join(write(w), w.Flush()); err != nil {
+		discard()
+		f.Close()
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err == nil {
-		err = errors.Join(dir.Sync(), dir.Close())
+	if err := f.Close(); err != nil {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("sync the directory of %s: %w", path, err)
+	// The library leaves this out. Some systems cannot sync a directory, and the file is saved all the same.
+	if dir, err := os.Open(filepath.Dir(path)); err == nil {
+		_ = dir.Sync()
+		dir.Close()
+	}
+	return nil
+}
+
+// followLink returns the file that a symbolic link names. Any other path stays as it is.
+func followLink(path string) string {
+	if _, err := os.Readlink(path); err != nil {
+		return path
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	return path
+}
+
+const (
+	// tempPrefix begins the name that the library gives a file until it is complete. A random number ends it.
+	tempPrefix = ".tmp-"
+	// formerTempSuffix ends that name in release 0.12.0.
+	formerTempSuffix = ".new"
+)
+
+// IsUnfinished reports whether a path is that of an incomplete replacement.
+func IsUnfinished(path string) bool {
+	return strings.HasPrefix(filepath.Base(path), tempPrefix) || strings.HasSuffix(path, formerTempSuffix)
+}
+
+// Unfinished returns the incomplete replacements of a file: the one that is being written, or what a crash has left.
+func Unfinished(path string) (paths []string) {
+	dir, name := filepath.Split(followLink(path))
+	files, _ := os.ReadDir(filepath.Clean(dir)) // whoever opens the path reports the error
+	for _, file := range files {
+		number, isTemp := strings.CutPrefix(file.Name(), tempPrefix+name)
+		if (isTemp && strings.Trim(number, "0123456789") == "") || file.Name() == name+formerTempSuffix {
+			paths = append(paths, filepath.Join(dir, file.Name()))
+		}
+	}
+	return paths
+}
+
+// RemoveUnfinished deletes what Unfinished returns.
+func RemoveUnfinished(path string) error {
+	for _, left := range Unfinished(path) {
+		if err := os.Remove(left); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove an incomplete file: %w; remove it manually", err)
+		}
 	}
 	return nil
 }

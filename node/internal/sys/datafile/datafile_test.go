@@ -23,8 +23,15 @@ func TestReplace(t *testing.T) {
 	if err := Replace(path, text("one")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(path+TempSuffix, []byte("a longer text, of a process that was killed"), 0o600); err != nil {
-		t.Fatal(err)
+	var killed []string
+	_ = Replace(path, func(io.Writer) error { killed = Unfinished(path); return io.EOF })
+	if len(killed) != 1 || !IsUnfinished(killed[0]) {
+		t.Fatalf("Unfinished() = %q during a write; want its temporary file", killed)
+	}
+	for _, left := range append(killed, path+formerTempSuffix) {
+		if err := os.WriteFile(left, []byte("a longer text, of a process that was killed"), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if err := Replace(path, text("two")); err != nil {
 		t.Fatal(err)
@@ -38,6 +45,23 @@ func TestReplace(t *testing.T) {
 	}
 	if left, err := os.ReadDir(filepath.Dir(path)); len(left) != 1 {
 		t.Errorf("the directory has %v, %v; want one file", left, err)
+	}
+}
+
+func TestReplaceWithNothingEmptiesTheFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	err := errors.Join(Replace(path, text("one")), Replace(path, func(io.Writer) error { return nil }))
+	if b, _ := os.ReadFile(path); err != nil || len(b) > 0 {
+		t.Errorf("the file has %q, %v; want nothing", b, err)
+	}
+}
+
+// Nodes share a directory, and the name of one's file may begin with that of another's.
+func TestReplaceSparesTheWriteOfAnotherFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a.usage")
+	err := Replace(path+"1.usage", func(io.Writer) error { return Replace(path, text("one")) })
+	if err != nil {
+		t.Error(err)
 	}
 }
 

@@ -44,6 +44,12 @@ var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
 
+// JournalSuffix follows the name of a base in that of its journal.
+const JournalSuffix = ".journal"
+
+// JournalPath returns where the journal of a file is. Package datadir copies, moves and deletes the two together.
+func JournalPath(base string) string { return base + JournalSuffix }
+
 // NewJournal returns an empty journal. baseID must differ for each version of the base. The first Append replaces any
 // file at path.
 func NewJournal(path string, baseID []byte) *Journal {
