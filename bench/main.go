@@ -67,6 +67,7 @@ func commands() []command {
 		{"overhead", "[--nodes N,...] [flags]", "count each node's packets by the size of the cluster, beside Redis Cluster", overheadCommand},
 		{"overload", "[--cpu M] [flags]", "flood nodes that have a CPU limit, beside Redis, and watch them recover", overloadCommand},
 		{"memory", "[--keys N] [flags]", "fill a node with keys, and report bytes per counter and stalls", memoryCommand},
+		{"disk", "[--duration D] [flags]", "measure the bytes that a node writes to disk, beside Redis with its append-only file", diskCommand},
 		{"fair", "[--plots DIR] [flags]", "share one limit among loud and quiet tenants, with and without fair", fairCommand},
 		{"queue", "[flags]", "measure the throughput of a concurrency limit with and without a queue", queueCommand},
 		{"regions", "[flags]", "join three distant clusters, and measure what callers get and what it costs", regionsCommand},

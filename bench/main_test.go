@@ -85,7 +85,7 @@ func TestUsage(t *testing.T) {
 		"run --nodes 0", "run --nodes 3,", "run --replication no", "run --leases on,on,of", "run --memory -1",
 		"run --variant-workloads hot@50%", "run --servers ech0",
 		"memory --keys 1", "memory --rate 0", "memory --keys 50000001", "memory --keys 50000000 --rate 1000",
-		"memory --rest 1ms", "compare", "compare one", "compare one two three", "show", "show one two",
+		"memory --rest 1ms", "disk --duration 1s", "compare", "compare one", "compare one two three", "show", "show one two",
 		"load --workload uniform@50%", "load --callers 0", "faults --runs 0",
 		"faults --only clam", "faults --rate 0", "faults --callers 0", "echo --addr 0.0.0.0:7060", "cluster 3 4",
 	} {

@@ -283,6 +283,16 @@ func (p *Process) ReadsAndWrites() (uint64, error) {
 	return counts.SyscR + counts.SyscW, err
 }
 
+// DiskWrites returns the bytes that the process and its ended children have sent to disks, in whole pages. It needs Linux.
+func (p *Process) DiskWrites() (uint64, error) {
+	proc, err := procfs.NewProc(p.PID())
+	if err != nil {
+		return 0, err
+	}
+	counts, err := proc.IO()
+	return counts.WriteBytes, err
+}
+
 // RSS returns the memory of the process that is in RAM, in bytes. It needs Linux.
 func (p *Process) RSS() (uint64, error) {
 	stat, err := p.stat()

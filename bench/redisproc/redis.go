@@ -21,7 +21,7 @@ import (
 // ErrNoRedis means that Redis is not installed.
 var ErrNoRedis = errors.New("no redis-server on the PATH (Debian: apt install redis-server)")
 
-// A Redis is a deployment of Redis on loopback, without persistence.
+// A Redis is a deployment of Redis on loopback. Only StartAppendOnly gives it persistence.
 type Redis struct {
 	Addrs     []string        // of the primaries
 	Processes []*proc.Process // including the replicas
@@ -77,6 +77,17 @@ func Start(ctx context.Context, g *proc.Group, replicas int) (r Redis, err error
 		defer replica.Close()
 		replica.awaitPrimary(ctx)
 	}
+	return r, nil
+}
+
+// StartAppendOnly starts one primary with an append-only file in a directory. It syncs once a second, which is the default.
+func StartAppendOnly(ctx context.Context, g *proc.Group, dir string) (r Redis, err error) {
+	defer try.Return(&err)
+	primary := r.start(ctx, g, "--dir", dir)
+	defer primary.Close()
+	r.Addrs = []string{proc.Loopback(primary.port)}
+	try.To(primary.ConfigSet(ctx, "appendonly", "yes").Err())
+	primary.await(ctx, "aof_rewrite_in_progress:0", "INFO", "persistence")
 	return r, nil
 }
 
