@@ -136,6 +136,9 @@ type Check struct {
 	// FormerKey is the Key that release 0.12.0 gave this caller, or "" if it is the same. A node carries its hits over.
 	// It has a secret, and is never sent or shown.
 	FormerKey string `json:"-"`
+	// PlainKey is the readable form of a caller that a limit in code has hashed, such as "key=corp-7". A node compares
+	// it with wildcards. It may be a secret, and is never stored, shown or sent to other nodes.
+	PlainKey string `json:"-"`
 	// Columns has what a policy's tables say about the key's customer, for usage reports. It is valid as
 	// long as Key, and is not sent with the check.
 	Columns []byte
@@ -194,6 +197,8 @@ type Decision struct {
 	// job's end in the background, so that it need not be sent again. It also means that an Undo is safe
 	// whether or not the reservation has arrived.
 	KeepsEnds bool
+	// WantsPlainKey means that a wildcard applies to the check's limit in code, so its checks need a PlainKey.
+	WantsPlainKey bool
 	// Epoch and Holder identify the node that decided. They are used by explain and by refunds.
 	// Holder is empty if no node decided.
 	Epoch  uint64

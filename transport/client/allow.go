@@ -99,6 +99,8 @@ type Decision struct {
 
 	turn    bucket.Turn
 	failure string // why a pause has failed
+
+	wantsPlainKey bool
 }
 
 // An Answer is the HTTP response that a policy would send.

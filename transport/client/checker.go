@@ -135,7 +135,7 @@ func sharesKey(r *transport.Request, held []int, check *transport.Check) bool {
 	return slices.ContainsFunc(held, func(i int) bool { return bytes.Equal(r.Checks[i].Key, check.Key) })
 }
 
-// maxPlainCheckBytes is an upper bound on the bytes of a check with a key, limits, a rule, a tenant and a turn.
+// maxPlainCheckBytes is an upper bound on the bytes of a check with a key, limits, a rule, a turn, and a tenant or a plain key.
 const maxPlainCheckBytes = 2*transport.MaxKey + 32 + transport.MaxLimits*(bucket.MaxLimitText+3) + maxRuleBytes + 200
 
 // isSimple reports whether the API can express the check, so that it needs no parts.
@@ -162,7 +162,7 @@ func (c *Client) addParts(k *call, check *transport.Check, isUnrecorded bool, no
 		todo, p.shadow = todo&^p.limits, limits[0].Shadow
 		key = appendRuleKey(key[:0], &limits[0], c.keyPrefix.keyOf(check))
 		job, hits := c.jobOfCheck(check, isUnrecorded)
-		job.value, job.tenant = valueOf(check, limits), tenantOf(check, limits)
+		job.value, job.tenant, job.plainKey = valueOf(check, limits), tenantOf(check, limits), check.PlainKey
 		if !p.shadow {
 			job.waiter = c.waiterOf(check, p.limits)
 		}
@@ -391,7 +391,7 @@ func (k *call) appendRefunds(back []transport.Check, first, n int, check *transp
 // fillDecision converts from into d. by is a bit mask of the limits that may have decided; 0 means all.
 func fillDecision(d *transport.Decision, check *transport.Check, by uint64, from *Decision) {
 	each := d.Each[:0]
-	*d = transport.Decision{Via: from.Via}
+	*d = transport.Decision{Via: from.Via, WantsPlainKey: from.wantsPlainKey}
 	d.Each = each
 	d.Allowed = from.Allowed
 	d.Never, d.Paused = from.Never, from.Paused

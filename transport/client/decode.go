@@ -112,6 +112,8 @@ func (r *reader) decision(d *Decision, item *item) {
 			d.Receipt = r.receipt()
 		case "repeat":
 			d.Repeat = r.Bool()
+		case "send_plain_key":
+			d.wantsPlainKey = r.Bool()
 		case "unrecorded":
 			isUnrecorded = r.Bool()
 		case "settled":

@@ -32,7 +32,7 @@ class Counting {
   /**
    * @param {Cluster} cluster
    * @param {Conditions} conditions
-   * @param {{ key: string, limits: string[], hits?: number }} check
+   * @param {import("./limits.cjs").Check} check
    * @param {Verdict} verdict allows it
    */
   constructor(cluster, conditions, check, verdict) {
@@ -79,18 +79,18 @@ class Counting {
    */
   #corrections(status) {
     const { local, memory } = this.#cluster
-    const { key, limits, hits = 1 } = this.#check
+    const { key, limits, hits = 1, plain_key } = this.#check
     const { via, receipt } = this.verdict
     const checks = []
     // An outer handler may turn an exception into a 401. So a limit that counts only failures keeps the hits of a crash.
     const isCrash = this.#hasFailed && status >= 500
     if (this.#answerOf("countIf", status) === false && (!isCrash || this.#answerOf("countIf", 200))) {
-      const refund = { key, limits, hits: -hits }
+      const refund = { key, limits, hits: -hits, plain_key }
       if (via === "local") local.giveBack(refund)
       else if (receipt || memory) checks.push({ ...refund, receipt, id: newID() })
     }
     if (!this.#hasFailed && this.#answerOf("resetIf", status) === true) {
-      const reset = resetOf(key, limits)
+      const reset = { ...resetOf(key, limits), plain_key }
       local.giveBack(reset)
       checks.push(reset)
     }

@@ -1,6 +1,7 @@
-// Finds out whether a key is a credential of its request. Nodes get such a key only as a hash.
+// Finds out whether a key is a credential of its request. Nodes keep such a key only as a hash.
 //
-// A user can hide most IDs by sending them as X-Api-Key. The counter stays the same, but wildcards and bills lack the ID.
+// A user can hide most IDs by sending them as X-Api-Key. The counter stays the same, but a bill may lack the ID.
+// Wildcards still apply, because the nodes ask for the readable key while they have one.
 
 "use strict"
 

@@ -92,8 +92,8 @@ class StintStore {
     const hit = { key, state: "counted" }
     this.#hits?.begin(hit)
     this.#keys.learn(String(key))
-    const checkKey = this.#keys.of(String(key))
-    const decision = await this.#send(checkKey, this.#ownCount, { hits: 1 })
+    const caller = this.#keys.of(String(key))
+    const decision = await this.#send(caller, this.#ownCount, { hits: 1 })
     if (decision.allowed) return this.#countOf(decision, this.#ownCount)
     hit.state = "uncounted"
     this.#throwUnlessCountDenies(decision)
@@ -105,7 +105,7 @@ class StintStore {
     }
 
     // The library counts its own denials, which the node has not.
-    const charge = await this.#send(checkKey, MAX_HITS, { hits: 1, charge: true, record: false })
+    const charge = await this.#send(caller, MAX_HITS, { hits: 1, charge: true, record: false })
     hit.state = "unrecorded"
     this.#hits?.noteDenied(hit)
     return charge.limit === MAX_HITS ? this.#countOf(charge, MAX_HITS) : this.#exceeded(decision)
@@ -157,16 +157,17 @@ class StintStore {
   }
 
   /**
-   * @param {string} key of the check
+   * @param {ReturnType<StoreKeys["of"]>} caller
    * @param {number} count of the limit
    * @param {CheckFields & { record?: boolean }} fields
    */
-  async #send(key, count, fields) {
+  async #send({ key, plain_key }, count, fields) {
     const limit = this.#limitOf(count)
     // With an id, a retry counts once. The check also goes to the holder, past leases and cached denials.
     const id = fields.hits === 0 ? undefined : newID()
-    const options = { id, ...fields } // V8 is slow to add a property after a spread
+    const options = { id, plain_key, ...fields } // V8 is slow to add a property after a spread
     const decision = await this.#client.allow(key, limit, options)
+    this.#keys.wantsPlainKeys = "send_plain_key" in decision
     if (decision.status === 400) throw new TypeError(`Stint cannot count under ${limit}: ${decision.error}`)
     if (decision.via === "unavailable" || decision.via === "local") {
       throw new Error(`Stint is unavailable: ${decision.error || "no node could decide in time"}`)

@@ -18,7 +18,7 @@ const { trailOf } = require("./trail.cjs")
 /** @typedef {import("./ticket.cjs").Cluster} Cluster */
 /** @typedef {import("./ticket.cjs").Verdict} Verdict */
 /** @typedef {import("./trail.cjs").Trail} Trail */
-/** @typedef {{ key: string, limits: string[], hits?: number, receipt?: boolean }} Check */
+/** @typedef {{ key: string, limits: string[], hits?: number, receipt?: boolean, plain_key?: string }} Check */
 
 const CREDENTIAL_HEADERS = ["authorization", "x-api-key", "api-key"]
 const MAX_LIMITS = 16 // of a check
@@ -40,6 +40,7 @@ class Limits {
   #cost
   #conditions
   #framework
+  #wantsPlainKeys = false // the nodes have a wildcard for this limit
 
   /**
    * @param {Cluster | undefined} cluster
@@ -80,9 +81,11 @@ class Limits {
     const result = this.#key?.(request)
     const text = textOfKey(typeof result === "string" ? result : await result)
     const body = text && this.#secret === undefined && this.#framework.bodyOf ? await this.#framework.bodyOf(request) : undefined
-    const caller = text ? valueKey(text, this.#secret ?? isCredential(text, incoming, request, body)) : this.#addressOf(incoming)
+    const isFoundSecret = text !== "" && this.#secret === undefined && isCredential(text, incoming, request, body)
+    const caller = text ? valueKey(text, this.#secret || isFoundSecret) : this.#addressOf(incoming)
     /** @type {Check} */
     const check = { key: keyInCode(rule, caller), limits: this.#limits }
+    if (isFoundSecret && this.#wantsPlainKeys) check.plain_key = valueKey(text)
     const ownLimits = this.#limitsFor && (await this.#limitsFor(request))
     if (ownLimits) check.limits = checkedRates("the result of limitsFor", ownLimits)
     if (this.#cost) check.hits = hitsOfCost(typeof this.#cost === "function" ? await this.#cost(request) : this.#cost)
@@ -126,6 +129,7 @@ class Limits {
   async #check(trail, rule, check, incoming) {
     const cluster = this.#cluster
     let verdict = await cluster.call("check", check, { trace: cluster.trace() })
+    this.#wantsPlainKeys = Boolean(verdict.send_plain_key)
     if (cluster.failsOpen) verdict = cluster.local.complete(check, verdict)
     verdict.rule = rule
     if (verdict.by) this.#render(verdict, incoming, check.limits.length > 1) // there is none in shadow mode, for example

@@ -20,7 +20,8 @@ subscribe("http.server.request.start", (/** @type {any} */ { response }) => resp
 class StoreKeys {
   #prefix
   #secret
-  /** @type {Set<string>} Keys that were no credentials of their requests. An override with a wildcard misses a hash. */
+  wantsPlainKeys = false // the nodes have a wildcard for this store
+  /** @type {Set<string>} Keys that were no credentials of their requests. */
   #shown = new Set()
 
   /**
@@ -33,11 +34,15 @@ class StoreKeys {
   }
 
   /**
-   * Returns the key of a check.
+   * Returns the fields of a check that name its caller.
    * @param {string} key the library's
+   * @returns {{ key: string, plain_key?: string }}
    */
   of(key) {
-    return keyInCode(this.#prefix, addressIn(key) ?? valueKey(key, this.#secret ?? !(this.#shown.has(key) || isGuessable(key))))
+    const address = addressIn(key)
+    const mayBeSecret = !address && this.#secret === undefined && !this.#shown.has(key) && !isGuessable(key)
+    const whole = keyInCode(this.#prefix, address ?? valueKey(key, this.#secret || mayBeSecret))
+    return mayBeSecret && this.wantsPlainKeys ? { key: whole, plain_key: valueKey(key) } : { key: whole }
   }
 
   /**

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
@@ -109,16 +110,18 @@ func LimitWith(checker transport.Checker, config LimitConfig) func(http.Handler)
 				return
 			}
 			described := requestOf(r)
-			callerKey := l.callerOf(r, &described)
+			callerKey, plainKey := l.callerOf(r, &described)
 			if nested.watches(r) {
 				entered := nested.enter(w, r, callerKey, ofRequest)
 				defer nested.leave(entered, ofRequest)
 			}
 			check := ofRequest.Check(callerKey)
+			check.PlainKey = plainKey
 			if l.Cost != nil {
 				check.Hits = min(max(int64(l.Cost(r)), 1), transport.MaxHits)
 			}
 			decided := decide(checker, check)
+			l.noteWildcards(&decided.Decisions[0])
 			headers, isAllowed := l.admit(w, r, &described, decided)
 			needsStatus := l.CountIf != nil || l.ResetIf != nil
 			switch {
@@ -153,6 +156,8 @@ type codeLimiter struct {
 	rule     *codelimit.Rule
 	clock    *transport.Clock
 	emptyKey sync.Once // logs the warning
+	// wantsPlainKeys is set while the nodes have a wildcard for this limit.
+	wantsPlainKeys atomic.Bool
 
 	ofOneLimit, ofSeveral *response.Renderer
 }
@@ -231,24 +236,25 @@ func reportsTighterLimit(header http.Header, answer *response.Answer) bool {
 	return false
 }
 
-func (l *codeLimiter) callerOf(r *http.Request, described *request.Request) []byte {
+// callerOf returns the key of the caller, and transport.Check.PlainKey.
+func (l *codeLimiter) callerOf(r *http.Request, described *request.Request) (key []byte, plainKey string) {
 	if l.Key != nil {
 		if value, isSecret := l.keyOf(r); value != "" && isSecret {
-			return codelimit.SecretKey(value)
+			return codelimit.SecretKey(value), l.plainKeyOf(value)
 		} else if value != "" {
-			return codelimit.ValueKey(value)
+			return codelimit.ValueKey(value), ""
 		}
 		if r.Header.Get("Authorization") != "" {
 			l.emptyKey.Do(func() { warnOfEmptyKey(l.Name) })
 		}
 	}
 	if supplied := caller.ParseAddr(described.Attributes["ip"]); supplied.IsValid() {
-		return codelimit.AddressKey(supplied)
+		return codelimit.AddressKey(supplied), ""
 	}
 	if hasProxyAsPeer(described) {
 		warnings.hiddenAddress()
 	}
-	return codelimit.AddressKey(described.Peer)
+	return codelimit.AddressKey(described.Peer), ""
 }
 
 var proxyHeaders = [...]string{"X-Forwarded-For", "X-Real-Ip", "Forwarded"}

@@ -34,7 +34,9 @@ func (l *codeLimiter) correct(rule *codelimit.Rule, callerKey []byte, allowed *t
 		l.refund(allowed)
 	}
 	if l.ResetIf != nil && l.ResetIf(status) {
-		decide(l.checker, rule.Reset(callerKey))
+		reset := rule.Reset(callerKey)
+		reset.PlainKey = allowed.Checks[0].PlainKey
+		decide(l.checker, reset)
 	}
 }
 

@@ -11,12 +11,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/caller/codelimit"
 )
 
-// Nodes get a key only as a hash if it is a credential of its request. A user can hide most IDs by sending them as
-// X-Api-Key. The counter stays the same, but wildcards and bills lack the ID.
+// Nodes keep a key only as a hash if it is a credential of its request. A user can hide most IDs by sending them as
+// X-Api-Key. The counter stays the same and wildcards still apply, but a bill may lack the ID.
 
 const (
 	// minCredentialPart is the length from which a credential is not a part of the key by chance.
@@ -50,6 +51,21 @@ func (l *codeLimiter) keyOf(r *http.Request) (key string, isSecret bool) {
 	}
 	k := keyText(key)
 	return key, k.hasHeader(r) || k.hasCookie(r) || k.hasParameter(r) || k.hasField(body.fields())
+}
+
+// plainKeyOf returns what the nodes need to compare a hashed value with their wildcards, or "".
+func (l *codeLimiter) plainKeyOf(value string) string {
+	if l.Secret != nil || !l.wantsPlainKeys.Load() {
+		return ""
+	}
+	return string(codelimit.ValueKey(value))
+}
+
+// noteWildcards follows the nodes' request for plain keys. A cached denial may be older than that request.
+func (l *codeLimiter) noteWildcards(d *transport.Decision) {
+	if d.WantsPlainKey != l.wantsPlainKeys.Load() && (d.WantsPlainKey || d.Via != transport.ViaDeniedCache) {
+		l.wantsPlainKeys.Store(d.WantsPlainKey)
+	}
 }
 
 // A keptBody keeps what Key reads of a body. A request has its parsed form, but no parsed JSON.

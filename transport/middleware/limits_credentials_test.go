@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -91,6 +92,25 @@ func TestSecretSettlesWhetherAKeyIsHashed(t *testing.T) {
 	}
 	if isHidden(t, LimitConfig{Secret: new(false)}, httptest.NewRequest("GET", "/?api_key="+liveKey, nil), liveKey) {
 		t.Error("a key is hidden although Secret is false")
+	}
+}
+
+func TestAPlainKeyIsSentOnlyWhileANodeAsks(t *testing.T) {
+	const plain = "key=" + liveKey
+	for secret, want := range map[*bool][]string{nil: {"", plain, plain, ""}, new(true): {"", "", "", ""}} {
+		answers := []transport.Decision{{WantsPlainKey: true}, {Via: transport.ViaDeniedCache}, {}, {}}
+		var sent []string
+		checker := fake.Func(func(r *transport.Request) {
+			r.Decisions, sent = []transport.Decision{answers[len(sent)]}, append(sent, r.Checks[0].PlainKey)
+		})
+		key := func(*http.Request) string { return liveKey }
+		limit := LimitWith(checker, LimitConfig{Name: "api", Limits: []string{"5/1m"}, Key: key, Secret: secret})(http.NotFoundHandler())
+		for range answers {
+			limit.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/?api_key="+liveKey, nil))
+		}
+		if !slices.Equal(sent, want) {
+			t.Errorf("the checks have the plain keys %q, want %q", sent, want)
+		}
 	}
 }
 

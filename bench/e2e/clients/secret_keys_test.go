@@ -53,7 +53,9 @@ func TestAKeyHasOneCounterAndStaysSecret(t *testing.T) {
 	for name, command := range keyedApps {
 		t.Run(name, func(t *testing.T) {
 			p := &project{t: t, dir: dir, node: node, env: []string{"NODE_ADDRESS=" + node.Checks()}}
-			maps.Copy(want, sendKeys(&caller{t: t, url: p.startKeyedApp(command)}, name))
+			c := &caller{t: t, url: p.startKeyedApp(command)}
+			maps.Copy(want, sendKeys(c, name))
+			maps.Copy(want, sendKeysUnderWildcards(c, name, node))
 		})
 	}
 
@@ -114,6 +116,27 @@ func sendKeys(c *caller, app string) map[string]int {
 	}
 	hidden := func(secret string) string { return string(codelimit.SecretKey(secret)) }
 	return map[string]int{hidden(apiKey): 4, hidden(token): 1, hidden(session): 1, "key=" + user: 2}
+}
+
+// sendKeysUnderWildcards is like sendKeys, for callers that are hashed and match a wildcard.
+func sendKeysUnderWildcards(c *caller, app string, node *proc.Node) map[string]int {
+	blocked, slowed, other := "banned-"+app, keyMarker+"-trial-"+app, keyMarker+"-paid-"+app
+	expect := func(who, key string, status int) {
+		response := c.open(c.request(http.MethodPost, "/?token="+key, "", "X-User", key))
+		if c.finish(response); response.StatusCode != status {
+			c.t.Errorf("%s got %s, want %d", who, response.Status, status)
+		}
+	}
+	kit.Expect(c.t, 0, "", "block", "key=banned-*", "--admin", node.Admin())
+	kit.Expect(c.t, 0, "", "override", "set", "key=*-trial-"+app, "1/1h", "--admin", node.Admin())
+	expect("a key that no wildcard matches", other, http.StatusOK)
+	expect("a blocked user with its ID as a token", blocked, http.StatusTooManyRequests)
+	expect("the same user after a denial", blocked, http.StatusTooManyRequests)
+	expect("a key within its override", slowed, http.StatusOK)
+	expect("a key beyond its override", slowed, http.StatusTooManyRequests)
+	expect("the key that no wildcard matches, again", other, http.StatusOK)
+	hidden := func(secret string) string { return string(codelimit.SecretKey(secret)) }
+	return map[string]int{hidden(blocked): 0, hidden(slowed): 1, hidden(other): 2}
 }
 
 func (p *project) startKeyedApp(command string) (url string) {

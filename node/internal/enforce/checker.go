@@ -106,6 +106,7 @@ func (s *Checker) Check(r *transport.Request) {
 	}
 	hasPause := s.rememberLimits(r.Checks)
 	s.check(r)
+	s.askForPlainKeys(r)
 	if hasPause {
 		s.logPauses(r)
 	}
@@ -181,6 +182,9 @@ func (s *Checker) decideAtNode(r *transport.Request) {
 // spends nothing from the request's other keys.
 func (s *Checker) Denied(r *transport.Request) bool {
 	denied := s.knownDenied(r)
+	if denied {
+		s.askForPlainKeys(r)
+	}
 	if denied && !lifetime.LeavesUnrecorded(r, s) {
 		s.recordDirect(r)
 	}
@@ -220,12 +224,28 @@ func (s *Checker) match(c *transport.Check) *overrides.Match {
 	case transport.FromDirectCheck, transport.WithoutPolicy:
 		return s.ForClientKey(c.Key[c.Caller:], whole...)
 	case transport.FromCode:
+		if c.PlainKey != "" {
+			return s.forCodeKey(c.Limits[0].Rule, []byte(c.PlainKey), append(whole, c.Key[c.Caller:])...)
+		}
 		return s.forCodeKey(c.Limits[0].Rule, c.Key[c.Caller:], whole...)
 	}
 	if c.Limits[0].Policy == overrides.DirectPolicy { // from a client with a key_prefix
 		return s.ForClientKey(c.Key[c.Caller:], whole...)
 	}
 	return s.forPolicyKey(c.Key[c.Caller:], whole...)
+}
+
+// askForPlainKeys tells the limits in code to which a wildcard applies. A user could otherwise evade that by sending its ID
+// as a token, which makes the limit hash it. Members of release 0.12.0 would refuse such checks.
+func (s *Checker) askForPlainKeys(r *transport.Request) {
+	if !s.Table.HasWildcards() || s.HasOlderMember() {
+		return
+	}
+	for i := range r.Checks {
+		if c := &r.Checks[i]; caller.OriginOf(c) == transport.FromCode {
+			r.Decisions[i].WantsPlainKey = s.Table.HasWildcardInCode(&c.Limits[0])
+		}
+	}
 }
 
 // shownKey returns the key by which operators know the caller of a check. A prefix that a client

@@ -14,7 +14,7 @@ const SLOT_POLL = 10 // how often a waiter looks for a free slot, because nothin
 const MAX_MEMORY_KEY_BYTES = 512 // as at a node
 const CHECK_FIELDS = [
   "key", "limits", "hits", "value", "id", "charge", "reserve", "settle", "renew", "receipt", "tenant", "weight", "headroom",
-  "turn", "record", "rule", "pause_ms", "policy", "attributes", "render",
+  "turn", "record", "rule", "plain_key", "pause_ms", "policy", "attributes", "render",
 ]
 
 /** Returns a clock that follows Date, but only forward. Some fake timers, such as Vitest 2's, leave performance.now alone. */

@@ -73,6 +73,22 @@ for (const [name, callerOf] of Object.entries(integrations)) {
   })
 }
 
+test("a plain key is sent only while a node asks", async () => {
+  /** @type {unknown[]} */
+  const sent = []
+  const asking = await fakeNode((check) => {
+    return { allowed: true, via: "holder", send_plain_key: sent.push(check.plain_key) === 1 || undefined }
+  })
+  const client = new Client([asking], { timeout: PATIENCE })
+  for (const secret of [undefined, true]) {
+    const [key, store] = [() => SECRET, new StintStore(client, { prefix: "api", secret })]
+    for (const limit of [rateLimit(client, { ...options, key, secret }), libraryLimit({ keyGenerator: key, store })]) {
+      for (let n = 0; n < 3; n++) await through(limit, `api_key=${SECRET}`)
+      assert.deepEqual(sent.splice(0), [undefined, secret ? undefined : `key=${SECRET}`, undefined])
+    }
+  }
+})
+
 test("the names of credentials", async () => {
   const callerBy = (/** @type {string} */ name) => integrations.Hono({ key: () => SECRET }, "", { [name]: SECRET })
   for (const name of CASES.credential_headers.split(" ")) {

@@ -49,7 +49,7 @@ func TestOpenAPIHasEveryResponseField(t *testing.T) {
 	v := view{
 		allowed: true, by: &transport.Limit{Text: "100/1m"}, limit: 100, remaining: 1, reset: 1, retry: 1, via: "holder", policy: true, rule: "all", current: 1,
 		never: true, repeat: true, unrecorded: true, settled: true, settle: true, shadow: []string{"watch"}, receipt: 7, waited: 1, turn: bucket.Queued,
-		paused: true, pause: true, failure: "why",
+		paused: true, pause: true, failure: "why", wantsPlainKey: true,
 		render: true, status: 429, headers: []response.Header{{Name: "Retry-After", Value: "1"}}, body: []byte("{}"),
 	}
 	for i := range reflect.TypeFor[view]().NumField() {

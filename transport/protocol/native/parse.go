@@ -57,6 +57,7 @@ const (
 	hasRecord
 	hasPause
 	hasRule
+	hasPlainKey
 
 	hasJob = hasID | hasCharge | hasReserve | hasSettle | hasRenew
 )
@@ -104,6 +105,8 @@ func checkField(name []byte) fieldSet {
 		return hasPause
 	case "rule":
 		return hasRule
+	case "plain_key":
+		return hasPlainKey
 	}
 	return 0
 }
@@ -235,7 +238,7 @@ func (c *call) readCheck(s source) error {
 		}
 		if bit == 0 {
 			return fmt.Errorf("unknown field %s; a check has key, limits, hits, value, id, charge, reserve, settle, renew, "+
-				"receipt, tenant, weight, headroom, turn, record, rule, pause_ms, policy, attributes and render", door.Quote(name))
+				"receipt, tenant, weight, headroom, turn, record, rule, plain_key, pause_ms, policy, attributes and render", door.Quote(name))
 		}
 		if seen&bit != 0 {
 			return fmt.Errorf("%s appears twice", name)
@@ -262,6 +265,8 @@ func (c *call) readCheck(s source) error {
 			isRecorded, err = s.boolean()
 		case hasRule:
 			err = rule.read(s)
+		case hasPlainKey:
+			check.PlainKey, err = readPlainKey(s)
 		case hasPause:
 			check.Pause, err = readWait(s, transport.MaxPause)
 		case hasTenant, hasWeight, hasHeadroom:
@@ -355,6 +360,8 @@ func validateFields(has fieldSet, receipt bool, hits int64) error {
 			return errors.New("record requires key and limits, not attributes")
 		case has&hasRule != 0:
 			return errors.New("rule requires key and limits; with attributes, the policy selects the rules")
+		case has&hasPlainKey != 0:
+			return errors.New("plain_key requires key and limits, not attributes")
 		case has&hasValue != 0:
 			return errors.New("value requires key and limits; with attributes, the policy selects the value to count")
 		case has&(hasTenant|hasWeight|hasHeadroom) != 0:

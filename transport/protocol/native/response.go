@@ -39,6 +39,8 @@ type view struct {
 	status     int
 	headers    []response.Header
 	body       []byte
+
+	wantsPlainKey bool // written only if true
 }
 
 // requestStats accumulates one request's contribution to the door's counters.
@@ -142,7 +144,7 @@ func (c *call) viewPlain(it *item, v *view) bool {
 	d, k := &c.round.Decisions[it.first], &c.round.Checks[it.first]
 	v.allowed = d.Allowed
 	v.via = d.Via.String()
-	v.never = d.Never
+	v.never, v.wantsPlainKey = d.Never, d.WantsPlainKey
 	v.setLimit(d, limitOf(d, k))
 	if it.receipt && d.Allowed && k.Hits > 0 {
 		v.receipt = d.Receipt

@@ -39,6 +39,9 @@ func appendDecision(b []byte, v *view, json bool) []byte {
 	if v.repeat {
 		w.boolean("repeat", true)
 	}
+	if v.wantsPlainKey {
+		w.boolean("send_plain_key", true)
+	}
 	if v.unrecorded {
 		w.boolean("unrecorded", true)
 	}

@@ -34,7 +34,8 @@ class Counting(NamedTuple):
             reset = reset_of(check["key"], check["limits"])
             self.cluster.local.give_back(reset)
             checks.append(reset)
-        return [_Item.of_check(each) for each in checks]
+        plain = {"plain_key": check["plain_key"]} if "plain_key" in check else {}  # an override may have another counter
+        return [_Item.of_check(each | plain) for each in checks]
 
 
 def _counts(count_if: Callable[[int], object], outcome: int | Exception) -> bool:

@@ -56,6 +56,7 @@ class Limits:
         self._encoded_limits = _encode_json(self._limits)
         self._has_key = has_key
         self._secret = secret
+        self._wants_plain_keys = False  # the nodes have a wildcard for this limit
         self._proxy_hint = proxy_hint
         if name is not None and (not 1 <= len(name) <= MAX_NAME or NOT_IN_NAME.search(name)):
             raise ValueError(f"name must have 1 to {MAX_NAME} ASCII characters, without quotes or backslashes; got {name!r}")
@@ -64,7 +65,12 @@ class Limits:
     def check(self, rule: str, request: Mapping[str, Any], terms: Terms, wants_receipt: bool) -> dict[str, Any]:
         """Returns the check of a request."""
         limits = _checked_rates("the result of limits_for", terms.limits) if terms.limits else self._limits
-        check: dict[str, Any] = {"key": key_in_code(rule, self._caller(request, terms)), "limits": limits}
+        text = _text_of_key(terms.key)
+        is_found_secret = bool(text) and self._secret is None and is_credential(text, terms.request)
+        caller = value_key(text, self._secret or is_found_secret) if text else self._address_of(request)
+        check: dict[str, Any] = {"key": key_in_code(rule, caller), "limits": limits}
+        if is_found_secret and self._wants_plain_keys:
+            check["plain_key"] = value_key(text)
         if terms.cost is not None:
             check["hits"] = _hits_of_cost(terms.cost)
         if wants_receipt:
@@ -81,6 +87,7 @@ class Limits:
 
     def complete(self, rule: str, check: Mapping[str, Any], decision: Decision, request: Mapping[str, Any]) -> Decision:
         """Decides a check that no node has decided, and adds the response that a policy has by default."""
+        self._wants_plain_keys = decision.pop("send_plain_key", False)
         if self._cluster.fail_open:
             decision = self._cluster.local.complete(check, decision)
         self._cluster.count({"policy": POLICY, "rule": rule}, decision)
@@ -99,13 +106,7 @@ class Limits:
                 f"let it set X-Forwarded-For, and {self._proxy_hint}"
             )
 
-    def _caller(self, request: Mapping[str, Any], terms: Terms) -> str:
-        value = terms.key
-        if value is not None and type(value).__str__ is object.__str__ and not isinstance(value, (int, float, tuple)):
-            # Its text may have its address in memory, which would give each request a limit of its own.
-            raise TypeError(f"the key function returned a {type(value).__name__}: return a string, a number or None")
-        if value is not False and (text := _text(value)):  # False comes from `is_logged_in and user.id`
-            return value_key(text, is_credential(text, terms.request) if self._secret is None else self._secret)
+    def _address_of(self, request: Mapping[str, Any]) -> str:
         if self._has_key and any(request["headers"].get(name) for name in _CREDENTIAL_HEADERS):
             self._cluster.warn_once(
                 f"the key of {self.declaration} is empty for a request with credentials, so that counts by address: "
@@ -138,6 +139,13 @@ class Limits:
         decision["headers"]["Content-Type"] = _PROBLEM_TYPE
         violated = f"{decision['rule']}-{window}" if window and has_several_limits else decision["rule"]
         decision.update(status=429, body=_encode_json({**_QUOTA_EXCEEDED, "violated-policies": [violated]}))
+
+
+def _text_of_key(value: object) -> str:
+    if value is not None and type(value).__str__ is object.__str__ and not isinstance(value, (int, float, tuple)):
+        # Its text may have its address in memory, which would give each request a limit of its own.
+        raise TypeError(f"the key function returned a {type(value).__name__}: return a string, a number or None")
+    return "" if value is False else _text(value) or ""  # False comes from `is_logged_in and user.id`
 
 
 def share_headers(decision: Decision, state: MutableMapping[str, Any]) -> None:

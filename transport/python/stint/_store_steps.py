@@ -168,6 +168,8 @@ def _deny(counter: Counter, limit: str) -> Steps[bool]:
 
 def _check(counter: Counter, hits: int, *limits: str) -> dict[str, Any]:
     check = {"key": counter.key, "limits": limits, "hits": min(hits, _MAX_HITS)}  # a node rejects more as invalid
+    if counter.plain_key:
+        check["plain_key"] = counter.plain_key
     if hits != 0:
         # With an id, a retry counts once. The check also goes to the holder, past leases and cached denials.
         check["id"] = uuid.uuid4().hex

@@ -122,6 +122,23 @@ class CredentialsTest(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "secret must be True or False"):
             self.in_wsgi(lambda _: SECRET, secret="false")
 
+    def test_a_plain_key_is_sent_only_while_a_node_asks(self) -> None:
+        answers: list[bytes] = []
+        node = FakeNode(self, lambda _: response(b'{"decisions":[{"allowed":true,"via":"holder"%s}]}' % answers.pop(0)))
+        client, headers = stint.Client(node.address, timeout=PATIENCE), {"X-Api-Key": SECRET}
+        for secret, want in (None, f"key={SECRET}"), (True, None):
+            options: Any = {"limits": "5/1m", "name": "api", "key": lambda _: SECRET, "secret": secret}
+            app: Any = stint.wsgi.RateLimitMiddleware(werkzeug.Response(), client, **options)
+            storage = stint.limits.StintStorage(f"stint://{node.address}", timeout=PATIENCE, secret=secret)
+            answers += [b',"send_plain_key":true', b"", b""] * 2
+            for _ in range(3):
+                werkzeug.Client(app).get("/", headers=headers)
+            for _ in range(3):
+                storage.incr(f"LIMITER/{SECRET}/5/1/hour", 3600)
+            checks = [node.next_check() for _ in range(6)]
+            self.assertEqual([check.get("plain_key") for check in checks], [None, want, None] * 2)
+            self.assertNotIn(SECRET, str([check["key"] for check in checks]))
+
     def in_storage(self, caller: str, **options: Any) -> str:
         """Returns the rule and the caller."""
         storage = stint.limits.StintStorage(f"stint://{self.node.address}", timeout=PATIENCE, **options)

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"sync"
 
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/caller/codekey"
 )
 
 // A record may have a credential in plain text while checks have only its hash: it is from an earlier release, or
@@ -104,6 +106,19 @@ func (t *Table) PlainKey(key string) string { return string(t.plain.plainKey([]b
 
 // HasWildcards reports whether an override or a block has a wildcard.
 func (t *Table) HasWildcards() bool { return len(t.index.Load().groups) > 0 }
+
+// HasWildcardInCode reports whether an active record with a wildcard applies to a limit in code.
+func (t *Table) HasWildcardInCode(l *transport.Limit) bool {
+	groups := t.index.Load().groups
+	for i := range groups {
+		if g := &groups[i]; bytes.HasPrefix(g.key, []byte(codekey.Prefix)) {
+			if now := t.Now(); g.match.BlockAt(now) != nil || g.match.LimitsAt(l, now) != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
 
 // WildcardOf returns the key of the most specific such record that matches a key, or nil. The caller must not
 // modify it.

@@ -15,7 +15,7 @@ lazy from stint._core.item import _Item
 _SLOT_POLL_MS = 10  # how often a waiter looks for a free slot, because nothing wakes it
 _CHECK_FIELDS = (
     "key", "limits", "hits", "value", "id", "charge", "reserve", "settle", "renew", "receipt", "tenant", "weight", "headroom",
-    "turn", "record", "rule", "pause_ms", "policy", "attributes", "render",
+    "turn", "record", "rule", "plain_key", "pause_ms", "policy", "attributes", "render",
 )
 
 
