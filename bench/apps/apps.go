@@ -6,6 +6,7 @@
 //
 //	status=401    responds with that status
 //	cost=7        sets X-Cost
+//	to=/path      sets Location to that path with the same query
 //	part=TEXT     the body; with several, it is streamed
 //	repeat=100    repeats the first part
 //	until=FILE    sends the last part when that file exists

@@ -34,6 +34,7 @@ const { Ticket } = require("./ticket.cjs")
  *   of it, and leaves them for the application. It returns nothing if the client leaves first.
  * @property {() => boolean} [isParsed] whether the framework has read the body, so that `readAhead` need not wait
  * @property {string} [form] the body as Latin-1. It is set only in an outage, and only if the body had been read.
+ * @property {Reads} [reads] the list by which it was last sent
  * @property {() => number} received returns how many bytes the body has had so far, or else its declared size
  * @property {() => boolean} hasClientLeft
  * @property {() => boolean} isAnswered whether something else has responded, such as a timeout middleware
@@ -141,6 +142,7 @@ class Admission {
         if (!body) return undefined
         if (asked && !body.bytes) this.warnOnce("a rule reads a body that other middleware has consumed: add rateLimit before it")
       }
+      incoming.reads = reads
       const { request, attached, isComplete } = describe(incoming, reads, body, asked)
       if (wantsMethod) request.headers["(method)"] = methodsInBody(incoming, body)
       const asking = this.#fallback?.asking()
@@ -225,7 +227,7 @@ function describe(incoming, reads, body, asked) {
   const headers = headerObject(reads.headersOf(own))
   headers["(reads)"] = reads.version
   // A node that names nothing must not decide without the headers. The others ignore this peek.
-  const request = { method, path: escaped(path), headers, peer, size, peek: reads === UNKNOWN || undefined }
+  const request = { method, path: escaped(reads.targetOf(path)), headers, peer, size, peek: reads === UNKNOWN || undefined }
   const bytes = body?.bytes
   const isTooLong = asked && (!bytes || bytes.length > Number(asked.send_body))
   if (isTooLong) return { request: { ...request, too_long: true }, isComplete: true }

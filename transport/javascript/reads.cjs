@@ -8,23 +8,27 @@ const { SMALL_FORM_BYTES, hasSmallForm, headerLines } = require("./targets.cjs")
 /** @typedef {import("./admission.cjs").Incoming} Incoming */
 /** @typedef {import("node:http").IncomingHttpHeaders} Headers */
 /**
- * @typedef {{ version?: string, headers?: string[], cookies?: string[], fields?: string[], nested_fields?: string[],
- *   field_routes?: string[], method_paths?: string[] }} Described the field `reads` of a verdict
+ * @typedef {{ version?: string, headers?: string[], cookies?: string[], parameters?: string[], whole_query?: boolean,
+ *   fields?: string[], nested_fields?: string[], field_routes?: string[], method_paths?: string[] }} Described
+ *   the field `reads` of a verdict
  */
 
-const MAX_TEXT_BYTES = 64 << 10 // of a form or JSON. A longer one would take too long to parse.
+const MAX_SEPARATORS = 100_000 // of a form or JSON. More values would take too long to replace.
 const MAX_PARTS = 1000 // of a multipart form, for the same reason
 const MULTIPART = /^multipart\/form-data; *(?:charset=utf-8; *)?boundary=("?)([\w'()+,./:=?-]+)\1$/i
 const DISPOSITION = /content-disposition: *form-data; *name=("[^"\\\r\n]{0,999}"|[^\s";]{1,999})(?:;.*)?/
 const PART_HEAD = new RegExp(String.raw`^(?:\r\n.+){0,4}\r\n${DISPOSITION.source}(?:\r\n.+){0,4}\r\n\r\n`, "i")
 const JSON_TYPE = /^(?:(?:application|text)\/|[^;]*\+)json *(?:;|$)/i
-const JSON_TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|[{}[\]]|-?\d[\d.eE+-]*/g
+// A string ends at a quote after an even number of backslashes. A loop over its escapes could overflow the stack.
+const JSON_TOKEN = /("[^]*?(?<!\\)(?:\\\\)*")(\s*:)?|[{}[\]]|-?\d[\d.eE+-]*/g
 const NO_PLAIN_FORM = /^(?:\xef\xbb\xbf)?\s*(?:[{[]|$)|[^\s -\xff]/
+const OWN_PARAMETERS = ["_method", "stint-verify"] // a node reads them under any policy
 
 class Reads {
   #described
   #headers
   #cookies
+  #parameters
   #fields
   #formFields
   #nestedFields
@@ -35,6 +39,7 @@ class Reads {
     this.#described = described
     this.#headers = described.headers && new Set(described.headers)
     this.#cookies = new Set(described.cookies?.map(folded))
+    this.#parameters = new Set([...(described.parameters ?? []), ...OWN_PARAMETERS].map(folded))
     this.#fields = new Set(described.fields?.map(folded))
     this.#formFields = new Set([...this.#fields, folded("_method")]) // a node looks for it in any form that it gets
     this.#nestedFields = new Set(described.nested_fields?.map(folded))
@@ -47,10 +52,9 @@ class Reads {
   and(other) {
     const [a, b] = [this.#described, other.#described]
     if (!a.headers || !b.headers) return EVERYTHING
-    /** @param {"headers" | "cookies" | "fields" | "nested_fields"} name */
-    const both = (name) => [...(a[name] ?? []), ...(b[name] ?? [])]
-    const lists = { headers: both("headers"), cookies: both("cookies"), fields: both("fields") }
-    return new Reads({ ...b, ...lists, nested_fields: both("nested_fields"), version: `${a.version} ${b.version}` })
+    const names = /** @type {const} */ (["headers", "cookies", "parameters", "fields", "nested_fields"])
+    const lists = Object.fromEntries(names.map((name) => [name, [...(a[name] ?? []), ...(b[name] ?? [])]]))
+    return new Reads({ ...a, ...b, ...lists, version: `${a.version} ${b.version}` })
   }
 
   /**
@@ -68,6 +72,15 @@ class Reads {
   wantsFieldsOf({ method, path, size }) {
     const isSmall = size > 0 && size <= SMALL_FORM_BYTES
     return isSmall && this.#described.field_routes?.some((route) => `${method} ${path}`.startsWith(route))
+  }
+
+  /**
+   * Returns a path or a URL with only the values in its query that the policy reads.
+   * @param {string} target
+   */
+  targetOf(target) {
+    if (!target.includes("?") || this.#described.whole_query) return target
+    return target.replace(/(?<=\?)[^#]+/, (query) => withholdPairs(query, /[^&;]+/g, this.#parameters, "x"))
   }
 
   /** @param {Headers} headers */
@@ -90,8 +103,8 @@ class Reads {
     if (this === EVERYTHING || incoming.headers["content-encoding"]) return undefined
     const type = headerLines(incoming, "content-type").join("\n")
     const boundary = MULTIPART.exec(type)?.[2]
-    if (!boundary && bytes.length > MAX_TEXT_BYTES) return undefined
     const text = bytes.toString("latin1")
+    if (!boundary && text.split(/[,:[{&;]/, MAX_SEPARATORS + 2).length > MAX_SEPARATORS + 1) return undefined
     let excerpt
     if (boundary) {
       const parts = text.split(`--${boundary}`, MAX_PARTS + 2)
@@ -140,16 +153,16 @@ class Reads {
  * @param {RegExp} pairs
  * @param {Set<string>} names those to keep
  */
-function withholdPairs(text, pairs, names) {
+function withholdPairs(text, pairs, names, standIn = "") {
   return text.replace(pairs, (pair) => {
     const [name] = pair.split("=", 1)
-    if (isAmong(name, names)) return pair
-    return name === pair ? "x" : `${name}=`
+    if (isAmong(name, names) || pair === `${name}=`) return pair
+    return name === pair ? "x" : `${name}=${standIn}`
   })
 }
 
 /**
- * Accepts each spelling under which a node finds a cookie or a form's field, such as User%5BEmail%5D[0] for user[email].
+ * Accepts each spelling under which a node finds a name, such as User%5BEmail%5D[0] for user[email].
  * @param {string} sent as Latin-1
  * @param {Set<string>} names
  */
@@ -185,6 +198,6 @@ const UNKNOWN = new Reads({
   ],
 })
 /** What a node gets that names nothing, as those of 0.12.0 do. */
-const EVERYTHING = new Reads({ version: "*" })
+const EVERYTHING = new Reads({ version: "*", whole_query: true })
 
 module.exports = { Reads, UNKNOWN, EVERYTHING }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/policy/callers"
+	"github.com/stint-limiter/stint/transport/policy/expr"
 	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
 )
@@ -16,6 +17,8 @@ import (
 // Inputs are the sources that a policy reads.
 type Inputs struct {
 	Request, Response []request.Source
+	// HasWholeQuery means that the query is read as a text, and not only by the names of its parameters.
+	HasWholeQuery bool
 	// FieldRoutes are the starts of the requests whose body fields a rule probably reads, such as "POST /login".
 	FieldRoutes []string
 	// MethodPaths are the starts of the paths on which the _method of a form probably matters, such as "/items/".
@@ -44,6 +47,8 @@ func InputsOf(p *Policy) (in Inputs) {
 			}
 		}
 	}
+	isURI := func(s request.Source) bool { return s.Kind == request.FromRequest && s.Name == expr.URI }
+	in.HasWholeQuery = slices.ContainsFunc(in.Request, isURI) || p.identity.HasDescriptorEntry("path")
 	for _, r := range p.requestRules {
 		if readsOnlyFields(&p.identity, r) {
 			in.FieldRoutes = append(in.FieldRoutes, startsOf(r.Patterns)...)

@@ -24,10 +24,12 @@ const secretsPolicy = `name: api
 attributes:
   email:   [{ json: email }, { form: email }]
   session: { cookie: sid }
+  team:    { query: team }
   token:   { %s, secret: true }
 rules:
   login:    { match: POST /login, key: [email], limits: 50/1h, outcomes: [200] }
   reads:    { match: GET /, key: [session], limits: 1000/1h }
+  teams:    { match: GET /teams, key: [team], limits: 20/1h }
   tokens:   { match: GET /plain, key: [token], limits: 100/1h }
   searches: { match: POST /search, key: [session], limits: 900/1h, cost: { expr: size(request.json), max: 9 } }
 `
@@ -64,13 +66,13 @@ func (w *wiretap) expect(x secretRequest) http.Header {
 	w.t.Helper()
 	w.locked(func() { w.calls = nil })
 	method, path, _ := strings.Cut(x.line, " ")
-	body := strings.ReplaceAll(x.body, "USER", w.name)
+	path, body := strings.ReplaceAll(path, "USER", w.name), strings.ReplaceAll(x.body, "USER", w.name)
 	r, _ := http.NewRequestWithContext(w.t.Context(), method, w.url+path, strings.NewReader(body))
 	r.Header.Set("Content-Type", x.contentType)
 	r.Header.Set("Cookie", "theme=MARK_cookie; sid=MARK_session"+strings.ToUpper(w.name))
 	r.Header.Set("Authorization", "Bearer MARK_bearer"+strings.ToUpper(w.name))
 	r.Header.Set("X-Other", "MARK_header"+strings.ToUpper(w.name))
-	response, err := http.DefaultClient.Do(r)
+	response, err := http.DefaultTransport.RoundTrip(r) // it follows no redirect
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -127,6 +129,11 @@ func TestMiddlewareSendsOnlyWhatThePolicyReads(t *testing.T) {
 			{line: "POST /login", contentType: multipart, remaining: 44, begins: 1,
 				body: fmt.Sprintf(dotNETPart, "password", "MARK_password") + fmt.Sprintf(dotNETPart, "email", "USER") + "--b--\r\n"},
 			{line: "POST /login", contentType: json, body: `{"email":{"password":"MARK_password"}}`, begins: 1},
+			{line: "GET /teams?access_token=MARK_query&team=USER&MARK_bare", remaining: 19, begins: 1},
+			{line: "GET /Teams?status=308&to=/teams&access_token=MARK_query&team=USER", begins: 1}, // its hit goes back
+			{line: "GET /teams?team=USER", remaining: 18, begins: 1},
+			{line: "POST /login", contentType: json, remaining: 43, begins: 2,
+				body: `{"password":"MARK_password","photo":"` + strings.Repeat("p", 70_000) + `","email":"USER"}`},
 			{line: "POST /plain", contentType: form, body: "password=MARK_password&_method=get", remaining: 98, begins: 1},
 		} {
 			x.sends = "bearer session"

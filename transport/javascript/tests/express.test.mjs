@@ -60,7 +60,7 @@ test("the check has the whole path, and the denial keeps its text", async () => 
   })
   const client = new Client([node], { timeout: PATIENCE })
   const { status, headers, body } = await get(rateLimit(client, { policy: "p", attributes: async () => ({ ip: "192.0.2.1" }) }))
-  assert.deepEqual([seen.policy, seen.path, seen.attributes?.ip], ["p", "/v1/a?q=1", "192.0.2.1"])
+  assert.deepEqual([seen.policy, seen.path, seen.attributes?.ip], ["p", "/v1/a?q=x", "192.0.2.1"])
   assert.deepEqual([status, Buffer.from(headers["x-plan"], "latin1").toString(), body], [420, "€", "€"])
 })
 

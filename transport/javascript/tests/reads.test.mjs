@@ -29,6 +29,18 @@ test("only values that are read stay", () => {
   }
 })
 
+test("only parameters that are read stay", () => {
+  for (const { name, reads, target, sent } of CASES.targets) {
+    assert.equal(new Reads({ ...READS, ...reads }).targetOf(target), sent, name)
+  }
+})
+
+test("the values of a body are bounded, and not its size", () => {
+  const ofJSON = (/** @type {unknown} */ value) => excerptOf(new Reads(READS), "application/json", JSON.stringify(value))
+  for (const escaped of ["\n", "\\", '"']) assert.equal(ofJSON({ a: escaped.repeat(10_000_000), b: 1 }), '{"a":"x","b":0}')
+  assert.deepEqual([100_000, 100_001].map((count) => ofJSON(Array(count).fill(1)) !== undefined), [true, false])
+})
+
 test("too many parts have no excerpt", () => {
   const hasExcerpt = [999, 1000].map((parts) => {
     const body = `${"--b\r\nContent-Disposition: form-data; name=a\r\n\r\n1\r\n".repeat(parts)}--b--`

@@ -141,6 +141,11 @@ func (l *Lookup) ReadEntry(name, value string) readEntry {
 	return readEntry{name: name, from: from, to: len(l.Text), asIs: l.Hashed && caller.IsHashed(value), raw: from}
 }
 
+// HasDescriptorEntry reports whether the descriptor of a rule has an entry with this name.
+func (p *Config) HasDescriptorEntry(name string) bool {
+	return slices.Contains(p.descriptorNames, name)
+}
+
 // byAttributes is ByDescriptor for a check with attributes, which are unordered. The matching
 // descriptor must include every supplied attribute that any descriptor of the policy names.
 func (l *Lookup) byAttributes() int {

@@ -38,6 +38,10 @@ type Reads struct {
 	// Headers are in lower case.
 	Headers []string `json:"headers,omitempty"`
 	Cookies []string `json:"cookies,omitempty"`
+	// Parameters are those of the query. Middleware also sends _method and setupcheck.QueryParameter.
+	Parameters []string `json:"parameters,omitempty"`
+	// WholeQuery means that all parameters are read.
+	WholeQuery bool `json:"whole_query,omitempty"`
 	// Fields are those of a form, and the last names of the paths in JSON.
 	Fields []string `json:"fields,omitempty"`
 	// NestedFields are those of Fields that are also read if their value is an object or a list.
@@ -82,7 +86,7 @@ func (d *Door) inputsOf(name string, policies []*policy.Policy) *inputs {
 		in.add(p)
 	}
 	in.Headers, in.responseHeaders = sortedSet(lowered(in.Headers)), sortedSet(lowered(in.responseHeaders))
-	for _, names := range []*[]string{&in.Cookies, &in.Fields, &in.NestedFields, &in.FieldRoutes, &in.MethodPaths} {
+	for _, names := range []*[]string{&in.Cookies, &in.Parameters, &in.Fields, &in.NestedFields, &in.FieldRoutes, &in.MethodPaths} {
 		*names = sortedSet(*names)
 	}
 	hash := fnv.New64a()
@@ -98,8 +102,11 @@ func (in *inputs) add(p *policy.Policy) {
 	in.Headers = append(in.Headers, p.Identity().ClientIP.Headers...)
 	in.FieldRoutes = append(in.FieldRoutes, read.FieldRoutes...)
 	in.MethodPaths = append(in.MethodPaths, read.MethodPaths...)
+	in.WholeQuery = in.WholeQuery || read.HasWholeQuery
 	for _, s := range read.Request {
 		switch {
+		case s.Kind == request.FromQuery:
+			in.Parameters = append(in.Parameters, s.Name)
 		case s.Kind == request.FromCookie:
 			in.Cookies = append(in.Cookies, s.Name)
 		case s.Header != "":
@@ -150,8 +157,9 @@ func (in *inputs) areWithheldFrom(r *Request) bool {
 	}
 	isWithheld := func(name string) bool { return slices.Contains(r.Headers.values(name), "") }
 	readsCookies := len(in.Cookies) > 0 || slices.Contains(in.Headers, "cookie")
+	readsQuery := len(in.Parameters) > 0 || in.WholeQuery
 	return slices.ContainsFunc(in.Headers, isWithheld) || (readsCookies && r.Headers["Cookie"] != nil) ||
-		r.Headers[excerptEntry] != nil
+		(readsQuery && strings.Contains(r.Path, "?")) || r.Headers[excerptEntry] != nil
 }
 
 // lacksMethod reports whether the _method of a form could matter, and neither it nor the form has been sent.

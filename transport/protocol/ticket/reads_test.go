@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stint-limiter/stint/transport/policy/expr"
 	"github.com/stint-limiter/stint/transport/testing/doortest"
 )
 
@@ -35,11 +36,11 @@ func TestARequestThatLacksWhatThePolicyReadsSpendsNothing(t *testing.T) {
 func TestReadsOfSeveralPolicies(t *testing.T) {
 	policies := doortest.Policies(t, `name: shop
 client_ip: { trusted_proxies: [10.0.0.1], headers: [X-Client] }
-attributes: { email: { json: user.email }, session: { cookie: sid }, team: { expr: 'request.json.teams[0]' } }
+attributes: { email: { json: user.email }, session: { cookie: sid }, page: { query: page }, team: { expr: 'request.json.teams[0]' } }
 rules:
   login: { match: "POST /orgs/{org}/login", key: [email], limits: 5/1h }
   teams: { match: "DELETE /teams/{id}", key: [team], limits: 5/1h }
-  pages: { match: GET /, key: [session], limits: 5/1h }
+  pages: { match: GET /, key: [session, page], limits: 5/1h }
 `, `name: models
 rules:
   chat: { key: [ip], limits: 500/1h, cost: { header: X-Estimate, max: 9, answer: { header: X-Cost } } }
@@ -52,6 +53,7 @@ rules:
 		"x-client x-estimate":        beyond(in.Headers, ownHeaders),
 		"x-cost":                     beyond(in.responseHeaders, ownResponseHeaders),
 		"sid":                        in.Cookies,
+		"page":                       in.Parameters,
 		"email teams":                in.Fields,
 		"teams":                      in.NestedFields,
 		"DELETE /teams/ POST /orgs/": in.FieldRoutes,
@@ -59,6 +61,24 @@ rules:
 	} {
 		if strings.Join(got, " ") != want {
 			t.Errorf("the policies read %q, want %q", got, want)
+		}
+	}
+}
+
+func TestAStaleListMayHaveWithheldTheQuery(t *testing.T) {
+	for rule, want := range map[string]bool{
+		`{ key: [ip], limits: 5/1h }`:                                             false,
+		`{ key: [ip], limits: 5/1h, cost: { query: per_page, max: 5 } }`:          true,
+		`{ key: [ip], limits: 5/1h, when: '"debug" in request.query' }`:           true,
+		`{ key: [ip], limits: 5/1h, when: '` + expr.URI + `.endsWith("all=1")' }`: true,
+	} {
+		in := new(Door).inputsOf("", doortest.Policies(t, "name: shop\nrules: { pages: "+rule+" }")())
+		stale := Headers{readsEntry: {"older"}}
+		if got := in.areWithheldFrom(&Request{Path: "/?all=x", Headers: stale}); got != want {
+			t.Errorf("under the rule %s, a request with a query lacks something: %t, want %t", rule, got, want)
+		}
+		if in.areWithheldFrom(&Request{Path: "/", Headers: stale}) {
+			t.Errorf("under the rule %s, a request without a query lacks something", rule)
 		}
 	}
 }

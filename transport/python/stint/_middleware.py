@@ -160,7 +160,7 @@ class PolicyAdmission(Admission):
         self._fallback = fallback
         self._request = request
         self._new_turns = 0
-        self._reads = fallback.reads
+        self._reads = self._sent_reads = fallback.reads  # those for the next call, and those of the last
         self._body: bytes | None = None
         self._has_read = False  # the body is None then if the application has consumed it
         self._asked: Decision | None = None  # the last verdict that has asked for the body
@@ -220,7 +220,10 @@ class PolicyAdmission(Admission):
         if not self._has_read and (wants_method or reads.wants_fields_of(whole)):
             self.wanted_bytes = SMALL_FORM_BYTES + 1
             return
-        request = {**whole, "headers": reads.headers_of(whole)}
+        self._sent_reads = reads
+        request = {**whole, "path": reads.target_of(whole["path"]), "headers": reads.headers_of(whole)}
+        if "path_alias" in whole:
+            request["path_alias"] = reads.target_of(whole["path_alias"])
         request["headers"]["(reads)"] = reads.version
         if reads is UNKNOWN:  # a node that names nothing must not decide without the headers. The others ignore this peek.
             request["peek"] = True
@@ -266,6 +269,8 @@ class PolicyAdmission(Admission):
     def _finish(self, verdict: Decision) -> None:
         request = {**self._request, "form": self.form.decode("latin-1")} if self.form and verdict._unanswered else self._request
         self.verdict = self._fallback.complete(request, verdict, self._has_body)
+        if "ticket" in self.verdict:
+            self.verdict._withhold_query = self._sent_reads.target_of
         self._cluster.count({"policy": self._request.get("policy")}, self.verdict)
 
 
@@ -302,7 +307,8 @@ class Ticket:
         # As at the proxy, a client that leaves before the response cannot pay less by it. One that is drained gets its
         # real outcome, because its application has not been told.
         self.status = _CLIENT_LEFT if self.is_abandoned() and (status >= 500 or not self.drains) else status
-        by_name = header_object(headers)
+        withhold = self.verdict._withhold_query  # a node compares the query of a redirect with that of the request
+        by_name = header_object((name, withhold(text) if name.lower() == "location" else text) for name, text in headers)
         self._headers = {name: by_name[name] for name in self.verdict.get("report_headers", by_name) if name in by_name}
         self.length = content_length(by_name.get("content-length"))
 

@@ -11,7 +11,7 @@ from urllib.parse import unquote
 
 from stint._targets import SMALL_FORM_BYTES, has_small_form, header_lines
 
-_MAX_TEXT_BYTES = 64 << 10  # of a form or JSON. A longer one would take too long to parse.
+_MAX_SEPARATORS = 100_000  # of a form or JSON. More values would take too long to replace.
 _MAX_PARTS = 1000  # of a multipart form, for the same reason
 _MULTIPART = re.compile(r"""multipart/form-data; *(?:charset=utf-8; *)?boundary=("?)([\w'()+,./:=?-]+)\1""", re.I | re.A)
 _PART_HEAD = re.compile(
@@ -20,8 +20,10 @@ _PART_HEAD = re.compile(
     re.I,
 )
 _JSON_TYPE = re.compile(r"(?:(?:application|text)/|[^;]*\+)json *(?:;|$)", re.I)
-_JSON_TOKEN = re.compile(r'("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|[{}\[\]]|-?\d[\d.eE+-]*')
+_JSON_TOKEN = re.compile(r'("[^"\\]*+(?:\\.[^"\\]*+)*+")(\s*:)?|[{}\[\]]|-?\d[\d.eE+-]*')
 _NO_PLAIN_FORM = re.compile(r"^(?:\xef\xbb\xbf)?\s*(?:[{\[]|$)|[^\s -\xff]", re.A)
+_QUERY = re.compile(r"(?<=\?)[^#]+")
+_OWN_PARAMETERS = ("_method", "stint-verify")  # a node reads them under any policy
 
 
 class Reads:
@@ -32,6 +34,7 @@ class Reads:
         self._described = described
         self._headers = set(described.get("headers", ()))
         self._cookies = set(map(_folded, described.get("cookies", ())))
+        self._parameters = set(map(_folded, (*described.get("parameters", ()), *_OWN_PARAMETERS)))
         self._fields = set(map(_folded, described.get("fields", ())))
         self._form_fields = self._fields | {_folded("_method")}  # a node looks for it in any form that it gets
         self._nested_fields = set(map(_folded, described.get("nested_fields", ())))
@@ -43,7 +46,8 @@ class Reads:
         if EVERYTHING in (self, other):
             return EVERYTHING
         a, b = self._described, other._described
-        lists = {name: [*a.get(name, ()), *b.get(name, ())] for name in ("headers", "cookies", "fields", "nested_fields")}
+        names = ("headers", "cookies", "parameters", "fields", "nested_fields")
+        lists = {name: [*a.get(name, ()), *b.get(name, ())] for name in names}
         return Reads({**a, **b, **lists, "version": f"{self.version} {other.version}"})
 
     def wants_method_of(self, request: Mapping[str, Any]) -> bool:
@@ -54,6 +58,12 @@ class Reads:
         """Reports whether a node would probably ask for the fields of a small body."""
         is_small = 0 < request["size"] <= SMALL_FORM_BYTES
         return is_small and f"{request['method']} {request['path']}".startswith(self._field_routes)
+
+    def target_of(self, target: str) -> str:
+        """Returns a path or a URL with only the values in its query that the policy reads."""
+        if "?" not in target or self._described.get("whole_query"):
+            return target
+        return _QUERY.sub(lambda query: _withhold_pairs(query[0], "[^&;]+", self._parameters, "x"), target, count=1)
 
     def headers_of(self, request: Mapping[str, Any]) -> dict[str, Any]:
         headers = request["headers"]
@@ -71,8 +81,8 @@ class Reads:
         """
         media = "\n".join(header_lines(request, "content-type"))
         multipart = _MULTIPART.fullmatch(media)
-        is_too_long = not multipart and len(body) > _MAX_TEXT_BYTES
-        if self is EVERYTHING or "content-encoding" in request["headers"] or is_too_long:
+        has_too_many_values = not multipart and sum(map(body.count, b",:[{&;")) > _MAX_SEPARATORS
+        if self is EVERYTHING or "content-encoding" in request["headers"] or has_too_many_values:
             return None
         text = body.decode("latin-1")
         if multipart:
@@ -123,18 +133,18 @@ class Reads:
         return _JSON_TOKEN.sub(replace, text)
 
 
-def _withhold_pairs(text: str, pairs: str, names: set[str]) -> str:
+def _withhold_pairs(text: str, pairs: str, names: set[str], stand_in: str = "") -> str:
     def replace(pair: re.Match[str]) -> str:
-        name, equals, _ = pair[0].partition("=")
+        name, equals, value = pair[0].partition("=")
         if names and _is_among(name, names):
             return pair[0]
-        return name + equals if equals else "x"
+        return f"{name}={value and stand_in}" if equals else "x"
 
     return re.sub(pairs, replace, text)
 
 
 def _is_among(sent: str, names: set[str]) -> bool:
-    """Accepts each spelling under which a node finds a cookie or a form's field, such as User%5BEmail%5D[0] for user[email]."""
+    """Accepts each spelling under which a node finds a name, such as User%5BEmail%5D[0] for user[email]."""
     if re.fullmatch(r"[A-Za-z0-9_ .-]*", sent):
         return _folded(sent) in names
     name = unquote(_utf8(sent)).partition("\0")[0]
@@ -163,4 +173,4 @@ UNKNOWN = Reads({"version": "", "headers": [
     "x-forwarded-for", "traceparent",
 ]})
 # What a node gets that names nothing, as those of 0.12.0 do.
-EVERYTHING = Reads({"version": "*"})
+EVERYTHING = Reads({"version": "*", "whole_query": True})

@@ -57,11 +57,11 @@ class WSGITest(unittest.TestCase):
         node = FakeNode(self, lambda _: UNUSUAL_DENIAL)
         client = stint.Client([node.address], timeout=PATIENCE)
         app = stint.wsgi.RateLimitMiddleware(wsgi_app, client, policy="p", attributes=lambda _: {"ip": "192.0.2.1"})
-        status, headers, body = call_wsgi(app, SCRIPT_NAME="/v1", PATH_INFO="/a?%\xff", QUERY_STRING="q=%41\xff")
+        status, headers, body = call_wsgi(app, SCRIPT_NAME="/v1", PATH_INFO="/a?%\xff", QUERY_STRING="_method=%41\xff")
         self.assertEqual((status, body), ("420 Denied", "€".encode()))
         self.assertEqual(dict(headers)["Content-Type"].encode("latin-1"), "a/€".encode())
         check = node.next_check()
-        self.assertEqual(check["path"], "/v1/a%3F%25%FF?q=%41%FF")
+        self.assertEqual(check["path"], "/v1/a%3F%25%FF?_method=%41%FF")
         self.assertEqual((check["policy"], check["attributes"]["ip"]), ("p", "192.0.2.1"))
         self.assertEqual(call_wsgi(app, REQUEST_METHOD="HEAD")[2], b"")
 
@@ -144,11 +144,11 @@ class ASGITest(unittest.IsolatedAsyncioTestCase):
 
     async def test_request_and_denial(self) -> None:
         node = FakeNode(self, lambda _: UNUSUAL_DENIAL)
-        start, body = await call_asgi(self.middleware(node.address, policy="p"), path="/a?%é", query_string=b"q=%41\xff")
+        start, body = await call_asgi(self.middleware(node.address, policy="p"), path="/a?%é", query_string=b"_method=%41\xff")
         self.assertEqual((start["status"], body["body"]), (420, "€".encode()))
         self.assertIn((b"content-type", "a/€".encode()), start["headers"])
         check = node.next_check()
-        self.assertEqual((check["policy"], check["path"]), ("p", "/a%3F%25%C3%A9?q=%41%FF"))
+        self.assertEqual((check["policy"], check["path"]), ("p", "/a%3F%25%C3%A9?_method=%41%FF"))
 
     async def test_denied_websocket(self) -> None:
         app = self.middleware(FakeNode(self, lambda _: UNUSUAL_DENIAL).address)

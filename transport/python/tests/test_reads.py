@@ -31,6 +31,15 @@ class ExcerptTest(unittest.TestCase):
             with self.subTest(case["name"]):
                 self.assertEqual(excerpt_of(Reads({**READS, **case["reads"]}), case["type"], case["body"]), case["excerpt"])
 
+    def test_only_parameters_that_are_read_stay(self) -> None:
+        for case in CASES["targets"]:
+            self.assertEqual(Reads({**READS, **case["reads"]}).target_of(case["target"]), case["sent"], case["name"])
+
+    def test_the_values_of_a_body_are_bounded_and_not_its_size(self) -> None:
+        self.assertEqual(excerpt_of(Reads(READS), "application/json", json.dumps({"a": "\n" * 10_000_000})), '{"a": "x"}')
+        for count, has_excerpt in [(100_000, True), (100_001, False)]:
+            self.assertEqual(excerpt_of(Reads(READS), "application/json", json.dumps([1] * count)) is not None, has_excerpt)
+
     def test_too_many_parts_have_no_excerpt(self) -> None:
         for parts, has_excerpt in [(999, True), (1000, False)]:
             body = "--b\r\nContent-Disposition: form-data; name=a\r\n\r\n1\r\n" * parts + "--b--"

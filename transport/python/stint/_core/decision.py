@@ -1,7 +1,7 @@
 """The result of a check."""
 
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Literal
 
 from stint._core.log import _log
@@ -36,6 +36,7 @@ class Decision(dict[str, Any]):
     _node: _Node | None = None  # the node that issued its ticket, or gave it a place in a queue
     _unanswered: Literal["", "failure", "timeout"] = ""  # why no node has the check in its usage
     _is_authorized = False  # its request has an Authorization header
+    _withhold_query: Callable[[str], str] = str  # does to a URL what middleware has done to the request's
 
     def __init__(self, fields: Mapping[str, Any] | Iterable[tuple[str, Any]] = (), **more: Any) -> None:
         super().__init__(_ZERO_FIELDS, shadow=[], headers={})
