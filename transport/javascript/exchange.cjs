@@ -29,8 +29,8 @@ function followResponse(req, res, verdict, ticket) {
 function removeIfShared(res, headers, isAuthorized) {
   const { writeHead } = res
   Reflect.set(res, "writeHead", (/** @type {any[]} */ ...args) => {
-    const given = args.find((argument) => argument && typeof argument === "object")
-    if (!res.headersSent && isShared((name) => givenHeader(given, name) ?? res.getHeader(name), isAuthorized)) {
+    const given = givenHeaders(args)
+    if (!res.headersSent && isShared((name) => given.get(name)?.value ?? res.getHeader(name), isAuthorized)) {
       for (const [name, value] of Object.entries(latin1Headers(headers))) {
         if (!isReceipt(name) && res.getHeader(name) === value) res.removeHeader(name)
       }
@@ -40,16 +40,21 @@ function removeIfShared(res, headers, isAuthorized) {
 }
 
 /**
- * Returns one of the headers that a handler has passed to writeHead.
- * @param {import("node:http").OutgoingHttpHeaders | any[] | undefined} given an object, or a list of names and values
- * @param {string} name in lower case
+ * Returns the headers that a handler has passed to writeHead, by their names in lower case.
+ * @param {any[]} args may have an object, or a list of names and values
+ * @returns {Map<string, { name: string, value: any }>}
  */
-function givenHeader(given, name) {
-  if (!given) return undefined
+function givenHeaders(args) {
+  const given = args.find((argument) => argument && typeof argument === "object") ?? []
   const pairs = Array.isArray(given) ? given : Object.entries(given)
   const flat = Array.isArray(pairs[0]) ? pairs.flat() : pairs
-  const at = flat.findIndex((item, index) => index % 2 === 0 && String(item).toLowerCase() === name)
-  return at < 0 ? undefined : flat[at + 1]
+  const headers = new Map()
+  for (let i = 0; i < flat.length; i += 2) {
+    const [name, value] = [String(flat[i]), flat[i + 1]]
+    const earlier = Array.isArray(given) && headers.get(name.toLowerCase())
+    headers.set(name.toLowerCase(), { name, value: earlier ? [earlier.value, value].flat() : value })
+  }
+  return headers
 }
 
 /**
@@ -203,7 +208,7 @@ class Exchange {
     const res = this.#res
     if (!(status >= 100 && status <= 999)) throw new RangeError(`Invalid status code: ${status}`)
     if (typeof rest[0] === "string") res.statusMessage = rest[0]
-    setGivenHeaders(res, rest.find((argument) => argument && typeof argument === "object") ?? {})
+    for (const { name, value } of givenHeaders(rest).values()) res.setHeader(name, value)
     res.statusCode = status
     this.#head = "held"
     this.#ticket.start(status, res.getHeaders())
@@ -371,25 +376,6 @@ function hideClosedState(res) {
   const names = ["destroyed", "_closed"].filter((name) => Reflect.get(res, name) === true)
   for (const name of names) Reflect.set(res, name, false)
   return () => names.forEach((name) => Reflect.set(res, name, true))
-}
-
-/**
- * Sets the headers that a handler has passed to writeHead.
- * @param {import("node:http").ServerResponse} res
- * @param {import("node:http").OutgoingHttpHeaders | any[]} given an object, or a list of names and values
- */
-function setGivenHeaders(res, given) {
-  if (!Array.isArray(given)) {
-    for (const [name, value] of Object.entries(given)) res.setHeader(name, /** @type {string} */ (value))
-    return
-  }
-  const flat = Array.isArray(given[0]) ? given.flat() : given
-  const seen = new Set()
-  for (let i = 0; i < flat.length; i += 2) {
-    const name = flat[i].toLowerCase()
-    res.setHeader(flat[i], seen.has(name) ? [res.getHeader(name), flat[i + 1]].flat() : flat[i + 1])
-    seen.add(name)
-  }
 }
 
 module.exports = { followResponse }

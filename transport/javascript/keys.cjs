@@ -3,7 +3,7 @@
 
 "use strict"
 
-const { createHash } = process.getBuiltinModule("node:crypto")
+const { hash } = process.getBuiltinModule("node:crypto")
 const { isIPv4, isIPv6 } = process.getBuiltinModule("node:net")
 
 /** @typedef {{ bits: 32 | 128, value: bigint }} Address */
@@ -106,12 +106,7 @@ function countedKey(key) {
 
 /** @param {string} value */
 function hashed(value) {
-  return `sha256:${sha256(value).slice(0, 16)}`
-}
-
-/** @param {string} text */
-function sha256(text) {
-  return createHash("sha256").update(text).digest("hex")
+  return `sha256:${hash("sha256", value).slice(0, 16)}`
 }
 
 /** @param {string} value */
@@ -126,4 +121,4 @@ function shortestIPv6(address) {
   return new URL(`http://[${address}]`).hostname.slice(1, -1)
 }
 
-module.exports = { MAX_VALUE_BYTES, parseAddress, parseNetwork, isInNetwork, addressKey, isPrivate, valueKey, countedKey, sha256 }
+module.exports = { MAX_VALUE_BYTES, parseAddress, parseNetwork, isInNetwork, addressKey, isPrivate, valueKey, countedKey }

@@ -14,7 +14,7 @@
 
 "use strict"
 
-const { sha256 } = require("./keys.cjs")
+const { hash } = process.getBuiltinModule("node:crypto")
 
 /** @typedef {import("./ticket.cjs").Cluster} Cluster */
 /** @typedef {import("./trail.cjs").Trail} Trail */
@@ -332,7 +332,7 @@ function numbered(route, position) {
 /** @param {string} text */
 function validName(text) {
   const name = text.replace(NOT_IN_NAME, encodeURIComponent)
-  return name.length > MAX_NAME ? `${name.slice(0, MAX_NAME - 9)}~${sha256(name).slice(0, 8)}` : name
+  return name.length > MAX_NAME ? `${name.slice(0, MAX_NAME - 9)}~${hash("sha256", name).slice(0, 8)}` : name
 }
 
 module.exports = { MAX_NAME, NOT_IN_NAME, Declaration, mark, declarationsOf, unwrapped, routeName }

@@ -6,7 +6,7 @@ import threading
 import time
 import weakref
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from stint import Client, Decision
 from stint._core.batch import _Batch
@@ -14,7 +14,7 @@ from stint._core.item import _Item
 from stint._core.job import _SETTLE_SECONDS
 from stint._core.node import _Node
 from stint._core.routes import _CHECK, _END
-from stint._middleware import Admission, Ticket, cancellation, must_repeat
+from stint._middleware import MAX_DRAIN_SECONDS, Admission, Ticket, cancellation, must_repeat
 
 _INCOMPLETE = Decision(allowed=False, status=400, headers={"Content-Type": "text/plain"}, body="the request is incomplete\n")
 
@@ -77,6 +77,16 @@ class Reporter:
                 self._wake()
         if ending:
             self._renewals.pop(ticket, None)
+
+    def abandon(self, ticket: Ticket, parts: Iterator[bytes], close: Callable[[], object] = lambda: None) -> None:
+        """Ends a request if nobody has read its response to the end. `parts` reports what it yields."""
+        ticket.has_client_left = not ticket.has_ended
+        deadline = time.monotonic() + MAX_DRAIN_SECONDS
+        with contextlib.ExitStack() as afterward:
+            afterward.callback(self.report, ticket, "abandoned")
+            afterward.callback(close)  # it runs first, because the application's work ends there
+            while ticket.drains and not ticket.has_ended and time.monotonic() < deadline:  # the token counts come last
+                next(parts, None)
 
     def _send(self, item: _Item, first: _Node | None) -> Decision:
         return self._client._call(_Batch(self._client._cluster, _END, [item], first))

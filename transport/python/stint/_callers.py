@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from stint._keys import Address, address_key, parse_address
+from stint._targets import header_lines
 
 # What is assumed until a node has described its policy.
 _ASSUMED = {
@@ -72,8 +73,7 @@ class Callers:
 
 def forwarded_addresses(headers: Mapping[str, Any], name: str) -> list[str]:
     """Returns the entries of a header such as x-forwarded-for. The headers are in the API's format."""
-    value = headers.get(name, [])
-    lines = [line["latin1"] if isinstance(line, dict) else line for line in (value if isinstance(value, list) else [value])]
+    lines = header_lines({"headers": headers}, name)
     entries = [entry.strip() for entry in ",".join(lines).split(",") if entry.strip()]
     return [_forwarded_for(entry) for entry in entries] if name == "forwarded" else entries
 

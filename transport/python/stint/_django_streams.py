@@ -2,7 +2,6 @@
 
 import asyncio
 import threading
-import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any
 
@@ -48,12 +47,6 @@ def _stop_open_streams(**_: object) -> None:
 request_finished.connect(_stop_open_streams)
 
 
-def _due_ending(ticket: Ticket, part: bytes | None) -> str | None:
-    """Notes a part of the body, or its end, and returns the ending if the client will then have all of it."""
-    ticket.write(part or b"")
-    return "answered" if part is None or ticket.is_complete() else None
-
-
 class _Stream:
     def __init__(self, parts: Iterator[bytes], ticket: Ticket, reporter: Reporter, look_for_client: Callable[[], bool]) -> None:
         self._parts = parts
@@ -72,7 +65,7 @@ class _Stream:
             self._reporter.report(self._ticket, self._ticket.failure())
             raise
         self._look_for_client()
-        ending = _due_ending(self._ticket, part)
+        ending = self._ticket.ending_after(part)
         if ending or self._ticket.is_report_due():
             self._reporter.report(self._ticket, ending)
         if part is None:
@@ -80,15 +73,7 @@ class _Stream:
         return part
 
     def stop(self) -> None:
-        """Ends the request if nobody has read the stream to its end."""
-        ticket = self._ticket
-        ticket.has_client_left = not ticket.has_ended
-        deadline = time.monotonic() + MAX_DRAIN_SECONDS
-        try:
-            while ticket.drains and not ticket.has_ended and time.monotonic() < deadline:  # the token counts come last
-                next(self, None)
-        finally:
-            self._reporter.report(ticket, "abandoned")
+        self._reporter.abandon(self._ticket, self)
 
 
 class _AsyncStream:
@@ -163,7 +148,7 @@ class _AsyncStream:
                 await self._queue.put(error)
 
     async def _pass_on(self, part: bytes | None) -> None:
-        ending = _due_ending(self._ticket, part)
+        ending = self._ticket.ending_after(part)
         if ending or self._ticket.is_report_due():
             await self._report(ending)
         if self._queue:

@@ -19,7 +19,7 @@ from stint._counting import Counting
 from stint._fallback import Fallback
 from stint._limits import Limits, Terms, share_headers
 from stint._reads import EVERYTHING, UNKNOWN, Reads
-from stint._targets import SMALL_FORM_BYTES, methods_in_form
+from stint._targets import SMALL_FORM_BYTES, header_lines, methods_in_form
 
 MAX_DRAIN_SECONDS = 600  # how long a response that counts tokens goes on after its client has left
 _PART_BYTES = 256 << 10  # of a response body in one report
@@ -259,9 +259,7 @@ class PolicyAdmission(Admission):
         request = self._request
         attributes = {"method": request["method"], "path": request["path"], "ip": request["peer"]}
         for name in ("host", "origin", "content-type"):  # the last two shape a denial
-            value = request["headers"].get(name)
-            value = value[0] if isinstance(value, list) else value
-            attributes[name] = value["latin1"] if isinstance(value, dict) else value
+            attributes[name] = next(iter(header_lines(request, name)), None)
         attributes.update(request.get("attributes", {}))
         attributes.pop(_LEFT_OUT, None)
         return Call(_CHECK, _Item.of_check({"attributes": attributes, "policy": request.get("policy"), "render": True}))
@@ -322,6 +320,11 @@ class Ticket:
     def is_complete(self) -> bool:
         """Reports whether the client will have the whole response with the part that was just written."""
         return self.length is not None and self._written >= self.length
+
+    def ending_after(self, part: bytes | None) -> str | None:
+        """Notes a part of the body, or its end, and returns the ending if the client will then have all of it."""
+        self.write(part or b"")
+        return "answered" if part is None or self.is_complete() else None
 
     def is_report_due(self) -> bool:
         return not self.has_ended and (self._is_start_due or len(self._unreported) >= _PART_BYTES)

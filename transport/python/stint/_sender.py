@@ -172,17 +172,11 @@ class Sender:
     async def _send(self, batch: _Batch) -> None:
         if self._cluster.dns.names:
             self._follow_names()
-            for pause in batch.pauses_for_refresh():
-                await asyncio.sleep(pause)
-        while True:
-            for node, seconds in batch.attempts():
+        for node, seconds in batch.steps():
+            if node:
                 await self._attempt(batch, node, seconds, _late_handler(batch, node, self._start_peek))
-            if not batch.wants_other_addresses():
-                break
-            for pause in batch.pauses_for_lookup():
-                await asyncio.sleep(pause)
-            if not batch.has_new_addresses():
-                break
+            else:
+                await asyncio.sleep(seconds)
         if self._cluster.holders.take_identification() and len(self._cluster.nodes) > 1:
             for node in self._cluster.nodes:
                 self._start_peek(_Peek(self._cluster), node)

@@ -3,16 +3,13 @@
 import contextlib
 import http.client
 import inspect
-import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Unpack
 
 from stint import Client, Decision
 from stint._blocking import Reporter, correct, decide
 from stint._environ import PROXY_HINT, change_headers, counted, describe_environ, has_client_left, read_ahead
-from stint._middleware import (
-    MAX_DRAIN_SECONDS, Admission, Headers, Ticket, denial, denial_headers, denial_status, with_missing, with_policy_headers,
-)
+from stint._middleware import Admission, Headers, Ticket, denial, denial_headers, denial_status, with_missing, with_policy_headers
 from stint._options import MiddlewareOptions, Options
 from stint._stack import MIDDLEWARE, link
 
@@ -157,19 +154,8 @@ class _Response:
         return part
 
     def close(self) -> None:
-        ticket = self._ticket
-        ticket.has_client_left = not ticket.has_ended
-        try:
-            if ticket.drains:  # the token counts come last
-                deadline = time.monotonic() + MAX_DRAIN_SECONDS
-                while not ticket.has_ended and time.monotonic() < deadline:
-                    next(self, None)
-        finally:
-            try:
-                if hasattr(self._result, "close"):
-                    self._result.close()
-            finally:
-                self._reporter.report(ticket, "abandoned")
+        close = getattr(self._result, "close", lambda: None)
+        self._reporter.abandon(self._ticket, self, close)
 
     def _start(self, status: str, headers: Headers, exc_info: Any = None) -> Callable[[bytes], None]:
         if self._server_write:
@@ -188,11 +174,9 @@ class _Response:
         self._look_for_client()
         if head:
             ticket.start(int(head[0][:3]), head[1])
-        ticket.write(part or b"")
-        if part is None or ticket.is_complete():
-            self._reporter.report(ticket, "answered")
-        elif ticket.status and ticket.is_report_due():
-            self._reporter.report(ticket)
+        ending = ticket.ending_after(part)
+        if ending or (ticket.status and ticket.is_report_due()):
+            self._reporter.report(ticket, ending)
         if head:
             self._server_write = self._start_response(head[0], with_policy_headers(head[1], ticket.verdict), head[2])
 

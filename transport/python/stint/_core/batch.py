@@ -79,7 +79,19 @@ class _Batch(_Request):
             return error
         return node.last_error
 
-    def attempts(self) -> Iterator[tuple[_Node, float]]:
+    def steps(self) -> Iterator[tuple[_Node | None, float]]:
+        """Yields each node to try, with its seconds. None in its place means to sleep for those."""
+        if self.cluster.dns.names:
+            yield from ((None, pause) for pause in self._pauses_for_refresh())
+        while True:
+            yield from self._attempts()
+            if not self.cluster.dns.names or not self.pending or self._has_response or self.time_left < 0.001:
+                return
+            yield from ((None, pause) for pause in self._pauses_for_lookup())
+            if not self._has_new_addresses():
+                return
+
+    def _attempts(self) -> Iterator[tuple[_Node, float]]:
         """Yields a node and its seconds for as long as items are pending and time remains."""
         if self.cluster.memory:
             self._answers = dict(enumerate(self.cluster.memory.decide_all(self.items)))
@@ -103,7 +115,7 @@ class _Batch(_Request):
                 return
             yield node, seconds
 
-    def pauses_for_refresh(self) -> Iterator[float]:
+    def _pauses_for_refresh(self) -> Iterator[float]:
         """Yields the seconds to sleep before the attempts, while the addresses may be out of date."""
         dns = self.cluster.dns
         for pause in dns.pauses(dns.grace_left()):
@@ -112,17 +124,13 @@ class _Batch(_Request):
             self.time_left -= pause
             yield pause
 
-    def wants_other_addresses(self) -> bool:
-        """Call it after the attempts."""
-        return bool(self.cluster.dns.names and self.pending) and not self._has_response and self.time_left >= 0.001
-
-    def pauses_for_lookup(self) -> Iterator[float]:
+    def _pauses_for_lookup(self) -> Iterator[float]:
         """Looks the names up, and yields the seconds to sleep until that has ended or the time is up."""
         dns = self.cluster.dns
         if not self._lacks_address and not self._is_refused:
             return
         for pause in dns.pauses(self.time_left):
-            if self.has_new_addresses():
+            if self._has_new_addresses():
                 return
             dns.look_up(unless_since=self._began)
             if not dns.is_running():
@@ -135,7 +143,7 @@ class _Batch(_Request):
         """Call it if a node is late. Its name may have moved, and left the old address silent."""
         self.cluster.dns.look_up(unless_since=self._began)
 
-    def has_new_addresses(self) -> bool:
+    def _has_new_addresses(self) -> bool:
         return self.cluster.dns.version != self._dns_version
 
     def encode(self, seconds: float) -> bytes:

@@ -150,15 +150,12 @@ class Client:
                 woken.wait(pause)
         finally:
             if departure := wait.end():
-                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-                    threading.Thread(target=self._call, args=(_Batch(self._cluster, _CHECK, [departure]),), daemon=True).start()
+                _start_thread("stint-leave", self._call, _Batch(self._cluster, _CHECK, [departure]))
 
     def _listen(self, node: _Node) -> None:
         with self._starting_poll:
             if node.needs_poll() and not _is_alive(self._polls.get(node)):
-                poll = self._polls[node] = threading.Thread(target=self._poll, args=(node,), name="stint-wakes", daemon=True)
-                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-                    poll.start()
+                self._polls[node] = _start_thread("stint-wakes", self._poll, node)
 
     def _poll(self, node: _Node) -> None:
         """Receives the wakes of all checks that wait through a node."""
@@ -179,23 +176,17 @@ class Client:
     def _send(self, batch: _Batch) -> None:
         if self._cluster.dns.names:
             self._follow_names()
-            _sleep(batch.pauses_for_refresh())
-        while True:
-            for node, seconds in batch.attempts():
+        for node, seconds in batch.steps():
+            if node:
                 self._attempt(batch, node, seconds, _late_handler(batch, node, self._start_peek))
-            if not batch.wants_other_addresses():
-                break
-            _sleep(batch.pauses_for_lookup())
-            if not batch.has_new_addresses():
-                break
+            else:
+                threading.Event().wait(seconds)  # an application's tests may have replaced time.sleep
         if self._cluster.holders.take_identification() and len(self._cluster.nodes) > 1:
             for node in self._cluster.nodes:
                 self._start_peek(_Peek(self._cluster), node)
         for node in self._cluster.nodes:
             if node.failures and not _is_alive(self._probes.get(node)):
-                probe = self._probes[node] = threading.Thread(target=self._probe, args=(node,), name="stint-probe", daemon=True)
-                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-                    probe.start()
+                self._probes[node] = _start_thread("stint-probe", self._probe, node)
 
     def _follow_names(self) -> None:
         dns = self._cluster.dns
@@ -209,8 +200,7 @@ class Client:
             self._polls.pop(gone, None)
 
     def _start_peek(self, peek: _Peek, node: _Node) -> None:
-        with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-            threading.Thread(target=self._attempt, args=(peek, node, peek.time_left), name="stint-peek", daemon=True).start()
+        _start_thread("stint-peek", self._attempt, peek, node, peek.time_left)
 
     def _attempt(self, batch: _Batch, node: _Node, seconds: float, on_late: Callable[[], None] | None = None) -> None:
         began = time.monotonic()
@@ -236,8 +226,7 @@ class Client:
         check = {**check, "settle": True}
         decision = self._decide(check)
         if decision["via"] == "unavailable" and self._settling.acquire(blocking=False):
-            with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-                threading.Thread(target=self._settle_later, args=(check,), daemon=True).start()
+            _start_thread("stint-settle", self._settle_later, check)
         return decision
 
     def _settle_later(self, check: dict[str, Any]) -> None:
@@ -250,9 +239,11 @@ class Client:
         self._settling.release()
 
 
-def _sleep(pauses: Iterable[float]) -> None:
-    for seconds in pauses:
-        threading.Event().wait(seconds)  # an application's tests may have replaced time.sleep
+def _start_thread(name: str, target: Callable[..., object], *args: object) -> threading.Thread:
+    thread = threading.Thread(target=target, args=args, name=name, daemon=True)
+    with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+        thread.start()
+    return thread
 
 
 def _is_alive(thread: threading.Thread | None) -> bool:
