@@ -91,9 +91,9 @@ var (
 	UsageKeys = declare(Cause{
 		Name:        "usage-keys",
 		Severity:    Warning,
-		Summary:     "usage reports lack the least active customers",
+		Summary:     "usage reports lack the least active customers, or soon will",
 		Advice:      "Raise --usage-keys on all nodes.",
-		ClearsAfter: 24 * time.Hour, // a day's usage is checked every hour, so the warning lasts while the cause does
+		ClearsAfter: 24 * time.Hour, // a day's usage is checked every minute, so the warning lasts while the cause does
 		Alerts:      []string{"StintUsageOverflow"},
 	})
 	Reset = declare(Cause{

@@ -161,7 +161,7 @@ func (s *Server) followPolicies(digests []peer.PolicyDigest) {
 // startChecker wraps the node in the checker that integrations call, and that records their usage.
 func (s *Server) startChecker() {
 	c := &s.c
-	s.usage = usage.NewRecorder(time.Now(), usagehistory.Capacity(c.UsageKeys).Customers)
+	s.usage = usage.NewRecorder(time.Now(), usagehistory.Capacity(c.UsageKeys).Customers).DroppingFirst(s.limitsLogins)
 	var collector *charges.Collector
 	if s.regions != nil {
 		collector = s.regions.Collector()
@@ -201,6 +201,7 @@ func (s *Server) startHistory() {
 		Files:        s.dataDir.Memory,
 		LivePeers:    s.manager.LivePeers,
 		Customers:    s.activeCustomers,
+		LimitsLogins: s.limitsLogins,
 		AcceptedGaps: s.manager.State().Facts.AcceptedGaps,
 		Region:       c.Region,
 		OtherRegions: otherRegions,
@@ -226,6 +227,10 @@ func (s *Server) startDenials() {
 
 // activeCustomers implements usagehistory.Config.Customers.
 func (s *Server) activeCustomers() usagehistory.Customers { return customers.Lookup(s.policies.All()) }
+
+func (s *Server) limitsLogins(r usage.Rule) bool {
+	return customers.Lookup(s.policies.All()).LimitsLogins(r)
+}
 
 func (s *Server) newReporter() *status.Reporter {
 	sampler := new(senders.Sampler)

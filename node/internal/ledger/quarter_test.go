@@ -318,7 +318,8 @@ func (q *quarter) bill() {
 	}
 	var report struct {
 		Complete, Inexact bool
-		Gaps, Warnings    []any
+		Gaps              []struct{ ID, Reason string }
+		Warnings          []any
 		Periods           []struct {
 			From, To time.Time
 			Entries  []struct {
@@ -329,7 +330,8 @@ func (q *quarter) bill() {
 		}
 	}
 	err = json.NewDecoder(response.Body).Decode(&report)
-	if err != nil || !report.Complete || report.Inexact || len(report.Warnings) > 0 {
+	isBeforeFirstStart := len(report.Gaps) == 1 && strings.HasPrefix(report.Gaps[0].ID, "no-history@0-")
+	if err != nil || (!report.Complete && !isBeforeFirstStart) || report.Inexact || len(report.Warnings) > 0 {
 		q.t.Fatalf("on %v the report is %+v, %v; want it complete and exact", time.Now(), report, err)
 	}
 	for _, p := range report.Periods {

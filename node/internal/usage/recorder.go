@@ -61,6 +61,7 @@ type Recorder struct {
 	parts    [parts]part
 	hints    [parts]atomic.Pointer[cellHint] // apart from the parts, whose cache lines change with each decision
 	requests requestCounter
+	crowding *crowding // of the parts for customers
 	// isWatched makes the next decision send to woken.
 	isWatched atomic.Bool
 	woken     chan struct{}
@@ -102,14 +103,22 @@ type Slice struct {
 func NewRecorder(now time.Time, customerEntries int) *Recorder {
 	r := newRecorder(now, perPart)
 	share := customerEntries / partsPerClass
+	capacity := min(max(share+share/16, perPart), maxCounters) // keys do not spread evenly
+	// Rules that give way keep enough counters for their heaviest keys.
+	r.crowding = &crowding{part: capacity * 5 / 4 / RulesPerCustomer, wanted: capacity / 8, needed: 1}
 	for i := range partsPerClass {
 		p := &r.parts[int(customers)*partsPerClass+i]
 		for _, s := range []**summary{&p.current, &p.spare} {
 			*s = newSummary(r.seed, firstCustomers)
-			(*s).capacity = min(max(share+share/16, perPart), maxCounters) // keys do not spread evenly
-			(*s).reserved = (*s).capacity * 5 / 4 / RulesPerCustomer
+			(*s).capacity, (*s).crowding = capacity, r.crowding
 		}
 	}
+	return r
+}
+
+// DroppingFirst makes a new recorder drop the entries of login rules before any customer, and returns it.
+func (r *Recorder) DroppingFirst(isLogin LoginTest) *Recorder {
+	r.crowding.isLogin = isLogin
 	return r
 }
 

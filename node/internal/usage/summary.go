@@ -45,8 +45,8 @@ type summary struct {
 	lost map[uint64]Bound
 	// assumed has their Detail.Assumed.
 	assumed map[uint64][]Assumed
-	// reserved is how many counters a rule may have without losing one to another rule.
-	reserved int
+	// crowding chooses the rules that lose counters. It is nil if all do.
+	crowding *crowding
 	// isCrowded is set once all counters were protected. From then on none is.
 	isCrowded bool
 	threshold uint32
@@ -85,6 +85,7 @@ func (c *counter) counts() Counts { return Counts{Allowed: c.allowed, Denied: c.
 type countedRule struct {
 	RuleTotal
 	counters int
+	givesWay bool   // see summary.crowding
 	isLossy  bool   // one of its requests has no counter
 	salt     uint64 // makes the ids of a key differ by rule
 }
@@ -128,7 +129,7 @@ func (s *summary) add(hash uint64, a *Decision) {
 	i := s.find(id)
 	if i < 0 {
 		at := s.cell(id)
-		if cell := &s.cells[at]; cell.requests < s.threshold && !a.Corrects && !a.Undone && !s.isReserved(total) {
+		if cell := &s.cells[at]; cell.requests < s.threshold && !a.Corrects && !a.Undone && !s.isSpared(total) {
 			total.isLossy = true
 			cell.requests++
 			if n.Hits > 1 {
@@ -288,24 +289,42 @@ func (s *summary) grow() {
 	}
 }
 
-// isReserved reports whether a rule is exact so far, and within its part of the counters.
-func (s *summary) isReserved(r *countedRule) bool {
-	return r.counters <= s.reserved && s.reserved > 0 && !r.isLossy && !s.isCrowded
+// isSpared reports whether a rule is exact so far, and others make room for it.
+func (s *summary) isSpared(r *countedRule) bool {
+	return s.crowding != nil && !r.givesWay && !s.isCrowded
+}
+
+// chooseRules decides which rules give way.
+func (s *summary) chooseRules() {
+	if s.crowding == nil {
+		return
+	}
+	loads := make([]ruleLoad, len(s.rules))
+	for i := range s.rules {
+		loads[i] = ruleLoad{s.rules[i].Rule, s.rules[i].counters, s.rules[i].isLossy}
+	}
+	chosen := s.crowding.rulesThatGiveWay(loads)
+	for i := range s.rules {
+		s.rules[i].givesWay = chosen[s.rules[i].Rule]
+	}
 }
 
 // evict frees the counter of a key at or below the threshold, and returns its index. It spares
-// credits and reserved rules while there is another.
+// credits and other rules' counters while there is another.
 func (s *summary) evict() int {
-	for {
+	for isFirstPass := true; ; isFirstPass = false {
 		lightest := uint32(math.MaxUint32)
 		for range s.counters {
+			if s.hand == 0 {
+				s.chooseRules()
+			}
 			s.hand++
 			if s.hand >= len(s.counters) {
 				s.hand = 0
 			}
 			c := &s.counters[s.hand]
 			counts, rule := c.counts(), &s.rules[c.rule]
-			if (counts.isCredit() && !s.isCrowded) || s.isReserved(rule) {
+			if (counts.isCredit() && !s.isCrowded) || s.isSpared(rule) {
 				continue
 			}
 			requests := uint32(max(counts.Requests(), 0)) + c.missed
@@ -329,7 +348,7 @@ func (s *summary) evict() int {
 			return s.hand
 		}
 		if lightest == math.MaxUint32 && !s.isCrowded {
-			s.isCrowded = true
+			s.isCrowded = !isFirstPass // the first pass may have begun before other rules gave way
 			continue
 		}
 		s.threshold = max(lightest, s.threshold+s.threshold/2)

@@ -22,8 +22,9 @@ type Total struct {
 	unseenByRule map[Rule]Bound
 	sizes        [classes]int
 	capacity     Capacity
-	// sparesSmallRules keeps the customers of a rule that stays within its part of the capacity.
-	sparesSmallRules         bool
+	// sparesRules takes customers from as few rules as possible (crowding.go).
+	sparesRules              bool
+	isLogin                  LoginTest
 	useMinRemaining, dropped bool
 	// byCalendar keeps the usage of different calendars apart. Otherwise the entries have none.
 	byCalendar bool
@@ -80,11 +81,11 @@ func NewTotal(maxEntries int) *Total {
 	}
 }
 
-// NewTotalFor is like NewTotal, for a history: when customers do not fit, it drops those of the
-// largest rules.
+// NewTotalFor is like NewTotal, for a history: when customers do not fit, it drops those of as few
+// rules as possible.
 func NewTotalFor(capacity Capacity) *Total {
 	t := NewTotal(0)
-	t.capacity, t.sparesSmallRules = capacity, true
+	t.capacity, t.sparesRules = capacity, true
 	t.keepsDetail = true
 	return t
 }
@@ -92,6 +93,12 @@ func NewTotalFor(capacity Capacity) *Total {
 // ByCalendar makes an empty total keep the usage of different calendars apart, and returns it.
 func (t *Total) ByCalendar() *Total {
 	t.byCalendar = true
+	return t
+}
+
+// DroppingFirst makes a total drop the entries of login rules before any customer, and returns it.
+func (t *Total) DroppingFirst(isLogin LoginTest) *Total {
+	t.isLogin = isLogin
 	return t
 }
 
@@ -196,12 +203,12 @@ func (t *Total) entry(a *addedEntry) Entry {
 // cover it.
 func (t *Total) cut(class class, maxEntries int) {
 	all := slices.DeleteFunc(slices.Collect(maps.Values(t.entries)), func(a *addedEntry) bool { return classOf(a.Key) != class })
-	spared := t.smallRules(class, all)
+	toCut := t.rulesToCut(class, all)
 	var candidates []Entry
 	credits := 0
 	for _, a := range all {
 		switch {
-		case spared[a.Rule]:
+		case toCut != nil && !toCut[a.Rule]:
 		case a.isCredit() && credits < maxEntries/8:
 			credits++
 		default:
@@ -228,23 +235,23 @@ func (t *Total) cut(class class, maxEntries int) {
 	t.dropped = true
 }
 
-// smallRules returns the rules whose entries a cut spares. Keys do not spread evenly over shards, so
+// rulesToCut returns the rules whose entries a cut may drop, or nil for all. Keys do not spread evenly over shards, so
 // a rule may have twice its part of the capacity.
-func (t *Total) smallRules(class class, all []*addedEntry) map[Rule]bool {
-	if class != customers || !t.sparesSmallRules {
+func (t *Total) rulesToCut(class class, all []*addedEntry) map[Rule]bool {
+	if class != customers || !t.sparesRules {
 		return nil
 	}
 	sizes := map[Rule]int{}
 	for _, a := range all {
 		sizes[a.Rule]++
 	}
-	smallestFirst := func(a, b Rule) int { return cmp.Or(cmp.Compare(sizes[a], sizes[b]), a.Compare(b)) }
-	spared, left := map[Rule]bool{}, t.capacity.Customers*3/2
-	for _, r := range slices.SortedFunc(maps.Keys(sizes), smallestFirst) {
-		left -= sizes[r]
-		spared[r] = left >= 0 && sizes[r] <= 2*t.capacity.Customers/RulesPerCustomer
+	var loads []ruleLoad
+	for r, n := range sizes {
+		_, isInexact := t.unseenByRule[r]
+		loads = append(loads, ruleLoad{r, n, isInexact})
 	}
-	return spared
+	excess := len(all) - t.capacity.Customers*3/2
+	return crowding{isLogin: t.isLogin, part: 2 * t.capacity.Customers / RulesPerCustomer, wanted: excess, needed: excess}.rulesThatGiveWay(loads)
 }
 
 // Has reports whether a total that is not ByCalendar has an entry.

@@ -241,7 +241,7 @@ func (u *usageTable) writeNotes(w io.Writer) {
 }
 
 // writeBeginning names a history that begins within the report. For a stored one that is no gap, because a cluster
-// that has lost all its disks looks like a new one.
+// that has lost all its disks looks like a new one in its first month.
 func (u *usageTable) writeBeginning(w io.Writer) {
 	switch {
 	case u.Begins == nil:

@@ -19,10 +19,10 @@ func Budgets(refusals []resources.Refusal, wasShortOfCPU func(at time.Time) bool
 	return findings
 }
 
-// UsageKeys returns a finding if the node has had more customers than its history keeps.
+// UsageKeys returns a finding if the node has had more customers than its history keeps, or soon will.
 func UsageKeys(overflow usagehistory.Overflow, now time.Time) []health.Finding {
 	if text := overflow.Warning(now); text != "" {
-		return []health.Finding{health.UsageKeys.Holds(text).Times(overflow.Count)}
+		return []health.Finding{health.UsageKeys.Holds(text).Times(max(overflow.Count, 1))}
 	}
 	return nil
 }

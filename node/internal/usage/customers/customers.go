@@ -56,6 +56,12 @@ func (l Lookup) MayCount(key string, r usage.Rule) bool {
 	return p == nil || billing.MayCount(p, key, r.Rule)
 }
 
+// LimitsLogins is a usage.LoginTest.
+func (l Lookup) LimitsLogins(r usage.Rule) bool {
+	p := l.named(r.Policy)
+	return p != nil && billing.LimitsLogins(p, r.Rule)
+}
+
 // Month returns the limit whose windows are the billing periods of some usage. Only usage without a
 // recorded calendar follows today's policy.
 func (l Lookup) Month(key string, r usage.Rule, recorded usage.Calendar, now time.Time) (bucket.Limit, error) {

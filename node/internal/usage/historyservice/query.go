@@ -40,7 +40,7 @@ func (h *Service) Query(ctx context.Context, q *usagehistory.Query) usagehistory
 
 // Export streams a report of all members. Each of its requests has a timeout, and the whole has none.
 func (h *Service) Export(ctx context.Context, e *usagehistory.Export) (usagehistory.Result, error) {
-	e.DayKeys = h.config.Keys
+	e.DayKeys, e.LimitsLogins = h.config.Keys, h.config.LimitsLogins
 	cluster := h.cluster()
 	if h.config.OtherRegions != nil {
 		cluster = h.withRegions(ctx, cluster, e.ThisRegionOnly)

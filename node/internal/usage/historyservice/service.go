@@ -69,6 +69,8 @@ type Config struct {
 	LivePeers func() []string
 	// Customers is usagehistory.Config.Customers.
 	Customers func() usagehistory.Customers
+	// LimitsLogins may be nil.
+	LimitsLogins usage.LoginTest
 	// AcceptedGaps returns the IDs of the gaps that operators have accepted.
 	AcceptedGaps func() []string
 	// OtherRegions is nil unless the cluster is joined with others. Region is then its name.
@@ -103,13 +105,14 @@ func Start(c Config) *Service {
 	view := c.Node.Gossip().View()
 	self, _ := view.Get(view.Self)
 	config := usagehistory.Config{
-		Self:      usagehistory.RunID{Node: c.Name, Start: self.StartID},
-		Keys:      c.Keys,
-		Replicas:  c.Replicas,
-		Recorder:  c.Recorder,
-		Customers: c.Customers,
-		SawExit:   c.Node.SawExit,
-		Log:       c.Log,
+		Self:         usagehistory.RunID{Node: c.Name, Start: self.StartID},
+		Keys:         c.Keys,
+		Replicas:     c.Replicas,
+		Recorder:     c.Recorder,
+		Customers:    c.Customers,
+		LimitsLogins: c.LimitsLogins,
+		SawExit:      c.Node.SawExit,
+		Log:          c.Log,
 	}
 	if c.Data != "" {
 		config.Path = usagehistory.Path(c.Data, c.Name)

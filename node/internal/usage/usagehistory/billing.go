@@ -58,6 +58,7 @@ func (g *reporter) reportBillingPeriods(ctx context.Context) error {
 		return err
 	}
 	g.result.From, g.result.To = from.UTC(), time.Unix(min(to.Unix(), g.now.Unix()+1), 0).UTC()
+	g.periods = []window{{from.Unix(), to.Unix()}}
 	earliest := Day.begin(g.now.Add(-billingRetention))
 	g.begin(ctx, earliest, g.now)
 	g.readFrom = earliest
@@ -90,7 +91,8 @@ func (g *reporter) reportBillingPeriods(ctx context.Context) error {
 		return nil
 	})
 	g.warnOfCustomersWithoutDay()
-	for _, t := range tallies {
+	for w, t := range tallies {
+		g.periods = append(g.periods, w)
 		t.addOverflows(false)
 		g.result.From = minTime(g.result.From, t.from)
 		g.result.To = maxTime(g.result.To, t.to)

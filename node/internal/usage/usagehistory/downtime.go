@@ -112,6 +112,30 @@ func (p *plan) downtimeGaps() (gaps []Gap) {
 	return gaps
 }
 
+// unknownTime returns the time around a period of which no node knows a run. It returns false if a run overlaps the period.
+//
+// A period that is only partly unknown has no such gap, because every cluster has a first day.
+func (p *plan) unknownTime(period window) (around window, isUnknown bool) {
+	runs := slices.Collect(maps.Values(p.runs))
+	for _, c := range p.catalogs {
+		for i := range c.Earlier {
+			runs = append(runs, &c.Earlier[i])
+		}
+	}
+	around.to = math.MaxInt64
+	for _, r := range runs {
+		switch {
+		case r.lastSecond() < period.from:
+			around.from = max(around.from, r.lastSecond()+1)
+		case r.Began >= period.to:
+			around.to = min(around.to, r.Began)
+		default:
+			return window{}, false
+		}
+	}
+	return around, len(p.runs) > 0
+}
+
 // regionOf returns "" in a report without regions.
 func regionOf(node string) string { return node[:max(strings.IndexByte(node, '/'), 0)] }
 

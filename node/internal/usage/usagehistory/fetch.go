@@ -243,6 +243,9 @@ func (f *fetching) merge(name string, a *Response, s Span, isExtra bool) error {
 		if err != nil {
 			return fmt.Errorf("response from %s: %w", name, err)
 		}
+		if f.BillingPeriod != nil {
+			f.keepCustomers(&sums)
+		}
 		f.readable.Rename(sums.Entries)
 		if isExtra {
 			sums = usage.Sums{Entries: sums.Entries}
@@ -250,7 +253,7 @@ func (f *fetching) merge(name string, a *Response, s Span, isExtra bool) error {
 		f.mu.Lock()
 		f.needsReadableKeys = f.needsReadableKeys || f.mayHaveTwoKeys(&sums)
 		if f.totals[start] == nil {
-			f.totals[start] = newPartTotal()
+			f.totals[start] = newPartTotal().DroppingFirst(f.LimitsLogins)
 			if f.BillingPeriod != nil {
 				f.totals[start].ByCalendar()
 			}
@@ -271,6 +274,16 @@ func (f *fetching) merge(name string, a *Response, s Span, isExtra bool) error {
 		f.diskErrors[name] = a.Failed
 	}
 	return nil
+}
+
+// keepCustomers drops the rules that have none.
+func (g *reporter) keepCustomers(s *usage.Sums) {
+	isDropped := map[usage.Rule]bool{}
+	for _, r := range s.Rules {
+		isDropped[r.Rule] = !g.hasCustomers(r.Rule)
+	}
+	s.KeepRules(func(r usage.Rule) bool { return !isDropped[r] })
+	s.Entries = slices.DeleteFunc(s.Entries, func(e usage.Entry) bool { return isDropped[e.Rule] })
 }
 
 func newPartTotal() *usage.Total {

@@ -210,7 +210,7 @@ func TestADuplicateNameIsAGapFromItsStart(t *testing.T) {
 	expectEqual(t, "the gaps", gapTexts(r.Gaps), []string{"a 23:59-01:00 " + reasonDuplicate})
 	expectEqual(t, "a gap may close", slices.ContainsFunc(r.Gaps, func(g Gap) bool { return g.MayClose }), true)
 	r = reportOf(t, minority, Export{Query: Query{From: monday.Add(-2 * time.Hour), To: monday.Add(-time.Hour)}})
-	expectEqual(t, "the gaps of an earlier hour", gapTexts(r.Gaps), nil)
+	expectEqual(t, "the gaps of an earlier hour", gapTexts(r.Gaps), []string{" 22:00-23:00 " + reasonNoHistory})
 }
 
 // A backup from a quiet moment is the same file as that of a node that crashed then.
@@ -326,7 +326,7 @@ func TestAFloodUnderOneRuleLeavesTheOthersExact(t *testing.T) {
 func TestOverflowIsAWarningBeforeTheDayEnds(t *testing.T) {
 	h := shrunk(newHistory("", DayKeys))
 	for hour := range 3 { // each fits
-		if warning := h.Overflow().Warning(monday); warning != "" {
+		if warning := h.Overflow().Warning(monday); h.Overflow().Count > 0 || (warning != "") != (hour > 0) {
 			t.Fatalf("after %d customers: %s", hour*40_000/shrink, warning)
 		}
 		s := sliceWithKeys(monday.Add(time.Duration(hour)*time.Hour), 40_000/shrink)

@@ -64,6 +64,8 @@ type Config struct {
 	Recorder *usage.Recorder
 	// Customers is called for each slice. It may be nil.
 	Customers func() Customers
+	// LimitsLogins may be nil.
+	LimitsLogins usage.LoginTest
 	// SawExit reports whether this node could reach the run with a start until its process ended. It may be nil.
 	SawExit func(start uint64) bool
 	Log     *slog.Logger

@@ -2,6 +2,8 @@ package usagehistory
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,22 +11,37 @@ import (
 	"github.com/stint-limiter/stint/node/internal/usage"
 )
 
-// An Overflow says that this node has had more customers than its history keeps.
+// An Overflow says that this node has had more customers than its history keeps, or soon will.
 type Overflow struct {
 	// Count is how often that was found since the node started.
 	Count uint64
 	// Last is when, and Rules under which rules, it was found last.
 	Last  time.Time
 	Rules string
+	// LastCrowded and CrowdedRules are the same for customers that exceed --usage-keys, but still fit.
+	LastCrowded  time.Time
+	CrowdedRules string
+}
+
+func (o Overflow) isRecent(now time.Time) bool {
+	return o.Count > 0 && now.Sub(o.Last) <= health.UsageKeys.ClearsAfter
 }
 
 // Warning returns a sentence for operators, or "" if there was no recent overflow.
 func (o Overflow) Warning(now time.Time) string {
-	if o.Count == 0 || now.Sub(o.Last) > health.UsageKeys.ClearsAfter {
-		return ""
+	if !o.isRecent(now) {
+		return o.earlyWarning(now)
 	}
 	return fmt.Sprintf("The usage history had too many customers under %s at %s UTC, so reports of these rules lack the least active ones. "+
 		"Limits are not affected. Raise --usage-keys on all nodes.", o.Rules, o.Last.UTC().Format("2006-01-02 15:04"))
+}
+
+func (o Overflow) earlyWarning(now time.Time) string {
+	if o.CrowdedRules == "" || now.Sub(o.LastCrowded) > health.UsageKeys.ClearsAfter {
+		return ""
+	}
+	return fmt.Sprintf("The usage history has more customers under %s than --usage-keys provides for, so reports may soon lack the least active ones. "+
+		"Raise --usage-keys on all nodes.", o.CrowdedRules)
 }
 
 // Overflow returns the state of overflow. It never waits for the disk.
@@ -36,15 +53,12 @@ func (h *History) Overflow() Overflow {
 
 // noteOverflow records that customers of some rules were dropped, if any. The caller holds h.mu.
 func (h *History) noteOverflow(rules []usage.Rule, now time.Time) {
+	rules = slices.DeleteFunc(rules, h.LimitsLogins.Holds)
 	if len(rules) == 0 {
 		return
 	}
-	var names []string
-	for _, r := range rules[:min(len(rules), maxRunRules)] {
-		names = append(names, ruleName(r))
-	}
-	isNew := h.overflow.Warning(now) == ""
-	h.overflow = Overflow{Count: h.overflow.Count + 1, Last: now, Rules: strings.Join(names, ", ")}
+	isNew := !h.overflow.isRecent(now)
+	h.overflow = Overflow{Count: h.overflow.Count + 1, Last: now, Rules: namesOf(rules)}
 	if isNew {
 		h.Log.Warn("usage history has too many customers", "rules", h.overflow.Rules, "usage_keys", max(h.Keys, DayKeys),
 			"hint", "reports of these rules lack the least active customers; raise --usage-keys on all nodes")
@@ -60,14 +74,52 @@ func (h *History) checkToday(now time.Time) {
 	today := Day.startOf(now.Unix())
 	blocks := h.cover(Day, today, today+1, func(id RunID) bool { return id == h.Self })
 	h.mu.Unlock()
+	entries := 0
+	for _, b := range blocks {
+		entries += b.entries
+	}
+	if entries <= h.capacity.Customers/usage.RulesPerCustomer {
+		return
+	}
 	sample, _ := h.sum(blocks, selection{ // queries report a block that cannot be read
 		hasShard: func(shard int) bool { return shard == 0 },
-		hasEntry: func(key string, _ usage.Rule) bool { return shardOf(key) == 0 },
-		capacity: usage.Capacity{Addresses: 1, Customers: h.capacity.Customers/shardCount + 1},
+		hasEntry: func(key string, _ usage.Rule) bool { return !usage.IsAddress(key) && shardOf(key) == 0 },
+		capacity: usage.Capacity{Customers: h.capacity.Customers/shardCount + 1},
 	})
+	crowded := h.crowdedRules(&sample.Sums)
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if sample.dropped {
-		h.mu.Lock()
-		defer h.mu.Unlock()
 		h.noteOverflow(sample.InexactRules(), now)
 	}
+	if len(crowded) > 0 {
+		h.overflow.LastCrowded, h.overflow.CrowdedRules = now, namesOf(crowded)
+	}
+}
+
+// crowdedRules returns the rules that exceed the stated capacity in one shard, alone or together. The margins cover the
+// error of that sample. No customer is dropped below twice the capacity.
+func (h *History) crowdedRules(shard *usage.Sums) (rules []usage.Rule) {
+	customers, total := map[usage.Rule]int{}, 0
+	for i := range shard.Entries {
+		customers[shard.Entries[i].Rule] += shardCount
+	}
+	maps.DeleteFunc(customers, func(r usage.Rule, _ int) bool { return h.LimitsLogins.Holds(r) })
+	for _, n := range customers {
+		total += n
+	}
+	for _, r := range slices.SortedFunc(maps.Keys(customers), usage.Rule.Compare) {
+		if total > h.capacity.Customers*4/3 || customers[r] > h.capacity.Customers/usage.RulesPerCustomer*3/2 {
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
+
+func namesOf(rules []usage.Rule) string {
+	var names []string
+	for _, r := range rules[:min(len(rules), maxRunRules)] {
+		names = append(names, ruleName(r))
+	}
+	return strings.Join(names, ", ")
 }

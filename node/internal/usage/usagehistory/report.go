@@ -43,7 +43,10 @@ type Export struct {
 	ReadsTimeZones bool
 	// MayCount reports whether a rule can have usage under a key. If it is nil, any rule can.
 	MayCount func(key string, r usage.Rule) bool
-	Sink     Sink
+	// LimitsLogins may be nil. Unless the query names its rule or its key, a login name is treated like an address: it is
+	// in no bill, and no gap if it is dropped.
+	LimitsLogins usage.LoginTest
+	Sink         Sink
 }
 
 // An ExportedRow is a row with what a bill needs.
@@ -57,6 +60,11 @@ type ExportedRow struct {
 	// CurrentColumns has the values in today's tables, if some hits were booked without a value.
 	CurrentColumns map[string]string
 	Assumed        []usage.Assumed
+}
+
+// hasCustomers reports whether the keys of a rule count as customers.
+func (e *Export) hasCustomers(r usage.Rule) bool {
+	return e.Rule != "" || e.Key != "" || !e.LimitsLogins.Holds(r)
 }
 
 // A Sink receives the periods of a report, one after the other. An error ends the report.
@@ -148,11 +156,13 @@ func (g *reporter) reportRange(ctx context.Context) error {
 	if g.Each {
 		g.result.Per = g.Unit.String()
 	}
-	if g.Each && g.Unit == Hour {
-		g.result.Runs = g.plan.reportedRuns(g.now)
-	}
 	g.readFrom = g.result.From
 	g.readTo = g.result.To
+	if g.Each && g.Unit == Hour { // a billing job reads its period in such pieces, and finds a lost history by its runs
+		g.result.Runs = g.plan.reportedRuns(g.now)
+	} else {
+		g.periods = []window{{g.readFrom.Unix(), g.readTo.Add(time.Second - 1).Unix()}}
+	}
 	intervals := g.intervals(g.readFrom, g.readTo, g.now)
 	for _, in := range intervals {
 		g.spans = append(g.spans, in.spans...)

@@ -35,6 +35,8 @@ type reportGaps struct {
 	// unanswered has the nodes that have stopped responding during the report.
 	unanswered []Gap
 	overflows  []Gap
+	// periods are those that the report is for.
+	periods []window
 	// openOfCustomers and acceptedOfCustomers are by ID.
 	openOfCustomers, acceptedOfCustomers map[string]Gap
 }
@@ -148,10 +150,31 @@ func (row *ExportedRow) addGaps(gaps []Gap) {
 	}
 }
 
+// unknownPeriods returns the gaps for periods of which no node knows anything, unless another gap spans them already.
+func (g *reporter) unknownPeriods() (gaps []Gap) {
+	periods, isNamed := slices.Clone(g.periods), map[window]bool{}
+	for _, calendar := range g.Calendars {
+		if from, to, err := g.BillingPeriod("", usage.Rule{}, calendar); err == nil {
+			periods = append(periods, window{from.Unix(), to.Unix()})
+		}
+	}
+	for _, period := range periods {
+		from, to := period.times()
+		spansIt := func(gap Gap) bool { return !gap.From.After(from) && !gap.To.Before(to) }
+		around, isUnknown := g.plan.unknownTime(period)
+		if isUnknown && !isNamed[around] && !slices.ContainsFunc(g.sharedGaps(), spansIt) {
+			isNamed[around] = true
+			from, to = window{around.from, min(around.to, g.now.Unix())}.times()
+			gaps = append(gaps, Gap{From: from, To: to, Reason: reasonNoHistory, about: "no-history", hidesCustomers: true})
+		}
+	}
+	return gaps
+}
+
 // nameGaps records what the result lacks.
 func (g *reporter) nameGaps() {
 	r := &g.result
-	for _, gap := range slices.Concat(g.sharedGaps(), join(g.overflows)) {
+	for _, gap := range slices.Concat(g.sharedGaps(), join(g.overflows), g.unknownPeriods()) {
 		from, to := r.From, r.To
 		if gap.hidesCustomers {
 			from, to = g.withPossiblePeriods(from, to)

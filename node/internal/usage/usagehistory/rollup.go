@@ -12,16 +12,17 @@ import (
 // fit. It can take seconds. Only one goroutine calls it, and calls it again after a Save unless it is
 // done.
 func (h *History) Maintain(now time.Time) (isDone bool) {
-	isDone = true
+	isDone, hasNews := true, false
 	for i, u := range levels[1:] {
 		made, isAll := h.rollUp(levels[i], u, now)
-		if u == Hour && made > 0 {
-			h.checkToday(now)
-		}
+		hasNews = hasNews || made > 0
 		if !isAll {
 			isDone = false
 			break
 		}
+	}
+	if hasNews {
+		h.checkToday(now)
 	}
 	if !h.reading.TryLock() {
 		return isDone // a query may hang on the disk; the next call evicts the blocks
@@ -126,6 +127,7 @@ type summed struct {
 
 // sum adds up blocks. With an error, it lacks those that cannot be read. The caller holds h.reading.
 func (h *History) sum(blocks []block, sel selection) (result summed, err error) {
+	sel.isLogin = h.LimitsLogins
 	var runEnds map[RunID]int64
 	if len(sel.columns) > 0 {
 		runEnds = h.endsOfRunsWithoutColumns()

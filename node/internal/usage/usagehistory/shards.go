@@ -124,6 +124,7 @@ type selection struct {
 	// hasEntry is nil if only the totals of rules are wanted.
 	hasEntry   func(key string, r usage.Rule) bool
 	capacity   usage.Capacity
+	isLogin    usage.LoginTest
 	byCalendar bool
 	// columns names those that the entries keep, unless hasAllColumns is set.
 	columns       []string
@@ -131,10 +132,11 @@ type selection struct {
 }
 
 func (sel selection) newTotal(capacity usage.Capacity) *usage.Total {
+	total := usage.NewTotalFor(capacity).DroppingFirst(sel.isLogin)
 	if sel.byCalendar {
-		return usage.NewTotalFor(capacity).ByCalendar()
+		return total.ByCalendar()
 	}
-	return usage.NewTotalFor(capacity)
+	return total
 }
 
 // sum adds up blocks one shard at a time, which bounds the memory that it needs beyond its result.

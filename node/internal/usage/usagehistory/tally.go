@@ -70,7 +70,7 @@ func (t *tally) flush() error {
 		if len(t.Columns) > 0 {
 			t.setColumns(row, e.Shares(), t.accounts.sharesAfter(e, t.to))
 		}
-		if e.HitsError > 0 && (t.Key != "" || !usage.IsAddress(e.Key)) {
+		if e.HitsError > 0 && (t.Key != "" || !usage.IsAddress(e.Key)) && t.hasCustomers(e.Rule) {
 			row.addGaps(t.errorGaps(e, slices.Contains(inexact, e.Rule)))
 		}
 		if t.accounts != nil {
@@ -179,6 +179,9 @@ func (t *tally) unlisted(rule usage.Rule) (rest usage.Counts) {
 // that for one key.
 func (t *tally) addOverflows(hasAllKeys bool) {
 	for _, rule := range t.rest.InexactRules() {
+		if !t.hasCustomers(rule) {
+			continue
+		}
 		_, isListed := t.listed[rule]
 		if t.Key != "" && !isListed && t.MayCount != nil && !t.MayCount(t.Key, rule) {
 			continue
