@@ -137,6 +137,11 @@ func (n *Node) RecentStall() time.Duration {
 	return n.watchdog.RecentStall(n.clock.At(time.Now()), backlogTime)
 }
 
+// MayHaveFailedOver reports whether the node has stalled since a time, so that other members may have claimed its partitions.
+func (n *Node) MayHaveFailedOver(since time.Time) bool {
+	return n.watchdog.StallsAt(n.clock.At(time.Now())).StaleUntil >= n.clock.At(since) && !n.hasNoPeers()
+}
+
 // hasNoPeers reports whether the node serves, and knows no member that could claim its partitions.
 func (n *Node) hasNoPeers() bool {
 	if n.Phase() != Serving {

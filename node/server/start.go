@@ -124,6 +124,7 @@ func (s *Server) openDoors() {
 	}
 	s.doors.hasTokens = s.access.tokens != nil
 	s.doors.check.Node = c.Name
+	s.doors.check.Freezes = gaps.Frozen{Node: s.node, History: s.history}
 	s.doors.auth.GaveUp = s.givenUp.Note
 	s.doors.check.AutoIDs.HasRoom = s.node.IsHalfEmpty
 	s.openTickets()

@@ -51,6 +51,10 @@ type call struct {
 	hasClientLeft bool
 	hasGivenUp    bool // the client waited, and left before the request was read
 
+	idleConn   clientConn    // nil if unread is final
+	unread     time.Duration // see unreadTime
+	lateChecks int           // those in doubt because of unread
+
 	statedLimits []transport.Limit // scratch space of attributeToRule
 	bodyCopy     []byte            // scratch space of connectionDoor.Answer
 
@@ -78,6 +82,7 @@ type item struct {
 	receipt        bool // the check requests a receipt
 	job            bool // the check has an operation or an id
 	hasAutoID      bool
+	isUnrecorded   bool // its client sends the record
 	pause          bool // the check has pause_ms
 	useFailureMode bool // mode decides: the client has left, or the policy is missing, or applies in part and fails closed
 	mode           transport.Mode
@@ -110,6 +115,7 @@ func (c *call) release() {
 	c.policies = nil
 	c.namesHolders, c.isResent, c.undecided, c.modes = false, false, "", ""
 	c.client, c.hasClientLeft, c.hasGivenUp = nil, false, false
+	c.idleConn, c.unread, c.lateChecks = nil, 0, 0
 	c.now, c.lacksKeys, c.hasPause = 0, false, false
 	c.wait, c.hasTurn, c.listened, c.waited = 0, false, nil, nil
 	c.items, c.texts = c.items[:0], c.texts[:0]

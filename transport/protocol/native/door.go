@@ -36,6 +36,8 @@ type Door struct {
 	// Node is this node's name, as in the Holder of a decision. If it is empty, responses name no holders.
 	// Set it before serving.
 	Node string
+	// Freezes may be nil. Set it before serving.
+	Freezes Freezes
 	// SentRules has the rules that programs have sent with their checks.
 	SentRules *sentrules.Registry
 	// AutoIDs bounds the automatic IDs that the node keeps.
@@ -104,7 +106,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	c.undecided = string(ctx.Request.Header.Peek(wire.UndecidedHeader))
 	c.modes = string(ctx.Request.Header.Peek(wire.ModesHeader))
 	client := clientOf(ctx.Conn())
-	c.client = client
+	c.client, c.idleConn = client, client
 	c.hasGivenUp = httpcall.HasGivenUp(client)
 	c.sender = sentrules.UnknownSender + sentrules.Sender(ctx.ConnID())
 	json := isJSON(body)
@@ -113,6 +115,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	c.decide(ctx.Conn())
+	c.checkForFreeze(client)
 	if tracer := d.gate.Tracer; tracer != nil {
 		tracer.Trace(context.Background(), httpcall.HeaderOf(ctx), receivedAt, c.verdict())
 	}
@@ -164,7 +167,7 @@ func (d connectionDoor) Answer(out, body []byte, receivedAt time.Time) (response
 	c.sender = d.sender
 	c.modes, c.namesHolders, c.isResent = d.modes, d.namesHolders, d.isResent
 	if d.client != nil && receivedAt.UnixNano()-d.client.Waits() >= int64(minAbandonedAge) {
-		c.client = d.client
+		c.client, c.idleConn = d.client, d.client
 		c.hasGivenUp = httpcall.HasGivenUp(d.client)
 	}
 	own := c.out
@@ -180,6 +183,7 @@ func (d connectionDoor) Answer(out, body []byte, receivedAt time.Time) (response
 		return out, 0
 	}
 	c.decide(nil)
+	c.checkForFreeze(d.client)
 	c.out = out
 	status = c.writeResponse(d.isJSON)
 	return c.out, status

@@ -17,11 +17,14 @@ func (givenUpConn) HasGivenUp() bool { return true }
 func TestWhatIsSkippedAfterTheClientHasGivenUp(t *testing.T) {
 	const direct, byPolicy = `"key":"k","limits":["5/1h"]`, `"attributes":{"ip":"192.0.2.1"}`
 	for fields, wantSkipped := range map[string]bool{
-		direct:                  true,
-		byPolicy:                true,
-		direct + `,"id":"1"`:    false,
-		direct + `,"hits":-1`:   false,
-		byPolicy + `,"hits":-1`: false,
+		direct:                              true,
+		byPolicy:                            true,
+		direct + `,"id":"1"`:                true,
+		direct + `,"id":"1","hits":-1`:      false,
+		direct + `,"id":"1","charge":true`:  false,
+		direct + `,"id":"1","reserve":true`: false,
+		direct + `,"hits":-1`:               false,
+		byPolicy + `,"hits":-1`:             false,
 	} {
 		c, isSkipped := doortest.New(), true
 		c.Answer = func(*transport.Check, *transport.Decision) { isSkipped = false }

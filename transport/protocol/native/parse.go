@@ -331,9 +331,9 @@ func (c *call) readCheck(s source) error {
 	if err = validTenant(&check); err != nil {
 		return err
 	}
-	it.hasAutoID = autoID != 0
+	it.hasAutoID, it.isUnrecorded = autoID != 0, !isRecorded
 	isPlainSpend := !it.job && check.Hits > 0 && check.Waiter == nil
-	if (it.hasAutoID && c.isAbandoned()) || (isPlainSpend && c.hasGivenUp) {
+	if (it.hasAutoID && c.isAbandoned()) || (isPlainSpend && c.hasGivenUp) || (isRecorded && c.isTooLate(&check)) {
 		c.skip(&it, transport.Deny)
 		return nil
 	}

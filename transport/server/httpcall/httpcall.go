@@ -49,3 +49,14 @@ func Waited(conn any) time.Duration {
 	}
 	return 0
 }
+
+// A Client is the other end of a connection.
+type Client interface {
+	HasClientLeft() bool
+}
+
+// A Watcher learns when a response is written.
+type Watcher interface {
+	// Wrote follows each write of the response, until it returns true. It gets what the connection's Watch has got.
+	Wrote(client Client, checks int, since time.Time) (isDone bool)
+}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/server/httpcall"
 	"github.com/stint-limiter/stint/transport/sys/socket"
 )
 
@@ -35,6 +36,7 @@ type conn struct {
 	pipelined                   int       // responses since the last yield whose requests had arrived with earlier ones
 	checkReadAt                 time.Time // of the last call of HasGivenUp
 	isDeciding                  bool      // that call has returned false, and nothing was written since
+	watch                       responseWatch
 	handshakeFailed             bool
 	isOutsider                  bool // see Config.Outsiders
 	cached                      cachedHead
@@ -48,6 +50,13 @@ type conn struct {
 	work     int64           // the working memory that the current request took from Config.Bodies
 	// ctx is the current request. fasthttp reuses its buffers for the next one.
 	ctx *fasthttp.RequestCtx
+}
+
+// A responseWatch has the arguments of conn.Watch. It is zero once the next request is awaited.
+type responseWatch struct {
+	watcher httpcall.Watcher
+	checks  int
+	since   time.Time
 }
 
 // maxIdleBuffer is the largest body buffer that an idle connection keeps.
@@ -213,6 +222,7 @@ func (c *conn) readRest(b []byte) (int, error) {
 // await reads the first bytes of the next request. On a timeout it returns io.EOF, so that fasthttp
 // closes the connection without a response.
 func (c *conn) await(b []byte) (int, error) {
+	c.watch = responseWatch{}
 	for {
 		if err := c.waitUntil(c.readDeadline); err != nil {
 			return 0, err
@@ -257,6 +267,14 @@ func (c *conn) HasGivenUp() bool {
 	}
 	socket.Abandoned.Add(1)
 	return true
+}
+
+// HasClosed is like HasGivenUp, for a request that has been decided.
+func (c *conn) HasClosed() bool { return socket.HasGivenUp(c.Conn, false) }
+
+// Watch tells a watcher of the writes of the current response.
+func (c *conn) Watch(w httpcall.Watcher, checks int, since time.Time) {
+	c.watch = responseWatch{w, checks, since}
 }
 
 // Waited returns how long ago the current request has arrived, or 0 if that is not known.
@@ -330,6 +348,14 @@ func (c *conn) sharePipeline() {
 }
 
 func (c *conn) Write(b []byte) (int, error) {
+	n, err := c.write(b)
+	if w := &c.watch; w.watcher != nil && w.watcher.Wrote(c, w.checks, w.since) {
+		c.watch = responseWatch{}
+	}
+	return n, err
+}
+
+func (c *conn) write(b []byte) (int, error) {
 	c.sharePipeline()
 	if err := c.Conn.SetWriteDeadline(c.writeDeadline); err != nil {
 		return 0, err

@@ -25,6 +25,13 @@ func (h *Service) RecordGivenUp(from, to time.Time, requests int64) {
 	h.RecordIncident(in)
 }
 
+// RecordFrozen gives reports a gap for checks that a stall of this node has left in doubt.
+func (h *Service) RecordFrozen(from, to time.Time, checks int64) {
+	h.RecordIncident(usagehistory.Incident{Kind: usagehistory.Frozen, From: from, To: to, Requests: checks})
+	h.saver.SaveNow()
+	h.toReplicate.send()
+}
+
 // RecordOutage gives reports a gap for the requests that a client has let pass undecided.
 func (h *Service) RecordOutage(o *lifetime.Outage) {
 	in := usagehistory.Incident{

@@ -21,6 +21,8 @@ const (
 	TimedOut IncidentKind = "timed-out"
 	// GivenUp means that a gateway has given up on requests that had waited for longer than that.
 	GivenUp IncidentKind = "given-up"
+	// Frozen means that a node has stalled with checks that have an ID, and that their callers may have repeated elsewhere.
+	Frozen IncidentKind = "frozen"
 	// NoTable means that rules were skipped, because their table had never been loaded.
 	NoTable IncidentKind = "no-table"
 	// RefusedTable means that a table was out of date, because its new version had lost many rows. The number of
@@ -32,6 +34,7 @@ var incidentReasons = map[IncidentKind]string{
 	Undecided:    reasonUndecided,
 	TimedOut:     reasonTimedOut,
 	GivenUp:      reasonGivenUp,
+	Frozen:       reasonFrozen,
 	NoTable:      reasonNoTable,
 	RefusedTable: reasonRefusedTable,
 }

@@ -1,0 +1,17 @@
+//go:build e2e && long
+
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+)
+
+func TestAFreezeThatOutlastsTheIDsBillsNothingTwice(t *testing.T) {
+	t.Parallel()
+	if inDoubt := freezeBeforeReading(t, kit.StartWithDisks(t, 3), 75*time.Second); inDoubt != batchSize {
+		t.Errorf("%d checks are in doubt, want the %d refunds", inDoubt, batchSize)
+	}
+}
