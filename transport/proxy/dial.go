@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/transport/sys/socket"
@@ -20,7 +21,8 @@ type dialer struct {
 	dial     dialFunc
 	// handshakeTimeout returns how long a backend may take for TLS.
 	handshakeTimeout func(*backend) time.Duration
-	freeDescriptor   func() // frees a file descriptor if the budget has none
+	freeDescriptor   func()       // frees a file descriptor if the budget has none
+	connecting       atomic.Int64 // connections and handshakes in progress
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -31,6 +33,8 @@ func (d *dialer) connect(ctx context.Context, network, address string) (net.Conn
 	if x.socket != "" {
 		network, address = "unix", x.socket
 	}
+	d.connecting.Add(1)
+	defer d.connecting.Add(-1)
 	d.freeDescriptor()
 	c, err := d.dial(ctx, network, address)
 	if err == nil {
@@ -103,6 +107,8 @@ func (d *dialer) handshake(ctx context.Context, network, address string, protoco
 
 // secure performs the TLS handshake, and verifies the backend's certificate.
 func (d *dialer) secure(ctx context.Context, raw net.Conn, address string, timeout time.Duration, protocols ...string) (net.Conn, error) {
+	d.connecting.Add(1)
+	defer d.connecting.Add(-1)
 	settings := d.cas.settings.Load().Clone()
 	settings.ServerName, _, _ = net.SplitHostPort(address)
 	settings.NextProtos = protocols

@@ -48,6 +48,7 @@ type Proxy struct {
 	accepting     atomic.Int64 // calls of Serve
 	running       atomic.Int64 // calls of ServeHTTP; one can outlast its connection
 	draining      atomic.Bool  // each response closes its connection
+	open          openRequests
 
 	subscriptions    context.Context // is done when they must end; see subscriptions.go
 	endSubscriptions context.CancelCauseFunc
@@ -131,6 +132,8 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, logged *loggedWrit
 	}
 	a := p.newResponseWriter(w, r, logged)
 	a.held = held
+	p.open.begin()
+	defer p.open.advance(&a.progress, true)
 	defer func() { p.leave(a.held) }()
 	if !p.awaitTurn(r) { // only now, because a request must not wait with uncharged headers
 		p.dropCanceled(w, r)

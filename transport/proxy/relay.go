@@ -33,7 +33,7 @@ func (p *Proxy) newRelay(w http.ResponseWriter, a *responseWriter) *relay {
 func (p *Proxy) relay(w http.ResponseWriter, r *http.Request, a *responseWriter) {
 	x := p.newRelay(w, a)
 	defer x.end(r)
-	resp, err := x.send(r)
+	resp, err := x.sendRecordable(r)
 	if err != nil {
 		p.fail(w, r, err)
 		return
@@ -61,6 +61,15 @@ func (p *Proxy) relay(w http.ResponseWriter, r *http.Request, a *responseWriter)
 	if r.Context().Value(http.ServerContextKey) != nil {
 		panic(http.ErrAbortHandler)
 	}
+}
+
+// sendRecordable is send, during which [Proxy.RecordWaiting] may use the call.
+func (x *relay) sendRecordable(r *http.Request) (*http.Response, error) {
+	if c := x.a.call; hasKnownCost(c) {
+		x.proxy.open.beginWaiting(c)
+		defer x.proxy.open.endWaiting(c)
+	}
+	return x.send(r)
 }
 
 // send passes the request to a backend, and returns the start of its response.

@@ -28,9 +28,10 @@ type responseWriter struct {
 	policyHeaders []policyHeader
 	left          int64 // the body bytes still to be written, if the length is known
 
-	call   *admission.Call // from Decided until Ended
-	logged *loggedWriter   // nil without an access log and a tracer
-	stream frontend.Stream // notified when a streaming response begins; may be nil
+	call     *admission.Call // from Decided until Ended
+	progress progress
+	logged   *loggedWriter   // nil without an access log and a tracer
+	stream   frontend.Stream // notified when a streaming response begins; may be nil
 
 	client     *conn       // nil: there is no server, as in a test
 	upload     *upload     // nil: the request has no body
@@ -111,8 +112,10 @@ func canonicalName(name string) string {
 	return http.CanonicalHeaderKey(name)
 }
 
-// Recorded does nothing. The access log and the span wait for the end of a stream.
-func (a *responseWriter) Recorded(*admission.Call) {}
+// Recorded may be called by [Proxy.RecordWaiting]. The access log and the span wait for the end of a stream.
+func (a *responseWriter) Recorded(c *admission.Call) {
+	a.proxy.open.advance(&a.progress, c.Work == nil)
+}
 
 func (a *responseWriter) Ended(c *admission.Call) {
 	a.call = nil

@@ -101,10 +101,10 @@ func (p *Proxy) Finish(ctx context.Context) error {
 }
 
 // Shutdown is [Proxy.Finish], and then aborts whatever is still running. It returns an error if that
-// includes a request. WebSockets get a Close frame, which is no error.
+// includes a request other than a subscription, whose client reconnects.
 func (p *Proxy) Shutdown(ctx context.Context) error {
 	err := p.Finish(ctx)
-	left := p.conns.count((*conn).busy)
+	left := p.Unfinished()
 	p.end(errStopping)
 	closing, stop := context.WithTimeout(context.Background(), interruptTimeout)
 	defer stop()

@@ -1,0 +1,78 @@
+package proxy
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/stint-limiter/stint/transport/admission"
+)
+
+// A stopping node must stay until a request has its record and its settlement, but not until its last byte. This file
+// counts the requests that lack those.
+
+// openRequests has what the requests in flight still need from their node.
+type openRequests struct {
+	unrecorded atomic.Int64
+	unsettled  atomic.Int64 // those without a record, and those with a reservation
+
+	mu sync.Mutex
+	// waiting has the calls whose cost is known, while their handlers wait for a backend and do not use them.
+	waiting map[*admission.Call]struct{}
+}
+
+// A progress says which of the counts in openRequests no longer include a request.
+type progress struct{ isRecorded, isSettled bool }
+
+func (o *openRequests) begin() {
+	o.unrecorded.Add(1)
+	o.unsettled.Add(1)
+}
+
+// advance notes that a request has its record, and perhaps needs nothing else.
+func (o *openRequests) advance(p *progress, isSettled bool) {
+	if !p.isRecorded {
+		p.isRecorded = true
+		o.unrecorded.Add(-1)
+	}
+	if isSettled && !p.isSettled {
+		p.isSettled = true
+		o.unsettled.Add(-1)
+	}
+}
+
+func hasKnownCost(c *admission.Call) bool { return c.Work == nil || c.Work.HoldsOnlySlots() }
+
+func (o *openRequests) beginWaiting(c *admission.Call) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.waiting == nil {
+		o.waiting = map[*admission.Call]struct{}{}
+	}
+	o.waiting[c] = struct{}{}
+}
+
+func (o *openRequests) endWaiting(c *admission.Call) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.waiting, c)
+}
+
+// RecordWaiting records the requests whose cost does not depend on the response that they wait for, such as long polls.
+// It does nothing while the proxy connects to a backend, because a request that reaches none is free.
+func (p *Proxy) RecordWaiting() {
+	p.open.mu.Lock()
+	defer p.open.mu.Unlock()
+	if p.backends.dialer.connecting.Load() > 0 {
+		return
+	}
+	for c := range p.open.waiting {
+		c.Respond(0, nil)
+	}
+	clear(p.open.waiting)
+}
+
+// Unrecorded returns the number of requests in flight that usage reports still lack.
+func (p *Proxy) Unrecorded() int { return int(p.open.unrecorded.Load()) }
+
+// Unsettled returns the number of requests in flight that may still change a counter.
+func (p *Proxy) Unsettled() int { return int(p.open.unsettled.Load()) }
