@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -81,11 +82,20 @@ func (n *Node) drainEnds(ctx context.Context) {
 	for n.ends.Stats().Waiting > 0 {
 		select {
 		case <-ctx.Done():
-			n.log.Warn("leaving with undelivered settlements", "count", n.ends.Stats().Waiting, "hint", lostEndsHint)
+			n.log.Warn("leaving with undelivered settlements", "count", n.ends.Stats().Waiting,
+				"hint", "until this node returns with its --data, "+lostEndsHint)
 			return
 		case <-time.After(retryPause):
 		}
 	}
+}
+
+// UndeliveredSettlements empties the backlog after Close. It drops the refunds, which are not safe to repeat much later.
+func (n *Node) UndeliveredSettlements() (settlements []transport.Check) {
+	for checks := n.ends.Next(time.Now()); len(checks) > 0; checks = n.ends.Next(time.Now()) {
+		settlements = append(settlements, checks...)
+	}
+	return slices.DeleteFunc(settlements, func(c transport.Check) bool { return c.Op != bucket.Settle })
 }
 
 const lostEndsHint = "their concurrency slots stay taken until they expire, and their reserved hits stay spent"

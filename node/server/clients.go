@@ -111,12 +111,33 @@ func (p *clientPorts) finishProxy(ctx context.Context, drain time.Duration) {
 // because it closes Envoy's other streams.
 func (p *clientPorts) unfinished() (n int) {
 	if p.proxy != nil {
-		n += p.proxy.Unfinished()
+		n = p.proxy.Unfinished()
 	}
-	if p.grpc != nil {
-		n += p.doors.proc.CloseSettledStreams()
+	return n + p.envoyRequests()
+}
+
+// unrecorded returns how many of those requests are not in the usage history. It first records those that it can.
+func (p *clientPorts) unrecorded() (n int) {
+	if p.proxy != nil {
+		p.proxy.RecordWaiting()
+		n = p.proxy.Unrecorded()
 	}
-	return n
+	return n + p.envoyRequests()
+}
+
+// unsettled returns how many of them may still change a counter.
+func (p *clientPorts) unsettled() (n int) {
+	if p.proxy != nil {
+		n = p.proxy.Unsettled()
+	}
+	return n + p.envoyRequests()
+}
+
+func (p *clientPorts) envoyRequests() int {
+	if p.grpc == nil {
+		return 0
+	}
+	return p.doors.proc.CloseSettledStreams()
 }
 
 // cut ends what is left of the proxy's requests and of the gRPC calls. In the grace period, the last

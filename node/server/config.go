@@ -177,11 +177,12 @@ type Config struct {
 	Data string
 	// DataFailure says why Data is empty although the user has not asked for that. Health reports it. It may be nil.
 	DataFailure error
-	// UnreadData is a directory that may have this node's state, although Data is new. Health reports it for a day.
+	// UnreadData is a directory that may have this node's latest state, instead of Data. Health reports it for a day,
+	// unless another node uses it.
 	UnreadData string
 	// LeaveTimeout bounds the graceful shutdown in [Server.Stop]. By default, the node hands off its counters
 	// within 10 s, or 5 s after a longer drain. A handoff that still advances may take up to 10 minutes. So may
-	// requests that the proxy or Envoy's ext_proc has forwarded, or 30 s if no other node serves.
+	// requests that the proxy or Envoy's ext_proc has forwarded, or 30 s if neither another node nor a successor serves.
 	LeaveTimeout time.Duration
 	// hasDefaultLeaveTimeout says that LeaveTimeout was not set.
 	hasDefaultLeaveTimeout bool

@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/datadir"
 	"github.com/stint-limiter/stint/node/internal/datadir/datawatch"
+	"github.com/stint-limiter/stint/node/internal/enforce/lateends"
 	"github.com/stint-limiter/stint/node/internal/lifecycle"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
@@ -23,12 +24,6 @@ const (
 	// responded. The interval doubles after each warning.
 	slowDiskWarning = 2 * time.Second
 )
-
-// DataWritten returns when a node last saved state in a directory. It returns the zero time if the directory has
-// none, or cannot be listed.
-func DataWritten(dir string, log *slog.Logger) time.Time {
-	return awaitDisk(dir, log, func() time.Time { return datadir.LastWritten(dir) })
-}
 
 // PrepareData creates a directory for Config.Data, and returns an error if a node could not use it.
 func PrepareData(dir string, log *slog.Logger) error {
@@ -82,6 +77,7 @@ func (s *Server) inspectData() {
 		Started:           started,
 		IsReady:           func() bool { return s.node.Ready() },
 		IsAlone:           s.Alone,
+		Founded:           s.founded,
 		SetOverruledAside: s.sides.setOverruledAside,
 		Log:               s.log,
 	})
@@ -112,23 +108,55 @@ func (s *Server) rememberFiles(ctx context.Context) {
 	}
 }
 
+// founded returns when the node's cluster was, or the zero time if it has none.
+func (s *Server) founded() time.Time {
+	if id := s.node.Gossip().View().Cluster; id != 0 {
+		return time.Unix(0, int64(id))
+	}
+	return time.Time{}
+}
+
 // isMember reports whether gossip lists a node, in any state.
 func (s *Server) isMember(name string) bool {
 	_, isListed := s.node.Gossip().View().Get(name)
 	return isListed
 }
 
-func (c *Config) reserveSnapshot() error {
-	maxWait := c.LeaveTimeout + exitGrace
-	if c.Proxy != nil && c.hasDefaultLeaveTimeout { // its port was free, so the other process is likely in overtime
-		maxWait += maxOvertime
+// saveCounters brings the snapshot up to date, if there is one.
+func (s *Server) saveCounters() {
+	if s.c.Data != "" {
+		_ = s.node.SaveSnapshot() // it logs a failure
 	}
-	err := snapshot.Reserve(c.Data, c.Name, maxWait, func(used *snapshot.InUseError) {
-		c.Log.Warn("waiting for snapshot lock", "pid", used.PID, "file", used.Path, "at_most", maxWait.String(),
-			"hint", "another process holds it and may be about to exit")
-	})
+}
+
+// openLateEnds connects this run with the one before it and the one after it.
+func (s *Server) openLateEnds() {
+	run := lateends.Run{Name: s.c.Name, StartID: s.startID, Data: s.c.Data, Log: s.logger("doors")}
+	succeeds := func(name string) bool { return s.dataDir.MayImport(name) && !snapshot.IsInUse(s.c.Data, name) }
+	s.outbox = lateends.NewOutbox(s.checker, run)
+	s.inbox = &lateends.Inbox{Run: run, Node: s.checker, Succeeds: succeeds, Complete: s.history.Resume}
+}
+
+// reserveSnapshot waits for a process of the same name that is stopping.
+func (c *Config) reserveSnapshot() error {
+	err := c.awaitSnapshot(c.LeaveTimeout + exitGrace)
+	_, isInUse := errors.AsType[*snapshot.InUseError](err)
+	// A proxy that has closed its port is stopping. It may have a long drain, or be of a release that does not give way.
+	if isInUse && c.Proxy != nil && c.hasDefaultLeaveTimeout && c.tryProxyPort() == nil {
+		err = c.awaitSnapshot(maxOvertime)
+	}
 	if err != nil {
 		return fmt.Errorf("--data: %w", err)
 	}
 	return nil
+}
+
+func (c *Config) awaitSnapshot(maxWait time.Duration) error {
+	done := func() {}
+	defer func() { done() }()
+	return snapshot.Reserve(c.Data, c.Name, maxWait, func(used *snapshot.InUseError) {
+		done = datadir.Await(c.Data, c.Name)
+		c.Log.Info("waiting for snapshot lock", "pid", used.PID, "file", used.Path, "at_most", maxWait.String(),
+			"hint", "another process holds it, and gives way if it is stopping")
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/health/refusals"
 	"github.com/stint-limiter/stint/node/internal/metrics"
 	"github.com/stint-limiter/stint/node/internal/portal"
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/diagnosis/setupcheck"
 	"github.com/stint-limiter/stint/transport/door"
@@ -80,10 +81,10 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 }
 
 // openGRPC creates the doors that need Config.GRPC. The gubernator door also serves HTTP on the
-// check port. calls is the budget of the gRPC port.
-func (d *doorSet) openGRPC(health func() gubernator.Health, calls *budget.Share) {
+// check port. calls is the budget of the gRPC port. forwarding decides the requests that can outlast the node.
+func (d *doorSet) openGRPC(health func() gubernator.Health, calls *budget.Share, forwarding transport.Checker) {
 	processing := d.instrument("ext-proc", d.Config)
-	processing.Requests = calls
+	processing.Requests, processing.Checker = calls, forwarding
 	d.proc = extproc.New(processing)
 	d.proc.Missing = d.check.Missing
 	d.envoy = authz.New(d.instrument("ext-authz", d.Config))

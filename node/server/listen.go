@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
 )
@@ -71,6 +72,19 @@ func (c *Config) checkBinds() error {
 
 // listeners has the listeners of the enabled ports, by name.
 type listeners map[string]net.Listener
+
+// listenAfterPredecessor waits briefly for the ports, because the process before this one frees its files first.
+func (c *Config) listenAfterPredecessor() (listeners, error) {
+	if err := c.tryProxyPort(); err != nil {
+		return nil, err
+	}
+	for began := time.Now(); ; time.Sleep(10 * pollInterval) {
+		l, err := c.listen()
+		if c.Data == "" || !errors.Is(err, syscall.EADDRINUSE) || time.Since(began) >= exitGrace {
+			return l, err
+		}
+	}
+}
 
 // listen opens all ports, or none.
 func (c *Config) listen() (listeners, error) {

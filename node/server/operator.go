@@ -262,6 +262,7 @@ func (s *Server) handlePeerQueries() {
 	s.keys.HandleQueries(s.peers)
 	fetched.HandleTableQueries(s.peers, s.tables)
 	s.peers.HandleQuery(peer.QueryShrink, peerjson.Handler(maxShrinkValues, s.acceptOwnShrink))
+	s.peers.HandleQuery(peer.QueryUnsettled, peerjson.Handler(maxUnsettledValues, s.overtime.countUnsettled))
 	s.status.HandleQueries(s.peers)
 	s.markers().HandleQueries(s.peers)
 	s.history.HandleQueries(s.peers)

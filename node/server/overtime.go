@@ -2,20 +2,28 @@ package server
 
 import (
 	"context"
-	"log/slog"
+	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
+	"github.com/stint-limiter/stint/node/internal/datadir"
 	"github.com/stint-limiter/stint/node/internal/lifecycle"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
 // Supervisors kill a process 10 to 90 s after SIGTERM, and a response may take minutes. So a node hands off its
-// counters on time, and then works overtime: it stays a member that holds nothing, until the requests have ended
-// that its proxy or Envoy has forwarded. Their settlements go to the new holders like any other check. A node
-// without peers keeps its counters, and saves them whenever a request has ended.
+// counters on time, and then works overtime for the requests that its proxy or Envoy has forwarded. Each part stops as
+// soon as those no longer need it, so that a kill loses as little as possible:
+//
+//	awaitRecords       until each request is in the usage history, which then ends
+//	awaitSettlements   until none can change a counter; the node then leaves, and frees its ports and files
+//	awaitResponses     until each has its last byte
+//
+// A successor that waits for the same files ends the first two steps. Package lateends passes it the rest.
 //
 // In a flood, the handoff itself may need overtime. An exit on time would lose the counters that have no replica yet.
 
@@ -23,7 +31,7 @@ const (
 	// maxOvertime is how long after the start of a shutdown requests may run. It is the default timeout of the
 	// SDKs of OpenAI and Anthropic.
 	maxOvertime = 10 * time.Minute
-	// maxLoneOvertime is how long they may run while no other member serves. New clients are refused meanwhile.
+	// maxLoneOvertime is how long they may run while no other member and no successor serves. New clients are refused meanwhile.
 	maxLoneOvertime = 30 * time.Second
 
 	overtimePollInterval = 50 * time.Millisecond
@@ -35,90 +43,186 @@ const (
 
 // overtime extends a shutdown, unless Config.LeaveTimeout is set.
 type overtime struct {
-	c       *Config
-	node    *node.Node
-	clients *clientPorts
-	parts   *lifecycle.List
-	tasks   *wait.Tasks
-	log     *slog.Logger
+	*Server
+
+	// isOn says that requests have outlasted the regular shutdown, and have not all ended.
+	isOn bool
+	// aloneSince is when another process was last known to take this node's clients.
+	aloneSince time.Time
+	// hasLeft says that the node is closed. leftToPeer is then the last result of hasServingPeer.
+	hasLeft    atomic.Bool
+	leftToPeer bool
+	loggedAt   time.Time
+
+	// interrupted is done after a second signal. It is nil unless the node is waiting, and release ends that.
+	interrupted  context.Context
+	release      func()
+	hasSuccessor atomic.Bool
+
+	// unsettled is the response to a peer.QueryUnsettled.
+	unsettled atomic.Int64
+	// unsaved says which ends of requests the successor will lack.
+	unsaved error
 }
 
-// endRequests waits for the forwarded requests that are unfinished, and cuts the rest.
-func (o *overtime) endRequests(stop *lifecycle.Shutdown) error {
+func newOvertime(s *Server) *overtime {
+	o := &overtime{Server: s}
+	o.unsettled.Store(1) // not yet counted
+	return o
+}
+
+// awaitRecords cuts the requests that are left, unless they are worth the overtime.
+func (o *overtime) awaitRecords(stop *lifecycle.Shutdown) error {
 	if !o.c.hasDefaultLeaveTimeout || o.clients.unfinished() == 0 {
+		defer o.unsettled.Store(0)
 		return o.clients.cut(0)
 	}
-	o.awaitRequests(stop.Context(), stop.Began)
-	err := o.clients.cut(lastResponseWait)
-	stop.SetDeadline(time.Now().Add(o.c.handoffTime()))
-	return err
-}
-
-// awaitRequests hands off the counters within ctx, and then waits for the unfinished requests. The shutdown has
-// started at began.
-func (o *overtime) awaitRequests(ctx context.Context, began time.Time) {
-	interrupted := context.Background()
-	if o.c.InterruptWait != nil {
-		var release context.CancelFunc
-		interrupted, release = o.c.InterruptWait()
-		defer release()
-	}
+	o.isOn = true
+	o.beginWaiting(stop)
 	if o.clients.proxy != nil {
 		o.clients.proxy.EndSubscriptions()
 	}
 	o.parts.StartCheckpoint()
-	o.node.HandOff(ctx)
+	o.node.HandOff(stop.Context())
 
-	checkpoints, stopCheckpoints := make(chan struct{}, 1), make(chan struct{})
-	defer close(stopCheckpoints)
-	o.tasks.Go(func() { o.takeCheckpoints(checkpoints, stopCheckpoints) })
+	err := o.awaitRequests(stop, o.clients.unrecorded, o.parts.Checkpoint)
+	if o.isOn && o.c.Data != "" {
+		hasGap := o.clients.unrecorded() > 0
+		o.outbox.DivertRecords(hasGap)
+		if hasGap {
+			o.history.LeaveRunning()
+		}
+	}
+	return err
+}
 
-	var loggedAt time.Time
-	aloneSince, before := began, 0
-	for left := o.clients.unfinished(); left > 0; before, left = left, o.clients.unfinished() {
-		if left != before {
-			select {
-			case checkpoints <- struct{}{}:
-			default:
-			}
+// awaitSettlements also waits for the requests of other members, if this node has kept their counters.
+func (o *overtime) awaitSettlements(stop *lifecycle.Shutdown) (err error) {
+	if o.isOn {
+		err = o.awaitRequests(stop, o.clients.unsettled, o.saveCounters)
+	}
+	if o.isOn && o.c.Data != "" {
+		o.outbox.DivertChecks()
+	}
+	o.unsettled.Store(0)
+	if o.node.Phase() != node.Leaving {
+		o.node.HandOff(stop.Context())
+	}
+	o.prolongHandoff(stop)
+	o.awaitLeavingPeers(stop)
+	o.leftToPeer = o.hasServingPeer()
+	return err
+}
+
+// closeNode keeps the settlements that the node could not deliver for its next start.
+func (o *overtime) closeNode() error {
+	err := o.node.Close()
+	o.hasLeft.Store(true)
+	if o.c.Data != "" && o.outbox != nil {
+		o.outbox.Leave(o.node.UndeliveredSettlements())
+	}
+	return err
+}
+
+// awaitResponses runs when the node has stopped.
+func (o *overtime) awaitResponses(stop *lifecycle.Shutdown) (err error) {
+	if o.isOn {
+		err = o.awaitRequests(stop, o.clients.unfinished, nil)
+	}
+	o.endWaiting()
+	if o.outbox != nil {
+		o.unsaved = o.outbox.Close()
+	}
+	return errors.Join(err, o.unsaved)
+}
+
+// awaitRequests waits until count returns 0, or the node must give way to a successor. If no request is left or the time
+// is up, it ends the overtime. checkpoint, which may be nil, is called whenever the count has changed.
+func (o *overtime) awaitRequests(stop *lifecycle.Shutdown, count func() int, checkpoint func()) error {
+	defer func() { stop.SetDeadline(time.Now().Add(o.c.handoffTime())) }()
+	checkpoints := o.startCheckpoints(checkpoint)
+	defer checkpoints.end()
+	for ; o.clients.unfinished() > 0; time.Sleep(overtimePollInterval) {
+		o.unsettled.Store(int64(o.clients.unsettled()))
+		left, timeLeft := count(), o.timeLeft(stop)
+		if timeLeft <= 0 || o.interrupted.Err() != nil {
+			break
 		}
-		timeLeft := maxOvertime - time.Since(began)
-		if o.hasServingPeer() {
-			aloneSince = time.Now()
-		} else {
-			timeLeft = min(timeLeft, maxLoneOvertime-time.Since(aloneSince))
+		if mustGiveWay := o.hasSuccessor.Load() && !o.hasLeft.Load(); mustGiveWay || (left == 0 && !o.hasLeft.Load()) {
+			return nil
 		}
-		if timeLeft <= 0 || interrupted.Err() != nil {
-			return
-		}
-		if time.Since(loggedAt) >= overtimeLogInterval {
-			loggedAt = time.Now()
-			o.log.Info("waiting for requests in flight", "requests", left, "at_most", timeLeft.Round(time.Second).String(),
-				"hint", "send a second signal to cut them")
-		}
-		time.Sleep(overtimePollInterval)
+		checkpoints.note(left)
+		o.logWait("waiting for requests in flight", "requests", left, "at_most", timeLeft.Round(time.Second).String(),
+			"hint", "send a second signal to cut them")
+	}
+	o.isOn = false
+	o.endWaiting()
+	defer o.unsettled.Store(0)
+	return o.clients.cut(lastResponseWait)
+}
+
+// timeLeft returns how long requests may still run.
+func (o *overtime) timeLeft(stop *lifecycle.Shutdown) time.Duration {
+	isReplaced := o.hasSuccessor.Load() || o.leftToPeer || (!o.hasLeft.Load() && o.hasServingPeer())
+	if isReplaced {
+		o.aloneSince = time.Now()
+		return maxOvertime - time.Since(stop.Began)
+	}
+	return min(maxOvertime-time.Since(stop.Began), maxLoneOvertime-time.Since(o.aloneSince))
+}
+
+func (o *overtime) logWait(message string, args ...any) {
+	if time.Since(o.loggedAt) >= overtimeLogInterval {
+		o.loggedAt = time.Now()
+		o.log.Info(message, args...)
 	}
 }
 
-// prolongHandoff hands off the counters, also beyond the deadline while their transfer advances.
+// beginWaiting watches for a second signal and for a successor, unless it does so already.
+func (o *overtime) beginWaiting(stop *lifecycle.Shutdown) {
+	if o.interrupted != nil {
+		return
+	}
+	if o.aloneSince.IsZero() {
+		o.aloneSince = stop.Began
+	}
+	o.interrupted, o.release = context.WithCancel(context.Background())
+	if o.c.InterruptWait != nil {
+		o.interrupted, o.release = o.c.InterruptWait()
+	}
+	if waiting := o.interrupted; o.c.Data != "" {
+		o.tasks.Go(func() { // a disk may hang
+			if wait.Until(waiting, overtimePollInterval, o.findsSuccessor) {
+				o.hasSuccessor.Store(true)
+				o.log.Info("giving way to the next process")
+			}
+		})
+	}
+}
+
+func (o *overtime) findsSuccessor() bool {
+	return datadir.IsAwaited(o.c.Data, o.c.Name) || (o.hasLeft.Load() && snapshot.IsInUse(o.c.Data, o.c.Name))
+}
+
+func (o *overtime) endWaiting() {
+	if o.interrupted != nil {
+		o.release()
+		o.interrupted = nil
+	}
+}
+
+// prolongHandoff waits beyond the deadline while the transfer of the counters advances.
 func (o *overtime) prolongHandoff(stop *lifecycle.Shutdown) {
 	if !o.c.hasDefaultLeaveTimeout {
 		return
 	}
-	if o.node.Phase() != node.Leaving {
-		o.node.HandOff(stop.Context())
-	}
 	wasLate := false
-	var loggedAt time.Time
 	for held, isAdvancing := o.node.IsHandingOff(); isAdvancing && time.Since(stop.Began) < maxOvertime; held, isAdvancing = o.node.IsHandingOff() {
-		if !wasLate && o.c.Data != "" { // the supervisor may not wait for the final snapshot
-			o.tasks.Go(func() { _ = o.node.SaveSnapshot() }) // it logs a failure
+		if !wasLate { // the supervisor may not wait for the final snapshot
+			o.tasks.Go(o.saveCounters)
 		}
 		wasLate = true
-		if time.Since(loggedAt) >= overtimeLogInterval {
-			loggedAt = time.Now()
-			o.log.Info("waiting for the handoff of counters", "holds", held, "hint", "a second signal ends the process, and may lose them")
-		}
+		o.logWait("waiting for the handoff of counters", "holds", held, "hint", "a second signal ends the process, and may lose them")
 		time.Sleep(overtimePollInterval)
 	}
 	if wasLate {
@@ -126,20 +230,46 @@ func (o *overtime) prolongHandoff(stop *lifecycle.Shutdown) {
 	}
 }
 
-// takeCheckpoints takes one whenever it is due. It has its own goroutine, because a disk may hang.
-func (o *overtime) takeCheckpoints(due, stop <-chan struct{}) {
-	for {
-		select {
-		case <-due:
-		case <-stop:
-			return
+// checkpoints takes one whenever a count has changed.
+type checkpoints struct {
+	count int
+	due   chan struct{}
+	end   context.CancelFunc
+}
+
+// startCheckpoints calls take on another goroutine, because a disk may hang. take may be nil.
+func (o *overtime) startCheckpoints(take func()) *checkpoints {
+	ctx, end := context.WithCancel(context.Background())
+	c := &checkpoints{due: make(chan struct{}, 1), end: end}
+	if take == nil {
+		return c
+	}
+	o.tasks.Go(func() {
+		for {
+			select {
+			case <-c.due:
+			case <-ctx.Done():
+				return
+			}
+			take()
+			select {
+			case <-time.After(checkpointInterval):
+			case <-ctx.Done():
+				return
+			}
 		}
-		o.parts.Checkpoint()
-		select {
-		case <-time.After(checkpointInterval):
-		case <-stop:
-			return
-		}
+	})
+	return c
+}
+
+func (c *checkpoints) note(count int) {
+	if count == c.count {
+		return
+	}
+	c.count = count
+	select {
+	case c.due <- struct{}{}:
+	default:
 	}
 }
 

@@ -51,6 +51,11 @@ func partsOf(s *Server) []lifecycle.Part {
 			Stop: stops(func(stop *lifecycle.Shutdown) { awaitTasks(stop, s.tasks, s.log) }),
 		},
 		{
+			// These may outlast the node.
+			Name: "last responses",
+			Stop: func(stop *lifecycle.Shutdown) error { return s.overtime.awaitResponses(stop) },
+		},
+		{
 			Name:  "budgets",
 			Start: starts(s.planBudgets),
 		},
@@ -58,7 +63,7 @@ func partsOf(s *Server) []lifecycle.Part {
 			Name:  "listeners",
 			IsOff: c.NoNetwork,
 			Start: func() (err error) {
-				if s.listeners, err = c.listen(); err == nil {
+				if s.listeners, err = c.listenAfterPredecessor(); err == nil {
 					s.access.warn(c.Log)
 				}
 				return err
@@ -103,15 +108,10 @@ func partsOf(s *Server) []lifecycle.Part {
 			Name:  "counters",
 			Start: s.startNode,
 			HandOver: func(stop *lifecycle.Shutdown) error {
-				s.overtime.prolongHandoff(stop)
-				return errors.Join(s.node.Leave(stop.Context()), s.node.LeaveLoss())
+				return errors.Join(s.overtime.awaitSettlements(stop), s.node.Leave(stop.Context()), s.node.LeaveLoss())
 			},
-			Stop: func(*lifecycle.Shutdown) error { return s.node.Close() },
-			Checkpoint: func() {
-				if hasData {
-					_ = s.node.SaveSnapshot() // it logs a failure
-				}
-			},
+			Stop:       func(*lifecycle.Shutdown) error { return s.overtime.closeNode() },
+			Checkpoint: s.saveCounters,
 			Stores: []lifecycle.Store{
 				{
 					File:      datafile.Snapshot,
@@ -125,9 +125,12 @@ func partsOf(s *Server) []lifecycle.Part {
 			},
 		},
 		{
-			Name:   "record of the files",
-			IsOff:  !hasData,
-			Stop:   stops(func(stop *lifecycle.Shutdown) { s.rememberFiles(stop.Context()) }),
+			Name:  "record of the files",
+			IsOff: !hasData,
+			Stop: stops(func(stop *lifecycle.Shutdown) {
+				s.rememberFiles(stop.Context())
+				s.markUnsavedFiles(stop)
+			}),
 			Stores: []lifecycle.Store{{File: datafile.Record}},
 		},
 		{
@@ -149,6 +152,7 @@ func partsOf(s *Server) []lifecycle.Part {
 			Stores: []lifecycle.Store{{
 				File:    datafile.Overrides,
 				Failure: func() error { return s.manager.SaveFailure() },
+				Unsaved: func() error { return s.manager.SaveFailure() },
 				Flush:   func() error { return s.manager.Flush() },
 				HasData: c.hasOverridesOf,
 				Merge:   func(name string) error { return s.manager.MergeFile(datafile.Overrides.Path(c.Data, name)) },
@@ -220,6 +224,12 @@ func partsOf(s *Server) []lifecycle.Part {
 			Stores: []lifecycle.Store{{File: datafile.Denials, Failure: func() error { return s.denials.SaveFailure() }}},
 		},
 		{
+			Name:     "ends of earlier requests",
+			Start:    starts(s.openLateEnds),
+			HandOver: stops(func(stop *lifecycle.Shutdown) { s.inbox.Close(stop.Within(handoffTime / 8)) }),
+			Stores:   []lifecycle.Store{{File: datafile.Ends, Unsaved: func() error { return s.overtime.unsaved }}},
+		},
+		{
 			Name:   "doors",
 			Start:  starts(s.openDoors),
 			Stores: []lifecycle.Store{{File: datafile.Requests, MergeOnce: func(string) { s.requests.resume() }}},
@@ -262,7 +272,7 @@ func partsOf(s *Server) []lifecycle.Part {
 				s.openPortal()
 				s.openProxy()
 			}),
-			HandOver: func(stop *lifecycle.Shutdown) error { return s.overtime.endRequests(stop) },
+			HandOver: func(stop *lifecycle.Shutdown) error { return s.overtime.awaitRecords(stop) },
 		},
 		{
 			Name:     "rules of programs",

@@ -105,6 +105,7 @@ func TestTheOrderOfAShutdown(t *testing.T) {
 			"peers change the overrides while they can call":  {"hand over counters", "stop peer port", "stop overrides"},
 			"the next process reads the files once it may":    {"stop overrides", "stop JWT keys", "stop record of the files", "stop counters"},
 			"health checks get a response until the very end": {"stop counters", "stop admin port", "stop fetching of JWT keys", "stop tables from URLs"},
+			"a successor needs the files and the ports":       {"stop counters", "stop admin port", "stop listeners", "stop last responses"},
 			"a task may write to the access log":              {"stop tables from URLs", "stop background tasks", "stop telemetry"},
 		} {
 			got := slices.DeleteFunc(slices.Clone(steps), func(step string) bool { return !slices.Contains(order, step) })

@@ -95,7 +95,7 @@ func (s *Server) openProxy() {
 		own.AccessLog = s.telemetry.accessLog
 	}
 	s.clients.proxy = proxy.New(own, s.telemetry.instrument("proxy", middleware.Config{
-		Checker:     s.checker,
+		Checker:     s.outbox,
 		Policies:    s.policies.OfProxy,
 		Clock:       s.clock,
 		FailureMode: s.c.FailureMode,

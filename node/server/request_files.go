@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/stint-limiter/stint/node/internal/enforce/lateends"
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 	"github.com/stint-limiter/stint/node/internal/usage/historyservice"
 )
@@ -20,6 +21,7 @@ type requestFiles struct {
 	startID uint64
 	doors   *doorSet
 	history *historyservice.Service
+	inbox   *lateends.Inbox
 	log     *slog.Logger
 }
 
@@ -56,6 +58,7 @@ func (r *requestFiles) resume() {
 			startID, err = r.doors.begin.Resume(saved)
 		}
 		switch {
+		case err == nil && r.inbox.Awaits(startID): // its last batch closes the gap
 		case err == nil:
 			r.history.Resume(startID)
 		case !errors.Is(err, fs.ErrNotExist):

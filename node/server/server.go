@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/datadir"
 	"github.com/stint-limiter/stint/node/internal/datadir/datawatch"
 	"github.com/stint-limiter/stint/node/internal/enforce"
+	"github.com/stint-limiter/stint/node/internal/enforce/lateends"
 	"github.com/stint-limiter/stint/node/internal/events/notify"
 	"github.com/stint-limiter/stint/node/internal/health/status"
 	"github.com/stint-limiter/stint/node/internal/lifecycle"
@@ -84,6 +85,8 @@ type Server struct {
 	givenUp     *gaps.GivenUp
 	sentRules   *sentRules
 	overtime    *overtime
+	outbox      *lateends.Outbox // checker, for the requests that can outlast the node
+	inbox       *lateends.Inbox
 
 	// Nil with Config.NoNetwork.
 	listeners listeners // those that no server has taken yet
@@ -103,6 +106,7 @@ type Server struct {
 	dataDir   datadir.Dir
 	dataWatch *datawatch.Watch
 	sides     *sideMerger
+	marking   sync.Mutex // orders the calls of dataDir.MarkUnsaved
 }
 
 // pollInterval is how often the node's startup and readiness are polled.
@@ -158,6 +162,9 @@ func (s *Server) Policies() []*policy.Policy { return s.policies.Defaults() }
 
 // AllPolicies returns all active policies.
 func (s *Server) AllPolicies() []*policy.Policy { return s.policies.All() }
+
+// LocalPolicies returns those of the node's own files, even if pushes replace them.
+func (s *Server) LocalPolicies() []*policy.Policy { return s.policies.Local() }
 
 // Alone reports whether there is no other member to take over this node's partitions.
 func (s *Server) Alone() bool {

@@ -51,9 +51,6 @@ func newServer(c Config) (_ *Server, err error) {
 	if err := c.fill(); err != nil {
 		return nil, err
 	}
-	if err := c.tryProxyPort(); err != nil {
-		return nil, err
-	}
 	s := &Server{c: c, log: c.Log, clock: transport.NewClock(), limits: transport.NewLimitCache(), failed: make(chan error, 4)}
 	s.seeds, err = c.seeds()
 	if err != nil {
@@ -62,6 +59,7 @@ func newServer(c Config) (_ *Server, err error) {
 	s.secrets = currentSecrets{sent: c.Secret, accepted: c.AcceptSecret, isOwn: c.ownSecret}
 	s.tasks = wait.NewTasks()
 	s.clients = &clientPorts{c: &s.c, tasks: s.tasks, log: s.log}
+	s.overtime = newOvertime(s)
 	override := func(c *transport.Check) { s.checker.Override(c) }
 	s.directory = &enforce.Directory{HashKey: c.HashKey} // loadOperatorState completes it
 	s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.directory, c.Proxy != nil, c.Log, c.InlinePolicies...)
@@ -131,7 +129,7 @@ func (s *Server) openDoors() {
 	if c.GRPC {
 		own := hostPort(c.ChecksBind, c.Port+GRPCOffset)
 		health := func() gubernator.Health { return healthForGubernator(s.node, own) }
-		s.doors.openGRPC(health, s.budgets.Of(resources.GRPC, resources.Requests))
+		s.doors.openGRPC(health, s.budgets.Of(resources.GRPC, resources.Requests), s.outbox)
 		s.doors.envoy.GaveUp, s.doors.proc.GaveUp = s.givenUp.Note, s.givenUp.Note
 		s.doors.rls.OnOwnLimit = s.checker.RememberLimit
 	}
@@ -151,8 +149,12 @@ func (s *Server) startWatchers() {
 	s.tasks.Go(func() { s.dataDir.Watch(s.tasks.Running, s.isMember) })
 	if s.c.Data != "" {
 		s.tasks.Every(datawatch.PollEvery, func() {
+			s.markFailingFiles()
 			s.recordPlace()
 			s.dataWatch.Poll()
+			if s.node.Ready() {
+				s.inbox.Poll()
+			}
 		})
 	}
 	s.tasks.Go(func() { s.manager.Run(s.tasks.Running, s.beforeReady) })
@@ -250,6 +252,5 @@ func (s *Server) startNode() (err error) {
 		gossip.Close()
 		return err
 	}
-	s.overtime = &overtime{c: c, node: s.node, clients: s.clients, parts: s.parts, tasks: s.tasks, log: s.log}
 	return nil
 }

@@ -69,6 +69,6 @@ func awaitTasks(stop *lifecycle.Shutdown, tasks *wait.Tasks, log *slog.Logger) {
 }
 
 // Unsaved reports, after Stop has returned, what the shutdown has lost: counters that were not handed off,
-// a final snapshot under Config.Data that has failed, or usage history that was not saved or handed over.
+// counters or overrides that were not saved under Config.Data, or usage history that was not saved or handed over.
 // It returns nil if nothing is lost.
 func (s *Server) Unsaved() error { return s.parts.Stores().Unsaved() }

@@ -17,7 +17,7 @@ func (s *Server) openTickets() {
 	c := ticket.Config{Config: s.doors.instrument("begin", s.doors.Config), Name: s.c.Name, StartID: s.startID, Query: s.queryOwner}
 	c.Bodies = s.budgets.Of(resources.Checks, resources.Messages)
 	c.Peers = s.manager.LivePeers
-	s.requests = &requestFiles{c: &s.c, startID: s.startID, doors: s.doors, history: s.history, log: s.logger("doors")}
+	s.requests = &requestFiles{c: &s.c, startID: s.startID, doors: s.doors, history: s.history, inbox: s.inbox, log: s.logger("doors")}
 	if s.c.Data != "" {
 		c.Save = s.requests.save
 	}

@@ -56,6 +56,8 @@ func TestDataOnAFullDisk(t *testing.T) {
 	os.Remove(others)
 	restartNode(t, c)
 	spendAndExpect(t, n, 0, 7)
+	wantWarning(t, n, "lost-counters", "overrides, blocks and pushed policies (since ")
+	checkLog(t, logOf(n), "the last run could not save all its state", "the snapshot of the counters")
 
 	// The same applies to a volume that has become read-only. The node has a file open, so the
 	// volume itself cannot be remounted. Its directory is mounted again instead.

@@ -21,6 +21,11 @@
 // NAME.node records the --join under which they were written. [Past] says whether the node has left that place.
 // If package provenance then finds that they would overrule the cluster's data, the next start sets them aside.
 //
+// # From one process to the next
+//
+// [Await] tells a stopping process that its successor wants the files. [Memory.MarkUnsaved] tells the successor which of
+// them are out of date.
+//
 // # Files that stay unread
 //
 // Where the evidence does not say whose files they are, the node leaves them alone, and [Unread] reports them.

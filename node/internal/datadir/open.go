@@ -54,6 +54,7 @@ func Open(dir string, n Node, log *slog.Logger, reserve func() error) (Dir, erro
 				"hint", "check the free space and the files' owner")
 		} else {
 			next.Predecessor, next.PredecessorWritten = from.version, markInherited(from)
+			own.takeUnsavedMarkers(from)
 		}
 	}
 	if err := reserve(); err != nil {
@@ -70,6 +71,10 @@ func Open(dir string, n Node, log *slog.Logger, reserve func() error) (Dir, erro
 		now := readSet(dir, last.name).record
 		last.record = record{Port: last.record.Port, place: last.record.place, Predecessor: now.Predecessor, IsInherited: now.IsInherited}
 		_ = last.saveRecord(last.record) // Remember reports a disk that fails
+	}
+	if unsaved := own.describeUnsaved(); unsaved != "" { // only now, because the previous process may have been stopping
+		log.Warn("the last run could not save all its state", "hint", unsaved)
+		missing = strings.TrimSpace(missing + " " + unsaved)
 	}
 	m := &Memory{node: n, past: past, own: own, unread: u, log: log, missing: missing, next: next, saved: own.record}
 	m.Remember()

@@ -79,3 +79,8 @@ func lockDir(dir string) *flock.Flock {
 	_ = lock.Lock() // if the file system has no locks, the files that nobody has chosen are reported as unread
 	return lock
 }
+
+// IsInUse reports whether any node is running in a directory.
+func IsInUse(dir string) bool {
+	return slices.ContainsFunc(listOthers(dir, ""), func(s fileSet) bool { return s.isRunning })
+}

@@ -14,4 +14,5 @@
 //   - Nobody spends what is another's (spending_test.go).
 //   - A bill has each served request once, at its own price (bill_test.go).
 //   - A command that succeeds has done it (success_test.go).
+//   - A planned stop changes nothing (stop_law_test.go in package ledger, because its requests overlap).
 package laws

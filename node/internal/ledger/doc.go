@@ -35,6 +35,7 @@
 // resends_test.go loses the response to each check and each call to /v1/begin. The resent hit must count once.
 //
 // stops_test.go stops one node, a lone node and all nodes under long streams, and audits bills, counters and slots.
+// stop_law_test.go holds generated stops to the law that they change nothing.
 //
 // holders_test.go bounds the time until all nodes name the same holders after a stall.
 //

@@ -40,9 +40,13 @@ const (
 	supervisorsKill = 10 * time.Second
 )
 
-// slowModel streams for as long as the request says.
+// slowModel streams for as long as the request says, or is silent for that long.
 func slowModel(w http.ResponseWriter, r *http.Request) {
 	length, _ := time.ParseDuration(r.URL.Query().Get("for"))
+	if r.URL.Query().Get("silent") == "true" {
+		time.Sleep(length)
+		length = 0
+	}
 	w.Header().Set("Content-Type", "text/event-stream")
 	fmt.Fprint(w, `data: {"message":{"usage":{"input_tokens":70,"output_tokens":1}}}`+"\n\n"+`data: {"delta":{"text":"twelve bytes"}}`+"\n\n")
 	_ = http.NewResponseController(w).Flush()
@@ -111,9 +115,13 @@ func (s *stopping) terminate(index int) time.Duration {
 	return time.Since(began)
 }
 
-func (s *stopping) billed(index int, user string) (hits int, isComplete bool) {
+func (s *stopping) report(index int) server.HistoryResult {
 	query := server.HistoryQuery{From: time.Now().Add(-time.Hour), To: time.Now().Add(time.Hour), Each: true, Unit: server.HistoryDay}
-	report := s.nodes[index].History(context.Background(), &query)
+	return s.nodes[index].History(context.Background(), &query)
+}
+
+func (s *stopping) billed(index int, user string) (hits int, isComplete bool) {
+	report := s.report(index)
 	for _, period := range report.Periods {
 		for _, row := range period.Entries {
 			if row.Key == "user="+user {
@@ -223,13 +231,7 @@ func TestNodesThatStopTogetherFinishTheirStreams(t *testing.T) {
 		s.startAll()
 		time.Sleep(30 * time.Second)
 		for i := range users {
-			user := fmt.Sprint("user", i)
-			if hits, isComplete := s.billed(0, user); hits != wholeStream || !isComplete {
-				t.Errorf("%s is billed %d hits, complete: %v; want %d in a complete report", user, hits, isComplete, wholeStream)
-			}
-			if i%2 == 0 { // the holders of the others' counters may have exited first
-				s.expectCounter(0, user, wholeStream)
-			}
+			s.expectSettled(0, fmt.Sprint("user", i), wholeStream)
 		}
 	})
 }

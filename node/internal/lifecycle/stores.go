@@ -77,6 +77,16 @@ func (stores Stores) Unsaved() error {
 	return errors.Join(errs...)
 }
 
+// Outdated returns, after the last saves, the files that lack something.
+func (stores Stores) Outdated() (files []datafile.Kind) {
+	for _, s := range stores {
+		if s.Unsaved != nil && s.Unsaved() != nil {
+			files = append(files, s.File)
+		}
+	}
+	return files
+}
+
 // Flush brings the files up to date, from the bottom up, until one fails. So a part that would wait for ever is not tried
 // on a disk on which one below it has given up.
 func (stores Stores) Flush() error {

@@ -41,6 +41,7 @@ const (
 	QueryRules     QueryKind = 18 // what the rules of policies have done, from version 16; JSON, see node/internal/health/status
 	QueryDenials   QueryKind = 19 // the recent denials of callers, from version 18; JSON, see node/internal/usage/denialservice
 	QueryShrink    QueryKind = 20 // accepts a table file that has lost many rows; JSON, see node/server
+	QueryUnsettled QueryKind = 21 // how many requests a leaving member has yet to settle, from version 19; JSON, see node/server
 )
 
 const (

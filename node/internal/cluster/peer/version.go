@@ -60,6 +60,12 @@ func NamesCountersByHash(versions uint8) bool {
 	return newest >= 19
 }
 
+// CountsUnsettled reports whether a member with these WireVersions responds to QueryUnsettled.
+func CountsUnsettled(versions uint8) bool {
+	_, newest := versionRange(versions)
+	return newest >= 19
+}
+
 // WireVersionsText returns a member's versions in words: "version 1", "versions 1 to 3".
 func WireVersionsText(versions uint8) string {
 	oldest, newest := versionRange(versions)

@@ -28,13 +28,15 @@ type Config struct {
 	Data   string // the data directory; if it is empty, Poll must not be called
 	Dir    datadir.Dir
 	Stores lifecycle.Stores
-	// UnreadData is a directory that may have the node's state, although Data is new. It may be empty.
+	// UnreadData is a directory that may have the node's latest state, instead of Data. It may be empty.
 	UnreadData string
 	Started    time.Time
 
 	IsReady func() bool
 	// IsAlone reports whether the node is the only member.
 	IsAlone func() bool
+	// Founded returns when the node's cluster was, or the zero time.
+	Founded func() time.Time
 	// SetOverruledAside saves the rules that have lost in a merge.
 	SetOverruledAside func() error
 	Log               *slog.Logger
@@ -57,11 +59,13 @@ type report struct {
 	// applyFailure is why the files that an operator has last asked for could not be applied, or nil.
 	applyFailure error
 	asideFailure error // of Config.SetOverruledAside
+	// unreadData is Config.UnreadData, until that turns out to be obsolete or another node's.
+	unreadData string
 }
 
 // New makes the first report. It calls none of the functions in c.
 func New(c Config) *Watch {
-	first := &report{overlapping: map[string]error{}}
+	first := &report{overlapping: map[string]error{}, unreadData: c.UnreadData}
 	if c.Data != "" {
 		first.aside = datadir.DescribeAside(c.Data)
 		first.replacedSnapshot = datadir.DescribeReplacedSnapshot(c.Data, c.Name)
@@ -87,7 +91,19 @@ func (w *Watch) Poll() {
 	next.aside = datadir.DescribeAside(c.Data)
 	next.replacedSnapshot = datadir.DescribeReplacedSnapshot(c.Data, c.Name)
 	next.overlapping = w.takeOverStopped()
+	if next.unreadData != "" && !w.mayLack(next.unreadData) {
+		next.unreadData = ""
+	}
 	w.latest.Store(&next)
+}
+
+// mayLack reports whether the node may still lack the state in another directory. A cluster that is older than that
+// state has taken it over, or is not the one that it belongs to.
+func (w *Watch) mayLack(dir string) bool {
+	written, founded := datadir.LastWritten(dir), w.config.Founded()
+	hasOlderCluster := !founded.IsZero() && founded.Before(written)
+	isWanted := !written.IsZero() && time.Since(w.config.Started) <= reportUnreadDataFor
+	return isWanted && !hasOlderCluster && !datadir.IsInUse(dir)
 }
 
 // apply adds files that were set aside to the cluster's data.
@@ -153,11 +169,12 @@ func (w *Watch) UnreadFiles(hasLeft func(name string, cluster uint64) bool) stri
 const reportUnreadDataFor = 24 * time.Hour
 
 func (w *Watch) describeUnreadData() string {
-	if w.config.UnreadData == "" || time.Since(w.config.Started) > reportUnreadDataFor {
+	dir := w.latest.Load().unreadData
+	if dir == "" {
 		return ""
 	}
-	return fmt.Sprintf("This node has started from zero, just after one with the same port and another project directory has stopped. "+
-		"If that was a deploy, restart it with --data %s. Otherwise this warning ends with the next restart, or after a day.", w.config.UnreadData)
+	return fmt.Sprintf("This node has not read the state of a similar node with another port, path or rules, which is not running. "+
+		"If that was a deploy, restart it with --data %s. Otherwise this warning ends with the next restart, or after a day.", dir)
 }
 
 // Faults is a health.Probe.

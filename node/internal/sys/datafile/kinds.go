@@ -22,6 +22,7 @@ var (
 	Tables       = declare(".tables", Cache, "tables from URLs") // a directory
 	Denials      = declare(".denials", Cache, "recent denials")
 	Requests     = declare(".requests", Leftover, "running requests")
+	Ends         = declare(".ends", Leftover, "the ends of running requests")
 	Record       = declare(".node", Label, "the record of whose files these are")
 )
 

@@ -131,6 +131,11 @@ func (s *Saver) Failure() error {
 	if s == nil {
 		return nil
 	}
+	select {
+	case <-s.saved: // the file no longer gets old
+		return s.lastErr
+	default:
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failure == nil && time.Now().After(s.schedule.overdueAt()) {
