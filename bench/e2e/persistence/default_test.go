@@ -153,34 +153,6 @@ func TestTheSettingsFileNamesTheProjectOfANodeWithoutAPolicy(t *testing.T) {
 	}
 }
 
-func TestTwoTrialsAndTwoPortsHaveTheirOwnState(t *testing.T) {
-	m := newMachine(t)
-	first := m.start()
-	spendAndExpect(t, first, 3, 7)
-	stop(t, first)
-
-	m.dir = t.TempDir()
-	n := m.start()
-	spendAndExpect(t, n, 1, 9)
-	awaitWords(t, n, "health", "If that was a deploy, restart it with --data "+stateOf(t, first).Dir)
-	_, advised, _ := strings.Cut(stateOf(t, n).Hint, "--data ")
-	if want := stateOf(t, first).Dir; advised != want {
-		t.Fatalf("in another directory, the log advises --data %q, want %s", advised, want)
-	}
-
-	m.port = kit.FreePorts(t, 1)[0]
-	beside := m.start()
-	spendAndExpect(t, beside, 2, 8)
-	awaitNoWarning(t, beside)
-	if hint := stateOf(t, beside).Hint; hint != "" {
-		t.Errorf("on another port, the log has the hint %q, want none", hint)
-	}
-
-	stop(t, n)
-	m.port = first.Port
-	spendAndExpect(t, m.start("--data", advised), 1, 6)
-}
-
 func TestTheServicesDirectoryIsTheDefault(t *testing.T) {
 	m := newMachine(t)
 	dir := t.TempDir()
@@ -191,6 +163,25 @@ func TestTheServicesDirectoryIsTheDefault(t *testing.T) {
 		t.Errorf("the first directory of STATE_DIRECTORY has the snapshots %v, want one", snapshots)
 	}
 	m.wantNoFiles()
+}
+
+func TestTheDirectoryOfAnotherServiceStaysUntouched(t *testing.T) {
+	m := newMachine(t)
+	empty, inUse := t.TempDir(), filepath.Dir(kit.TempFile(t, "runner.db", "theirs"))
+	for dir, variables := range map[string][]string{empty: {"SYSTEMD_EXEC_PID=1"}, inUse: {"SYSTEMD_EXEC_PID="}} {
+		m.env = slices.Concat(proc.StateIn(m.states), variables, []string{"STATE_DIRECTORY=" + dir})
+		before, _ := os.ReadDir(dir)
+		n := m.start()
+		stop(t, n)
+		if after, _ := os.ReadDir(dir); len(after) != len(before) || !strings.HasPrefix(stateOf(t, n).Dir, m.states) {
+			t.Errorf("with %q, the state is in %s, and the inherited directory has %v", variables, stateOf(t, n).Dir, after)
+		}
+	}
+	m.env = append(proc.StateIn(m.states), "STATE_DIRECTORY="+inUse)
+	m.command = []string{"sh", "-c", `SYSTEMD_EXEC_PID=$$ exec "$@"`, "sh", kit.Binary}
+	if got := stateOf(t, m.start()).Dir; got != inUse {
+		t.Errorf("the service's own process keeps its state in %s, want %s", got, inUse)
+	}
 }
 
 func TestTheHomeDirectoryHasTheStateWithoutXDG(t *testing.T) {
@@ -238,9 +229,9 @@ func TestANodeWithoutAUsableDefaultRunsFromMemory(t *testing.T) {
 		},
 		"cannot write snapshots": func(m *machine) { // a container has its policy in /data
 			kit.Mount(m.T, "tmpfs", m.states, 0, "")
-			kit.WriteFile(m.T, filepath.Join(m.states, "api.yaml"), "name: api")
+			writeIn(m.T, filepath.Join(m.states, "stint"), "name: api")
 			m.makeReadOnly()
-			m.env = []string{"STATE_DIRECTORY=" + m.states}
+			m.env = []string{"STATE_DIRECTORY=" + filepath.Join(m.states, "stint")}
 		},
 	} {
 		t.Run(cause, func(t *testing.T) {

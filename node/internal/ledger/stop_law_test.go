@@ -220,12 +220,12 @@ func (s *stopping) deploy(stops []nodeStop, change func()) {
 	s.waitReady()
 }
 
-// failSaves makes a node unable to replace its files, by taking the names of their temporary ones.
+// failSaves makes a node unable to replace its files, with unfinished ones that it cannot remove.
 func (s *stopping) failSaves(index int) (repair func()) {
 	name := fmt.Sprint("n", index)
 	var obstacles []string
 	for _, kind := range []datafile.Kind{datafile.Snapshot, datafile.Overrides} {
-		obstacle := kind.Path(s.dataOf(name), name) + datafile.TempSuffix
+		obstacle := kind.Path(s.dataOf(name), name) + ".new"
 		if err := os.MkdirAll(filepath.Join(obstacle, "content"), 0o700); err != nil {
 			s.t.Fatal(err)
 		}

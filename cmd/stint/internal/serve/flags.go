@@ -18,8 +18,9 @@ type serveFlags struct {
 	server.Config
 	secretFile, acceptSecretFile string
 	hashKeyFile                  string
-	data, settingsFile           string // see chooseData
-	replicas, maxCounters        int    // see resolveCapacity
+	data, settingsFile           string      // see chooseData
+	projectData                  projectData // the zero value unless the node has that default
+	replicas, maxCounters        int         // see resolveCapacity
 	leases                       bool
 	validate                     bool
 	limits                       []string // of stint proxy --limit

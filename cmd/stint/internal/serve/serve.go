@@ -151,6 +151,9 @@ func (f *serveFlags) start(end chan os.Signal) (*server.Server, error) {
 		c := f.Config
 		f.chooseData(&c)
 		s, err := server.Start(c)
+		if err == nil {
+			f.rememberProject(s)
+		}
 		started <- result{s, err}
 	}()
 	var r result

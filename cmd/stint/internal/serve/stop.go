@@ -44,6 +44,7 @@ func (f *serveFlags) runUntilStopped(s *server.Server, end chan os.Signal) error
 		go func() {
 			defer close(done)
 			s.Reload()
+			f.rememberProject(s)
 		}()
 	}
 	for running := true; running; {

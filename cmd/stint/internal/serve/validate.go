@@ -98,15 +98,15 @@ func (f *serveFlags) unknownDefaultNote(policies []string) string {
 
 // dataNote says where a node without --data keeps its state. It returns "" if the operator has chosen.
 func (f *serveFlags) dataNote() string {
-	switch dir := f.namedData(); {
+	switch dir := f.namedData(f.Log); {
 	case f.data != "" || dir == dataOff:
 		return ""
 	case dir != "":
 		return "without --data, the node keeps its state in " + dir
 	}
-	dir, err := f.projectData()
+	found, err := f.findProjectData(f.Log)
 	if err != nil {
 		return fmt.Sprintf("without --data, the node keeps its state only in memory, and health warns of that (%v)", err)
 	}
-	return "without --data, a node that this user starts keeps its state in " + dir
+	return "without --data, a node that this user starts keeps its state in " + found.dir
 }
