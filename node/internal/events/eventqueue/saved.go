@@ -2,16 +2,8 @@ package eventqueue
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"slices"
 	"time"
-
-	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
 // Saved is what a node stores on disk, so that a restart of the whole cluster neither loses nor
@@ -61,27 +53,4 @@ func (m *Machine) requeueRestored(now time.Time) {
 		}
 	}
 	m.restored = Saved{}
-}
-
-// Write replaces the file.
-func (s *Saved) Write(path string) error {
-	return datafile.Replace(path, func(w io.Writer) error { return json.NewEncoder(w).Encode(s) })
-}
-
-// Read returns what Write has written. Without a file it returns a zero Saved.
-func Read(path string) (s Saved, err error) {
-	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return s, nil
-	}
-	if err != nil {
-		return s, err
-	}
-	if err := json.Unmarshal(text, &s); err != nil {
-		return Saved{}, fmt.Errorf("read webhook events from %s: %w", path, err)
-	}
-	if s.Format != 1 {
-		return Saved{}, fmt.Errorf("read webhook events from %s: unsupported format, written by another release", path)
-	}
-	return s, nil
 }

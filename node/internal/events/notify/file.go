@@ -15,9 +15,14 @@ const saveInterval = time.Second
 
 // restore loads the state from before the last shutdown.
 func (n *Notifier) restore(path string) {
-	n.path = path
+	n.file.Path = path
 	saved, err := eventqueue.Read(path)
-	if err != nil {
+	switch {
+	case err != nil && saved.Format != 0:
+		aside, failed := datafile.SetAside(datafile.JournalPath(path), "damaged", time.Now())
+		n.c.Log.Warn("cannot read the latest webhook events", "error", err, "file", aside, "renamed", failed == nil,
+			"hint", "some events may be lost or repeated")
+	case err != nil:
 		aside, failed := datafile.SetAside(path, "damaged", time.Now())
 		n.c.Log.Warn("cannot read pending webhook events", "error", err, "file", aside, "renamed", failed == nil,
 			"hint", "the node starts without them and moves the file aside")
@@ -43,15 +48,18 @@ func (n *Notifier) Saved(now time.Time) eventqueue.Saved {
 func (n *Notifier) SaveFailure() error { return n.saver.Failure() }
 
 // save writes the file if the state has changed.
-func (n *Notifier) save(now time.Time, _ bool) error {
+func (n *Notifier) save(now time.Time, last bool) error {
 	n.mu.Lock()
 	changes := n.machine.Changes()
 	n.mu.Unlock()
-	if changes == n.written {
+	if changes == n.written && (!last || !n.file.HasJournal()) {
 		return nil
 	}
-	saved := n.Saved(now)
-	err := saved.Write(n.path)
+	save := n.file.Save
+	if last {
+		save = n.file.SaveWhole
+	}
+	err := save(new(n.Saved(now)))
 	if err == nil {
 		n.written = changes
 	}

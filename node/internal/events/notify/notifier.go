@@ -74,7 +74,7 @@ type Notifier struct {
 	sender         *webhook.Sender
 	undelivered    *webhook.Undelivered // nil without Config.Data
 	undeliveredLog rate.Sometimes       // limits the log lines that name the dead-letter file
-	path           string               // of the saved state; empty without Config.Data
+	file           eventqueue.File      // its Path is empty without Config.Data
 	saver          *saver.Saver         // nil until Start, and without a path
 	written        uint64               // Machine.Changes at the last save; only the saver uses it
 
@@ -116,7 +116,7 @@ func (n *Notifier) Start(of Node, view func() *members.View) {
 	n.node, n.view = of, view
 	n.refresh()
 	n.running.Go(n.run)
-	if n.path != "" {
+	if n.file.Path != "" {
 		n.saver = saver.Start(saver.Config{What: "notices", Every: saveInterval, Save: n.save, Log: n.c.Log})
 	}
 }
@@ -333,7 +333,7 @@ func (n *Notifier) HandOver(leave context.Context) {
 	n.cancel()
 	n.tasks.Wait()
 	n.sender.Close()
-	if n.path == "" {
+	if n.file.Path == "" {
 		for _, d := range rest {
 			n.giveUp(&d, "the last node stopped")
 		}
@@ -341,7 +341,7 @@ func (n *Notifier) HandOver(leave context.Context) {
 	}
 	_ = n.saver.Stop(maxWait) // it logs a failure
 	if len(rest) > 0 {
-		n.c.Log.Info("saved pending webhook events", "notices", len(rest), "file", n.path,
+		n.c.Log.Info("saved pending webhook events", "notices", len(rest), "file", n.file.Path,
 			"hint", "no other node has them; they are sent after the next start")
 	}
 }
