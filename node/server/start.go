@@ -94,6 +94,7 @@ func (s *Server) planBudgets() {
 		TLS:            s.cert != nil,
 		ExtraUsageKeys: c.UsageKeys - DefaultUsageKeys,
 		TelemetryBytes: s.telemetry.reservedBytes(),
+		MemoryFiles:    c.memoryFiles(),
 		OwnsProcess:    c.OwnsProcess,
 		Log:            c.Log,
 	})

@@ -156,21 +156,12 @@ func planFor(memory, files int64, c *Config) plan {
 	out.maxEntries, out.state = table.DefaultMaxEntries, maxStateBytes
 	if memory > 0 {
 		out.state = min(rest/100*statePercent, maxStateBytes)
-		rest -= c.state + int64(c.ExtraUsageKeys)*usageKeyBytes
+		rest -= c.state + c.otherFiles + int64(c.ExtraUsageKeys)*usageKeyBytes
 		out.tableBytes = max(rest, 1)
-		out.maxEntries = entriesIn(rest)
+		out.maxEntries = c.entryCost().entriesIn(rest)
 	}
 	return out
 }
-
-// entriesIn returns the default capacity of a table that has so many bytes.
-func entriesIn(bytes int64) int { return int(min(entriesThatFit(bytes), table.DefaultMaxEntries)) }
-
-// entriesThatFit returns how far --max-counters can raise the capacity of a table that has so many bytes.
-func entriesThatFit(bytes int64) int64 { return max(bytes/100*tablePercent/entryBytes, minEntries) }
-
-// bytesFor is the inverse of entriesIn.
-func bytesFor(entries int64) int64 { return entries*entryBytes*100/tablePercent + 100 }
 
 // terms returns the terms of a pooled budget.
 func (p budgetSpec) terms(guaranteed, largest int64, hasTLS bool) budget.Terms {

@@ -28,6 +28,8 @@ const (
 // from another node recall the loan if they do not fit. It is the budget.Lender of a node. The zero
 // value lends nothing.
 type tableLender struct {
+	cost entryCost
+
 	mu         sync.Mutex // protects the following fields
 	table      Table      // nil until the node has started
 	bytes      int64      // plan.tableBytes
@@ -57,7 +59,7 @@ func (l *tableLender) observe(limit, live int64) {
 	used := live + l.table.EntryBytes()
 	l.mayLend = l.lent + limit/100*lendingPercent - used
 	l.excess = used - limit/100*softLimitPercent
-	l.mayHold = l.table.Entries() + max(-l.excess, 0)/entryBytes
+	l.mayHold = l.table.Entries() + max(-l.excess, 0)/(entryBytes+l.cost.fileBytes)
 	if l.recalledBytes() == 0 {
 		l.recalledFor = 0
 	}
@@ -69,7 +71,7 @@ func (l *tableLender) observe(limit, live int64) {
 func (l *tableLender) recall(entries int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.lent == 0 || l.maxEntries > 0 || entries > int64(entriesIn(l.bytes)) {
+	if l.lent == 0 || l.maxEntries > 0 || entries > int64(l.cost.entriesIn(l.bytes)) {
 		return false
 	}
 	l.recalledFor = max(l.recalledFor, entries)
@@ -89,7 +91,7 @@ func (l *tableLender) recalledBytes() int64 {
 	if l.recalledFor == 0 {
 		return 0
 	}
-	return min(max(bytesFor(l.recalledFor)+l.lent-l.bytes, l.excess, 0), l.lent)
+	return min(max(l.cost.bytesFor(l.recalledFor)+l.lent-l.bytes, l.excess, 0), l.lent)
 }
 
 // Spare implements budget.Lender.
@@ -99,12 +101,12 @@ func (l *tableLender) Spare() int64 {
 	if l.bytes == 0 {
 		return 0
 	}
-	needed := bytesFor(int64(l.maxEntries))
+	needed := l.cost.bytesFor(int64(l.maxEntries))
 	if l.maxEntries == 0 {
-		needed = max(l.bytes/tableKeptDivisor, bytesFor(max(l.table.Entries()*tableGrowthPercent/100, minEntries)))
+		needed = max(l.bytes/tableKeptDivisor, l.cost.bytesFor(max(l.table.Entries()*tableGrowthPercent/100, minEntries)))
 	}
 	// The table frees the memory of expired entries late.
-	needed = max(needed, l.table.EntryBytes(), bytesFor(l.recalledFor))
+	needed = max(needed, l.table.EntryBytes(), l.cost.bytesFor(l.recalledFor))
 	return max(min(l.bytes-needed, l.mayLend), 0)
 }
 
@@ -126,14 +128,14 @@ func (l *tableLender) lentBytes() int64 {
 func (l *tableLender) isLarge() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.bytes > 0 && (l.maxEntries > 0 || bytesFor(l.table.Entries()*tableGrowthPercent/100) > l.bytes*3/4)
+	return l.bytes > 0 && (l.maxEntries > 0 || l.cost.bytesFor(l.table.Entries()*tableGrowthPercent/100) > l.bytes*3/4)
 }
 
 // fullByLoan returns the capacity of the table and the loan, if it is full and has lent memory.
 func (l *tableLender) fullByLoan() (capacity int, lent int64, isFull bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.lent == 0 || l.capacity() >= cmp.Or(l.maxEntries, entriesIn(l.bytes)) {
+	if l.lent == 0 || l.capacity() >= cmp.Or(l.maxEntries, l.cost.entriesIn(l.bytes)) {
 		return 0, 0, false
 	}
 	return l.capacity(), l.lent, l.table.Entries() >= int64(l.capacity())*99/100
@@ -142,7 +144,7 @@ func (l *tableLender) fullByLoan() (capacity int, lent int64, isFull bool) {
 // capacity returns how many entries fit in the memory that is not lent. If the borrowers take more than
 // their budgets estimate, the table stops growing earlier. The caller holds l.mu.
 func (l *tableLender) capacity() int {
-	entries := entriesIn(l.bytes - l.lent)
+	entries := l.cost.entriesIn(l.bytes - l.lent)
 	if l.lent > 0 {
 		entries = min(entries, int(max(l.mayHold, minEntries)))
 		entries = max(entries, int(l.recalledFor))

@@ -87,7 +87,7 @@ func TestDenyingCountersRecallTheLoan(t *testing.T) {
 	}
 	n.table.entries = entries
 	n.lender.observe(512<<20, 0)
-	if got, want := n.lender.Recalled(), bytesFor(100_000); n.table.capacity != entries || got < want-1024 || got > want+1024 {
+	if got, want := n.lender.Recalled(), onDisk.bytesFor(100_000); n.table.capacity != entries || got < want-1024 || got > want+1024 {
 		t.Errorf("room for %d counters and %d bytes recalled, want %d and about %d", n.table.capacity, got, entries, want)
 	}
 	n.lender.observe(500<<20, 450<<20-n.table.EntryBytes())
@@ -120,8 +120,8 @@ func TestLoansStayWithinTheLimit(t *testing.T) {
 				for _, p := range budgetSpecs {
 					taken += fillBudget(n.Shares.Of(p.port, p.name)) * p.bytes
 				}
-				taken += bytesFor(n.table.capacity)
-				if taken > memory+bytesFor(1) || n.table.capacity < entries {
+				taken += onDisk.bytesFor(n.table.capacity)
+				if taken > memory+onDisk.bytesFor(1) || n.table.capacity < entries {
 					t.Fatalf("%d MiB, %d entries, %s %s first: %d MiB are taken, with room for %d entries",
 						memory>>20, entries, first.port, first.name, taken>>20, n.table.capacity)
 				}

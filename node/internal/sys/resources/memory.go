@@ -45,10 +45,12 @@ type Config struct {
 	OwnsProcess    bool
 	ExtraUsageKeys int   // by how much --usage-keys exceeds its default
 	TelemetryBytes int64 // for the queues of the access log and of spans
+	MemoryFiles    MemoryFiles
 	Log            *slog.Logger
 
-	members int   // cluster size, rounded up; 0: at most memberStep
-	state   int64 // the bytes that the table has given to policies, overrides and blocks
+	members    int   // cluster size, rounded up; 0: at most memberStep
+	state      int64 // the bytes that the table has given to policies, overrides and blocks
+	otherFiles int64 // MemoryFiles.OtherBytes, rounded up
 }
 
 // A Watch tracks how much memory this process may use. The limit of a container can change while
@@ -83,7 +85,9 @@ func NewWatch(c *Config) *Watch {
 	}
 	limit := debug.SetMemoryLimit(-1)
 	w := &Watch{cfg: c, files: openFiles(), hasGOMEMLIMIT: limit != math.MaxInt64 && limit != ownLimit.Load()}
+	w.lender.cost = c.entryCost()
 	w.replan()
+	w.observeFiles()
 	w.observeLimit(readLimit())
 	w.open()
 	return w
@@ -123,8 +127,8 @@ func (w *Watch) observeLimit(limit int64) bool {
 		w.cfg.Log.Warn("memory limit is too low", "memory_mb", limit>>20, "needs_mb", minMemoryBytes>>20,
 			"hint", "the process may be OOM-killed and lose its counters; raise the memory limit")
 	}
-	fits := entriesThatFit(w.plan.tableBytes)
-	if excess := int64(w.cfg.MaxEntries) - fits; excess*entryBytes > limit/10 {
+	fits := w.cfg.entryCost().entriesThatFit(w.plan.tableBytes)
+	if excess := int64(w.cfg.MaxEntries) - fits; excess*w.cfg.entryCost().planned() > limit/10 {
 		w.cfg.Log.Warn("max-counters exceeds the memory limit",
 			"max_lines", w.cfg.MaxEntries, "fits", fits, "memory_mb", limit>>20,
 			"hint", "the process may be OOM-killed and lose its counters; lower --max-counters or raise the memory limit")
@@ -163,7 +167,7 @@ func (w *Watch) roomForChanges(table Table) (room, overdraft int64) {
 		return 2 * maxStateBytes, 0
 	}
 	both := w.cfg.state + w.plan.tableBytes
-	needed := max(bytesFor(table.Entries()*counterGrowthPercent/100), both/minTableDivisor)
+	needed := max(w.cfg.entryCost().bytesFor(table.Entries()*counterGrowthPercent/100), both/minTableDivisor)
 	return w.deductedChanges + max(w.plan.tableBytes-w.lender.lentBytes()-needed, 0), both / overdraftDivisor
 }
 
@@ -179,8 +183,8 @@ func (w *Watch) sizeState(table Table) {
 	w.State.overdraft.Store(overdraft)
 }
 
-// limitHeap sets the soft limit of the heap. It deducts the table's bytes, which the garbage
-// collector does not see.
+// limitHeap sets the soft limit of the heap. It deducts the bytes of the table and of files in memory,
+// which the garbage collector does not see.
 func (w *Watch) limitHeap(tableBytes int64) {
 	if !w.cfg.OwnsProcess || w.hasGOMEMLIMIT || w.limit == 0 {
 		return
@@ -220,7 +224,8 @@ func (w *Watch) followLimits(table Table, members int) {
 	if changed {
 		w.cfg.Log.Info("memory limit changed", "memory_mb", w.limit>>20, "max_lines", w.MaxEntries())
 	}
-	if w.followState(table) || grown || changed {
+	haveFilesChanged := w.observeFiles()
+	if w.followState(table) || grown || changed || haveFilesChanged {
 		w.Shares.resize(w.plan, w.pool)
 		w.lender.resize(table, w.plan.tableBytes, w.cfg.MaxEntries)
 	}
@@ -228,9 +233,10 @@ func (w *Watch) followLimits(table Table, members int) {
 
 // rebalance follows the use of memory by the table and the ports.
 func (w *Watch) rebalance(table Table) {
-	w.lender.observe(w.limit, liveBytes())
+	files := w.fileBytes(table)
+	w.lender.observe(w.limit, liveBytes()+files)
 	w.pool.Repay()
-	w.limitHeap(table.EntryBytes())
+	w.limitHeap(table.EntryBytes() + files)
 	w.sizeState(table)
 }
 

@@ -19,7 +19,7 @@ func TestSizingRuleOfTheManual(t *testing.T) {
 	for _, c := range []*Config{fewPorts, everyPort, &grpcProxy} {
 		for counters := int64(1000); counters < 100_000_000; counters += counters / 10 {
 			memory := nodeMiB<<20 + counters*counterBytes
-			if fits := entriesThatFit(planFor(memory, 0, c).tableBytes); fits < counters {
+			if fits := onDisk.entriesThatFit(planFor(memory, 0, c).tableBytes); fits < counters {
 				t.Errorf("%d MiB hold %d counters, want at least %d", memory>>20, fits, counters)
 			}
 		}
