@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,5 +46,29 @@ func TestTheFolderIsSynced(t *testing.T) {
 			return err
 		}
 		return kit.Unless(want.Match(calls), "want fsync of the file, rename, fsync of the directory; got:\n%s", calls)
+	})
+}
+
+// Windows and some network file systems cannot sync a directory. The files are saved all the same.
+func TestAFolderThatCannotBeSyncedIsNoError(t *testing.T) {
+	t.Parallel()
+	strace := prereq.Program(t, "strace")
+	dir, trace := t.TempDir(), filepath.Join(t.TempDir(), "trace")
+	port := kit.FreePorts(t, 1)[0]
+	node, err := kit.NewGroup(t).Start(proc.Spec{Name: "traced", Path: strace, Args: []string{
+		"-D", "-f", "-o", trace, "-P", dir, "-e", "trace=fsync", "-e", "inject=fsync:error=EINVAL",
+		kit.Binary, "serve", "--name", "n0", "--port", strconv.Itoa(port), "--data", dir, "--drain", "0",
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	kit.BecomesHealthy(t, kit.Loopback(port+server.AdminOffset), node)
+	kit.Expect(t, kit.ExitOK, "allowed", "check", "--addr", kit.Loopback(port), "k", "5/1h")
+	if err := node.Stop(proc.StopTimeout); err != nil || strings.Contains(node.Tail(100), "cannot") {
+		t.Errorf("the node has ended with %v; want no error, also in its log\n%s", err, node.Tail(100))
+	}
+	kit.WaitFor(t, "a sync has failed", func() bool {
+		calls, _ := os.ReadFile(trace)
+		return strings.Contains(string(calls), "INJECTED")
 	})
 }
