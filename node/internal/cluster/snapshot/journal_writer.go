@@ -14,9 +14,9 @@ import (
 
 const (
 	// A start reads the journal into memory. So it grows only to 1/journalDivisor of the snapshot, or else to
-	// smallJournal, which takes no noticeable time. It never exceeds that fraction of the snapshot of a full table.
+	// smallJournal, which takes less than half a second to read. It never exceeds that fraction of a full table's snapshot.
 	journalDivisor = 4
-	smallJournal   = 32 << 20
+	smallJournal   = 16 << 20
 	// maxJournalAge bounds what is lost with the journal, as in a rollback to release 0.12.0 after a crash.
 	maxJournalAge = 7 * 24 * time.Hour
 	// fullBatch is the size at which a save begins another batch, so that it needs little memory.
