@@ -101,7 +101,9 @@ func (p *proxies) startAll() (nodes []*proc.Node) {
 	for _, n := range nodes {
 		p.awaitLog(n, "proxy listening")
 	}
-	awaitSettled(p.T, nodes...)
+	if len(nodes) > 1 {
+		awaitSettled(p.T, nodes...)
+	}
 	return nodes
 }
 
