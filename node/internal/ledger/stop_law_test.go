@@ -297,7 +297,7 @@ func TestReportsHaveAGapUntilThePredecessorsRequestsHaveEnded(t *testing.T) {
 	})
 }
 
-// The second node gets its settlements only after the holders of some have been stopped at once.
+// n1 hands its counters to n0, and loses contact with it before its requests end.
 func TestUndeliveredSettlementsWaitForTheNextStart(t *testing.T) {
 	t.Parallel()
 	runStopping(t, 2, func(s *stopping) {
@@ -306,11 +306,14 @@ func TestUndeliveredSettlementsWaitForTheNextStart(t *testing.T) {
 			s.stream(s.proxyOf(1), fmt.Sprint("user", i), 12*time.Second, true)
 		}
 		s.streams.Go(func() {
-			time.Sleep(8 * time.Second)
+			time.Sleep(10 * time.Second)
 			s.cut(s.nodes[0], s.nodes[1])
 			s.cut(s.nodes[1], s.nodes[0])
 		})
-		s.streams.Go(func() { s.terminate(0) })
+		s.streams.Go(func() {
+			time.Sleep(3 * time.Second)
+			s.terminate(0)
+		})
 		s.terminate(1)
 		s.streams.Wait()
 		s.heal()
