@@ -161,13 +161,24 @@ func (w *Watch) followState(table Table) bool {
 	return true
 }
 
+// deductStoredChanges is the first followState. It leaves the restored counters no room to grow, because they had none
+// beside these changes before the restart.
+func (w *Watch) deductStoredChanges(table Table) {
+	spare := w.plan.tableBytes - w.cfg.entryCost().bytesFor(table.Entries())
+	w.deductedChanges = min(sumOf(w.State.users.Changes), max(spare, 0))
+	w.followState(table)
+}
+
 // roomForChanges returns what changes can take while the table keeps its counters, and one part of their overdraft.
 func (w *Watch) roomForChanges(table Table) (room, overdraft int64) {
 	if w.limit == 0 {
 		return 2 * maxStateBytes, 0
 	}
 	both := w.cfg.state + w.plan.tableBytes
-	needed := max(w.cfg.entryCost().bytesFor(table.Entries()*counterGrowthPercent/100), both/minTableDivisor)
+	needed := both / minTableDivisor
+	if entries := table.Entries(); w.cfg.MaxEntries == 0 && entries > minEntries { // otherwise the capacity does not give way
+		needed = max(needed, w.cfg.entryCost().bytesFor(entries*counterGrowthPercent/100))
+	}
 	return w.deductedChanges + max(w.plan.tableBytes-w.lender.lentBytes()-needed, 0), both / overdraftDivisor
 }
 
@@ -203,6 +214,7 @@ func (w *Watch) MaxEntries() int { return cmp.Or(w.cfg.MaxEntries, w.plan.maxEnt
 // or the cluster grows, until the tasks end. members returns the size of the cluster. Follow
 // returns at once.
 func (w *Watch) Follow(table Table, members func() int, tasks *wait.Tasks) {
+	w.deductStoredChanges(table)
 	w.lender.resize(table, w.plan.tableBytes, w.cfg.MaxEntries)
 	w.rebalance(table)
 	if w.cfg.OwnsProcess && !hasGOGC() {

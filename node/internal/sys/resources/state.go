@@ -84,11 +84,13 @@ func (s *State) ceilingOf(budget, overdraftParts int64) ceiling {
 func (s *State) overrideCeiling() ceiling { return s.ceilingOf(s.maxBytes.Load(), overrideOverdraft) }
 
 // policyBudget does not count overrides and blocks, so that a script which sets many keeps no push out.
-func (s *State) policyBudget() int64 {
+func (s *State) policyBudget() int64 { return s.maxBytes.Load() + s.overrideBytes() }
+
+func (s *State) overrideBytes() int64 {
 	if s.users.Overrides == nil {
-		return s.maxBytes.Load()
+		return 0
 	}
-	return s.maxBytes.Load() + s.users.Overrides()
+	return s.users.Overrides()
 }
 
 // Admit returns an error for the operator if this many more bytes of policies or tables do not fit.
@@ -118,7 +120,7 @@ func (c ceiling) describe(used int64) string {
 
 func (c ceiling) remedy() string {
 	if c.isByCounters {
-		return "remove some, give the nodes more memory, or lower --max-counters"
+		return "remove some, give the nodes more memory, or set a lower --max-counters"
 	}
 	return "remove some, or give the nodes more memory"
 }
@@ -126,7 +128,11 @@ func (c ceiling) remedy() string {
 // Shortage returns a warning for the operator if changes will soon be refused, or else "".
 func (s *State) Shortage() string {
 	used, c := s.used(), s.overrideCeiling()
-	if used*100 < c.bytes*NearlyFullPercent {
+	others := int64(0)
+	if c.isByCounters { // large policies beside a full table still leave the overdraft
+		others = used - s.overrideBytes()
+	}
+	if (used-others)*100 < (c.bytes-others)*NearlyFullPercent {
 		return ""
 	}
 	return fmt.Sprintf("The memory for changes is nearly full: %s. Beyond that, overrides and blocks are refused. To make room, %s.",

@@ -132,3 +132,29 @@ func TestAFloodLeavesRoomForBlocks(t *testing.T) {
 		t.Errorf("%d blocks are accepted beside a full cache, and then %q; want over 1,000", quiet+warned, err)
 	}
 }
+
+func TestARestartedNodeWithAFullTableTakesBlocks(t *testing.T) {
+	before := newStateNode(0)
+	if err := before.push(10 << 20); err != nil {
+		t.Fatal(err)
+	}
+	n := newStateNode(before.table.capacity)
+	n.policies = before.policies
+	n.deductStoredChanges(n.table)
+	n.follow()
+	if warning := n.State.Shortage(); warning != "" || n.table.capacity < n.table.entries {
+		t.Errorf("the warning is %q, with room for %d of %d counters; want none, and all", warning, n.table.capacity, n.table.entries)
+	}
+	if quiet, _, err := n.blockUntilRefused(); quiet < 1000 {
+		t.Errorf("%d blocks are accepted without a warning, and then %q; want over 1,000", quiet, err)
+	}
+}
+
+func TestChangesCannotEvictFromAFixedCapacity(t *testing.T) {
+	n := newStateNode(newStateNode(0).table.capacity)
+	n.cfg.MaxEntries = int(n.table.entries)
+	n.follow()
+	if err := n.State.AdmitOverride(n.plan.state); err != nil {
+		t.Errorf("with --max-counters, AdmitOverride of the whole budget = %v, want nil", err)
+	}
+}
