@@ -15,6 +15,11 @@ import (
 // This file applies a network partition to checks. Package side decides whether there is one, and
 // side/minority.go explains how a minority rejoins.
 
+// HasMissedItsCluster reports whether the node knows that it has other members, and has met none since it started.
+func (n *Node) HasMissedItsCluster() bool {
+	return n.split.Load() != nil && len(n.Gossip().View().Members) == 1
+}
+
 // onSplit returns the check's on_split, or the node's if the check has none. If neither is set, a check that
 // fails closed must not get its limit on two sides.
 func (n *Node) onSplit(c *transport.Check) transport.OnSplit {

@@ -290,11 +290,7 @@ func (s *Server) newPortalBackend() *portal.Backend {
 // mayBeOutdated reports whether the node may have missed changes while it was down: it has yet to synchronize, or it
 // serves without having met any of the members that it expects.
 func (s *Server) mayBeOutdated() bool {
-	if s.c.NoNetwork {
-		return false
-	}
-	gossip := s.node.Gossip()
-	return !s.manager.Synchronized() || (len(gossip.View().Members) == 1 && !gossip.Alone() && !s.node.Stats().IsOnlyMember)
+	return !s.c.NoNetwork && (!s.manager.Synchronized() || s.node.HasMissedItsCluster())
 }
 
 // openPortal creates the door for customer pages, if they are enabled.

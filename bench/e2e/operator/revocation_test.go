@@ -127,3 +127,19 @@ func TestANodeThatMissedARevocationServesNoLinkAlone(t *testing.T) {
 		t.Errorf("another link after the nodes have met: status %d, want 200", got)
 	}
 }
+
+// The chart passes --join with a DNS name, also to a single replica.
+func TestASingleReplicaServesLinks(t *testing.T) {
+	t.Parallel()
+	c := kit.StartCluster(t, 1, "--data", t.TempDir(), "--drain", "0", "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy),
+		"--secret-file", kit.TempFile(t, "secret", "a secret of the whole cluster"), "--customer-pages", "https://limits.example.com")
+	n := c.Nodes[0]
+	out, _ := kit.Stint(t, "customer", "link", "user=4", "--admin", n.Admin())
+	url, _, _ := strings.Cut(out, "\n")
+	_, port, _ := strings.Cut(n.Gossip(), ":")
+	n.Args = append(n.Args, "--join", "localhost:"+port, "--join-wait", "1s")
+	kit.RestartAll(t, c)
+	if got, _ := kit.Fetch(t, http.DefaultClient, "http://"+n.Checks()+strings.TrimPrefix(url, "https://limits.example.com")); got != http.StatusOK {
+		t.Errorf("status %d, want 200", got)
+	}
+}
