@@ -374,7 +374,7 @@ func awaitFirstSnapshot(t *testing.T, dir string) {
 		if err != nil {
 			return err
 		}
-		unfinished, _ := filepath.Glob(filepath.Join(dir, ".tmp-*"))
+		unfinished, _ := filepath.Glob(filepath.Join(dir, "*.snapshot[0-9]*"))
 		return kit.Unless(info.Size() > 0 && len(unfinished) == 0, "the snapshot has %d bytes, and %v are being written", info.Size(), unfinished)
 	})
 }

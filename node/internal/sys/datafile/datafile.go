@@ -4,18 +4,19 @@ package datafile
 
 import (
 	"bufio"
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/moby/sys/atomicwriter"
+	"github.com/natefinch/atomic"
 )
 
 // Replace writes a file, and waits until it is on disk. After an error the previous file is still there.
@@ -25,21 +26,9 @@ func Replace(path string, write func(io.Writer) error) error {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), RemoveUnfinished(path)); err != nil {
 		return err
 	}
-	ctx, discard := context.WithCancel(context.Background())
-	defer discard()
-	f, err := atomicwriter.NewWithContext(ctx, path, 0o600)
-	if err != nil {
-		return err
-	}
-	_, _ = f.Write(nil) // without any write, Close would keep the previous file; it cannot fail unless the next ones do
-	w := bufio.NewWriterSize(f, 64<<10)
-	if err := errors.Join(write(w), w.Flush()); err != nil {
-		discard()
-		f.Close()
-		return err
-	}
-	if err := f.Close(); err != nil {
-		return err
+	c := content{write: write}
+	if err := atomic.WriteFile(path, &c); err != nil {
+		return cmp.Or(c.err, err) // the library does not wrap errors
 	}
 	// The library leaves this out. Some systems cannot sync a directory, and the file is saved all the same.
 	if dir, err := os.Open(filepath.Dir(path)); err == nil {
@@ -47,6 +36,19 @@ func Replace(path string, write func(io.Writer) error) error {
 		dir.Close()
 	}
 	return nil
+}
+
+// A content is a reader for io.Copy, which prefers WriteTo. So a file need not be in memory as a whole.
+type content struct {
+	io.Reader
+	write func(io.Writer) error
+	err   error
+}
+
+func (c *content) WriteTo(file io.Writer) (int64, error) {
+	w := bufio.NewWriterSize(file, 64<<10)
+	c.err = errors.Join(c.write(w), w.Flush())
+	return 0, c.err
 }
 
 // followLink returns the file that a symbolic link names. Any other path stays as it is.
@@ -60,16 +62,15 @@ func followLink(path string) string {
 	return path
 }
 
-const (
-	// tempPrefix begins the name that the library gives a file until it is complete. A random number ends it.
-	tempPrefix = ".tmp-"
-	// formerTempSuffix ends that name in release 0.12.0.
-	formerTempSuffix = ".new"
-)
+// formerTempSuffix ends the name of an incomplete file in release 0.12.0.
+const formerTempSuffix = ".new"
+
+// numberedExtension matches the name that the library gives a file until it is complete: its own, and a random number.
+var numberedExtension = regexp.MustCompile(`\.[a-z-]*[a-z]\d+$`)
 
 // IsUnfinished reports whether a path is that of an incomplete replacement.
 func IsUnfinished(path string) bool {
-	return strings.HasPrefix(filepath.Base(path), tempPrefix) || strings.HasSuffix(path, formerTempSuffix)
+	return numberedExtension.MatchString(path) || strings.HasSuffix(path, formerTempSuffix)
 }
 
 // Unfinished returns the incomplete replacements of a file: the one that is being written, or what a crash has left.
@@ -77,8 +78,8 @@ func Unfinished(path string) (paths []string) {
 	dir, name := filepath.Split(followLink(path))
 	files, _ := os.ReadDir(filepath.Clean(dir)) // whoever opens the path reports the error
 	for _, file := range files {
-		number, isTemp := strings.CutPrefix(file.Name(), tempPrefix+name)
-		if (isTemp && strings.Trim(number, "0123456789") == "") || file.Name() == name+formerTempSuffix {
+		number, isTemp := strings.CutPrefix(file.Name(), name)
+		if (isTemp && number != "" && strings.Trim(number, "0123456789") == "") || file.Name() == name+formerTempSuffix {
 			paths = append(paths, filepath.Join(dir, file.Name()))
 		}
 	}

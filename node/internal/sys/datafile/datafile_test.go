@@ -19,7 +19,7 @@ func text(s string) func(io.Writer) error {
 }
 
 func TestReplace(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "made", "file")
+	path := filepath.Join(t.TempDir(), "made", "a.snapshot")
 	if err := Replace(path, text("one")); err != nil {
 		t.Fatal(err)
 	}
