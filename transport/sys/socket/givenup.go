@@ -53,6 +53,9 @@ func HasGivenUpRequest(c net.Conn, isFirst bool) bool {
 
 // SinceLastByte returns how long ago a connection has last received data. It is 0 where HasGivenUp is always false.
 func SinceLastByte(c net.Conn) time.Duration {
+	if secure, ok := c.(*tls.Conn); ok {
+		c = secure.NetConn()
+	}
 	if raw := rawConnOf(c); raw != nil {
 		return sinceLastByte(raw)
 	}

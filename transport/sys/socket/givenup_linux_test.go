@@ -123,3 +123,12 @@ func TestATLSClientMayCloseItsSideAfterItsFirstRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestSinceLastByteSeesThroughTLS(t *testing.T) {
+	caller, served := callerAndServed(t)
+	io.WriteString(caller, "request")
+	wait()
+	if got := SinceLastByte(tls.Server(Direct(served), nil)); got == 0 {
+		t.Error("SinceLastByte() = 0, want the time for which the request has waited")
+	}
+}
