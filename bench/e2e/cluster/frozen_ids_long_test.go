@@ -11,7 +11,7 @@ import (
 
 func TestAFreezeThatOutlastsTheIDsBillsNothingTwice(t *testing.T) {
 	t.Parallel()
-	if inDoubt := freezeBeforeReading(t, kit.StartWithDisks(t, 3), 75*time.Second); inDoubt != batchSize {
-		t.Errorf("%d checks are in doubt, want the %d refunds", inDoubt, batchSize)
+	if inDoubt := freezeBeforeReading(t, kit.StartWithDisks(t, 3), 75*time.Second); inDoubt != 2*batchSize {
+		t.Errorf("%d checks are in doubt, want the %d checks and refunds", inDoubt, 2*batchSize)
 	}
 }

@@ -41,15 +41,12 @@ type watchedConn interface {
 
 // isTooLate reports whether a direct check with its caller's ID is to be skipped. It also notes any doubt.
 //
-// A charge, a refund or a reservation whose client has left still applies while its ID is known, because it may never
-// be repeated. A settlement finds its reservation only once, however late it is.
+// A check whose client has left still applies while its ID is known, because it may never be repeated.
+// A settlement finds its reservation only once, however late it is.
 func (c *call) isTooLate(check *transport.Check) bool {
-	isAsk := check.Op == bucket.Once && check.Hits > 0 && check.Waiter == nil
 	switch {
 	case check.Job == 0 || check.Op == bucket.Settle || check.Op == bucket.Renew:
 		return false
-	case c.hasGivenUp && isAsk:
-		return true
 	case c.unreadTime() < maxIDAge:
 		return false
 	case !c.hasGivenUp || check.Op != bucket.Reserve:

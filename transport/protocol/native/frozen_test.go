@@ -45,7 +45,8 @@ func TestWhatAFreezeLeavesInDoubt(t *testing.T) {
 	}{
 		"no freeze":                         {fields: ask},
 		"a check without an ID":             {freeze: freeze{deciding: short}},
-		"an unread check":                   {fields: ask, freeze: freeze{unread: long}, wantSkipped: true},
+		"an unread check":                   {fields: ask, freeze: freeze{unread: short}},
+		"an unread check, for long":         {fields: ask, freeze: freeze{unread: long}, wantSkipped: true, wantDoubt: true},
 		"an unread refund":                  {fields: refund, freeze: freeze{unread: short}},
 		"an unread refund, for long":        {fields: refund, freeze: freeze{unread: long}, wantSkipped: true, wantDoubt: true},
 		"an unread charge, for long":        {fields: ask + `,"charge":true`, freeze: freeze{unread: long}, wantSkipped: true, wantDoubt: true},

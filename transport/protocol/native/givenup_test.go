@@ -14,12 +14,13 @@ type givenUpConn struct{ leftConn }
 func (givenUpConn) HasGivenUp() bool { return true }
 
 // What would spend hits is skipped. What ends a job or gives hits back still counts, because nobody would repeat it.
+// So does a check with an ID, which a repeat cannot double.
 func TestWhatIsSkippedAfterTheClientHasGivenUp(t *testing.T) {
 	const direct, byPolicy = `"key":"k","limits":["5/1h"]`, `"attributes":{"ip":"192.0.2.1"}`
 	for fields, wantSkipped := range map[string]bool{
 		direct:                              true,
 		byPolicy:                            true,
-		direct + `,"id":"1"`:                true,
+		direct + `,"id":"1"`:                false,
 		direct + `,"id":"1","hits":-1`:      false,
 		direct + `,"id":"1","charge":true`:  false,
 		direct + `,"id":"1","reserve":true`: false,
