@@ -221,7 +221,11 @@ func partsOf(s *Server) []lifecycle.Part {
 				})
 				s.denials.HandOver(stop.Within(handoffTime / 8))
 			}),
-			Stores: []lifecycle.Store{{File: datafile.Denials, Failure: func() error { return s.denials.SaveFailure() }}},
+			Stores: []lifecycle.Store{{
+				File:    datafile.Denials,
+				Failure: func() error { return s.denials.SaveFailure() },
+				Copy:    func(begin func(size int64) (io.Writer, error)) error { return s.denials.CopyFile(begin) },
+			}},
 		},
 		{
 			Name:     "ends of earlier requests",

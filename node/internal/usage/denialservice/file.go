@@ -106,6 +106,22 @@ func (f *file) append(batches iter.Seq[*denials.Batch]) error {
 	return f.journal.Append(record.Bytes())
 }
 
+// backUp writes the logs as a stopped node leaves them. It calls begin with their size, unless there are none.
+func (f *file) backUp(begin func(size int64) (io.Writer, error)) error {
+	if err := f.awaitLoaded(); err != nil {
+		return err
+	}
+	var lines bytes.Buffer
+	if err := writeLines(&lines, f.store.All()); err != nil || lines.Len() == 0 {
+		return err
+	}
+	w, err := begin(int64(lines.Len()))
+	if err == nil {
+		_, err = lines.WriteTo(w)
+	}
+	return err
+}
+
 func writeLines(w io.Writer, batches iter.Seq[*denials.Batch]) error {
 	lines := json.NewEncoder(w)
 	for b := range batches {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -104,5 +105,20 @@ func TestAStopLeavesLines(t *testing.T) {
 	var b denials.Batch
 	if err := json.Unmarshal(content, &b); err != nil || len(b.Logs) != 3 || logsIn(t, content) != 3 {
 		t.Errorf("the file has %q (%v), want a line with 3 logs", content, err)
+	}
+}
+
+func TestABackupHasLines(t *testing.T) {
+	f := openLogs(t, filepath.Join(t.TempDir(), "n0.denials"), 1)
+	f.deny(0, 3)
+	f.saved(noon, false)
+	var backup bytes.Buffer
+	var size int64
+	if err := f.backUp(func(n int64) (io.Writer, error) { size = n; return &backup, nil }); err != nil {
+		t.Fatal(err)
+	}
+	var b denials.Batch
+	if err := json.Unmarshal(backup.Bytes(), &b); err != nil || len(b.Logs) != 3 || size != int64(backup.Len()) {
+		t.Errorf("the backup of %d bytes has %q (%v), want a line with 3 logs", size, &backup, err)
 	}
 }

@@ -3,6 +3,7 @@
 package denialservice
 
 import (
+	"io"
 	"log/slog"
 	"time"
 
@@ -64,6 +65,11 @@ func (s *Service) Stop() { _ = s.saver.Stop(saver.StopTimeout) }
 
 // SaveFailure returns why the latest save of the denials has failed, or nil.
 func (s *Service) SaveFailure() error { return s.saver.Failure() }
+
+// CopyFile writes the file for a backup, to the writer that begin returns. It requires Config.Data.
+func (s *Service) CopyFile(begin func(size int64) (io.Writer, error)) error {
+	return s.file.backUp(begin)
+}
 
 // A request is a peer.QueryDenials. It has either copies to keep, or the callers to search for.
 type request struct {
