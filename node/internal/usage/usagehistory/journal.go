@@ -48,7 +48,7 @@ func (d *disk) journalPath() string { return datafile.UsageJournal.Path(filepath
 
 // newJournal returns the empty journal that follows the commit of some changes.
 func (d *disk) newJournal(committed *changes, now time.Time) *journal {
-	j := &journal{file: datafile.NewJournal(d.journalPath(), committed.state.journalID), committedAt: now}
+	j := &journal{file: datafile.NewJournal(d.journalPath(), []byte(committed.state.JournalID)), committedAt: now}
 	j.note(committed)
 	return j
 }
@@ -111,7 +111,7 @@ func (r *run) changesSince(earlier *run) run {
 // replayJournal adds the journal to the index of its database. If it is damaged, the records before the damage count. Their
 // runs then end early, which is a gap.
 func (d *disk) replayJournal(index *fileIndex) error {
-	if index.journalID == nil {
+	if index.JournalID == "" {
 		return nil
 	}
 	runs := runSet{}
@@ -119,7 +119,7 @@ func (d *disk) replayJournal(index *fileIndex) error {
 		runs.learn(&index.Runs[i])
 	}
 	index.journaled = map[blockID][]byte{}
-	err := datafile.NewJournal(d.journalPath(), index.journalID).Read(func(record []byte) error {
+	err := datafile.NewJournal(d.journalPath(), []byte(index.JournalID)).Read(func(record []byte) error {
 		return replayRecord(record, runs, index.journaled)
 	})
 	if errors.Is(err, datafile.ErrJournalDamaged) {

@@ -2,6 +2,7 @@ package usagehistory
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,9 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"go.etcd.io/bbolt"
+	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/stint-limiter/stint/node/internal/usage"
 )
@@ -131,4 +135,46 @@ func TestACommitLeavesEverythingInTheDatabase(t *testing.T) {
 		mustSucceed(t, os.WriteFile(Path(dir, "n0"), backup.Bytes(), 0o600))
 		expectEqual(t, "the rows of a copy after "+name, rows(runQuery(t, firstHour.To, firstHour, opened(t, dir)), ""), rowsOfRequests(1))
 	}
+}
+
+func TestACommitThatDoesNotFitKeepsTheJournal(t *testing.T) {
+	dir := t.TempDir()
+	h := opened(t, dir)
+	h.add(slice(monday, "user=1", search, 1))
+	mustSucceed(t, h.SaveChanges(monday))
+	h.disk.db.MaxSize, h.disk.db.AllocSize = 256<<10, 4<<10
+	large, _ := bulk(2000)
+	h.put(blockID{Run: h.Self, Unit: Day, Start: monday.Add(day).Unix()}, large)
+	if err := h.Save(monday); !errors.Is(err, bbolterrors.ErrMaxSizeReached) {
+		t.Fatalf("Save() = %v, want %v", err, bbolterrors.ErrMaxSizeReached)
+	}
+	mustSucceed(t, h.Close())
+	expectEqual(t, "the rows after a crash", rows(runQuery(t, firstHour.To, firstHour, opened(t, dir)), ""), rowsOfRequests(1))
+}
+
+// findGoneWithoutJournal changes a file as a release from before journals does at its start after a crash.
+func findGoneWithoutJournal(t *testing.T, path string, now time.Time) {
+	db, err := bbolt.Open(path, 0o600, nil)
+	mustSucceed(t, err)
+	defer db.Close()
+	mustSucceed(t, db.Update(func(tx *bbolt.Tx) error {
+		var known struct {
+			Runs     []run    `json:"runs"`
+			Horizons horizons `json:"horizons"`
+		}
+		bucket := tx.Bucket([]byte(stateBucket))
+		mustSucceed(t, json.Unmarshal(bucket.Get([]byte(stateBucket)), &known))
+		known.Runs[0].GoneAt = now.Unix()
+		encoded, err := json.Marshal(known)
+		return errors.Join(err, bucket.Put([]byte(stateBucket), encoded))
+	}))
+}
+
+func TestTheJournalOfACrashMakesNoGapAfterARollback(t *testing.T) {
+	dir, h, _ := crashed(t, 3)
+	findGoneWithoutJournal(t, h.Path, monday.Add(time.Hour))
+	next, now := opened(t, dir), monday.Add(7*day)
+	next.observe([]Member{{RunID: next.Self, IsLive: true}}, now)
+	week := export(t, next, Export{Query: Query{From: monday.Add(day), To: now}}, now)
+	expectEqual(t, "the gaps of the week after the crash", gapTexts(week.Gaps), nil)
 }

@@ -16,16 +16,14 @@ import (
 //
 //	blocks              unit, start, run's start, serial, node → a block (shards.go)
 //	quarters            the same for quarters of an hour
-//	state               "state" → the runs and horizons as JSON
+//	state               "state" → a state as JSON
 //	                    "incidents" → the runs that have any, which the state may lack
-//	                    "journal" → the ID of the journal that continues this state (journal.go)
 //	minute, hour, day   start, serial → a block of this node's legacy run (formats.go)
 const (
 	blocksBucket   = "blocks"
 	quartersBucket = "quarters"
 	stateBucket    = "state"
 	incidentsKey   = "incidents"
-	journalKey     = "journal"
 
 	legacyKeySize = 16
 	keyHeadSize   = 25
@@ -35,8 +33,9 @@ const (
 type state struct {
 	Runs     []run    `json:"runs"`
 	Horizons horizons `json:"horizons"`
-	// journalID is nil in a file from before journals.
-	journalID []byte
+	// JournalID names the journal that continues this state (journal.go). A release from before journals drops the field
+	// when it writes the file. That voids the journal, whose time such a release has already closed as a gap.
+	JournalID string `json:"journal,omitempty"`
 }
 
 // A fileIndex is what a file has, without the data of its blocks.
@@ -119,15 +118,18 @@ func (d *disk) list(tx *bbolt.Tx, index *fileIndex) error {
 		}
 	}
 	if bucket := tx.Bucket([]byte(stateBucket)); bucket != nil {
-		if err := json.Unmarshal(bucket.Get([]byte(stateBucket)), &index.state); err != nil {
-			return fmt.Errorf("%w: %w", errDamaged, err)
-		}
-		index.journalID = slices.Clone(bucket.Get([]byte(journalKey)))
-		if err := index.restoreIncidents(bucket.Get([]byte(incidentsKey))); err != nil {
+		if err := index.readState(bucket); err != nil {
 			return err
 		}
 	}
 	return d.replayJournal(index)
+}
+
+func (index *fileIndex) readState(bucket *bbolt.Bucket) error {
+	if err := json.Unmarshal(bucket.Get([]byte(stateBucket)), &index.state); err != nil {
+		return fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	return index.restoreIncidents(bucket.Get([]byte(incidentsKey)))
 }
 
 // write deletes and stores blocks, and replaces the state unless it is nil. A damaged file is set aside.
@@ -135,17 +137,32 @@ func (d *disk) write(dropped []blockID, blocks []block, s *state, now time.Time)
 	if err := d.open(now); err != nil {
 		return err
 	}
-	update := func(blocks []block) error {
-		return guard(func() error { return d.db.Update(func(tx *bbolt.Tx) error { return d.update(tx, dropped, blocks, s) }) })
-	}
-	err := update(blocks)
-	if errors.Is(err, bbolterrors.ErrMaxSizeReached) && update(nil) == nil {
-		err = update(blocks) // the pages of deleted blocks are free only in the next transaction
+	update := func(tx *bbolt.Tx) error { return d.update(tx, dropped, blocks, s) }
+	makeRoom := func(tx *bbolt.Tx) error { return d.makeRoom(tx, dropped, s) }
+	commit := func(change func(*bbolt.Tx) error) error { return guard(func() error { return d.db.Update(change) }) }
+	err := commit(update)
+	if errors.Is(err, bbolterrors.ErrMaxSizeReached) && commit(makeRoom) == nil {
+		err = commit(update) // the pages of deleted blocks are free only in the next transaction
 	}
 	if errors.Is(err, errDamaged) {
 		return errors.Join(err, d.setAside(now, err))
 	}
 	return err
+}
+
+// makeRoom deletes blocks. Of the next state, which may be nil, it stores only the horizons that say what is deleted.
+// So the journal still applies.
+func (d *disk) makeRoom(tx *bbolt.Tx, dropped []blockID, next *state) error {
+	bucket := tx.Bucket([]byte(stateBucket))
+	if next == nil || bucket == nil {
+		return d.update(tx, dropped, nil, nil)
+	}
+	var stored fileIndex
+	if err := stored.readState(bucket); err != nil {
+		return err
+	}
+	stored.Horizons = next.Horizons
+	return d.update(tx, dropped, nil, &stored.state)
 }
 
 func (d *disk) update(tx *bbolt.Tx, dropped []blockID, blocks []block, s *state) error {
@@ -183,7 +200,7 @@ func (d *disk) update(tx *bbolt.Tx, dropped []blockID, blocks []block, s *state)
 			return err
 		}
 	}
-	return put([]byte(stateBucket), []byte(journalKey), s.journalID)
+	return nil
 }
 
 // read calls f with the data of blocks, which is valid until f returns. It does not call f if the

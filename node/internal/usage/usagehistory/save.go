@@ -222,7 +222,7 @@ func (h *History) write(now time.Time) error {
 
 // commit writes changes to the database, and begins a new journal.
 func (h *History) commit(c *changes, now time.Time) error {
-	c.state.journalID = []byte(rand.Text())
+	c.state.JournalID = rand.Text()
 	if err := h.disk.write(c.dropped, c.blocks, &c.state, now); err != nil {
 		return err
 	}
