@@ -93,7 +93,8 @@ func TestHealthWarnsBeforeACustomerIsDropped(t *testing.T) {
 	}{
 		{DayKeys, five, false},
 		{DayKeys, five[:1], false},
-		{2 * DayKeys, five[:1], true},
+		{3 * DayKeys, five[:1], false},
+		{4 * DayKeys, five[:2], true},
 		{DayKeys * 3 / 2, five, true},
 	} {
 		h := newHistory("", DayKeys)

@@ -326,7 +326,7 @@ func TestAFloodUnderOneRuleLeavesTheOthersExact(t *testing.T) {
 func TestOverflowIsAWarningBeforeTheDayEnds(t *testing.T) {
 	h := shrunk(newHistory("", DayKeys))
 	for hour := range 3 { // each fits
-		if warning := h.Overflow().Warning(monday); h.Overflow().Count > 0 || (warning != "") != (hour > 0) {
+		if warning := h.Overflow().Warning(monday); h.Overflow().Count > 0 || (warning != "") != (hour > 1) {
 			t.Fatalf("after %d customers: %s", hour*40_000/shrink, warning)
 		}
 		s := sliceWithKeys(monday.Add(time.Duration(hour)*time.Hour), 40_000/shrink)

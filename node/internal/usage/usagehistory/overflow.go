@@ -18,7 +18,7 @@ type Overflow struct {
 	// Last is when, and Rules under which rules, it was found last.
 	Last  time.Time
 	Rules string
-	// LastCrowded and CrowdedRules are the same for customers that exceed --usage-keys, but still fit.
+	// LastCrowded and CrowdedRules are the same for customers that still fit, but only just.
 	LastCrowded  time.Time
 	CrowdedRules string
 }
@@ -78,7 +78,7 @@ func (h *History) checkToday(now time.Time) {
 	for _, b := range blocks {
 		entries += b.entries
 	}
-	if entries <= h.capacity.Customers/usage.RulesPerCustomer {
+	if entries <= h.capacity.Customers {
 		return
 	}
 	sample, _ := h.sum(blocks, selection{ // queries report a block that cannot be read
@@ -97,9 +97,9 @@ func (h *History) checkToday(now time.Time) {
 	}
 }
 
-// crowdedRules returns the rules that exceed the stated capacity in one shard, alone or together. The margins cover the
-// error of that sample. No customer is dropped below twice the capacity.
-func (h *History) crowdedRules(shard *usage.Sums) (rules []usage.Rule) {
+// crowdedRules returns the rules with customers if those nearly fill a shard. All rules share its space. A shard drops
+// entries at twice its capacity, and the fullest one is well above this sample.
+func (h *History) crowdedRules(shard *usage.Sums) []usage.Rule {
 	customers, total := map[usage.Rule]int{}, 0
 	for i := range shard.Entries {
 		customers[shard.Entries[i].Rule] += shardCount
@@ -108,12 +108,10 @@ func (h *History) crowdedRules(shard *usage.Sums) (rules []usage.Rule) {
 	for _, n := range customers {
 		total += n
 	}
-	for _, r := range slices.SortedFunc(maps.Keys(customers), usage.Rule.Compare) {
-		if total > h.capacity.Customers*4/3 || customers[r] > h.capacity.Customers/usage.RulesPerCustomer*3/2 {
-			rules = append(rules, r)
-		}
+	if total <= h.capacity.Customers*4/3 {
+		return nil
 	}
-	return rules
+	return slices.SortedFunc(maps.Keys(customers), usage.Rule.Compare)
 }
 
 func namesOf(rules []usage.Rule) string {
