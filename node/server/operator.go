@@ -197,6 +197,7 @@ func (s *Server) startHistory() {
 		Keys:         c.UsageKeys,
 		Replicas:     replicas,
 		Data:         c.Data,
+		MaxInMemory:  s.watch.MaxUsageFile(),
 		Overlapping:  s.dataWatch.Overlapping,
 		Files:        s.dataDir.Memory,
 		LivePeers:    s.manager.LivePeers,

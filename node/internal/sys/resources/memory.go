@@ -62,6 +62,7 @@ type Watch struct {
 	cfg           *Config
 	files         int64 // the file descriptor limit; 0: unknown
 	limit         int64 // the last known memory limit; 0: unknown
+	firstLimit    int64 // limit at the start, for other goroutines
 	hasGOMEMLIMIT bool  // the operator has set GOMEMLIMIT
 	plan          plan
 	bounds        atomic.Pointer[map[[2]string]bound] // those of plan, for other goroutines
@@ -89,6 +90,7 @@ func NewWatch(c *Config) *Watch {
 	w.replan()
 	w.observeFiles()
 	w.observeLimit(readLimit())
+	w.firstLimit = w.limit
 	w.open()
 	return w
 }

@@ -13,6 +13,17 @@ type MemoryFiles struct {
 
 func (c *Config) entryCost() entryCost { return entryCost{c.MemoryFiles.BytesPerEntry} }
 
+// usageFileDivisor leaves most of the memory to the counters. The table cannot give up more than it has.
+const usageFileDivisor = 8
+
+// MaxUsageFile returns the bytes of memory that the usage history's file may take, or 0 if it takes none.
+func (w *Watch) MaxUsageFile() int64 {
+	if w.cfg.MemoryFiles.OtherBytes == nil {
+		return 0
+	}
+	return w.firstLimit / usageFileDivisor
+}
+
 // observeFiles records the size of the other files, and reports whether the budgets have changed.
 func (w *Watch) observeFiles() bool {
 	if w.cfg.MemoryFiles.OtherBytes == nil {

@@ -24,3 +24,15 @@ func TestFilesInMemoryComeOutOfTheTable(t *testing.T) {
 		}
 	}
 }
+
+func TestTheUsageFileIsBoundedOnlyInMemory(t *testing.T) {
+	c := *fewPorts
+	c.Log = slog.New(slog.DiscardHandler)
+	if got := NewWatch(&c).MaxUsageFile(); got != 0 {
+		t.Errorf("MaxUsageFile() = %d on a disk, want 0", got)
+	}
+	c.MemoryFiles.OtherBytes = func() int64 { return 0 }
+	if w := NewWatch(&c); w.MaxUsageFile() <= 0 || w.MaxUsageFile() >= w.plan.tableBytes {
+		t.Errorf("MaxUsageFile() = %d in memory, want a part of the table's %d bytes", w.MaxUsageFile(), w.plan.tableBytes)
+	}
+}

@@ -61,6 +61,8 @@ type Config struct {
 	// Replicas is the number of other nodes that keep this node's history.
 	Replicas int
 	Data     string // the data directory; if it is empty, the history is only in memory
+	// MaxInMemory is usagehistory.Config.MaxInMemory.
+	MaxInMemory int64
 	// Files knows whether the last run has written its history. It is nil without Data.
 	Files *datadir.Memory
 	// Overlapping returns the nodes whose files are yet to be passed to Import.
@@ -115,7 +117,7 @@ func Start(c Config) *Service {
 		Log:          c.Log,
 	}
 	if c.Data != "" {
-		config.Path = usagehistory.Path(c.Data, c.Name)
+		config.Path, config.MaxInMemory = usagehistory.Path(c.Data, c.Name), c.MaxInMemory
 		config.MayImport, config.Imported = c.Files.MayImport, c.Files.DropImported
 		last, isLost := c.Files.LastUsage()
 		config.LastRun, config.HasLostFile = usagehistory.RunID(last), isLost

@@ -32,7 +32,7 @@ const (
 type disk struct {
 	path string
 	node string // whose file it is
-	max  int64  // MaxFile, or less in tests
+	max  int64  // the most bytes that it may have
 	log  *slog.Logger
 	// wasSetAside is only for the goroutine that writes.
 	wasSetAside bool

@@ -49,6 +49,8 @@ type Config struct {
 	Self RunID
 	// Path is the file in which blocks are kept. If it is empty, they are kept in memory.
 	Path string
+	// MaxInMemory bounds the bytes of a file that takes the node's memory, as on a tmpfs. It is 0 for a disk.
+	MaxInMemory int64
 	// LastRun is the node's last run that has saved a file, under any name. Its Start is 0 if only the name is known.
 	LastRun RunID
 	// HasLostFile says that the file of LastRun is gone.
@@ -131,6 +133,9 @@ func New(c Config, now time.Time) *History {
 			size = fitVolume(size, volume)
 		}
 		h.disk = &disk{path: c.Path, node: c.Self.Node, max: size, log: c.Log}
+		if c.MaxInMemory > 0 {
+			h.disk.max = min(size, fitMemory(c.MaxInMemory, h.disk.size()))
+		}
 	}
 	return h
 }
@@ -138,6 +143,10 @@ func New(c Config, now time.Time) *History {
 // fitVolume lowers the size of the file so that the snapshot has room on the same volume. It stays at
 // least MaxFile, because a file that was written with that size must open whole.
 func fitVolume(size, volume int64) int64 { return min(size, max(volume/4*3, MaxFile)) }
+
+// fitMemory returns the first multiple of a bound that holds the stored file. A file never shrinks, so evicting the
+// blocks of a larger one would free no memory.
+func fitMemory(bound, stored int64) int64 { return max((stored+bound-1)/bound, 1) * bound }
 
 // scaled returns a size for the default number of customers, raised for this history's.
 func (h *History) scaled(bytes int64) int64 { return bytes * int64(max(h.Keys, DayKeys)) / DayKeys }

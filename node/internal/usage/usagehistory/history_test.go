@@ -337,9 +337,10 @@ func TestBrokenDisk(t *testing.T) {
 
 // The file stays within its bound. Hours are evicted before the days, which are billed.
 func TestFileIsBounded(t *testing.T) {
-	h := newHistory(filepath.Join(t.TempDir(), "n0.usage"), DayKeys)
+	c := newHistory(filepath.Join(t.TempDir(), "n0.usage"), DayKeys).Config
+	c.MaxInMemory = 2 << 20 / min(shrink, 2)
+	h := New(c, monday.Add(-2*time.Hour))
 	defer h.Close()
-	h.disk.max = 2 << 20 / min(shrink, 2)
 	rng := rand.NewChaCha8([32]byte{})
 	keys := make([]string, 60/min(shrink, 2))
 	for i := range keys {
@@ -358,8 +359,8 @@ func TestFileIsBounded(t *testing.T) {
 	}
 	now := monday.Add(hours * time.Hour)
 	h.Maintain(now)
-	if err := h.Save(now); err != nil || h.disk.size() > h.disk.max {
-		t.Errorf("Save = %v with a file of %d bytes, want nil and at most %d", err, h.disk.size(), h.disk.max)
+	if err := h.Save(now); err != nil || h.disk.size() > c.MaxInMemory {
+		t.Errorf("Save = %v with a file of %d bytes, want nil and at most %d", err, h.disk.size(), c.MaxInMemory)
 	}
 	q := Query{From: monday, To: now, Key: "user=1"}
 	if r := runQuery(t, now, q, h); rows(r, "") != "user=1 search 96/96/192" || !r.Complete {

@@ -256,3 +256,12 @@ func TestANewNameImportsTheOldFile(t *testing.T) {
 		c.stop(name)
 	}
 }
+
+func TestALargerFileInMemoryOpensWhole(t *testing.T) {
+	const bound = 32 << 20
+	for stored, want := range map[int64]int64{0: bound, bound: bound, bound + 1: 2 * bound} {
+		if got := fitMemory(bound, stored); got != want {
+			t.Errorf("fitMemory(%d, %d) = %d, want %d", bound, stored, got, want)
+		}
+	}
+}
