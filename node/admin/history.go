@@ -27,6 +27,7 @@ type historyRequest struct {
 	// isFromExact and isToExact are false for a duration.
 	isFromExact, isToExact bool
 	hasTimeZone            bool
+	isStrict               bool
 	billing                string // lastBillingPeriod, currentBillingPeriod, or "" for the query's range
 	// timeZoneFrom and columns name attributes of the customers.
 	timeZoneFrom string
@@ -64,7 +65,7 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) {
 	}
 	defer func() { <-semaphore }()
 	export := usagehistory.Export{Query: q.Query, IsFromExact: q.isFromExact, IsToExact: q.isToExact, Sink: out, MayCount: lookup.MayCount}
-	export.Columns = q.columns
+	export.Columns, export.IsStrict = q.columns, q.isStrict
 	export.Tables = lookup
 	if q.To.Equal(now) {
 		export.To = time.Now() // it may have waited
@@ -133,13 +134,16 @@ func (a *api) readHistoryRequest(v url.Values, now time.Time) (*historyRequest, 
 		q.From, q.isFromExact, err = parseTime(text, now, q.TimeZone)
 		return err
 	})
-	read("denied", func(text string) (err error) {
-		q.Denied, err = strconv.ParseBool(text)
-		if err != nil {
-			err = fmt.Errorf("%q: must be true or false", text)
-		}
-		return err
-	})
+	readBool := func(name string, value *bool) {
+		read(name, func(text string) (err error) {
+			if *value, err = strconv.ParseBool(text); err != nil {
+				err = fmt.Errorf("%q: must be true or false", text)
+			}
+			return err
+		})
+	}
+	readBool("denied", &q.Denied)
+	readBool("strict", &q.isStrict)
 	read("regions", func(text string) error {
 		q.ThisRegionOnly = text == "local"
 		if !q.ThisRegionOnly && text != "all" {

@@ -283,7 +283,7 @@ func TestAnInexactReportSaysSo(t *testing.T) {
 	from, to := text(10*time.Hour), text(11*time.Hour)
 	for warning, args := range map[string][]string{
 		"the report covers " + from + " to " + to: expired,
-		"usage is kept by the minute":             {"--until", time.Now().Add(-time.Minute).UTC().Format("2006-01-02T15:04") + ":01Z"},
+		"usage is kept by the minute":             {"--since", "7d", "--until", time.Now().Add(-time.Minute).UTC().Format("2006-01-02T15:04") + ":01Z"},
 		`unknown rule "cals"`:                     {"--rule", "cals"},
 		`unknown policy "shp"`:                    {"--policy", "shp"},
 	} {
@@ -300,4 +300,8 @@ func TestAnInexactReportSaysSo(t *testing.T) {
 		kit.Expect(t, kit.ExitOK, want, append(usage(expired...), format)...)
 	}
 	kit.Expect(t, kit.ExitOK, "user=ann", usage("--since", from, "--until", to, "--strict")...)
+
+	beforeTheFirstStart := []string{"--since", text(-48 * time.Hour), "--until", text(-24 * time.Hour), "--per", "hour", "--json"}
+	kit.Expect(t, kit.ExitOK, `"complete":true`, usage(beforeTheFirstStart...)...)
+	kit.Expect(t, kit.ExitFailed, "no-history@", append(usage(beforeTheFirstStart...), "--strict")...)
 }

@@ -172,10 +172,14 @@ func (a answer) addUsage(cell func(column string) string) {
 	}
 }
 
+// firstGapIs precedes the ID of a gap in a remark, as in the error of --strict.
+const firstGapIs = "its first gap is "
+
 func (a *answer) readUsageJSON(text string, withRows bool) {
 	var report struct {
 		From, To, Detail string
 		Complete         bool
+		Gaps             []struct{ ID string }
 		Periods          []struct{ Entries []map[string]any }
 	}
 	if err := json.Unmarshal([]byte(text), &report); err != nil || report.From == "" {
@@ -188,6 +192,9 @@ func (a *answer) readUsageJSON(text string, withRows bool) {
 		a.fields[name] = f
 	}
 	a.set("complete", report.Complete)
+	if len(report.Gaps) > 0 {
+		a.remark += firstGapIs + report.Gaps[0].ID
+	}
 	if !withRows {
 		return
 	}

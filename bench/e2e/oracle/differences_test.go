@@ -2,7 +2,10 @@
 
 package oracle
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // differences are the deliberate changes since the last release. Each must correct a wrong result.
 var differences = []*difference{
@@ -16,6 +19,13 @@ var differences = []*difference{
 		},
 	},
 	{reason: "an unlimited plan spares logins and blocked routes", rewrite: limitPartners},
+	{
+		reason:           "a report of a period that no node knows is not complete",
+		changesNoCounter: true,
+		accepts: func(m *mismatch, field string) bool {
+			return (field == "complete" || field == "exit") && strings.Contains(m.newer.remark, firstGapIs+"no-history@")
+		},
+	},
 	untrustedHeadersChooseNoKey,
 	explainShowsTheSendersKey,
 }

@@ -1,19 +1,22 @@
 package billing
 
 import (
+	"net/http"
+	"regexp"
 	"slices"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/callers"
+	"github.com/stint-limiter/stint/transport/policy/pattern"
 	"github.com/stint-limiter/stint/transport/policy/request"
 )
 
-// LimitsLogins reports whether a rule counts only login names and addresses. Anyone can make those up, so they are no
-// customers.
+// LimitsLogins reports whether a rule counts login attempts, and only by login names and addresses. Anyone can make
+// those up, so they are no customers. The key alone does not tell, because customers have such names too.
 func LimitsLogins(p *policy.Policy, ruleName string) bool {
 	r := p.RuleNamed(ruleName)
-	if r == nil {
+	if r == nil || (!countsOnlyFailures(r) && !matchesOnlyLogins(r)) {
 		return false
 	}
 	hasName := func(a callers.Alternative) bool {
@@ -26,7 +29,19 @@ func LimitsLogins(p *policy.Policy, ruleName string) bool {
 	return slices.ContainsFunc(r.Alternatives, hasName) && !slices.ContainsFunc(r.Alternatives, isOther)
 }
 
-// isLoginName reports whether an attribute is what someone types into a login: a secret in which case does not matter,
+func countsOnlyFailures(r *policy.Rule) bool {
+	return r.Outcomes.Count(http.StatusUnauthorized) && !r.Outcomes.Count(http.StatusOK)
+}
+
+// loginLeaf matches the last word of paths such as /login, /users/sign_in and /wp-login.php.
+var loginLeaf = regexp.MustCompile(`(?i)(^|[-_])(log|sign)[-_]?in$`)
+
+func matchesOnlyLogins(r *policy.Rule) bool {
+	isOther := func(route pattern.Pattern) bool { return !loginLeaf.MatchString(route.Leaf()) }
+	return len(r.Patterns) > 0 && !slices.ContainsFunc(r.Patterns, isOther)
+}
+
+// isLoginName reports whether an attribute can be what someone types into a login: a secret in which case does not matter,
 // unlike in an API key. It names a customer all the same if the policy looks it up, or sells anything by it.
 func isLoginName(p *policy.Policy, attribute int) bool {
 	a := &p.Identity().Attributes[attribute]

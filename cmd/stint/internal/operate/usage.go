@@ -110,6 +110,9 @@ func (o *usageFlags) query(cmd *cobra.Command) url.Values {
 	if q.Get("rule") == show.Rule("", transport.Inline) {
 		q.Set("rule", transport.Inline)
 	}
+	if o.strict {
+		q.Set("strict", "true")
+	}
 	if len(o.columns) > 0 {
 		q.Set("columns", strings.Join(o.columns, ","))
 	}
@@ -233,6 +236,10 @@ func (u *usageTable) writeNotes(w io.Writer) {
 	u.writeWarnings(w)
 	for _, name := range slices.Sorted(maps.Keys(u.Failed)) {
 		fmt.Fprintf(w, "the history on the disk of %s is not included: %s\n", name, show.Plain(u.Failed[name]))
+	}
+	if len(u.LoginRules) > 0 {
+		fmt.Fprintf(w, "rules not included, because they count login attempts: %s. To report one, name it with --rule\n",
+			show.Plain(strings.Join(u.LoginRules, ", ")))
 	}
 	u.writeBeginning(w)
 	if len(u.InMemory) > 0 {

@@ -57,3 +57,13 @@ func TestStrictWarnsOfAHistoryThatBeginsWithinTheReport(t *testing.T) {
 		}
 	}
 }
+
+func TestABillNamesTheRulesThatItLeavesOut(t *testing.T) {
+	u := usageTable{usageReport: new(usageReport), usageFlags: new(usageFlags), zone: time.UTC}
+	u.LoginRules = []string{"login/account", "login/guesses"}
+	var out strings.Builder
+	u.writeNotes(&out)
+	if want := "login attempts: login/account, login/guesses."; !strings.Contains(out.String(), want) {
+		t.Errorf("the notes are %q, want %q in them", &out, want)
+	}
+}

@@ -91,8 +91,10 @@ func (g *reporter) reportBillingPeriods(ctx context.Context) error {
 		return nil
 	})
 	g.warnOfCustomersWithoutDay()
-	for w, t := range tallies {
-		g.periods = append(g.periods, w)
+	if len(tallies) > 0 {
+		g.periods = slices.Collect(maps.Keys(tallies))
+	}
+	for _, t := range tallies {
 		t.addOverflows(false)
 		g.result.From = minTime(g.result.From, t.from)
 		g.result.To = maxTime(g.result.To, t.to)

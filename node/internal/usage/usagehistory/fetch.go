@@ -276,7 +276,7 @@ func (f *fetching) merge(name string, a *Response, s Span, isExtra bool) error {
 	return nil
 }
 
-// keepCustomers drops the rules that have none.
+// keepCustomers drops the rules that have none, and names them in the result.
 func (g *reporter) keepCustomers(s *usage.Sums) {
 	isDropped := map[usage.Rule]bool{}
 	for _, r := range s.Rules {
@@ -284,6 +284,14 @@ func (g *reporter) keepCustomers(s *usage.Sums) {
 	}
 	s.KeepRules(func(r usage.Rule) bool { return !isDropped[r] })
 	s.Entries = slices.DeleteFunc(s.Entries, func(e usage.Entry) bool { return isDropped[e.Rule] })
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for r, dropped := range isDropped {
+		if dropped && !slices.Contains(g.result.LoginRules, ruleName(r)) {
+			g.result.LoginRules = append(g.result.LoginRules, ruleName(r))
+		}
+	}
 }
 
 func newPartTotal() *usage.Total {

@@ -62,6 +62,11 @@ func TestAFloodTakesNoCustomerFromABill(t *testing.T) {
 		for _, p := range bill.Periods {
 			rows = append(rows, p.Entries...)
 		}
+		var wantLeftOut []string
+		if limitsLogins(c.flood[0]) {
+			wantLeftOut = []string{"shop/account", "shop/login"}
+		}
+		expectEqual(t, name+": the rules that are left out", bill.LoginRules, wantLeftOut)
 		isWrong := func(r Row) bool { return r.Rule != search || r.Hits != 1 || r.HitsError != 0 }
 		if len(rows) != customers || slices.ContainsFunc(rows, isWrong) || !bill.Complete {
 			t.Errorf("%s: the bill has %d rows and the gaps %v, want %d exact ones and none", name, len(rows), gapTexts(bill.Gaps), customers)

@@ -60,6 +60,8 @@ type Result struct {
 	// Runs is set in reports by the hour. A history that is lost or restored can lack runs without knowing it, and
 	// then has no gap. Only a reader that has seen them in an earlier report can tell.
 	Runs []ReportedRun `json:"runs,omitempty"`
+	// LoginRules names the rules that a bill leaves out, each as POLICY/RULE: see Export.LimitsLogins.
+	LoginRules []string `json:"login_rules,omitempty"`
 	// Inexact is true if the result is not for exactly what the query names. Warnings says why.
 	Inexact bool `json:"inexact,omitempty"`
 	// Warnings name what may be wrong, but leaves the result complete.

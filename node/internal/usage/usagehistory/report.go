@@ -31,6 +31,9 @@ type Export struct {
 	// IsFromExact and IsToExact say that the time is meant exactly even if it has seconds. The range
 	// then includes the whole minute.
 	IsFromExact, IsToExact bool
+	// IsStrict gives a report by the hour a gap if no node knows its period. Billing jobs do not set it, because they
+	// read days before the first start, and find a lost history by the runs.
+	IsStrict bool
 	// BillingPeriod, if it is set, gives each row its own period in place of From and To.
 	BillingPeriod BillingPeriod
 	// Calendars are those that customers can have. They need BillingPeriod.
@@ -134,6 +137,7 @@ func (c Cluster) Report(ctx context.Context, e *Export, now time.Time) (Result, 
 		r.Failed = nil
 	}
 	slices.Sort(r.InMemory)
+	slices.Sort(r.LoginRules)
 	return *r, nil
 }
 
@@ -158,9 +162,11 @@ func (g *reporter) reportRange(ctx context.Context) error {
 	}
 	g.readFrom = g.result.From
 	g.readTo = g.result.To
-	if g.Each && g.Unit == Hour { // a billing job reads its period in such pieces, and finds a lost history by its runs
+	isByHour := g.Each && g.Unit == Hour
+	if isByHour {
 		g.result.Runs = g.plan.reportedRuns(g.now)
-	} else {
+	}
+	if !isByHour || g.IsStrict {
 		g.periods = []window{{g.readFrom.Unix(), g.readTo.Add(time.Second - 1).Unix()}}
 	}
 	intervals := g.intervals(g.readFrom, g.readTo, g.now)

@@ -35,7 +35,7 @@ type reportGaps struct {
 	// unanswered has the nodes that have stopped responding during the report.
 	unanswered []Gap
 	overflows  []Gap
-	// periods are those that the report is for.
+	// periods are those that the report is for. A bill has those of its customers, or else the default one.
 	periods []window
 	// openOfCustomers and acceptedOfCustomers are by ID.
 	openOfCustomers, acceptedOfCustomers map[string]Gap
@@ -150,19 +150,18 @@ func (row *ExportedRow) addGaps(gaps []Gap) {
 	}
 }
 
-// unknownPeriods returns the gaps for periods of which no node knows anything, unless another gap spans them already.
+// unknownPeriods returns the gaps of a report if no node knows anything of any of its periods, unless another gap spans
+// them already. With one known period, it is like the first bill of any cluster.
 func (g *reporter) unknownPeriods() (gaps []Gap) {
-	periods, isNamed := slices.Clone(g.periods), map[window]bool{}
-	for _, calendar := range g.Calendars {
-		if from, to, err := g.BillingPeriod("", usage.Rule{}, calendar); err == nil {
-			periods = append(periods, window{from.Unix(), to.Unix()})
-		}
-	}
-	for _, period := range periods {
+	isNamed := map[window]bool{}
+	for _, period := range g.periods {
 		from, to := period.times()
 		spansIt := func(gap Gap) bool { return !gap.From.After(from) && !gap.To.Before(to) }
 		around, isUnknown := g.plan.unknownTime(period)
-		if isUnknown && !isNamed[around] && !slices.ContainsFunc(g.sharedGaps(), spansIt) {
+		if !isUnknown {
+			return nil
+		}
+		if !isNamed[around] && !slices.ContainsFunc(g.sharedGaps(), spansIt) {
 			isNamed[around] = true
 			from, to = window{around.from, min(around.to, g.now.Unix())}.times()
 			gaps = append(gaps, Gap{From: from, To: to, Reason: reasonNoHistory, about: "no-history", hidesCustomers: true})

@@ -26,7 +26,8 @@ func TestAPeriodWithoutAnyRunIsNotComplete(t *testing.T) {
 		bill := Export{BillingPeriod: func(string, usage.Rule, usage.Calendar) (from, to time.Time, err error) {
 			return at(c.from), at(c.to), nil
 		}}
-		for _, e := range []Export{bill, {Query: Query{From: at(c.from), To: at(c.to)}}} {
+		strictByHour := Export{Query: Query{From: at(c.from), To: at(c.to), Each: true, Unit: Hour}, IsStrict: true}
+		for _, e := range []Export{bill, {Query: Query{From: at(c.from), To: at(c.to)}}, strictByHour} {
 			r := export(t, h, e, now)
 			expectEqual(t, name+": complete", r.Complete, c.wantComplete)
 			if r.Complete {
@@ -44,15 +45,27 @@ func TestAReportByTheHourHasItsRunsInsteadOfThatGap(t *testing.T) {
 	expectEqual(t, "the gaps", gapTexts(export(t, opened(t, t.TempDir()), Export{Query: q}, monday).Gaps), nil)
 }
 
-// The customers of the first billing day may not have returned since the history was lost.
-func TestABillIsNotCompleteIfOnePossiblePeriodIsUnknown(t *testing.T) {
-	first, fifteenth := usage.NewCalendar(1, 0), usage.NewCalendar(15, 0)
-	e := Export{Calendars: []usage.Calendar{first, fifteenth}}
-	e.BillingPeriod = func(_ string, _ usage.Rule, c usage.Calendar) (from, to time.Time, err error) {
-		if c == first {
-			return monday.AddDate(0, 0, -31), monday.AddDate(0, 0, -1), nil
+func TestABillIsCompleteIfThePeriodOfOneCustomerIsKnown(t *testing.T) {
+	before, during := window{monday.AddDate(0, 0, -31).Unix(), monday.Add(-day).Unix()}, window{monday.Add(-day).Unix(), monday.Add(day).Unix()}
+	for name, c := range map[string]struct {
+		// The key "" stands for customers without a billing day.
+		periods      map[string]window
+		wantComplete bool
+	}{
+		"one customer's period is before the start": {map[string]window{"": during, "user=1": during, "user=2": before}, true},
+		"only the calendar month is":                {map[string]window{"": before, "user=1": during}, true},
+		"the periods of all customers are":          {map[string]window{"": during, "user=1": before, "user=2": before}, false},
+	} {
+		h := opened(t, t.TempDir())
+		for key := range c.periods {
+			if key != "" {
+				h.add(slice(monday, key, search, 1))
+			}
 		}
-		return monday.AddDate(0, 0, -16), monday.AddDate(0, 0, 14), nil
+		e := Export{BillingPeriod: func(key string, _ usage.Rule, _ usage.Calendar) (from, to time.Time, err error) {
+			from, to = c.periods[key].times()
+			return from, to, nil
+		}}
+		expectEqual(t, name+": complete", export(t, h, e, monday.Add(2*day)).Complete, c.wantComplete)
 	}
-	wantGap(t, export(t, opened(t, t.TempDir()), e, monday.AddDate(0, 0, 20)), reasonNoHistory)
 }
