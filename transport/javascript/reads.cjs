@@ -180,10 +180,10 @@ function folded(name) {
   return name.toLowerCase().toUpperCase().replace(/[^A-Z0-9\x80-\uffff]/g, "")
 }
 
-/** @param {string} text */
+/** @param {string} text as Latin-1. A node skips its byte order mark. */
 function isJSON(text) {
   try {
-    return typeof JSON.parse(text) === "object"
+    return typeof JSON.parse(text.replace(/^\xef\xbb\xbf/, "")) === "object"
   } catch {
     return false
   }

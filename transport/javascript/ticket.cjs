@@ -97,8 +97,8 @@ class Ticket {
     const mayBeCanceled = this.hasClientLeft && (!this.#drainPause || this.watchesConnection)
     this.#status = mayBeCanceled && status >= 500 ? 499 : Math.trunc(status)
     const read = this.verdict.report_headers
-    // A node compares the query of a redirect with that of the request.
-    if (typeof headers.location === "string") headers = { ...headers, location: this.#incoming.reads?.targetOf(headers.location) }
+    // A node compares the query of a redirect with that of the request. Its fragment may have a token.
+    if (headers.location) headers = { ...headers, location: this.#incoming.reads?.targetOf(`${headers.location}`.split("#")[0]) }
     this.#headers = headerObject(read ? Object.fromEntries(read.map((name) => [name, headers[name]])) : headers)
     this.#length = Number(headers["content-length"] ?? Infinity)
   }

@@ -25,7 +25,7 @@ export async function plan(url, header, body) {
     "X-Received": String(body?.length > 0 ? crc32(body) : 0),
     "X-Seen": `${header("accept-encoding") ?? "-"} ${header("stint-would-deny") ?? "-"}`,
     ...(query.has("cost") && { "X-Cost": query.get("cost") }),
-    ...(query.has("to") && { Location: `${query.get("to")}?${query}` }),
+    ...(query.has("to") && { Location: `${query.get("to")}?${query}#${query}` }),
   }
   while (query.has("slow") && !existsSync(query.get("until"))) await sleep(10)
   if (query.has("fail")) throw new Error("the request asked for a failure")

@@ -31,7 +31,7 @@ class Plan:
             "X-Received": str(zlib.crc32(body)),
             "X-Seen": f"{headers.get('Accept-Encoding', '-')} {headers.get('Stint-Would-Deny', '-')}",
             **({"X-Cost": fields["cost"][0]} if "cost" in fields else {}),
-            **({"Location": f"{fields['to'][0]}?{query}"} if "to" in fields else {}),
+            **({"Location": f"{fields['to'][0]}?{query}#{query}"} if "to" in fields else {}),
         }
 
     def must_wait(self) -> bool:

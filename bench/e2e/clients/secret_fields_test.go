@@ -130,10 +130,11 @@ func TestMiddlewareSendsOnlyWhatThePolicyReads(t *testing.T) {
 				body: fmt.Sprintf(dotNETPart, "password", "MARK_password") + fmt.Sprintf(dotNETPart, "email", "USER") + "--b--\r\n"},
 			{line: "POST /login", contentType: json, body: `{"email":{"password":"MARK_password"}}`, begins: 1},
 			{line: "GET /teams?access_token=MARK_query&team=USER&MARK_bare", remaining: 19, begins: 1},
-			{line: "GET /Teams?status=308&to=/teams&access_token=MARK_query&team=USER", begins: 1}, // its hit goes back
+			{line: "GET /Teams?status=308&to=/teams&access_token=MARK_query&team=USER", begins: 1}, // its hit goes back, and its Location has a fragment
 			{line: "GET /teams?team=USER", remaining: 18, begins: 1},
 			{line: "POST /login", contentType: json, remaining: 43, begins: 2,
 				body: `{"password":"MARK_password","photo":"` + strings.Repeat("p", 70_000) + `","email":"USER"}`},
+			{line: "POST /login", contentType: json, body: "\uFEFF" + `{"email":"USER","password":"MARK_password"}`, remaining: 42, begins: 1},
 			{line: "POST /plain", contentType: form, body: "password=MARK_password&_method=get", remaining: 98, begins: 1},
 		} {
 			x.sends = "bearer session"

@@ -306,7 +306,9 @@ class Ticket:
         # real outcome, because its application has not been told.
         self.status = _CLIENT_LEFT if self.is_abandoned() and (status >= 500 or not self.drains) else status
         withhold = self.verdict._withhold_query  # a node compares the query of a redirect with that of the request
-        by_name = header_object((name, withhold(text) if name.lower() == "location" else text) for name, text in headers)
+        by_name = header_object(  # the fragment may have a token
+            (name, withhold(text.partition("#")[0]) if name.lower() == "location" else text) for name, text in headers
+        )
         self._headers = {name: by_name[name] for name in self.verdict.get("report_headers", by_name) if name in by_name}
         self.length = content_length(by_name.get("content-length"))
 

@@ -162,7 +162,7 @@ def _utf8(latin1: str) -> str:
 
 def _is_json(text: str) -> bool:
     try:
-        return isinstance(json.loads(text), dict | list)
+        return isinstance(json.loads(text.removeprefix("\xef\xbb\xbf")), dict | list)  # a node skips a byte order mark
     except (ValueError, RecursionError):
         return False
 
