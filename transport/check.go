@@ -137,7 +137,8 @@ type Check struct {
 	// It has a secret, and is never sent or shown.
 	FormerKey string `json:"-"`
 	// PlainKey is the readable form of a caller that a limit in code has hashed, such as "key=corp-7". A node compares
-	// it with wildcards. It may be a secret, and is never stored, shown or sent to other nodes.
+	// it with wildcards. It may be a secret, so a client sends it only to a node that asks. It is never stored, shown or
+	// sent to other nodes.
 	PlainKey string `json:"-"`
 	// Columns has what a policy's tables say about the key's customer, for usage reports. It is valid as
 	// long as Key, and is not sent with the check.
@@ -197,8 +198,6 @@ type Decision struct {
 	// job's end in the background, so that it need not be sent again. It also means that an Undo is safe
 	// whether or not the reservation has arrived.
 	KeepsEnds bool
-	// WantsPlainKey means that a wildcard applies to the check's limit in code, so its checks need a PlainKey.
-	WantsPlainKey bool
 	// Epoch and Holder identify the node that decided. They are used by explain and by refunds.
 	// Holder is empty if no node decided.
 	Epoch  uint64

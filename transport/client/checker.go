@@ -114,6 +114,9 @@ func (c *Client) checkAtNodes(r *transport.Request) (unbooked error) {
 			k.items[j].index = i
 			k.items[j].mode, k.items[j].onSplit = check.Unavailable, check.OnSplit
 		}
+		if len(r.Checks) == 1 && len(k.items) == 1 { // only then can the call be repeated as a whole
+			k.items[0].plainKey = check.PlainKey
+		}
 		if is {
 			k.truncate(first)
 			fillDecision(&r.Decisions[i], check, 0, &known)
@@ -162,7 +165,7 @@ func (c *Client) addParts(k *call, check *transport.Check, isUnrecorded bool, no
 		todo, p.shadow = todo&^p.limits, limits[0].Shadow
 		key = appendRuleKey(key[:0], &limits[0], c.keyPrefix.keyOf(check))
 		job, hits := c.jobOfCheck(check, isUnrecorded)
-		job.value, job.tenant, job.plainKey = valueOf(check, limits), tenantOf(check, limits), check.PlainKey
+		job.value, job.tenant = valueOf(check, limits), tenantOf(check, limits)
 		if !p.shadow {
 			job.waiter = c.waiterOf(check, p.limits)
 		}
@@ -264,14 +267,9 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnre
 		return k, nil
 	}
 	k.deadline = deadline
-	var mine, hasDecisions bool
-	var err error
-	if holder := c.firstHolder(k); holder != nil {
-		mine = true
-		hasDecisions, err = c.roundTripInParts(k, holder)
-	} else {
-		mine, err = c.roundTrip(context.Background(), k, c.now())
-		hasDecisions = err == nil
+	mine, hasDecisions, err := c.sendCall(k)
+	if hasDecisions && k.revealPlainKey() {
+		mine, hasDecisions, err = c.sendCall(k)
 	}
 	var back []transport.Check
 	for i := 0; i < len(k.items); {
@@ -301,6 +299,16 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnre
 		_ = c.checkAtNodes(&transport.Request{Checks: back, Deadline: transport.RefundDeadline(r.Deadline), Unrecorded: isUnrecorded, Undo: true})
 	}
 	return k, err
+}
+
+// sendCall sends the checks of a call. mine is false if the call was abandoned.
+func (c *Client) sendCall(k *call) (mine, hasDecisions bool, err error) {
+	if holder := c.firstHolder(k); holder != nil {
+		hasDecisions, err = c.roundTripInParts(k, holder)
+		return true, hasDecisions, err
+	}
+	mine, err = c.roundTrip(context.Background(), k, c.now())
+	return mine, err == nil, err
 }
 
 // combine merges the decisions for a check's parts, k.items[first:first+n], into d.
@@ -391,7 +399,7 @@ func (k *call) appendRefunds(back []transport.Check, first, n int, check *transp
 // fillDecision converts from into d. by is a bit mask of the limits that may have decided; 0 means all.
 func fillDecision(d *transport.Decision, check *transport.Check, by uint64, from *Decision) {
 	each := d.Each[:0]
-	*d = transport.Decision{Via: from.Via, WantsPlainKey: from.wantsPlainKey}
+	*d = transport.Decision{Via: from.Via}
 	d.Each = each
 	d.Allowed = from.Allowed
 	d.Never, d.Paused = from.Never, from.Paused

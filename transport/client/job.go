@@ -45,8 +45,6 @@ type jobOf struct {
 	fromCaller bool // numericID came from the caller and was not generated
 	// value is what a distinct limit counts.
 	value string
-	// plainKey is transport.Check.PlainKey.
-	plainKey string
 	// tenant makes the limits fair, and may be nil.
 	tenant *transport.Tenant
 	// waiter lets the check keep a place in the queue, and may be nil.
@@ -78,9 +76,6 @@ func (j *jobOf) append(b []byte, first int) []byte {
 	b = appendTurn(b, first, j.waiter)
 	if j.value != "" {
 		b = msgpack.AppendString(appendField(b, first, "\xa5value"), j.value)
-	}
-	if j.plainKey != "" {
-		b = msgpack.AppendString(appendField(b, first, "\xa9plain_key"), j.plainKey)
 	}
 	if j.numericID != 0 {
 		var id [8]byte

@@ -213,7 +213,7 @@ func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	patience -= min(patience/8, 25*time.Millisecond)
 	ms := min(max(patience/time.Millisecond, 1), transport.MaxTimeout/time.Millisecond)
 	prefix := n.head
-	if lines := l.retryHeaders() + l.modesHeader(); lines != "" {
+	if lines := l.retryHeaders() + l.modesHeader() + l.plainKeysHeader(); lines != "" {
 		prefix = n.headWith(lines)
 	} else if l.c.routes != nil {
 		prefix = n.holdersHead

@@ -167,7 +167,6 @@ class StintStore {
     const id = fields.hits === 0 ? undefined : newID()
     const options = { id, plain_key, ...fields } // V8 is slow to add a property after a spread
     const decision = await this.#client.allow(key, limit, options)
-    this.#keys.wantsPlainKeys = "send_plain_key" in decision
     if (decision.status === 400) throw new TypeError(`Stint cannot count under ${limit}: ${decision.error}`)
     if (decision.via === "unavailable" || decision.via === "local") {
       throw new Error(`Stint is unavailable: ${decision.error || "no node could decide in time"}`)

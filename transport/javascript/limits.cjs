@@ -40,7 +40,6 @@ class Limits {
   #cost
   #conditions
   #framework
-  #wantsPlainKeys = false // the nodes have a wildcard for this limit
 
   /**
    * @param {Cluster | undefined} cluster
@@ -85,7 +84,7 @@ class Limits {
     const caller = text ? valueKey(text, this.#secret || isFoundSecret) : this.#addressOf(incoming)
     /** @type {Check} */
     const check = { key: keyInCode(rule, caller), limits: this.#limits }
-    if (isFoundSecret && this.#wantsPlainKeys) check.plain_key = valueKey(text)
+    if (isFoundSecret) check.plain_key = valueKey(text)
     const ownLimits = this.#limitsFor && (await this.#limitsFor(request))
     if (ownLimits) check.limits = checkedRates("the result of limitsFor", ownLimits)
     if (this.#cost) check.hits = hitsOfCost(typeof this.#cost === "function" ? await this.#cost(request) : this.#cost)
@@ -129,7 +128,6 @@ class Limits {
   async #check(trail, rule, check, incoming) {
     const cluster = this.#cluster
     let verdict = await cluster.call("check", check, { trace: cluster.trace() })
-    this.#wantsPlainKeys = Boolean(verdict.send_plain_key)
     if (cluster.failsOpen) verdict = cluster.local.complete(check, verdict)
     verdict.rule = rule
     if (verdict.by) this.#render(verdict, incoming, check.limits.length > 1) // there is none in shadow mode, for example

@@ -20,7 +20,6 @@ subscribe("http.server.request.start", (/** @type {any} */ { response }) => resp
 class StoreKeys {
   #prefix
   #secret
-  wantsPlainKeys = false // the nodes have a wildcard for this store
   /** @type {Set<string>} Keys that were no credentials of their requests. */
   #shown = new Set()
 
@@ -42,7 +41,7 @@ class StoreKeys {
     const address = addressIn(key)
     const mayBeSecret = !address && this.#secret === undefined && !this.#shown.has(key) && !isGuessable(key)
     const whole = keyInCode(this.#prefix, address ?? valueKey(key, this.#secret || mayBeSecret))
-    return mayBeSecret && this.wantsPlainKeys ? { key: whole, plain_key: valueKey(key) } : { key: whole }
+    return mayBeSecret ? { key: whole, plain_key: valueKey(key) } : { key: whole }
   }
 
   /**

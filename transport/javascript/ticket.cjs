@@ -9,7 +9,7 @@ const { headerObject } = require("./headers.cjs")
  *   send_body?: number, queued?: boolean, unsupported?: boolean, warnings?: string[], request_headers?: Record<string, string>,
  *   ticket?: string, owner?: unknown, renew_ms?: number, report_start?: boolean, report_body?: boolean, drain?: boolean,
  *   send_fields?: boolean, send_method?: boolean, report_headers?: string[], reads?: import("./reads.cjs").Described,
- *   state?: string, slot_lost?: boolean, send_plain_key?: boolean, callers?: import("./callers.cjs").Described }} Verdict
+ *   state?: string, slot_lost?: boolean, callers?: import("./callers.cjs").Described }} Verdict
  *   an answer of /v1/begin, /v1/wait or /v1/end
  */
 

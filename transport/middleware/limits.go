@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
@@ -121,7 +120,6 @@ func LimitWith(checker transport.Checker, config LimitConfig) func(http.Handler)
 				check.Hits = min(max(int64(l.Cost(r)), 1), transport.MaxHits)
 			}
 			decided := decide(checker, check)
-			l.noteWildcards(&decided.Decisions[0])
 			headers, isAllowed := l.admit(w, r, &described, decided)
 			needsStatus := l.CountIf != nil || l.ResetIf != nil
 			switch {
@@ -156,8 +154,6 @@ type codeLimiter struct {
 	rule     *codelimit.Rule
 	clock    *transport.Clock
 	emptyKey sync.Once // logs the warning
-	// wantsPlainKeys is set while the nodes have a wildcard for this limit.
-	wantsPlainKeys atomic.Bool
 
 	ofOneLimit, ofSeveral *response.Renderer
 }

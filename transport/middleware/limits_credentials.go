@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/caller/codelimit"
 )
@@ -55,17 +54,10 @@ func (l *codeLimiter) keyOf(r *http.Request) (key string, isSecret bool) {
 
 // plainKeyOf returns what the nodes need to compare a hashed value with their wildcards, or "".
 func (l *codeLimiter) plainKeyOf(value string) string {
-	if l.Secret != nil || !l.wantsPlainKeys.Load() {
+	if l.Secret != nil {
 		return ""
 	}
 	return string(codelimit.ValueKey(value))
-}
-
-// noteWildcards follows the nodes' request for plain keys. A cached denial may be older than that request.
-func (l *codeLimiter) noteWildcards(d *transport.Decision) {
-	if d.WantsPlainKey != l.wantsPlainKeys.Load() && (d.WantsPlainKey || d.Via != transport.ViaDeniedCache) {
-		l.wantsPlainKeys.Store(d.WantsPlainKey)
-	}
 }
 
 // A keptBody keeps what Key reads of a body. A request has its parsed form, but no parsed JSON.

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -95,21 +94,15 @@ func TestSecretSettlesWhetherAKeyIsHashed(t *testing.T) {
 	}
 }
 
-func TestAPlainKeyIsSentOnlyWhileANodeAsks(t *testing.T) {
-	const plain = "key=" + liveKey
-	for secret, want := range map[*bool][]string{nil: {"", plain, plain, ""}, new(true): {"", "", "", ""}} {
-		answers := []transport.Decision{{WantsPlainKey: true}, {Via: transport.ViaDeniedCache}, {}, {}}
-		var sent []string
-		checker := fake.Func(func(r *transport.Request) {
-			r.Decisions, sent = []transport.Decision{answers[len(sent)]}, append(sent, r.Checks[0].PlainKey)
-		})
+func TestACheckHasAPlainKeyUnlessSecretIsSet(t *testing.T) {
+	for secret, want := range map[*bool]string{nil: "key=" + liveKey, new(true): ""} {
+		var got string
+		checker := fake.Func(func(r *transport.Request) { r.Decisions, got = make([]transport.Decision, 1), r.Checks[0].PlainKey })
 		key := func(*http.Request) string { return liveKey }
 		limit := LimitWith(checker, LimitConfig{Name: "api", Limits: []string{"5/1m"}, Key: key, Secret: secret})(http.NotFoundHandler())
-		for range answers {
-			limit.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/?api_key="+liveKey, nil))
-		}
-		if !slices.Equal(sent, want) {
-			t.Errorf("the checks have the plain keys %q, want %q", sent, want)
+		limit.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/?api_key="+liveKey, nil))
+		if got != want {
+			t.Errorf("the check has the plain key %q, want %q", got, want)
 		}
 	}
 }

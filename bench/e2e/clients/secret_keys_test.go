@@ -129,8 +129,11 @@ func sendKeysUnderWildcards(c *caller, app string, node *proc.Node) map[string]i
 	}
 	kit.Expect(c.t, 0, "", "block", "key=banned-*", "--admin", node.Admin())
 	kit.Expect(c.t, 0, "", "override", "set", "key=*-trial-"+app, "1/1h", "--admin", node.Admin())
-	expect("a key that no wildcard matches", other, http.StatusOK)
+	// The next application starts without wildcards, so that its first request under one is the blocked user's.
+	defer kit.Expect(c.t, 0, "", "unblock", "key=banned-*", "--admin", node.Admin())
+	defer kit.Expect(c.t, 0, "", "override", "remove", "key=*-trial-"+app, "--admin", node.Admin())
 	expect("a blocked user with its ID as a token", blocked, http.StatusTooManyRequests)
+	expect("a key that no wildcard matches", other, http.StatusOK)
 	expect("the same user after a denial", blocked, http.StatusTooManyRequests)
 	expect("a key within its override", slowed, http.StatusOK)
 	expect("a key beyond its override", slowed, http.StatusTooManyRequests)

@@ -106,7 +106,6 @@ func (s *Checker) Check(r *transport.Request) {
 	}
 	hasPause := s.rememberLimits(r.Checks)
 	s.check(r)
-	s.askForPlainKeys(r)
 	if hasPause {
 		s.logPauses(r)
 	}
@@ -182,9 +181,6 @@ func (s *Checker) decideAtNode(r *transport.Request) {
 // spends nothing from the request's other keys.
 func (s *Checker) Denied(r *transport.Request) bool {
 	denied := s.knownDenied(r)
-	if denied {
-		s.askForPlainKeys(r)
-	}
 	if denied && !lifetime.LeavesUnrecorded(r, s) {
 		s.recordDirect(r)
 	}
@@ -235,17 +231,11 @@ func (s *Checker) match(c *transport.Check) *overrides.Match {
 	return s.forPolicyKey(c.Key[c.Caller:], whole...)
 }
 
-// askForPlainKeys tells the limits in code to which a wildcard applies. A user could otherwise evade that by sending its ID
-// as a token, which makes the limit hash it. Members of release 0.12.0 would refuse such checks.
-func (s *Checker) askForPlainKeys(r *transport.Request) {
-	if !s.Table.HasWildcards() || s.HasOlderMember() {
-		return
-	}
-	for i := range r.Checks {
-		if c := &r.Checks[i]; caller.OriginOf(c) == transport.FromCode {
-			r.Decisions[i].WantsPlainKey = s.Table.HasWildcardInCode(&c.Limits[0])
-		}
-	}
+// NeedsPlainKey reports whether a wildcard applies to a check's limit in code. A user could evade that by sending its ID
+// as a token, which makes the limit hash it. Members of release 0.12.0 would refuse a check with a plain key.
+func (s *Checker) NeedsPlainKey(c *transport.Check) bool {
+	return s.Table.HasWildcards() && caller.OriginOf(c) == transport.FromCode && s.Table.HasWildcardInCode(&c.Limits[0]) &&
+		!s.HasOlderMember()
 }
 
 // shownKey returns the key by which operators know the caller of a check. A prefix that a client

@@ -33,6 +33,7 @@ class Batch {
   #hasResponse = false
   #timeLeft = 0
   #retried = false
+  #isAskedForPlainKeys = false // by the node of its latest attempt, which also gets the next one
   #hasMetStale = false // a kept connection has failed, so further attempts open new ones
   /** @type {Node[]} */
   #untried = []
@@ -145,8 +146,9 @@ class Batch {
   async #attempt(node, clock) {
     const items = this.pending.map((n) => this.#items[n])
     const body = this.#encode(items, clock.timeout)
+    const headers = this.#headersFor(items)
     try {
-      const { answers, holders } = await node.ask(this.#route, items.length, body, this.#headers, clock, this.#callID)
+      const { answers, holders } = await node.ask(this.#route, items.length, body, headers, clock, this.#callID)
       this.#cluster.holders.learn(items, holders)
       this.#recordAnswers(node, answers)
     } catch (error) {
@@ -156,11 +158,23 @@ class Batch {
   }
 
   /**
+   * Tells the node which plain keys it can ask for. Nodes of 0.12.0 never do, and would refuse the field.
+   * @param {Item[]} items
+   */
+  #headersFor(items) {
+    if (!items.some((item) => item.fields.plain_key)) return this.#headers
+    return { ...this.#headers, "Stint-Plain-Keys": items.map((item) => (item.fields.plain_key ? "1" : "0")).join("") }
+  }
+
+  /**
    * @param {Item[]} items
    * @param {number} time
    */
   #encode(items, time) {
-    const texts = items.map(({ wait, json }) => (wait instanceof Wait ? wait.encode() : json))
+    const texts = items.map(({ wait, json, fields: { plain_key } }) => {
+      if (wait instanceof Wait) return wait.encode()
+      return plain_key && this.#isAskedForPlainKeys ? `${json.slice(0, -1)},"plain_key":${JSON.stringify(plain_key)}}` : json
+    })
     const text = encodeCall(this.#route, texts, time)
     if (!items.some((item) => item.attached)) return text
     return Buffer.concat([Buffer.from(text), ...items.flatMap((item) => item.attached ?? [])])
@@ -173,7 +187,9 @@ class Batch {
   #recordAnswers(node, answers) {
     node.recover()
     this.#hasResponse = true
+    const asked = this.pending.filter((_, at) => answers[at].send_plain_key) // nothing was spent
     this.pending = this.pending.filter((n, at) => {
+      if (answers[at].send_plain_key) return false
       const answer = new Decision(answers[at])
       if (this.#route === ROUTES.begin && answer.error) { // nothing was spent
         this.#error = answer.error
@@ -184,11 +200,17 @@ class Batch {
       if ("ticket" in answer || "queued" in answer) Object.defineProperty(answer, "owner", { value: node })
       return this.#route === ROUTES.check && answer.via === "unavailable"
     })
-    if (this.#route !== ROUTES.check || this.pending.length === 0) return
-    this.#dropUnsafeRetries()
+    if (this.#route !== ROUTES.check) return
+    if (this.pending.length > 0) this.#dropUnsafeRetries()
+    this.#isAskedForPlainKeys = asked.length > 0 && !this.#isAskedForPlainKeys
+    if (this.#isAskedForPlainKeys) {
+      this.pending.push(...asked)
+      this.#untried.unshift(node)
+    }
+    if (!this.#retried) return
     // By this header, the retry replaces them in the usage.
-    const isInUsage = (/** @type {Decision} */ answer) => answer.allowed && !("unrecorded" in answer)
-    this.#headers["Stint-Undecided"] = this.pending.map((n) => Number(isInUsage(this.#answers[n]))).join("")
+    const isInUsage = (/** @type {Decision | undefined} */ answer) => answer?.allowed && !("unrecorded" in answer)
+    this.#headers["Stint-Undecided"] = this.pending.map((n) => (isInUsage(this.#answers[n]) ? "1" : "0")).join("")
   }
 
   /**
@@ -197,6 +219,7 @@ class Batch {
    */
   #recordFailure(node, failure) {
     this.#error = `${node.address} failed: ${failure.message}`
+    this.#isAskedForPlainKeys = false
     this.#hasTimedOut = failure.hasTimedOut
     this.#isRefused = failure instanceof Unreachable
     if (failure.kind === "unsupported") {

@@ -10,7 +10,7 @@
 
 const MAX_HOLDERS = 65_536 // of keys; a power of two
 const MIN_PART = 16 // checks on average; for fewer, another request costs this process more than a forward costs the nodes
-const ROUTED_FIELDS = new Set(["key", "limits", "hits", "id"])
+const ROUTED_FIELDS = new Set(["key", "limits", "hits", "id", "plain_key"])
 // A short-lived program should open no further connections. A holder may have no listed address, hence the pause.
 const IDENTIFY_AFTER_CHECKS = 100
 const IDENTIFY_PAUSE = 5000

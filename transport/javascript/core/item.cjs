@@ -33,9 +33,11 @@ const automaticID = () => `(auto)${newID()}`
 
 /**
  * Adds an automatic ID, by which a check counts once if it is resent. Unlike the application's ID, it costs a hot key no leases.
+ * Leaves out the plain key, which may be a secret: a Batch adds it if a node asks.
  * @param {Fields} fields
  */
 function encodeCheck(fields) {
+  if (fields.plain_key) fields = { ...fields, plain_key: undefined }
   const { key, id, reserve, settle, renew, hits, attributes } = fields
   const isJob = id !== undefined || reserve || settle || renew
   const spends = (key || attributes) && (hits ?? 1) > 0

@@ -73,20 +73,38 @@ for (const [name, callerOf] of Object.entries(integrations)) {
   })
 }
 
-test("a plain key is sent only while a node asks", async () => {
+test("only a node that asks gets a plain key", async () => {
   /** @type {unknown[]} */
   const sent = []
-  const asking = await fakeNode((check) => {
-    return { allowed: true, via: "holder", send_plain_key: sent.push(check.plain_key) === 1 || undefined }
+  let hasWildcard = false // a node of 0.12.0 never asks
+  const asking = await fakeNode(({ plain_key }, req) => {
+    sent.push(plain_key)
+    const asks = hasWildcard && !plain_key && req.headers["stint-plain-keys"] === "1"
+    return asks ? { allowed: false, send_plain_key: true } : { allowed: true, via: "holder" }
   })
   const client = new Client([asking], { timeout: PATIENCE })
   for (const secret of [undefined, true]) {
     const [key, store] = [() => SECRET, new StintStore(client, { prefix: "api", secret })]
     for (const limit of [rateLimit(client, { ...options, key, secret }), libraryLimit({ keyGenerator: key, store })]) {
-      for (let n = 0; n < 3; n++) await through(limit, `api_key=${SECRET}`)
-      assert.deepEqual(sent.splice(0), [undefined, secret ? undefined : `key=${SECRET}`, undefined])
+      for (hasWildcard of [true, false, true]) {
+        await through(limit, `api_key=${SECRET}`)
+        assert.deepEqual(sent.splice(0), hasWildcard && !secret ? [undefined, `key=${SECRET}`] : [undefined])
+      }
     }
   }
+})
+
+test("a plain key does not follow a failover", async () => {
+  let calls = 0
+  /** @type {Parameters<typeof fakeNode>[0]} */
+  const decide = ({ key, plain_key }) => {
+    if (key !== "k") return { allowed: true, via: "holder" } // a probe
+    return [{ allowed: false, send_plain_key: true }, undefined, { allowed: !plain_key, via: "holder" }][Math.min(calls++, 2)]
+  }
+  const client = new Client([await fakeNode(decide), await fakeNode(decide)], { timeout: PATIENCE })
+  const check = { key: "k", limits: ["5/1m"], plain_key: "key=ann" }
+  const [{ allowed, via }] = await client.batch([check])
+  assert.deepEqual([allowed, via, calls], [true, "holder", 3])
 })
 
 test("the names of credentials", async () => {

@@ -46,6 +46,7 @@ type call struct {
 	isResent     bool   // the request has wire.ResentHeader
 	undecided    string // its wire.UndecidedHeader
 	modes        string // its wire.ModesHeader
+	plainKeys    string // its wire.PlainKeysHeader
 
 	client        clientConn // nil if hasClientLeft is final
 	hasClientLeft bool
@@ -84,6 +85,7 @@ type item struct {
 	hasAutoID      bool
 	isUnrecorded   bool // its client sends the record
 	pause          bool // the check has pause_ms
+	lacksPlainKey  bool // it is not decided, and the client must repeat it
 	useFailureMode bool // mode decides: the client has left, or the policy is missing, or applies in part and fails closed
 	mode           transport.Mode
 }
@@ -113,7 +115,7 @@ func (c *call) release() {
 	}
 	c.door = nil
 	c.policies = nil
-	c.namesHolders, c.isResent, c.undecided, c.modes = false, false, "", ""
+	c.namesHolders, c.isResent, c.undecided, c.modes, c.plainKeys = false, false, "", "", ""
 	c.client, c.hasClientLeft, c.hasGivenUp = nil, false, false
 	c.idleConn, c.unread, c.lateChecks = nil, 0, 0
 	c.now, c.lacksKeys, c.hasPause = 0, false, false

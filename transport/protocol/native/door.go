@@ -105,6 +105,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	c.isResent = string(ctx.Request.Header.Peek(wire.ResentHeader)) == "true"
 	c.undecided = string(ctx.Request.Header.Peek(wire.UndecidedHeader))
 	c.modes = string(ctx.Request.Header.Peek(wire.ModesHeader))
+	c.plainKeys = string(ctx.Request.Header.Peek(wire.PlainKeysHeader))
 	client := clientOf(ctx.Conn())
 	c.client, c.idleConn = client, client
 	c.hasGivenUp = httpcall.HasGivenUp(client)
@@ -125,7 +126,8 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 		r.Header.Set(fasthttp.HeaderRetryAfter, "1")
 	}
 	direct := connectionDoor{
-		Door: d, client: client, sender: c.sender, modes: c.modes, namesHolders: c.namesHolders, isResent: c.isResent, isJSON: json,
+		Door: d, client: client, sender: c.sender, modes: c.modes, plainKeys: c.plainKeys,
+		namesHolders: c.namesHolders, isResent: c.isResent, isJSON: json,
 	}
 	r.Header.SetContentType(direct.MediaType())
 	// The fast path does not see the headers, which carry the trace context and what was undecided.
@@ -147,6 +149,7 @@ type connectionDoor struct {
 	client       clientConn // may be nil
 	sender       sentrules.Sender
 	modes        string
+	plainKeys    string
 	namesHolders bool
 	isResent     bool
 	isJSON       bool // it declines the other format, because the connection caches the head of the response
@@ -165,7 +168,7 @@ func (d connectionDoor) Answer(out, body []byte, receivedAt time.Time) (response
 	}
 	c := d.acquire(receivedAt)
 	c.sender = d.sender
-	c.modes, c.namesHolders, c.isResent = d.modes, d.namesHolders, d.isResent
+	c.modes, c.plainKeys, c.namesHolders, c.isResent = d.modes, d.plainKeys, d.namesHolders, d.isResent
 	if d.client != nil && receivedAt.UnixNano()-d.client.Waits() >= int64(minAbandonedAge) {
 		c.client, c.idleConn = d.client, d.client
 		c.hasGivenUp = httpcall.HasGivenUp(d.client)

@@ -197,7 +197,7 @@ func (c *call) readChecks(s source) error {
 		if len(c.items) == transport.MaxChecks {
 			return errTooMany
 		}
-		if quick != nil && !c.hasGivenUp && c.readCheckFast(quick) {
+		if quick != nil && !c.hasGivenUp && c.plainKeys == "" && c.readCheckFast(quick) {
 			continue
 		}
 		c.checkIndex = len(c.items)
@@ -337,9 +337,14 @@ func (c *call) readCheck(s source) error {
 		c.skip(&it, transport.Deny)
 		return nil
 	}
-	it.n = 1
 	c.attributeToRule(&check, &rule)
-	c.round.Checks = append(c.round.Checks, check)
+	c.round.Checks = append(c.round.Checks, check) // a pointer to check itself would move that to the heap
+	if c.lacksPlainKey(&c.round.Checks[it.first]) {
+		c.round.Checks = slices.Delete(c.round.Checks, it.first, it.first+1)
+		c.items = append(c.items, item{first: it.first, lacksPlainKey: true})
+		return nil
+	}
+	it.n = 1
 	c.countOnce(c.round.Checks[it.first:], autoID)
 	if !isRecorded {
 		c.round.LeaveUnrecorded()

@@ -56,7 +56,7 @@ func (s *requestStats) addTo(n *gate.Counters, checks int) (status int) {
 	for i, decisions := range s.via {
 		n.Via[i].AddAll(decisions)
 	}
-	if s.unavailable == uint64(checks) {
+	if checks > 0 && s.unavailable == uint64(checks) {
 		n.Unavailable.Add(1)
 		return 503
 	}
@@ -87,10 +87,16 @@ func (c *call) writeResponse(json bool) int {
 		c.out = msgpack.AppendString(c.out, "decisions")
 		c.out = msgpack.AppendArray(c.out, len(c.items))
 	}
+	decided := len(c.items)
 	for i := range c.items {
 		it := &c.items[i]
 		if json && i > 0 {
 			c.out = append(c.out, ',')
+		}
+		if it.lacksPlainKey {
+			c.out = appendDecision(c.out, &view{wantsPlainKey: true}, json)
+			decided--
+			continue
 		}
 		isOrdinary := it.policy == nil && !it.receipt && !it.job && !it.pause && !it.useFailureMode && c.waited == nil
 		if isOrdinary { // see responsefast.go
@@ -136,7 +142,7 @@ func (c *call) writeResponse(json bool) int {
 	if json {
 		c.out = append(c.out, '}')
 	}
-	return stats.addTo(&c.door.gate.Count, len(c.items))
+	return stats.addTo(&c.door.gate.Count, decided)
 }
 
 // viewPlain fills in the view of a check with its own key. It returns true if no node could decide.
@@ -144,7 +150,7 @@ func (c *call) viewPlain(it *item, v *view) bool {
 	d, k := &c.round.Decisions[it.first], &c.round.Checks[it.first]
 	v.allowed = d.Allowed
 	v.via = d.Via.String()
-	v.never, v.wantsPlainKey = d.Never, d.WantsPlainKey
+	v.never = d.Never
 	v.setLimit(d, limitOf(d, k))
 	if it.receipt && d.Allowed && k.Hits > 0 {
 		v.receipt = d.Receipt

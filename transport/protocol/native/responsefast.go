@@ -28,7 +28,7 @@ var packedVia = func() (out [transport.Vias]string) {
 // appendDecisionFast appends the decision d of the limit by, for a check that requested no receipt.
 // If the decision needs other fields, it appends nothing and returns false.
 func appendDecisionFast(b []byte, d *transport.Decision, by *transport.Limit, json bool) ([]byte, bool) {
-	if d.Never || d.Paused || d.WantsPlainKey || by == nil || int(d.Via) >= len(packedVia) {
+	if d.Never || d.Paused || by == nil || int(d.Via) >= len(packedVia) {
 		return b, false
 	}
 	if json {

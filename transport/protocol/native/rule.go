@@ -56,15 +56,6 @@ func (r *statedRule) readNames(s source) error {
 	return err
 }
 
-// readPlainKey reads the field "plain_key". Its errors do not quote the text, which may be a secret.
-func readPlainKey(s source) (string, error) {
-	key, err := s.text()
-	if len(key) > transport.MaxKey {
-		return "", fmt.Errorf("it has more than %d bytes", transport.MaxKey)
-	}
-	return string(key), err
-}
-
 // roleOf returns the role of a check under a program's rule.
 func (r *statedRule) roleOf(check *transport.Check) transport.Role {
 	if r.isBlock && len(check.Limits) == 1 && transport.LooksLikeBlock(&check.Limits[0].Limit, check.Hits) {

@@ -56,7 +56,6 @@ class Limits:
         self._encoded_limits = _encode_json(self._limits)
         self._has_key = has_key
         self._secret = secret
-        self._wants_plain_keys = False  # the nodes have a wildcard for this limit
         self._proxy_hint = proxy_hint
         if name is not None and (not 1 <= len(name) <= MAX_NAME or NOT_IN_NAME.search(name)):
             raise ValueError(f"name must have 1 to {MAX_NAME} ASCII characters, without quotes or backslashes; got {name!r}")
@@ -69,7 +68,7 @@ class Limits:
         is_found_secret = bool(text) and self._secret is None and is_credential(text, terms.request)
         caller = value_key(text, self._secret or is_found_secret) if text else self._address_of(request)
         check: dict[str, Any] = {"key": key_in_code(rule, caller), "limits": limits}
-        if is_found_secret and self._wants_plain_keys:
+        if is_found_secret:
             check["plain_key"] = value_key(text)
         if terms.cost is not None:
             check["hits"] = _hits_of_cost(terms.cost)
@@ -79,7 +78,7 @@ class Limits:
 
     def item_of(self, check: dict[str, Any]) -> _Item:
         """Encodes a result of `check`. The json module is several times as fast for a string as for a dict."""
-        is_usual = len(check) == 2 and check["limits"] is self._limits
+        is_usual = len(check) == 2 + ("plain_key" in check) and check["limits"] is self._limits
         if not is_usual:
             return _Item.of_check(check)
         text = f'{{"key":{_encode_json(check["key"])},"limits":{self._encoded_limits},"id":"{_automatic_id()}"}}'
@@ -87,7 +86,6 @@ class Limits:
 
     def complete(self, rule: str, check: Mapping[str, Any], decision: Decision, request: Mapping[str, Any]) -> Decision:
         """Decides a check that no node has decided, and adds the response that a policy has by default."""
-        self._wants_plain_keys = decision.pop("send_plain_key", False)
         if self._cluster.fail_open:
             decision = self._cluster.local.complete(check, decision)
         self._cluster.count({"policy": POLICY, "rule": rule}, decision)

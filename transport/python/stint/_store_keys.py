@@ -51,7 +51,6 @@ class Keys:
         self._secret = secret
         self._warn_once = warn_once
         self._rules: set[str] = set()
-        self._rules_with_wildcards: set[str] = set()
         self._read_cached = functools.lru_cache(_CACHED_KEYS)(self._read)
 
     def counter(self, key: str) -> Counter:
@@ -62,23 +61,12 @@ class Keys:
         request = _current_request()
         is_secret = not is_guessable(whole or caller) if request is None else is_credential(whole or caller, request)
         if is_secret and _BASE64.search(whole) and not whole.islower():
-            return self._with_plain_key(self._read_cached(key, whole)[1], whole)
+            return self._read_cached(key, whole)[1]
         if whole and is_secret and request is not None:
             self._warn_once("a key with a slash may have a credential, and reports show it: set the storage's option secret")
         # Its rule has the rest of any other key with a slash.
         # If that depended on the request, a user could get a second counter for an ID such as org/7.
-        return self._with_plain_key(hidden, caller) if is_secret and not whole else plain
-
-    def note_wildcards(self, key: str, wants_plain_keys: bool) -> None:
-        """Takes the key of a check, and what its decision asks for."""
-        note = self._rules_with_wildcards.add if wants_plain_keys else self._rules_with_wildcards.discard
-        note(_rule_in(key))
-
-    def forget_wildcards(self) -> None:
-        self._rules_with_wildcards.clear()
-
-    def _with_plain_key(self, hidden: Counter, caller: str) -> Counter:
-        return hidden._replace(plain_key=value_key(caller)) if _rule_in(hidden.key) in self._rules_with_wildcards else hidden
+        return hidden if is_secret and not whole else plain
 
     def _caller_with_slash(self) -> str:
         """Returns the caller if it has a slash. Only the arguments of the library's strategy show where it ends."""
@@ -114,6 +102,8 @@ class Keys:
             Counter(key_in_code(rule, _caller(caller, is_secret) if identifiers else "everyone"), int(amount), seconds)
             for is_secret in (False, True)
         )
+        if self._secret is None and hidden != plain:
+            hidden = hidden._replace(plain_key=value_key(caller))
         return plain, hidden, caller
 
     def _rule(self, name: str) -> str:
@@ -127,10 +117,6 @@ class Keys:
                 'give slowapi key_style="endpoint", and return no slash from a key function'
             )
         return name
-
-
-def _rule_in(key: str) -> str:
-    return key.rpartition("\x1f")[0]
 
 
 def _current_request() -> Any:

@@ -87,14 +87,6 @@ class _Common(TimestampedSlidingWindow):
             raise StoreError("Stint has no window with an elastic expiry: use the strategy fixed-window or moving-window")
         return self._counter(key, expiry)
 
-    def _decided(self, checks: list[dict[str, Any]], decisions: list[Decision]) -> list[Decision]:
-        """The checks of one step have the same key."""
-        for decision in decisions:
-            if decision["via"] == "unavailable":
-                raise StoreError(f"Stint is unavailable: {decision['error'] or 'no node could decide in time'}")
-        self._keys.note_wildcards(checks[0]["key"], "send_plain_key" in decisions[0])
-        return decisions
-
 
 class StintStorage(_Common, limits.storage.Storage, limits.storage.MovingWindowSupport, SlidingWindowCounterSupport):
     """Keeps the library's counters in a Stint cluster. Threads can share it.
@@ -156,10 +148,7 @@ class StintStorage(_Common, limits.storage.Storage, limits.storage.MovingWindowS
         try:
             checks = next(steps)
             while True:
-                checks = steps.send(self._decided(checks, self._client.batch(checks)))
-        except ValueError:  # after a rollback, a node refuses plain keys
-            self._keys.forget_wildcards()
-            raise
+                checks = steps.send(_decided(self._client.batch(checks)))
         except StopIteration as end:
             result: T = end.value
             return result
@@ -223,10 +212,7 @@ class AsyncStintStorage(
         try:
             checks = next(steps)
             while True:
-                checks = steps.send(self._decided(checks, await self._send(checks)))
-        except ValueError:  # after a rollback, a node refuses plain keys
-            self._keys.forget_wildcards()
-            raise
+                checks = steps.send(_decided(await self._send(checks)))
         except StopIteration as end:
             result: T = end.value
             return result
@@ -238,3 +224,10 @@ class AsyncStintStorage(
         if decision["status"] == 400:
             raise ValueError(decision["error"])
         return [decision]
+
+
+def _decided(decisions: list[Decision]) -> list[Decision]:
+    for decision in decisions:
+        if decision["via"] == "unavailable":
+            raise StoreError(f"Stint is unavailable: {decision['error'] or 'no node could decide in time'}")
+    return decisions

@@ -141,7 +141,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         details = {
             "route": self.path, "token": self.headers["Stint-Token"], "traceparent": self.headers["traceparent"],
             "timeout_ms": request["timeout_ms"], "port": self.client_address[1], "attachment": attached,
-            "undecided": self.headers["Stint-Undecided"],
+            "undecided": self.headers["Stint-Undecided"], "plain_keys": self.headers["Stint-Plain-Keys"],
         }
         checks = [{**(item if isinstance(item, dict) else {"ticket": item}), **details} for item in items]
         self.server.requests += 1

@@ -24,6 +24,8 @@ from starlette.requests import Request
 from support import PATIENCE, FakeNode, response
 
 SECRET = "sk_live_0123456789"
+ASKING = response(b'{"decisions":[{"allowed":false,"send_plain_key":true}]}')
+DECIDED = response(b'{"decisions":[{"allowed":true,"via":"holder"}]}')
 CASES = json.loads(pathlib.Path("callers.json").read_text())
 
 
@@ -122,22 +124,37 @@ class CredentialsTest(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "secret must be True or False"):
             self.in_wsgi(lambda _: SECRET, secret="false")
 
-    def test_a_plain_key_is_sent_only_while_a_node_asks(self) -> None:
-        answers: list[bytes] = []
-        node = FakeNode(self, lambda _: response(b'{"decisions":[{"allowed":true,"via":"holder"%s}]}' % answers.pop(0)))
+    def test_only_a_node_that_asks_gets_a_plain_key(self) -> None:
+        def respond(check: dict[str, Any]) -> bytes:
+            return ASKING if has_wildcard and check["plain_keys"] == "1" and "plain_key" not in check else DECIDED
+
+        node = FakeNode(self, respond)
         client, headers = stint.Client(node.address, timeout=PATIENCE), {"X-Api-Key": SECRET}
-        for secret, want in (None, f"key={SECRET}"), (True, None):
+        for secret in None, True:
             options: Any = {"limits": "5/1m", "name": "api", "key": lambda _: SECRET, "secret": secret}
             app: Any = stint.wsgi.RateLimitMiddleware(werkzeug.Response(), client, **options)
             storage = stint.limits.StintStorage(f"stint://{node.address}", timeout=PATIENCE, secret=secret)
-            answers += [b',"send_plain_key":true', b"", b""] * 2
-            for _ in range(3):
-                werkzeug.Client(app).get("/", headers=headers)
-            for _ in range(3):
-                storage.incr(f"LIMITER/{SECRET}/5/1/hour", 3600)
-            checks = [node.next_check() for _ in range(6)]
-            self.assertEqual([check.get("plain_key") for check in checks], [None, want, None] * 2)
-            self.assertNotIn(SECRET, str([check["key"] for check in checks]))
+            for has_wildcard in True, False, True:  # a node of 0.12.0 never asks
+                self.assertEqual(werkzeug.Client(app).get("/", headers=headers).status_code, 200)
+                self.assertEqual(storage.incr(f"LIMITER/{SECRET}/5/1/hour", 3600), 0)
+                checks = [node.next_check() for _ in range(node.checks.qsize())]
+                want = [None, f"key={SECRET}"] if has_wildcard and not secret else [None]
+                self.assertEqual([check.get("plain_key") for check in checks], want * 2)
+                self.assertNotIn(SECRET, str([check["key"] for check in checks]))
+
+    def test_a_plain_key_does_not_follow_a_failover(self) -> None:
+        answers = [ASKING, b"", DECIDED]
+        sent = []
+
+        def respond(check: dict[str, Any]) -> bytes:
+            if check["key"] != "k":  # a probe
+                return DECIDED
+            sent.append(check.get("plain_key"))
+            return answers.pop(0)
+
+        with stint.Client([FakeNode(self, respond).address for _ in range(2)], timeout=PATIENCE) as client:
+            self.assertEqual(client.allow("k", "5/1m", plain_key="key=ann").via, "holder")
+        self.assertEqual(sent, [None, "key=ann", None])
 
     def in_storage(self, caller: str, **options: Any) -> str:
         """Returns the rule and the caller."""

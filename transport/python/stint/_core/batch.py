@@ -50,6 +50,7 @@ class _Batch(_Request):
         self._untried: list[_Node] = []
         self._first = first or self.holder
         self._retried = False
+        self._is_asked_for_plain_keys = False  # by the node of its latest attempt, which also gets the next one
         self._lacks_route = False
         self._has_timed_out = False  # in its latest failure
         self._began = time.time()
@@ -113,7 +114,14 @@ class _Batch(_Request):
                 seconds *= 0.25 if node.failures else 0.75  # leave time for failover
             if seconds < 0.001:
                 return
+            self._offer_plain_keys()
             yield node, seconds
+
+    def _offer_plain_keys(self) -> None:
+        """Tells the next node which plain keys it can ask for. Nodes of 0.12.0 never do, and would refuse the field."""
+        digits = "".join(["1" if self.items[n].fields.get("plain_key") else "0" for n in self.pending])
+        if "1" in digits or "Stint-Plain-Keys" in self.headers:
+            self.headers = {**self.headers, "Stint-Plain-Keys": digits}
 
     def _pauses_for_refresh(self) -> Iterator[float]:
         """Yields the seconds to sleep before the attempts, while the addresses may be out of date."""
@@ -151,7 +159,8 @@ class _Batch(_Request):
         texts, attached = [], []
         for n in self.pending:
             item = self.items[n]
-            texts.append(item.wait.encode() if item.wait else item.json)
+            text = item.with_plain_key() if self._is_asked_for_plain_keys else item.json
+            texts.append(item.wait.encode() if item.wait else text)
             attached.append(item.attached)
         timeout_ms = min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
         text = b'{"%s":[%s],"timeout_ms":%d}\n' % (self.route.items.encode(), b",".join(texts), timeout_ms)
@@ -167,7 +176,11 @@ class _Batch(_Request):
         if response.closes:
             node.draining_until = time.monotonic() + _DRAINING_SECONDS
         answered, self.pending = zip(self.pending, answers), []
+        asked = []
         for n, answer in answered:
+            if answer.get("send_plain_key"):  # nothing was spent
+                asked.append(n)
+                continue
             if self.route is _BEGIN and answer["error"]:  # nothing was spent
                 self._error = answer["error"]
                 self.cluster.warn_once(f"{node.address} cannot decide requests: {self._error}")
@@ -180,12 +193,18 @@ class _Batch(_Request):
                 self.pending.append(n)
         if self.route is _CHECK and self.pending:
             self._drop_unsafe_retries()
-            undecided = [self._answers[n] for n in self.pending]
+        self._is_asked_for_plain_keys = bool(asked) and not self._is_asked_for_plain_keys
+        if self._is_asked_for_plain_keys:
+            self.pending += asked
+            self._untried.insert(0, node)
+        if self.route is _CHECK and self._retried:
+            undecided = map(self._answers.get, self.pending)
             digits = "".join("1" if answer and "unrecorded" not in answer else "0" for answer in undecided)
             self.headers = {**self.headers, "Stint-Undecided": digits}  # so that the retry replaces them in the usage
 
     def record_failure(self, node: _Node, error: Exception) -> None:
         cause = error.cause if isinstance(error, _StaleConnection) else error
+        self._is_asked_for_plain_keys = False
         self._has_timed_out = isinstance(cause, TimeoutError)
         self._is_refused = isinstance(error, _Unreachable)
         if isinstance(error, _Unsupported):

@@ -12,7 +12,7 @@ _MAX_HOLDERS = 65_536  # of keys
 _MIN_PART = 16  # checks on average; for fewer, another request costs this process more than a forward costs the nodes
 # Concurrent requests for a policy may always take this many: one for each of three nodes, and one for unknown callers.
 _FEW_PARTS = 4
-_ROUTED_FIELDS = frozenset(("key", "limits", "hits", "id", "attributes", "policy", "render"))
+_ROUTED_FIELDS = frozenset(("key", "limits", "hits", "id", "plain_key", "attributes", "policy", "render"))
 _OF_ROUTE = ("method", "path")  # the attributes that vary for one caller
 # A short-lived program should open no further connections. A holder may have no listed address, hence the pause.
 _IDENTIFY_AFTER_CHECKS = 100

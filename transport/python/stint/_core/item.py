@@ -32,6 +32,11 @@ class _Item(NamedTuple):
     wait: _Waiter | None = None  # adds a turn to each attempt
     caller: int | None = None  # the hash under which its holder is remembered; None keeps it with the client's own node
 
+    def with_plain_key(self) -> bytes:
+        """Returns the JSON for a node that has asked for plain keys."""
+        plain_key = self.fields.get("plain_key")
+        return b'%s,"plain_key":%s}' % (self.json[:-1], _encode_json(plain_key).encode()) if plain_key else self.json
+
     @staticmethod
     def of(fields: dict[str, Any], attached: bytes | None = None, weight: int = 0, caller: int | None = None) -> _Item:
         if attached is None:
@@ -53,7 +58,9 @@ class _Item(NamedTuple):
             check["attributes"] = _texts(check["attributes"])
         if (check.get("charge") or _has_receipt(check)) and not check.get("id"):  # so that a retry counts once
             check["id"] = uuid.uuid4().hex
-        return _Item(check, _encode_json(_with_automatic_id(check)).encode(), caller=_caller_of(check))
+        sent = check.copy()
+        sent.pop("plain_key", None)  # it may be a secret, so a _Batch adds it only if a node asks
+        return _Item(check, _encode_json(_with_automatic_id(sent)).encode(), caller=_caller_of(check))
 
 
 def _automatic_id() -> str:

@@ -49,7 +49,7 @@ class _Probe(_Peek):
 def _as_peek(route: _Route, fields: dict[str, Any]) -> _Item:
     if route is _BEGIN:
         return _Item.of({**fields, "peek": True})
-    return _Item.of({name: value for name, value in fields.items() if name != "id"} | {"hits": 0})
+    return _Item.of({name: value for name, value in fields.items() if name not in ("id", "plain_key")} | {"hits": 0})
 
 
 def _late_handler(batch: _Batch, node: _Node, start_peek: Callable[[_Peek, _Node], None]) -> Callable[[], None] | None:
