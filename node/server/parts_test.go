@@ -195,8 +195,9 @@ func TestABackupHasEveryStoreThatMayBeCopied(t *testing.T) {
 		c := withAllParts(t)
 		s := mustStartChanged(t, c, func(*lifecycle.Part) {})
 		allowed(t, s, "ann", "1/24h")
+		allowed(t, s, "ann", "1/24h") // a denial
 		// This node has nothing to write to the other files.
-		flushed := []datafile.Kind{datafile.Snapshot, datafile.Overrides, datafile.Usage, datafile.Record}
+		flushed := []datafile.Kind{datafile.Snapshot, datafile.Overrides, datafile.Denials, datafile.Usage, datafile.Record}
 		for _, file := range datafile.Kinds() {
 			if !slices.Contains(flushed, file) {
 				if err := os.WriteFile(file.Path(c.Data, c.Name), []byte("{}"), 0o600); err != nil {

@@ -106,13 +106,13 @@ func (f *file) append(batches iter.Seq[*denials.Batch]) error {
 	return f.journal.Append(record.Bytes())
 }
 
-// backUp writes the logs as a stopped node leaves them. It calls begin with their size, unless there are none.
+// backUp writes the logs as a stopped node leaves them. It calls begin with their size.
 func (f *file) backUp(begin func(size int64) (io.Writer, error)) error {
 	if err := f.awaitLoaded(); err != nil {
 		return err
 	}
 	var lines bytes.Buffer
-	if err := writeLines(&lines, f.store.All()); err != nil || lines.Len() == 0 {
+	if err := writeLines(&lines, f.store.All()); err != nil {
 		return err
 	}
 	w, err := begin(int64(lines.Len()))
