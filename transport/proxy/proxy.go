@@ -18,6 +18,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/middleware"
+	"github.com/stint-limiter/stint/transport/sys/stripe"
 )
 
 // A Proxy is both the handler and the server for an API's clients. Create one with [New].
@@ -48,7 +49,7 @@ type Proxy struct {
 	accepting     atomic.Int64 // calls of Serve
 	running       atomic.Int64 // calls of ServeHTTP; one can outlast its connection
 	draining      atomic.Bool  // each response closes its connection
-	open          openRequests
+	open          stripe.Set[openRequests]
 
 	subscriptions    context.Context // is done when they must end; see subscriptions.go
 	endSubscriptions context.CancelCauseFunc
@@ -132,8 +133,8 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, logged *loggedWrit
 	}
 	a := p.newResponseWriter(w, r, logged)
 	a.held = held
-	p.open.begin()
-	defer p.open.advance(&a.progress, true)
+	a.progress = p.open.Any().begin()
+	defer a.progress.advance(true)
 	defer func() { p.leave(a.held) }()
 	if !p.awaitTurn(r) { // only now, because a request must not wait with uncharged headers
 		p.dropCanceled(w, r)

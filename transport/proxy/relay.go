@@ -66,8 +66,8 @@ func (p *Proxy) relay(w http.ResponseWriter, r *http.Request, a *responseWriter)
 // sendRecordable is send, during which [Proxy.RecordWaiting] may use the call.
 func (x *relay) sendRecordable(r *http.Request) (*http.Response, error) {
 	if c := x.a.call; hasKnownCost(c) {
-		x.proxy.open.beginWaiting(c)
-		defer x.proxy.open.endWaiting(c)
+		x.a.progress.in.beginWaiting(c)
+		defer x.a.progress.in.endWaiting(c)
 	}
 	return x.send(r)
 }

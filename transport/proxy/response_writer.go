@@ -114,7 +114,7 @@ func canonicalName(name string) string {
 
 // Recorded may be called by [Proxy.RecordWaiting]. The access log and the span wait for the end of a stream.
 func (a *responseWriter) Recorded(c *admission.Call) {
-	a.proxy.open.advance(&a.progress, c.Work == nil)
+	a.progress.advance(c.Work == nil)
 }
 
 func (a *responseWriter) Ended(c *admission.Call) {

@@ -10,7 +10,8 @@ import (
 // A stopping node must stay until a request has its record and its settlement, but not until its last byte. This file
 // counts the requests that lack those.
 
-// openRequests has what the requests in flight still need from their node.
+// openRequests has what some requests in flight still need from their node. A proxy has many, so that requests seldom
+// use the same one at once.
 type openRequests struct {
 	unrecorded atomic.Int64
 	unsettled  atomic.Int64 // those without a record, and those with a reservation
@@ -21,22 +22,26 @@ type openRequests struct {
 }
 
 // A progress says which of the counts in openRequests no longer include a request.
-type progress struct{ isRecorded, isSettled bool }
+type progress struct {
+	in                    *openRequests
+	isRecorded, isSettled bool
+}
 
-func (o *openRequests) begin() {
+func (o *openRequests) begin() progress {
 	o.unrecorded.Add(1)
 	o.unsettled.Add(1)
+	return progress{in: o}
 }
 
 // advance notes that a request has its record, and perhaps needs nothing else.
-func (o *openRequests) advance(p *progress, isSettled bool) {
+func (p *progress) advance(isSettled bool) {
 	if !p.isRecorded {
 		p.isRecorded = true
-		o.unrecorded.Add(-1)
+		p.in.unrecorded.Add(-1)
 	}
 	if isSettled && !p.isSettled {
 		p.isSettled = true
-		o.unsettled.Add(-1)
+		p.in.unsettled.Add(-1)
 	}
 }
 
@@ -60,19 +65,30 @@ func (o *openRequests) endWaiting(c *admission.Call) {
 // RecordWaiting records the requests whose cost does not depend on the response that they wait for, such as long polls.
 // It does nothing while the proxy connects to a backend, because a request that reaches none is free.
 func (p *Proxy) RecordWaiting() {
-	p.open.mu.Lock()
-	defer p.open.mu.Unlock()
-	if p.backends.dialer.connecting.Load() > 0 {
-		return
+	for o := range p.open.All() {
+		o.mu.Lock()
+		if p.backends.dialer.connecting.Load() == 0 {
+			for c := range o.waiting {
+				c.Respond(0, nil)
+			}
+			clear(o.waiting)
+		}
+		o.mu.Unlock()
 	}
-	for c := range p.open.waiting {
-		c.Respond(0, nil)
-	}
-	clear(p.open.waiting)
 }
 
 // Unrecorded returns the number of requests in flight that usage reports still lack.
-func (p *Proxy) Unrecorded() int { return int(p.open.unrecorded.Load()) }
+func (p *Proxy) Unrecorded() (n int) {
+	for o := range p.open.All() {
+		n += int(o.unrecorded.Load())
+	}
+	return n
+}
 
 // Unsettled returns the number of requests in flight that may still change a counter.
-func (p *Proxy) Unsettled() int { return int(p.open.unsettled.Load()) }
+func (p *Proxy) Unsettled() (n int) {
+	for o := range p.open.All() {
+		n += int(o.unsettled.Load())
+	}
+	return n
+}
