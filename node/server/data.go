@@ -20,6 +20,8 @@ import (
 const (
 	// exitGrace is how long a node's process may take to exit after LeaveTimeout.
 	exitGrace = time.Second
+	// signalDelay is how long a process may take to say that it is stopping.
+	signalDelay = time.Second
 	// slowDiskWarning is when the log first warns that the disk under Config.Data has not
 	// responded. The interval doubles after each warning.
 	slowDiskWarning = 2 * time.Second
@@ -132,31 +134,41 @@ func (s *Server) saveCounters() {
 // openLateEnds connects this run with the one before it and the one after it.
 func (s *Server) openLateEnds() {
 	run := lateends.Run{Name: s.c.Name, StartID: s.startID, Data: s.c.Data, Log: s.logger("doors")}
-	succeeds := func(name string) bool { return s.dataDir.MayImport(name) && !snapshot.IsInUse(s.c.Data, name) }
 	s.outbox = lateends.NewOutbox(s.checker, run)
-	s.inbox = &lateends.Inbox{Run: run, Node: s.checker, Succeeds: succeeds, Complete: s.history.Resume}
+	s.inbox = &lateends.Inbox{Run: run, Node: s.checker, Succeeds: s.dataDir.Succeeds, Complete: s.history.Resume}
 }
 
-// reserveSnapshot waits for a process of the same name that is stopping.
+// reserveSnapshot waits for a process of the same name that is stopping, or may be about to.
 func (c *Config) reserveSnapshot() error {
-	err := c.awaitSnapshot(c.LeaveTimeout + exitGrace)
-	_, isInUse := errors.AsType[*snapshot.InUseError](err)
-	// A proxy that has closed its port is stopping. It may have a long drain, or be of a release that does not give way.
-	if isInUse && c.Proxy != nil && c.hasDefaultLeaveTimeout && c.tryProxyPort() == nil {
-		err = c.awaitSnapshot(maxOvertime)
-	}
-	if err != nil {
-		return fmt.Errorf("--data: %w", err)
-	}
-	return nil
-}
-
-func (c *Config) awaitSnapshot(maxWait time.Duration) error {
 	done := func() {}
 	defer func() { done() }()
-	return snapshot.Reserve(c.Data, c.Name, maxWait, func(used *snapshot.InUseError) {
-		done = datadir.Await(c.Data, c.Name)
-		c.Log.Info("waiting for snapshot lock", "pid", used.PID, "file", used.Path, "at_most", maxWait.String(),
+	onWait := func(used *snapshot.InUseError) {
+		done = datadir.Waiting.Give(c.Data, c.Name)
+		c.Log.Info("waiting for snapshot lock", "pid", used.PID, "file", used.Path,
 			"hint", "another process holds it, and gives way if it is stopping")
-	})
+	}
+	began := time.Now()
+	for lastHope := began; ; onWait = nil {
+		err := snapshot.Reserve(c.Data, c.Name, signalDelay, onWait)
+		if err == nil {
+			return nil
+		}
+		_, isInUse := errors.AsType[*snapshot.InUseError](err)
+		switch {
+		case !isInUse:
+		case datadir.Stopping.IsGiven(c.Data, c.Name):
+			lastHope = time.Now()
+		case c.Proxy != nil:
+			if err := c.tryProxyPort(); err != nil {
+				return err
+			}
+			if c.hasDefaultLeaveTimeout { // a proxy that has closed its port is stopping, also if it gives no notice
+				lastHope = time.Now()
+			}
+		}
+		patience := c.LeaveTimeout + exitGrace
+		if !isInUse || time.Since(lastHope) >= patience || time.Since(began) >= maxOvertime+patience {
+			return fmt.Errorf("--data: %w", err)
+		}
+	}
 }

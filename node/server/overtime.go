@@ -11,6 +11,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/datadir"
+	"github.com/stint-limiter/stint/node/internal/enforce/lateends"
 	"github.com/stint-limiter/stint/node/internal/lifecycle"
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
@@ -23,7 +24,9 @@ import (
 //	awaitSettlements   until none can change a counter; the node then leaves, and frees its ports and files
 //	awaitResponses     until each has its last byte
 //
-// A successor that waits for the same files ends the first two steps. Package lateends passes it the rest.
+// A successor that waits for the same files ends the first two steps, if the disk has room for package lateends to pass
+// it the rest. Without one, a node that has seen a peer serve stays a member, because only a member can tell when the
+// peers stop too.
 //
 // In a flood, the handoff itself may need overtime. An exit on time would lose the counters that have no replica yet.
 
@@ -49,14 +52,17 @@ type overtime struct {
 	isOn bool
 	// aloneSince is when another process was last known to take this node's clients.
 	aloneSince time.Time
-	// hasLeft says that the node is closed. leftToPeer is then the last result of hasServingPeer.
-	hasLeft    atomic.Bool
+	// hasSeenPeer says that another member has served during the overtime.
+	hasSeenPeer bool
+	// left is closed with the node. leftToPeer is then the last result of hasServingPeer.
+	left       chan struct{}
 	leftToPeer bool
 	loggedAt   time.Time
 
 	// interrupted is done after a second signal. It is nil unless the node is waiting, and release ends that.
-	interrupted  context.Context
-	release      func()
+	interrupted context.Context
+	release     func()
+	// hasSuccessor says that a process waits for the node's files and can have them, or has them.
 	hasSuccessor atomic.Bool
 
 	// unsettled is the response to a peer.QueryUnsettled.
@@ -66,10 +72,32 @@ type overtime struct {
 }
 
 func newOvertime(s *Server) *overtime {
-	o := &overtime{Server: s}
+	o := &overtime{Server: s, left: make(chan struct{})}
 	o.unsettled.Store(1) // not yet counted
 	return o
 }
+
+// announceStop makes a successor wait, however long the drain is.
+func (o *overtime) announceStop() {
+	if o.c.Data == "" {
+		return
+	}
+	o.tasks.Go(func() { // a disk may hang
+		defer datadir.Stopping.Give(o.c.Data, o.c.Name)()
+		<-o.left
+	})
+}
+
+func (o *overtime) hasLeft() bool {
+	select {
+	case <-o.left:
+		return true
+	default:
+		return false
+	}
+}
+
+func (o *overtime) isInterrupted() bool { return o.interrupted != nil && o.interrupted.Err() != nil }
 
 // awaitRecords cuts the requests that are left, unless they are worth the overtime.
 func (o *overtime) awaitRecords(stop *lifecycle.Shutdown) error {
@@ -85,7 +113,7 @@ func (o *overtime) awaitRecords(stop *lifecycle.Shutdown) error {
 	o.parts.StartCheckpoint()
 	o.node.HandOff(stop.Context())
 
-	err := o.awaitRequests(stop, o.clients.unrecorded, o.parts.Checkpoint)
+	err := o.awaitRequests(stop, o.clients.unrecorded, func(left int) bool { return left == 0 }, o.parts.Checkpoint)
 	if o.isOn && o.c.Data != "" {
 		hasGap := o.clients.unrecorded() > 0
 		o.outbox.DivertRecords(hasGap)
@@ -99,7 +127,7 @@ func (o *overtime) awaitRecords(stop *lifecycle.Shutdown) error {
 // awaitSettlements also waits for the requests of other members, if this node has kept their counters.
 func (o *overtime) awaitSettlements(stop *lifecycle.Shutdown) (err error) {
 	if o.isOn {
-		err = o.awaitRequests(stop, o.clients.unsettled, o.saveCounters)
+		err = o.awaitRequests(stop, o.clients.unsettled, func(left int) bool { return left == 0 && !o.hasSeenPeer }, o.saveCounters)
 	}
 	if o.isOn && o.c.Data != "" {
 		o.outbox.DivertChecks()
@@ -108,7 +136,7 @@ func (o *overtime) awaitSettlements(stop *lifecycle.Shutdown) (err error) {
 	if o.node.Phase() != node.Leaving {
 		o.node.HandOff(stop.Context())
 	}
-	o.prolongHandoff(stop)
+	o.prolongHandoff(stop, o.node.IsHandingOff)
 	o.awaitLeavingPeers(stop)
 	o.leftToPeer = o.hasServingPeer()
 	return err
@@ -117,7 +145,7 @@ func (o *overtime) awaitSettlements(stop *lifecycle.Shutdown) (err error) {
 // closeNode keeps the settlements that the node could not deliver for its next start.
 func (o *overtime) closeNode() error {
 	err := o.node.Close()
-	o.hasLeft.Store(true)
+	close(o.left)
 	if o.c.Data != "" && o.outbox != nil {
 		o.outbox.Leave(o.node.UndeliveredSettlements())
 	}
@@ -127,7 +155,7 @@ func (o *overtime) closeNode() error {
 // awaitResponses runs when the node has stopped.
 func (o *overtime) awaitResponses(stop *lifecycle.Shutdown) (err error) {
 	if o.isOn {
-		err = o.awaitRequests(stop, o.clients.unfinished, nil)
+		err = o.awaitRequests(stop, o.clients.unfinished, func(int) bool { return false }, nil)
 	}
 	o.endWaiting()
 	if o.outbox != nil {
@@ -136,23 +164,23 @@ func (o *overtime) awaitResponses(stop *lifecycle.Shutdown) (err error) {
 	return errors.Join(err, o.unsaved)
 }
 
-// awaitRequests waits until count returns 0, or the node must give way to a successor. If no request is left or the time
-// is up, it ends the overtime. checkpoint, which may be nil, is called whenever the count has changed.
-func (o *overtime) awaitRequests(stop *lifecycle.Shutdown, count func() int, checkpoint func()) error {
+// awaitRequests waits until isDone accepts the count, or the node must give way to a successor. If no request is left or the
+// time is up, it ends the overtime. checkpoint, which may be nil, is called whenever the count has changed.
+func (o *overtime) awaitRequests(stop *lifecycle.Shutdown, count func() int, isDone func(count int) bool, checkpoint func()) error {
 	defer func() { stop.SetDeadline(time.Now().Add(o.c.handoffTime())) }()
 	checkpoints := o.startCheckpoints(checkpoint)
 	defer checkpoints.end()
 	for ; o.clients.unfinished() > 0; time.Sleep(overtimePollInterval) {
 		o.unsettled.Store(int64(o.clients.unsettled()))
 		left, timeLeft := count(), o.timeLeft(stop)
-		if timeLeft <= 0 || o.interrupted.Err() != nil {
+		if timeLeft <= 0 || o.isInterrupted() {
 			break
 		}
-		if mustGiveWay := o.hasSuccessor.Load() && !o.hasLeft.Load(); mustGiveWay || (left == 0 && !o.hasLeft.Load()) {
+		if mustGiveWay := o.hasSuccessor.Load() && !o.hasLeft(); mustGiveWay || isDone(left) {
 			return nil
 		}
 		checkpoints.note(left)
-		o.logWait("waiting for requests in flight", "requests", left, "at_most", timeLeft.Round(time.Second).String(),
+		o.logWait("waiting for requests in flight", "requests", o.clients.unfinished(), "at_most", timeLeft.Round(time.Second).String(),
 			"hint", "send a second signal to cut them")
 	}
 	o.isOn = false
@@ -163,8 +191,9 @@ func (o *overtime) awaitRequests(stop *lifecycle.Shutdown, count func() int, che
 
 // timeLeft returns how long requests may still run.
 func (o *overtime) timeLeft(stop *lifecycle.Shutdown) time.Duration {
-	isReplaced := o.hasSuccessor.Load() || o.leftToPeer || (!o.hasLeft.Load() && o.hasServingPeer())
-	if isReplaced {
+	hasPeer := o.leftToPeer || (!o.hasLeft() && o.hasServingPeer())
+	o.hasSeenPeer = o.hasSeenPeer || hasPeer
+	if hasPeer || o.hasSuccessor.Load() {
 		o.aloneSince = time.Now()
 		return maxOvertime - time.Since(stop.Began)
 	}
@@ -191,17 +220,32 @@ func (o *overtime) beginWaiting(stop *lifecycle.Shutdown) {
 		o.interrupted, o.release = o.c.InterruptWait()
 	}
 	if waiting := o.interrupted; o.c.Data != "" {
-		o.tasks.Go(func() { // a disk may hang
-			if wait.Until(waiting, overtimePollInterval, o.findsSuccessor) {
-				o.hasSuccessor.Store(true)
-				o.log.Info("giving way to the next process")
-			}
-		})
+		o.tasks.Go(func() { o.followSuccessors(waiting) }) // a disk may hang
 	}
 }
 
-func (o *overtime) findsSuccessor() bool {
-	return datadir.IsAwaited(o.c.Data, o.c.Name) || (o.hasLeft.Load() && snapshot.IsInUse(o.c.Data, o.c.Name))
+// followSuccessors keeps hasSuccessor current, because a successor may fail, and another may come.
+func (o *overtime) followSuccessors(waiting context.Context) {
+	isPresent := func() bool {
+		return datadir.Waiting.IsGiven(o.c.Data, o.c.Name) || (o.hasLeft() && snapshot.IsInUse(o.c.Data, o.c.Name))
+	}
+	for waiting.Err() == nil && wait.Until(waiting, overtimePollInterval, isPresent) {
+		if o.hasLeft() {
+			o.hasSuccessor.Store(true)
+		} else if err := lateends.TryDisk(o.c.Data, o.c.Name); err == nil {
+			o.hasSuccessor.Store(true)
+			o.log.Info("giving way to the next process")
+		} else {
+			o.log.Warn("the next process must wait for the requests in flight", "error", err,
+				"hint", "their costs cannot be passed on; check the free space under --data")
+			wait.Until(waiting, overtimePollInterval, func() bool { return o.hasLeft() || !isPresent() })
+			continue
+		}
+		if !wait.Until(waiting, overtimePollInterval, func() bool { return !isPresent() }) {
+			return
+		}
+		o.hasSuccessor.Store(false)
+	}
 }
 
 func (o *overtime) endWaiting() {
@@ -211,13 +255,17 @@ func (o *overtime) endWaiting() {
 	}
 }
 
-// prolongHandoff waits beyond the deadline while the transfer of the counters advances.
-func (o *overtime) prolongHandoff(stop *lifecycle.Shutdown) {
+// prolongHandoff waits beyond the deadline while the transfer of the counters advances, or until a second signal.
+func (o *overtime) prolongHandoff(stop *lifecycle.Shutdown, isHandingOff func() (held int64, isAdvancing bool)) {
 	if !o.c.hasDefaultLeaveTimeout {
 		return
 	}
 	wasLate := false
-	for held, isAdvancing := o.node.IsHandingOff(); isAdvancing && time.Since(stop.Began) < maxOvertime; held, isAdvancing = o.node.IsHandingOff() {
+	for time.Since(stop.Began) < maxOvertime && !o.isInterrupted() {
+		held, isAdvancing := isHandingOff()
+		if !isAdvancing {
+			break
+		}
 		if !wasLate { // the supervisor may not wait for the final snapshot
 			o.tasks.Go(o.saveCounters)
 		}

@@ -299,8 +299,11 @@ func partsOf(s *Server) []lifecycle.Part {
 			HandOver: func(stop *lifecycle.Shutdown) error { return s.clients.finish(stop) },
 		},
 		{
-			Name:     "readiness",
-			HandOver: stops(func(*lifecycle.Shutdown) { s.node.Drain() }),
+			Name: "readiness",
+			HandOver: stops(func(*lifecycle.Shutdown) {
+				s.node.Drain()
+				s.overtime.announceStop()
+			}),
 		},
 	}
 }

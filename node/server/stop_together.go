@@ -45,7 +45,7 @@ func (o *overtime) awaitLeavingPeers(stop *lifecycle.Shutdown) {
 	o.loggedAt = time.Time{}
 	checkpoints := o.startCheckpoints(o.saveCounters)
 	defer checkpoints.end()
-	for ; left > 0 && o.interrupted.Err() == nil && !o.hasSuccessor.Load(); left = o.unsettledAtPeers(end) {
+	for ; left > 0 && !o.isInterrupted() && !o.hasSuccessor.Load(); left = o.unsettledAtPeers(end) {
 		checkpoints.note(left)
 		o.logWait("waiting for the requests of other nodes that stop", "requests", left, "hint", "this node has their counters")
 		time.Sleep(unsettledPollInterval)

@@ -23,8 +23,8 @@
 //
 // # From one process to the next
 //
-// [Await] tells a stopping process that its successor wants the files. [Memory.MarkUnsaved] tells the successor which of
-// them are out of date.
+// A [Notice] tells one process that the other is stopping, or wants the files. [Memory.MarkUnsaved] tells the successor
+// which of them are out of date.
 //
 // # Files that stay unread
 //

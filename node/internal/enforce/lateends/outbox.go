@@ -1,9 +1,12 @@
 package lateends
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -14,10 +17,25 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/admission"
 	"github.com/stint-limiter/stint/transport/lifetime"
+	"github.com/stint-limiter/stint/transport/sys/stripe"
 )
 
 // saveEvery is how often new entries are written.
 const saveEvery = 100 * time.Millisecond
+
+// minRoom is the free space, in bytes, without which an Outbox should not be diverted. It holds the ends of some hundred
+// requests, and the successor deletes each file within a second.
+const minRoom = 256 << 10
+
+// TryDisk returns an error if the ends of requests could not be written now. It waits for the disk.
+func TryDisk(dir, node string) error {
+	path := filepath.Join(dir, node+".room")
+	defer func() { _ = os.Remove(path) }() // the next try replaces it
+	return datafile.Replace(path, func(w io.Writer) error {
+		_, err := io.CopyN(w, rand.Reader, minRoom) // a file system may compress zeros
+		return err
+	})
+}
 
 // An Outbox is the Checker of the integrations whose requests can outlast their node. It passes everything to the node
 // until it is diverted. Only the goroutine that stops the node may call the methods that the Checker lacks.
@@ -25,8 +43,8 @@ type Outbox struct {
 	*enforce.Checker
 	run Run
 
-	// diverting is held for reading while the node has a check or a record. It protects the two flags.
-	diverting                     sync.RWMutex
+	// One of diverting is held for reading while the node has a check or a record. A change of the two flags needs them all.
+	diverting                     stripe.Set[sync.RWMutex]
 	divertsRecords, divertsChecks bool
 
 	saver *saver.Saver // nil until there is something to write
@@ -45,8 +63,9 @@ func NewOutbox(node *enforce.Checker, run Run) *Outbox { return &Outbox{Checker:
 
 // Check implements transport.Checker. Once it is diverted, a check that asks for hits gets its failure mode.
 func (o *Outbox) Check(r *transport.Request) {
-	o.diverting.RLock()
-	defer o.diverting.RUnlock()
+	lock := o.diverting.Any()
+	lock.RLock()
+	defer lock.RUnlock()
 	if !o.divertsChecks {
 		o.Checker.Check(r)
 		return
@@ -71,8 +90,9 @@ func (o *Outbox) Check(r *transport.Request) {
 
 // Record implements lifetime.RecordSink.
 func (o *Outbox) Record(r *lifetime.Record) {
-	o.diverting.RLock()
-	defer o.diverting.RUnlock()
+	lock := o.diverting.Any()
+	lock.RLock()
+	defer lock.RUnlock()
 	if o.divertsRecords {
 		o.add(entry{Record: admission.SaveRecord(r)})
 	} else {
@@ -83,9 +103,7 @@ func (o *Outbox) Record(r *lifetime.Record) {
 // DivertRecords returns when the node has all the records that it will get. hasGap says that the node's usage reports
 // wait for the rest. It requires a data directory, as do DivertChecks and Leave.
 func (o *Outbox) DivertRecords(hasGap bool) {
-	o.diverting.Lock()
-	o.divertsRecords = true
-	o.diverting.Unlock()
+	o.divert(&o.divertsRecords)
 	o.mu.Lock()
 	o.owesLast = hasGap
 	o.mu.Unlock()
@@ -95,10 +113,18 @@ func (o *Outbox) DivertRecords(hasGap bool) {
 
 // DivertChecks returns when the node has answered its last check.
 func (o *Outbox) DivertChecks() {
-	o.diverting.Lock()
-	o.divertsChecks = true
-	o.diverting.Unlock()
+	o.divert(&o.divertsChecks)
 	o.startSaving()
+}
+
+func (o *Outbox) divert(flag *bool) {
+	for lock := range o.diverting.All() {
+		lock.Lock()
+	}
+	*flag = true
+	for lock := range o.diverting.All() {
+		lock.Unlock()
+	}
 }
 
 // Leave adds settlements that the node could not deliver.
