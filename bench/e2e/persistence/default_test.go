@@ -167,15 +167,12 @@ func TestTheServicesDirectoryIsTheDefault(t *testing.T) {
 
 func TestTheDirectoryOfAnotherServiceStaysUntouched(t *testing.T) {
 	m := newMachine(t)
-	empty, inUse := t.TempDir(), filepath.Dir(kit.TempFile(t, "runner.db", "theirs"))
-	for dir, variables := range map[string][]string{empty: {"SYSTEMD_EXEC_PID=1"}, inUse: {"SYSTEMD_EXEC_PID="}} {
-		m.env = slices.Concat(proc.StateIn(m.states), variables, []string{"STATE_DIRECTORY=" + dir})
-		before, _ := os.ReadDir(dir)
-		n := m.start()
-		stop(t, n)
-		if after, _ := os.ReadDir(dir); len(after) != len(before) || !strings.HasPrefix(stateOf(t, n).Dir, m.states) {
-			t.Errorf("with %q, the state is in %s, and the inherited directory has %v", variables, stateOf(t, n).Dir, after)
-		}
+	inUse := filepath.Dir(kit.TempFile(t, "runner.db", "theirs"))
+	m.env = append(proc.StateIn(m.states), "SYSTEMD_EXEC_PID=2147483647", "STATE_DIRECTORY="+inUse)
+	n := m.start()
+	stop(t, n)
+	if files, _ := os.ReadDir(inUse); len(files) != 1 || !strings.HasPrefix(stateOf(t, n).Dir, m.states) {
+		t.Errorf("the state is in %s, and the inherited directory has %v", stateOf(t, n).Dir, files)
 	}
 	m.env = append(proc.StateIn(m.states), "STATE_DIRECTORY="+inUse)
 	m.command = []string{"sh", "-c", `SYSTEMD_EXEC_PID=$$ exec "$@"`, "sh", kit.Binary}

@@ -74,13 +74,13 @@ func TestTwoProjectsOnOnePortKeepTheirOwnState(t *testing.T) {
 	if hits, _ := billed(t, blog, "ann"); hits != 0 {
 		t.Errorf("the second project's report has %d hits of the first", hits)
 	}
-	awaitNoWarning(t, blog)
+	awaitWords(t, blog, "health", "If that was a deploy, restart it with --data "+stateOf(t, shop).Dir)
 	stop(t, blog)
 
 	t.Log("a policy with the same name and other rules may be either")
 	other := m.startProject("other", "shop", "hourly")
 	wantAdmitted(t, other, "mallory", 20)
-	awaitWords(t, other, "health", "If that was a deploy, restart it with --data "+stateOf(t, shop).Dir)
+	awaitWords(t, other, "health", "If that was a deploy, restart it with --data "+stateOf(t, blog).Dir)
 	stop(t, other)
 
 	t.Log("an edit in place keeps the state, also for the next deploy")
@@ -92,10 +92,14 @@ func TestTwoProjectsOnOnePortKeepTheirOwnState(t *testing.T) {
 	}
 }
 
-func TestANodeWithoutAPolicyFindsItsStateFromAnyDirectory(t *testing.T) {
+func TestANodeWithoutAPolicyFindsItsStateInTheNextRelease(t *testing.T) {
 	m := newMachine(t)
-	for _, remaining := range []int{7, 4} {
-		m.dir = t.TempDir()
+	releases := filepath.Join(m.dir, "releases")
+	for i, remaining := range []int{7, 4} {
+		m.dir = filepath.Join(releases, fmt.Sprint(i))
+		if err := os.MkdirAll(m.dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
 		n := m.start("--drain", "0")
 		spendAndExpect(t, n, 3, remaining)
 		awaitNoWarning(t, n)

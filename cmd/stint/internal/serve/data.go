@@ -35,13 +35,18 @@ func (f *serveFlags) checkData(fl *pflag.FlagSet) error {
 // hasOwnData reports whether the user has named a directory.
 func (f *serveFlags) hasOwnData() bool { return f.data != "" && f.data != dataOff }
 
-// namedData returns the directory that --data or the service names, dataOff, or "".
-func (f *serveFlags) namedData(log *slog.Logger) string {
+// serviceData returns the first directory of STATE_DIRECTORY, dataOff, or "".
+func serviceData() string {
 	// systemd separates several directories with colons. The image and the chart set the variable too.
 	// The chart may set it to off, which --data and STINT_DATA still override.
-	ofService, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
-	if f.data == "" && (ofService == "" || ofService == dataOff || isOwnStateDirectory(ofService, log)) {
-		return ofService
+	dir, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
+	return dir
+}
+
+// namedData returns the directory that --data or the service names, dataOff, or "".
+func (f *serveFlags) namedData(log *slog.Logger) string {
+	if dir := serviceData(); f.data == "" && (dir == "" || dir == dataOff || !isOfAnotherService(dir, log)) {
+		return dir
 	}
 	return f.data
 }
@@ -49,16 +54,20 @@ func (f *serveFlags) namedData(log *slog.Logger) string {
 // imageData is the STATE_DIRECTORY of the image.
 const imageData = "/data"
 
-// isOwnStateDirectory reports whether STATE_DIRECTORY is meant for this node. Each process that a service starts
-// inherits the variable, as the jobs of a CI runner do. systemd says for which process it has set it.
-func isOwnStateDirectory(dir string, log *slog.Logger) bool {
-	meantFor := os.Getenv("SYSTEMD_EXEC_PID")
+// isOfAnotherService reports whether STATE_DIRECTORY is plainly not meant for this node. Each process that a service starts
+// inherits the variable, as the jobs of a CI runner do. systemd says for which process it has set it, but that may be a
+// wrapper script. So the directory must also have the files of another program, and none of a node.
+func isOfAnotherService(dir string, log *slog.Logger) bool {
+	meantFor, err := strconv.Atoi(os.Getenv("SYSTEMD_EXEC_PID"))
+	isForAnother := err == nil && meantFor != os.Getpid() && meantFor != os.Getppid()
 	isNamedForStint := dir == imageData || strings.HasPrefix(filepath.Base(dir), "stint")
-	if meantFor == strconv.Itoa(os.Getpid()) || isNamedForStint || !server.DataWritten(dir, log).IsZero() {
-		return true
+	if !isForAnother || isNamedForStint || !server.DataWritten(dir, log).IsZero() {
+		return false
 	}
 	files, _ := os.ReadDir(dir) // inspectData reports a directory that cannot be used
-	return meantFor == "" && len(files) == 0
+	isOfFailedStart := func(file os.DirEntry) bool { return filepath.Ext(file.Name()) == ".snapshot" }
+	isOfProgram := func(file os.DirEntry) bool { return file.Name() != "lost+found" }
+	return slices.ContainsFunc(files, isOfProgram) && !slices.ContainsFunc(files, isOfFailedStart)
 }
 
 // chooseData sets and logs where the node keeps its state. It may wait for the disk.
@@ -67,6 +76,10 @@ func (f *serveFlags) chooseData(c *server.Config) {
 	if dir == dataOff {
 		f.Log.Info("keeping state only in memory")
 		return
+	}
+	if ignored := serviceData(); dir == "" && ignored != "" {
+		// The first line of the log names the directory that is used.
+		defer f.Log.Info("ignoring the STATE_DIRECTORY of another service", "dir", ignored, "hint", "to keep the state there, set --data")
 	}
 	var found projectData
 	var failure error

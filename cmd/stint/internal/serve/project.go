@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,8 +22,9 @@ import (
 // Without --data, each project has one directory for each port, such as ~/.local/state/stint/shop-1f0c52e9-7070.
 //
 // A deploy may change a project's path, and an edit its rules. So a node knows its project by either: it takes the
-// directory of its path if that has state, and otherwise the latest one of its port that has counted under one of its
-// rules. The name for the new path then becomes a link, by which release 0.12.0 finds the state too.
+// directory of its path if that has state, and otherwise the latest one of its port that belongs to another of its
+// releases, or has counted under one of its own rules. The name for the new path then becomes a link, by which release
+// 0.12.0 finds the state too.
 
 // projectFile is in each of those directories, except in those of release 0.12.0.
 const projectFile = "project.json"
@@ -32,8 +35,8 @@ type project struct {
 	Path string `json:"path"`
 	// Rules has those of the policy files as POLICY/RULE. It is empty for a node without files.
 	Rules []string `json:"rules"`
-
-	isUnknown bool // nothing says what the rules were
+	// Bind is --bind. Nodes with different addresses can have the same port.
+	Bind string `json:"bind,omitempty"`
 }
 
 // A kinship says whether the state of one project is that of another.
@@ -42,19 +45,37 @@ type kinship int
 const (
 	unrelated kinship = iota // no policy has the same name
 	unclear
-	same // they have a rule in common, or neither has any
+	same // they have a rule in common that is not of a starter policy
 )
+
+// isOfStarter reports whether a rule is in a policy that `stint policy init` or --limit has named. Any project may have it.
+func (p project) isOfStarter(rule string) bool {
+	name, _, _ := strings.Cut(rule, "/")
+	return name == "my-api" || (name == "api" && slices.Contains(p.Rules, "api/all"))
+}
+
+// release matches the number, version or commit in a path such as /srv/shop/releases/42/config.
+var release = regexp.MustCompile(`([/\\]releases[/\\])(v?\d|[0-9a-f]{7})[^/\\]*`)
+
+// releases returns a pattern for the paths of all releases of the project.
+func (p project) releases() string { return release.ReplaceAllString(p.Path, "${1}*") }
+
+// continues reports whether the project takes over the state that another has had on the same port.
+func (p project) continues(other project) bool {
+	hasAddress := other.Bind == "" || other.Bind == p.Bind
+	return hasAddress && (p.releases() == other.releases() || p.kinshipWith(other) == same)
+}
 
 func (p project) kinshipWith(other project) kinship {
 	hasPolicyOf := func(rule string) bool {
 		name, _, _ := strings.Cut(rule, "/")
 		return slices.ContainsFunc(p.Rules, func(own string) bool { return strings.HasPrefix(own, name+"/") })
 	}
-	hasRule := func(rule string) bool { return slices.Contains(p.Rules, rule) }
+	hasRule := func(rule string) bool {
+		return slices.Contains(p.Rules, rule) && !p.isOfStarter(rule) && !other.isOfStarter(rule)
+	}
 	switch {
-	case other.isUnknown:
-		return unclear
-	case len(p.Rules)+len(other.Rules) == 0, slices.ContainsFunc(other.Rules, hasRule):
+	case slices.ContainsFunc(other.Rules, hasRule):
 		return same
 	case len(p.Rules) == 0, len(other.Rules) == 0, slices.ContainsFunc(other.Rules, hasPolicyOf):
 		return unclear
@@ -73,6 +94,7 @@ func (f *serveFlags) projectPath() (string, error) {
 
 func (f *serveFlags) projectWith(policies []*policy.Policy) (p project) {
 	p.Path, _ = f.projectPath() // pathData has returned the error
+	p.Bind = f.Bind
 	for _, one := range policies {
 		for _, rule := range one.Rules() {
 			p.Rules = append(p.Rules, one.Name+"/"+rule.Name)
@@ -88,13 +110,19 @@ func (f *serveFlags) readProject() (_ project, isValid bool) {
 	return f.projectWith(policies), !unread.Err() && !problems.Err()
 }
 
-// storedProject returns the project whose state a directory has.
-func storedProject(dir string, log *slog.Logger) (p project) {
+// storedProject returns the project whose state a directory has. Without a projectFile, its path is known only if it is
+// a release of own that still exists.
+func storedProject(dir string, own project, log *slog.Logger) (p project) {
 	if text, err := os.ReadFile(filepath.Join(dir, projectFile)); err == nil && json.Unmarshal(text, &p) == nil {
 		return p
 	}
+	paths, _ := filepath.Glob(own.releases()) // a malformed pattern matches nothing
+	for _, path := range paths {
+		if strings.HasPrefix(filepath.Base(dir), dataPrefix(path)+"-") {
+			p.Path = path
+		}
+	}
 	used := server.DataRules(dir, log)
-	p.isUnknown = len(used) == 0
 	p.Rules = slices.DeleteFunc(used, func(rule string) bool { return !strings.Contains(rule, "/") })
 	return p
 }
@@ -113,10 +141,15 @@ func (f *serveFlags) pathData() (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return filepath.Join(states, "stint", dataPrefix(path)+f.portSuffix()), nil
+}
+
+// dataPrefix returns the name of a path's directories, up to the port.
+func dataPrefix(path string) string {
 	const maxLabel = 40 // characters, which keeps the name within the 255 bytes of most file systems
 	label := cmp.Or(strings.Trim(filepath.Base(path), `./\`), "root")
 	hash := sha256.Sum256([]byte(path))
-	return filepath.Join(states, "stint", fmt.Sprintf("%.*s-%x%s", maxLabel, label, hash[:4], f.portSuffix())), nil
+	return fmt.Sprintf("%.*s-%x", maxLabel, label, hash[:4])
 }
 
 func (f *serveFlags) portSuffix() string { return "-" + strconv.Itoa(f.Port) }
@@ -132,7 +165,7 @@ type projectData struct {
 	unread string
 }
 
-// justStopped is how recent the state of an unclear project must be to suggest a deploy.
+// justStopped is how recent the state of another project must be to suggest a deploy.
 const justStopped = time.Hour
 
 // findProjectData changes no file.
@@ -163,26 +196,42 @@ func (f *serveFlags) findProjectData(log *slog.Logger) (found projectData, err e
 		}
 	}
 	for _, other := range ofPort {
-		theirs := storedProject(other.dir, log)
-		switch kin := own.kinshipWith(theirs); {
-		case kin == same && written.IsZero():
+		theirs := storedProject(other.dir, own, log)
+		isOwn := own.continues(theirs)
+		switch mayBeOwn := isOwn || own.kinshipWith(theirs) != unrelated; {
+		case f.runsBeside(other.dir, log):
+		case isOwn && written.IsZero():
 			hint := "this continues the state of " + cmp.Or(theirs.Path, "an earlier path") + "; if that is another project, give each a --data"
 			return projectData{dir: other.dir, byPath: found.byPath, hint: hint}, nil
-		case kin != unrelated && time.Since(other.written) < justStopped: // release 0.12.0 has had a directory for each path
+		case (mayBeOwn || written.IsZero()) && time.Since(other.written) < justStopped: // a deploy may change path and rules
 			found.noteUnread(other.dir)
-		case found.hint == "" && (kin == same || written.IsZero()):
+		case found.hint == "" && (isOwn || written.IsZero()):
 			found.hint = "another project has state for this port; to continue with that, restart with --data " + other.dir
 		}
 	}
 	pathPrefix := strings.TrimSuffix(found.byPath, f.portSuffix()) + "-"
 	for _, other := range ofOtherPorts {
-		theirs := storedProject(other.dir, log)
+		theirs := storedProject(other.dir, own, log)
 		hasPath := strings.HasPrefix(other.dir, pathPrefix) || own.Path == theirs.Path
-		if kin := own.kinshipWith(theirs); (hasPath && kin != unrelated) || (len(own.Rules) > 0 && kin == same) {
+		if kin := own.kinshipWith(theirs); (hasPath && kin != unrelated) || kin == same {
 			found.noteUnread(other.dir)
 		}
 	}
 	return found, nil
+}
+
+// runsBeside reports whether the node in a directory is running at another address. A predecessor has this node's
+// admin port for as long as it has the files.
+func (f *serveFlags) runsBeside(dir string, log *slog.Logger) bool {
+	if !server.IsDataInUse(dir, log) {
+		return false
+	}
+	l, err := net.Listen("tcp", net.JoinHostPort(strings.Trim(f.AdminBind, "[]"), strconv.Itoa(f.Port+server.AdminOffset)))
+	if err != nil {
+		return false
+	}
+	_ = l.Close()
+	return server.IsDataInUse(dir, log) // it may have just stopped
 }
 
 // noteUnread keeps the first directory.

@@ -88,9 +88,12 @@ func (f *serveFlags) runUntilStopped(s *server.Server, end chan os.Signal) error
 	return nil
 }
 
-// untilSignal lets a second signal end the wait for requests in flight, so that they are still billed.
+// untilSignal lets a second signal end the wait for requests in flight, so that they are still billed. A third one
+// ends the process.
 func untilSignal() (context.Context, context.CancelFunc) {
-	return signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	ctx, release := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	context.AfterFunc(ctx, release)
+	return ctx, release
 }
 
 // resolveDrain validates --drain. If the flag is not given, it picks a value that fits --leave-timeout.
