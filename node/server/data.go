@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
@@ -39,6 +40,11 @@ func PrepareData(dir string, log *slog.Logger) error {
 
 // awaitDisk waits for as long as the disk takes to do the work, and logs that.
 func awaitDisk[T any](dir string, log *slog.Logger, work func() T) T {
+	return awaitDiskOrLock(dir, log, new(atomic.Bool), work)
+}
+
+// awaitDiskOrLock does not warn while isLocked says that the work waits for another process, as in any deploy.
+func awaitDiskOrLock[T any](dir string, log *slog.Logger, isLocked *atomic.Bool, work func() T) T {
 	done := make(chan T, 1)
 	go func() { done <- work() }()
 	began := time.Now()
@@ -47,7 +53,11 @@ func awaitDisk[T any](dir string, log *slog.Logger, work func() T) T {
 		case result := <-done:
 			return result
 		case <-time.After(pause):
-			log.Warn("waiting for the data directory", "dir", dir, "for", time.Since(began).Round(time.Second).String())
+			write := log.Warn
+			if isLocked.Load() {
+				write = log.Info
+			}
+			write("waiting for the data directory", "dir", dir, "for", time.Since(began).Round(time.Second).String())
 		}
 	}
 }
@@ -56,11 +66,12 @@ func awaitDisk[T any](dir string, log *slog.Logger, work func() T) T {
 // stored there.
 func (c *Config) openData(stores lifecycle.Stores) (dir datadir.Dir, err error) {
 	self := datadir.Node{Name: c.Name, IsNamed: !c.hasDefaultName, Port: c.Port, DefaultPort: DefaultPort, Join: c.joinEntries(), HasData: stores.HasData}
-	err = awaitDisk(c.Data, c.Log, func() (err error) {
+	var isLocked atomic.Bool
+	err = awaitDiskOrLock(c.Data, c.Log, &isLocked, func() (err error) {
 		if err := snapshot.PrepareDir(c.Data); err != nil {
 			return configError("data: %w", err)
 		}
-		dir, err = datadir.Open(c.Data, self, c.Log, c.reserveSnapshot)
+		dir, err = datadir.Open(c.Data, self, c.Log, func() error { return c.reserveSnapshot(&isLocked) })
 		return err
 	})
 	return dir, err
@@ -138,11 +149,13 @@ func (s *Server) openLateEnds() {
 	s.inbox = &lateends.Inbox{Run: run, Node: s.checker, Succeeds: s.dataDir.Succeeds, Complete: s.history.Resume}
 }
 
-// reserveSnapshot waits for a process of the same name that is stopping, or may be about to.
-func (c *Config) reserveSnapshot() error {
+// reserveSnapshot waits for a process of the same name that is stopping, or may be about to. It sets isLocked meanwhile.
+func (c *Config) reserveSnapshot(isLocked *atomic.Bool) error {
+	defer isLocked.Store(false)
 	done := func() {}
 	defer func() { done() }()
 	onWait := func(used *snapshot.InUseError) {
+		isLocked.Store(true)
 		done = datadir.Waiting.Give(c.Data, c.Name)
 		c.Log.Info("waiting for snapshot lock", "pid", used.PID, "file", used.Path,
 			"hint", "another process holds it, and gives way if it is stopping")
