@@ -63,7 +63,15 @@ func (p project) releases() string { return release.ReplaceAllString(p.Path, "${
 // continues reports whether the project takes over the state that another has had on the same port.
 func (p project) continues(other project) bool {
 	hasAddress := other.Bind == "" || other.Bind == p.Bind
-	return hasAddress && (p.releases() == other.releases() || p.kinshipWith(other) == same)
+	hasMoved := p.kinshipWith(other) == same && !p.isTemporary() && !other.isTemporary()
+	return hasAddress && (p.releases() == other.releases() || hasMoved)
+}
+
+// isTemporary reports whether the project is in the system's temporary directory. An application's tests write the same
+// policy to a new directory there, and expect each run to start from zero.
+func (p project) isTemporary() bool {
+	below, err := filepath.Rel(os.TempDir(), p.Path)
+	return err == nil && filepath.IsLocal(below)
 }
 
 func (p project) kinshipWith(other project) kinship {
@@ -200,7 +208,7 @@ func (f *serveFlags) findProjectData(log *slog.Logger) (found projectData, err e
 		isOwn := own.continues(theirs)
 		switch mayBeOwn := isOwn || own.kinshipWith(theirs) != unrelated; {
 		case f.runsBeside(other.dir, log):
-		case isOwn && written.IsZero():
+		case isOwn && (written.IsZero() || own.releases() == theirs.releases()): // 0.12.0 has left state in each release
 			hint := "this continues the state of " + cmp.Or(theirs.Path, "an earlier path") + "; if that is another project, give each a --data"
 			return projectData{dir: other.dir, byPath: found.byPath, hint: hint}, nil
 		case (mayBeOwn || written.IsZero()) && time.Since(other.written) < justStopped: // a deploy may change path and rules

@@ -3,6 +3,7 @@ package serve
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"net"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gofrs/flock"
 
@@ -63,6 +65,7 @@ func TestANewPathContinuesOnlyItsOwnProjectAndReportsOthers(t *testing.T) {
 		continues     bool
 	}{
 		"a rule of its own":        {first: launch{dir: "shop-1", rule: "api/daily"}, second: launch{dir: "shop-2", rule: "api/daily"}, continues: true},
+		"tests that run twice":     {first: launch{dir: "tmp/a", rule: "api/daily"}, second: launch{dir: "tmp/b", rule: "api/daily"}},
 		"--limit twice":            {first: launch{dir: "shop", rule: "api/all"}, second: launch{dir: "blog", rule: "api/all"}},
 		"policy init twice":        {first: launch{dir: "shop", rule: "my-api/login"}, second: launch{dir: "blog", rule: "my-api/login"}},
 		"no policy twice":          {first: launch{dir: "shop"}, second: launch{dir: "blog"}},
@@ -77,6 +80,7 @@ func TestANewPathContinuesOnlyItsOwnProjectAndReportsOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			root := t.TempDir()
 			t.Setenv("XDG_STATE_HOME", t.TempDir())
+			t.Setenv("TMPDIR", filepath.Join(root, "tmp"))
 			first := leaveState(t, c.first.flags(t, root))
 			if c.isOf0120 {
 				os.Remove(filepath.Join(first, projectFile))
@@ -93,6 +97,21 @@ func TestANewPathContinuesOnlyItsOwnProjectAndReportsOthers(t *testing.T) {
 	}
 }
 
+func TestAnEarlierReleaseContinuesTheLatestState(t *testing.T) {
+	root := t.TempDir()
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
+	earlier := launch{dir: "releases/41", rule: "shop/daily"}.flags(t, root)
+	stale := leaveState(t, earlier)
+	yesterday := time.Now().AddDate(0, 0, -1)
+	if err := errors.Join(os.Remove(filepath.Join(stale, projectFile)), os.Chtimes(filepath.Join(stale, "n0.snapshot"), yesterday, yesterday)); err != nil {
+		t.Fatal(err)
+	}
+	latest := leaveState(t, launch{dir: "releases/42", rule: "shop/daily"}.flags(t, root))
+	if found, err := earlier.findProjectData(quiet); found.dir != latest || found.unread != "" {
+		t.Errorf("findProjectData() = %+v, %v; want %s, and nothing unread", found, err, latest)
+	}
+}
+
 func TestTheStateOfARunningNodeIsOnlyForItsSuccessor(t *testing.T) {
 	root := t.TempDir()
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
@@ -101,6 +120,7 @@ func TestTheStateOfARunningNodeIsOnlyForItsSuccessor(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer admin.Close()
+	t.Setenv("TMPDIR", filepath.Join(root, "tmp"))
 	first, second := launch{dir: "a", rule: "shop/daily"}.flags(t, root), launch{dir: "b", rule: "shop/daily"}.flags(t, root)
 	first.Port = admin.Addr().(*net.TCPAddr).Port - server.AdminOffset
 	second.Port = first.Port
