@@ -55,6 +55,9 @@ type Check struct {
 	// nil, it is 1, or for a settlement the reserved amount.
 	Hits *int64 `json:"hits,omitempty"`
 
+	// PlainKey is what wildcards match in place of a hashed key. See [PlainKeysHeader].
+	PlainKey string `json:"plain_key,omitempty"`
+
 	// Tenant makes the limits fair among the tenants of the key. Weight is from 1 to 1000.
 	Tenant string `json:"tenant,omitempty"`
 	Weight int    `json:"weight,omitempty"`
@@ -132,6 +135,8 @@ type Decision struct {
 
 	// Unrecorded says that the usage lacks an allowed check with an automatic ID.
 	Unrecorded bool `json:"unrecorded,omitempty"`
+	// SendPlainKey says that nothing was decided, and that the check must be repeated with its PlainKey.
+	SendPlainKey bool `json:"send_plain_key,omitempty"`
 
 	Repeat  bool   `json:"repeat,omitempty"`  // the id was counted before
 	Settled *bool  `json:"settled,omitempty"` // false: nothing was reserved under the id
