@@ -162,7 +162,9 @@ func (o *Outbox) add(e entry) {
 
 func (o *Outbox) save(_ time.Time, isLast bool) error {
 	o.mu.Lock()
-	b := batch[json.RawMessage]{Format: format, First: o.written, Entries: o.pending, IsLast: isLast && o.owesLast}
+	// The successor awaits a last batch from each run that has written any (Inbox.Awaits).
+	b := batch[json.RawMessage]{Format: format, First: o.written, Entries: o.pending}
+	b.IsLast = isLast && (o.owesLast || o.attempts > 0 || len(o.pending) > 0)
 	announcesGap := o.owesLast && o.attempts == 0 // see Inbox.Awaits
 	o.mu.Unlock()
 	if len(b.Entries) == 0 && !b.IsLast && !announcesGap {
