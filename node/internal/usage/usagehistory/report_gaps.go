@@ -150,18 +150,15 @@ func (row *ExportedRow) addGaps(gaps []Gap) {
 	}
 }
 
-// unknownPeriods returns the gaps of a report if no node knows anything of any of its periods, unless another gap spans
-// them already. With one known period, it is like the first bill of any cluster.
+// unknownPeriods returns the gaps for periods of which no node knows anything, unless another gap spans them already.
+// The first bill of a new cluster has them too, because it looks the same as a bill after a loss of all --data.
 func (g *reporter) unknownPeriods() (gaps []Gap) {
 	isNamed := map[window]bool{}
 	for _, period := range g.periods {
 		from, to := period.times()
 		spansIt := func(gap Gap) bool { return !gap.From.After(from) && !gap.To.Before(to) }
 		around, isUnknown := g.plan.unknownTime(period)
-		if !isUnknown {
-			return nil
-		}
-		if !isNamed[around] && !slices.ContainsFunc(g.sharedGaps(), spansIt) {
+		if isUnknown && !isNamed[around] && !slices.ContainsFunc(g.sharedGaps(), spansIt) {
 			isNamed[around] = true
 			from, to = window{around.from, min(around.to, g.now.Unix())}.times()
 			gaps = append(gaps, Gap{From: from, To: to, Reason: reasonNoHistory, about: "no-history", hidesCustomers: true})

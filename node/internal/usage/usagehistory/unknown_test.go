@@ -45,14 +45,14 @@ func TestAReportByTheHourHasItsRunsInsteadOfThatGap(t *testing.T) {
 	expectEqual(t, "the gaps", gapTexts(export(t, opened(t, t.TempDir()), Export{Query: q}, monday).Gaps), nil)
 }
 
-func TestABillIsCompleteIfThePeriodOfOneCustomerIsKnown(t *testing.T) {
+func TestABillIsCompleteOnlyIfThePeriodOfEachCustomerIsKnown(t *testing.T) {
 	before, during := window{monday.AddDate(0, 0, -31).Unix(), monday.Add(-day).Unix()}, window{monday.Add(-day).Unix(), monday.Add(day).Unix()}
 	for name, c := range map[string]struct {
 		// The key "" stands for customers without a billing day.
 		periods      map[string]window
 		wantComplete bool
 	}{
-		"one customer's period is before the start": {map[string]window{"": during, "user=1": during, "user=2": before}, true},
+		"one customer's period is before the start": {map[string]window{"": during, "user=1": during, "user=2": before}, false},
 		"only the calendar month is":                {map[string]window{"": before, "user=1": during}, true},
 		"the periods of all customers are":          {map[string]window{"": during, "user=1": before, "user=2": before}, false},
 	} {
