@@ -30,7 +30,7 @@ func (l *stream) assignAutoIDs(now int64) {
 	}
 	size := 0
 	for _, k := range l.inFlight {
-		size += len(k.buf) + len(k.items)*maxAutoIDBytes
+		size += k.maxSize() + len(k.items)*maxAutoIDBytes
 	}
 	if size > maxBatchBytes {
 		return

@@ -73,7 +73,7 @@ type item struct {
 	refunds    bool              // it may free hits or permits
 	idempotent bool              // it counts once, however often it is sent
 	autoID     uint64            // 0 if it has none; it is not in call.buf
-	plainKey   string            // transport.Check.PlainKey, for as long as it is not in call.buf
+	plainKey   string            // transport.Check.PlainKey; it is not in call.buf
 	// mode and onSplit are those of the check's rule, for Client.Check.
 	mode    transport.Mode
 	onSplit transport.OnSplit

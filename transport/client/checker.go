@@ -268,9 +268,6 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnre
 	}
 	k.deadline = deadline
 	mine, hasDecisions, err := c.sendCall(k)
-	if hasDecisions && k.revealPlainKey() {
-		mine, hasDecisions, err = c.sendCall(k)
-	}
 	var back []transport.Check
 	for i := 0; i < len(k.items); {
 		of := k.items[i].index

@@ -143,7 +143,9 @@ func (r *reader) decision(d *Decision, item *item) {
 			r.Skip()
 		}
 	}
-	item.isInUsage = d.Allowed && !isUnrecorded
+	if !d.wantsPlainKey { // an ask leaves an earlier record as it is
+		item.isInUsage = d.Allowed && !isUnrecorded
+	}
 	if !allowed {
 		r.Fail(errBadResponse)
 	}

@@ -29,14 +29,56 @@ func (l *stream) plainKeysHeader() string {
 
 func (k *call) withholdsPlainKey() bool { return len(k.items) == 1 && k.items[0].plainKey != "" }
 
-// revealPlainKey reports whether the node has asked for the plain key. If so, it prepares the call to be sent with that.
-func (k *call) revealPlainKey() bool {
-	if !k.withholdsPlainKey() || !k.decisions[0].wantsPlainKey {
-		return false
+// appendPlainKey adds the plain key to the only check of k, which is b[mapStart:].
+func (k *call) appendPlainKey(b []byte, mapStart int) []byte {
+	return msgpack.AppendString(appendField(b, mapStart, "\xa9plain_key"), k.items[0].plainKey)
+}
+
+// maxSize returns the bytes of the call's checks with the plain key, and without automatic IDs.
+func (k *call) maxSize() int {
+	if !k.withholdsPlainKey() {
+		return len(k.buf)
 	}
-	item := &k.items[0]
-	k.buf = msgpack.AppendString(appendField(k.buf, item.from, "\xa9plain_key"), item.plainKey)
-	item.to, item.plainKey = len(k.buf), ""
-	k.state.Store(waiting)
-	return true
+	return len(k.buf) + len("\xa9plain_key\xda\x00\x00") + len(k.items[0].plainKey)
+}
+
+// An ask holds the calls whose plain keys a node has asked for, and the state from which their failover continues.
+type ask struct {
+	node                  *node
+	calls                 []*call
+	undecidedBy, suspects []*node
+	replacesUndecided     bool
+}
+
+// setAskedAside moves the calls whose plain keys n has asked for out of the flight, so that the others need not wait.
+func (l *stream) setAskedAside(n *node) {
+	if l.sendsPlainKeys { // a node that asks again must not cause a loop
+		return
+	}
+	var asked []*call
+	l.keepIf(func(k *call) bool {
+		isAsked := k.withholdsPlainKey() && k.decisions[0].wantsPlainKey
+		if isAsked {
+			asked = append(asked, k)
+		}
+		return !isAsked
+	})
+	if asked != nil {
+		l.asks = append(l.asks, ask{n, asked, slices.Clone(l.undecidedBy), slices.Clone(l.suspects), l.replacesUndecided})
+	}
+}
+
+// repeatAsked sends the calls of the first ask to its node, with their plain keys. Those that remain in flight must be resent.
+func (l *stream) repeatAsked() {
+	a := l.asks[0]
+	l.asks = slices.Delete(l.asks, 0, 1)
+	l.inFlight = append(l.inFlight, a.calls...)
+	l.undecidedBy, l.suspects, l.replacesUndecided = a.undecidedBy, a.suspects, a.replacesUndecided
+	l.dropExpired()
+	if len(l.inFlight) == 0 {
+		return
+	}
+	l.sendsPlainKeys = true
+	l.sendTo(a.node)
+	l.sendsPlainKeys = false
 }

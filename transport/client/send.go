@@ -78,6 +78,7 @@ func (l *stream) connect(n *node, now int64, patience time.Duration) *nodeConn {
 // remain in flight must be resent.
 func (l *stream) sendTo(n *node) {
 	c := l.c
+	l.lastNode.Store(n)
 	began := c.now()
 	connect, patience := l.patience(began)
 	ln := l.connect(n, began, connect)
@@ -136,7 +137,10 @@ func (l *stream) sendTo(n *node) {
 			return
 		}
 		l.learnHolders(ln, fields)
-		l.handleDecisions(n, r.keepAlive, patience, time.Duration(ln.usedAt-sent))
+		l.setAskedAside(n)
+		if len(l.inFlight) > 0 { // an ask does not show that the node can decide
+			l.handleDecisions(n, r.keepAlive, patience, time.Duration(ln.usedAt-sent))
+		}
 	case r.status == http.StatusRequestTimeout && !fresh: // a proxy may send it before it closes an idle connection
 		l.closeConn()
 		l.hasMetStale = true
@@ -226,7 +230,11 @@ func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	b := append(l.request[:headSpace], bodyHead...)
 	checks := 0
 	for _, k := range l.inFlight {
+		start := len(b)
 		b = appendChecks(b, k)
+		if l.sendsPlainKeys {
+			b = k.appendPlainKey(b, start)
+		}
 		checks += len(k.items)
 	}
 	binary.BigEndian.PutUint16(b[headSpace+len(bodyHead)-2:], uint16(checks))

@@ -47,6 +47,9 @@ type stream struct {
 	suspects []*node
 	request  []byte // reused encoding buffer
 
+	asks           []ask // their calls return to inFlight when that is empty
+	sendsPlainKeys bool  // the request is the repeat of an ask
+
 	// The goroutine has assigned autoIDs automatic IDs in the second autoIDSecond of client time.
 	autoIDSecond int64
 	autoIDs      int
@@ -123,7 +126,7 @@ func (l *stream) takeRequest() bool {
 	size := 0
 	for _, k := range l.queue {
 		checks += len(k.items)
-		size += len(k.buf)
+		size += k.maxSize()
 		if n > 0 && (checks > transport.MaxChecks || size > maxBatchBytes) {
 			break
 		}
@@ -137,8 +140,7 @@ func (l *stream) takeRequest() bool {
 	return true
 }
 
-// sendUntilComplete tries one node after another until every call in flight is complete. It
-// terminates because each iteration completes calls, rules out a node, or marks calls as retried.
+// sendUntilComplete completes the calls that were taken from the queue.
 func (l *stream) sendUntilComplete() {
 	l.startedAt = l.c.now()
 	lookups := 0 // that it may wait for: one of each name
@@ -151,6 +153,19 @@ func (l *stream) sendUntilComplete() {
 	l.hasMetStale, l.replacesUndecided = false, false
 	l.undecidedBy = l.undecidedBy[:0]
 	l.suspects = l.suspects[:0]
+	l.tryNodes(lookups)
+	for len(l.asks) > 0 {
+		l.repeatAsked()
+		l.tryNodes(lookups)
+	}
+	if cap(l.request) > maxKeptRequest {
+		l.request = nil
+	}
+}
+
+// tryNodes tries one node after another until no call is in flight. It terminates because each
+// iteration removes calls, rules out a node, or marks calls as retried.
+func (l *stream) tryNodes(lookups int) {
 	for {
 		l.dropExpired()
 		if len(l.inFlight) == 0 {
@@ -169,11 +184,7 @@ func (l *stream) sendUntilComplete() {
 			l.failAll(l.c.noNode())
 			break
 		}
-		l.lastNode.Store(n)
 		l.sendTo(n)
-	}
-	if cap(l.request) > maxKeptRequest {
-		l.request = nil
 	}
 }
 

@@ -160,6 +160,7 @@ func (k *call) undecidedChild(n *node, late bool, retry Retry) *call {
 			job:        old.job,
 			idempotent: old.idempotent,
 			autoID:     old.autoID,
+			plainKey:   old.plainKey,
 			mode:       old.mode,
 			onSplit:    old.onSplit,
 			isInUsage:  old.isInUsage,

@@ -40,6 +40,7 @@ func TestDecode(t *testing.T) {
 	}{
 		{m{"allowed": true}, Decision{Allowed: true}},
 		{m{"allowed": false, "via": "unavailable"}, Decision{Via: transport.ViaUnavailable}},
+		{m{"allowed": false, "send_plain_key": true}, Decision{wantsPlainKey: true}},
 		{m{"allowed": true, "limit": uint32(math.MaxUint32), "remaining": uint16(700), "reset_ms": uint64(86400000), "retry_ms": int64(0), "by": "100/1m", "via": "lease"},
 			Decision{Allowed: true, Limit: math.MaxUint32, Remaining: 700, Reset: 24 * time.Hour, By: "100/1m", Via: transport.ViaLease}},
 		{m{"allowed": false, "never": true, "via": "claimed", "retry_ms": uint64(math.MaxUint64)}, Decision{Never: true, Via: transport.ViaClaimed, Retry: maxWait}},
@@ -177,7 +178,17 @@ func TestEncode(t *testing.T) {
 	if !reflect.DeepEqual(got.Checks, want) {
 		t.Errorf("%+v\nnot %+v", got.Checks, want)
 	}
-	hasEachField(t, got.Checks...)
+
+	k, l.sendsPlainKeys = callOf(t, 1), true
+	k.items[0].plainKey, l.inFlight[0] = "key=ann", k
+	_, body, _ = bytes.Cut(l.writeRequest(node, time.Second), []byte("\r\n\r\n"))
+	var repeat wire.Request
+	words.ResetReader(bytes.NewReader(body))
+	want = []check{{Key: "k", Limits: []string{"100/1m"}, PlainKey: "key=ann"}}
+	if err := words.Decode(&repeat); err != nil || !reflect.DeepEqual(repeat.Checks, want) {
+		t.Errorf("the repeat of an ask is %+v, %v; want %+v", repeat.Checks, err, want)
+	}
+	hasEachField(t, slices.Concat(got.Checks, repeat.Checks)...)
 }
 
 // The decoder knows every field of package wire.
@@ -185,7 +196,7 @@ func TestDecodeEveryField(t *testing.T) {
 	all := wire.Decision{Allowed: true, By: "100/1m", Limit: 100, Remaining: 7, ResetMS: 1, RetryMS: 2, Via: "lease", Never: true, Repeat: true, Settled: new(true),
 		Receipt: "beef", Rule: "r", Current: 93, Shadow: []string{"a"}, Status: 429, Headers: map[string]string{"A": "b"}, Body: "no",
 		WaitedMS: 3, Queued: new(true), Paused: new(true), Error: "why", Unrecorded: true}
-	hasEachField(t, all)
+	hasEachField(t, all, wire.Decision{SendPlainKey: true}) // that is no decision, and TestDecode has it
 	var body bytes.Buffer
 	words := msgpack.NewEncoder(&body)
 	words.SetCustomStructTag("json")
