@@ -34,6 +34,8 @@ class Batch {
   #timeLeft = 0
   #retried = false
   #isAskedForPlainKeys = false // by the node of its latest attempt, which also gets the next one
+  /** @type {number[]} */
+  #setAside = [] // what that node could not decide, while it gets the plain keys
   #hasMetStale = false // a kept connection has failed, so further attempts open new ones
   /** @type {Node[]} */
   #untried = []
@@ -112,7 +114,10 @@ class Batch {
       if (!lacksRoute && node.hasAddress()) this.#untried.push(node)
     }
     for (let node = this.#untried.shift(); node; node = this.#untried.shift()) {
-      if (!node.hasAddress()) continue // it has left its name meanwhile
+      if (!node.hasAddress()) { // it has left its name meanwhile
+        this.#endAttempt(false)
+        continue
+      }
       const isLast = this.#untried.length === 0 && !this.#lacksAddress
       const share = isLast ? 1 : node.failures ? 0.25 : 0.75 // leave time for failover
       if (this.pending.length === 0 || this.#timeLeft * share < 1) break
@@ -201,13 +206,16 @@ class Batch {
       return this.#route === ROUTES.check && answer.via === "unavailable"
     })
     if (this.#route !== ROUTES.check) return
-    if (this.pending.length > 0) this.#dropUnsafeRetries()
-    this.#isAskedForPlainKeys = asked.length > 0 && !this.#isAskedForPlainKeys
-    if (this.#isAskedForPlainKeys) {
-      this.pending.push(...asked)
+    if (asked.length > 0 && !this.#isAskedForPlainKeys) { // the repeat belongs to this attempt, so it uses no retry
+      this.#isAskedForPlainKeys = true
+      this.#setAside = this.pending
+      this.pending = asked
       this.#untried.unshift(node)
+      if (!("Stint-Undecided" in this.#headers)) return
+    } else {
+      this.#endAttempt(this.pending.length > 0)
+      if (this.pending.length === 0) return
     }
-    if (!this.#retried) return
     // By this header, the retry replaces them in the usage.
     const isInUsage = (/** @type {Decision | undefined} */ answer) => answer?.allowed && !("unrecorded" in answer)
     this.#headers["Stint-Undecided"] = this.pending.map((n) => (isInUsage(this.#answers[n]) ? "1" : "0")).join("")
@@ -219,7 +227,6 @@ class Batch {
    */
   #recordFailure(node, failure) {
     this.#error = `${node.address} failed: ${failure.message}`
-    this.#isAskedForPlainKeys = false
     this.#hasTimedOut = failure.hasTimedOut
     this.#isRefused = failure instanceof Unreachable
     if (failure.kind === "unsupported") {
@@ -233,7 +240,7 @@ class Batch {
       node.fail(this.#error)
     }
     for (const n of this.pending) if (this.#answers[n]) this.#answers[n].error = this.#error
-    if (failure.kind === "unknown") this.#dropUnsafeRetries()
+    this.#endAttempt(failure.kind === "unknown")
   }
 
   /**
@@ -245,6 +252,19 @@ class Batch {
     this.#hasMetStale = true
     if (this.#untried.length > 0 || this.#hasTimedOut || !this.pending.every((n) => this.#mayRetry(n))) node.fail(this.#error)
     if (!this.#hasTimedOut) this.#untried.push(node)
+  }
+
+  /**
+   * Leaves pending what the next node may get.
+   * @param {boolean} mayHaveCounted
+   */
+  #endAttempt(mayHaveCounted) {
+    if (mayHaveCounted || this.#setAside.length > 0) {
+      this.pending = [...this.pending, ...this.#setAside].sort((a, b) => a - b)
+      this.#dropUnsafeRetries()
+    }
+    this.#isAskedForPlainKeys = false
+    this.#setAside = []
   }
 
   #dropUnsafeRetries() {

@@ -107,6 +107,50 @@ test("a plain key does not follow a failover", async () => {
   assert.deepEqual([allowed, via, calls], [true, "holder", 3])
 })
 
+const ASKING = { allowed: false, send_plain_key: true }
+const DECIDED = { allowed: true, via: "holder" }
+const UNDECIDED = { allowed: true, via: "unavailable" }
+
+/**
+ * Returns the node, the key, the plain key and the Stint-Undecided of each check that gets one of the answers.
+ * @param {{ key: string }[]} checks
+ * @param {(object | undefined)[]} answers
+ */
+async function attempts(checks, answers) {
+  /** @type {string[]} */
+  const sent = []
+  const order = new Set() // in which the nodes are first tried
+  const nodes = [0, 1, 2].map((number) => fakeNode(({ key, plain_key }, req) => {
+    if (key !== "x" && key !== "y") return DECIDED // a probe
+    const name = "ABC"[[...order.add(number)].indexOf(number)]
+    sent.push([name, key, plain_key, req.headers["stint-undecided"]].filter(Boolean).join(" "))
+    return answers.shift()
+  }))
+  const client = new Client(await Promise.all(nodes), { timeout: PATIENCE })
+  const decisions = await client.batch(checks.map((check) => ({ limits: ["5/1m"], ...check })))
+  assert.deepEqual(decisions.map(({ via }) => via), checks.map(() => "holder"))
+  return sent
+}
+
+test("a repeat replaces only an undecided answer in the usage", async () => {
+  const y = { key: "y", plain_key: "ann" }
+  assert.deepEqual(await attempts([y], [ASKING, undefined, ASKING, DECIDED]), ["A y", "A y ann", "B y", "B y ann"])
+  assert.deepEqual(await attempts([y], [UNDECIDED, ASKING, DECIDED]), ["A y", "B y 1", "B y ann 1"])
+  const job = { ...y, id: "job" }
+  assert.deepEqual(await attempts([job], [UNDECIDED, undefined, ASKING, DECIDED]), ["A y", "B y 1", "C y", "C y ann"])
+})
+
+test("an ask costs no check its failover", async () => {
+  const checks = [{ key: "x" }, { key: "y", plain_key: "ann" }]
+  for (const { repeat, want } of [
+    { repeat: DECIDED, want: ["B x 1"] },
+    { repeat: UNDECIDED, want: ["B x 11", "B y 11"] },
+    { repeat: undefined, want: ["B x", "B y"] },
+  ]) {
+    assert.deepEqual(await attempts(checks, [UNDECIDED, ASKING, repeat, DECIDED, DECIDED]), ["A x", "A y", "A y ann", ...want])
+  }
+})
+
 test("the names of credentials", async () => {
   const callerBy = (/** @type {string} */ name) => integrations.Hono({ key: () => SECRET }, "", { [name]: SECRET })
   for (const name of CASES.credential_headers.split(" ")) {

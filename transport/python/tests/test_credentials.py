@@ -21,7 +21,7 @@ import stint.limits
 import stint.wsgi
 import werkzeug
 from starlette.requests import Request
-from support import PATIENCE, FakeNode, response
+from support import PATIENCE, UNAVAILABLE, FakeNode, response
 
 SECRET = "sk_live_0123456789"
 ASKING = response(b'{"decisions":[{"allowed":false,"send_plain_key":true}]}')
@@ -155,6 +155,41 @@ class CredentialsTest(unittest.TestCase):
         with stint.Client([FakeNode(self, respond).address for _ in range(2)], timeout=PATIENCE) as client:
             self.assertEqual(client.allow("k", "5/1m", plain_key="key=ann").via, "holder")
         self.assertEqual(sent, [None, "key=ann", None])
+
+    def attempts(self, checks: list[dict[str, Any]], answers: list[bytes]) -> list[str]:
+        """Returns the node, the key, the plain key and the Stint-Undecided of each check that gets one of the answers."""
+        sent: list[str] = []
+        order: list[int] = []  # in which the nodes are first tried
+
+        def start(number: int) -> str:
+            def respond(check: dict[str, Any]) -> bytes:
+                if check["key"] not in ("x", "y"):  # a probe
+                    return DECIDED
+                if number not in order:
+                    order.append(number)
+                name = "ABC"[order.index(number)]
+                sent.append(" ".join(filter(None, [name, check["key"], check.get("plain_key"), check["undecided"]])))
+                return answers.pop(0)
+
+            return FakeNode(self, respond).address
+
+        with stint.Client([start(number) for number in range(3)], timeout=PATIENCE) as client:
+            decisions = client.batch({"limits": ["5/1m"], **check} for check in checks)
+        self.assertEqual([decision.via for decision in decisions], ["holder"] * len(checks))
+        return sent
+
+    def test_a_repeat_replaces_only_an_undecided_answer_in_the_usage(self) -> None:
+        y, undecided = {"key": "y", "plain_key": "ann"}, response(UNAVAILABLE)
+        self.assertEqual(self.attempts([y], [ASKING, b"", ASKING, DECIDED]), ["A y", "A y ann", "B y", "B y ann"])
+        self.assertEqual(self.attempts([y], [undecided, ASKING, DECIDED]), ["A y", "B y 1", "B y ann 1"])
+        y["id"] = "job"
+        self.assertEqual(self.attempts([y], [undecided, b"", ASKING, DECIDED]), ["A y", "B y 1", "C y", "C y ann"])
+
+    def test_an_ask_costs_no_check_its_failover(self) -> None:
+        checks, undecided = [{"key": "x"}, {"key": "y", "plain_key": "ann"}], response(UNAVAILABLE)
+        for repeat, want in (DECIDED, ["B x 1"]), (undecided, ["B x 11", "B y 11"]), (b"", ["B x", "B y"]):
+            sent = self.attempts(checks, [undecided, ASKING, repeat, DECIDED, DECIDED])
+            self.assertEqual(sent, ["A x", "A y", "A y ann", *want])
 
     def in_storage(self, caller: str, **options: Any) -> str:
         """Returns the rule and the caller."""

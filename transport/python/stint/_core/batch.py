@@ -51,6 +51,7 @@ class _Batch(_Request):
         self._first = first or self.holder
         self._retried = False
         self._is_asked_for_plain_keys = False  # by the node of its latest attempt, which also gets the next one
+        self._set_aside: list[int] = []  # what that node could not decide, while it gets the plain keys
         self._lacks_route = False
         self._has_timed_out = False  # in its latest failure
         self._began = time.time()
@@ -108,6 +109,7 @@ class _Batch(_Request):
         while self._untried and self.pending:
             node = self._untried.pop(0)
             if not node.ips:  # it has left its name meanwhile
+                self._end_attempt(may_have_counted=False)
                 continue
             seconds = self.time_left
             if self._untried or self._lacks_address:
@@ -191,20 +193,23 @@ class _Batch(_Request):
                 answer._node = node
             if self.route is _CHECK and answer["via"] == "unavailable":
                 self.pending.append(n)
-        if self.route is _CHECK and self.pending:
-            self._drop_unsafe_retries()
-        self._is_asked_for_plain_keys = bool(asked) and not self._is_asked_for_plain_keys
-        if self._is_asked_for_plain_keys:
-            self.pending += asked
+        if self.route is not _CHECK:
+            return
+        if asked and not self._is_asked_for_plain_keys:  # the repeat belongs to this attempt, so it uses no retry
+            self._is_asked_for_plain_keys = True
+            self._set_aside, self.pending = self.pending, asked
             self._untried.insert(0, node)
-        if self.route is _CHECK and self._retried:
+            replaces_undecided = "Stint-Undecided" in self.headers
+        else:
+            self._end_attempt(may_have_counted=bool(self.pending))
+            replaces_undecided = bool(self.pending)
+        if replaces_undecided:
             undecided = map(self._answers.get, self.pending)
             digits = "".join("1" if answer and "unrecorded" not in answer else "0" for answer in undecided)
             self.headers = {**self.headers, "Stint-Undecided": digits}  # so that the retry replaces them in the usage
 
     def record_failure(self, node: _Node, error: Exception) -> None:
         cause = error.cause if isinstance(error, _StaleConnection) else error
-        self._is_asked_for_plain_keys = False
         self._has_timed_out = isinstance(cause, TimeoutError)
         self._is_refused = isinstance(error, _Unreachable)
         if isinstance(error, _Unsupported):
@@ -220,8 +225,7 @@ class _Batch(_Request):
         for n in self.pending:
             if n in self._answers:
                 self._answers[n]["error"] = self._error
-        if not isinstance(error, _NothingSpent):
-            self._drop_unsafe_retries()
+        self._end_attempt(may_have_counted=not isinstance(error, _NothingSpent))
 
     def _record_stale(self, node: _Node, error: _StaleConnection) -> None:
         """Gives a node another attempt on a new connection. Others go first.
@@ -233,6 +237,13 @@ class _Batch(_Request):
             node.fail(error)
         if not self._has_timed_out:
             self._untried.append(node)
+
+    def _end_attempt(self, *, may_have_counted: bool) -> None:
+        """Leaves pending what the next node may get."""
+        if may_have_counted or self._set_aside:
+            self.pending = sorted(self.pending + self._set_aside)
+            self._drop_unsafe_retries()
+        self._is_asked_for_plain_keys, self._set_aside = False, []
 
     def _drop_unsafe_retries(self) -> None:
         self.pending = [n for n in self.pending if self._may_retry(n)]
