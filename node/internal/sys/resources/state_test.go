@@ -158,3 +158,15 @@ func TestChangesCannotEvictFromAFixedCapacity(t *testing.T) {
 		t.Errorf("with --max-counters, AdmitOverride of the whole budget = %v, want nil", err)
 	}
 }
+
+func TestTheTimerTakesTheMemoryOfChangesFromTheTable(t *testing.T) {
+	defer func(before func() int64) { readLimit = before }(readLimit)
+	n := newStateNode(0)
+	readLimit = func() int64 { return n.limit }
+	before := n.table.capacity
+	n.policies = 10 << 20
+	n.followLimits(n.table, 1)
+	if lost := (before - n.table.capacity) * entryBytes; lost < n.policies/2 {
+		t.Errorf("the table has given %d bytes to policies of %d", lost, n.policies)
+	}
+}
