@@ -118,7 +118,7 @@ func TestBlockExpires(t *testing.T) {
 		{http.MethodPut, "application/json", `{"key":"k","untill":1}`, http.StatusBadRequest},
 		{http.MethodPut, "application/json", `{"key":""}`, http.StatusBadRequest},
 		{http.MethodPut, "application/json", `{"key":"k","for_ms":-1}`, http.StatusBadRequest},
-		{http.MethodPut, "application/json", `{"key":"k","reason":"` + strings.Repeat("r", 70_000) + `"}`, http.StatusBadRequest},
+		{http.MethodPut, "application/json", `{"key":"k","reason":"` + strings.Repeat("r", 70_000) + `"}`, http.StatusRequestEntityTooLarge},
 	} {
 		req, err := http.NewRequest(c.method, "http://"+n.Admin()+"/v1/blocks", strings.NewReader(c.body))
 		if err != nil {

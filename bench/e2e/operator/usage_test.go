@@ -69,7 +69,13 @@ func TestUsage(t *testing.T) {
 
 	kit.RestartAll(t, c)
 	check("after a restart of everything")
-	// The manual's billing export has --strict, so it needs every node.
+	// The manual's billing export has --strict, so it needs every node. Its month is before this cluster's first start.
+	var before adminapi.History
+	report, _ := kit.Stint(t, "usage", "--json", "--since=2026-11-01", "--until=2026-12-01", address)
+	if err := json.Unmarshal([]byte(report), &before); err != nil || len(before.Gaps) != 1 {
+		t.Fatalf("a month before the first start: %v: %s; want JSON with one gap", err, report)
+	}
+	kit.Expect(t, kit.ExitOK, "accepted", "usage", "accept", before.Gaps[0].ID, "--reason=the cluster is new", address)
 	tryManual(t, address)
 
 	c.Nodes[0].Kill()
