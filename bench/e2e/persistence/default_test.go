@@ -36,6 +36,7 @@ func newMachine(t *testing.T) *machine {
 	t.Parallel()
 	m := &machine{T: t, group: kit.NewGroup(t), states: t.TempDir(), dir: t.TempDir(), port: kit.FreePorts(t, 1)[0]}
 	m.env, m.command = proc.StateIn(m.states), []string{kit.Binary}
+	m.env = append(m.env, "TMPDIR="+t.TempDir()) // otherwise its projects would count as temporary
 	return m
 }
 

@@ -56,7 +56,13 @@ func TestDataOnAFullDisk(t *testing.T) {
 	os.Remove(others)
 	restartNode(t, c)
 	spendAndExpect(t, n, 0, 7)
-	wantWarning(t, n, "lost-counters", "overrides, blocks and pushed policies (since ")
+	wantWarning(t, n, "lost-counters", "the snapshot of the counters (since ")
+	// The stop deletes journals, which may make room for the block in time.
+	blocks, _ := kit.Stint(t, "override", "list", "--admin", n.Admin())
+	health, _ := kit.Stint(t, "health", "--admin", n.Admin())
+	if strings.Contains(blocks, "mallory") == strings.Contains(health, "overrides, blocks and pushed policies (since ") {
+		t.Errorf("want either the block, or a warning that it was lost:\n%s\n%s", blocks, health)
+	}
 	checkLog(t, logOf(n), "the last run could not save all its state", "the snapshot of the counters")
 
 	// The same applies to a volume that has become read-only. The node has a file open, so the
