@@ -141,16 +141,16 @@ func TestTheStateOfARunningNodeIsOnlyForItsSuccessor(t *testing.T) {
 }
 
 func TestTheStateDirectoryIsUsedUnlessItIsAnotherServices(t *testing.T) {
-	const stranger = "2147483647"
+	const otherPID = "2147483647"
 	for name, c := range map[string]struct {
 		meantFor, file string
 		isUsed         bool
 	}{
 		"a volume beside a policy":     {"", "api.yaml", true},
 		"a wrapper script":             {strconv.Itoa(os.Getppid()), "api.yaml", true},
-		"a fresh volume":               {stranger, "lost+found", true},
-		"after a failed start":         {stranger, "n0.snapshot", true},
-		"the directory of a CI runner": {stranger, "runner.db", false},
+		"a fresh volume":               {otherPID, "lost+found", true},
+		"after a failed start":         {otherPID, "n0.snapshot", true},
+		"the directory of a CI runner": {otherPID, "runner.db", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

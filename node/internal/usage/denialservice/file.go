@@ -84,7 +84,8 @@ func (f *file) save(now time.Time, isLast bool) (err error) {
 		err = f.append(f.store.TakeUnsaved(true))
 		f.firstSize, f.rewrittenAt, f.hasHistory = f.journal.Size(), now, false
 	}
-	if f.isStale = err != nil; f.isStale {
+	f.isStale = err != nil
+	if err != nil {
 		f.journal = nil
 	}
 	return err
